@@ -143,6 +143,11 @@ export interface SlotRecord {
   readonly checkpoint: CheckpointRef | null;
   /** The journal since the checkpoint, oldest first. */
   readonly segments: readonly Segment[];
+  /**
+   * A term whose program notes long TTLs (ttl-notes.ts). Written by whoever gives the slot to
+   * another term: that one may be over, and its journal deleted.
+   */
+  readonly notesTtls?: string | undefined;
 }
 
 /**

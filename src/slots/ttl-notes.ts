@@ -179,9 +179,10 @@ export function putKeeper(term: string): { put: string; value: Uint8Array } {
   return { put: journalKey(term, 0), value: Uint8Array.of(1) };
 }
 
-/** The term that served a slot last, or was to serve it; undefined: none ever did. */
-export function lastOwner({ owner, next }: SlotRecord): string | undefined {
-  return owner ?? next ?? undefined;
+/** The term that served a slot last, or was to serve it, if only its journal tells whether it kept notes. */
+export function ownerToLookUp({ owner, next, notesTtls }: SlotRecord): string | undefined {
+  const last = owner ?? next ?? undefined;
+  return last === notesTtls ? undefined : last;
 }
 
 /** Returns those of the terms that are over whose programs kept no notes, or whose journals are gone. */
@@ -199,7 +200,7 @@ export async function hasOlderOwner(store: ShardStore, judged: ReadonlySet<strin
   for (let before: readonly string[] = []; ;) {
     const owners = new Set<string>();
     await eachEntry(store, SLOT_PREFIX, {}, ({ value }) => {
-      const last = lastOwner(decodeSlotRecord(value));
+      const last = ownerToLookUp(decodeSlotRecord(value));
       if (last !== undefined && !judged.has(last)) owners.add(last);
     });
     const found = await withoutNotes(store, owners);

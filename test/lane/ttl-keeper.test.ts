@@ -7,7 +7,7 @@ import { classOf, keptMsMax, type TtlNote } from '../../src/slots/ttl-notes.ts';
 import { beginCalm } from '../sim/cluster.ts';
 import type { ModelStore } from '../sim/model-store.ts';
 import { Random } from '../sim/random.ts';
-import { acquire, LaneRig, SOON_MS } from './rig.ts';
+import { acquire, allSlots, LaneRig, SOON_MS } from './rig.ts';
 
 const NOTE_KEY = 'holdfast/longest-ttl';
 const HOUR_MS = 3_600_000;
@@ -65,6 +65,26 @@ it.each([true, false])('goes on after a full stop if the last owners kept notes:
   const cleared = written.indexOf(NOTE_KEY);
   // The claims hide who had the slots before.
   if (!kept) expect(cleared).toBeLessThan(written.findIndex((key) => key.startsWith(SLOT_PREFIX)));
+  rig.checkRun();
+});
+
+it('goes on after a hand-over to a term that is over, and whose journal is deleted', async () => {
+  const { rig, lanes } = await LaneRig.resolved('a');
+  const [a] = lanes;
+  const b = rig.start('b');
+  await rig.run(SOON_MS);
+  const { term } = b;
+  expect(b.served.size).toBe(0);
+  rig.scheduler.pause(b.domain);
+  a.lane.setReachable(false);
+  await rig.run(SOON_MS);
+  expect(allSlots().some((slot) => rig.record(slot).next === term)).toBe(true);
+  for (const lane of [a, b]) lane.killWithLease();
+  rig.store.txn({ compares: [], changes: [{ delete: journalKey(term, 0) }] }, 'test');
+  const heir = rig.start('c');
+  await rig.run(SERVED_MS);
+  expect(heir.served.size).toBe(allSlots().length);
+  expect(noteIn(rig.store).keptMs).toBe(keptMsMax());
   rig.checkRun();
 });
 

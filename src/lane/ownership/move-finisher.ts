@@ -31,7 +31,6 @@ import {
   type SlotRecord,
   termKey,
 } from '../../slots/records.ts';
-import { putKeeper } from '../../slots/ttl-notes.ts';
 import { readCheckpoints } from './recovery.ts';
 import type { SeenMove, SlotView } from './slot-view.ts';
 import type { Term } from './term.ts';
@@ -125,13 +124,12 @@ export class MoveFinisher {
       next: null,
       checkpoint,
       segments: [{ term, from: 1, to: null }],
+      notesTtls: record.ttls === undefined ? undefined : term,
     };
     const changes: Change[] = [
       { put: slotKey(slot), value: encodeRecord(created) },
       { delete: movedKey(slot) },
     ];
-    // The journal of a term that is over may be deleted already.
-    if (record.ttls !== undefined) changes.push(putKeeper(term));
     await to.txn({ compares, changes });
   }
 

@@ -8,6 +8,8 @@
  * the slot's undecided ops back, and waiters and watchers get the answer `moving`
  * when the round has succeeded.
  */
+import type { TermRecord } from '../../slots/records.ts';
+import { keepsNotes } from '../../slots/ttl-notes.ts';
 import type { Leaving } from '../upkeep/checkpoints.ts';
 import type { HandOvers } from './hand-overs.ts';
 import type { ShardMoves } from './shard-moves.ts';
@@ -22,6 +24,7 @@ interface Freezable extends ServingShard {
   readonly ownedSlots: Map<number, OwnedSlot>;
   readonly handOvers: HandOvers;
   readonly moves: ShardMoves;
+  readonly living: ReadonlyMap<string, TermRecord>;
 }
 
 export class SlotFreezer {
@@ -40,12 +43,16 @@ export class SlotFreezer {
 
   /** Freezes the next slot that is to go to another term or shard: it takes no more ops. */
   next(): Leaving | undefined {
-    const { ownedSlots, handOvers, moves } = this.shard;
+    const { ownedSlots, handOvers, moves, living } = this.shard;
     const mayLeave = (slot: number): boolean => ownedSlots.get(slot)?.lacksRecord !== true;
     for (let move = handOvers.next(mayLeave); move !== undefined; move = handOvers.next(mayLeave)) {
       const owned = ownedSlots.get(move.slot);
-      if (owned !== undefined) return { owned: this.freeze(owned), next: move.next };
-      // It has moved to another shard since the plan was made.
+      const term = living.get(move.next);
+      if (owned !== undefined && term !== undefined) {
+        const notesTtls = keepsNotes(term) ? move.next : undefined;
+        return { owned: this.freeze(owned), next: move.next, notesTtls };
+      }
+      // Since the plan was made the slot has moved to another shard, or the term has ended.
       handOvers.forget(move.slot);
     }
     const move = moves.next();

@@ -149,7 +149,7 @@ async function claimGroup(
     let write = writes.get(record);
     if (write === undefined) {
       const segments = [...record.segments, { term: me.term, from, to: null }];
-      const mine = { ...record, owner: me.term, next: null, segments };
+      const mine = { ...record, owner: me.term, next: null, segments, notesTtls: undefined };
       write = { mine, value: encodeRecord(mine) };
       writes.set(record, write);
     }

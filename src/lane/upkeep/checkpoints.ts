@@ -47,6 +47,8 @@ const ARRIVED_MAX = CHANGES_MAX / 4;
 export interface Leaving {
   readonly owned: OwnedSlot;
   readonly next: string;
+  /** For the slot's record. */
+  readonly notesTtls?: string | undefined;
   /** The shard of that term, if it is another one: the slot moves there. */
   readonly toShard?: string;
 }
@@ -59,12 +61,9 @@ export interface Changing {
   readonly arrived: OwnedSlot[];
 }
 
-/** A checkpoint that is being written. */
-interface Writing {
+/** A checkpoint that is being written. Without `next` the slot stays. */
+interface Writing extends Partial<Leaving> {
   readonly owned: OwnedSlot;
-  /** The term that the slot is handed over to; undefined: it stays. */
-  readonly next: string | undefined;
-  readonly toShard: string | undefined;
   /** The slot comes from another shard and has no record here yet. */
   readonly arrives: boolean;
   readonly position: Position;
@@ -211,8 +210,6 @@ export class Checkpoints {
   private beginArriving({ owned, chunks }: Arriving, seq: number, now: number): Writing {
     return {
       owned,
-      next: undefined,
-      toShard: undefined,
       arrives: true,
       position: { term: this.term, seq },
       chunks,
@@ -237,9 +234,8 @@ export class Checkpoints {
     const kept = isCurrent && (leaving?.toShard === undefined || counter === 0);
     const handOverAt = leaving === undefined ? undefined : now;
     const chunks = kept ? [] : encodeCheckpoint(owned.slot, LIMITS.checkpointChunkBytes, handOverAt);
-    const { next, toShard } = leaving ?? {};
     const position = { term: this.term, seq };
-    return { owned, next, toShard, arrives: false, position, chunks, counter, begunAt: now, chunksPut: 0 };
+    return { ...leaving, owned, arrives: false, position, chunks, counter, begunAt: now, chunksPut: 0 };
   }
 
   private nextInherited(): OwnedSlot | undefined {
@@ -310,9 +306,10 @@ export class Checkpoints {
   }
 
   private recordAfter(writing: Writing): SlotRecord {
-    const { owned, next, position, chunks, arrives } = writing;
+    const { owned, next, notesTtls, position, chunks, arrives } = writing;
     const checkpoint = chunks.length === 0 ? owned.record.checkpoint : refOf(writing);
-    if (next !== undefined) return { ...owned.record, owner: null, next, checkpoint, segments: [] };
+    if (next !== undefined)
+      return { ...owned.record, owner: null, next, checkpoint, segments: [], notesTtls };
     // The entry of this commit may have effects that are not in the checkpoint of a slot that has just come.
     const from = arrives ? position.seq : position.seq + 1;
     return { ...owned.record, checkpoint, segments: [{ term: this.term, from, to: null }] };

@@ -19,7 +19,7 @@ import {
   SLOT_PREFIX,
   termKey,
 } from '../../slots/records.ts';
-import { lastOwner } from '../../slots/ttl-notes.ts';
+import { ownerToLookUp } from '../../slots/ttl-notes.ts';
 import { Compactor } from './compactor.ts';
 import { StorageSpace } from './storage-space.ts';
 import type { ShardReport } from '../shard-report.ts';
@@ -115,7 +115,7 @@ export class Janitor {
       const record = decodeSlotRecord(value);
       for (const { term } of record.segments) terms.add(term);
       // The first entry of its journal says what its program was.
-      terms.add(lastOwner(record) ?? '');
+      terms.add(ownerToLookUp(record) ?? '');
       name(key.slice(SLOT_PREFIX.length), record.checkpoint);
     });
     return { terms, checkpoints };

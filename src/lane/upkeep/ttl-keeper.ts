@@ -17,7 +17,7 @@ import {
   hasOlderOwner,
   keepsNotes,
   keptMsMax,
-  lastOwner,
+  ownerToLookUp,
   readNote,
   replaceNote,
   type SeenNote,
@@ -77,7 +77,7 @@ export class TtlKeeper {
   async beforeClaims(records: Iterable<{ readonly record: SlotRecord }>): Promise<void> {
     const owners = new Set<string>();
     for (const { record } of records) {
-      const last = lastOwner(record);
+      const last = ownerToLookUp(record);
       if (last !== undefined && !this.judged.has(last)) owners.add(last);
     }
     if (owners.size === 0) return;
