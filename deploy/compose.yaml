@@ -55,10 +55,10 @@ services:
       - --data-dir=/etcd-data
       - --listen-client-urls=http://0.0.0.0:2379
       - --advertise-client-urls=http://127.0.0.1:2379
-      # Quota: 8 GiB. Holdfast compacts every 2 s, so compaction runs in short steps.
+      # Quota: 8 GiB. Commits wait for each step of a compaction, so the steps are short.
       - --quota-backend-bytes=8589934592
-      - --compaction-batch-limit=10000
-      - --compaction-sleep-interval=1ms
+      - --compaction-batch-limit=500
+      - --compaction-sleep-interval=5ms
       - --log-level=warn
     volumes: ['s0:/etcd-data']
   s1:
@@ -72,8 +72,8 @@ services:
       - --initial-advertise-peer-urls=http://127.0.0.1:12380
       - --initial-cluster=default=http://127.0.0.1:12380
       - --quota-backend-bytes=8589934592
-      - --compaction-batch-limit=10000
-      - --compaction-sleep-interval=1ms
+      - --compaction-batch-limit=500
+      - --compaction-sleep-interval=5ms
       - --log-level=warn
     volumes: ['s1:/etcd-data']
 

@@ -122,6 +122,10 @@ export const LIMITS = {
   batchSealBytes: 128 * KiB,
   /** The same for a lane that has no batch: some 100 ops, which take it longer than the front a further batch. */
   batchIdleLaneBytes: 8 * KiB,
+  /** Batches under way to a lane. The next one leaves when one is taken, or when it is full: so a busy lane gets few large ones. */
+  batchesInFlightMax: 2,
+  /** Boxes of `batchSealBytes` in shared memory, for each lane and direction. What finds none free is cloned, which is slower. */
+  mailboxes: 16,
   /** Buffers of `batchSealBytes` that a thread keeps for reuse: 4 MiB. */
   spareBuffersMax: 32,
 
@@ -217,8 +221,14 @@ export const LIMITS = {
   txnOpsMax: 128,
   /** One page of a range read: replies over 4 MiB fail. */
   pageBytesMax: 1 * MiB,
-  /** How often Holdfast compacts the history in etcd. */
+  /** How often Holdfast looks whether to compact the history in etcd. So much of it is always kept. */
   compactEveryMs: 1_500,
+  /** It compacts when the database has grown by this factor: then etcd reads three bytes for each that was written. */
+  compactAtGrowth: 1.5,
+  /** And after this time in any case: deletions make history, but no growth. */
+  compactAfterMsMax: 30_000,
+  /** How long the end of a compaction is waited for: enough for a million keys. */
+  compactionMsMax: 60_000,
   /** Where Holdfast may not compact: it warns when the history is older than this. etcd's own compaction may run every five minutes. */
   historyMsMax: 15 * 60_000,
   /** How often a lane asks how full the store is. */

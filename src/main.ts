@@ -36,7 +36,6 @@ import { Listener } from './front/listener.ts';
 import { Outages } from './front/outages.ts';
 import { Overload } from './front/overload.ts';
 import { answerWhileStarting } from './front/starting.ts';
-import { Buffers } from './threads/buffers.ts';
 import type { LaneLog, LaneMessage, ProcessIdentity } from './threads/messages.ts';
 import { LIMITS } from './limits.ts';
 import { activityOf } from './metrics/activity.ts';
@@ -315,7 +314,7 @@ function createFront(
 ): Pick<Parts, 'identity' | 'slots' | 'pool' | 'front' | 'list' | 'peers' | 'cache'> {
   const { requestTimeoutMs, workers: lanes } = settings;
   const identity = newIdentity(settings);
-  const buffers = new Buffers();
+  const { buffers } = pool;
   const collector = new Collector(lanes, pool, buffers);
   const routing = newRouting(collector, cluster, list, requestTimeoutMs, identity.id);
   const { slots } = routing;

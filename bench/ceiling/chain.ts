@@ -6,6 +6,8 @@
  *                         └─ an error ─► failed
  */
 import { randomBytes } from 'node:crypto';
+import { systemClock } from '../../src/clock.ts';
+import { Compactor } from '../../src/lane/upkeep/compactor.ts';
 import { LIMITS } from '../../src/limits.ts';
 import { COMMIT_HEADROOM, prefixEnd, type Change, type ShardStore } from '../../src/shard/store.ts';
 import { entryTemplate } from './entry.ts';
@@ -41,6 +43,7 @@ export class Chain {
   #waiting: number[] = [];
   #waitingOps: number[] = [];
   #isBusy = false;
+  #compaction: NodeJS.Timeout | undefined;
 
   constructor(store: ShardStore, arrivals: Arrivals) {
     this.#store = store;
@@ -58,6 +61,10 @@ export class Chain {
     const put: Change = { put: this.#key, value: this.#value, lease: this.#lease };
     const result = await this.#store.txn({ compares: [{ key: this.#key, modRevision: 0 }], changes: [put] });
     this.#revision = result.revision;
+    const compactor = new Compactor(this.#store, systemClock, {
+      log: (_level, _message, error) => this.#arrivals.failed(error),
+    });
+    this.#compaction = setInterval(() => void compactor.compact(), LIMITS.compactEveryMs).unref();
   }
 
   /** @param tag is passed to `committed` when these ops are on disk */
@@ -71,12 +78,8 @@ export class Chain {
     return !this.#isBusy;
   }
 
-  /** Compacts etcd's history, as Holdfast does regularly. */
-  async compact(): Promise<void> {
-    await this.#store.compact(this.#revision);
-  }
-
   async end(): Promise<void> {
+    clearInterval(this.#compaction);
     await this.#store.txn({ compares: [], changes: [{ delete: PREFIX, upTo: prefixEnd(PREFIX) }] });
     await this.#store.revokeLease(this.#lease);
     await this.#store.close();

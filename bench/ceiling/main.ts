@@ -11,7 +11,6 @@
  */
 import type { Histogram } from 'hdr-histogram-js';
 import { latencyOf, newHistogram, type Latency } from '../../loadtest/latency.ts';
-import { LIMITS } from '../../src/limits.ts';
 import { openEtcdStore } from '../../src/shard/etcd/store.ts';
 import { Chain, type Arrivals } from './chain.ts';
 
@@ -83,11 +82,7 @@ async function runCeiling(settings: CeilingSettings): Promise<CeilingResult> {
   const measure = new Measure(startAt + warmupSeconds * 1000, startAt + (warmupSeconds + seconds) * 1000);
   const chains = stores.map((store) => new Chain(store, measure));
   for (const chain of chains) await chain.begin((warmupSeconds + seconds) * 1000 + LEASE_MARGIN_MS);
-  const compaction = setInterval(() => {
-    for (const chain of chains) chain.compact().catch((error: unknown) => measure.failed(error));
-  }, LIMITS.compactEveryMs);
   const cpuSeconds = await offer(chains, measure, startAt, (opsPerFrame * 1000) / rate, opsPerFrame);
-  clearInterval(compaction);
   for (const chain of chains) {
     while (!chain.idle) await new Promise((resolve) => setTimeout(resolve, 10));
     if (measure.failure !== undefined) throw measure.failure;

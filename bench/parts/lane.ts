@@ -121,7 +121,6 @@ class Bed {
   owned = 0;
   private answers = 0;
   private feed!: Feed;
-  private readonly spare: ArrayBuffer[] = [];
   private sent = 0;
   private readonly openOps: number;
 
@@ -158,7 +157,7 @@ class Bed {
   private hear(message: LaneMessage): void {
     if (message.kind === 'owned') this.owned += message.slots.length;
     if (message.kind !== 'answers') return;
-    this.spare.push(message.buffer, ...message.spare);
+    this.lane.buffers.give(message.buffer);
     const view = new DataView(message.buffer);
     for (let at = 0; at < message.length;) {
       const end = at + 8 + view.getUint32(at + 4, true);
@@ -167,7 +166,7 @@ class Bed {
   }
 
   send(kind: Kind, n: number): void {
-    const buffer = this.spare.pop() ?? new ArrayBuffer(LIMITS.batchSealBytes);
+    const buffer = this.lane.buffers.take(LIMITS.batchSealBytes);
     const batch = new BatchBytes(buffer);
     this.feed.write(batch, kind, n);
     this.lane.submit(buffer, batch.length, Number.MAX_SAFE_INTEGER);

@@ -19,7 +19,7 @@ const STOP_MS = 5_000;
 const PROBES = 40;
 const CLIENT_PORT = 2379;
 /** As docs/operations.md asks for; older versions have other names for it, or none. */
-const COMPACTION = ['--compaction-batch-limit=10000', '--compaction-sleep-interval=1ms'];
+const COMPACTION = ['--compaction-batch-limit=500', '--compaction-sleep-interval=5ms'];
 
 /** The one etcd member of a shard that runs. */
 export interface ShardServer {

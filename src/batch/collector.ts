@@ -17,19 +17,12 @@ export interface LaneGate {
    * Hands a sealed batch to a lane, together with its buffer.
    *
    * @param seen the last announcement of the lane that this process knew when it routed the ops
-   * @param taken called when the lane has processed the batch
+   * @param taken called after the lane has processed the batch: at once if LIMITS.batchesInFlightMax were under way
    */
   send(lane: number, buffer: ArrayBuffer, length: number, seen: number, taken: () => void): void;
   /** Tells all lanes that this connection of the front closed. The message stays behind all earlier batches. */
   connectionClosed(connection: number): void;
 }
-
-/**
- * Batches in flight to one lane. The next one leaves when the lane has taken one
- * of them, or when it is full. So a busy lane gets few large batches instead of
- * many small ones; each batch costs both threads about 20 µs.
- */
-const IN_FLIGHT_MAX = 2;
 
 export class Collector {
   private readonly gate: LaneGate;
@@ -106,7 +99,7 @@ export class Collector {
   }
 
   private sealWhenDue(lane: number): void {
-    const due = this.open[lane].length > 0 && this.inFlight[lane] < IN_FLIGHT_MAX;
+    const due = this.open[lane].length > 0 && this.inFlight[lane] < LIMITS.batchesInFlightMax;
     if (due || this.reports[lane]) this.seal(lane);
   }
 

@@ -1,6 +1,6 @@
 /**
  * Runs the lanes in worker threads: a piscina pool with one worker for each
- * lane. Every task of a lane runs on that lane's worker. Batches take a port of their
+ * lane. Every task of a lane runs on that lane's worker. Batches take a channel of their
  * own, because a task of the pool costs both threads more than most batches.
  *
  *   starting ─► running ─► stopping ─► stopped
@@ -14,16 +14,15 @@
  * does its I/O.
  */
 import { setImmediate as turn } from 'node:timers/promises';
-import { MessageChannel, type MessagePort, type TransferListItem } from 'node:worker_threads';
+import type { TransferListItem } from 'node:worker_threads';
 import { Piscina, queueOptionsSymbol } from 'piscina';
+import { Buffers } from '../threads/buffers.ts';
+import { MainEnd } from '../threads/lane-channel.ts';
 import type {
-  LaneBatch,
-  LaneDisconnected,
   LaneMessage,
   LaneQuotas,
   LaneShards,
   LaneStart,
-  LaneTaken,
   LaneTask,
   SocketCounts,
 } from '../threads/messages.ts';
@@ -38,7 +37,7 @@ export interface LanesSettings {
 }
 
 /** The start parameters of a lane, without those that the pool adds. */
-export type LaneSetup = Omit<LaneStart, 'kind' | 'lane' | 'lanes' | 'port'>;
+export type LaneSetup = Omit<LaneStart, 'kind' | 'lane' | 'lanes' | 'channel'>;
 
 /** More than can ever be in flight: the front's own limits refuse requests, never the pool. */
 const TASKS_PER_WORKER = 1_000_000;
@@ -50,11 +49,11 @@ interface LaneOption {
 }
 
 export class Lanes implements LaneGate {
+  /** For batches and answers. */
+  readonly buffers = new Buffers();
   private readonly settings: LanesSettings;
   private readonly pool: Piscina;
-  private readonly ports: MessagePort[] = [];
-  /** By lane: what to call when it has taken the batches that are under way. */
-  private readonly untaken: (() => void)[][] = [];
+  private readonly ends: MainEnd[] = [];
   /** Thread id of each lane's worker. */
   private readonly threads: number[];
   private readonly options: { readonly [queueOptionsSymbol]: LaneOption }[] = [];
@@ -98,22 +97,15 @@ export class Lanes implements LaneGate {
     setup: LaneSetup,
     onMessage: (lane: number, message: LaneMessage) => void,
   ): Promise<void> {
-    const { port1, port2 } = new MessageChannel();
-    this.ports[lane] = port1;
+    this.ends[lane] = new MainEnd(this.buffers, (message) => onMessage(lane, message));
     this.taskTimeoutMs = setup.requestTimeoutMs + TASK_SLACK_MS;
-    const untaken: (() => void)[] = [];
-    this.untaken[lane] = untaken;
-    port1.on('message', (message: LaneMessage | LaneTaken) => {
-      if (message.kind === 'taken') untaken.shift()!();
-      else onMessage(lane, message);
-    });
-    const task: LaneStart = { kind: 'start', lane, lanes: this.settings.lanes, port: port2, ...setup };
-    await this.run(lane, task, [port2, setup.keeperPort]);
+    const { channel } = this.ends[lane];
+    const task: LaneStart = { kind: 'start', lane, lanes: this.settings.lanes, channel, ...setup };
+    await this.run(lane, task, [channel.port, setup.keeperPort]);
   }
 
   send(lane: number, buffer: ArrayBuffer, length: number, seen: number, taken: () => void): void {
-    this.untaken[lane].push(taken);
-    this.ports[lane].postMessage({ kind: 'batch', buffer, length, seen } satisfies LaneBatch, [buffer]);
+    this.ends[lane].send(buffer, length, seen, taken);
   }
 
   /** Tells the lanes which slots requests wait for, so that they take these over first. */
@@ -123,8 +115,7 @@ export class Lanes implements LaneGate {
 
   connectionClosed(connection: number): void {
     if (this.ending) return;
-    for (const port of this.ports)
-      port.postMessage({ kind: 'disconnected', connection } satisfies LaneDisconnected);
+    for (const end of this.ends) end.connectionClosed(connection);
   }
 
   /** Tells the lanes whether other processes can reach this one. */
@@ -144,7 +135,7 @@ export class Lanes implements LaneGate {
 
   /** Tells the first lane, which tells other processes, who has sockets open here. */
   setSockets(sockets: SocketCounts): void {
-    if (!this.ending && this.ports.length > 0)
+    if (!this.ending && this.ends.length > 0)
       this.run(0, { kind: 'sockets', ...sockets }, []).catch(this.fail);
   }
 
@@ -156,21 +147,21 @@ export class Lanes implements LaneGate {
   /** Lets every lane hand its slots over to other processes, if there are any. Has a time-out; ops go on meanwhile. */
   async handOverSlots(): Promise<void> {
     if (!this.ending)
-      await this.withTimeout(this.ports.map((_, lane) => this.run(lane, { kind: 'leave' }, [])));
+      await this.withTimeout(this.ends.map((_, lane) => this.run(lane, { kind: 'leave' }, [])));
   }
 
   /** Lets every lane finish, with a time-out, then ends the threads. Answers arrive until then. */
   async stop(): Promise<void> {
     if (!this.ending) await this.finish();
     this.ending = true;
-    for (const port of this.ports) port.close();
+    for (const end of this.ends) end.close();
     await this.pool.destroy();
   }
 
   private async finish(): Promise<void> {
     await this.withTimeout(
-      this.untaken.map(async (untaken, lane) => {
-        while (untaken.length > 0 && !this.ending) await turn();
+      this.ends.map(async (end, lane) => {
+        while (end.countUntaken() > 0 && !this.ending) await turn();
         if (!this.ending) await this.run(lane, { kind: 'stop' }, []);
       }),
     );
@@ -190,7 +181,7 @@ export class Lanes implements LaneGate {
 
   private sendToAll(task: LaneTask): void {
     if (this.ending) return;
-    for (let lane = 0; lane < this.ports.length; lane++) {
+    for (let lane = 0; lane < this.ends.length; lane++) {
       this.run(lane, { ...task }, []).catch(this.fail);
     }
   }

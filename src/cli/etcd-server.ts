@@ -31,8 +31,8 @@ const GiB = 1024 ** 3;
  */
 const SETTINGS: readonly (readonly [string, string])[] = [
   ['quota-backend-bytes', String(8 * GiB)],
-  ['compaction-batch-limit', '10000'],
-  ['compaction-sleep-interval', '1ms'],
+  ['compaction-batch-limit', '500'],
+  ['compaction-sleep-interval', '5ms'],
 ];
 
 export interface EtcdOptions {

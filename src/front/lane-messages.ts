@@ -27,7 +27,6 @@ export function dispatchLaneMessage(
     case 'answers':
       connections.answers(message.buffer, message.length);
       buffers.give(message.buffer);
-      for (const buffer of message.spare) buffers.give(buffer);
       return;
     case 'owned':
     case 'lost':

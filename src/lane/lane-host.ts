@@ -34,7 +34,7 @@ export interface LaneHost extends TermLoopHost, MovesHost {
   readonly activity: Activity;
   /** Ops that waited were decided or dropped. */
   tellDecided(): void;
-  emit(message: LaneMessage, transfer?: ArrayBuffer[]): void;
+  emit(message: LaneMessage): void;
   /** The lane serves these slots from now on. */
   serve(shard: ServingShard, ownedSlots: readonly OwnedSlot[]): void;
   /** The shard's term is over: the lane serves none of its slots any more. */

@@ -59,7 +59,7 @@ export interface LaneDependencies {
   /** See LaneStart. */
   readonly trailsRenewals?: boolean;
   randomHex(bytes: number): string;
-  emit(message: LaneMessage, transfer?: ArrayBuffer[]): void;
+  emit(message: LaneMessage): void;
   /** Called while the lane makes progress, at least every LIMITS.laneIdleTickMs. */
   onProgress(): void;
   /** A number that rises while the main thread makes progress. All requests come through that thread. */
@@ -188,11 +188,6 @@ export class Lane implements LaneHost {
       this.unsettled = this.lastLoss > seen ? seen + 1 : 0;
     }
     this.dependencies.onProgress();
-  }
-
-  /** Answers will leave when it has ended. */
-  get isRoundUnderWay(): boolean {
-    return this.shards.some((shard) => shard.isRoundUnderWay);
   }
 
   tellDecided(): void {
@@ -421,8 +416,8 @@ export class Lane implements LaneHost {
     return this.dependencies.mainHeartbeat();
   }
 
-  emit(message: LaneMessage, transfer?: ArrayBuffer[]): void {
-    if (this.alive) this.dependencies.emit(message, transfer);
+  emit(message: LaneMessage): void {
+    if (this.alive) this.dependencies.emit(message);
   }
 
   serve(shard: ServingShard, ownedSlots: readonly OwnedSlot[]): void {
@@ -520,7 +515,7 @@ export class Lane implements LaneHost {
   bounceAll(undecided: UndecidedOps): void {
     undecided.takeAll((chunk) => {
       const buffer = chunk.bytes.slice(chunk.at, chunk.length).buffer;
-      this.emit({ kind: 'bounced', buffer, length: buffer.byteLength }, [buffer]);
+      this.emit({ kind: 'bounced', buffer, length: buffer.byteLength });
     });
   }
 
@@ -528,7 +523,7 @@ export class Lane implements LaneHost {
     const bytes = recordBytes(op);
     if (this.bounced !== undefined && this.bounced.length + bytes > this.bounced.bytes.length)
       this.flushBounced();
-    this.bounced ??= new BatchBytes(new ArrayBuffer(Math.max(LIMITS.batchSealBytes, bytes)));
+    this.bounced ??= new BatchBytes(this.buffers.take(bytes));
     writeRecord(this.bounced, op);
   }
 
@@ -536,7 +531,7 @@ export class Lane implements LaneHost {
     if (this.bounced === undefined) return;
     const { bytes, length } = this.bounced;
     this.bounced = undefined;
-    const buffer = bytes.buffer as ArrayBuffer;
-    this.emit({ kind: 'bounced', buffer, length }, [buffer]);
+    this.emit({ kind: 'bounced', buffer: bytes.slice(0, length).buffer, length });
+    this.buffers.give(bytes.buffer as ArrayBuffer);
   }
 }

@@ -106,10 +106,6 @@ export class ShardLane implements TermLoopShard, RoundTripsShard {
 
   // ---- time
 
-  get isRoundUnderWay(): boolean {
-    return this.roundTrips.isInFlight;
-  }
-
   /** True when no tick is needed before the next op or timer. To be asked after `sweep`. */
   get isIdle(): boolean {
     const isAtWork = this.intake.isBehind || this.roundTrips.isInFlight || this.attached.hasBacklog;

@@ -1,6 +1,6 @@
 /**
  * The entry of a worker thread. Piscina calls the default function with each task:
- * the first one starts the lane, later ones bring notices. Batches come by the lane's port.
+ * the first one starts the lane, later ones bring notices. Batches come by the lane's channel.
  */
 import { randomBytes } from 'node:crypto';
 import { systemClock } from '../clock.ts';
@@ -14,17 +14,9 @@ import { PositionFiles } from '../shard/position-files.ts';
 import type { ShardStore } from '../shard/store.ts';
 import { isServedIn } from '../slots/places.ts';
 import { Lane } from './lane.ts';
-import { TakenBatches } from './taken-batches.ts';
 import { ShardPositions } from './upkeep/shard-positions.ts';
-import type {
-  LaneBatch,
-  LaneDisconnected,
-  LaneMessage,
-  LaneShards,
-  LaneStart,
-  LaneTaken,
-  LaneTask,
-} from '../threads/messages.ts';
+import { LaneEnd } from '../threads/lane-channel.ts';
+import type { LaneShards, LaneStart, LaneTask } from '../threads/messages.ts';
 
 let lane: Lane | undefined;
 const stores: ShardStore[] = [];
@@ -38,7 +30,6 @@ let dataFolder = '';
 const randomHex = (bytes: number): string => randomBytes(bytes).toString('hex');
 
 function start(task: LaneStart): void {
-  const { port } = task;
   const progress = new Int32Array(task.progress);
   ({ dataFolder } = task);
   const counters = new LaneCounters(
@@ -48,7 +39,6 @@ function start(task: LaneStart): void {
   measureEventLoop(counters);
   ({ region } = task.process);
   for (const shard of task.shards) open(shard);
-  const taken = new TakenBatches(() => port.postMessage({ kind: 'taken' } satisfies LaneTaken));
   lane = new Lane({
     lane: task.lane,
     lanes: task.lanes,
@@ -65,22 +55,12 @@ function start(task: LaneStart): void {
     hasTrail: task.hasTrail,
     trailsRenewals: task.trailsRenewals === true,
     randomHex,
-    emit: (message: LaneMessage, transfer?: ArrayBuffer[]) => {
-      port.postMessage(message, transfer);
-      taken.tell();
-    },
-    onProgress: () => {
-      Atomics.add(progress, task.lane, 1);
-      taken.tell();
-    },
+    emit: (message) => channel.send(message),
+    onProgress: () => void Atomics.add(progress, task.lane, 1),
     mainHeartbeat: () => Atomics.load(progress, task.lanes),
   });
+  const channel: LaneEnd = new LaneEnd(task.channel, lane.buffers, lane);
   lane.start();
-  port.on('message', (message: LaneBatch | LaneDisconnected) => {
-    if (message.kind === 'disconnected') return lane?.disconnected(message.connection);
-    lane?.submit(message.buffer, message.length, message.seen);
-    taken.add(message.length, lane?.isRoundUnderWay === true);
-  });
 }
 
 function open(shard: ShardSettings): ShardStore {

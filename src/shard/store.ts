@@ -180,7 +180,7 @@ export interface ShardStore {
   grantLease(ttlMs: number): Promise<string>;
   revokeLease(lease: string): Promise<void>;
 
-  /** Deletes the history up to `revision`. */
+  /** Deletes the history up to `revision`. Resolves when its space is free, which may take many seconds. */
   compact(revision: number): Promise<void>;
   status(): Promise<ShardStatus>;
   /** undefined: the store has no members in several regions. */

@@ -2,9 +2,9 @@
  * All messages between the main thread, the lanes' worker threads and the thread
  * that keeps leases alive.
  *
- *   main → lane     on the lane's port: batch, disconnected
+ *   main → lane     on the lane's channel: batches, disconnected
  *                   piscina tasks: start, wanted, reachable, shards, quotas, sockets, note, leave, stop
- *   lane → main     on the lane's port: batches taken, answers, ownership, the map of owners, shard state,
+ *   lane → main     on the lane's channel: answers, ownership, the map of owners, shard state,
  *                   changed shards, sockets elsewhere, logs
  *   lane → keeper   on the lane's keeper port: keep, drop
  */
@@ -32,7 +32,7 @@ export interface LaneStart {
   readonly hasTrail: boolean;
   /** Whether these have all renewals; else those that change something. */
   readonly trailsRenewals?: boolean;
-  readonly port: MessagePort;
+  readonly channel: LaneChannel;
   readonly keeperPort: MessagePort;
   /** Laid out by metrics/counters.ts. Only this lane writes to it. */
   readonly counters: SharedArrayBuffer;
@@ -52,17 +52,12 @@ export interface ProcessIdentity {
   readonly region?: string;
 }
 
-/** A batch of ops. `buffer` is transferred. The lane says `taken` when it has processed it. */
-export interface LaneBatch {
-  readonly kind: 'batch';
-  readonly buffer: ArrayBuffer;
-  readonly length: number;
-  /**
-   * Number of this lane's last announcement that the front knew when it sealed the
-   * batch. The lane sends ops on slots that it got later back, so that none overtakes
-   * an older op that is on its way back.
-   */
-  readonly seen: number;
+/** What the two ends of a lane's channel share (lane-channel.ts). `port` is transferred. */
+export interface LaneChannel {
+  readonly port: MessagePort;
+  readonly batches: SharedArrayBuffer;
+  readonly answers: SharedArrayBuffer;
+  readonly taken: SharedArrayBuffer;
 }
 
 /** Requests wait for these slots, so they are to be taken over before others. */
@@ -145,14 +140,12 @@ export type LaneTask =
  * Answers of one round, grouped by connection:
  *   answers := group*
  *   group   := connection:u32 size:u32 answer*       size = bytes of the answers
- * Each answer has the binary form of protocol/answer.ts. `buffer` is transferred.
+ * Each answer has the binary form of protocol/answer.ts. The lane gives `buffer` away.
  */
 export interface LaneAnswers {
   readonly kind: 'answers';
   readonly buffer: ArrayBuffer;
   readonly length: number;
-  /** Empty buffers that go back to the main thread, which fills batches. Transferred. */
-  readonly spare: readonly ArrayBuffer[];
 }
 
 /** An announcement: the lane serves these slots from now on, or no longer does. */
@@ -214,7 +207,7 @@ export interface LaneOwners {
 
 export const NO_TERM = 0xffff;
 
-/** Records of ops that the lane sends back, to be routed again. `buffer` is transferred. */
+/** Records of ops that the lane sends back, to be routed again. */
 export interface LaneBounced {
   readonly kind: 'bounced';
   readonly buffer: ArrayBuffer;
@@ -258,11 +251,6 @@ export interface LaneSocketsElsewhere extends SocketCounts {
 export interface LaneNoted {
   readonly kind: 'noted';
   readonly ttlMs: number;
-}
-
-/** The lane has processed a batch. */
-export interface LaneTaken {
-  readonly kind: 'taken';
 }
 
 export type LaneMessage =

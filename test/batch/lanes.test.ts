@@ -1,16 +1,23 @@
+import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { MessageChannel } from 'node:worker_threads';
-import { afterEach, expect, test } from 'vitest';
+import { build } from 'esbuild';
+import { afterAll, afterEach, expect, test } from 'vitest';
 import { Lanes } from '../../src/batch/lanes.ts';
 import type { LaneMessage } from '../../src/threads/messages.ts';
+import { temporaryFolder } from '../servers/holdfast.ts';
 
-const worker = fileURLToPath(new URL('./echo-worker.mjs', import.meta.url));
+const folder = await temporaryFolder();
+afterAll(() => folder.remove());
+const worker = join(folder.path, 'echo-worker.mjs');
+const source = fileURLToPath(new URL('./echo-worker.ts', import.meta.url));
+await build({ entryPoints: [source], outfile: worker, bundle: true, format: 'esm', platform: 'node' });
 const identity = { id: 'p', address: '', version: '' };
 
 interface Heard {
   lane: number;
-  message: LaneMessage & { threadId?: number; lane?: number };
+  message: LaneMessage;
 }
 
 let heard: Heard[] = [];
@@ -65,36 +72,17 @@ const ignore = (): void => undefined;
 test('every task of a lane runs in the thread of that lane, in order', async () => {
   const pool = await start(3);
   for (let i = 0; i < 60; i++) pool.send(i % 3, batch(i), 1, i, ignore);
-  const echoes = (): Heard[] => heard.filter(({ message }) => message.kind === 'bounced');
-  await until(() => echoes().length === 60);
-  const threads = new Map<number, number>();
-  for (const { lane, message } of heard) {
-    if (message.kind !== 'log') continue;
-    expect(message.fields).toMatchObject({ lane, lanes: 3 });
-    threads.set(lane, message.fields.threadId as number);
-  }
-  expect(new Set(threads.values()).size).toBe(3);
-  for (const { lane, message } of echoes()) {
-    expect(message.lane).toBe(lane);
-    expect(message.threadId).toBe(threads.get(lane));
-    expect(message.kind === 'bounced' && new Uint8Array(message.buffer)[0] % 3).toBe(lane);
-  }
-  for (const lane of [0, 1, 2]) {
-    const order = echoes()
-      .filter((echo) => echo.lane === lane)
-      .map(({ message }) => (message.kind === 'bounced' ? new Uint8Array(message.buffer)[0] : -1));
-    expect(order).toEqual([...order].sort((a, b) => a - b));
-  }
-});
-
-test('a batch is transferred, not copied', async () => {
-  const pool = await start(1);
-  const buffer = batch(1, 2, 3);
-  let taken = false;
-  pool.send(0, buffer, 3, 0, () => (taken = true));
-  expect(buffer.byteLength).toBe(0);
-  await until(() => heard.some(({ message }) => message.kind === 'bounced'));
-  await until(() => taken);
+  await until(() => heard.length === 3 + 60);
+  const threads = [0, 1, 2].map((lane) => {
+    const [started, ...batches] = heard.flatMap(({ lane: from, message }) =>
+      from === lane && message.kind === 'log' ? [message.fields] : [],
+    );
+    const { threadId } = started;
+    expect(started).toMatchObject({ lane, lanes: 3 });
+    expect(batches).toEqual(Array.from({ length: 20 }, (_, i) => ({ lane, threadId, byte: lane + 3 * i })));
+    return threadId;
+  });
+  expect(new Set(threads).size).toBe(3);
 });
 
 test('stop lets each lane finish, and is not reported as a failure', async () => {

@@ -31,6 +31,6 @@ export class TinyOutbox {
     }
     const all = Buffer.concat(parts);
     const buffer = all.buffer.slice(all.byteOffset, all.byteOffset + all.length) as ArrayBuffer;
-    return { kind: 'answers', buffer, length: all.length, spare: [] };
+    return { kind: 'answers', buffer, length: all.length };
   }
 }

@@ -213,7 +213,7 @@ export class RigLane {
       hasTrail: true,
       cacheConnection: CACHE,
       randomHex: (bytes) => random.hex(bytes),
-      emit: (message, transfer) => this.hear(structuredClone(message, { transfer: transfer ?? [] })),
+      emit: (message) => this.hear(structuredClone(message)),
       onProgress: () => void this.progress++,
       mainHeartbeat: () => (this.mainStands ? this.heartbeat : ++this.heartbeat),
     });

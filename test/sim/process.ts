@@ -253,7 +253,7 @@ export class SimProcess implements Station {
       requestTimeoutMs,
       hasTrail: true,
       randomHex: (bytes) => random.hex(bytes),
-      emit: (message, transfer) => this.#emit(index, message, transfer ?? []),
+      emit: (message) => this.#emit(index, message),
       onProgress: () => void this.lanes[index].progress++,
       mainHeartbeat: () => this.front.sweeps,
     });
@@ -322,8 +322,9 @@ export class SimProcess implements Station {
     this.#scheduler.after(to.inboxAt - this.#scheduler.now, `${to.domain.name} ${what}`, run, to.domain);
   }
 
-  /** The lane loses the buffers that it transfers, as between real threads. */
-  #emit(index: number, message: LaneMessage, transfer: ArrayBuffer[]): void {
+  /** The lane loses the buffers of answers: between real threads they are used again at once. */
+  #emit(index: number, message: LaneMessage): void {
+    const transfer = message.kind === 'answers' ? [message.buffer] : [];
     const moved = structuredClone(message, { transfer });
     const from = this.lanes[index];
     from.outboxAt = Math.max(from.outboxAt, this.#scheduler.now + this.#hop());

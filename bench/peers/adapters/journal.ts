@@ -1,5 +1,4 @@
 /** The ceiling: nothing but commits of journal entries of Holdfast's bytes, from the load process straight to etcd. No sockets, no locks, no decisions. */
-import { LIMITS } from '../../../src/limits.ts';
 import { openEtcdStore } from '../../../src/shard/etcd/store.ts';
 import { Cluster } from '../../../test/servers/cluster.ts';
 import { Chain, type Arrivals } from '../../ceiling/chain.ts';
@@ -42,16 +41,11 @@ class JournalClient implements LockClient, Arrivals {
   readonly #chain: Chain;
   readonly #locks: number;
   readonly #waiting = new Map<number, { resolve(): void; reject(error: unknown): void }>();
-  readonly #compaction: NodeJS.Timeout;
 
   constructor(endpoint: string, shape: Shape) {
     const store = openEtcdStore({ name: 's0', engine: 'etcd', endpoints: [endpoint], weight: 1 });
     this.#locks = shape.locksPerBlock;
     this.#chain = new Chain(store, this);
-    this.#compaction = setInterval(
-      () => this.#chain.compact().catch((error: unknown) => this.failed(error)),
-      LIMITS.compactEveryMs,
-    );
   }
 
   begin(): Promise<void> {
@@ -70,7 +64,6 @@ class JournalClient implements LockClient, Arrivals {
   }
 
   async close(): Promise<void> {
-    clearInterval(this.#compaction);
     await this.#chain.end();
   }
 

@@ -46,11 +46,11 @@ spec:
             - --initial-advertise-peer-urls=http://$(NAME).$(SHARD):2380
             - --initial-cluster=$(SHARD)-0=http://$(SHARD)-0.$(SHARD):2380,$(SHARD)-1=http://$(SHARD)-1.$(SHARD):2380,$(SHARD)-2=http://$(SHARD)-2.$(SHARD):2380
             - --initial-cluster-token=$(SHARD)
-            # Holdfast compacts every two seconds, and etcd would log it each time.
+            # Holdfast compacts every few seconds, and etcd would log it each time.
             - --log-level=warn
             - --quota-backend-bytes=8589934592
-            - --compaction-batch-limit=10000
-            - --compaction-sleep-interval=1ms
+            - --compaction-batch-limit=500
+            - --compaction-sleep-interval=5ms
           env:
             - name: NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }

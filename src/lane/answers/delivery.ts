@@ -39,7 +39,7 @@ export interface DeliveryHost {
   slotOf(slot: number, shard: number): Slot | undefined;
   /** The lane is to call `expire` for the row at `at`. */
   scheduleExpiry(slot: Slot, row: number, at: number): void;
-  emit(message: LaneMessage, transfer: ArrayBuffer[]): void;
+  emit(message: LaneMessage): void;
   readonly counters: LaneCounters;
   readonly buffers: Buffers;
 }
@@ -258,8 +258,7 @@ export class Delivery {
     }
     this.firstRunOf.clear();
     this.lastRunOf.clear();
-    const spare = this.host.buffers.surplus();
-    this.host.emit({ kind: 'answers', buffer, length: at, spare }, [buffer, ...spare]);
+    this.host.emit({ kind: 'answers', buffer, length: at });
   }
 }
 

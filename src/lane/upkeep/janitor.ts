@@ -58,7 +58,7 @@ export class Janitor {
     if (!isOldest) return;
     if (now - this.compactedAt > LIMITS.compactEveryMs) {
       this.compactedAt = now;
-      await this.compactor.compact();
+      void this.compactor.compact();
     }
     const sweepEveryMs = this.space.state === 'enough' ? LIMITS.sweepEveryMs : LIMITS.statusEveryMs;
     if (recordsAreCurrent && now - this.sweptAt > sweepEveryMs) {

@@ -7,7 +7,7 @@
  *   TxnRequest         { compare=1* success=2* failure=3* }     RequestOp  { request_range=1 }
  *   Compare            { target=2 key=3 mod_revision=6 }        target MOD = 2, result EQUAL = 0
  *   TxnResponse        { header=1 succeeded=2 responses=3* }    ResponseOp { response_range=1 }
- *   CompactionRequest  { revision=1 }
+ *   CompactionRequest  { revision=1 physical=2 }
  *   LeaseGrantRequest  { TTL=1 }         LeaseGrantResponse { header=1 ID=2 error=4 }
  *   LeaseRevokeRequest { ID=1 }          MoveLeaderRequest { targetID=1 }
  *   WatchRequest       { create_request=1 { key=1 range_end=2 start_revision=3 } }
@@ -103,7 +103,7 @@ function entriesOf(response: WireReader): readonly KeyValue[] {
 }
 
 export function encodeCompaction(revision: number): Uint8Array {
-  return message([1, revision]);
+  return message([1, revision], [2, true]);
 }
 
 export function encodeLeaseGrant(seconds: number): Uint8Array {

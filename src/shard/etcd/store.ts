@@ -1,5 +1,6 @@
 /** `ShardStore` over an etcd cluster (3.4 – 3.6). All calls use one connection (channel.ts), watches their own. */
 import type { ShardSettings } from '../../config/shards.ts';
+import { LIMITS } from '../../limits.ts';
 import { ShardError } from '../store.ts';
 import type {
   Commit,
@@ -28,6 +29,7 @@ import {
   encodeCommit,
   encodeConfirm,
   encodeEmpty,
+  grpcPieces,
 } from './messages.ts';
 import { Method } from './methods.ts';
 import { NearReader } from './near-reader.ts';
@@ -58,6 +60,8 @@ export class EtcdStore implements ShardStore {
   /** From the settings, because etcd 3.4 and 3.5 do not report it. */
   readonly #quotaBytes: number;
   readonly #channel: Channel;
+  /** A call that takes too long ends its connection, which must not be that of the commits. */
+  readonly #compactions: Channel;
   readonly #watches = new Set<EtcdWatch>();
   readonly #pages = new PageSizer();
   readonly leader: EtcdLeader | undefined;
@@ -73,6 +77,7 @@ export class EtcdStore implements ShardStore {
     this.#channel = new Channel(access, access.limits.commitTimeoutMs, (url) => {
       for (const watch of this.#watches) watch.endpointLost(url);
     });
+    this.#compactions = new Channel(access, access.limits.commitTimeoutMs);
     this.leader = byRegion && new EtcdLeader(access, this.#channel.login, byRegion);
   }
 
@@ -188,24 +193,23 @@ export class EtcdStore implements ShardStore {
   }
 
   revokeLease(lease: string): Promise<void> {
-    return this.#askUnless('requested lease not found', Method.leaseRevoke, encodeLeaseRevoke(lease));
+    const call = this.#channel.ask(
+      'repeatable',
+      Method.leaseRevoke,
+      encodeLeaseRevoke(lease),
+      () => undefined,
+    );
+    return unless('requested lease not found', call);
   }
 
   compact(revision: number): Promise<void> {
-    return this.#askUnless(
-      'required revision has been compacted',
-      Method.compact,
-      encodeCompaction(revision),
+    const pieces = grpcPieces(encodeCompaction(revision));
+    const call = this.#compactions.run(
+      'repeatable',
+      this.#access.limits.callTimeoutMs,
+      ({ session, token }) => session.call(Method.compact, token, pieces, LIMITS.compactionMsMax),
     );
-  }
-
-  /** Makes a call, and ignores a failure with `already` in its text: there was nothing left to do. */
-  async #askUnless(already: string, path: string, request: Uint8Array): Promise<void> {
-    try {
-      await this.#channel.ask('repeatable', path, request, () => undefined);
-    } catch (error) {
-      if (!(error instanceof ShardError) || !error.message.includes(already)) throw error;
-    }
+    return unless('required revision has been compacted', call);
   }
 
   async close(): Promise<void> {
@@ -213,5 +217,15 @@ export class EtcdStore implements ShardStore {
     for (const watch of this.#watches) watch.close();
     this.#watches.clear();
     this.#channel.close();
+    this.#compactions.close();
+  }
+}
+
+/** Ignores a failure with `already` in its text: there was nothing left to do. */
+async function unless(already: string, call: Promise<unknown>): Promise<void> {
+  try {
+    await call;
+  } catch (error) {
+    if (!(error instanceof ShardError) || !error.message.includes(already)) throw error;
   }
 }

@@ -122,7 +122,7 @@ describe('requests', () => {
           request_union: 'create_request',
           create_request: { key: Buffer.from(from), range_end: Buffer.from(to), start_revision: String(at) },
         });
-        expect(read('KV', 'Compact', encodeCompaction(at))).toEqual({ revision: String(at) });
+        expect(read('KV', 'Compact', encodeCompaction(at))).toEqual({ revision: String(at), physical: true });
         expect(read('Lease', 'LeaseGrant', encodeLeaseGrant(at))).toEqual({ TTL: String(at) });
         expect(read('Lease', 'LeaseRevoke', encodeLeaseRevoke(ID))).toEqual({ ID });
         expect(read('Maintenance', 'MoveLeader', encodeMoveLeader(member))).toEqual({
