@@ -37,6 +37,24 @@ const OPTIONAL = ['bufferutil', 'utf-8-validate'];
 /** CommonJS modules in the bundle call it for Node's own ones. */
 const REQUIRE = `import { createRequire as requireFrom } from 'node:module'; const require = requireFrom(import.meta.url);`;
 
+/** @type {import('esbuild').BuildOptions} */
+const AS_MODULES = { format: 'esm', splitting: true, banner: { js: REQUIRE } };
+
+/**
+ * One function in a module. V8 assumes that the variables and functions at the top of a module may
+ * change, and checks them at each use: in a function a lane needs 9 % less processor time.
+ * It can't load parts of itself later, or packages that are ES modules.
+ *
+ * @type {import('esbuild').BuildOptions}
+ */
+const AS_FUNCTION = {
+  format: 'iife',
+  globalName: 'entry',
+  define: { 'import.meta.url': 'bundleUrl' },
+  banner: { js: `${REQUIRE} const bundleUrl = import.meta.url;` },
+  footer: { js: 'export default entry.default;' },
+};
+
 /**
  * Modules find files by their own address, so each keeps the one that it has without the bundle.
  *
@@ -79,12 +97,10 @@ export async function bundleProgram(root, dist) {
       // File names are hashes that include the paths from here, so no other folder counts.
       absWorkingDir: dist,
       bundle: true,
-      splitting: true,
-      format: 'esm',
+      ...(file === 'lane/worker.js' ? AS_FUNCTION : AS_MODULES),
       platform: 'node',
       target: 'node20',
       external: [...Object.keys(packages).filter((one) => !BUNDLED.includes(one)), ...OPTIONAL],
-      banner: { js: REQUIRE },
       // It comes first in each thread.
       inject: [join(dist, 'stack-traces.js')],
       // Less to read at each start. Names stay, for stack traces.

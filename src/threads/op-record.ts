@@ -18,7 +18,9 @@
  * ends with the client's address for the audit trail, and its length (u8).
  */
 import { type Op, OpFlag } from '../op.ts';
+import { copyBytes } from '../protocol/bytes.ts';
 import { OP_MORE_BYTES, readOpMore, writeOpMore } from '../protocol/op-more.ts';
+import { copyWords, viewOf } from '../words.ts';
 
 const RECORD_HEAD_BYTES = 45;
 const HAS_MORE = 0x80;
@@ -77,24 +79,26 @@ export function writeRecord(batch: BatchBytes, op: Op): void {
   view.setUint16(at + 40, op.ownerLength, true);
   view.setUint16(at + 42, op.metadataLength, true);
   view.setUint8(at + 44, op.tokenLength);
+  const source = viewOf(op.bytes);
   let to = at + RECORD_HEAD_BYTES;
-  to = copy(op.bytes, op.keyAt, op.keyLength, bytes, to);
-  to = copy(op.bytes, op.tokenAt, op.tokenLength, bytes, to);
-  to = copy(op.bytes, op.ownerAt, op.ownerLength, bytes, to);
-  to = copy(op.bytes, op.metadataAt, op.metadataLength, bytes, to);
+  to = copyWords(source, op.keyAt, op.keyLength, view, to);
+  to = copyWords(source, op.tokenAt, op.tokenLength, view, to);
+  if (op.ownerLength > 0) to = copyWords(source, op.ownerAt, op.ownerLength, view, to);
+  if (op.metadataLength > 0) to = copyWords(source, op.metadataAt, op.metadataLength, view, to);
   if (!isPlain) to = writeMore(batch, op, to);
   if (hasAddress) {
-    to = copy(op.addressBytes, op.addressAt, op.addressLength, bytes, to);
+    to = copyBytes(op.addressBytes, op.addressAt, op.addressLength, bytes, to);
     bytes[to++] = op.addressLength;
   }
   view.setUint16(at, to - at, true);
   batch.length = to;
 }
 
-function writeMore({ bytes, view }: BatchBytes, op: Op, at: number): number {
-  let to = copy(op.bytes, op.sessionAt, op.sessionLength, bytes, at);
-  to = copy(op.bytes, op.principalAt, op.principalLength, bytes, to);
-  to = copy(op.bytes, op.batchAt, op.batchLength, bytes, to);
+function writeMore({ view }: BatchBytes, op: Op, at: number): number {
+  const source = viewOf(op.bytes);
+  let to = copyWords(source, op.sessionAt, op.sessionLength, view, at);
+  to = copyWords(source, op.principalAt, op.principalLength, view, to);
+  to = copyWords(source, op.batchAt, op.batchLength, view, to);
   writeOpMore(view, to, op);
   return to + OP_MORE_BYTES;
 }
@@ -146,10 +150,4 @@ export function readRecord(batch: BatchBytes, at: number, op: Op): number {
   }
   if (kind & HAS_MORE) readOpMore(view, end - OP_MORE_BYTES, op.metadataAt + op.metadataLength, op);
   return next;
-}
-
-/** A loop, because for the 10–40 bytes of a name it is several times faster than `set` of a `subarray`. */
-function copy(from: Uint8Array, at: number, length: number, to: Uint8Array, toAt: number): number {
-  for (let i = 0; i < length; i++) to[toAt + i] = from[at + i];
-  return toAt + length;
 }

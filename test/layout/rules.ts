@@ -17,12 +17,13 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   clock: [],
   op: [],
   version: [],
+  words: [],
   'stack-traces': [],
   log: ['ecs'],
   ecs: ['limits', 'version'],
 
   // Pure: handed `now`, does no I/O.
-  lock: ['errors', 'limits', 'op'],
+  lock: ['errors', 'limits', 'op', 'words'],
   protocol: ['errors', 'limits', 'op'],
   config: ['errors', 'limits'],
   metrics: ['errors', 'limits', 'op'],
@@ -38,6 +39,7 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'shard',
     'slots',
     'threads/refused',
+    'words',
   ],
 
   // The one interface; the engines behind it; what opens the one that is set.
@@ -66,11 +68,13 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'config',
     'limits',
     'op',
+    'protocol/bytes',
     'protocol/op-more',
     'shard/outage',
     'slots/home-plan',
     'slots/records',
     'slots/shards-plan',
+    'words',
   ],
 
   // Answers cached reads. It knows the owners of locks only by what main.ts hands it.
@@ -104,6 +108,7 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'slots',
     'threads',
     'traces',
+    'words',
   ],
 
   // What others import: knows nothing of the server, whose code it must not carry along.

@@ -34,6 +34,7 @@ import { OpenSpans } from './open-spans.ts';
 import type { SocketWriter } from './socket-writer.ts';
 import type { Traces } from '../../traces/traces.ts';
 import { Freshness, type Stalls } from '../stalls.ts';
+import { viewOf } from '../../words.ts';
 
 /** The id in an answer that refuses a whole frame. */
 export const NO_ID = 0xffff_ffff;
@@ -109,7 +110,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
       return this.refuseFrame('too_large', `a frame must have at most ${LIMITS.frameBytesMax} bytes`, 1009);
     }
     const bytes = new Uint8Array(message);
-    const view = new DataView(message);
+    const view = viewOf(bytes);
     const count = countRequests(view, bytes.length);
     if (count < 0)
       return this.refuseFrame(

@@ -5,6 +5,7 @@
  * A reader trusts no input. For any bytes it either returns values within the bounds of
  * the format or throws a JournalError.
  */
+import { copyWords } from '../../words.ts';
 
 /** A varint has 7 bits per byte, so 2^53 − 1 takes 8 bytes. */
 const VARINT_BYTES_MAX = 8;
@@ -25,8 +26,10 @@ export class JournalError extends Error {
 export class ByteWriter {
   readonly bytes: Uint8Array;
   at: number;
+  private readonly view: DataView;
 
   constructor(bytes: Uint8Array, at: number) {
+    this.view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     this.bytes = bytes;
     this.at = at;
   }
@@ -36,12 +39,8 @@ export class ByteWriter {
   }
 
   u32(value: number): void {
-    const { bytes, at } = this;
-    bytes[at] = value;
-    bytes[at + 1] = value >>> 8;
-    bytes[at + 2] = value >>> 16;
-    bytes[at + 3] = value >>> 24;
-    this.at = at + 4;
+    this.view.setUint32(this.at, value, true);
+    this.at += 4;
   }
 
   /** Writes an integer from 0 to 2^53 − 1. */
@@ -65,6 +64,11 @@ export class ByteWriter {
     const { bytes, at } = this;
     for (let i = 0; i < length; i++) bytes[at + i] = from[fromAt + i];
     this.at = at + length;
+  }
+
+  /** The same from a view, which is faster. */
+  copyWords(from: DataView, fromAt: number, length: number): void {
+    this.at = copyWords(from, fromAt, length, this.view, this.at);
   }
 }
 
@@ -100,6 +104,22 @@ export class ByteReader {
 
   /** Reads an integer from `min` to `max`. It must be encoded with the fewest possible bytes. */
   varint(what: string, min: number, max: number): number {
+    const { bytes, at } = this;
+    // Nearly all have up to three bytes.
+    if (at + 3 > this.end) return this.anyVarint(what, min, max);
+    let last = bytes[at];
+    let value = last & 0x7f;
+    let length = 1;
+    for (; last >= 0x80 && length < 3; length++) {
+      last = bytes[at + length];
+      value |= (last & 0x7f) << (7 * length);
+    }
+    if (last >= 0x80 || last === 0 || value < min || value > max) return this.anyVarint(what, min, max);
+    this.at = at + length;
+    return value;
+  }
+
+  private anyVarint(what: string, min: number, max: number): number {
     const from = this.at;
     let value = 0;
     let scale = 1;

@@ -167,7 +167,7 @@ export class EffectWriter extends ByteWriter {
     if (!withMetadata) return;
     const length = claims.metadataLength(row);
     this.varint(length);
-    this.copy(claims.bytes, claims.metadataAt(row), length);
+    this.copyWords(claims.arena.view, claims.metadataAt(row), length);
   }
 
   ended(slot: Slot, row: number, reason: EndReason): void {

@@ -137,10 +137,10 @@ export function writeClaim(writer: ByteWriter, slot: Slot, row: number): void {
   if (ownerLength > 0) writer.varint(ownerLength);
   if (metadataLength > 0) writer.varint(metadataLength);
   if (more !== 0) writeMore(writer, slot, row, more);
-  writer.copy(claims.bytes, claims.keyAt(row), keyLength + tokenLength + ownerLength);
-  writer.copy(claims.bytes, claims.metadataAt(row), metadataLength);
+  writer.copyWords(claims.arena.view, claims.keyAt(row), keyLength + tokenLength + ownerLength);
+  writer.copyWords(claims.arena.view, claims.metadataAt(row), metadataLength);
   if (more & MoreFlag.principal)
-    writer.copy(claims.bytes, claims.principalAt(row), claims.principalLength(row));
+    writer.copyWords(claims.arena.view, claims.principalAt(row), claims.principalLength(row));
 }
 
 function writeMore(writer: ByteWriter, slot: Slot, row: number, more: number): void {
@@ -204,7 +204,7 @@ export function writeStub(writer: ByteWriter, { claims }: Slot, row: number): vo
   writer.varint(keyLength);
   if (ownerLength > 0) writer.varint(ownerLength);
   if (principalLength > 0) writer.varint(principalLength);
-  writer.copy(claims.bytes, claims.keyAt(row), keyLength + ownerLength + principalLength);
+  writer.copyWords(claims.arena.view, claims.keyAt(row), keyLength + ownerLength + principalLength);
 }
 
 export function readStub(reader: ByteReader, flags: number, into: ClaimRecord): void {

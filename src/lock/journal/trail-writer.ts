@@ -219,8 +219,8 @@ export class TrailWriter {
     if (ownerLength > 0) out.varint(ownerLength);
     if (principalLength > 0) out.u8(principalLength);
     if (more === 0) {
-      out.copy(claims.bytes, claims.keyAt(row), keyLength);
-      out.copy(claims.bytes, claims.ownerAt(row), ownerLength + principalLength);
+      out.copyWords(claims.arena.view, claims.keyAt(row), keyLength);
+      out.copyWords(claims.arena.view, claims.ownerAt(row), ownerLength + principalLength);
     } else this.writeMore(slot, row, more, why, op);
     this.sealIfFull();
   }
@@ -246,7 +246,6 @@ export class TrailWriter {
   private writeMore(slot: Slot, row: number, more: number, why: TrailWhy, op: Op | undefined): void {
     const { claims } = slot;
     const { out } = this;
-    const { bytes } = claims;
     const session = claims.stub(row);
     const id = session === 0 ? 0 : idOffset(slot, session);
     const idLength = session === 0 ? 0 : claims.keyLength(session) - id;
@@ -256,9 +255,13 @@ export class TrailWriter {
     if (more & TrailMore.reason) out.varint(op!.metadataLength);
     if (more & TrailMore.by) out.u8(op!.principalLength);
     if (more & TrailMore.address) out.u8(this.op!.addressLength);
-    out.copy(bytes, claims.keyAt(row), claims.keyLength(row));
-    out.copy(bytes, claims.ownerAt(row), claims.ownerLength(row) + claims.principalLength(row));
-    if (more & TrailMore.session) out.copy(bytes, claims.keyAt(session) + id, idLength);
+    out.copyWords(claims.arena.view, claims.keyAt(row), claims.keyLength(row));
+    out.copyWords(
+      claims.arena.view,
+      claims.ownerAt(row),
+      claims.ownerLength(row) + claims.principalLength(row),
+    );
+    if (more & TrailMore.session) out.copyWords(claims.arena.view, claims.keyAt(session) + id, idLength);
     if (more & TrailMore.reason) out.copy(op!.bytes, op!.metadataAt, op!.metadataLength);
     if (more & TrailMore.by) out.copy(op!.bytes, op!.principalAt, op!.principalLength);
     if (more & TrailMore.address) out.copy(this.op!.addressBytes, this.op!.addressAt, this.op!.addressLength);

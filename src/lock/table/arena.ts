@@ -53,6 +53,7 @@ const BASE_MAX = 2 ** 30;
 
 const NO_ARENA = new ArrayBuffer(RESERVED_UNITS * 8);
 const NO_BYTES = new Uint8Array(NO_ARENA);
+const NO_VIEW = new DataView(NO_ARENA);
 const NO_U32 = new Uint32Array(NO_ARENA);
 const NO_F64 = new Float64Array(NO_ARENA);
 
@@ -62,6 +63,7 @@ export class Arena extends RowIndex {
    * after an insert or setMetadata of any of its tables.
    */
   bytes = NO_BYTES;
+  view = NO_VIEW;
   u32 = NO_U32;
   f64 = NO_F64;
   /** The difference between a row's id and its position in the arena. */
@@ -180,9 +182,11 @@ export class Arena extends RowIndex {
   /**
    * Makes room at once for `times` as much as there is now. Growing step by step would copy
    * each row of a large arena some four times.
+   *
+   * @param growth by what factor the rows may grow after that: room that is never written costs no memory
    */
-  reserve(times: number): void {
-    const units = Math.ceil(this.top * times * RESERVED_SHARE);
+  reserve(times: number, growth = 1): void {
+    const units = Math.ceil(this.top * times * growth * RESERVED_SHARE);
     if (units > this.f64.length) this.resize(units);
     this.reserveIndex(times);
   }
@@ -205,12 +209,14 @@ export class Arena extends RowIndex {
     this.top = RESERVED_UNITS;
     this.freeLists = undefined;
     this.bytes = NO_BYTES;
+    this.view = NO_VIEW;
     this.u32 = NO_U32;
     this.f64 = NO_F64;
   }
 
   private setViews(arena: ArrayBuffer): void {
     this.bytes = new Uint8Array(arena);
+    this.view = new DataView(arena);
     this.u32 = new Uint32Array(arena);
     this.f64 = new Float64Array(arena);
   }

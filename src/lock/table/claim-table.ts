@@ -8,6 +8,7 @@
  * stubs, are found by their numbers. A timer that was set for an earlier row of a block
  * serves the next row (`timerAt`).
  */
+import { copyWords, equalWords, viewOf } from '../../words.ts';
 import { Arena, LENGTHS } from './arena.ts';
 import { BLOCK_CLASSES } from './block-classes.ts';
 import {
@@ -109,20 +110,29 @@ export class ClaimTable extends RowFields {
   }
 
   hasToken(row: number, bytes: Uint8Array, at: number, length: number): boolean {
-    return length === this.tokenLength(row) && equal(this.arena.bytes, this.tokenAt(row), bytes, at, length);
+    return (
+      length === this.tokenLength(row) &&
+      equalWords(this.arena.view, this.tokenAt(row), viewOf(bytes), at, length)
+    );
   }
 
   hasOwner(row: number, bytes: Uint8Array, at: number, length: number): boolean {
-    return length === this.ownerLength(row) && equal(this.arena.bytes, this.ownerAt(row), bytes, at, length);
+    return (
+      length === this.ownerLength(row) &&
+      equalWords(this.arena.view, this.ownerAt(row), viewOf(bytes), at, length)
+    );
   }
 
   hasPrincipal(row: number, bytes: Uint8Array, at: number, length: number): boolean {
     if (length !== this.principalLength(row)) return false;
-    return length === 0 || equal(this.arena.bytes, this.principalAt(row), bytes, at, length);
+    return length === 0 || equalWords(this.arena.view, this.principalAt(row), viewOf(bytes), at, length);
   }
 
   hasKey(row: number, bytes: Uint8Array, at: number, length: number): boolean {
-    return length === this.keyLength(row) && equal(this.arena.bytes, this.keyAt(row), bytes, at, length);
+    return (
+      length === this.keyLength(row) &&
+      equalWords(this.arena.view, this.keyAt(row), viewOf(bytes), at, length)
+    );
   }
 
   /** All rows of every kind, in no particular order. The table must not change during the iteration. */
@@ -140,7 +150,7 @@ export class ClaimTable extends RowFields {
     const texts = from.keyLength + from.tokenLength + from.ownerLength + from.principalLength;
     const { arena } = this;
     const at = arena.allocateBlock(HEAD_BYTES + texts + (flags & WITH_WORDS ? WORDS_BYTES : 0), 0);
-    const { bytes, u32, f64 } = arena;
+    const { bytes, view, u32, f64 } = arena;
     const marked = from.principalLength > 0 ? flags | RowFlag.principal : flags;
     f64[at] = number;
     f64[at + PROMISED] = 0;
@@ -154,11 +164,12 @@ export class ClaimTable extends RowFields {
     u32[2 * at + GRANTED] = 0;
     bytes[8 * at + TOKEN_LENGTH] = from.tokenLength;
     bytes[8 * at + PRINCIPAL_LENGTH] = from.principalLength;
+    const source = viewOf(from.bytes);
     let to = 8 * at + HEAD_BYTES;
-    to = copy(from.bytes, from.keyAt, from.keyLength, bytes, to);
-    to = copy(from.bytes, from.tokenAt, from.tokenLength, bytes, to);
-    to = copy(from.bytes, from.ownerAt, from.ownerLength, bytes, to);
-    copy(from.bytes, from.principalAt, from.principalLength, bytes, to);
+    to = copyWords(source, from.keyAt, from.keyLength, view, to);
+    to = copyWords(source, from.tokenAt, from.tokenLength, view, to);
+    if (from.ownerLength > 0) to = copyWords(source, from.ownerAt, from.ownerLength, view, to);
+    if (from.principalLength > 0) copyWords(source, from.principalAt, from.principalLength, view, to);
     const row = arena.base + at;
     if (flags & WITH_WORDS) this.setWords(row, stub, batch, from.limit);
     arena.indexRow(this.cell(flags & RowFlag.byNumber ? number : from.hash), row);
@@ -179,7 +190,7 @@ export class ClaimTable extends RowFields {
     arena.u32[2 * at + METADATA] = block;
     arena.u32[2 * at + MORE] |= length;
     arena.bytes[8 * at + METADATA_CLASS] = arena.allocatedClass;
-    copy(from, fromAt, length, arena.bytes, 8 * block);
+    copyWords(viewOf(from), fromAt, length, arena.view, 8 * block);
     this.textBytes += length;
   }
 
@@ -344,17 +355,4 @@ export class ClaimTable extends RowFields {
     u32[2 * at + MORE] &= ~0xffff;
     this.textBytes -= length;
   }
-}
-
-function equal(a: Uint8Array, aAt: number, b: Uint8Array, bAt: number, length: number): boolean {
-  for (let i = 0; i < length; i++) {
-    if (a[aAt + i] !== b[bAt + i]) return false;
-  }
-  return true;
-}
-
-/** A loop, not `set` of a `subarray`: for the 10–40 bytes of a name it is several times faster. */
-function copy(from: Uint8Array, at: number, length: number, to: Uint8Array, toAt: number): number {
-  for (let i = 0; i < length; i++) to[toAt + i] = from[at + i];
-  return toAt + length;
 }

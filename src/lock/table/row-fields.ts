@@ -17,7 +17,7 @@
  * Rows that are bound to a stub, and rows of a semaphore, have three more words after
  * their texts, at the next multiple of 4: stub, batch, limit.
  *
- * Lengths are halves of 32-bit words, so that three views of the arena are enough. A
+ * Lengths are halves of 32-bit words, so that few views of the arena are enough. A
  * timer that was set for an earlier row of the block serves the next row (`timerAt`).
  * This layout exists only in memory; it is not a stored format.
  */
