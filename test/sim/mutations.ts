@@ -237,7 +237,7 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: 'times count for a term that the slot was not handed to',
     file: 'src/lane/ownership/recovery.ts',
-    find: 'const timed = direct && record.segments.every((segment) => segment.term === me.term);',
+    find: 'const timed = direct && !hasJournal;',
     replace: 'const timed = direct || record.segments.length > 0;',
     tests: 'test/lane/hand-over-faults.test.ts',
   },

@@ -31,7 +31,7 @@ import {
   type SlotRecord,
   termKey,
 } from '../../slots/records.ts';
-import { readCheckpoints } from './recovery.ts';
+import { CheckpointReads } from './checkpoint-reads.ts';
 import type { SeenMove, SlotView } from './slot-view.ts';
 import type { Term } from './term.ts';
 
@@ -102,7 +102,7 @@ export class MoveFinisher {
   private async create(to: ShardStore, move: Pending, movedRevision: number, lives: boolean): Promise<void> {
     const { slot, record } = move;
     const { checkpoint, epoch, term } = record;
-    const chunks = (await readCheckpoints(newestReader(this.store), [{ slot, record }])).get(slot) ?? [];
+    const chunks = await new CheckpointReads(newestReader(this.store), [move]).chunksOf(slot);
     // Somebody else has finished the move meanwhile.
     if (chunks.length !== (checkpoint?.chunks ?? 0)) return;
     const isAbsent = { key: slotKey(slot), modRevision: 0 };

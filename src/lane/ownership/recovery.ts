@@ -10,16 +10,15 @@ import { loadCheckpoint } from '../../lock/journal/checkpoint.ts';
 import { replayEntry } from '../../lock/journal/replay.ts';
 import { Slot } from '../../lock/slot.ts';
 import type { KeyValue, Page, Reader } from '../../shard/store.ts';
-import {
-  checkpointKey,
-  type CheckpointRef,
-  journalKey,
-  journalPrefix,
-  type Segment,
-  slotOfCheckpointKey,
-} from '../../slots/records.ts';
+import { journalKey, journalPrefix, type Segment } from '../../slots/records.ts';
 import { prefixEnd } from '../../shard/store.ts';
+import { CheckpointReads } from './checkpoint-reads.ts';
 import type { Claimed } from './takeover.ts';
+
+/** A journal gets as large as the checkpoints, and its effects are a little more than their records. */
+const JOURNAL_GROWTH = 2.5;
+/** From this size of checkpoints on it takes long to let an arena grow step by step. */
+const LARGE_BYTES = 16 * 1024;
 
 export interface Recovered {
   readonly claimed: Claimed;
@@ -40,82 +39,40 @@ export async function recover(
   claimed: readonly Claimed[],
   me: { term: string; endedKeepMs: number; now: () => number },
 ): Promise<Recovered[]> {
-  const checkpoints = await readCheckpoints(store, claimed);
+  const checkpoints = new CheckpointReads(store, claimed);
   let arena = new Arena();
-  const recovered = claimed.map((claim, i): Recovered => {
+  const recovered: Recovered[] = [];
+  for (const [i, claim] of claimed.entries()) {
     const { slot: number, record, direct } = claim;
+    const hasJournal = record.segments.some((segment) => segment.term !== me.term);
     if (i % SLOTS_PER_ARENA === 0) arena = new Arena();
     // After the first slot of an arena, the sizes of the checkpoints say how much the others need.
     if (i % SLOTS_PER_ARENA === 1) {
       const [first = 0, ...others] = claimed.slice(i - 1, i - 1 + SLOTS_PER_ARENA).map(checkpointBytesOf);
-      if (first > 0) arena.reserve(others.reduce((sum, bytes) => sum + bytes, first) / first);
+      if (first > 0)
+        arena.reserve(
+          others.reduce((sum, bytes) => sum + bytes, first) / first,
+          hasJournal && first > LARGE_BYTES ? JOURNAL_GROWTH : 1,
+        );
     }
     const slot = new Slot(number, me.endedKeepMs, arena);
-    const chunks = checkpoints.get(number) ?? [];
+    const chunks = await checkpoints.chunksOf(number);
     if (chunks.length !== (record.checkpoint?.chunks ?? 0)) {
       throw new RecoveryError(
         `slot ${number} has ${chunks.length} checkpoint chunks, but its record names ${record.checkpoint?.chunks ?? 0}`,
       );
     }
     // If journal entries follow the checkpoint, its times are older than their effects and don't count.
-    const timed = direct && record.segments.every((segment) => segment.term === me.term);
+    const timed = direct && !hasJournal;
     if (chunks.length > 0) loadCheckpoint(slot, chunks, me.now(), timed);
     const bytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
-    return { claimed: claim, slot, checkpointCounter: slot.counter, checkpointBytes: bytes };
-  });
+    recovered.push({ claimed: claim, slot, checkpointCounter: slot.counter, checkpointBytes: bytes });
+  }
   await replayJournals(store, recovered, me);
   return recovered;
 }
 
 const checkpointBytesOf = ({ record }: Claimed): number => record.checkpoint?.bytes ?? 0;
-
-/** Number of reads that run at the same time. */
-const PARALLEL_READS = 4;
-
-/** A slot, and the record that names its checkpoint. */
-interface Checkpointed {
-  readonly slot: number;
-  readonly record: { readonly checkpoint: CheckpointRef | null };
-}
-
-/** Returns the chunks of each checkpoint, by slot. */
-export async function readCheckpoints(
-  store: Pick<Reader, 'getMany'>,
-  claimed: readonly Checkpointed[],
-): Promise<Map<number, Uint8Array[]>> {
-  const chunks = new Map<number, Uint8Array[]>();
-  const groups = groupChunkKeys(claimed);
-  for (let at = 0; at < groups.length; at += PARALLEL_READS) {
-    const reads = groups.slice(at, at + PARALLEL_READS).map((keys) => store.getMany(keys));
-    for (const { key, value } of (await Promise.all(reads)).flat()) {
-      const slot = slotOfCheckpointKey(key);
-      const list = chunks.get(slot);
-      if (list === undefined) chunks.set(slot, [value]);
-      else list.push(value);
-    }
-  }
-  return chunks;
-}
-
-/** Groups the keys of all chunks so that one reply can carry each group. */
-function groupChunkKeys(claimed: readonly Checkpointed[]): string[][] {
-  const groups: string[][] = [];
-  let room = 0;
-  for (const { slot, record } of claimed) {
-    const { checkpoint } = record;
-    if (checkpoint === null) continue;
-    const bytes = Math.ceil(checkpoint.bytes / checkpoint.chunks);
-    for (let chunk = 0; chunk < checkpoint.chunks; chunk++) {
-      if (room < bytes || groups[groups.length - 1].length === LIMITS.txnOpsMax) {
-        groups.push([]);
-        room = LIMITS.pageBytesMax;
-      }
-      groups[groups.length - 1].push(checkpointKey(slot, checkpoint, chunk));
-      room -= bytes;
-    }
-  }
-  return groups;
-}
 
 async function replayJournals(
   store: Reader,
@@ -166,25 +123,26 @@ async function eachEntryInPages(
   to: string,
   visit: (entry: KeyValue) => void,
 ): Promise<void> {
-  let limit = 4;
-  for (let at = from; ;) {
-    let page: Page;
-    try {
-      page = await store.range(at, to, { limit });
-    } catch (error) {
-      // Entries differ in size by a factor of 10,000, so a page may be too large for one reply.
-      if (limit === 1) throw error;
-      limit = Math.ceil(limit / 8);
-      continue;
-    }
-    let bytes = 1;
-    for (const entry of page.entries) {
-      visit(entry);
-      bytes += entry.value.length;
-    }
-    if (!page.more || page.entries.length === 0) return;
-    at = `${page.entries[page.entries.length - 1].key}\0`;
-    const fits = Math.floor((page.entries.length * LIMITS.pageBytesMax) / bytes);
-    limit = Math.max(1, Math.min(fits, limit * 4, 1_000));
+  let next: Promise<Page> | undefined = readPage(store, from, to, 4);
+  while (next !== undefined) {
+    const { entries, more }: Page = await next;
+    const last = entries.at(-1);
+    const bytes = entries.reduce((sum, entry) => sum + entry.value.length, 1);
+    const fits = Math.floor((entries.length * LIMITS.pageBytesMax) / bytes);
+    const limit = Math.max(1, Math.min(fits, entries.length * 4, 1_000));
+    // The store reads the next page while this one is visited.
+    next = more && last !== undefined ? readPage(store, `${last.key}\0`, to, limit) : undefined;
+    next?.catch(() => undefined);
+    for (const entry of entries) visit(entry);
+  }
+}
+
+async function readPage(store: Reader, from: string, to: string, limit: number): Promise<Page> {
+  try {
+    return await store.range(from, to, { limit });
+  } catch (error) {
+    // Entries differ in size by a factor of 10,000, so a page may be too large for one reply.
+    if (limit === 1) throw error;
+    return readPage(store, from, to, Math.ceil(limit / 8));
   }
 }

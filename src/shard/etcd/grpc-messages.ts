@@ -19,16 +19,16 @@ export class GrpcMessages {
   /** How many of `#bytes` have arrived. The rest is for the message that they begin. */
   #length = 0;
 
-  /** The chunk belongs to this object from now on. */
+  /** Copies the chunk. */
   add(chunk: Uint8Array): void {
     if (this.#length === 0) {
-      this.#bytes = chunk;
+      this.#bytes = Buffer.from(chunk);
       this.#length = chunk.length;
       return;
     }
     const length = this.#length + chunk.length;
     if (length > this.#bytes.length) {
-      const bytes = new Uint8Array(Math.max(length, this.#messageEnd()));
+      const bytes = Buffer.allocUnsafe(Math.max(length, this.#messageEnd()));
       bytes.set(this.#bytes.subarray(0, this.#length));
       this.#bytes = bytes;
     }

@@ -25,7 +25,7 @@ export interface Receiver {
   readonly isOpen: boolean;
   /** Called with the headers of the answer, and with its trailers. */
   headers(get: (name: string) => string | undefined): void;
-  /** The chunk belongs to the receiver. False: the answer makes no sense, and the stream must be cancelled. */
+  /** The chunk is valid only during the call. False: the answer makes no sense, and the stream must be cancelled. */
   data(chunk: Uint8Array): boolean;
   /** The stream has ended. `isRefused`: the peer has certainly not processed the request. */
   closed(isRefused: boolean): void;

@@ -232,7 +232,7 @@ export class FrameConnection implements Transport {
       stream.received = 0;
     }
     frame.removePadding();
-    if (!stream.receiver.data(frame.payload())) this.#cancel(stream);
+    if (!stream.receiver.data(frame.bytes.subarray(frame.at, frame.end))) this.#cancel(stream);
     else if (frame.flags & Flag.endStream) this.#end(stream);
   }
 

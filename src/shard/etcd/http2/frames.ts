@@ -47,6 +47,8 @@ export class FrameReader {
   bytes: Uint8Array = NOTHING;
   at = 0;
   end = 0;
+  /** For a chunk that continues a frame. Used again, because most chunks of a large answer do. */
+  #joined = NOTHING;
   #next = 0;
   #isFirst = true;
 
@@ -57,7 +59,9 @@ export class FrameReader {
       this.bytes = chunk;
       return;
     }
-    this.bytes = new Uint8Array(rest.length + chunk.length);
+    const length = rest.length + chunk.length;
+    if (length > this.#joined.length) this.#joined = new Uint8Array(2 * length);
+    this.bytes = this.#joined.subarray(0, length);
     this.bytes.set(rest);
     this.bytes.set(chunk, rest.length);
   }
