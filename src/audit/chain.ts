@@ -13,7 +13,7 @@ import { readTrail, TrailKind, type TrailRecord, TrailWhy } from '../lock/journa
 import { Mode, MODE_NAMES } from '../op.ts';
 import { addressText } from './address.ts';
 import { EVENT_VERSION, type EventKind, hashOfEvent, PREVIOUS } from './event.ts';
-import { TextWriter } from './text-writer.ts';
+import { Phrase, TextWriter } from './text-writer.ts';
 
 /** Where the chain of a slot ends. */
 export interface Head {
@@ -79,6 +79,19 @@ const WHYS: Readonly<Record<TrailWhy, string | undefined>> = {
   [TrailWhy.expired]: 'expired',
 };
 
+/** What stands before the values that nearly every event has. */
+const BEFORE = {
+  slot: new Phrase('","slot":'),
+  number: new Phrase(',"number":'),
+  place: new Phrase(',"place":'),
+  lock: new Phrase(',"lock":'),
+  fencingToken: new Phrase(',"fencingToken":'),
+  ttlMs: new Phrase(',"ttlMs":'),
+  heldMs: new Phrase(',"heldMs":'),
+  address: new Phrase(',"address":"'),
+  previous: new Phrase(PREVIOUS),
+};
+
 /** Hashes of sessions, and texts of addresses, that are remembered; a map is cleared when it is full. */
 const TEXTS_MAX = 10_000;
 const SESSION_HASH_CHARACTERS = 16;
@@ -98,13 +111,13 @@ export class Chain {
   private changed = new Map<number, Head>();
   private readonly out = new TextWriter();
   /** What every event begins with. */
-  private readonly begin: string;
+  private readonly begin: Phrase;
 
   /** @param heads the last event of each slot that has one. The chain keeps them up to date */
   constructor(identity: ChainIdentity, heads: Map<number, Head>) {
     this.identity = identity;
     this.heads = heads;
-    this.begin = `{"version":${EVENT_VERSION},"id":"${identity.cluster}/`;
+    this.begin = new Phrase(`{"version":${EVENT_VERSION},"id":"${identity.cluster}/`);
   }
 
   /** Returns the heads that have changed since the last call. */
@@ -129,10 +142,10 @@ export class Chain {
   /** Returns the events of one entry that were not there before. @throws JournalError */
   add(shard: string, entry: Uint8Array): ChainedEvent[] {
     const events: ChainedEvent[] = [];
-    let time = '';
+    let time: Phrase | undefined;
     readTrail(entry, (record) => {
       const { slot, number, isUnfinished: unfinished } = record;
-      if (time === '') time = new Date(record.timeMs).toISOString();
+      time ??= new Phrase(`"time":"${new Date(record.timeMs).toISOString()}","event":"`);
       const before = this.heads.get(slot);
       if (before !== undefined && number <= before.number && !(before.unfinished && number === before.number))
         return;
@@ -158,7 +171,7 @@ export class Chain {
   }
 
   /** An event that no record has. */
-  private appendNote(note: Note, time: string, shard: string, unfinished: boolean): ChainedEvent {
+  private appendNote(note: Note, time: Phrase, shard: string, unfinished: boolean): ChainedEvent {
     const { out } = this;
     const { slot, number, place, event } = note;
     out.makeRoom(EVENT_BYTES_MAX + ESCAPED_BYTES_MAX * (note.shard?.length ?? 0));
@@ -174,7 +187,7 @@ export class Chain {
     return this.end({ slot, number, place, shard, unfinished }, from, membersFrom, about);
   }
 
-  private appendRecord(record: TrailRecord, place: number, time: string, shard: string): ChainedEvent {
+  private appendRecord(record: TrailRecord, place: number, time: Phrase, shard: string): ChainedEvent {
     const { out } = this;
     const { slot, number, kind, bytes, keyAt, keyLength, isUnfinished: unfinished } = record;
     const { ownerLength, principalLength, sessionLength, reasonLength, byLength } = record;
@@ -185,17 +198,17 @@ export class Chain {
     const isSession = kind === TrailKind.sessionOpened || kind === TrailKind.sessionEnded;
     const nameAt = this.writeNamespace(bytes, keyAt, keyLength);
     if (!isSession) {
-      out.ascii(',"lock":');
+      out.phrase(BEFORE.lock);
       out.quoted(bytes, nameAt, keyAt + keyLength - nameAt);
       if (kind !== TrailKind.queued && kind !== TrailKind.withdrawn) {
-        out.ascii(',"fencingToken":');
+        out.phrase(BEFORE.fencingToken);
         out.number(record.fencingToken);
       }
     }
     if (record.mode !== Mode.exclusive) out.ascii(`,"mode":"${MODE_NAMES[record.mode]}"`);
     if (record.limit > 0) out.ascii(`,"limit":${record.limit}`);
     if (record.ttlMs > 0) {
-      out.ascii(',"ttlMs":');
+      out.phrase(BEFORE.ttlMs);
       out.number(record.ttlMs);
     }
     const ownerAt = keyAt + keyLength;
@@ -213,7 +226,7 @@ export class Chain {
     if (reasonLength > 0) this.writeText(',"why":', bytes, reasonAt, reasonLength);
     else if (record.why !== TrailWhy.none) out.ascii(`,"why":"${WHYS[record.why]}"`);
     if (record.heldMs >= 0) {
-      out.ascii(',"heldMs":');
+      out.phrase(BEFORE.heldMs);
       out.number(record.heldMs);
     }
     const about = {
@@ -227,25 +240,23 @@ export class Chain {
   }
 
   /** Returns where the members begin. */
-  private writePlace(slot: number, number: number, place: number, time: string, event: EventKind): number {
+  private writePlace(slot: number, number: number, place: number, time: Phrase, event: EventKind): number {
     const { out } = this;
-    out.ascii(this.begin);
+    out.phrase(this.begin);
     out.number(slot);
-    out.ascii('/');
+    out.character('/');
     out.number(number);
-    out.ascii('/');
+    out.character('/');
     out.number(place);
     out.ascii('",');
     const membersFrom = out.at;
-    out.ascii('"time":"');
-    out.ascii(time);
-    out.ascii('","event":"');
+    out.phrase(time);
     out.ascii(event);
-    out.ascii('","slot":');
+    out.phrase(BEFORE.slot);
     out.number(slot);
-    out.ascii(',"number":');
+    out.phrase(BEFORE.number);
     out.number(number);
-    out.ascii(',"place":');
+    out.phrase(BEFORE.place);
     out.number(place);
     return membersFrom;
   }
@@ -273,14 +284,14 @@ export class Chain {
 
   private writeAddress(bytes: Uint8Array, at: number, length: number): void {
     const { out } = this;
-    out.ascii(',"address":"');
+    out.phrase(BEFORE.address);
     if (length === IPV4_BYTES)
       for (let i = 0; i < IPV4_BYTES; i++) {
-        if (i > 0) out.ascii('.');
+        if (i > 0) out.character('.');
         out.number(bytes[at + i]);
       }
     else out.ascii(this.textOfAddress(latin1(bytes, at, length)));
-    out.ascii('"');
+    out.character('"');
   }
 
   private end(
@@ -293,13 +304,13 @@ export class Chain {
     const { bytes, at: membersTo } = out;
     const previous = this.heads.get(slot)?.hash;
     if (previous !== undefined) {
-      out.ascii(PREVIOUS);
+      out.phrase(BEFORE.previous);
       out.ascii(previous);
-      out.ascii('"');
+      out.character('"');
     }
-    out.ascii('}');
+    out.character('}');
     const to = out.at;
-    this.setHead(slot, { number, place, unfinished, hash: hashOfEvent(bytes.subarray(from, to)), shard });
+    this.setHead(slot, { number, place, unfinished, hash: hashOfEvent(out.since(from)), shard });
     const { entry, keyAt, keyLength, principal, by } = about;
     return {
       slot,

@@ -53,7 +53,7 @@ export class RecordBatch {
     this.bytes[this.at++] = 0;
     this.varint(this.count++);
     this.varint(keyBytes);
-    this.at += this.bytes.write(other, this.at);
+    if (other !== '') this.at += this.bytes.write(other, this.at);
     // NUL is between namespace and name.
     for (let i = 0; i < keyLength; i++) this.bytes[this.at++] = entry[keyAt + i] || SLASH;
     this.varint(valueBytes);

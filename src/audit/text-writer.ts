@@ -3,6 +3,7 @@
  * leave hardly any garbage. Their hashes, the log and Kafka need the bytes anyway.
  */
 import { Buffer } from 'node:buffer';
+import { copyWords, viewOf } from '../words.ts';
 
 const CHUNK_BYTES = 1024 * 1024;
 const QUOTE = 0x22;
@@ -10,16 +11,46 @@ const BACKSLASH = 0x5c;
 const ZERO = 0x30;
 const INT_MAX = 2 ** 31 - 1;
 
+/** A text that is written again and again. Copying its bytes is several times faster than reading a string. */
+export class Phrase {
+  readonly view: DataView;
+  readonly length: number;
+
+  constructor(text: string) {
+    const bytes = Buffer.from(text);
+    this.view = viewOf(bytes);
+    this.length = bytes.length;
+  }
+}
+
 export class TextWriter {
+  private buffer = Buffer.allocUnsafeSlow(CHUNK_BYTES).buffer;
   /** Is replaced by another one when it is full, and never written again. */
-  bytes: Buffer = Buffer.allocUnsafe(CHUNK_BYTES);
+  bytes: Buffer = Buffer.from(this.buffer);
   at = 0;
+  private view = new DataView(this.buffer);
 
   /** To be called before a text: all of it stands in one buffer. */
   makeRoom(bytes: number): void {
     if (this.at + bytes <= this.bytes.length) return;
-    this.bytes = Buffer.allocUnsafe(Math.max(bytes, CHUNK_BYTES));
+    this.buffer = Buffer.allocUnsafeSlow(Math.max(bytes, CHUNK_BYTES)).buffer;
+    this.bytes = Buffer.from(this.buffer);
+    this.view = new DataView(this.buffer);
     this.at = 0;
+  }
+
+  /** What was written from offset `from` on. Faster than `subarray` of a Buffer. */
+  since(from: number): Uint8Array {
+    return new Uint8Array(this.buffer, from, this.at - from);
+  }
+
+  phrase({ view, length }: Phrase): void {
+    this.at = copyWords(view, 0, length, this.view, this.at);
+  }
+
+  /** @param character of ASCII */
+  character(character: string): void {
+    this.bytes[this.at++] = character.charCodeAt(0);
   }
 
   /** @param text of ASCII */

@@ -194,7 +194,7 @@ export class Front {
       shardOperations: dependencies.shardOperations,
       newRequestId: () => `${this.requestIdPrefix}-${(this.requestIds++).toString(36)}`,
       isDraining: () => this.restriction !== undefined,
-      restriction: () => this.restriction ?? overload?.restriction(),
+      restriction: (now) => this.restriction ?? overload?.restriction(now),
       originAllowed: (origin) =>
         settings.allowOrigins.includes(origin) || settings.allowOrigins.includes('*'),
       logError: (error, requestId) =>

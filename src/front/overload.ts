@@ -54,8 +54,7 @@ export class Overload {
   }
 
   /** Says which requests are refused now. To be asked for each frame. */
-  restriction(): Restriction | undefined {
-    const now = this.clock.now();
+  restriction(now = this.clock.now()): Restriction | undefined {
     let waitMs = 0;
     for (const lane of this.lanes) waitMs = Math.max(waitMs, lane.waitMs(now));
     if (waitMs <= LIMITS.overloadAcquiresMs) return undefined;

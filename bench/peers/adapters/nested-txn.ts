@@ -26,6 +26,13 @@ const TOKEN_BYTES = 16;
 const VERSION_TARGET = 0;
 const VALUE_TARGET = 3;
 
+/** With a key for each op, compactions in short steps would not keep up. */
+const SETTINGS = [
+  ['max-txn-ops', '4096'],
+  ['compaction-batch-limit', '10000'],
+  ['compaction-sleep-interval', '1ms'],
+] as const;
+
 export const NESTED_TXN: Peer = {
   key: 'nested-txn',
   name: 'nested Txn per batch',
@@ -38,7 +45,7 @@ export const NESTED_TXN: Peer = {
   locksPerBlock: LOCKS_PER_TXN,
   concurrencies: [1, 2, 4, 8],
   target: 5,
-  start: (folder) => startOneEtcd(folder, [['max-txn-ops', '4096']]),
+  start: (folder) => startOneEtcd(folder, SETTINGS),
 };
 
 class NestedTxnClient implements LockClient {

@@ -40,7 +40,7 @@ export interface HttpSettings extends TopContext, ActivityContext, ExchangeConte
   readonly audit: AuditAnswers | undefined;
   readonly shardOperations: ShardOperations;
   /** Set after SIGTERM: which requests are refused. */
-  restriction(): Restriction | undefined;
+  restriction(now?: number): Restriction | undefined;
   originAllowed(origin: string): boolean;
 }
 

@@ -51,7 +51,7 @@ export interface SocketContext {
   /** undefined: there are none. */
   readonly traces: Traces | undefined;
   /** Set after SIGTERM: which requests are refused. */
-  restriction(): Restriction | undefined;
+  restriction(now: number): Restriction | undefined;
 }
 
 const NO_TOKEN: Uint8Array = new Uint8Array(0);
@@ -128,11 +128,12 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   /** Carries out as many requests as the rate of the principal allows. */
   private admit(bytes: Uint8Array, view: DataView, count: number): void {
     const { identity } = this;
-    const admitted = identity.admit(count, this.context.clock.now());
-    if (admitted === count) return this.take(bytes, view, count);
+    const now = this.context.clock.now();
+    const admitted = identity.admit(count, now);
+    if (admitted === count) return this.take(bytes, view, count, now);
     let end = 0;
     for (let i = 0; i < admitted; i++) end += view.getUint16(end, true);
-    if (end > 0) this.take(bytes.subarray(0, end), view, admitted);
+    if (end > 0) this.take(bytes.subarray(0, end), view, admitted, now);
     this.refuseFrom(end, bytes, view, 'rate_limited', identity.rate.waitMs);
   }
 
@@ -257,10 +258,11 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     this.flushLater();
   }
 
-  private take(bytes: Uint8Array, view: DataView, count: number): void {
-    const { connections, routing, clock, coordinators, keyedTokens } = this.context;
-    const receivedAt = clock.now();
-    const restriction = this.freshness.mayBeStale(receivedAt) ? MAYBE_STALE : this.context.restriction();
+  private take(bytes: Uint8Array, view: DataView, count: number, receivedAt: number): void {
+    const { connections, routing, coordinators, keyedTokens } = this.context;
+    const restriction = this.freshness.mayBeStale(receivedAt)
+      ? MAYBE_STALE
+      : this.context.restriction(receivedAt);
     this.open += count;
     this.received += count;
     connections.open += count;

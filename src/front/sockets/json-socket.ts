@@ -127,7 +127,9 @@ export class JsonSocket implements Connection, RequestHost {
     if (this.identity.revoked) return this.writer.end(1008, this.identity.endReason);
     this.flushing = true;
     this.receivedAt = this.context.clock.now();
-    this.restriction = this.freshness.mayBeStale(this.receivedAt) ? MAYBE_STALE : this.context.restriction();
+    this.restriction = this.freshness.mayBeStale(this.receivedAt)
+      ? MAYBE_STALE
+      : this.context.restriction(this.receivedAt);
     this.take(message, isBinary);
     this.flush();
   }
