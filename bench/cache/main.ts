@@ -111,8 +111,8 @@ program
   .option('--rate <ops/s>', 'acquires and releases', Number, 20_000)
   .option('--reads <ops/s>', 'cached reads beside them; 0: none', Number, 2_000)
   .option('--read-names <n>', 'how many of the locks are read', Number, 512)
-  .option('--seconds <s>', 'of each turn', Number, 5)
-  .option('--turns <n>', 'with each, half of them in each order of starting', Number, 8)
-  .option('--warmup <s>', 'of each', Number, 10)
+  .option('--seconds <s>', 'of each turn', Number, 3)
+  .option('--turns <n>', 'with each, half of them in each order of starting', Number, 24)
+  .option('--warmup <s>', 'of each', Number, 20)
   .action((options: LocksOptions) => run((cluster) => locks(cluster, options))());
 await program.parseAsync();

@@ -31,6 +31,7 @@ import { LIMITS } from '../limits.ts';
 
 const REVISION_DIGITS = 16;
 const SINCE_DIGITS = 13;
+const ZERO = 0x30;
 export const ENTRY_HEAD_BYTES = REVISION_DIGITS + SINCE_DIGITS;
 
 /** Tags of a cluster's keys. Each server of a Redis cluster has many of them, so that they share the work. */
@@ -81,14 +82,29 @@ export function entryOf(
   end: number,
 ): Buffer {
   const entry = Buffer.allocUnsafe(ENTRY_HEAD_BYTES + end - at);
-  entry.write(digits(revision, REVISION_DIGITS) + digits(sinceMs, SINCE_DIGITS), 'latin1');
+  writeDigits(entry, 0, REVISION_DIGITS, revision);
+  writeDigits(entry, REVISION_DIGITS, ENTRY_HEAD_BYTES, sinceMs);
   entry.set(bytes.subarray(at, end), ENTRY_HEAD_BYTES);
   return entry;
 }
 
-/** Formats a revision or time so that the order of the texts is that of the numbers. */
-function digits(value: number, count: number): string {
-  return String(value).padStart(count, '0');
+/** Writes a revision or time with zeros in front, so that the order of the texts is that of the numbers. */
+function writeDigits(entry: Buffer, from: number, to: number, value: number): void {
+  for (let at = to - 1, rest = value; at >= from; at--) {
+    const next = Math.floor(rest / 10);
+    entry[at] = ZERO + (rest - 10 * next);
+    rest = next;
+  }
+}
+
+/** NaN: the entry is not from Holdfast. */
+function readDigits(entry: Buffer, from: number, to: number): number {
+  let value = 0;
+  for (let at = from; at < to; at++) {
+    const digit = entry[at] - ZERO;
+    value = digit >= 0 && digit <= 9 ? 10 * value + digit : NaN;
+  }
+  return value;
 }
 
 /** False if the entry only marks that the state has changed. */
@@ -97,9 +113,9 @@ export function hasState(entry: Buffer): boolean {
 }
 
 export function revisionOf(entry: Buffer): number {
-  return Number(entry.toString('latin1', 0, REVISION_DIGITS));
+  return readDigits(entry, 0, REVISION_DIGITS);
 }
 
 export function sinceOf(entry: Buffer): number {
-  return Number(entry.toString('latin1', REVISION_DIGITS, ENTRY_HEAD_BYTES));
+  return readDigits(entry, REVISION_DIGITS, ENTRY_HEAD_BYTES);
 }

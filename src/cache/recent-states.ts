@@ -16,9 +16,16 @@ export interface RecentState {
   readonly isOwn: boolean;
 }
 
+interface Kept extends RecentState {
+  entry: Buffer;
+  readonly addedAt: number;
+}
+
 export class RecentStates {
   /** By key, those that were added longest ago first. */
-  private readonly states = new Map<string, RecentState & { readonly addedAt: number }>();
+  private readonly states = new Map<string, Kept>();
+  /** When to look for old states next. */
+  private dropAt = 0;
 
   /** undefined: it isn't known, or has to be asked for again. */
   get(key: string, now: number): RecentState | undefined {
@@ -27,14 +34,14 @@ export class RecentStates {
     return state.isOwn || now - state.addedAt < LIMITS.cacheRecentMs ? state : undefined;
   }
 
-  add(key: string, state: RecentState, now: number): void {
-    this.dropOld(now);
+  add(key: string, { entry, since, isOwn }: RecentState, now: number): void {
+    if (now >= this.dropAt) this.dropOld(now);
     const known = this.states.get(key);
-    const isLate = known !== undefined && revisionOf(known.entry) > revisionOf(state.entry);
+    const isLate = known !== undefined && revisionOf(known.entry) > revisionOf(entry);
     const isFull = known === undefined && this.states.size >= LIMITS.cacheRecentNamesMax;
     if (isLate || isFull) return;
     this.states.delete(key);
-    if (hasState(state.entry)) this.states.set(key, { ...state, addedAt: now });
+    if (hasState(entry)) this.states.set(key, { entry, since, isOwn, addedAt: now });
   }
 
   /** A lane of this process has changed the lock: the state that is known has ended. */
@@ -42,11 +49,13 @@ export class RecentStates {
     const known = this.states.get(key);
     if (known === undefined || revisionOf(known.entry) >= revisionOf(entry)) return;
     // The new state was true later than the old one.
-    if (hasState(entry)) this.states.set(key, { ...known, entry });
+    if (hasState(entry)) known.entry = entry;
     else this.states.delete(key);
   }
 
+  /** Not with each new state: the iteration begins with a walk over all that were deleted. */
   private dropOld(now: number): void {
+    this.dropAt = now + LIMITS.cacheRecentMs;
     for (const [key, { addedAt }] of this.states) {
       if (now - addedAt < LIMITS.cacheRenewMs) return;
       this.states.delete(key);

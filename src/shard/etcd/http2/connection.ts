@@ -53,6 +53,9 @@ export class FrameConnection implements Transport {
   readonly #frames = new FrameReader();
   /** The beginning of the headers for each path, with the last token. */
   readonly #heads = new Map<string, { readonly token: string; readonly bytes: Uint8Array }>();
+  /** The header for the last time-out, and the last headers that came: they are the same for all commits. */
+  #timeout: { readonly ms: number; readonly bytes: Uint8Array } | undefined;
+  #decoded: { readonly bytes: Uint8Array; readonly headers: ReadonlyMap<string, string> } | undefined;
   readonly #streams = new Map<number, RequestStream>();
   #waiting: RequestStream[] = [];
   #nextId: number;
@@ -102,7 +105,7 @@ export class FrameConnection implements Transport {
   request({ path, token, timeoutMs, pieces }: Request, receiver: Receiver): void {
     if (!this.isOpen) throw new Error('the connection accepts no more calls');
     const head = [this.#head(path, token)];
-    if (timeoutMs !== undefined) head.push(encodeHeader('grpc-timeout', timeoutText(timeoutMs)));
+    if (timeoutMs !== undefined) head.push(this.#timeoutHeader(timeoutMs));
     this.#waiting.push(new RequestStream(receiver, head, pieces, timeoutMs === undefined));
     this.#openStreams();
     this.#out.flush();
@@ -144,6 +147,12 @@ export class FrameConnection implements Transport {
     const bytes = encodeHeaders(headersOf(this.#endpoint, path, token));
     this.#heads.set(path, { token, bytes });
     return bytes;
+  }
+
+  #timeoutHeader(ms: number): Uint8Array {
+    if (this.#timeout?.ms !== ms)
+      this.#timeout = { ms, bytes: encodeHeader('grpc-timeout', timeoutText(ms)) };
+    return this.#timeout.bytes;
   }
 
   /** Opens as many of the waiting streams as the peer allows. */
@@ -257,7 +266,9 @@ export class FrameConnection implements Transport {
     const stream = this.#streams.get(id);
     if (this.#headers !== undefined || stream === undefined) return;
     if (stream.receiver.isOpen) {
-      const headers = decodeHeaders(bytes);
+      if (this.#decoded === undefined || Buffer.compare(this.#decoded.bytes, bytes) !== 0)
+        this.#decoded = { bytes, headers: decodeHeaders(bytes) };
+      const { headers } = this.#decoded;
       // Headers before the real ones: 100 Continue, 103 Early Hints.
       if (headers.get(':status')?.startsWith('1')) return;
       stream.receiver.headers((name) => headers.get(name));
