@@ -62,7 +62,7 @@ export class Chain {
     const result = await this.#store.txn({ compares: [{ key: this.#key, modRevision: 0 }], changes: [put] });
     this.#revision = result.revision;
     const compactor = new Compactor(this.#store, systemClock, {
-      log: (_level, _message, error) => this.#arrivals.failed(error),
+      log: (level, _message, error) => level === 'warn' && this.#arrivals.failed(error),
     });
     this.#compaction = setInterval(() => void compactor.compact(), LIMITS.compactEveryMs).unref();
   }
