@@ -382,6 +382,16 @@ describe('locks that several may hold, or wait for', () => {
     expect(twice(0).rules()).toContain('linearizability');
   });
 
+  it('are lost by a copy of a forced release whose answer was a refusal', () => {
+    const refused = (copies: number): Script =>
+      new Script()
+        .granted('a', 0, 1)
+        .op('force', '', 100, 101, { status: 503, code: 'overloaded' }, { copies })
+        .granted('b', 200, 3);
+    expect(refused(1).rules()).toEqual(new Set());
+    expect(refused(0).rules()).toContain('freed early');
+  });
+
   it('keep what others hold when one claim is ended by force', () => {
     const script = new Script().granted('a', 0, 1, SHARED).granted('b', 10, 2, SHARED);
     script.op('force', '', 100, 101, { released: 1 }, { fencingToken: 1 });

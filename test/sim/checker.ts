@@ -46,7 +46,9 @@ const STRAY_SHARE = 3;
 /** A forced release ends claims that clients still rely on. In that case only the fencing tokens protect. */
 function endForced(ops: readonly OpRecord[], claims: readonly Claim[], strayMs: number): void {
   for (const { op, seen, sentAt, endedAt, copies } of ops) {
-    if (op !== 'force' || (seen !== undefined && seen.status >= 300)) continue;
+    // A refusal says nothing about the copies that the network made.
+    const isRefused = seen !== undefined && seen.status >= 300 && copies === 0;
+    if (op !== 'force' || isRefused) continue;
     const until = copies > 0 || seen === undefined ? sentAt + strayMs : endedAt;
     for (const claim of claims) {
       if (claim.firstSentAt > until) continue;
