@@ -12,6 +12,14 @@ export interface Belief {
   readonly by: string;
 }
 
+interface Times {
+  readonly ttlMs: number;
+  /** For how long it holds the lock each time. Longer than the TTL it can't do without renewals. */
+  readonly holdMs: number;
+  /** The same for the first time. Infinity: until it loses the lock. */
+  readonly firstHoldMs?: number;
+}
+
 const PROGRAM = fileURLToPath(new URL('./holder.mjs', import.meta.url));
 
 export class Contender {
@@ -19,15 +27,20 @@ export class Contender {
   readonly #child: ChildProcess;
   readonly beliefs: Belief[] = [];
   readonly failures: string[] = [];
+  /** What it told last. Each program tells on its own, so two may seem to hold the lock for a moment. */
   isHolding = false;
+  /** Of the last grant that it told. */
+  fencingToken = 0;
 
-  /** `holdMs`: for how long it holds the lock each time. Longer than the TTL it can't do without renewals. */
-  constructor(name: string, url: string, lock: string, ttlMs: number, holdMs = 1.5 * ttlMs) {
+  constructor(name: string, url: string, lock: string, { ttlMs, holdMs, firstHoldMs = holdMs }: Times) {
     this.name = name;
-    this.#child = fork(PROGRAM, [url, lock, String(ttlMs), String(holdMs)], { stdio: 'inherit' });
+    this.#child = fork(PROGRAM, [url, lock, ...[ttlMs, holdMs, firstHoldMs].map(String)], {
+      stdio: 'inherit',
+    });
     killAtExit(this.#child);
     this.#child.on('message', (told: Belief & { failed?: string }) => {
       if (told.failed !== undefined) return void this.failures.push(told.failed);
+      this.fencingToken = told.fencingToken;
       this.isHolding = told.until === undefined;
       if (told.until !== undefined) this.beliefs.push({ ...told, by: name });
     });

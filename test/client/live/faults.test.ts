@@ -16,6 +16,7 @@ import { Relay } from './relay.ts';
 import { useServer } from './server.ts';
 
 const TTL_MS = 1_000;
+const TIMES = { ttlMs: TTL_MS, holdMs: 1.5 * TTL_MS };
 const WAIT = { timeout: 60_000, interval: 10 };
 /** The tests mostly wait for TTLs, so they run side by side, each with a lock of its own. */
 const TOGETHER = { concurrent: true };
@@ -26,10 +27,16 @@ class Pair {
   readonly second: Contender;
   readonly both: readonly Contender[];
 
-  constructor(lock: string, urls: readonly [string, string]) {
-    const [first, second] = urls.map((url, i) => new Contender(`program ${i}`, url, lock, TTL_MS));
-    [this.first, this.second] = [first, second];
-    this.both = [first, second];
+  /** @param firstHoldMs for how long the first program keeps its first grant */
+  constructor(lock: string, urls: readonly [string, string], firstHoldMs = TIMES.holdMs) {
+    this.first = new Contender('program 0', urls[0], lock, { ...TIMES, firstHoldMs });
+    this.second = new Contender('program 1', urls[1], lock, TIMES);
+    this.both = [this.first, this.second];
+  }
+
+  /** The second program got the lock after the first one's last grant. */
+  async passesOn(): Promise<void> {
+    await vi.waitUntil(() => this.second.fencingToken > this.first.fencingToken, WAIT);
   }
 
   /** Each got the lock twice more, and never both had it. */
@@ -49,7 +56,8 @@ const holds = (one: Contender) => vi.waitUntil(() => one.isHolding, WAIT);
 
 describe('two programs never both believe to hold a lock, and both get it again, when', TOGETHER, () => {
   const live = useServer();
-  const contend = (lock: string, url = live.server.url) => new Pair(lock, [url, live.server.url]);
+  /** The first program keeps the lock until it loses it, so a fault can't come too late. */
+  const contend = (lock: string, url = live.server.url) => new Pair(lock, [url, live.server.url], Infinity);
 
   test('the event loop of its holder is blocked for longer than the TTL', async ({ onTestFinished }) => {
     const pair = contend('blocked');
@@ -64,10 +72,10 @@ describe('two programs never both believe to hold a lock, and both get it again,
   test('its holder is stopped and goes on later (SIGSTOP, SIGCONT)', async ({ onTestFinished }) => {
     const pair = contend('stopped');
     onTestFinished(() => pair.stop());
-    const { first, second } = pair;
+    const { first } = pair;
     await holds(first);
     first.signal('SIGSTOP');
-    await holds(second);
+    await pair.passesOn();
     first.signal('SIGCONT');
     await vi.waitUntil(() => first.beliefs.some(({ lost }) => lost !== undefined), WAIT);
     await pair.expectWell();
@@ -77,18 +85,18 @@ describe('two programs never both believe to hold a lock, and both get it again,
     const relay = await Relay.start(live.server.port);
     const pair = contend('cut', relay.url);
     onTestFinished(() => pair.stop());
-    const { first, second } = pair;
+    const { first } = pair;
     await holds(first);
     relay.isCut = true;
     await vi.waitUntil(() => first.beliefs.some(({ lost }) => lost === 'expired'), WAIT);
-    await holds(second);
+    await pair.passesOn();
     relay.isCut = false;
     await pair.expectWell();
     relay.stop();
   });
 
   test.sequential('the server is killed and started again', async ({ onTestFinished }) => {
-    const pair = contend('killed');
+    const pair = new Pair('killed', [live.server.url, live.server.url]);
     onTestFinished(() => pair.stop());
     await holds(pair.first);
     await live.server.kill();

@@ -2,12 +2,12 @@
  * A program that takes one lock again and again, in a process of its own, and
  * tells from when to when it believed to hold it, on the machine's clock.
  *
- *   node holder.mjs URL NAME TTL_MS HOLD_MS     {"block": ms} by IPC blocks its event loop
+ *   node holder.mjs URL NAME TTL_MS HOLD_MS FIRST_HOLD_MS     {"block": ms} by IPC blocks its event loop
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { Holdfast } from 'holdfast/client';
 
-const [url, name, ttlMs, holdMs] = process.argv.slice(2);
+const [url, name, ttlMs, holdMs, firstHoldMs] = process.argv.slice(2);
 const now = () => Number(process.hrtime.bigint() / 1_000n) / 1_000;
 const holdfast = new Holdfast({ url, ttlMs: Number(ttlMs), timeoutMs: 3_000 });
 
@@ -16,6 +16,7 @@ process.on('message', ({ block }) => {
   while (now() < until);
 });
 
+let nextHoldMs = Number(firstHoldMs);
 for (;;) {
   let lock;
   try {
@@ -28,12 +29,13 @@ for (;;) {
   const from = now();
   process.send({ from, fencingToken: lock.fencingToken });
   let until = from;
-  while (now() - from < Number(holdMs)) {
+  while (now() - from < nextHoldMs) {
     const at = now();
     if (lock.remainingMs() <= 0) break;
     until = at;
     await pause(5);
   }
+  nextHoldMs = Number(holdMs);
   const lost = lock.signal.aborted ? lock.signal.reason.reason : undefined;
   await lock.release().catch(() => undefined);
   process.send({ from, until, fencingToken: lock.fencingToken, lost });

@@ -36,7 +36,7 @@ beforeAll(async () => {
   const relays = await Promise.all(Array.from({ length: PROGRAMS }, () => Relay.start(live.server.port)));
   programs = relays.map((relay, i) => ({
     relay,
-    contender: new Contender(`program ${i}`, relay.url, 'contended', TTL_MS, HOLD_MS),
+    contender: new Contender(`program ${i}`, relay.url, 'contended', { ttlMs: TTL_MS, holdMs: HOLD_MS }),
   }));
 });
 
