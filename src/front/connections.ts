@@ -10,8 +10,7 @@ import { LIMITS } from '../limits.ts';
 import type { Op } from '../op.ts';
 import { AnswerBytes } from '../protocol/answer.ts';
 import type { Refuser } from '../routing/refuser.ts';
-
-const GROUP_HEAD_BYTES = 8;
+import { GROUP_HEAD_BYTES } from '../threads/messages.ts';
 
 export interface Connection {
   /** Receives complete answers, one after another in source[at, end). */

@@ -137,7 +137,7 @@ export type LaneTask =
   | LaneStop;
 
 /**
- * Answers of one round, grouped by connection:
+ * Answers of one round, or a part of them, grouped by connection:
  *   answers := group*
  *   group   := connection:u32 size:u32 answer*       size = bytes of the answers
  * Each answer has the binary form of protocol/answer.ts. The lane gives `buffer` away.
@@ -147,6 +147,8 @@ export interface LaneAnswers {
   readonly buffer: ArrayBuffer;
   readonly length: number;
 }
+
+export const GROUP_HEAD_BYTES = 8;
 
 /** An announcement: the lane serves these slots from now on, or no longer does. */
 export interface LaneOwnership {

@@ -20,8 +20,8 @@ function has(ended: EndedTokens, i: number, now: number, table = 0): boolean {
 }
 
 function memoryOf(ended: EndedTokens): number {
-  const { words, cells } = ended as unknown as { words: Int32Array; cells: Uint16Array };
-  return words.byteLength + cells.byteLength;
+  const { words, filter } = ended as unknown as { words: Int32Array; filter: Int32Array };
+  return words.byteLength + filter.byteLength;
 }
 
 function agesOf(ended: EndedTokens, table = 0): number[] {

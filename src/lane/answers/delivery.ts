@@ -23,7 +23,8 @@ import {
   writeAnswer,
 } from '../../protocol/answer.ts';
 import type { Buffers } from '../../threads/buffers.ts';
-import type { LaneMessage } from '../../threads/messages.ts';
+import { GROUP_HEAD_BYTES, type LaneMessage } from '../../threads/messages.ts';
+import { AnswerMessages } from './answer-messages.ts';
 import { AnswerFlag, type Round } from './round.ts';
 
 /** When the round trip was sent and when its reply came (monotonic ms), and the number of its shard. */
@@ -44,12 +45,14 @@ export interface DeliveryHost {
   readonly buffers: Buffers;
 }
 
-const GROUP_HEAD_BYTES = 8;
+/** So that a run fits into a buffer of the pool, unless it is one larger answer. */
+const RUN_BYTES_MAX = LIMITS.batchSealBytes - GROUP_HEAD_BYTES;
 /** Refusals are not about the state of a slot. */
 const NO_SHARD = -1;
 
 export class Delivery {
   private readonly host: DeliveryHost;
+  private readonly messages: AnswerMessages;
   /** Answers that are sent in place of the decided ones. */
   private readonly replaced = new AnswerBytes();
   private readonly answer = new Answer();
@@ -69,6 +72,7 @@ export class Delivery {
 
   constructor(host: DeliveryHost) {
     this.host = host;
+    this.messages = new AnswerMessages(host);
   }
 
   /** Sends all answers of the round as decided. */
@@ -216,7 +220,8 @@ export class Delivery {
     if (
       connection === this.lastConnection &&
       this.runSource[last] === source &&
-      this.runEnd[last] === start
+      this.runEnd[last] === start &&
+      end - this.runStart[last] <= RUN_BYTES_MAX
     ) {
       this.runEnd[last] = end;
       return;
@@ -239,26 +244,15 @@ export class Delivery {
 
   private send(round: Round): void {
     if (this.runs === 0) return;
-    let bytes = this.firstRunOf.size * GROUP_HEAD_BYTES;
-    for (let run = 0; run < this.runs; run++) bytes += this.runEnd[run] - this.runStart[run];
-    const buffer = this.host.buffers.take(bytes);
-    const out = new Uint8Array(buffer);
-    const view = new DataView(buffer);
-    let at = 0;
     for (const [connection, first] of this.firstRunOf) {
-      const group = at;
-      at += GROUP_HEAD_BYTES;
       for (let run = first; run !== -1; run = this.runNext[run]) {
         const from = this.runSource[run] === 1 ? this.replaced.bytes : round.answers.bytes;
-        out.set(from.subarray(this.runStart[run], this.runEnd[run]), at);
-        at += this.runEnd[run] - this.runStart[run];
+        this.messages.add(connection, from.subarray(this.runStart[run], this.runEnd[run]));
       }
-      view.setUint32(group, connection, true);
-      view.setUint32(group + 4, at - group - GROUP_HEAD_BYTES, true);
     }
     this.firstRunOf.clear();
     this.lastRunOf.clear();
-    this.host.emit({ kind: 'answers', buffer, length: at });
+    this.messages.flush();
   }
 }
 

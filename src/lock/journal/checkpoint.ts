@@ -40,6 +40,9 @@ const RECORD_BYTES_MAX = 1 + 8 + Math.max(CLAIM_BYTES_MAX, STUB_BYTES_MAX) + 1 +
 /** A smaller chunk could not hold every record. */
 export const CHUNK_BYTES_MIN = CHUNK_HEAD_BYTES_MAX + RECORD_BYTES_MAX + CRC_BYTES;
 
+/** Every chunk is written here, and copied when its size is known. */
+let scratch = new ByteWriter(new Uint8Array(0), 0);
+
 class ChunkWriter {
   readonly chunks: Uint8Array[] = [];
   private readonly slot: Slot;
@@ -49,10 +52,9 @@ class ChunkWriter {
   constructor(slot: Slot, chunkBytes: number) {
     if (chunkBytes < CHUNK_BYTES_MIN) throw new RangeError(`chunks of ${chunkBytes} bytes are too small`);
     this.slot = slot;
-    // Only the small checkpoint of a small slot gets a buffer of its own size. All others fill whole chunks.
-    const size = Math.min(chunkBytes, slot.sizeBytes * 2 + CHUNK_BYTES_MIN);
-    this.full = size - RECORD_BYTES_MAX - CRC_BYTES;
-    this.writer = new ByteWriter(new Uint8Array(size), 0);
+    if (scratch.bytes.length < chunkBytes) scratch = new ByteWriter(new Uint8Array(chunkBytes), 0);
+    this.writer = scratch;
+    this.full = chunkBytes - RECORD_BYTES_MAX - CRC_BYTES;
     this.begin();
   }
 

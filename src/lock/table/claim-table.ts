@@ -135,8 +135,8 @@ export class ClaimTable extends RowFields {
     );
   }
 
-  /** All rows of every kind, in no particular order. The table must not change during the iteration. */
-  rows(): IterableIterator<number> {
+  /** All rows of every kind, in no particular order. */
+  rows(): number[] {
     return this.arena.rowsOf(this.tableIndex);
   }
 
@@ -205,7 +205,7 @@ export class ClaimTable extends RowFields {
 
   /** Removes all rows of a table that is no longer used. The other tables of the arena can use the memory. */
   dispose(): void {
-    for (const row of [...this.rows()]) {
+    for (const row of this.rows()) {
       this.arena.unindexRow(this.cellOfRow(row), row);
       this.freeRow(row);
     }

@@ -4,20 +4,21 @@
  *
  *   recent the newest tokens of all tables, in order of arrival
  *   lists  the other tokens: for each table a FIFO in chunks of one array
- *   tags   a hash set with 16 bits of each fingerprint, open addressing
+ *   filter a Bloom filter of all of them
  *
- * Nearly every lookup ends at a free cell of `tags`. Only if the tag is there does
- * it search the table's list. Memory access limits the speed, and the tags are the
- * only part that is read at random places, so they are small. New tokens are moved
+ * Nearly every lookup ends at the filter. Only if that may have the token is the
+ * table's list searched. Memory access limits the speed, and the filter is the
+ * only part that is read at random places, so it is small. New tokens are moved
  * to the lists in batches.
  *
- * Tags are not removed one by one. A tag without an entry only costs a search. When
- * too few cells are free, all tags are rebuilt.
+ * Nothing is removed from the filter. A token without an entry only costs a search.
+ * When the filter is full, it is rebuilt.
  *
  * An entry counts for `keepMs`, or until LIMITS.endedTokensMax newer ones of its
  * table have come. Expired entries are removed when the table needs room.
  */
 import { LIMITS } from '../../limits.ts';
+import { addTo, emptyFilter, mayHave, NO_FILTER, roomOf } from './bloom-filter.ts';
 
 // Words of an entry. A recent entry also has its table.
 const LOW = 0;
@@ -36,17 +37,12 @@ const CHUNKS_MIN = 4;
 /** Memory is released when there are this many times more chunks than are in use. */
 const SHRINK_AT = 8;
 
-const CELLS_MIN = 16;
-/** The least number of cells per entry when the tags are built. */
-const CELLS_PER_ENTRY = 2;
-/** The tags are rebuilt when a larger share of the cells than this has been used. */
-const USED_MAX = 0.75;
+/** A rebuilt filter has room for at least this many times the entries that there are. */
+const FILTER_GROWTH = 1.5;
 /** Times are stored as milliseconds after `origin`. The origin moves when they exceed this value. */
 const ORIGIN_MS_MAX = 2 ** 31 - 1;
 
 const NONE = new Int32Array(0);
-/** Stands for an empty set of tags: one free cell. */
-const NO_CELLS = new Uint16Array(1);
 
 export class EndedTokens {
   private readonly keepMs: number;
@@ -61,12 +57,9 @@ export class EndedTokens {
   private words = NONE;
   private free = 0;
   private chunksUsed = 0;
-  /** Tags; 0 = free. */
-  private cells = NO_CELLS;
-  private mask = 0;
-  /** Number of cells that are not free, and its maximum. */
-  private used = 0;
-  private usedMax = 0;
+  private filter = NO_FILTER;
+  /** How many more entries the filter takes. */
+  private filterRoom = 0;
   /** Monotonic ms from which the times of entries count. */
   private origin = 0;
   /** By table: position of the oldest entry in its list (0 = none), and the position after the newest. */
@@ -97,13 +90,7 @@ export class EndedTokens {
 
   has(table: number, hash: number, bytes: Uint8Array, at: number, length: number, now: number): boolean {
     fingerprint(hash, bytes, at, length);
-    const { cells, mask } = this;
-    const tag = tagOf(high);
-    for (let i = low & mask; ; i = (i + 1) & mask) {
-      const found = cells[i];
-      if (found === 0) return false;
-      if (found === tag) return this.isListed(table, low, high, now);
-    }
+    return mayHave(this.filter, low, high) && this.isListed(table, low, high, now);
   }
 
   /** Returns the number of entries of one table. */
@@ -152,7 +139,7 @@ export class EndedTokens {
     if (this.recentCount === RECENT_MAX || this.counts[table] === LIMITS.endedTokensMax)
       this.moveRecentToLists();
     if (this.counts[table] === LIMITS.endedTokensMax) this.dropOldest(table);
-    if (this.used >= this.usedMax) this.rebuildTags();
+    if (this.filterRoom === 0) this.rebuildFilter();
     if (this.recent === NONE) this.recent = new Int32Array(RECENT_WORDS * RECENT_MAX);
     const { recent } = this;
     const at = RECENT_WORDS * this.recentCount++;
@@ -162,7 +149,8 @@ export class EndedTokens {
     recent[at + RECENT_TABLE] = table;
     this.counts[table]++;
     this.total++;
-    this.tag(lowWord, highWord);
+    this.filterRoom--;
+    addTo(this.filter, lowWord, highWord);
   }
 
   private isExpired(at: number, now: number): boolean {
@@ -233,17 +221,9 @@ export class EndedTokens {
     }
   }
 
-  // ---- tags
+  // ---- filter
 
-  private tag(lowWord: number, highWord: number): void {
-    const { cells, mask } = this;
-    let i = lowWord & mask;
-    while (cells[i] !== 0) i = (i + 1) & mask;
-    cells[i] = tagOf(highWord);
-    this.used++;
-  }
-
-  /** Checks whether the table's list really contains the token, after its tag was found. */
+  /** Checks whether the table's list really contains a token that the filter may have. */
   private isListed(table: number, lowWord: number, highWord: number, now: number): boolean {
     this.moveRecentToLists();
     const { words } = this;
@@ -254,18 +234,15 @@ export class EndedTokens {
     return false;
   }
 
-  /** Rebuilds the tags from the current entries, with room for more. */
-  private rebuildTags(): void {
+  /** Rebuilds the filter from the current entries, with room for more. */
+  private rebuildFilter(): void {
     this.moveRecentToLists();
-    const size = Math.max(CELLS_MIN, CELLS_PER_ENTRY * 2 ** Math.ceil(Math.log2(this.total + 1)));
-    this.cells = new Uint16Array(size);
-    this.mask = size - 1;
-    this.used = 0;
-    this.usedMax = size * USED_MAX;
+    this.filter = emptyFilter(FILTER_GROWTH * this.total, this.filter);
+    this.filterRoom = roomOf(this.filter) - this.total;
     const { words, oldest, end } = this;
     for (let table = 0; table < oldest.length; table++) {
       for (let at = oldest[table]; at !== 0; at = nextOf(words, at, end[table]))
-        this.tag(words[at + LOW], words[at + HIGH]);
+        addTo(this.filter, words[at + LOW], words[at + HIGH]);
     }
   }
 
@@ -302,7 +279,7 @@ export class EndedTokens {
       for (let at = oldest[table]; at !== 0; at = nextOf(words, at, end[table]))
         this.appendToList(table, words[at + LOW], words[at + HIGH], words[at + ENDED]);
     }
-    this.rebuildTags();
+    this.rebuildFilter();
   }
 
   private clear(): void {
@@ -312,18 +289,12 @@ export class EndedTokens {
     this.words = NONE;
     this.free = 0;
     this.chunksUsed = 0;
-    this.cells = NO_CELLS;
-    this.mask = 0;
-    this.used = 0;
-    this.usedMax = 0;
+    this.filter = NO_FILTER;
+    this.filterRoom = 0;
     this.oldest.fill(0);
     this.end.fill(0);
     this.counts.fill(0);
   }
-}
-
-function tagOf(highWord: number): number {
-  return (highWord >>> 16) | 1;
 }
 
 /** Whether the chunk has no room at this position, or there is no chunk. */

@@ -73,12 +73,14 @@ export abstract class RowIndex {
     if (this.indexed === 0 && mask >= KEPT_SIZE_MAX) this.clearIndex();
   }
 
-  /** All rows of one table, in no particular order. The index must not change during the iteration. */
-  *rowsOf(table: number): IterableIterator<number> {
+  /** All rows of one table, in no particular order. */
+  rowsOf(table: number): number[] {
     const { cells } = this;
-    for (let i = 0; i < cells.length; i += 2) {
-      if (cells[i] !== 0 && (cells[i + 1] & TABLE_MASK) === table) yield cells[i];
-    }
+    const rows: number[] = [];
+    // The table first: the processor can't predict which cells are free.
+    for (let i = 0; i < cells.length; i += 2)
+      if ((cells[i + 1] & TABLE_MASK) === table && cells[i] !== 0) rows.push(cells[i]);
+    return rows;
   }
 
   /** The same for each table, by its index: one search through the cells instead of one for each table. */
@@ -90,7 +92,7 @@ export abstract class RowIndex {
     return rows;
   }
 
-  /** The same for the rows of all tables. */
+  /** The rows of all tables. The index must not change during the iteration. */
   *allRows(): IterableIterator<number> {
     const { cells } = this;
     for (let i = 0; i < cells.length; i += 2) if (cells[i] !== 0) yield cells[i];
