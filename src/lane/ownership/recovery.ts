@@ -79,15 +79,15 @@ async function replayJournals(
   recovered: readonly Recovered[],
   me: { term: string; now: () => number },
 ): Promise<void> {
-  const slots = new Map<number, Slot>();
+  const slots: (Slot | undefined)[] = [];
   const segments = new Map<string, Segment>();
   for (const { claimed, slot } of recovered) {
-    slots.set(claimed.slot, slot);
+    slots[claimed.slot] = slot;
     for (const segment of claimed.record.segments) {
       if (segment.term !== me.term) segments.set(segment.term, widest(segments.get(segment.term), segment));
     }
   }
-  const slotOf = (slot: number): Slot | undefined => slots.get(slot);
+  const slotOf = (slot: number): Slot | undefined => slots[slot];
   for (let pass = 0; ; pass++) {
     let applied = 0;
     let early = 0;
