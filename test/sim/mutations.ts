@@ -17,7 +17,7 @@ export const MUTATIONS: readonly Mutation[] = [
     find: 'this.inFlight = round;\n    const { effects } = round;',
     replace:
       'this.inFlight = round;\n    const { effects } = round;\n' +
-      '    this.host.delivery.succeed(round, { sentAt: this.inFlightSince, returnedAt: this.inFlightSince });',
+      '    this.host.delivery.succeed(round, { shard: this.shard.index, sentAt: this.inFlightSince, returnedAt: this.inFlightSince });',
     profile: 'everything',
     seeds: 20,
   },
