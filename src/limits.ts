@@ -99,6 +99,11 @@ export const LIMITS = {
   overloadAcquiresMs: 20,
   overloadReadsMs: 40,
   overloadRenewalsMs: 80,
+  /** A queue is a standing one if it is still long after acquires were refused for this time. */
+  overloadStandingMs: 200,
+  /** The bounds for reads and renewals in a standing queue, so that answers come within 100 ms. */
+  overloadStandingReadsMs: 30,
+  overloadStandingRenewalsMs: 35,
   /** A lane with fewer waiting ops is not full: it decides them in some 10 ms. */
   overloadOpsMin: 2_048,
   /** For how long ops must wait without a break until their lane counts as full. Bursts end sooner. */
@@ -124,6 +129,8 @@ export const LIMITS = {
   batchIdleLaneBytes: 8 * KiB,
   /** Batches under way to a lane. The next one leaves when one is taken, or when it is full: so a busy lane gets few large ones. */
   batchesInFlightMax: 2,
+  /** Batches that a lane takes before it looks for its shards' replies: the ops of a full entry. Smaller rounds lower its rate. */
+  laneTurnBytes: 640 * KiB,
   /** Boxes of `batchSealBytes` in shared memory, for each lane and direction. What finds none free is cloned, which is slower. */
   mailboxes: 16,
   /** Buffers of `batchSealBytes` that a thread keeps for reuse: 4 MiB. */

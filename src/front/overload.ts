@@ -11,6 +11,9 @@
  *
  *   free ─ ops have waited for `overloadPatienceMs` ─► full ─ few for `overloadCalmMs` ─► free
  *
+ * While refusing acquires is enough, the queue is long only for moments, and renewals have to
+ * get through these. If it stays long, reads or renewals are the cause, and are refused sooner.
+ *
  * A lane that decides nothing for a moment, because its shard doesn't answer, is not full.
  */
 import type { Clock } from '../clock.ts';
@@ -34,6 +37,9 @@ export class Overload {
   private readonly noAcquires: Restriction;
   private readonly onlyHolders: Restriction;
   private readonly onlyReleases: Restriction;
+  /** When the queue was short, and when it was a standing one, for the last time. */
+  private shortAt = 0;
+  private standingAt = -Infinity;
 
   /** @param refused called with the kind of each request that is refused */
   constructor(lanes: readonly LaneLoad[], clock: Clock, refused: (kind: number) => void) {
@@ -57,9 +63,16 @@ export class Overload {
   restriction(now = this.clock.now()): Restriction | undefined {
     let waitMs = 0;
     for (const lane of this.lanes) waitMs = Math.max(waitMs, lane.waitMs(now));
-    if (waitMs <= LIMITS.overloadAcquiresMs) return undefined;
-    if (waitMs <= LIMITS.overloadReadsMs) return this.noAcquires;
-    return waitMs <= LIMITS.overloadRenewalsMs ? this.onlyHolders : this.onlyReleases;
+    if (waitMs <= LIMITS.overloadAcquiresMs) {
+      this.shortAt = now;
+      return undefined;
+    }
+    if (now - this.shortAt > LIMITS.overloadStandingMs) this.standingAt = now;
+    const isStanding = now - this.standingAt < LIMITS.overloadCalmMs;
+    if (waitMs <= (isStanding ? LIMITS.overloadStandingReadsMs : LIMITS.overloadReadsMs))
+      return this.noAcquires;
+    const renewalsMs = isStanding ? LIMITS.overloadStandingRenewalsMs : LIMITS.overloadRenewalsMs;
+    return waitMs <= renewalsMs ? this.onlyHolders : this.onlyReleases;
   }
 }
 

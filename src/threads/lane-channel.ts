@@ -11,7 +11,7 @@
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { LIMITS } from '../limits.ts';
 import type { Buffers } from './buffers.ts';
-import { Mailboxes, type Posted } from './mailboxes.ts';
+import { Mailboxes, type Parcel, type Posted } from './mailboxes.ts';
 import type { LaneChannel, LaneDisconnected, LaneMessage } from './messages.ts';
 
 // Words of `LaneChannel.taken`.
@@ -84,23 +84,35 @@ export interface BatchTaker {
   disconnected(connection: number): void;
 }
 
+/**
+ * Node delivers a thousand messages of a port in a row, for as long as there is one. A lane that is
+ * behind would not read its shard's replies for seconds, and so answer nothing. Therefore messages
+ * wait here for the next event-loop turn after each LIMITS.laneTurnBytes.
+ */
 export class LaneEnd {
   private readonly port: MessagePort;
+  private readonly lane: BatchTaker;
   private readonly answers: Mailboxes;
+  private readonly taken: Int32Array;
+  private readonly waiting: (Parcel | LaneDisconnected)[] = [];
+  /** Until the next pause; none are left during one. */
+  private bytesLeft: number = LIMITS.laneTurnBytes;
+  private readonly resume = (): void => {
+    this.bytesLeft = LIMITS.laneTurnBytes;
+    while (this.bytesLeft > 0 && this.waiting.length > 0) this.pass(this.waiting.shift()!);
+  };
 
   /** @param buffers gives those of batches, and gets those of answers */
   constructor(channel: LaneChannel, buffers: Buffers, lane: BatchTaker) {
-    const { port } = channel;
-    this.port = port;
+    this.port = channel.port;
+    this.lane = lane;
     this.answers = new Mailboxes(channel.answers, buffers);
+    this.taken = new Int32Array(channel.taken);
     const batches = new Mailboxes(channel.batches, buffers);
-    const taken = new Int32Array(channel.taken);
-    port.on('message', (message: Posted | LaneDisconnected) => {
-      if (!isPosted(message)) return lane.disconnected(message.connection);
-      const { buffer, length, tag } = batches.take(message);
-      lane.submit(buffer, length, tag);
-      Atomics.add(taken, COUNT, 1);
-      if (Atomics.exchange(taken, IS_AWAITED, 0) !== 0) port.postMessage(WAKE);
+    this.port.on('message', (posted: Posted | LaneDisconnected) => {
+      const message = isPosted(posted) ? batches.take(posted) : posted;
+      if (this.bytesLeft > 0) this.pass(message);
+      else this.waiting.push(message);
     });
   }
 
@@ -108,6 +120,15 @@ export class LaneEnd {
     this.port.postMessage(
       message.kind === 'answers' ? this.answers.put(message.buffer, message.length) : message,
     );
+  }
+
+  private pass(message: Parcel | LaneDisconnected): void {
+    if ('kind' in message) return this.lane.disconnected(message.connection);
+    this.lane.submit(message.buffer, message.length, message.tag);
+    Atomics.add(this.taken, COUNT, 1);
+    if (Atomics.exchange(this.taken, IS_AWAITED, 0) !== 0) this.port.postMessage(WAKE);
+    this.bytesLeft -= message.length;
+    if (this.bytesLeft <= 0) setImmediate(this.resume);
   }
 }
 

@@ -71,11 +71,28 @@ describe('a front whose lane is offered more than it can do', () => {
     expect(service.run(2_000, 100, { rate: 600 }) / 100).toBeLessThan(25);
   });
 
-  it('refuses renewals later than acquires, and releases never', () => {
+  it('accepts renewals behind a burst of releases, while refusing acquires is enough', () => {
+    const service = new Service();
+    service.run(4_000, 300, { rate: 600 });
+    service.run(1, 300, { rate: 15_000, kind: Kind.release });
+    expect(service.waiting / 300).toBeGreaterThan(60);
+    const { refused } = service;
+    service.run(100, 300, { rate: 100, kind: Kind.renew });
+    expect(service.refused).toBe(refused);
+  });
+
+  it.each([
+    ['reads', Kind.get, 30],
+    ['renewals', Kind.renew, 35],
+  ])('keeps the queue short when %s are too many', (_, kind, waitMs) => {
+    const service = new Service();
+    service.run(4_000, 300, { rate: 600, kind });
+    expect(service.run(2_000, 300, { rate: 600, kind }) / 300).toBeCloseTo(waitMs, 0);
+  });
+
+  it('never refuses releases', () => {
     const service = new Service();
     service.run(3_000, 300, { rate: 600 });
-    expect(service.run(2_000, 300, { rate: 500, kind: Kind.renew }) / 300).toBeGreaterThan(75);
-    expect(service.waiting / 300).toBeLessThan(85);
     const { refused } = service;
     service.run(1_000, 300, { rate: 400, kind: Kind.release });
     expect(service.refused).toBe(refused);

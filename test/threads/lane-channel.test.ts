@@ -1,4 +1,5 @@
 import { Buffer } from 'node:buffer';
+import { setImmediate as turn } from 'node:timers/promises';
 import fc from 'fast-check';
 import { afterEach, expect, it, vi } from 'vitest';
 import { LIMITS } from '../../src/limits.ts';
@@ -61,6 +62,24 @@ it('keeps the order of all kinds of messages in both directions, also when the b
   }
   await vi.waitFor(() => expect(inLane).toEqual(numbers.flatMap((i) => [[i, i + 1], i])));
   await vi.waitFor(() => expect(inMain).toEqual(numbers.flatMap((i) => [i, { kind: 'noted', ttlMs: i }])));
+});
+
+it('lets a lane that is behind read its sockets between batches, and keeps their order', async () => {
+  const { main, inLane } = connect();
+  const bytes = LIMITS.batchSealBytes;
+  const numbers = Array.from({ length: 100 }, (_, i) => i);
+  for (const i of numbers) {
+    main.send(new ArrayBuffer(bytes), bytes, i, () => undefined);
+    main.connectionClosed(i);
+  }
+  while (inLane.length < 2 * numbers.length) {
+    const before = inLane.length;
+    await turn();
+    expect(inLane.slice(before).filter(Array.isArray).length * bytes).toBeLessThanOrEqual(
+      2 * LIMITS.laneTurnBytes,
+    );
+  }
+  expect(inLane).toEqual(numbers.flatMap((i) => [[bytes, i], i]));
 });
 
 it('does not wake the main thread for one batch that was taken: it learns of it with the answers', async () => {

@@ -268,9 +268,13 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     connections.open += count;
     let done = 0;
     const { spans } = this;
-    for (let at = 0; at < bytes.length;) {
+    for (let at = 0, next = 0; at < bytes.length; at = next) {
       // Read the size first, because parsing may change the bytes of the request.
-      const next = at + view.getUint16(at, true);
+      next = at + view.getUint16(at, true);
+      if (restriction !== undefined && this.shed(view, at, restriction)) {
+        done++;
+        continue;
+      }
       const wrong = parseRequest(bytes, view, at, op, this.identity.caller, keyedTokens);
       if (wrong !== '') {
         writeRefusal(this.own, op.id, 'bad_request', NO_TOKEN, wrong);
@@ -300,9 +304,17 @@ export class BinarySocket implements Connection, BinaryRequestHost {
           done++;
         }
       }
-      at = next;
     }
     this.countAnswered(done);
+  }
+
+  /** Under overload the frequent kinds of requests are refused unparsed, to save time. Returns whether it was. */
+  private shed(view: DataView, at: number, restriction: Restriction): boolean {
+    const kind = view.getUint8(at + 2);
+    const isFrequent = kind === Kind.acquire || kind === Kind.renew || kind === Kind.get;
+    if (!isFrequent || restriction.code !== 'overloaded' || restriction.allows(kind)) return false;
+    writeRefusal(this.own, readRequestId(view, at), restriction.code, NO_TOKEN, restriction.detail);
+    return true;
   }
 
   /** Passes `op` to its coordinator. From here on it is not counted in `open`. */
