@@ -9,7 +9,7 @@
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
 import type { Histogram } from 'hdr-histogram-js';
 import { latencyOf, newHistogram, type Latency } from '../../loadtest/latency.ts';
-import type { LockClient, Shape } from './peer.ts';
+import { type LockClient, Overloaded, type Shape } from './peer.ts';
 
 /** One acquire or one release of one name is an op. */
 export interface LoopResult {
@@ -19,6 +19,8 @@ export interface LoopResult {
   readonly latency: Omit<Latency, 'histogram'>;
   /** By message; the ops of the whole run, warm-up included. */
   readonly failures: Readonly<Record<string, number>>;
+  /** Acquires of the closed loop that were refused for overload, warm-up included: neither ops nor failures. */
+  readonly refused: number;
   /** Blocks that arrived and were not answered in the time allowed. */
   readonly unanswered: number;
   /** The measured time, in ms since 1970. */
@@ -35,12 +37,15 @@ export interface LoopTime {
 const FAILURES_MAX = 100;
 const MESSAGE_CHARACTERS_MAX = 160;
 const DRAIN_MS = 5_000;
+/** After a refusal a worker of the closed loop waits so long, and then tries the same block again. */
+const REFUSED_PAUSE_MS = 20;
 
 class Measure {
   readonly from: number;
   readonly to: number;
   readonly failures: Record<string, number> = {};
   failed = 0;
+  refused = 0;
   offered = 0;
   readonly #latency: Histogram = newHistogram();
   readonly #locks: number;
@@ -78,6 +83,7 @@ class Measure {
       offeredPerSecond: (offered ?? this.#onTime) / seconds,
       latency,
       failures: this.failures,
+      refused: this.refused,
       unanswered,
       fromWallMs: performance.timeOrigin + this.from,
       toWallMs: performance.timeOrigin + this.to,
@@ -105,6 +111,11 @@ async function worker(client: LockClient, shape: Shape, measure: Measure, first:
       await client.release(block);
       measure.answered(releasedAt);
     } catch (error) {
+      if (error instanceof Overloaded) {
+        measure.refused += shape.locksPerBlock;
+        await pause(REFUSED_PAUSE_MS);
+        continue;
+      }
       measure.fail(error);
       // A client that fails without I/O must not keep everybody else from running.
       await turn();

@@ -98,3 +98,8 @@ export interface LockClient {
 }
 
 export type Connect = (target: unknown, shape: Shape) => Promise<LockClient>;
+
+/** The server refused all acquires of a block because it is at its limit. Nothing was done. */
+export class Overloaded extends Error {
+  override readonly name = 'Overloaded';
+}

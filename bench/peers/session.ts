@@ -66,8 +66,9 @@ export function concurrencyAt(p95Ms: number, sweep: readonly SweepStep[]): numbe
   return Math.round(from.concurrency + part * (to.concurrency - from.concurrency));
 }
 
-function lineOf({ opsPerSecond, latency }: Measured): string {
-  return `${opsPerSecond.toFixed(0)} ops/s, P50 ${latency.p50Ms.toFixed(2)} P95 ${latency.p95Ms.toFixed(2)} ms`;
+function lineOf({ opsPerSecond, latency, refused }: Measured): string {
+  const overload = refused === 0 ? '' : `, ${refused} acquires refused for overload`;
+  return `${opsPerSecond.toFixed(0)} ops/s, P50 ${latency.p50Ms.toFixed(2)} P95 ${latency.p95Ms.toFixed(2)} ms${overload}`;
 }
 
 export class Session {

@@ -3,7 +3,7 @@
  * Each grant must have a higher fencing token than the one before it.
  */
 import { Connection, type Subprotocol } from '../../../loadtest/connection.ts';
-import type { LockClient } from '../peer.ts';
+import { type LockClient, Overloaded } from '../peer.ts';
 
 const SOCKETS = 8;
 export const TTL_MS = 30_000;
@@ -28,6 +28,8 @@ interface Open {
   left: number;
   expected: number;
   wrong: string;
+  /** Acquires that were answered with `overloaded`. */
+  refused: number;
   resolve(): void;
   reject(error: Error): void;
 }
@@ -79,7 +81,7 @@ export class SocketClient implements LockClient {
 
   #send(block: number, frame: Buffer, expected: number): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#open.set(block, { left: this.#locks, expected, wrong: '', resolve, reject });
+      this.#open.set(block, { left: this.#locks, expected, wrong: '', refused: 0, resolve, reject });
       this.#connections[block % SOCKETS].send(frame);
       if (this.#flushing) return;
       this.#flushing = true;
@@ -102,10 +104,11 @@ export class SocketClient implements LockClient {
       if (!(fence > this.#fences[id])) open.wrong = 'a fencing token that did not rise';
       this.#fences[id] = fence;
     }
+    if (code === 'overloaded' && open.expected === GRANTED) open.refused++;
     if (--open.left > 0) return;
     this.#open.delete(block);
     if (open.wrong === '') open.resolve();
-    else open.reject(new Error(open.wrong));
+    else open.reject(open.refused === this.#locks ? new Overloaded(open.wrong) : new Error(open.wrong));
   }
 
   #cut(reason: string): void {

@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { closedLoop, openModel } from '../../../bench/peers/measure.ts';
-import type { LockClient, Shape } from '../../../bench/peers/peer.ts';
+import { type LockClient, Overloaded, type Shape } from '../../../bench/peers/peer.ts';
 
 function shape(blocks: number, concurrency: number, locksPerBlock = 1): Shape {
   return { blocks, concurrency, locksPerBlock, nameOf: String };
@@ -89,6 +89,21 @@ test('failures are counted by message, end the run when they are many, and are n
   const count = result.failures['it is held'];
   expect(count).toBeGreaterThanOrEqual(100);
   expect(count).toBeLessThan(110);
+});
+
+test('refusals for overload are neither ops nor failures, and the closed loop goes on', async () => {
+  const memory = new Memory(1);
+  let refusals = 200;
+  const full: LockClient = {
+    acquire: (block) => (refusals-- > 0 ? Promise.reject(new Overloaded()) : memory.acquire(block)),
+    release: (block) => memory.release(block),
+    close: async () => {},
+  };
+  const result = await closedLoop(full, shape(200, 200), { warmupMs: 0, ms: 500 });
+  expect(result.failures).toEqual({});
+  expect(result.refused).toBe(200);
+  expect(result.opsPerSecond).toBeGreaterThan(0);
+  expect(memory.wrong).toBe(0);
 });
 
 test('the open model sends by the clock while nothing is answered, and counts from the intended time', async () => {
