@@ -173,7 +173,7 @@ describe('tables that share an arena', () => {
     const size = arena.bytes.length;
     for (let round = 0; round < 20; round++) {
       other.dispose();
-      expect([other.count, other.textBytes, [...other.rows()].length]).toEqual([0, 0, 0]);
+      expect([other.count, other.textBytes, other.rows().length]).toEqual([0, 0, 0]);
       other = fill();
     }
     expect(arena.bytes.length).toBe(size);

@@ -236,7 +236,7 @@ describe('get and verify', () => {
 describe('expire', () => {
   it('ends what is over, tells when to look again, and knows rows that are gone', () => {
     rig.run({ kind: 'acquire', name: 'n', token: A, ttlMs: 1_000 });
-    const [row] = [...rig.slot.claims.rows()];
+    const [row] = rig.slot.claims.rows();
     expect(expire(rig.slot, row, rig.now + 1e9, rig.effects, rig.observer)).toBe(Infinity);
     rig.trip();
     const { freeAt } = held('n');

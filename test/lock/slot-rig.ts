@@ -113,7 +113,7 @@ export class SlotRig {
   /** Fires the timers of all rows, even if they are not due, in the order of the rows' numbers. */
   expireAll(): void {
     const { claims } = this.slot;
-    const rows = [...claims.rows()].map((row) => ({ row, number: claims.fencingToken(row) }));
+    const rows = claims.rows().map((row) => ({ row, number: claims.fencingToken(row) }));
     for (const { row, number } of rows.sort((a, b) => a.number - b.number)) {
       if (!claims.hasNumber(row, number)) continue;
       if (this.effects.room() < EFFECT_BYTES_MAX) this.seal();
@@ -167,7 +167,7 @@ export class SlotRig {
   /** Rows whose time ends but that have no timer to check them. */
   rowsWithoutTimer(): number[] {
     const { claims } = this.slot;
-    return [...claims.rows()].filter((row) => {
+    return claims.rows().filter((row) => {
       const hasTime = claims.hasOwnTime(row) || claims.kind(row) === RowKind.waiter;
       const freeAt = claims.freeAt(row);
       return hasTime && freeAt !== Infinity && !((this.timers.get(row) ?? Infinity) <= freeAt);

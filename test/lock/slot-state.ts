@@ -62,7 +62,7 @@ export function rowInWords(slot: Slot, row: number): RowWords {
 
 /** All rows, sorted by number. */
 export function rowsOf(slot: Slot): RowWords[] {
-  const rows = [...slot.claims.rows()].map((row) => rowInWords(slot, row));
+  const rows = slot.claims.rows().map((row) => rowInWords(slot, row));
   if (rows.length !== slot.claims.count)
     throw new Error(`${rows.length} rows were walked, ${slot.claims.count} counted`);
   return rows.sort((a, b) => a.fencingToken - b.fencingToken);

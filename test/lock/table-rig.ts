@@ -106,7 +106,7 @@ export class TablePair {
   compare(): void {
     const { claims, map } = this;
     expect(claims.count).toBe(map.size);
-    const rows = [...claims.rows()];
+    const rows = claims.rows();
     expect(rows.length).toBe(map.size);
     expect(new Set(rows)).toEqual(new Set([...map.values()].map(({ row }) => row)));
     let bytes = 0;

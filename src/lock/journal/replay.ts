@@ -86,15 +86,11 @@ export function rearm(
   rows: Iterable<number> = slot.claims.rows(),
 ): void {
   const { claims } = slot;
-  const timed: number[] = [];
-  // A short loop of its own lets the processor load many rows from memory at once.
   for (const row of rows) {
-    if (claims.hasOwnTime(row) || claims.kind(row) === RowKind.waiter) timed.push(row);
-    else claims.setGrantedAt(row, now);
-  }
-  for (const row of timed) {
-    startTime(slot, row, now);
-    visit(row);
+    if (claims.hasOwnTime(row) || claims.kind(row) === RowKind.waiter) {
+      startTime(slot, row, now);
+      visit(row);
+    } else claims.setGrantedAt(row, now);
   }
 }
 
