@@ -1,6 +1,10 @@
 /** Which slot records a term may claim. Its knowledge may be out of date, so the transaction decides. */
 import { describe, expect, it } from 'vitest';
 import { type Claimant, claimSlots, readTerms } from '../../src/lane/ownership/takeover.ts';
+import { HandOvers } from '../../src/lane/ownership/hand-overs.ts';
+import { type ClaimerShard, SlotClaimer } from '../../src/lane/ownership/slot-claimer.ts';
+import type { Term } from '../../src/lane/ownership/term.ts';
+import type { ShardReport } from '../../src/lane/shard-report.ts';
 import { SlotView } from '../../src/lane/ownership/slot-view.ts';
 import { Placement } from '../../src/slots/placement.ts';
 import {
@@ -71,7 +75,7 @@ async function scene(
     ...more,
   };
   const claim = () => play(claimSlots(connection, me, view));
-  return { rig, connection, view, set, play, claim };
+  return { rig, connection, clock: clock.for(domain), view, set, play, claim };
 }
 
 const MINE = { term: ME, from: 9, to: null };
@@ -147,6 +151,32 @@ describe('a slot', () => {
       });
       expect(await serving.claim()).toEqual({ claimed: [], complete: true, more: false });
     }
+  });
+
+  it('that still names this term while it moves to another shard is not served again', async () => {
+    const mine = { owner: ME, segments: [MINE] };
+    const { connection, clock, view, play } = await scene({ [SLOT]: mine, [SLOT + 1]: mine });
+    const term = { id: ME } as Term;
+    const served: number[] = [];
+    const shard: ClaimerShard = {
+      store: connection,
+      regions: [],
+      ownedSlots: new Map(),
+      handOvers: new HandOvers(),
+      report: { log: () => undefined } as unknown as ShardReport,
+      currentTerm: term,
+      nextSeq: MINE.from,
+      serve: (slots) => served.push(...slots.map(({ slot }) => slot.number)),
+    };
+    const keepsSlot = (slot: number): boolean => slot === SLOT;
+    const claimer = new SlotClaimer(
+      shard,
+      { clock, requestTimeoutMs: 1_000, wanted: new Set(), keepsSlot },
+      view,
+    );
+    const { living } = await play(readTerms(connection));
+    await play(claimer.claim(term, living, placed(ME, OTHER), false));
+    expect(served).toEqual([SLOT + 1]);
   });
 
   it('that is served is not claimed again by a term that does not know yet that it is over', async () => {

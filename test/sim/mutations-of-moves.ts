@@ -55,8 +55,7 @@ export const MOVE_MUTATIONS: readonly Mutation[] = [
     file: 'src/lane/ownership/slot-claimer.ts',
     find: ' || host.keepsSlot(slot)',
     replace: '',
-    profile: 'homes',
-    seeds: 40,
+    tests: 'test/lane/takeover.test.ts',
   },
   {
     name: 'timers are lost when a slot comes to memory that nobody used for a while',

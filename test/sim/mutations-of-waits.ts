@@ -250,8 +250,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     file: 'src/lock/transitions.ts',
     find: '  else for (const row of boundRowsOf(slot, stub)) endRow(row);',
     replace: '  else for (const row of boundRowsOf(slot, stub)) if (row < 0) endRow(row);',
-    profile: 'waits',
-    seeds: 20,
+    tests: 'test/lock/sessions.test.ts',
   },
   {
     name: 'nobody is granted what the end of a session lets go',

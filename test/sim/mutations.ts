@@ -68,8 +68,7 @@ export const MUTATIONS: readonly Mutation[] = [
     file: 'src/lane/ownership/term.ts',
     find: 'this.resolveOutcome(mayHaveArrived ? firstSentAt : sentAt)',
     replace: 'this.resolveOutcome(sentAt)',
-    profile: 'regions',
-    seeds: 30,
+    tests: 'test/lane/term.test.ts',
   },
   {
     name: 'a commit of a term that is gone is taken for done',

@@ -1,20 +1,15 @@
-/**
- * A case that seeds almost never reach, so this test builds it step by step: a
- * commit is applied, its reply is lost, and the term ends before the outcome is
- * known. The entry is valid, and the term must notice that it has ended. The
- * revision of its key is 0 now. The term must not confuse that with the revision of
- * its last write.
- */
+/** Commits whose reply is lost. Seeds almost never reach these cases, so they are built step by step. */
 import { expect, it } from 'vitest';
 import { Term } from '../../src/lane/ownership/term.ts';
 import { COMMIT_HEADROOM } from '../../src/shard/store.ts';
-import { CALM, ModelConnection } from './model-connection.ts';
-import { ModelStore } from './model-store.ts';
-import { Random } from './random.ts';
-import { Domain, Scheduler } from './scheduler.ts';
-import { SimClock } from './sim-clock.ts';
+import { CALM, ModelConnection } from '../sim/model-connection.ts';
+import { ModelStore } from '../sim/model-store.ts';
+import { Random } from '../sim/random.ts';
+import { Domain, Scheduler } from '../sim/scheduler.ts';
+import { SimClock } from '../sim/sim-clock.ts';
 
-it('does nothing more after its end was seen together with its last entry', async () => {
+/** A term whose first commit was applied, and whose reply was lost. */
+async function unanswered() {
   const scheduler = new Scheduler(new Random(1));
   const store = new ModelStore(scheduler, new Random(2), 's0');
   const domain = new Domain('lane');
@@ -45,10 +40,23 @@ it('does nothing more after its end was seen together with its last entry', asyn
   };
 
   connection.deaf = true;
+  const sentAt = clock.now();
   const commit = term.commit(entry);
   expect(await play(commit, 100)).toBeUndefined();
-  store.endLease(store.leases[0], 'test');
   connection.deaf = false;
+  return { store, term, entry, commit, sentAt, play };
+}
+
+it('counts the times of a commit that was sent twice from the first one', async () => {
+  const { term, commit, sentAt, play } = await unanswered();
+  expect(await play(commit, 3_000)).toBe('committed');
+  expect(term.sentAt).toBe(sentAt);
+});
+
+// The revision of its key is 0 then. The term must not take that for the revision of its last write.
+it('does nothing more after its end was seen together with its last entry', async () => {
+  const { store, term, entry, commit, play } = await unanswered();
+  store.endLease(store.leases[0], 'test');
   expect(await play(commit, 10_000)).toBe('committed');
 
   const writes = store.log.length;
