@@ -4,8 +4,9 @@ import { randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { systemClock } from '../../src/clock.ts';
+import { Lane } from '../../src/lane/lane.ts';
 import { LIMITS } from '../../src/limits.ts';
 import { declareLost } from '../../src/operate/lost-shard.ts';
 import { openEmbeddedStore } from '../../src/shard/embedded/store.ts';
@@ -30,6 +31,8 @@ import type { ModelConnection } from '../sim/model-connection.ts';
 import type { ModelStore } from '../sim/model-store.ts';
 import { declareStoreLost } from '../sim/operator.ts';
 import { Random } from '../sim/random.ts';
+import { Domain } from '../sim/scheduler.ts';
+import { SimClock } from '../sim/sim-clock.ts';
 import { checkStores } from '../sim/store-audit.ts';
 
 const SLOTS = 16;
@@ -110,6 +113,27 @@ it.each<[string, (cluster: Cluster) => Scene]>([
   expect(lost.get(HALTED_KEY)).toBeUndefined();
   expect(checkStores(cluster.stores, new History(), { honestClocks: true, prompt: false })).toEqual([]);
   expect(cluster.scheduler.crashes).toEqual([]);
+});
+
+it('makes no slot anew for as long as a living lane has not given the shard up', async () => {
+  const cluster = await begin();
+  const [lost] = cluster.stores;
+  const hanging = vi.spyOn(Lane.prototype, 'giveUp').mockReturnValue(new Promise(() => undefined));
+  onTestFinished(() => hanging.mockRestore());
+  lost.lose();
+  const [empty, other] = connectionsOf(cluster);
+  const clock = new SimClock(cluster.scheduler, new Random(2), 1).for(new Domain('operator'));
+  const options = {
+    longestTtlMs: 1_000,
+    restoresKnown: 0,
+    id: 'a'.repeat(16),
+    clock,
+    now: () => clock.now(),
+  };
+  const ended = declareLost(empty, undefined, [other], options).catch(String);
+  await run(cluster, LIMITS.givenUpMs + 2_000);
+  expect(isMadeAnew(lost)).toBe(false);
+  expect(await ended).toContain('have not given up');
 });
 
 describe('a shard that was alone in its place', () => {

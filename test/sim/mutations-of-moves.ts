@@ -86,8 +86,7 @@ export const MOVE_MUTATIONS: readonly Mutation[] = [
     file: 'src/lane/ownership/move-finisher.ts',
     find: ' && !this.host.keepsSlot(slot);',
     replace: ';',
-    profile: 'lostHomes',
-    seeds: 100,
+    tests: 'test/lane/move-finisher.test.ts',
   },
   {
     name: 'the checkpoint of a slot is deleted before its new shard has one',
