@@ -72,6 +72,12 @@ export function copyOf(bytes: Uint8Array, at: number, end: number): Uint8Array<A
   return copy;
 }
 
+/** Copies a typed array into a longer one, and returns that. */
+export function widen<T extends { set(from: ArrayLike<number>): void }>(from: ArrayLike<number>, to: T): T {
+  to.set(from);
+  return to;
+}
+
 /**
  * Writes an integer of at most 2^53 − 1 as u64. Avoids BigInt, which would allocate an
  * object for each call.

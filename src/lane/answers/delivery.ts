@@ -22,6 +22,7 @@ import {
   Section,
   writeAnswer,
 } from '../../protocol/answer.ts';
+import { AnswerRuns, NO_RUN } from '../../protocol/answer-runs.ts';
 import type { Buffers } from '../../threads/buffers.ts';
 import { GROUP_HEAD_BYTES, type LaneMessage } from '../../threads/messages.ts';
 import { AnswerMessages } from './answer-messages.ts';
@@ -47,6 +48,8 @@ export interface DeliveryHost {
 
 /** So that a run fits into a buffer of the pool, unless it is one larger answer. */
 const RUN_BYTES_MAX = LIMITS.batchSealBytes - GROUP_HEAD_BYTES;
+/** The source of a run that is in `replaced`, not in the round's answers. */
+const REPLACED = 1;
 /** Refusals are not about the state of a slot. */
 const NO_SHARD = -1;
 
@@ -59,16 +62,7 @@ export class Delivery {
   /** By answer: the offset of its replacement in `replaced`; -1: it leaves as decided. */
   private replacementStart = new Int32Array(1_024);
   private replacementEnd = new Int32Array(1_024);
-  /** Runs of adjacent answers, as one linked list per connection. Most often a connection has one run. */
-  private runStart = new Uint32Array(1_024);
-  private runEnd = new Uint32Array(1_024);
-  /** 0: the run is in the round's answers, 1: in `replaced`. */
-  private runSource = new Uint8Array(1_024);
-  private runNext = new Int32Array(1_024);
-  private runs = 0;
-  private lastConnection = -1;
-  private readonly lastRunOf = new Map<number, number>();
-  private readonly firstRunOf = new Map<number, number>();
+  private readonly runs = new AnswerRuns(RUN_BYTES_MAX);
 
   constructor(host: DeliveryHost) {
     this.host = host;
@@ -117,15 +111,9 @@ export class Delivery {
 
   private begin(count: number): void {
     this.replaced.reset();
-    this.runs = 0;
-    this.lastConnection = -1;
     if (this.replacementStart.length < count) {
       this.replacementStart = new Int32Array(count * 2);
       this.replacementEnd = new Int32Array(count * 2);
-      this.runStart = new Uint32Array(count * 2);
-      this.runEnd = new Uint32Array(count * 2);
-      this.runSource = new Uint8Array(count * 2);
-      this.runNext = new Int32Array(count * 2);
     }
     this.replacementStart.fill(-1, 0, count);
   }
@@ -211,47 +199,20 @@ export class Delivery {
       this.host.counters.countOp(round.kind[i], round.code[i]);
       this.host.counters.recordDuration(round.kind[i], now - round.receivedAt[i]);
     }
-    const replaced = this.replacementStart[i] >= 0;
-    const source = replaced ? 1 : 0;
-    const start = replaced ? this.replacementStart[i] : round.start[i];
-    const end = replaced ? this.replacementEnd[i] : round.end[i];
-    const connection = round.connection[i];
-    const last = this.runs - 1;
-    if (
-      connection === this.lastConnection &&
-      this.runSource[last] === source &&
-      this.runEnd[last] === start &&
-      end - this.runStart[last] <= RUN_BYTES_MAX
-    ) {
-      this.runEnd[last] = end;
-      return;
-    }
-    this.addRun(connection, start, end, source);
-  }
-
-  private addRun(connection: number, start: number, end: number, source: number): void {
-    const run = this.runs++;
-    this.runStart[run] = start;
-    this.runEnd[run] = end;
-    this.runSource[run] = source;
-    this.runNext[run] = -1;
-    const before = this.lastRunOf.get(connection);
-    if (before === undefined) this.firstRunOf.set(connection, run);
-    else this.runNext[before] = run;
-    this.lastRunOf.set(connection, run);
-    this.lastConnection = connection;
+    const start = this.replacementStart[i];
+    if (start < 0) this.runs.add(round.connection[i], round.start[i], round.end[i]);
+    else this.runs.add(round.connection[i], start, this.replacementEnd[i], REPLACED);
   }
 
   private send(round: Round): void {
-    if (this.runs === 0) return;
-    for (const [connection, first] of this.firstRunOf) {
-      for (let run = first; run !== -1; run = this.runNext[run]) {
-        const from = this.runSource[run] === 1 ? this.replaced.bytes : round.answers.bytes;
-        this.messages.add(connection, from.subarray(this.runStart[run], this.runEnd[run]));
+    const { runs } = this;
+    for (const [connection, first] of runs.firstOf) {
+      for (let run = first; run !== NO_RUN; run = runs.next[run]) {
+        const from = runs.source[run] === REPLACED ? this.replaced.bytes : round.answers.bytes;
+        this.messages.add(connection, from.subarray(runs.start[run], runs.end[run]));
       }
     }
-    this.firstRunOf.clear();
-    this.lastRunOf.clear();
+    runs.clear();
     this.messages.flush();
   }
 }

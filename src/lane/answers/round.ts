@@ -12,6 +12,7 @@ import { EFFECT_BYTES_MAX, EffectWriter } from '../../lock/journal/effects.ts';
 import type { TrailWriter } from '../../lock/journal/trail-writer.ts';
 import type { Kind, Op } from '../../op.ts';
 import { AnswerBytes } from '../../protocol/answer.ts';
+import { widen } from '../../protocol/bytes.ts';
 import { COMMIT_HEADROOM } from '../../shard/store.ts';
 
 /** What delivery has to know about an answer. */
@@ -189,9 +190,4 @@ export class Round {
     this.promisedUntil = widen(this.promisedUntil, new Float64Array(size));
     this.expiresAt = widen(this.expiresAt, new Uint32Array(size));
   }
-}
-
-function widen<T extends Uint8Array | Uint16Array | Uint32Array | Float64Array>(from: T, to: T): T {
-  to.set(from);
-  return to;
 }
