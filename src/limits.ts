@@ -169,6 +169,8 @@ export const LIMITS = {
   listPageBytesMax: 1 * MiB,
   /** When a commit takes longer than this, the lane decides no more ops: those can then be refused without any effect. */
   stallMs: 250,
+  /** Rows whose TTLs a lane starts at once when it has taken slots over: some 30 ms, in which it answers nothing. */
+  takeOverStepRows: 100_000,
   /** Waiters whose client has not come back this long after a take-over lose their place. */
   reattachMs: 5_000,
   /** Claims of an atomic batch end after this time if the batch is not confirmed. */
@@ -338,6 +340,12 @@ export const LIMITS = {
   peerPingMs: 500,
   peerSilenceMs: 2_000,
   peerConnectMs: 250,
+  /** A process without a link in either direction for so long seems to have died. A broken link is tried again sooner. */
+  silentAfterMs: 300,
+  /** For how long the checkpoints of such a process stay in memory while its terms live: two leases and some. */
+  readAheadKeepMs: 10_000,
+  /** The pause after checkpoints were read ahead in vain, so that a link that often breaks costs little. */
+  readAheadRestMs: 30_000,
   /** Delay before a retry after `not_owner` from the owner that the map names. The map or the owner is out of date by about this much. */
   notOwnerRetryMs: 20,
   /** The delay doubles up to this while the map stays the same. */

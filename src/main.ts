@@ -391,10 +391,11 @@ function networkHandlers(
   list: ShardList,
   pool: Lanes,
   demand: SlotDemand,
-): Pick<FrontNetwork, 'isOpen' | 'setReachable' | 'peerWants'> {
+): Pick<FrontNetwork, 'isOpen' | 'setReachable' | 'setSilent' | 'peerWants'> {
   return {
     isOpen: () => list.isShared,
     setReachable: (reachable, place) => pool.setReachable(reachable, place),
+    setSilent: (processes) => pool.setSilent(processes),
     peerWants: (process, slots) => demand.update(process, slots),
   };
 }
@@ -409,7 +410,7 @@ function createNetwork(
   settings: Settings,
   identity: PeerIdentity,
   routing: Routing,
-  handlers: Pick<FrontNetwork, 'isOpen' | 'setReachable' | 'peerWants'>,
+  handlers: Pick<FrontNetwork, 'isOpen' | 'setReachable' | 'setSilent' | 'peerWants'>,
   log: Logger,
   deliver: Deliver,
 ): FrontNetwork & { readonly links: Peers } {

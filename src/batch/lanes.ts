@@ -123,6 +123,11 @@ export class Lanes implements LaneGate {
     this.sendToAll({ kind: 'reachable', reachable, place });
   }
 
+  /** Tells the lanes which other processes seem to have died. */
+  setSilent(processes: readonly string[]): void {
+    this.sendToAll({ kind: 'silent', processes });
+  }
+
   /** Tells the lanes which shards there are, and in which of them slots should be. */
   setShards(change: Omit<LaneShards, 'kind'>): void {
     this.sendToAll({ kind: 'shards', ...change });

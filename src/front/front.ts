@@ -41,6 +41,7 @@ import { InboundPeers, PeerSocket } from './sockets/peer-socket.ts';
 import type { Outages } from './outages.ts';
 import type { Overload } from './overload.ts';
 import { type OtherProcess, otherProcesses, ReachabilityByPlace } from './reachability.ts';
+import { SilentProcesses } from './silent-processes.ts';
 import { Stalls } from './stalls.ts';
 import { SocketQuotas } from './socket-quotas.ts';
 import { WebSockets } from './sockets/web-sockets.ts';
@@ -104,6 +105,8 @@ export interface FrontNetwork {
   isOpen(): boolean;
   /** Called when the other processes start or stop reaching this one. */
   setReachable(reachable: boolean, place?: string): void;
+  /** Called when other processes seem to have died, or no longer do. */
+  setSilent(processes: readonly string[]): void;
   /** Reports the slots that requests of another process are waiting for. */
   peerWants(process: string, slots: Uint16Array): void;
 }
@@ -129,6 +132,7 @@ export class Front {
   private readonly webSockets: WebSockets;
   private readonly inbound = new InboundPeers();
   private readonly reachability: ReachabilityByPlace;
+  private readonly silent: SilentProcesses;
   private readonly stalls: Stalls;
   private readonly failures: Failures;
   /** Set while the process drains: which requests clients are refused. */
@@ -156,6 +160,7 @@ export class Front {
       served.map((shard) => shard.place?.name),
       (reachable, place) => this.reachableChanged(reachable, place),
     );
+    this.silent = new SilentProcesses((processes) => network?.setSilent(processes));
     this.laneMessageReceivers = {
       connections: this.connections,
       buffers: dependencies.buffers,
@@ -348,7 +353,7 @@ export class Front {
       routing.sweep(now);
       if (network !== undefined) {
         network.links.sweep(now);
-        this.updateReachability(now);
+        this.updateReachability(network, now);
       }
       if (this.sweeps++ % CONNECTION_SWEEP_EVERY === 0) {
         this.connections.sweep(now, now - settings.requestTimeoutMs - WEDGED_MS);
@@ -361,10 +366,11 @@ export class Front {
     });
   }
 
-  private updateReachability(now: number): void {
+  private updateReachability({ links }: FrontNetwork, now: number): void {
     const { routing, identity, shards } = this.dependencies;
     const heard = this.inbound.heardSince(now - LIMITS.peerSilenceMs);
     this.reachability.update(routing.map, identity.id, (shard) => shards[shard].place?.name, heard, now);
+    this.silent.update(links.report(), heard, now);
   }
 
   private reachableChanged(reachable: boolean, place: string | undefined): void {

@@ -120,6 +120,8 @@ export class Lane implements LaneHost {
   /** The last announcement of lost slots. */
   private lastLoss = 0;
   private waitedFor: ReadonlySet<number> = new Set();
+  /** See LaneSilent. */
+  silent: ReadonlySet<string> = new Set();
   /** undefined: there are none, and nothing is counted. */
   quotas: Quotas | undefined;
   private readonly exchange: UsageExchange;
@@ -225,6 +227,10 @@ export class Lane implements LaneHost {
   /** Requests wait for these slots, so they are taken over first. */
   want(slots: Uint16Array): void {
     this.waitedFor = new Set(slots);
+  }
+
+  setSilent(processes: readonly string[]): void {
+    this.silent = new Set(processes);
   }
 
   setQuotas(quotas: LaneQuotas['quotas']): void {

@@ -97,6 +97,9 @@ export default function run(task: LaneTask): Promise<void> | null {
     case 'reachable':
       lane?.setReachable(task.reachable, task.place);
       return null;
+    case 'silent':
+      lane?.setSilent(task.processes);
+      return null;
     case 'shards':
       return changeShards(task);
     case 'quotas':

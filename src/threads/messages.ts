@@ -3,7 +3,7 @@
  * that keeps leases alive.
  *
  *   main → lane     on the lane's channel: batches, disconnected
- *                   piscina tasks: start, wanted, reachable, shards, quotas, sockets, note, leave, stop
+ *                   piscina tasks: start, wanted, reachable, silent, shards, quotas, sockets, note, leave, stop
  *   lane → main     on the lane's channel: answers, ownership, the map of owners, shard state,
  *                   changed shards, sockets elsewhere, logs
  *   lane → keeper   on the lane's keeper port: keep, drop
@@ -74,6 +74,12 @@ export interface LaneReachable {
   readonly place?: string | undefined;
 }
 
+/** These processes have terms, but seem to have died: their heirs read ahead. Replaces what was said before. */
+export interface LaneSilent {
+  readonly kind: 'silent';
+  readonly processes: readonly string[];
+}
+
 /** The connection has ended. Its waiters are not granted until their clients come back, by another connection. */
 export interface LaneDisconnected {
   readonly kind: 'disconnected';
@@ -129,6 +135,7 @@ export type LaneTask =
   | LaneStart
   | LaneWanted
   | LaneReachable
+  | LaneSilent
   | LaneShards
   | LaneQuotas
   | LaneSockets

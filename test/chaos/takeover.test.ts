@@ -57,6 +57,15 @@ async function timeToServe(
   return { tookMs: performance.now() - startedAt, ...counts };
 }
 
+async function expectCurrent(
+  server: HoldfastServer,
+  claims: readonly { name: string; lockToken: string }[],
+): Promise<void> {
+  const ops = claims.map(({ name, lockToken }) => ({ op: 'verify', name, lockToken }));
+  const verified = (await new HttpClient(server.url).batch(ops)).body.results;
+  expect(verified.filter(({ current }: { current: boolean }) => !current)).toEqual([]);
+}
+
 test.skipIf(etcdMissing)(
   'after kill -9 the other serves within lease + 1 s, under load, and nothing acknowledged is lost',
   async () => {
@@ -89,13 +98,26 @@ test.skipIf(etcdMissing)(
     expect(refused).toBe(0);
     expect(contenders.wrong.slice(0, 5)).toEqual([]);
     expect(checkClaims(contenders.held).slice(0, 5)).toEqual([]);
-    const ops = held.body.results.map(({ name, lockToken }: { name: string; lockToken: string }) => ({
-      op: 'verify',
-      name,
-      lockToken,
-    }));
-    const verified = (await new HttpClient(second.url).batch(ops)).body.results;
-    expect(verified.filter(({ current }: { current: boolean }) => !current)).toEqual([]);
+    await expectCurrent(second, held.body.results);
+  },
+  120_000,
+);
+
+test.skipIf(etcdMissing)(
+  'after kill -9 the other has read the checkpoints before the lease ends, and nothing is lost',
+  async () => {
+    await startBoth();
+    const acquires = NAMES.map((name) => ({ op: 'acquire', name, ttlMs: 60_000 }));
+    const { results } = (await new HttpClient(first.url).batch(acquires)).body;
+    // A hand-over leaves checkpoints.
+    await first.stop();
+    await second.serving();
+    const third = await stage.spawn();
+    await third.listening();
+    await second.kill();
+    await third.serving();
+    expect(third.output).toMatch(/taken over.*"readAhead":\d/);
+    await expectCurrent(third, results);
   },
   120_000,
 );

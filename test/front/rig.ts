@@ -222,8 +222,10 @@ function linksOf(
   return { links, identity, randomBytes, ...shareWanted(routing, links, identity.process) };
 }
 
+/** What lanes are told so that they can prepare take-overs. */
 interface WantedShare {
   lanesHear: number[][];
+  setSilent(): void;
   peerWants(process: string, slots: Uint16Array): void;
 }
 
@@ -235,7 +237,7 @@ function shareWanted(routing: Routing, links: Peers, id: string): WantedShare {
     demand.update(id, slots);
     links.setWantedSlots(slots);
   });
-  return { lanesHear, peerWants: (process, slots) => demand.update(process, slots) };
+  return { lanesHear, setSilent: () => {}, peerWants: (process, slots) => demand.update(process, slots) };
 }
 
 /** Makes the processes of `rigs` known to each other. */

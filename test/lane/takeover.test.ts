@@ -171,7 +171,7 @@ describe('a slot', () => {
     const keepsSlot = (slot: number): boolean => slot === SLOT;
     const claimer = new SlotClaimer(
       shard,
-      { clock, requestTimeoutMs: 1_000, wanted: new Set(), keepsSlot },
+      { clock, requestTimeoutMs: 1_000, wanted: new Set(), silent: new Set(), keepsSlot },
       view,
     );
     const { living } = await play(readTerms(connection));

@@ -16,6 +16,7 @@ import { type OtherProcess, otherProcesses, ReachabilityByPlace } from '../../sr
 import { Buffers } from '../../src/threads/buffers.ts';
 import type { LaneMessage } from '../../src/threads/messages.ts';
 import { LIMITS } from '../../src/limits.ts';
+import { SilentProcesses } from '../../src/front/silent-processes.ts';
 import { Peers } from '../../src/peers/peers.ts';
 import type { OpenWire } from '../../src/peers/wire.ts';
 import type { HashKey } from '../../src/slots/hash.ts';
@@ -56,6 +57,7 @@ export interface FrontHost {
   want(slots: Uint16Array): void;
   noteTtl(ttlMs: number): void;
   reach(reachable: boolean, place: string | undefined): void;
+  silent(processes: readonly string[]): void;
   /** The end of the last pause. Answers may be late because of a pause, so lateness counts only from here. */
   undisturbedSince(): number;
   note(text: string): void;
@@ -87,6 +89,7 @@ export class Front implements ConnectionHost {
   readonly coordinators: Coordinated;
   readonly #buffers = new Buffers();
   readonly #peers: Peers;
+  readonly #silent: SilentProcesses;
   readonly #laneMessageReceivers: LaneMessageReceivers;
   readonly #inbound = new InboundPeers();
   readonly #reachability: ReachabilityByPlace;
@@ -137,6 +140,7 @@ export class Front implements ConnectionHost {
       termsChanged: () => this.#peers.update(this.#otherProcesses()),
       shardState: (_, { shard, up }) => this.#routing.shardDown(shard, !up),
     };
+    this.#silent = new SilentProcesses((processes) => host.silent(processes));
     const { places, region } = settings;
     const served = places.filter((place) => place === undefined || place.regions.includes(region!));
     this.#reachability = new ReachabilityByPlace(
@@ -367,6 +371,7 @@ export class Front implements ConnectionHost {
       const heard = this.#inbound.heardSince(now - LIMITS.peerSilenceMs);
       const { process, places } = this.#settings;
       this.#reachability.update(this.#routing.map, process, (shard) => places[shard]?.name, heard, now);
+      this.#silent.update(this.#peers.report(), heard, now);
       if (this.sweeps++ % CONNECTION_SWEEP_EVERY === 0) {
         this.connections.sweep(now, now - this.requestTimeoutMs - WEDGED_MS);
       }

@@ -22,6 +22,13 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 20,
   },
   {
+    name: 'a checkpoint that was read ahead is used although the record names another',
+    file: 'src/lane/ownership/read-ahead.ts',
+    find: 'return a?.term === b?.term && a?.seq === b?.seq;',
+    replace: 'return a?.term === b?.term;',
+    tests: 'test/lane/read-ahead.test.ts',
+  },
+  {
     name: 'answers without effects leave without a round trip',
     file: 'src/lane/round-trips.ts',
     find: "async () => ((await term.confirm()) ? 'committed' : 'lost')",

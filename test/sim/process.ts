@@ -300,6 +300,10 @@ export class SimProcess implements Station {
           this.lanes.forEach((to) =>
             this.#tell(to, `hears reach ${reachable}`, () => to.lane.setReachable(reachable, place)),
           ),
+        silent: (processes) =>
+          this.lanes.forEach((to) =>
+            this.#tell(to, 'hears who is silent', () => to.lane.setSilent(processes)),
+          ),
         undisturbedSince: () => (this.#isDisturbed ? this.clock.now() : this.#disturbedAt),
         note: (text) => this.#scheduler.note(text),
         complain: (text) => this.#options.complain(`${this.id}: ${text}`),

@@ -82,6 +82,8 @@ export interface Profile {
   readonly sweepEveryMs?: number;
   /** Replaces the default, which is longer than any run. */
   readonly isolatedAfterMs?: number;
+  /** After how long without a link heirs read ahead, in ms. If not set, they never do. */
+  readonly silentAfterMs?: number;
 }
 
 const FLAKY_STORE: NetworkFaults = {
@@ -309,6 +311,15 @@ export const PROFILES = {
     peers: FLAKY_PEERS,
     stores: 3,
     sweepEveryMs: 300,
+  },
+  /** Heirs read ahead, for processes that have died and for those that go on writing before their terms end. */
+  heirs: {
+    faults: { kill: 3, isolate: 4, cutPeers: 3, endLease: 4, pauseProcess: 2, partition: 1, join: 1 },
+    everyMs: 900,
+    store: FLAKY_STORE,
+    clients: CALM_CLIENTS,
+    peers: FLAKY_PEERS,
+    silentAfterMs: 100,
   },
   everything: {
     faults: {

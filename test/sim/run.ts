@@ -112,7 +112,7 @@ const limits = LIMITS as { -readonly [K in keyof typeof LIMITS]: number };
  */
 function drawLimits(
   random: Random,
-  { rebalanceDelayMs, isolatedAfterMs, sweepEveryMs, reattachMs }: Profile,
+  { rebalanceDelayMs, isolatedAfterMs, sweepEveryMs, reattachMs, silentAfterMs }: Profile,
 ): void {
   limits.journalBytesMax = random.pick([64 * 1024 * 1024, 20_000, 5_000, 1_000]);
   limits.checkpointChunkBytes = random.pick([256 * 1024, 4_096]);
@@ -131,6 +131,8 @@ function drawLimits(
   limits.handoversOpenMax = random.pick([32, 2]);
   limits.peerSilenceMs = random.pick([2_000, 700]);
   limits.isolatedAfterMs = isolatedAfterMs ?? ISOLATED_AFTER_MS;
+  limits.silentAfterMs = silentAfterMs ?? Infinity;
+  limits.readAheadRestMs = random.fork('read ahead').pick([30_000, 200]);
   limits.notOwnerRetryMs = random.pick([20, 5, 200]);
   limits.peerRequestsMax = random.pick([131_072, 131_072, 6]);
   limits.peerBacklogBytesMax = random.pick([16 * 1024 * 1024, 2_000]);

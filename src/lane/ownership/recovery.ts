@@ -33,15 +33,39 @@ export class RecoveryError extends Error {
   override readonly name = 'RecoveryError';
 }
 
-/** @throws ShardError, JournalError, RecoveryError */
+/** The term that reads. */
+interface Heir {
+  readonly term: string;
+  readonly endedKeepMs: number;
+  now(): number;
+}
+
+/**
+ * @param loaded those of the slots whose checkpoints are loaded already
+ * @throws ShardError, JournalError, RecoveryError
+ */
 export async function recover(
   store: Reader,
   claimed: readonly Claimed[],
-  me: { term: string; endedKeepMs: number; now: () => number },
+  me: Heir,
+  loaded: readonly Recovered[] = [],
 ): Promise<Recovered[]> {
+  const recovered = [...loaded];
+  const known = new Set(loaded.map(({ slot }) => slot.number));
+  const others = claimed.filter(({ slot }) => !known.has(slot));
+  for await (const slot of loadCheckpoints(store, others, me)) recovered.push(slot);
+  await replayJournals(store, recovered, me);
+  return recovered;
+}
+
+/** Yields each slot with the state of its checkpoint. @throws ShardError, JournalError, RecoveryError */
+export async function* loadCheckpoints(
+  store: Reader,
+  claimed: readonly Claimed[],
+  me: Heir,
+): AsyncGenerator<Recovered> {
   const checkpoints = new CheckpointReads(store, claimed);
   let arena = new Arena();
-  const recovered: Recovered[] = [];
   for (const [i, claim] of claimed.entries()) {
     const { slot: number, record, direct } = claim;
     const hasJournal = record.segments.some((segment) => segment.term !== me.term);
@@ -66,19 +90,13 @@ export async function recover(
     const timed = direct && !hasJournal;
     if (chunks.length > 0) loadCheckpoint(slot, chunks, me.now(), timed);
     const bytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
-    recovered.push({ claimed: claim, slot, checkpointCounter: slot.counter, checkpointBytes: bytes });
+    yield { claimed: claim, slot, checkpointCounter: slot.counter, checkpointBytes: bytes };
   }
-  await replayJournals(store, recovered, me);
-  return recovered;
 }
 
 const checkpointBytesOf = ({ record }: Claimed): number => record.checkpoint?.bytes ?? 0;
 
-async function replayJournals(
-  store: Reader,
-  recovered: readonly Recovered[],
-  me: { term: string; now: () => number },
-): Promise<void> {
+async function replayJournals(store: Reader, recovered: readonly Recovered[], me: Heir): Promise<void> {
   const slots: (Slot | undefined)[] = [];
   const segments = new Map<string, Segment>();
   for (const { claimed, slot } of recovered) {

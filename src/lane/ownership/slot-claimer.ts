@@ -2,7 +2,7 @@
  * Takes slots over for this lane: claims them, reads their state from the shard,
  * and lets the lane serve them.
  */
-import type { Clock } from '../../clock.ts';
+import { sleep } from '../../clock.ts';
 import { LIMITS } from '../../limits.ts';
 import type { Placement } from '../../slots/placement.ts';
 import type { TermRecord } from '../../slots/records.ts';
@@ -10,14 +10,13 @@ import { newestReader, type ShardStore } from '../../shard/store.ts';
 import type { ShardReport } from '../shard-report.ts';
 import type { HandOvers } from './hand-overs.ts';
 import type { OwnedSlot } from './owned-slot.ts';
+import { ReadAhead, type ReadAheadHost } from './read-ahead.ts';
 import { type Recovered, recover } from './recovery.ts';
 import type { SlotView } from './slot-view.ts';
 import { type Claim, type Claimant, claimSlots } from './takeover.ts';
 import type { Term } from './term.ts';
 
-export interface ClaimerHost {
-  readonly clock: Clock;
-  readonly requestTimeoutMs: number;
+export interface ClaimerHost extends ReadAheadHost {
   /** Slots that requests wait for. */
   readonly wanted: ReadonlySet<number>;
   /** The lane serves the slot, or has its state in memory while it moves. */
@@ -44,6 +43,7 @@ export class SlotClaimer {
   private readonly shard: ClaimerShard;
   private readonly host: ClaimerHost;
   private readonly view: SlotView;
+  private readonly readAhead: ReadAhead;
   /** There may be slots to claim that were not there before, or a claim has failed. */
   private due = true;
   private stopped = false;
@@ -52,6 +52,7 @@ export class SlotClaimer {
     this.shard = shard;
     this.host = host;
     this.view = view;
+    this.readAhead = new ReadAhead(shard, host, view);
   }
 
   get isDue(): boolean {
@@ -66,6 +67,12 @@ export class SlotClaimer {
   /** No slot is served from now on, even if its claim is under way. */
   stop(): void {
     this.stopped = true;
+    this.readAhead.drop();
+  }
+
+  /** Prepares the take-over of terms that seem to be about to end. To be called whenever the living terms were read. */
+  prepare(term: Term, living: ReadonlyMap<string, TermRecord>): void {
+    if (!this.stopped) this.readAhead.update(term.id, living, this.due);
   }
 
   /**
@@ -111,19 +118,22 @@ export class SlotClaimer {
     const now = (): number => this.host.clock.now();
     const revision = Math.max(...claimed.map((claim) => claim.revision));
     const reader = shard.store.readerFrom?.(revision) ?? newestReader(shard.store);
-    const recovered = await recover(reader, claimed, {
-      term: term.id,
-      endedKeepMs: 2 * this.host.requestTimeoutMs,
-      now,
-    });
-    if (shard.currentTerm !== term || this.stopped) return false;
-    const ownedSlots = recovered.map(toOwnedSlot);
-    this.takeovers++;
-    shard.serve(ownedSlots);
+    const loaded = await this.readAhead.take(term.id, claimed);
+    const me = { term: term.id, endedKeepMs: 2 * this.host.requestTimeoutMs, now };
+    const recovered = await recover(reader, claimed, me, loaded);
+    const claims = recovered.reduce((sum, { slot }) => sum + slot.claims.held, 0);
+    // In one step ten million rows would stop the lane for nearly as long as its lease lasts.
+    for (const [i, step] of inSteps(recovered).entries()) {
+      if (i > 0) await sleep(this.host.clock, 0);
+      if (shard.currentTerm !== term || this.stopped) return false;
+      this.takeovers++;
+      shard.serve(step.map(toOwnedSlot));
+    }
     const direct = claimed.every((claim) => claim.direct);
     shard.report.log(direct ? 'debug' : 'info', 'slots taken over', undefined, {
-      slots: ownedSlots.length,
-      claims: ownedSlots.reduce((sum, owned) => sum + owned.slot.claims.held, 0),
+      slots: recovered.length,
+      claims,
+      ...(loaded.length > 0 && { readAhead: loaded.length }),
       ms: Math.round(now() - startedAt),
     });
     return true;
@@ -143,6 +153,21 @@ function toOwnedSlot({ claimed, slot, checkpointCounter, checkpointBytes }: Reco
     checkpointCounter,
     checkpointBytes,
   };
+}
+
+/** Groups the slots by LIMITS.takeOverStepRows. Neighbours that share an arena stay together: it is searched once for all. */
+function inSteps(recovered: readonly Recovered[]): Recovered[][] {
+  const steps: Recovered[][] = [];
+  let rows = Infinity;
+  for (const [i, one] of recovered.entries()) {
+    if (rows >= LIMITS.takeOverStepRows && one.slot.arena !== recovered[i - 1]?.slot.arena) {
+      steps.push([]);
+      rows = 0;
+    }
+    steps[steps.length - 1].push(one);
+    rows += one.slot.claims.count;
+  }
+  return steps;
 }
 
 /** Groups the slots by how soon they are needed: handed over, then waited for by requests, then the others. */

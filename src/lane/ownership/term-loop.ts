@@ -303,6 +303,7 @@ export class TermLoop {
       void this.olderCopy.remember(committed, oldestOf(living) === term.id);
     if (this.view.isStale) await this.view.read();
     this.plan(term, now);
+    this.claimer.prepare(term, living);
     void this.tidy(term);
     void this.ttlKeeper.keep(oldestOf(living) === term.id);
     if (this.shard.regions.length > 1) {
