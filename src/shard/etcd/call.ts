@@ -50,7 +50,8 @@ export class Call implements Receiver {
     this.#reject = reject;
     this.#quietMs = Math.min(timeoutMs / 3, QUIET_MS_MAX);
     this.#deadline = performance.now() + timeoutMs;
-    this.#timer = setTimeout(() => this.#sendPing(), this.#quietMs);
+    // The socket keeps the thread alive. For a timer that doesn't, Node keeps its list for the next call.
+    this.#timer = setTimeout(() => this.#sendPing(), this.#quietMs).unref();
   }
 
   get isOpen(): boolean {

@@ -56,12 +56,12 @@ function framed(messageBytes: number): WireWriter {
  * their own piece.
  */
 export function encodeCommit(commit: Commit): Uint8Array[] {
-  const termKey = encoder.encode(commit.termKey);
-  const journalKey = encoder.encode(commit.journalKey);
+  const termKeyBytes = Buffer.byteLength(commit.termKey);
+  const journalKeyBytes = Buffer.byteLength(commit.journalKey);
   const entryLength = commit.entryEnd - commit.entryAt;
-  const compare = 2 + fieldBytes(termKey.length) + 1 + varintBytes(commit.expectedRevision);
-  const termPut = fieldBytes(termKey.length) + fieldBytes(commit.termValue.length) + 2;
-  const journalPut = fieldBytes(journalKey.length) + fieldBytes(entryLength);
+  const compare = 2 + fieldBytes(termKeyBytes) + 1 + varintBytes(commit.expectedRevision);
+  const termPut = fieldBytes(termKeyBytes) + fieldBytes(commit.termValue.length) + 2;
+  const journalPut = fieldBytes(journalKeyBytes) + fieldBytes(entryLength);
   const firstBytes =
     fieldBytes(compare) + fieldBytes(fieldBytes(termPut)) + fieldBytes(fieldBytes(journalPut));
   const headBytes = GRPC_PREFIX_BYTES + firstBytes - entryLength;
@@ -74,16 +74,16 @@ export function encodeCommit(commit: Commit): Uint8Array[] {
   const out = new WireWriter(head, at + GRPC_PREFIX_BYTES);
   out.head(0x0a, compare);
   out.number(0x10, 2);
-  out.field(0x1a, termKey);
+  out.text(0x1a, commit.termKey, termKeyBytes);
   out.number(0x30, commit.expectedRevision);
   out.head(0x12, fieldBytes(termPut));
   out.head(0x12, termPut);
-  out.field(0x0a, termKey);
+  out.text(0x0a, commit.termKey, termKeyBytes);
   out.field(0x12, commit.termValue);
   out.number(0x30, 1);
   out.head(0x12, fieldBytes(journalPut));
   out.head(0x12, journalPut);
-  out.field(0x0a, journalKey);
+  out.text(0x0a, commit.journalKey, journalKeyBytes);
   out.head(0x12, entryLength);
 
   const pieces = inPlace
@@ -105,7 +105,7 @@ export function encodeChanges(changes: readonly Change[]): Uint8Array {
   for (const operation of operations) {
     out.head(0x12, fieldBytes(operation.bytes));
     out.head(operation.tag, operation.bytes);
-    out.field(0x0a, operation.key);
+    out.text(0x0a, operation.key, operation.keyBytes);
     if (operation.second !== undefined) out.field(0x12, operation.second);
     if (operation.lease !== undefined) writeInt64(out, 0x18, operation.lease);
   }
@@ -115,7 +115,8 @@ export function encodeChanges(changes: readonly Change[]): Uint8Array {
 interface Operation {
   readonly tag: number;
   readonly bytes: number;
-  readonly key: Uint8Array;
+  readonly key: string;
+  readonly keyBytes: number;
   /** Field 2: the value of a put, or the end of a deleted range. */
   readonly second: Uint8Array | undefined;
   readonly lease: bigint | undefined;
@@ -123,16 +124,16 @@ interface Operation {
 
 function prepareChange(change: Change): Operation {
   if ('put' in change) {
-    const key = encoder.encode(change.put);
+    const keyBytes = Buffer.byteLength(change.put);
     const lease = change.lease ? BigInt(change.lease) : undefined;
     const leaseBytes = lease === undefined ? 0 : 1 + int64Bytes(lease);
-    const bytes = fieldBytes(key.length) + fieldBytes(change.value.length) + leaseBytes;
-    return { tag: 0x12, bytes, key, second: change.value, lease };
+    const bytes = fieldBytes(keyBytes) + fieldBytes(change.value.length) + leaseBytes;
+    return { tag: 0x12, bytes, key: change.put, keyBytes, second: change.value, lease };
   }
-  const key = encoder.encode(change.delete);
+  const keyBytes = Buffer.byteLength(change.delete);
   const second = change.upTo === undefined ? undefined : encoder.encode(change.upTo);
-  const bytes = fieldBytes(key.length) + (second === undefined ? 0 : fieldBytes(second.length));
-  return { tag: 0x1a, bytes, key, second, lease: undefined };
+  const bytes = fieldBytes(keyBytes) + (second === undefined ? 0 : fieldBytes(second.length));
+  return { tag: 0x1a, bytes, key: change.delete, keyBytes, second, lease: undefined };
 }
 
 /** Lease ids use all 63 bits, so they are decimal text elsewhere and bigint here. */
@@ -189,9 +190,9 @@ export function raftTermOf(message: Uint8Array): number {
 
 /** Encodes a linearizable read of one key without its value. */
 export function encodeConfirm(termKey: string): Uint8Array {
-  const key = encoder.encode(termKey);
-  const out = framed(fieldBytes(key.length) + 4);
-  out.field(0x0a, key);
+  const keyBytes = Buffer.byteLength(termKey);
+  const out = framed(fieldBytes(keyBytes) + 4);
+  out.text(0x0a, termKey, keyBytes);
   out.number(0x18, 1);
   out.number(0x40, 1);
   return out.bytes;

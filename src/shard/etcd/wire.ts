@@ -35,6 +35,8 @@ export function fieldBytes(length: number): number {
   return 1 + varintBytes(length) + length;
 }
 
+const encoder = new TextEncoder();
+
 /** Writes into a buffer whose size was computed before. */
 export class WireWriter {
   readonly bytes: Uint8Array;
@@ -63,6 +65,15 @@ export class WireWriter {
   head(tag: number, length: number): void {
     this.bytes[this.at++] = tag;
     this.varint(length);
+  }
+
+  /** `length` is its size in UTF-8. Keys are short and ASCII, and for these a loop is faster than the encoder. */
+  text(tag: number, text: string, length: number): void {
+    this.head(tag, length);
+    const { bytes, at } = this;
+    if (length === text.length) for (let i = 0; i < length; i++) bytes[at + i] = text.charCodeAt(i);
+    else encoder.encodeInto(text, bytes.subarray(at));
+    this.at = at + length;
   }
 
   field(tag: number, value: Uint8Array): void {
