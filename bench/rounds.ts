@@ -4,15 +4,19 @@
  *
  * Each version has an etcd of its own. They get their load in turns, and the next frame
  * only after the answers to the last one, so it hardly matters what else the machine does.
+ * With --rate the load driver offers so many ops a second instead, and the machine must be quiet.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { Command } from 'commander';
+import type { Latency } from '../loadtest/latency.ts';
 import { median } from '../loadtest/median.ts';
+import { failuresOf } from '../loadtest/result.ts';
 import { processors } from '../loadtest/report/machine.ts';
 import { aligned } from '../loadtest/report/text.ts';
 import { runWithCluster, type Cluster } from '../test/servers/cluster.ts';
 import type { HoldfastServer } from '../test/servers/holdfast.ts';
 import { provideRelease } from '../test/servers/release.ts';
+import { runLoadDriver } from './children.ts';
 import { connect } from './peers/adapters/holdfast-binary.ts';
 import { NAME_BYTES, type LockClient } from './peers/peer.ts';
 import { scrapeSum } from './scrape.ts';
@@ -25,6 +29,7 @@ interface Options {
   readonly warmup: number;
   readonly sockets: number;
   readonly ops: number;
+  readonly rate?: number;
   readonly program: readonly string[];
 }
 
@@ -37,6 +42,8 @@ interface Cost {
   readonly etcd: number;
   /** Frames for each commit. */
   readonly frames: number;
+  /** Only with --rate. */
+  readonly latency: Latency | undefined;
 }
 
 /** Processor time of each thread, in ns. */
@@ -91,8 +98,19 @@ class Version {
     return new Version(name, server, cluster.etcdPids[0][1], await connect({ wsUrl: server.wsUrl }, shape));
   }
 
+  /** Sends `frames`. Returns their latency if they are sent at a rate. */
+  async load(frames: number, { sockets, ops, rate }: Options): Promise<Latency | undefined> {
+    if (rate === undefined) return this.#loop(frames, sockets).then(() => undefined);
+    const times = { rate, seconds: (frames * ops) / rate, warmupSeconds: 0 };
+    const run = { url: this.#server.wsUrl, workload: 'acquire-release', sockets, opsPerFrame: ops, ...times };
+    const { result } = await runLoadDriver(run, new Map());
+    const failures = failuresOf(result);
+    if (failures > 0) process.stderr.write(`${this.name}: ${failures} ops failed\n`);
+    return result.latency;
+  }
+
   /** Each socket takes and releases the locks of one frame after the other, until `frames` have their answers. */
-  async load(frames: number, sockets: number): Promise<void> {
+  async #loop(frames: number, sockets: number): Promise<void> {
     const end = this.#next + frames / 2;
     const loop = async (): Promise<void> => {
       while (this.#next < end) {
@@ -108,13 +126,13 @@ class Version {
     return this.#client.close();
   }
 
-  async measure({ frames, sockets }: Options): Promise<void> {
+  async measure(options: Options): Promise<void> {
     const commits = () => scrapeSum(this.#server.url, 'holdfast_commit_duration_seconds_count');
     const { pid } = this.#server;
     const commitsBefore = await commits();
     const before = threadTimes(pid);
     const etcdBefore = threadTimes(this.#etcd);
-    await this.load(frames, sockets);
+    const latency = await this.load(options.frames, options);
     const used = usedSince(before, pid);
     const etcd = sum(usedSince(etcdBefore, this.#etcd).values());
     const rounds = (await commits()) - commitsBefore;
@@ -128,9 +146,18 @@ class Version {
       lane: laneUs,
       others: othersUs,
       etcd: etcdUs,
-      frames: frames / rounds,
+      frames: options.frames / rounds,
+      latency,
     });
   }
+}
+
+function latencyOf(costs: readonly Cost[]): string {
+  const all = costs.flatMap(({ latency }) => latency ?? []);
+  if (all.length === 0) return '–';
+  return (['p50Ms', 'p95Ms'] as const)
+    .map((key) => median(all.map((one) => one[key])).toFixed(2))
+    .join(' / ');
 }
 
 function table(versions: readonly Version[]): string {
@@ -143,15 +170,28 @@ function table(versions: readonly Version[]): string {
     'ratio',
     'etcd',
     'frames a round',
+    'ratio for a frame',
+    'P50 / P95 ms',
   ];
   const totalOf = ({ front, lane, others }: Cost): number => front + lane + others;
+  const frameOf = (cost: Cost): number => totalOf(cost) / cost.frames;
   const last = versions.at(-1)!;
   const rows = versions.map(({ name, costs }) => {
     const of = (read: (cost: Cost) => number): string => median(costs.map(read)).toFixed(0);
-    const ratio = median(costs.map((cost, turn) => totalOf(cost) / totalOf(last.costs[turn])));
+    const ratio = (read: (cost: Cost) => number): string =>
+      median(costs.map((cost, turn) => read(cost) / read(last.costs[turn]))).toFixed(2);
     const frames = median(costs.map((cost) => cost.frames)).toFixed(2);
     const parts = [of((cost) => cost.front), of((cost) => cost.lane), of((cost) => cost.others)];
-    return [name, ...parts, of(totalOf), ratio.toFixed(2), of((cost) => cost.etcd), frames];
+    return [
+      name,
+      ...parts,
+      of(totalOf),
+      ratio(totalOf),
+      of((cost) => cost.etcd),
+      frames,
+      ratio(frameOf),
+      latencyOf(costs),
+    ];
   });
   return aligned([head, ...rows]);
 }
@@ -160,8 +200,9 @@ const options = new Command('rounds')
   .option('--turns <n>', 'turns of each version', Number, 12)
   .option('--frames <n>', 'frames in a turn', Number, 1_000)
   .option('--warmup <n>', 'frames before the first turn', Number, 6_000)
-  .option('--sockets <n>', 'each has one frame open', Number, 2)
+  .option('--sockets <n>', 'without --rate each has one frame open', Number, 2)
   .option('--ops <n>', 'acquires or releases in a frame', Number, 64)
+  .option('--rate <ops/s>', 'send at this rate, whenever the answers come', Number)
   .option('--program <folder…>', 'folders with the dist/ of further versions', (text) => text.split(','), [])
   .parse()
   .opts<Options>();
@@ -173,7 +214,7 @@ await runWithCluster('rounds', async (all) => {
   const versions: Version[] = [];
   for (const [i, [name, program]] of programs.entries())
     versions.push(await Version.start(name, program, await all.startAnother(`v${i}`), options.ops));
-  for (const version of versions) await version.load(options.warmup, options.sockets);
+  for (const version of versions) await version.load(options.warmup, options);
   for (let turn = 0; turn < options.turns; turn++)
     for (const version of versions) await version.measure(options);
   for (const version of versions) await version.close();
