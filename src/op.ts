@@ -195,6 +195,11 @@ export class Op {
     return this.kind === Kind.watch || (this.kind === Kind.acquire && this.waitMs > 0);
   }
 
+  /** Most often they are those of the last op. Storing a young object in an old one costs a call of the garbage collector. */
+  setBytes(bytes: Uint8Array): void {
+    if (this.bytes !== bytes) this.bytes = bytes;
+  }
+
   /** Sets the client's IP address; empty: it is not recorded. */
   setAddress(address: Uint8Array): void {
     this.addressBytes = address;

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { copyWords, equalWords, viewOf } from '../src/words.ts';
+import { copyWords, equalWords, skipWordsWithout, viewOf } from '../src/words.ts';
 
 const offset = fc.nat(9);
 
@@ -26,4 +26,15 @@ it('copies exactly the bytes of a range, and notices a difference in any of them
     },
   );
   fc.assert(property, { seed: 1 });
+});
+
+it('skips to the word with the first such byte, or to the last bytes', () => {
+  // Neighbours of the byte, and those that borrow or differ in the top bit, are the likely false hits.
+  const text = fc.array(fc.constantFrom(0x7b, 0x7a, 0x7c, 0xfb, 0, 0x80, 0xff, 0x61), { maxLength: 24 });
+  const property = fc.property(text, offset, (bytes, at) => {
+    const view = viewOf(Uint8Array.of(...new Uint8Array(at).fill(0x7b), ...bytes, 0x7b));
+    const found = bytes.includes(0x7b) ? bytes.indexOf(0x7b) : bytes.length;
+    expect(skipWordsWithout(0x7b, view, at, at + bytes.length)).toBe(at + (found & ~3));
+  });
+  fc.assert(property, { seed: 1, numRuns: 1_000 });
 });

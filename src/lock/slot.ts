@@ -7,6 +7,7 @@
  * objects of thousands of slots do not fit into the CPU cache (docs/decisions.md).
  */
 import { LIMITS } from '../limits.ts';
+import { viewOf } from '../words.ts';
 import type { Arena } from './table/arena.ts';
 import { ClaimTable } from './table/claim-table.ts';
 import type { ContendedLock } from './table/contended-lock.ts';
@@ -124,8 +125,9 @@ export class Slot extends ClaimTable {
 
   /** True if the token belongs to a claim that ended recently. */
   hasEnded(hash: number, bytes: Uint8Array, at: number, length: number, now: number): boolean {
-    if (this.ended.has(this.tableIndex, hash, bytes, at, length, now)) return true;
-    return this.maybeExtras !== undefined && this.maybeExtras.endedKeyed.has(0, hash, bytes, at, length, now);
+    const view = viewOf(bytes);
+    if (this.ended.has(this.tableIndex, hash, view, at, length, now)) return true;
+    return this.maybeExtras !== undefined && this.maybeExtras.endedKeyed.has(0, hash, view, at, length, now);
   }
 
   /** Remembers the claim's token as one of an ended claim. */
@@ -133,17 +135,17 @@ export class Slot extends ClaimTable {
     const isKeyed = (this.flags(row) & RowFlag.keyed) !== 0;
     const tokens = isKeyed ? this.extras.endedKeyed : this.ended;
     const table = isKeyed ? 0 : this.tableIndex;
-    tokens.add(table, this.hash(row), this.bytes, this.tokenAt(row), this.tokenLength(row), now);
+    tokens.add(table, this.hash(row), this.arena.view, this.tokenAt(row), this.tokenLength(row), now);
   }
 
   /** Remembers the key of an ended session or stub, so that a late request can't open it again. */
   rememberStub(row: number, now: number): void {
-    this.ended.add(this.tableIndex, 0, this.bytes, this.keyAt(row), this.keyLength(row), now);
+    this.ended.add(this.tableIndex, 0, this.arena.view, this.keyAt(row), this.keyLength(row), now);
   }
 
   /** True if a session or stub with this key ended recently. */
   hasEndedStub(key: Uint8Array, at: number, length: number, now: number): boolean {
-    return this.ended.has(this.tableIndex, 0, key, at, length, now);
+    return this.ended.has(this.tableIndex, 0, viewOf(key), at, length, now);
   }
 
   /** The ContendedLock of the lock of `row`; undefined for a lock with a single holder, and for row 0. */

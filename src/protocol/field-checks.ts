@@ -6,7 +6,7 @@
 import { isUtf8 } from 'node:buffer';
 import { LIMITS } from '../limits.ts';
 import { Kind, Mode } from '../op.ts';
-import { copyBytes } from './bytes.ts';
+import { copyWords, unprintableBytes, viewOf } from '../words.ts';
 
 const NAME_LENGTH = `a lock name must have 1–${LIMITS.nameBytesMax} bytes`;
 const NAME_DOTS = 'a lock name must not be "." or ".."';
@@ -54,19 +54,10 @@ export function checkNameFast(bytes: Uint8Array, view: DataView, at: number, len
   if (length < fastNameMin || length > LIMITS.nameBytesMax) return checkName(bytes, at, length);
   const last = at + length - 4;
   let unprintable = 0;
-  for (let i = at; i <= last; i += 4) unprintable |= unprintableBytes(view.getUint32(i, true));
+  for (let i = at; i <= last; i += 4) unprintable |= unprintableBytes(view.getInt32(i, true));
   // Up to three bytes are left: check the last four again, or use the slow check.
-  if (length >= 4) unprintable |= unprintableBytes(view.getUint32(last, true));
+  if (length >= 4) unprintable |= unprintableBytes(view.getInt32(last, true));
   return unprintable === 0 && length >= 4 ? '' : checkName(bytes, at, length);
-}
-
-/**
- * Not 0 when a byte of the word is not printable ASCII. Some printable bytes also give a
- * value other than 0.
- */
-function unprintableBytes(word: number): number {
-  const deleted = word ^ 0x7f7f7f7f;
-  return (word | (word - 0x20202020) | ((deleted - 0x01010101) & ~deleted)) & 0x80808080;
 }
 
 /** Checks a token in its stored form: 16 bytes, or characters of the alphabet. */
@@ -157,37 +148,47 @@ function isPlainText(bytes: Uint8Array, at: number, length: number): boolean {
  * length of the stored form.
  */
 export function packToken(bytes: Uint8Array, at: number, length: number): number {
-  if (length !== UUID_TEXT_BYTES || !readUuid(bytes, at, packed, 0)) return length;
-  copyBytes(packed, 0, UUID_BYTES, bytes, at);
+  if (length !== UUID_TEXT_BYTES || !readUuid(viewOf(bytes), at, packed, 0)) return length;
+  copyWords(packed, 0, UUID_BYTES, viewOf(bytes), at);
   return UUID_BYTES;
 }
 
-const packed = new Uint8Array(UUID_BYTES);
+const packed = new DataView(new ArrayBuffer(UUID_BYTES));
+
+/** Whether the text is a canonical UUID. It takes less time than `checkToken`. */
+export function isUuid(text: DataView, at: number, length: number): boolean {
+  return length === UUID_TEXT_BYTES && readUuid(text, at, packed, 0);
+}
 
 /** Copies the token in from[at, +length) in its stored form; returns the length of that. */
-export function copyToken(
-  from: Uint8Array,
-  at: number,
-  length: number,
-  to: Uint8Array,
-  toAt: number,
-): number {
+export function copyToken(from: DataView, at: number, length: number, to: DataView, toAt: number): number {
   if (length === UUID_TEXT_BYTES && readUuid(from, at, to, toAt)) return UUID_BYTES;
-  return copyBytes(from, at, length, to, toAt) - toAt;
+  return copyWords(from, at, length, to, toAt) - toAt;
 }
 
 /** Writes the 16 bytes of a canonical UUID. False: it is none, and what was written means nothing. */
-function readUuid(text: Uint8Array, at: number, to: Uint8Array, toAt: number): boolean {
+function readUuid(text: DataView, at: number, to: DataView, toAt: number): boolean {
   let next = at;
   let wrong = 0;
-  for (let i = 0; i < UUID_BYTES; i++) {
-    if (i === 4 || i === 6 || i === 8 || i === 10) wrong |= text[next++] ^ DASH;
-    const high = HEX_VALUE[text[next++]];
-    const low = HEX_VALUE[text[next++]];
-    wrong |= (high | low) & 0xf0;
-    to[toAt + i] = (high << 4) | low;
+  for (let i = 0; i < UUID_BYTES; i += 2, next += 4) {
+    if (i >= 4 && i <= 10) wrong |= text.getUint8(next++) ^ DASH;
+    const word = text.getInt32(next, true);
+    const digits = hexValues(word);
+    wrong |= hexCharacters(digits) ^ word;
+    const pairs = (digits << 4) | (digits >>> 8);
+    to.setUint16(toAt + i, (pairs & 0xff) | ((pairs >>> 8) & 0xff00), true);
   }
   return wrong === 0;
+}
+
+/** The values of four hex digits, each in its byte: letters have bit 6, and end in 1 to 6. Other bytes get some value below 16. */
+function hexValues(characters: number): number {
+  return ((characters & 0x0f0f0f0f) + 9 * ((characters >>> 6) & 0x01010101)) & 0x0f0f0f0f;
+}
+
+/** The way back, to lower case: values from 10 on are 39 further from '0'. */
+function hexCharacters(values: number): number {
+  return values + 0x30303030 + 39 * (((values + 0x06060606) >>> 4) & 0x01010101);
 }
 
 /** The text of a token in its stored form. */
@@ -219,9 +220,5 @@ const TOKEN_CHARACTERS = new Uint8Array(256);
 for (const character of 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789._~-') {
   TOKEN_CHARACTERS[character.charCodeAt(0)] = 1;
 }
-
-const HEX_VALUE = new Uint8Array(256).fill(255);
-for (const [value, character] of [...'0123456789abcdef'].entries())
-  HEX_VALUE[character.charCodeAt(0)] = value;
 
 const HEX_PAIRS = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));

@@ -182,13 +182,13 @@ export class OpBuilder {
   scanned(scan: JsonScan, i: number, caller: CallerBytes): void {
     this.begin(scan.kind(i), '', caller);
     const { op, scratch } = this;
-    const { bytes, text } = scan;
+    const { view, text } = scan;
     const { name } = ScannedText;
     const keyAt = scratch.length;
     scratch.append(caller.prefix);
     const nameAt = scan.from(i, name);
     const nameEnd = scan.to(i, name);
-    scratch.appendPart(bytes, nameAt, nameEnd);
+    scratch.appendPart(view, nameAt, nameEnd);
     this.setKey(keyAt);
     this.quotedName = text.slice(nameAt - 1, nameEnd + 1);
     this.scannedFields(scan, i);
@@ -200,19 +200,19 @@ export class OpBuilder {
   /** Fills in the other fields of a request that was scanned. */
   scannedFields(scan: JsonScan, i: number): void {
     const { op, scratch } = this;
-    const { bytes, text } = scan;
+    const { view, text } = scan;
     const { token, owner } = ScannedText;
     const tokenAt = scan.from(i, token);
     if (tokenAt !== 0) {
       const tokenEnd = scan.to(i, token);
       op.tokenAt = scratch.length;
-      op.tokenLength = scratch.appendToken(bytes, tokenAt, tokenEnd);
+      op.tokenLength = scratch.appendToken(view, tokenAt, tokenEnd);
       this.lockToken = text.slice(tokenAt, tokenEnd);
     }
     op.ttlMs = scan.ttlMs(i);
     op.ownerAt = scratch.length;
     op.ownerLength = scan.to(i, owner) - scan.from(i, owner);
-    scratch.appendPart(bytes, scan.from(i, owner), scan.to(i, owner));
+    scratch.appendPart(view, scan.from(i, owner), scan.to(i, owner));
   }
 
   /**

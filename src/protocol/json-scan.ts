@@ -7,7 +7,8 @@
  */
 import { LIMITS } from '../limits.ts';
 import { Kind } from '../op.ts';
-import { checkName, checkTtl, checkToken, UUID_BYTES } from './field-checks.ts';
+import { equalBytes, equalWords, unprintableBytes } from '../words.ts';
+import { checkNameFast, checkTtl, checkToken, isUuid, UUID_BYTES } from './field-checks.ts';
 import { JSON_OPS } from './json-fields.ts';
 
 const QUOTE = 0x22;
@@ -21,6 +22,7 @@ const CLOSE_OBJECT = 0x7d;
 const SPACE = 0x20;
 const DELETE = 0x7f;
 const ZERO = 0x30;
+const END = -1;
 
 const ID_CHARACTERS_MAX = 64;
 /** Numbers with more digits may be above 2^53. */
@@ -45,10 +47,37 @@ const NO_ID = -1;
 const ACQUIRE = 1 << Kind.acquire;
 const HELD = (1 << Kind.renew) | (1 << Kind.release);
 const TIMED = ACQUIRE | (1 << Kind.renew);
-const OPS = [...JSON_OPS].filter(([, kind]) => kind !== Kind.verify);
+
+/** A text with its quotes, as it stands in a frame. */
+class Literal {
+  readonly view: DataView;
+  readonly length: number;
+  /** Its first four bytes, which no other name of a field begins with. */
+  readonly head: number;
+
+  constructor(text: string) {
+    const bytes = new TextEncoder().encode(`"${text}"`);
+    this.view = new DataView(bytes.buffer);
+    this.length = bytes.length;
+    this.head = this.view.getInt32(0, true);
+  }
+}
+
+const Field = {
+  id: new Literal('id'),
+  op: new Literal('op'),
+  name: new Literal('name'),
+  ttlMs: new Literal('ttlMs'),
+  owner: new Literal('owner'),
+  lockToken: new Literal('lockToken'),
+} as const;
+const OPS = [...JSON_OPS]
+  .filter(([, kind]) => kind !== Kind.verify)
+  .map(([name, kind]) => ({ name: new Literal(name), kind }));
 
 export class JsonScan {
   bytes: Uint8Array = new Uint8Array(0);
+  view: DataView = new DataView(this.bytes.buffer);
   /** The frame as text. */
   text = '';
   isArray = false;
@@ -57,6 +86,7 @@ export class JsonScan {
   /** Numeric ids, by request. */
   private ids = new Float64Array(64);
   private at = 0;
+  private end = 0;
 
   /**
    * Reads the body of an HTTP request on a lock, in which the op has no id and no name, and
@@ -127,20 +157,21 @@ export class JsonScan {
 
   private begin(bytes: Buffer): void {
     this.bytes = bytes;
+    this.view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+    this.end = bytes.length;
     this.at = 0;
     this.count = 0;
   }
 
   private isAtEnd(): boolean {
-    this.next();
-    return this.at === this.bytes.length;
+    return this.next() === END;
   }
 
   private readRequest(): boolean {
     const start = this.count * WORDS;
     if (start + WORDS > this.words.length) this.grow();
     const { words } = this;
-    words.fill(0, start, start + WORDS);
+    for (let i = start; i < start + WORDS; i++) words[i] = 0;
     words[start + ID] = NO_ID;
     if (!this.take(OPEN_OBJECT)) return false;
     do {
@@ -160,21 +191,20 @@ export class JsonScan {
 
   private readField(start: number): boolean {
     const { words } = this;
-    if (this.next() !== QUOTE) return false;
-    const from = this.at + 1;
-    const to = this.skipText();
-    if (to === 0 || !this.take(COLON)) return false;
-    switch (to - from) {
-      case 2:
-        if (this.is(from, 'id')) return words[start + ID] === NO_ID && this.readId(start);
-        return this.is(from, 'op') && words[start + KIND] === 0 && this.readOp(start + KIND);
-      case 4:
-        return this.is(from, 'name') && this.readText(start + NAME);
-      case 5:
-        if (this.is(from, 'ttlMs')) return words[start + TTL] === 0 && this.readTtl(start + TTL);
-        return this.is(from, 'owner') && this.readText(start + OWNER);
-      case 9:
-        return this.is(from, 'lockToken') && this.readText(start + TOKEN);
+    if (this.next() !== QUOTE || this.at + 4 > this.end) return false;
+    switch (this.view.getInt32(this.at, true)) {
+      case Field.id.head:
+        return this.takeField(Field.id) && words[start + ID] === NO_ID && this.readId(start);
+      case Field.op.head:
+        return this.takeField(Field.op) && words[start + KIND] === 0 && this.readOp(start + KIND);
+      case Field.name.head:
+        return this.takeField(Field.name) && this.readText(start + NAME);
+      case Field.lockToken.head:
+        return this.takeField(Field.lockToken) && this.readText(start + TOKEN);
+      case Field.ttlMs.head:
+        return this.takeField(Field.ttlMs) && words[start + TTL] === 0 && this.readTtl(start + TTL);
+      case Field.owner.head:
+        return this.takeField(Field.owner) && this.readText(start + OWNER);
       default:
         return false;
     }
@@ -203,11 +233,9 @@ export class JsonScan {
   }
 
   private readOp(word: number): boolean {
-    if (this.next() !== QUOTE) return false;
-    const from = this.at + 1;
-    const to = this.skipText();
-    for (const [name, kind] of OPS) {
-      if (to - from !== name.length || !this.is(from, name)) continue;
+    this.next();
+    for (const { name, kind } of OPS) {
+      if (!this.takeLiteral(name)) continue;
       this.words[word] = kind;
       return true;
     }
@@ -221,7 +249,7 @@ export class JsonScan {
     if (kind === 0 || words[start + ID] === NO_ID || !this.areFieldsValid(start)) return false;
     if (words[start + TOKEN] === 0 && (HELD & (1 << kind)) !== 0) return false;
     const name = words[start + NAME];
-    return name !== 0 && checkName(bytes, name, words[start + NAME + 1] - name) === '';
+    return name !== 0 && checkNameFast(bytes, this.view, name, words[start + NAME + 1] - name) === '';
   }
 
   /** Whether the op can have the fields that are there, with these values. Does not look into the name. */
@@ -236,15 +264,16 @@ export class JsonScan {
     const tokenLength = words[start + TOKEN + 1] - token;
     // A text of 16 characters is not a token, but its stored form would look like one.
     if ((kind & (ACQUIRE | HELD)) === 0 || tokenLength === UUID_BYTES) return false;
-    return checkToken(bytes, token, tokenLength) === '';
+    return isUuid(this.view, token, tokenLength) || checkToken(bytes, token, tokenLength) === '';
   }
 
   // ---- tokens of JSON
 
-  /** The next byte that is not a space; undefined at the end. */
+  /** The next byte that is not a space, or END. */
   private next(): number {
-    while (this.bytes[this.at] === SPACE) this.at++;
-    return this.bytes[this.at];
+    const { bytes, end } = this;
+    for (; this.at < end; this.at++) if (bytes[this.at] !== SPACE) return bytes[this.at];
+    return END;
   }
 
   private take(byte: number): boolean {
@@ -253,10 +282,22 @@ export class JsonScan {
     return true;
   }
 
+  private takeLiteral({ view, length }: Literal): boolean {
+    if (this.at + length > this.end || !equalWords(this.view, this.at, view, 0, length)) return false;
+    this.at += length;
+    return true;
+  }
+
+  private takeField(name: Literal): boolean {
+    return this.takeLiteral(name) && this.take(COLON);
+  }
+
   /** Skips the text that begins here. Returns where it ends, 0: it is not plain. */
   private skipText(): number {
-    const { bytes } = this;
-    for (let i = this.at + 1; i < bytes.length; i++) {
+    const { bytes, view, end } = this;
+    let i = this.at + 1;
+    while (i + 4 <= end && isPlainWord(view.getInt32(i, true))) i += 4;
+    for (; i < end; i++) {
       const byte = bytes[i];
       if (byte === QUOTE) {
         this.at = i + 1;
@@ -269,20 +310,25 @@ export class JsonScan {
 
   /** Returns -1 if this is not a whole number of some digits. */
   private readNumber(): number {
-    const { bytes } = this;
+    const { bytes, end } = this;
     this.next();
     const from = this.at;
+    let at = from;
     let value = 0;
-    for (let digit = bytes[this.at] - ZERO; digit >= 0 && digit <= 9; digit = bytes[++this.at] - ZERO)
+    for (; at < end; at++) {
+      const digit = bytes[at] - ZERO;
+      if (digit < 0 || digit > 9) break;
       value = 10 * value + digit;
-    const digits = this.at - from;
+    }
+    this.at = at;
+    const digits = at - from;
     return digits === 0 || digits > DIGITS_MAX || (digits > 1 && bytes[from] === ZERO) ? -1 : value;
   }
+}
 
-  private is(from: number, text: string): boolean {
-    for (let i = 0; i < text.length; i++) if (this.bytes[from + i] !== text.charCodeAt(i)) return false;
-    return true;
-  }
+/** Whether all four bytes are printable ASCII, and none is a quote or a backslash. */
+function isPlainWord(word: number): boolean {
+  return (unprintableBytes(word) | equalBytes(word, QUOTE) | equalBytes(word, BACKSLASH)) === 0;
 }
 
 export const ScannedText = { name: NAME, token: TOKEN, owner: OWNER } as const;

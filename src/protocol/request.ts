@@ -97,7 +97,7 @@ export function parseRequest(
   const kind = view.getUint8(at + 2);
   const flags = view.getUint8(at + 3);
   op.clear();
-  op.bytes = bytes;
+  op.setBytes(bytes);
   op.kind = kind;
   op.flags = flags & Flag.labels;
   op.id = view.getUint32(at + 4, true);

@@ -1,5 +1,6 @@
 /** A reused buffer in which the texts of an op are put together when they do not arrive in one piece. */
 import { LIMITS } from '../limits.ts';
+import { copyWords } from '../words.ts';
 import { copyBytes } from './bytes.ts';
 import { copyToken, packToken, UUID_BYTES } from './field-checks.ts';
 
@@ -11,6 +12,7 @@ const SCRATCH_BYTES = 8_192;
 
 export class Scratch {
   readonly bytes = Buffer.alloc(SCRATCH_BYTES);
+  readonly view = new DataView(this.bytes.buffer, this.bytes.byteOffset, SCRATCH_BYTES);
   length = 0;
 
   append(bytes: Uint8Array): void {
@@ -18,13 +20,13 @@ export class Scratch {
   }
 
   /** Appends from[at, end). */
-  appendPart(from: Uint8Array, at: number, end: number): void {
-    this.length = copyBytes(from, at, end - at, this.bytes, this.length);
+  appendPart(from: DataView, at: number, end: number): void {
+    this.length = copyWords(from, at, end - at, this.view, this.length);
   }
 
   /** Appends the token in from[at, end) in its stored form; returns the size of that. */
-  appendToken(from: Uint8Array, at: number, end: number): number {
-    const packed = copyToken(from, at, end - at, this.bytes, this.length);
+  appendToken(from: DataView, at: number, end: number): number {
+    const packed = copyToken(from, at, end - at, this.view, this.length);
     this.length += packed;
     return packed;
   }

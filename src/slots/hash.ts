@@ -11,6 +11,8 @@
  * The result is part of the stored format: it must never change.
  */
 
+import { partialWord, skipWordsWithout, viewOf } from '../words.ts';
+
 export interface HashKey {
   /** Bytes 0–3 of the key, little-endian, unsigned. */
   readonly k0: number;
@@ -28,7 +30,11 @@ export function parseHashKey(hex16: string): HashKey {
 
 /** Hashes `length` bytes from `at`. The result is an unsigned 32-bit integer. */
 export function hashBytes(bytes: Uint8Array, at: number, length: number, key: HashKey): number {
-  return halfSipHash(bytes, at, length, key.k0, key.k1, 1, 3);
+  return hashView(viewOf(bytes), at, length, key);
+}
+
+function hashView(view: DataView, at: number, length: number, key: HashKey): number {
+  return halfSipHash(view, at, length, key.k0, key.k1, 1, 3);
 }
 
 /**
@@ -36,7 +42,7 @@ export function hashBytes(bytes: Uint8Array, at: number, length: number, key: Ha
  * code against the published vectors, which are for 2-4.
  */
 export function halfSipHash(
-  bytes: Uint8Array,
+  view: DataView,
   at: number,
   length: number,
   k0: number,
@@ -49,18 +55,9 @@ export function halfSipHash(
   let v2 = k0 ^ 0x6c796765;
   let v3 = k1 ^ 0x74656462;
   const whole = at + (length & ~3);
-  let word = 0;
   // Read the whole words of the input. Then read the remaining bytes, with the length in the top byte.
   for (let i = at; i <= whole; i += 4) {
-    if (i < whole) {
-      word = bytes[i] | (bytes[i + 1] << 8) | (bytes[i + 2] << 16) | (bytes[i + 3] << 24);
-    } else {
-      const left = length & 3;
-      word = length << 24;
-      if (left > 0) word |= bytes[i];
-      if (left > 1) word |= bytes[i + 1] << 8;
-      if (left > 2) word |= bytes[i + 2] << 16;
-    }
+    const word = i < whole ? view.getInt32(i, true) : partialWord(view, i, at + length) | (length << 24);
     v3 ^= word;
     for (let round = 0; round < compressRounds; round++) {
       v0 = (v0 + v1) | 0;
@@ -107,7 +104,7 @@ export function slotOf(hash: number, slots: number): number {
  */
 export function tagRange(bytes: Uint8Array, at: number, length: number): number {
   const end = at + length;
-  let open = at;
+  let open = skipWordsWithout(OPEN, viewOf(bytes), at, end);
   while (open < end && bytes[open] !== OPEN) open++;
   let close = open + 1;
   while (close < end && bytes[close] !== CLOSE) close++;
@@ -120,6 +117,7 @@ const CLOSE = 0x7d;
 
 /** Holds a namespace, its separator and a tag. All are parts of a key, so the bytes are enough. */
 const scratch = new Uint8Array(2_048);
+const scratchView = new DataView(scratch.buffer);
 
 /**
  * Returns the hash that decides the slot of a key. Usually this is the hash of the key
@@ -145,5 +143,5 @@ export function slotHash(
   if (prefix === 0) return hashBytes(bytes, tagAt, tagLength, key);
   for (let i = 0; i < prefix; i++) scratch[i] = bytes[keyAt + i];
   for (let i = 0; i < tagLength; i++) scratch[prefix + i] = bytes[tagAt + i];
-  return hashBytes(scratch, 0, prefix + tagLength, key);
+  return hashView(scratchView, 0, prefix + tagLength, key);
 }

@@ -119,7 +119,7 @@ export function receivedAtAt({ view }: BatchBytes, at: number): number {
 /** Makes `op` refer to the record at offset `at`, without copying. Returns the offset of the next record. */
 export function readRecord(batch: BatchBytes, at: number, op: Op): number {
   const { view } = batch;
-  op.bytes = batch.bytes;
+  op.setBytes(batch.bytes);
   const kind = view.getUint8(at + 2);
   op.kind = kind & KIND_BITS;
   op.flags = view.getUint8(at + 3);

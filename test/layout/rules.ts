@@ -24,7 +24,7 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
 
   // Pure: handed `now`, does no I/O.
   lock: ['errors', 'limits', 'op', 'words'],
-  protocol: ['errors', 'limits', 'op'],
+  protocol: ['errors', 'limits', 'op', 'words'],
   config: ['errors', 'limits'],
   metrics: ['errors', 'limits', 'op'],
   traces: ['clock', 'config/traces', 'limits'],
@@ -45,7 +45,7 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   // The one interface; the engines behind it; what opens the one that is set.
   'shard/store': [],
   shard: ['clock', 'config', 'errors', 'limits', 'slots/positions', 'threads/messages'],
-  slots: ['clock', 'config', 'errors', 'limits', 'shard/store'],
+  slots: ['clock', 'config', 'errors', 'limits', 'shard/store', 'words'],
 
   // The thread's entry wires what the lane itself only knows by interface.
   'lane/worker': ['clock', 'config', 'limits', 'metrics', 'shard', 'slots/places', 'threads'],

@@ -2,6 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../src/limits.ts';
 import { EndedTokens, fingerprintText } from '../../src/lock/table/ended-tokens.ts';
+import { viewOf } from '../../src/words.ts';
 
 const KEEP_MS = 16_000;
 
@@ -12,11 +13,11 @@ function token(i: number): Uint8Array {
 }
 
 function add(ended: EndedTokens, i: number, now: number, table = 0): void {
-  ended.add(table, i, token(i), 0, 16, now);
+  ended.add(table, i, viewOf(token(i)), 0, 16, now);
 }
 
 function has(ended: EndedTokens, i: number, now: number, table = 0): boolean {
-  return ended.has(table, i, token(i), 0, 16, now);
+  return ended.has(table, i, viewOf(token(i)), 0, 16, now);
 }
 
 function memoryOf(ended: EndedTokens): number {
@@ -36,8 +37,8 @@ describe('ended tokens', () => {
     expect(has(ended, 1, 0)).toBe(false);
     add(ended, 1, 5_000);
     expect(has(ended, 1, 5_000)).toBe(true);
-    expect(ended.has(0, 2, token(1), 0, 16, 5_000)).toBe(false);
-    expect(ended.has(0, 1, token(1), 0, 15, 5_000)).toBe(false);
+    expect(ended.has(0, 2, viewOf(token(1)), 0, 16, 5_000)).toBe(false);
+    expect(ended.has(0, 1, viewOf(token(1)), 0, 15, 5_000)).toBe(false);
     expect(has(ended, 1, 5_000 + KEEP_MS - 1)).toBe(true);
     expect(has(ended, 1, 5_000 + KEEP_MS)).toBe(false);
   });
@@ -156,7 +157,7 @@ describe('ended tokens', () => {
       add(ended, i + 500, 1_000 + 10 * i, 1);
     }
     const copy = new EndedTokens(KEEP_MS, 4);
-    copy.add(0, 7, token(7), 0, 16, 50_000);
+    copy.add(0, 7, viewOf(token(7)), 0, 16, 50_000);
     ended.each(0, (low, high, ageMs) => copy.restore(3, low, high, ageMs, 50_000));
     expect(agesOf(ended)).toEqual(Array.from({ length: 100 }, (_, i) => 990 - 10 * i));
     expect(agesOf(copy, 3)).toEqual(agesOf(ended));

@@ -120,6 +120,27 @@ test('other frames are left to the general parser, or mean the same', () => {
   );
 });
 
+test('no frame that is cut short is scanned, or read past its end', () => {
+  const property = fc.property(ordinary, (request) => {
+    const frame = Buffer.from(JSON.stringify(request));
+    const scan = new JsonScan();
+    for (let end = 0; end < frame.length; end++) expect(scan.read(frame.subarray(0, end))).toBe(false);
+  });
+  fc.assert(property, { seed: 5, numRuns: 100 });
+});
+
+test('a text is scanned if all its bytes need no escape and are printable ASCII, wherever they stand', () => {
+  const scan = new JsonScan();
+  for (let byte = 0; byte < 256; byte++) {
+    const character = String.fromCharCode(byte);
+    for (let at = 0; at < 9; at++) {
+      const owner = 'x'.repeat(at) + character + 'x'.repeat(8 - at);
+      const frame = Buffer.from(`{"id":1,"op":"acquire","name":"a","owner":"${owner}"}`, 'latin1');
+      expect(scan.read(frame), `byte ${byte} at ${at}`).toBe(/[ !#-[\]-~]/.test(character));
+    }
+  }
+});
+
 const BODY_KINDS = [Kind.acquire, Kind.renew, Kind.release, Kind.verify, Kind.sessionOpen];
 
 /** Reads the body of an HTTP request in both ways. Returns false if it is left to the general parser. */

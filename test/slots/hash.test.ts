@@ -28,7 +28,7 @@ describe('HalfSipHash', () => {
 
   it('gives the published results for 2-4', () => {
     expect(HALF_SIP_HASH_2_4).toHaveLength(64);
-    const input = Uint8Array.from({ length: 64 }, (_, i) => i);
+    const input = new DataView(Uint8Array.from({ length: 64 }, (_, i) => i).buffer);
     for (const [length, expected] of HALF_SIP_HASH_2_4.entries()) {
       expect(hex(halfSipHash(input, 0, length, KEY.k0, KEY.k1, 2, 4))).toBe(expected);
     }

@@ -105,12 +105,12 @@ export class ByteReader {
   /** Reads an integer from `min` to `max`. It must be encoded with the fewest possible bytes. */
   varint(what: string, min: number, max: number): number {
     const { bytes, at } = this;
-    // Nearly all have up to three bytes.
-    if (at + 3 > this.end) return this.anyVarint(what, min, max);
+    // Nearly all have up to four bytes.
+    if (at + 4 > this.end) return this.anyVarint(what, min, max);
     let last = bytes[at];
     let value = last & 0x7f;
     let length = 1;
-    for (; last >= 0x80 && length < 3; length++) {
+    for (; last >= 0x80 && length < 4; length++) {
       last = bytes[at + length];
       value |= (last & 0x7f) << (7 * length);
     }

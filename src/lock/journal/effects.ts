@@ -269,6 +269,7 @@ export function readEffects(
   end: number,
   visit: (effect: Effect) => void,
 ): void {
+  effect.bytes = bytes;
   reader.bytes = bytes;
   reader.at = at;
   reader.end = end;
@@ -285,7 +286,6 @@ function readEffect(): void {
   const headAt = reader.at;
   const head = reader.u8();
   const flags = head & ~KIND_BITS;
-  effect.bytes = reader.bytes;
   effect.kind = head & KIND_BITS;
   effect.slot = reader.varint('slot', 0, SLOT_MAX);
   effect.number = reader.varint('number', 1, Number.MAX_SAFE_INTEGER);

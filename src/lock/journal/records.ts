@@ -162,7 +162,8 @@ export function readClaim(reader: ByteReader, flags: number, into: ClaimRecord):
   into.mode = more & MoreFlag.mode;
   if (into.mode > Mode.semaphore) reader.fail(`unknown mode ${into.mode}`, moreAt);
   into.keyed = (more & MoreFlag.keyed) !== 0;
-  into.bytes = reader.bytes;
+  // As in Op.setBytes.
+  if (into.bytes !== reader.bytes) into.bytes = reader.bytes;
   into.hash = reader.u32();
   into.ttlMs = readTtl(reader);
   into.keyLength = reader.varint('keyLength', 1, KEY_BYTES_MAX);

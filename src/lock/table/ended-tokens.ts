@@ -18,6 +18,7 @@
  * table have come. Expired entries are removed when the table needs room.
  */
 import { LIMITS } from '../../limits.ts';
+import { partialWord, viewOf } from '../../words.ts';
 import { addTo, emptyFilter, mayHave, NO_FILTER, roomOf } from './bloom-filter.ts';
 
 // Words of an entry. A recent entry also has its table.
@@ -82,14 +83,14 @@ export class EndedTokens {
   }
 
   /** Remembers the token of a claim of the key with this hash. `now` is monotonic ms. */
-  add(table: number, hash: number, bytes: Uint8Array, at: number, length: number, now: number): void {
-    fingerprint(hash, bytes, at, length);
+  add(table: number, hash: number, view: DataView, at: number, length: number, now: number): void {
+    fingerprint(hash, view, at, length);
     this.latest[table] = now;
     this.append(table, low, high, now);
   }
 
-  has(table: number, hash: number, bytes: Uint8Array, at: number, length: number, now: number): boolean {
-    fingerprint(hash, bytes, at, length);
+  has(table: number, hash: number, view: DataView, at: number, length: number, now: number): boolean {
+    fingerprint(hash, view, at, length);
     return mayHave(this.filter, low, high) && this.isListed(table, low, high, now);
   }
 
@@ -311,7 +312,7 @@ function nextOf(words: Int32Array, at: number, end: number): number {
 
 /** Returns the fingerprint of a token as 16 hex characters, high word first, for people to read. */
 export function fingerprintText(hash: number, bytes: Uint8Array, at: number, length: number): string {
-  fingerprint(hash, bytes, at, length);
+  fingerprint(hash, viewOf(bytes), at, length);
   return [high, low].map((word) => (word >>> 0).toString(16).padStart(8, '0')).join('');
 }
 
@@ -326,15 +327,12 @@ let high = 0;
  * The fingerprint is part of the checkpoint's format (docs/journal.md): it must never
  * change.
  */
-function fingerprint(hash: number, bytes: Uint8Array, at: number, length: number): void {
+function fingerprint(hash: number, view: DataView, at: number, length: number): void {
   let a = Math.imul(hash ^ length, 0x9e3779b1);
   let b = Math.imul(hash + length, 0x85ebca77);
   const end = at + length;
   for (let i = at; i < end; i += 4) {
-    let word = bytes[i];
-    if (i + 1 < end) word |= bytes[i + 1] << 8;
-    if (i + 2 < end) word |= bytes[i + 2] << 16;
-    if (i + 3 < end) word |= bytes[i + 3] << 24;
+    const word = i + 4 <= end ? view.getInt32(i, true) : partialWord(view, i, end);
     a = Math.imul(a ^ word, 0xcc9e2d51);
     a ^= a >>> 15;
     b = Math.imul(b ^ word, 0x1b873593);

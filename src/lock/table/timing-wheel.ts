@@ -141,7 +141,7 @@ export class TimingWheel {
       return;
     }
     const near = Math.min(tick, this.tick + SPAN_TICKS);
-    const level = Math.min(LEVELS - 1, Math.trunc((31 - Math.clz32(near ^ this.tick)) / LEVEL_BITS));
+    const level = Math.min(LEVELS - 1, ((31 - Math.clz32(near ^ this.tick)) / LEVEL_BITS) | 0);
     const at = placeAt(level, near);
     this.push((this.buckets[at] ??= new Bucket()), table, row, tick);
   }

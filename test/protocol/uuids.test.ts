@@ -1,0 +1,25 @@
+/** UUIDs are read four characters at a time, by arithmetic. A regular expression says what is right. */
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { packToken } from '../../src/protocol/field-checks.ts';
+
+const CANONICAL = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
+
+function isPackedRight(text: string): boolean {
+  const bytes = Buffer.from(`x${text}`, 'latin1');
+  const packed = bytes.subarray(1, 1 + packToken(bytes, 1, text.length));
+  return CANONICAL.test(text)
+    ? packed.toString('hex') === text.replaceAll('-', '')
+    : packed.toString('latin1') === text;
+}
+
+test('only a canonical UUID becomes sixteen bytes, whichever byte stands in whichever place', () => {
+  const property = fc.property(fc.uuid(), (uuid) => {
+    const texts = Array.from({ length: 256 * uuid.length }, (_, i) => {
+      const at = i >> 8;
+      return uuid.slice(0, at) + String.fromCharCode(i & 0xff) + uuid.slice(at + 1);
+    });
+    expect(texts.filter((text) => !isPackedRight(text))).toEqual([]);
+  });
+  fc.assert(property, { seed: 1, numRuns: 10 });
+});
