@@ -11,7 +11,7 @@ const SERVERS = [
 ];
 /** Those that need the machine for themselves: they measure, or break servers and watch how long they need. */
 const FAULTS = [
-  'test/chaos/{checker,processes,takeover}.test.ts',
+  'test/chaos/{checker,expiry,processes,takeover}.test.ts',
   'test/bench/{*,peers/*}.test.ts',
   // Installing the package writes 400 MB, and the others wait for their fsyncs.
   'test/cli/package.test.ts',

@@ -130,7 +130,7 @@ test.skipIf(etcdMissing)('Holdfast beside a nested Txn per batch', SIDE_BY_SIDE,
 
 test.skipIf(etcdMissing)('what grows how: points, a page and a plan', SIDE_BY_SIDE, async () => {
   const out = join(folder.path, 'scale');
-  const only = ['--only', 'rate', '--seconds', '0.5', '--warmup', '0.2', '--quick'];
+  const only = ['--only', 'rate', '--seconds', '1.5', '--warmup', '0.5', '--quick'];
   const { stdout } = await program('bench/scale/main.js', [...only, '--out', out]);
   const { samples, failures } = JSON.parse(await readFile(join(out, 'scale.json'), 'utf8'));
   expect(failures).toEqual([]);

@@ -11,6 +11,7 @@ import { provideKafka } from '../../src/cli/kafka-binary.ts';
 import { provideProgram } from '../../src/cli/observe/programs.ts';
 import { providePostgres } from '../../src/cli/postgres-binary.ts';
 import { provideRedis } from '../../src/cli/redis-binary.ts';
+import { provideS3 } from '../../src/cli/s3-server.ts';
 import { provideAlertmanager } from './alertmanager.ts';
 import { ROOT } from './holdfast.ts';
 import { provideRelease } from './release.ts';
@@ -30,6 +31,8 @@ export default async function setup(): Promise<void> {
   await provide('PROMETHEUS', () => provideProgram('prometheus'));
   await provide('ALERTMANAGER', provideAlertmanager);
   await provide('RELEASE', provideRelease);
+  // Building it takes longer than a test may wait. If it fails here, the tests that need it say why.
+  await provideS3().catch(() => undefined);
   process.env[READY] = 'true';
 }
 
