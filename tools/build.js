@@ -68,7 +68,7 @@ function hashOfSources() {
   const sources = readdirSync(join(root, 'src'), { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
     .map((entry) => relative(root, join(entry.parentPath, entry.name)));
-  const tools = ['tools/build.js', 'tools/bundle.js', 'tools/licenses.js'];
+  const tools = ['tools/build.js', 'tools/bundle.js', 'tools/in-function.js', 'tools/licenses.js'];
   const settings = ['package-lock.json', ...tools, 'tsconfig.build.json', 'tsconfig.json'];
   const hash = createHash('sha256');
   for (const name of [...sources.sort(), ...settings]) {

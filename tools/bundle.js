@@ -6,7 +6,7 @@
  * The compiled modules stay where they are, for those who import them. Only the files where
  * threads begin are replaced, by a line that loads their part of the bundle.
  */
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join, posix, relative, sep } from 'node:path';
 import { licensesOf } from './licenses.js';
 
@@ -37,23 +37,8 @@ const OPTIONAL = ['bufferutil', 'utf-8-validate'];
 /** CommonJS modules in the bundle call it for Node's own ones. */
 const REQUIRE = `import { createRequire as requireFrom } from 'node:module'; const require = requireFrom(import.meta.url);`;
 
-/** @type {import('esbuild').BuildOptions} */
-const AS_MODULES = { format: 'esm', splitting: true, banner: { js: REQUIRE } };
-
-/**
- * One function in a module. V8 assumes that the variables and functions at the top of a module may
- * change, and checks them at each use: in a function a lane needs 9 % less processor time.
- * It can't load parts of itself later, or packages that are ES modules.
- *
- * @type {import('esbuild').BuildOptions}
- */
-const AS_FUNCTION = {
-  format: 'iife',
-  globalName: 'entry',
-  define: { 'import.meta.url': 'bundleUrl' },
-  banner: { js: `${REQUIRE} const bundleUrl = import.meta.url;` },
-  footer: { js: 'export default entry.default;' },
-};
+/** It awaits at its top, and only starts a command. */
+const FIRST_FILE = 'cli-main.js';
 
 /**
  * Modules find files by their own address, so each keeps the one that it has without the bundle.
@@ -73,6 +58,15 @@ function ownAddresses(dist) {
       });
     },
   };
+}
+
+/** @param {string} folder with the bundle */
+async function putInFunctions(folder) {
+  const { inFunction } = await import('./in-function.js');
+  for (const name of readdirSync(folder)) {
+    if (!name.endsWith('.js') || name === FIRST_FILE) continue;
+    writeFileSync(join(folder, name), inFunction(name, readFileSync(join(folder, name), 'utf8')));
+  }
 }
 
 /**
@@ -97,7 +91,9 @@ export async function bundleProgram(root, dist) {
       // File names are hashes that include the paths from here, so no other folder counts.
       absWorkingDir: dist,
       bundle: true,
-      ...(file === 'lane/worker.js' ? AS_FUNCTION : AS_MODULES),
+      format: 'esm',
+      splitting: true,
+      banner: { js: REQUIRE },
       platform: 'node',
       target: 'node20',
       external: [...Object.keys(packages).filter((one) => !BUNDLED.includes(one)), ...OPTIONAL],
@@ -121,5 +117,6 @@ export async function bundleProgram(root, dist) {
     writeFileSync(join(dist, file), contents(posix.relative(posix.dirname(file), `bundle/${name}.js`)));
     rmSync(join(dist, `${file}.map`));
   }
+  await putInFunctions(join(dist, 'bundle'));
   writeFileSync(join(dist, 'bundle', 'LICENSES.txt'), licensesOf(root, 'The bundle', [...names].sort()));
 }

@@ -1,0 +1,1 @@
+export function inFunction(file: string, code: string): string;

@@ -1,0 +1,55 @@
+/**
+ * Moves the code of a bundled module into one function. V8 assumes that the variables and functions
+ * at the top of a module may change, and so do its imports: it loads and checks them at each use. In a
+ * function it knows which are constant. That saves a lane 9 % of its processor time, and the front 12 %.
+ *
+ *   import { a } from 'x'; …; export { b };
+ *   const [b] = (function (a) { …; return [b]; })(a); import { a } from 'x'; export { b };
+ *
+ * All code keeps its line and column, so the source map stays right.
+ */
+import { parseSync, Visitor } from 'oxc-parser';
+
+/**
+ * @param {string} file its name, for errors
+ * @param {string} code as esbuild wrote it, after a first line without code of the sources. It must not
+ *   await at its top, or be part of a cycle of imports.
+ */
+export function inFunction(file, code) {
+  const { program, errors } = parseSync(file, code, { sourceType: 'module' });
+  if (errors.length > 0) throw new Error(`${file}: ${errors[0].message}`);
+  const imports = program.body.filter((node) => node.type === 'ImportDeclaration');
+  const exports = program.body.filter((node) => node.type === 'ExportNamedDeclaration');
+  const imported = imports.flatMap((node) => node.specifiers.map((one) => one.local.name));
+  const exported = exports.flatMap((node) => node.specifiers.map((one) => one.local.name));
+  const own = [...new Set(exported)].filter((name) => !imported.includes(name));
+  refuseAssignments(file, program, own);
+
+  const moved = [...imports, ...exports];
+  const end = program.body.at(-1)?.end ?? 0;
+  let body = code.slice(0, end);
+  for (const { start, end } of moved)
+    body = body.slice(0, start) + code.slice(start, end).replace(/./g, ' ') + body.slice(end);
+  const declarations = moved.map(({ start, end }) => code.slice(start, end)).join('\n');
+  const call = `const [${own}] = (function (${imported}) { ${body}\nreturn [${own}]; })(${imported});`;
+  return `${call}\n${declarations}${code.slice(end)}`;
+}
+
+/**
+ * Importers get the value that an export has at the end of the function, and no later one.
+ *
+ * @param {string} file
+ * @param {import('oxc-parser').Program} program
+ * @param {string[]} names
+ */
+function refuseAssignments(file, program, names) {
+  /** @param {import('oxc-parser').Node} target */
+  const check = (target) => {
+    if (target.type === 'Identifier' && names.includes(target.name))
+      throw new Error(`${file}: ${target.name} is exported, so it must not be assigned`);
+  };
+  new Visitor({
+    AssignmentExpression: ({ left }) => check(left),
+    UpdateExpression: ({ argument }) => check(argument),
+  }).visit(program);
+}
