@@ -186,6 +186,9 @@ export class ClaimTable extends RowFields {
     const at = row - arena.base;
     this.dropMetadata(at);
     if (length === 0) return;
+    // The word is needed for the metadata now.
+    const origin = arena.u32[2 * at + METADATA];
+    if (origin !== 0) arena.listeners.set(row, 0, origin);
     const block = arena.allocateBlock(length, BLOCK_CLASSES);
     arena.u32[2 * at + METADATA] = block;
     arena.u32[2 * at + MORE] |= length;
@@ -226,21 +229,27 @@ export class ClaimTable extends RowFields {
 
   /** This client hears of the claim's loss from now on. `peer` and `origin` as in Listener. */
   setListener(row: number, peer: number, origin: number): void {
-    const { arena } = this;
-    arena.listeners.set(row, peer, origin);
-    arena.u32[2 * (row - arena.base) + MORE] |= LISTENER;
+    this.dropListener(row);
+    const { u32, base, listeners } = this.arena;
+    const at = 2 * (row - base);
+    if (peer === 0 && origin !== 0 && this.metadataLength(row) === 0) u32[at + METADATA] = origin;
+    else listeners.set(row, peer, origin);
+    u32[at + MORE] |= LISTENER;
   }
 
   dropListener(row: number): void {
-    const { arena } = this;
-    const at = 2 * (row - arena.base) + MORE;
-    if ((arena.u32[at] & LISTENER) === 0) return;
-    arena.listeners.delete(row);
-    arena.u32[at] &= ~LISTENER;
+    const { u32, base, listeners } = this.arena;
+    const at = 2 * (row - base);
+    if ((u32[at + MORE] & LISTENER) === 0) return;
+    if (this.ownListener(row) === 0) listeners.delete(row);
+    else u32[at + METADATA] = 0;
+    u32[at + MORE] &= ~LISTENER;
   }
 
   listener(row: number): Listener | undefined {
-    return this.flags(row) & RowFlag.listener ? this.arena.listeners.get(row) : undefined;
+    if ((this.flags(row) & RowFlag.listener) === 0) return undefined;
+    const origin = this.ownListener(row);
+    return origin === 0 ? this.arena.listeners.get(row) : { peer: 0, origin };
   }
 
   /** Turns a waiter into an unarmed holder with a fencing token. */
@@ -297,6 +306,12 @@ export class ClaimTable extends RowFields {
   }
 
   // ---- inside
+
+  /** The socket of the listener if the row itself has it, else 0. */
+  private ownListener(row: number): number {
+    const { u32, base } = this.arena;
+    return this.metadataLength(row) === 0 ? u32[2 * (row - base) + METADATA] : 0;
+  }
 
   private countRow(row: number, by: number): void {
     const of = {

@@ -1,6 +1,6 @@
 /**
- * The clients that hear of a claim's loss, by the row of the claim. It is a flat hash
- * table, because most claims of JSON sockets and of the TypeScript client have an entry:
+ * The clients that hear of a claim's loss, by the row of the claim, unless the row has room for them.
+ * It is a flat hash table, because most claims that other processes forward have an entry:
  * open addressing with linear probing, and deletions that move the following cells back.
  */
 import type { Listener } from '../waiter.ts';
@@ -46,7 +46,7 @@ export class Listeners {
     for (let i = (hole + 1) & mask; cells[WORDS * i] !== 0; i = (i + 1) & mask) {
       // A cell may move back only if its search begins at the hole or before it.
       if (((i - this.home(cells[WORDS * i])) & mask) < ((i - hole) & mask)) continue;
-      cells.copyWithin(WORDS * hole, WORDS * i, WORDS * i + WORDS);
+      copyCell(cells, WORDS * i, cells, WORDS * hole);
       hole = i;
     }
     cells[WORDS * hole] = 0;
@@ -62,7 +62,7 @@ export class Listeners {
   }
 
   private home(row: number): number {
-    return (Math.imul(row, SPREAD) >>> 15) & this.mask;
+    return Math.imul(row, SPREAD) >>> Math.clz32(this.mask);
   }
 
   private resize(size: number): void {
@@ -70,7 +70,11 @@ export class Listeners {
     this.cells = new Uint32Array(WORDS * size);
     this.mask = size - 1;
     for (let i = 0; i < before.length; i += WORDS) {
-      if (before[i] !== 0) this.cells.set(before.subarray(i, i + WORDS), this.place(before[i]));
+      if (before[i] !== 0) copyCell(before, i, this.cells, this.place(before[i]));
     }
   }
+}
+
+function copyCell(from: Uint32Array, at: number, to: Uint32Array, toAt: number): void {
+  for (let i = 0; i < WORDS; i++) to[toAt + i] = from[at + i];
 }

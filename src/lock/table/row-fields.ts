@@ -14,6 +14,9 @@
  *   57 principalLength u8 · 58 class of the block u8 · 59 class of the metadata's block u8
  *   60 grantedAt u32, in units of GRANTED_UNIT_MS
  *
+ * A row without metadata has the socket of its listener in the word of the metadata, if that
+ * socket is in this process. Other listeners are in a table (listeners.ts).
+ *
  * Rows that are bound to a stub, and rows of a semaphore, have three more words after
  * their texts, at the next multiple of 4: stub, batch, limit.
  *
@@ -153,7 +156,7 @@ export abstract class RowFields {
     return this.arena.bytes[8 * (row - this.arena.base) + PRINCIPAL_LENGTH];
   }
   metadataAt(row: number): number {
-    return 8 * this.arena.u32[2 * (row - this.arena.base) + METADATA];
+    return this.metadataLength(row) === 0 ? 0 : 8 * this.arena.u32[2 * (row - this.arena.base) + METADATA];
   }
   metadataLength(row: number): number {
     return this.arena.u32[2 * (row - this.arena.base) + MORE] & 0xffff;
