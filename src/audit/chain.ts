@@ -13,7 +13,7 @@ import { readTrail, TrailKind, type TrailRecord, TrailWhy } from '../lock/journa
 import { Mode, MODE_NAMES } from '../op.ts';
 import { addressText } from './address.ts';
 import { EVENT_VERSION, type EventKind, hashOfEvent, PREVIOUS } from './event.ts';
-import { Phrase, TextWriter } from './text-writer.ts';
+import { Phrase, TextWriter } from '../text-writer.ts';
 
 /** Where the chain of a slot ends. */
 export interface Head {
@@ -97,6 +97,8 @@ const TEXTS_MAX = 10_000;
 const SESSION_HASH_CHARACTERS = 16;
 /** All that the text of an event has beside texts of users. */
 const EVENT_BYTES_MAX = 1_024;
+/** A full buffer is never written again, so events can refer to it. */
+const CHUNK_BYTES = 1024 * 1024;
 /** JSON may write a character as `\\u001f`. */
 const ESCAPED_BYTES_MAX = 6;
 const NOTHING = new Uint8Array(0);
@@ -109,7 +111,7 @@ export class Chain {
   private readonly sessions = new Map<string, string>();
   private readonly addresses = new Map<string, string>();
   private changed = new Map<number, Head>();
-  private readonly out = new TextWriter();
+  private readonly out = new TextWriter(CHUNK_BYTES);
   /** What every event begins with. */
   private readonly begin: Phrase;
 
@@ -310,7 +312,7 @@ export class Chain {
     }
     out.character('}');
     const to = out.at;
-    this.setHead(slot, { number, place, unfinished, hash: hashOfEvent(out.since(from)), shard });
+    this.setHead(slot, { number, place, unfinished, hash: hashOfEvent(out.part(from)), shard });
     const { entry, keyAt, keyLength, principal, by } = about;
     return {
       slot,

@@ -35,7 +35,7 @@ export function checkPlacesWith(check: PlaceCheck): void {
 }
 
 export const UUID_BYTES = 16;
-const UUID_TEXT_BYTES = 36;
+export const UUID_TEXT_BYTES = 36;
 const DOT = 0x2e;
 const DASH = 0x2d;
 
@@ -58,6 +58,11 @@ export function checkNameFast(bytes: Uint8Array, view: DataView, at: number, len
   // Up to three bytes are left: check the last four again, or use the slow check.
   if (length >= 4) unprintable |= unprintableBytes(view.getInt32(last, true));
   return unprintable === 0 && length >= 4 ? '' : checkName(bytes, at, length);
+}
+
+/** The same check for a name that is known to be printable ASCII. */
+export function checkPrintableName(bytes: Uint8Array, at: number, length: number): string {
+  return length < fastNameMin || length > LIMITS.nameBytesMax ? checkName(bytes, at, length) : '';
 }
 
 /** Checks a token in its stored form: 16 bytes, or characters of the alphabet. */
@@ -148,26 +153,13 @@ function isPlainText(bytes: Uint8Array, at: number, length: number): boolean {
  * length of the stored form.
  */
 export function packToken(bytes: Uint8Array, at: number, length: number): number {
-  if (length !== UUID_TEXT_BYTES || !readUuid(viewOf(bytes), at, packed, 0)) return length;
-  copyWords(packed, 0, UUID_BYTES, viewOf(bytes), at);
-  return UUID_BYTES;
+  return length === UUID_TEXT_BYTES && packUuid(viewOf(bytes), at) ? UUID_BYTES : length;
 }
 
 const packed = new DataView(new ArrayBuffer(UUID_BYTES));
 
-/** Whether the text is a canonical UUID. It takes less time than `checkToken`. */
-export function isUuid(text: DataView, at: number, length: number): boolean {
-  return length === UUID_TEXT_BYTES && readUuid(text, at, packed, 0);
-}
-
-/** Copies the token in from[at, +length) in its stored form; returns the length of that. */
-export function copyToken(from: DataView, at: number, length: number, to: DataView, toAt: number): number {
-  if (length === UUID_TEXT_BYTES && readUuid(from, at, to, toAt)) return UUID_BYTES;
-  return copyWords(from, at, length, to, toAt) - toAt;
-}
-
-/** Writes the 16 bytes of a canonical UUID. False: it is none, and what was written means nothing. */
-function readUuid(text: DataView, at: number, to: DataView, toAt: number): boolean {
+/** Writes the 16 bytes of a canonical UUID over its text. False: it is none, and nothing was changed. */
+export function packUuid(text: DataView, at: number): boolean {
   let next = at;
   let wrong = 0;
   for (let i = 0; i < UUID_BYTES; i += 2, next += 4) {
@@ -176,8 +168,9 @@ function readUuid(text: DataView, at: number, to: DataView, toAt: number): boole
     const digits = hexValues(word);
     wrong |= hexCharacters(digits) ^ word;
     const pairs = (digits << 4) | (digits >>> 8);
-    to.setUint16(toAt + i, (pairs & 0xff) | ((pairs >>> 8) & 0xff00), true);
+    packed.setUint16(i, (pairs & 0xff) | ((pairs >>> 8) & 0xff00), true);
   }
+  if (wrong === 0) copyWords(packed, 0, UUID_BYTES, text, at);
   return wrong === 0;
 }
 

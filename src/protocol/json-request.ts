@@ -178,41 +178,28 @@ export class OpBuilder {
     }
   }
 
-  /** Fills in the `i`th request of a frame that was scanned. It is complete and valid. */
+  /**
+   * Fills in the `i`th request of a frame that was scanned. It is complete and valid. Its name and the
+   * client's token stay in the frame, and are not made strings.
+   */
   scanned(scan: JsonScan, i: number, caller: CallerBytes): void {
     this.begin(scan.kind(i), '', caller);
     const { op, scratch } = this;
-    const { view, text } = scan;
-    const { name } = ScannedText;
     const keyAt = scratch.length;
     scratch.append(caller.prefix);
-    const nameAt = scan.from(i, name);
-    const nameEnd = scan.to(i, name);
-    scratch.appendPart(view, nameAt, nameEnd);
+    scratch.appendPart(scan.view, scan.from(i, ScannedText.name), scan.to(i, ScannedText.name));
     this.setKey(keyAt);
-    this.quotedName = text.slice(nameAt - 1, nameEnd + 1);
     this.scannedFields(scan, i);
     if (op.tokenLength !== 0 || op.kind !== Kind.acquire) return;
     this.addGeneratedToken();
     op.flags |= OpFlag.madeToken;
   }
 
-  /** Fills in the other fields of a request that was scanned. */
-  scannedFields(scan: JsonScan, i: number): void {
-    const { op, scratch } = this;
-    const { view, text } = scan;
-    const { token, owner } = ScannedText;
-    const tokenAt = scan.from(i, token);
-    if (tokenAt !== 0) {
-      const tokenEnd = scan.to(i, token);
-      op.tokenAt = scratch.length;
-      op.tokenLength = scratch.appendToken(view, tokenAt, tokenEnd);
-      this.lockToken = text.slice(tokenAt, tokenEnd);
-    }
-    op.ttlMs = scan.ttlMs(i);
-    op.ownerAt = scratch.length;
-    op.ownerLength = scan.to(i, owner) - scan.from(i, owner);
-    scratch.appendPart(view, scan.from(i, owner), scan.to(i, owner));
+  /** Fills in the fields of an HTTP body that was scanned. */
+  scannedBody(scan: JsonScan): void {
+    const { op } = this;
+    this.scannedFields(scan, 0);
+    if (scan.tokenLength(0) !== 0) this.lockToken = tokenText(this.scratch.bytes, op.tokenAt, op.tokenLength);
   }
 
   /**
@@ -245,6 +232,21 @@ export class OpBuilder {
 
   problem(pointer: string, detail: string): void {
     if (this.problems.length < PROBLEMS_MAX) this.problems.push({ pointer, detail });
+  }
+
+  private scannedFields(scan: JsonScan, i: number): void {
+    const { op, scratch } = this;
+    const { token, owner } = ScannedText;
+    const tokenAt = scan.from(i, token);
+    if (tokenAt !== 0) {
+      op.tokenAt = scratch.length;
+      op.tokenLength = scan.tokenLength(i);
+      scratch.appendPart(scan.view, tokenAt, tokenAt + op.tokenLength);
+    }
+    op.ttlMs = scan.ttlMs(i);
+    op.ownerAt = scratch.length;
+    op.ownerLength = scan.to(i, owner) - scan.from(i, owner);
+    if (op.ownerLength !== 0) scratch.appendPart(scan.view, scan.from(i, owner), scan.to(i, owner));
   }
 
   private endAcquire(keyedTokens: KeyedTokens | undefined): void {

@@ -2,7 +2,7 @@
 import { LIMITS } from '../limits.ts';
 import { copyWords } from '../words.ts';
 import { copyBytes } from './bytes.ts';
-import { copyToken, packToken, UUID_BYTES } from './field-checks.ts';
+import { packToken, UUID_BYTES } from './field-checks.ts';
 
 /**
  * Room for all texts of an op at their maximum size, each checked before it is kept,
@@ -22,13 +22,6 @@ export class Scratch {
   /** Appends from[at, end). */
   appendPart(from: DataView, at: number, end: number): void {
     this.length = copyWords(from, at, end - at, this.view, this.length);
-  }
-
-  /** Appends the token in from[at, end) in its stored form; returns the size of that. */
-  appendToken(from: DataView, at: number, end: number): number {
-    const packed = copyToken(from, at, end - at, this.view, this.length);
-    this.length += packed;
-    return packed;
   }
 
   appendAscii(text: string): void {

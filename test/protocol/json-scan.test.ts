@@ -1,10 +1,12 @@
 /** The scan of ordinary JSON frames, compared with the general parser. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { LIMITS } from '../../src/limits.ts';
 import { Kind, type Op, OpFlag } from '../../src/op.ts';
 import { type Fields, Place, SOCKET_OPS } from '../../src/protocol/json-fields.ts';
 import { OpBuilder } from '../../src/protocol/json-request.ts';
-import { JsonScan } from '../../src/protocol/json-scan.ts';
+import { scan } from '../../src/protocol/json-scan.ts';
+import { keepFrame, KeptRequest } from '../../src/protocol/kept-request.ts';
 import { SOMEBODY, TOKEN } from './building.ts';
 
 const name = fc.stringMatching(/^[ !#-[\]-~]{1,40}$/).filter((text) => !/^\.\.?$/.test(text));
@@ -79,8 +81,8 @@ function general(request: Fields): OpBuilder {
 }
 
 function compare(frame: string): boolean {
-  const scan = new JsonScan();
   if (!scan.read(Buffer.from(frame))) return false;
+  const frameAt = keepFrame(Buffer.from(frame), scan.count);
   const value = JSON.parse(frame) as Fields | Fields[];
   const requests = Array.isArray(value) ? value : [value];
   expect([scan.isArray, scan.count]).toEqual([Array.isArray(value), requests.length]);
@@ -91,8 +93,11 @@ function compare(frame: string): boolean {
     expect(expected.problems).toEqual([]);
     expect(scan.id(i)).toBe((request as Fields).id);
     expect(texts(builder.op)).toEqual(texts(expected.op));
-    const [a, b] = [builder.request(), expected.request()];
-    expect(a).toEqual(b.madeToken ? { ...b, lockToken: a.lockToken } : b);
+    const kept = new KeptRequest(scan.id(i), scan.isArray, 0);
+    kept.keepScanned(scan, i, frameAt, builder);
+    const { kind, quotedName, lockToken, madeToken, sessionId } = kept;
+    const wanted = { ...expected.request(), ...(madeToken && { lockToken: builder.lockToken }) };
+    expect({ kind, quotedName, lockToken, madeToken, sessionId }).toEqual(wanted);
   }
   return true;
 }
@@ -123,14 +128,20 @@ test('other frames are left to the general parser, or mean the same', () => {
 test('no frame that is cut short is scanned, or read past its end', () => {
   const property = fc.property(ordinary, (request) => {
     const frame = Buffer.from(JSON.stringify(request));
-    const scan = new JsonScan();
-    for (let end = 0; end < frame.length; end++) expect(scan.read(frame.subarray(0, end))).toBe(false);
+    // The rest of the frame is in the buffer of the scan from now on.
+    expect(scan.read(frame)).toBe(true);
+    for (let end = frame.length - 1; end >= 0; end--) expect(scan.read(frame.subarray(0, end))).toBe(false);
   });
   fc.assert(property, { seed: 5, numRuns: 100 });
 });
 
+test('a frame of the largest size is scanned, and none that ends within a token', () => {
+  const request = JSON.stringify({ id: 1, op: 'release', name: 'a', lockToken: TOKEN });
+  expect(compare(request.padStart(LIMITS.frameBytesMax))).toBe(true);
+  expect(compare(request.slice(0, -TOKEN.length - 2).padStart(LIMITS.frameBytesMax))).toBe(false);
+});
+
 test('a text is scanned if all its bytes need no escape and are printable ASCII, wherever they stand', () => {
-  const scan = new JsonScan();
   for (let byte = 0; byte < 256; byte++) {
     const character = String.fromCharCode(byte);
     for (let at = 0; at < 9; at++) {
@@ -145,12 +156,11 @@ const BODY_KINDS = [Kind.acquire, Kind.renew, Kind.release, Kind.verify, Kind.se
 
 /** Reads the body of an HTTP request in both ways. Returns false if it is left to the general parser. */
 function compareBody(kind: number, body: string): boolean {
-  const scan = new JsonScan();
   if (!scan.readBody(Buffer.from(body), kind)) return false;
   const builders = [new OpBuilder(), new OpBuilder()];
   for (const builder of builders) builder.begin(kind, '', SOMEBODY);
   const [scanned, expected] = builders;
-  scanned.scannedFields(scan, 0);
+  scanned.scannedBody(scan);
   expected.fields(body === '' ? {} : (JSON.parse(body) as Fields), Place.body, []);
   expect(expected.problems).toEqual([]);
   expect(texts(scanned.op)).toEqual(texts(expected.op));

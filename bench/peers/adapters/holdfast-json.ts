@@ -15,12 +15,14 @@ const FIRST_ID = 1_000_000;
 const ID_AT = '{"id":'.length;
 const STATUS_AT = '{"id":1000000,"status":'.length;
 const FENCE_AT = STATUS_AT + '201,"name":"","lockToken":"","fencingToken":'.length + NAME_BYTES + 36;
+const GRANT_BYTES_MIN = FENCE_AT + '1,"mode":"exclusive","ttlMs":30000,"expiresInMs":1,"waitedMs":0'.length;
 /** Digits at the end of a token that count the claims of the run; the others are random. */
 const COUNTED = 8;
 const AFTER_TOKEN = '"}'.length;
 const BETWEEN = ','.length;
 const ZERO = 0x30;
 const BRACKET = 0x5b;
+const BRACE = 0x7d;
 
 class JsonFrames implements Codec {
   readonly subprotocol = 'holdfast.v1.json';
@@ -53,7 +55,7 @@ class JsonFrames implements Codec {
   }
 
   acquire(block: number): Buffer {
-    const claim = (++this.#claims).toString(16).padStart(COUNTED, '0');
+    const claim = Buffer.from((++this.#claims).toString(16).padStart(COUNTED, '0'));
     count(this.#acquires[block], this.#locks, this.#acquireBytes, claim);
     count(this.#releases[block], this.#locks, this.#releaseBytes, claim);
     return this.#acquires[block];
@@ -69,8 +71,10 @@ class JsonFrames implements Codec {
     while (at < end) {
       const id = numberAt(bytes, at + ID_AT) - FIRST_ID;
       const status = numberAt(bytes, at + STATUS_AT);
-      const next = bytes.indexOf('},{"id":', at, 'latin1');
-      const to = next < 0 ? end : next + 1;
+      const to =
+        status < 400
+          ? braceAfter(bytes, at + (status === 201 ? GRANT_BYTES_MIN : STATUS_AT))
+          : errorEnd(bytes, at);
       const code = status < 400 ? '' : bytes.toString('latin1', at, to);
       onAnswer(id, status, status === 201 ? numberAt(bytes, at + FENCE_AT) : 0, code);
       at = to + BETWEEN;
@@ -89,10 +93,23 @@ function frameOf(requests: readonly string[]): Buffer {
 }
 
 /** Puts `claim` at the end of every token: the last field of each request. */
-function count(frame: Buffer, requests: number, requestBytes: number, claim: string): void {
+function count(frame: Buffer, requests: number, requestBytes: number, claim: Buffer): void {
   const inArray = requests === 1 ? 0 : 1;
   const last = frame.length - inArray - AFTER_TOKEN - COUNTED;
-  for (let i = 0; i < requests; i++) frame.write(claim, last - i * (requestBytes + BETWEEN), 'latin1');
+  for (let i = 0, at = last; i < requests; i++, at -= requestBytes + BETWEEN)
+    for (let digit = 0; digit < COUNTED; digit++) frame[at + digit] = claim[digit];
+}
+
+/** Where an answer ends that has no object in it. */
+function braceAfter(bytes: Uint8Array, from: number): number {
+  let at = from;
+  while (at < bytes.length && bytes[at++] !== BRACE);
+  return at;
+}
+
+function errorEnd(bytes: Buffer, at: number): number {
+  const next = bytes.indexOf('},{"id":', at, 'latin1');
+  return next < 0 ? bytes.length : next + 1;
 }
 
 function numberAt(bytes: Uint8Array, at: number): number {

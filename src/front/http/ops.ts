@@ -11,7 +11,7 @@ import { Answer, type AnswerBytes, readAnswer, Section } from '../../protocol/an
 import { renderOutcome, renderUnknown } from '../../protocol/json-answer.ts';
 import { type Fields, Place } from '../../protocol/json-fields.ts';
 import { type JsonRequest, OpBuilder } from '../../protocol/json-request.ts';
-import { JsonScan } from '../../protocol/json-scan.ts';
+import { scan } from '../../protocol/json-scan.ts';
 import type { KeyedTokens } from '../../protocol/keyed-token.ts';
 import type { Connection, Connections } from '../connections.ts';
 import {
@@ -55,7 +55,6 @@ export class OneRequest {
 export const SCANNED = Symbol('scanned');
 
 const TOKEN_POINTER = 'header/Holdfast-Lock-Token';
-const scan = new JsonScan();
 const builder = new OpBuilder();
 const answer = new Answer();
 
@@ -108,7 +107,7 @@ function buildOne(
   }
   if (idempotencyKey !== '') builder.idempotencyKeyHeader(idempotencyKey);
   if (force !== undefined) builder.force(force);
-  if (fields === SCANNED) builder.scannedFields(scan, 0);
+  if (fields === SCANNED) builder.scannedBody(scan);
   else builder.fields(fields, Place.body, []);
   const hasToken = fields === SCANNED ? builder.op.tokenLength !== 0 : 'lockToken' in fields;
   builder.end(context.keyedTokens);

@@ -16,7 +16,8 @@ import { detailOf, renderFault, renderUnknown } from '../../protocol/json-answer
 import { renderPush } from '../../protocol/json-event.ts';
 import { type Fields, Place, SOCKET_OPS } from '../../protocol/json-fields.ts';
 import { type JsonRequest, OpBuilder } from '../../protocol/json-request.ts';
-import { JsonScan } from '../../protocol/json-scan.ts';
+import { scan } from '../../protocol/json-scan.ts';
+import { FREQUENT_BYTES_MAX, keepFrame, KeptRequest } from '../../protocol/kept-request.ts';
 import { type Restriction, MAYBE_STALE } from '../admission.ts';
 import type { Identity } from '../identity.ts';
 import type { SocketContext } from './binary-socket.ts';
@@ -34,33 +35,9 @@ import {
 } from './json-requests.ts';
 import { OpenSpans } from './open-spans.ts';
 import { mayHoldLock } from '../orphans.ts';
+import { RequestTable } from './request-table.ts';
 import type { SocketWriter } from './socket-writer.ts';
 import { Freshness } from '../stalls.ts';
-
-/** A frame with requests that are open. */
-interface Frame {
-  readonly receivedAt: number;
-  readonly isArray: boolean;
-}
-
-/** An open request of one op: one object for all that its answer needs. */
-class OpenRequest implements JsonRequest {
-  readonly kind = builder.op.kind;
-  readonly quotedName = builder.quotedName;
-  readonly lockToken = builder.lockToken;
-  readonly madeToken = builder.madeToken;
-  readonly sessionId = builder.sessionId;
-  readonly clientId: ClientId;
-  readonly frame: Frame;
-
-  /** For the request that was built last. */
-  constructor(clientId: ClientId, frame: Frame) {
-    this.clientId = clientId;
-    this.frame = frame;
-  }
-}
-
-const NO_FRAME: Frame = { receivedAt: 0, isArray: false };
 
 const CLIENT_ID_MAX = 64;
 const CLIENT_ID_ALLOWED = `id must be an integer from 0 to 2^53 - 1 or a string of 1–${CLIENT_ID_MAX} characters`;
@@ -68,7 +45,6 @@ const SKIPPED = ['id', 'op', 'traceparent'];
 /** Errors begin with their code. */
 const CODE_IN_MEMBERS = /^"code":"(\w+)"/;
 
-const scan = new JsonScan();
 const builder = new OpBuilder();
 const answer = new Answer();
 
@@ -81,17 +57,14 @@ export class JsonSocket implements Connection, RequestHost {
   private readonly requestId: string;
   private readonly number: number;
   readonly freshness: Freshness;
-  /** Open requests of one op, by the id that the lanes know; oldest first. */
-  private readonly requests = new Map<number, OpenRequest>();
+  /** Open requests of one op. */
+  private readonly requests = new RequestTable();
   /**
    * Open requests of more than one op, by the id of the client; and watches in place, by
    * the name as JSON.
    */
   private readonly coordinated = new Map<ClientId, CoordinatedRequest>();
   private readonly watches = new Map<string, WatchRequest>();
-  /** Ids of open requests. */
-  private readonly clientIds = new Set<ClientId>();
-  private nextId = 0;
   /** undefined: there are no traces. */
   private readonly spans: OpenSpans | undefined;
   /** Rendered messages, until they are flushed. */
@@ -99,7 +72,6 @@ export class JsonSocket implements Connection, RequestHost {
   private flushing = false;
   /** When the current frame was read. */
   private receivedAt = 0;
-  private frame = NO_FRAME;
   private restriction: Restriction | undefined;
   /** How many more requests of the current frame the rate of the principal allows. */
   private admitted = 0;
@@ -145,21 +117,26 @@ export class JsonSocket implements Connection, RequestHost {
       }
       const open = this.finish(answer.id);
       if (open === undefined) continue;
-      if (this.writer.closed) {
-        this.answeredAfterClose(open, mayHoldLock(answer));
-        continue;
-      }
-      const members = renderFor(this, open.clientId, source, answer, open);
-      this.answer(open.clientId, answer.status, members, open.frame.isArray);
+      if (this.writer.closed) this.answeredAfterClose(open, mayHoldLock(answer));
+      else this.pass(source, open);
     }
     this.flush();
+  }
+
+  /** Renders the answer that was read last. */
+  private pass(source: AnswerBytes, open: KeptRequest): void {
+    const { clientId, inArray } = open;
+    if (!open.isFrequent(answer))
+      return this.answer(clientId, answer.status, renderFor(this, clientId, source, answer, open), inArray);
+    this.spans?.end(clientId, answer.status);
+    open.writeFrequent(this.outbox.begin(FREQUENT_BYTES_MAX, inArray), answer);
   }
 
   refuse(id: number, code: ErrorCode): void {
     const open = this.finish(id);
     if (open === undefined) return;
     if (this.writer.closed) return this.answeredAfterClose(open, code === 'outcome_unknown');
-    this.fault(open.clientId, code, open.frame.isArray, open);
+    this.fault(open.clientId, code, open.inArray, open);
     this.flushLater();
   }
 
@@ -169,10 +146,8 @@ export class JsonSocket implements Connection, RequestHost {
   }
 
   sweep(_now: number, overdue: number): void {
-    for (const [id, open] of this.requests) {
-      if (open.frame.receivedAt >= overdue) break;
-      this.refuse(id, 'outcome_unknown');
-    }
+    for (const { id, receivedAt } of this.requests.all())
+      if (receivedAt < overdue) this.refuse(id, 'outcome_unknown');
   }
 
   closeWhenIdle(isTimeUp: boolean): void {
@@ -180,7 +155,7 @@ export class JsonSocket implements Connection, RequestHost {
   }
 
   shutDown(): void {
-    for (const id of [...this.requests.keys()]) this.refuse(id, 'outcome_unknown');
+    for (const { id } of this.requests.all()) this.refuse(id, 'outcome_unknown');
     this.flush();
     this.writer.end(1012, 'this process is shutting down');
   }
@@ -190,7 +165,7 @@ export class JsonSocket implements Connection, RequestHost {
     this.writer.gone();
     this.spans?.endAll();
     // Claims with generated tokens must be released now, so keep waiting for these answers.
-    for (const [id, { madeToken }] of this.requests) if (!madeToken) this.finish(id);
+    for (const { id, madeToken } of this.requests.all()) if (!madeToken) this.finish(id);
     if (this.requests.size === 0) this.context.connections.remove(this.number);
     for (const { handle } of [...this.coordinated.values(), ...this.watches.values()]) handle?.leave();
     this.coordinated.clear();
@@ -198,7 +173,7 @@ export class JsonSocket implements Connection, RequestHost {
   }
 
   /** Handles the answer to a request whose socket is closed. */
-  private answeredAfterClose(request: OpenRequest, mayHoldLock: boolean): void {
+  private answeredAfterClose(request: KeptRequest, mayHoldLock: boolean): void {
     const { connections, coordinators } = this.context;
     if (mayHoldLock) coordinators.orphans.release(request, this.identity.caller);
     if (this.requests.size === 0) connections.remove(this.number);
@@ -211,37 +186,33 @@ export class JsonSocket implements Connection, RequestHost {
     if (message.byteLength > LIMITS.frameBytesMax) {
       return this.refuseFrame('too_large', `a frame must have at most ${LIMITS.frameBytesMax} bytes`);
     }
-    const frame = Buffer.from(message);
-    if (scan.read(frame)) return this.takeScanned();
+    const frame = new Uint8Array(message);
+    if (scan.read(frame)) return this.takeScanned(keepFrame(frame, scan.count));
     let value: unknown;
     try {
-      value = JSON.parse(frame.toString('utf8'));
+      value = JSON.parse(Buffer.from(message).toString('utf8'));
     } catch {
       return this.refuseFrame('bad_request', 'the frame is not JSON');
     }
     const isArray = Array.isArray(value);
     const requests = (isArray ? value : [value]) as readonly unknown[];
     if (requests.length === 0) return this.refuseFrame('bad_request', 'the array has no requests');
-    this.begin(isArray, requests.length);
+    this.admitted = this.identity.admit(requests.length, this.receivedAt);
     for (const one of requests) this.request(one, isArray);
   }
 
-  private begin(isArray: boolean, requests: number): void {
-    const { receivedAt } = this;
-    this.frame = { receivedAt, isArray };
-    this.admitted = this.identity.admit(requests, receivedAt);
-  }
-
-  private takeScanned(): void {
+  private takeScanned(frameAt: number): void {
     const { isArray, count } = scan;
     const { caller } = this.identity;
-    this.begin(isArray, count);
+    this.admitted = this.identity.admit(count, this.receivedAt);
     for (let i = 0; i < count; i++) {
       const clientId = scan.id(i);
       if (!this.isAdmitted(clientId, isArray)) continue;
       builder.scanned(scan, i, caller);
+      const request = new KeptRequest(clientId, isArray, this.receivedAt);
+      request.keepScanned(scan, i, frameAt, builder);
       if (!this.identity.permits(builder.op)) this.forbidden(clientId, isArray);
-      else this.submit(clientId, isArray, undefined);
+      else this.submit(request, undefined);
     }
   }
 
@@ -273,12 +244,14 @@ export class JsonSocket implements Connection, RequestHost {
     // Nobody else knows the token. So if the client is gone when the wait is granted, the lock is
     // released.
     if (kind === Kind.acquire && !('lockToken' in fields)) builder.op.flags |= OpFlag.madeToken;
-    this.submit(clientId, inArray, fields.traceparent);
+    const request = new KeptRequest(clientId, inArray, this.receivedAt);
+    request.keep(builder.request());
+    this.submit(request, fields.traceparent);
   }
 
   /** Refuses a request whose id is in use, or that is more than the rate allows. */
   private isAdmitted(clientId: ClientId, inArray: boolean): boolean {
-    if (this.clientIds.has(clientId)) {
+    if (this.requests.has(clientId) || (this.coordinated.size > 0 && this.coordinated.has(clientId))) {
       const detail = 'another open request has this id';
       this.refused(null, detail, [{ pointer: '/id', detail }], inArray);
       return false;
@@ -289,13 +262,14 @@ export class JsonSocket implements Connection, RequestHost {
   }
 
   /** Submits the request that was built last. */
-  private submit(clientId: ClientId, inArray: boolean, traceparent: unknown): void {
+  private submit(request: KeptRequest, traceparent: unknown): void {
+    const { clientId, inArray } = request;
     const { connections, routing, coordinators } = this.context;
     const { restriction } = this;
     const { op } = builder;
     this.spans?.begin(clientId, op, traceparent);
     if (restriction !== undefined && !restriction.allows(op.kind)) {
-      return this.fault(clientId, restriction.code, inArray, builder.request(), restriction.detail);
+      return this.fault(clientId, restriction.code, inArray, request, restriction.detail);
     }
     op.receivedAt = this.receivedAt;
     op.setAddress(this.address);
@@ -304,15 +278,15 @@ export class JsonSocket implements Connection, RequestHost {
       op.origin = this.number;
     }
     const coordinator = coordinatorOf(op, coordinators);
+    // These may last for days, so they have strings of their own. None of them is scanned.
     if (coordinator !== undefined)
       return this.coordinate(clientId, op, builder.request(), inArray, coordinator);
     if (this.requests.size >= LIMITS.socketRequestsMax || connections.full(1)) {
-      return this.fault(clientId, 'overloaded', inArray, builder.request());
+      return this.fault(clientId, 'overloaded', inArray, request);
     }
-    op.id = this.freeId();
+    this.requests.add(request);
+    op.id = request.id;
     op.connection = this.number;
-    this.requests.set(op.id, new OpenRequest(clientId, this.frame));
-    this.clientIds.add(clientId);
     connections.open++;
     routing.submit(op);
   }
@@ -331,7 +305,6 @@ export class JsonSocket implements Connection, RequestHost {
     if (!isFull) one.handle = coordinator.submit(op, one);
     if (one.handle === undefined) return this.fault(clientId, 'overloaded', inArray, request);
     this.coordinated.set(clientId, one);
-    this.clientIds.add(clientId);
     if (!isWatch) return;
     // Keep one watch for each name. The new one begins with the current state, so nothing is missed.
     this.watches.get(request.quotedName)?.handle?.cancel();
@@ -352,18 +325,9 @@ export class JsonSocket implements Connection, RequestHost {
     this.answer(clientId, 200, '', inArray);
   }
 
-  private freeId(): number {
-    do this.nextId = (this.nextId + 1) >>> 0;
-    while (this.requests.has(this.nextId));
-    return this.nextId;
-  }
-
-  private finish(id: number): OpenRequest | undefined {
-    const open = this.requests.get(id);
-    if (open === undefined) return undefined;
-    this.requests.delete(id);
-    this.clientIds.delete(open.clientId);
-    this.context.connections.open--;
+  private finish(id: number): KeptRequest | undefined {
+    const open = this.requests.remove(id);
+    if (open !== undefined) this.context.connections.open--;
     return open;
   }
 
@@ -371,7 +335,6 @@ export class JsonSocket implements Connection, RequestHost {
 
   finished({ clientId }: CoordinatedRequest): void {
     this.coordinated.delete(clientId);
-    this.clientIds.delete(clientId);
   }
 
   unwatched(watch: WatchRequest): void {

@@ -4,11 +4,10 @@
  * limit; this file limits it for all sockets together.
  */
 import type { WebSocket } from 'uWebSockets.js';
+import { UTF8_BYTES_MAX } from '../../text-writer.ts';
 
-/** Longer texts get a buffer of their own. Some 800 answers to acquires fit. */
+/** Longer texts get a buffer of their own. */
 const SCRATCH_BYTES = 512 * 1024;
-/** A UTF-16 code unit takes at most three bytes of UTF-8. */
-const BYTES_OF_CHARACTER_MAX = 3;
 const scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES);
 
 /**
@@ -17,7 +16,7 @@ const scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES);
  * as UTF-8 before.
  */
 export function utf8(text: string): Uint8Array {
-  if (text.length * BYTES_OF_CHARACTER_MAX > SCRATCH_BYTES) return Buffer.from(text, 'utf8');
+  if (text.length * UTF8_BYTES_MAX > SCRATCH_BYTES) return Buffer.from(text, 'utf8');
   return new Uint8Array(scratch.buffer, 0, scratch.write(text, 0, 'utf8'));
 }
 
