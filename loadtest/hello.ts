@@ -1,12 +1,39 @@
 /**
- * A bare uWebSockets.js server that says hello to every request: what HTTP on
- * this machine can do at most. Its only argument is the port.
+ * A bare uWebSockets.js server that says hello to every request, and yes to every binary frame of one
+ * acquire or release: what HTTP and such frames can do at most on this machine. Its only argument is the port.
  */
+import type { WebSocket } from 'uWebSockets.js';
 import { uws } from '../src/front/uws.ts';
+import { Kind } from '../src/op.ts';
+import { Answer, AnswerBytes, Section, writeAnswer } from '../src/protocol/answer.ts';
+
+const KIND_AT = 2;
+const ID_AT = 4;
+const answer = new Answer();
+/** The answers of this event-loop turn. They leave in one frame for each socket, as Holdfast's do. */
+const unsent = new Map<WebSocket<unknown>, AnswerBytes>();
+
+function message(socket: WebSocket<unknown>, frame: ArrayBuffer): void {
+  const bytes = new Uint8Array(frame);
+  const isAcquire = bytes[KIND_AT] === Kind.acquire;
+  answer.id = bytes[ID_AT] | (bytes[ID_AT + 1] << 8) | (bytes[ID_AT + 2] << 16) | (bytes[ID_AT + 3] << 24);
+  answer.status = isAcquire ? 201 : 204;
+  answer.sections = isAcquire ? Section.claim : 0;
+  answer.fencingToken++;
+  if (unsent.size === 0) setImmediate(send);
+  if (!unsent.has(socket)) unsent.set(socket, new AnswerBytes());
+  writeAnswer(unsent.get(socket)!, answer);
+}
+
+function send(): void {
+  for (const [socket, { bytes, length }] of unsent) socket.send(bytes.subarray(0, length), true);
+  unsent.clear();
+}
 
 const port = Number(process.argv[2]);
 uws
   .App()
+  .ws('/v1/ws', { message, close: (socket) => void unsent.delete(socket) })
   .any('/*', (response) => void response.end('hello'))
   .listen('127.0.0.1', port, (socket) => {
     if (socket === false) process.exit(1);

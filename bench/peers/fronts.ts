@@ -1,8 +1,8 @@
 /**
  * `--fronts`: what HTTP and JSON cost, beside the binary protocol, the released version, a
- * bare HTTP server and a bare writer to etcd, all at the same P95.
+ * bare server and a bare writer to etcd, all at the same P95.
  */
-import { HELLO } from './adapters/hello.ts';
+import { HELLO, HELLO_FRAMES } from './adapters/hello.ts';
 import { HOLDFAST, HOLDFAST_JSON, RELEASED } from './adapters/holdfast.ts';
 import { NESTED_TXN } from './adapters/nested-txn.ts';
 import type { Peer } from './peer.ts';
@@ -12,9 +12,14 @@ import type { Figures } from './table.ts';
 /** Fewer names than elsewhere: they are prepared for each of some fifty loads. */
 const NAMES = 32_768;
 
-export const FRONTS: readonly Peer[] = [...HOLDFAST, HOLDFAST_JSON, ...RELEASED, HELLO, NESTED_TXN].map(
-  (peer) => ({ ...peer, names: NAMES }),
-);
+export const FRONTS: readonly Peer[] = [
+  ...HOLDFAST,
+  HOLDFAST_JSON,
+  ...RELEASED,
+  HELLO,
+  HELLO_FRAMES,
+  NESTED_TXN,
+].map((peer) => ({ ...peer, names: NAMES }));
 
 /** Under five minutes on a quiet machine. */
 export const FRONT_TIMES = {

@@ -1,4 +1,4 @@
-/** A bare uWebSockets.js server that says hello to every request: the most that HTTP can do on this machine. */
+/** A bare uWebSockets.js server that stores nothing: the most that HTTP and frames of one op can do on this machine. */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
@@ -19,6 +19,15 @@ export const HELLO: Peer = {
   start,
 };
 
+export const HELLO_FRAMES: Peer = {
+  ...HELLO,
+  key: 'hello-1',
+  name: 'bare uWebSockets.js, one op a frame',
+  how: 'no lock service: says yes',
+  client: 'holdfast-binary',
+  concurrencies: [64, 512, 2_048],
+};
+
 async function start(): Promise<RunningPeer> {
   const [port] = await freePorts(1);
   const path = fileURLToPath(new URL('../../../loadtest/hello.js', import.meta.url));
@@ -26,7 +35,7 @@ async function start(): Promise<RunningPeer> {
   await once(child.stdout!, 'data');
   return {
     pids: new Map([['hello', child.pid!]]),
-    target: { url: `http://127.0.0.1:${port}`, status: '200' },
+    target: { url: `http://127.0.0.1:${port}`, wsUrl: `ws://127.0.0.1:${port}/v1/ws`, status: '200' },
     stop: async () => void child.kill('SIGKILL'),
   };
 }

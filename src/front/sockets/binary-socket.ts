@@ -59,6 +59,8 @@ const op = new Op();
 const answer = new Answer();
 /** Larger answers are sent directly instead of being copied into the buffer. */
 const LARGE_BYTES = 64 * 1024;
+/** Frames that fit are copied to it, which takes less time than making a DataView of each. */
+const smallFrame = new Uint8Array(8 * 1024);
 
 export class BinarySocket implements Connection, BinaryRequestHost {
   private readonly context: SocketContext;
@@ -109,9 +111,14 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     if (message.byteLength > LIMITS.frameBytesMax) {
       return this.refuseFrame('too_large', `a frame must have at most ${LIMITS.frameBytesMax} bytes`, 1009);
     }
-    const bytes = new Uint8Array(message);
+    let bytes = new Uint8Array(message);
+    const { length } = bytes;
+    if (length <= smallFrame.length) {
+      smallFrame.set(bytes);
+      bytes = smallFrame;
+    }
     const view = viewOf(bytes);
-    const count = countRequests(view, bytes.length);
+    const count = countRequests(view, length);
     if (count < 0)
       return this.refuseFrame(
         'bad_request',
@@ -120,21 +127,21 @@ export class BinarySocket implements Connection, BinaryRequestHost {
       );
     this.flushing = true;
     const isFull = this.open + count > LIMITS.socketRequestsMax || this.context.connections.full(count);
-    if (isFull) this.refuseFrom(0, bytes, view, 'overloaded');
-    else this.admit(bytes, view, count);
+    if (isFull) this.refuseFrom(0, length, view, 'overloaded');
+    else this.admit(bytes, view, length, count);
     this.flush();
   }
 
   /** Carries out as many requests as the rate of the principal allows. */
-  private admit(bytes: Uint8Array, view: DataView, count: number): void {
+  private admit(bytes: Uint8Array, view: DataView, length: number, count: number): void {
     const { identity } = this;
     const now = this.context.clock.now();
     const admitted = identity.admit(count, now);
     if (admitted === count) return this.take(bytes, view, count, now);
     let end = 0;
     for (let i = 0; i < admitted; i++) end += view.getUint16(end, true);
-    if (end > 0) this.take(bytes.subarray(0, end), view, admitted, now);
-    this.refuseFrom(end, bytes, view, 'rate_limited', identity.rate.waitMs);
+    if (end > 0) this.take(bytes, view, admitted, now);
+    this.refuseFrom(end, length, view, 'rate_limited', identity.rate.waitMs);
   }
 
   answers(source: AnswerBytes, at: number, end: number): void {
@@ -258,6 +265,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     this.flushLater();
   }
 
+  /** Takes the first `count` requests. */
   private take(bytes: Uint8Array, view: DataView, count: number, receivedAt: number): void {
     const { connections, routing, coordinators, keyedTokens } = this.context;
     const restriction = this.freshness.mayBeStale(receivedAt)
@@ -268,7 +276,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     connections.open += count;
     let done = 0;
     const { spans } = this;
-    for (let at = 0, next = 0; at < bytes.length; at = next) {
+    for (let i = 0, at = 0, next = 0; i < count; i++, at = next) {
       // Read the size first, because parsing may change the bytes of the request.
       next = at + view.getUint16(at, true);
       if (restriction !== undefined && this.shed(view, at, restriction)) {
@@ -338,12 +346,12 @@ export class BinarySocket implements Connection, BinaryRequestHost {
    */
   private refuseFrom(
     start: number,
-    bytes: Uint8Array,
+    end: number,
     view: DataView,
     code: ErrorCode,
     retryAfterMs?: number,
   ): void {
-    for (let at = start; at < bytes.length; at += view.getUint16(at, true)) {
+    for (let at = start; at < end; at += view.getUint16(at, true)) {
       const id = readRequestId(view, at);
       if (view.getUint8(at + 2) === Kind.cancel) this.coordinated.get(id)?.handle?.cancel();
       else writeRefusal(this.own, id, code, NO_TOKEN, '', retryAfterMs);
