@@ -6,7 +6,7 @@
 import { Command } from 'commander';
 import { mebibytes } from '../loadtest/report/text.ts';
 import { runWithCluster, type Cluster } from '../test/servers/cluster.ts';
-import { spawnHoldfast, type HoldfastServer } from '../test/servers/holdfast.ts';
+import { pause, spawnHoldfast, type HoldfastServer } from '../test/servers/holdfast.ts';
 import { provideRelease } from '../test/servers/release.ts';
 import { folderBytes, runLoadDriver } from './children.ts';
 import { residentBytes } from '../loadtest/cpu.ts';
@@ -18,6 +18,10 @@ interface Options {
   readonly readSeconds: number;
   readonly release: boolean;
 }
+
+const SLOTS = 4_096;
+const POLL_MS = 100;
+const TAKE_OVER_MS_MAX = 180_000;
 
 function say(line: string): void {
   process.stdout.write(`${line}\n`);
@@ -50,18 +54,45 @@ async function run({ locks, shards, readSeconds, release }: Options, cluster: Cl
   await standby.listening();
   const killedAt = performance.now();
   first.signal('SIGKILL');
-  await standby.serving();
-  const tookMs = performance.now() - killedAt;
+  const { askedMs, halfMs, allMs } = await served(standby, killedAt);
   const kept = await scrapeSum(standby.url, 'holdfast_held');
-  say(
-    `after kill -9 the standby served after ${tookMs.toFixed(0)} ms, ${kept} locks held, ${mebibytes(residentBytes(standby.pid))}`,
-  );
+  say(`after kill -9 the standby served a lock that was asked for after ${askedMs} ms,`);
+  say(`half of the slots after ${halfMs} ms, and all after ${allMs} ms`);
+  say(`${kept} locks held, ${mebibytes(residentBytes(standby.pid))}`);
   say(takeovers(standby));
   await standby.kill();
   const againAt = performance.now();
   const again = await cluster.startHoldfast(version);
-  say(`killed again, and a new process started: served after ${(performance.now() - againAt).toFixed(0)} ms`);
+  say(
+    `killed again, and a new process started: all slots served after ${await owns(again, SLOTS, againAt)} ms`,
+  );
   say(takeovers(again));
+}
+
+/** How long after `since` the server serves what. */
+async function served(
+  server: HoldfastServer,
+  since: number,
+): Promise<Record<'askedMs' | 'halfMs' | 'allMs', number>> {
+  const asked = async (): Promise<number> => {
+    while (!(await fetch(`${server.url}/v1/locks/asked`)).ok) await pause(POLL_MS);
+    return Math.round(performance.now() - since);
+  };
+  const [askedMs, halfMs, allMs] = await Promise.all([
+    asked(),
+    owns(server, SLOTS / 2, since),
+    owns(server, SLOTS, since),
+  ]);
+  return { askedMs, halfMs, allMs };
+}
+
+async function owns(server: HoldfastServer, slots: number, since: number): Promise<number> {
+  while ((await scrapeSum(server.url, 'holdfast_slots_owned')) < slots) {
+    if (performance.now() - since > TAKE_OVER_MS_MAX)
+      throw new Error(`slots are not served: ${server.output}`);
+    await pause(POLL_MS);
+  }
+  return Math.round(performance.now() - since);
 }
 
 /** What the server itself says about it. */

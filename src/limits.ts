@@ -169,8 +169,8 @@ export const LIMITS = {
   listPageBytesMax: 1 * MiB,
   /** When a commit takes longer than this, the lane decides no more ops: those can then be refused without any effect. */
   stallMs: 250,
-  /** Rows whose TTLs a lane starts at once when it has taken slots over: some 30 ms, in which it answers nothing. */
-  takeOverStepRows: 100_000,
+  /** Checkpoints and effects that a lane loads at once when it takes slots over: some 50 ms, in which it answers nothing. */
+  takeOverStepBytes: 2 * MiB,
   /** Waiters whose client has not come back this long after a take-over lose their place. */
   reattachMs: 5_000,
   /** Claims of an atomic batch end after this time if the batch is not confirmed. */

@@ -66,7 +66,7 @@ test.skipIf(etcdMissing)('held locks and their take-over', SIDE_BY_SIDE, async (
     '--read-seconds',
     '0.5',
   ]);
-  expect(stdout).toMatch(/the standby served after \d+ ms, 5056 locks held/);
+  expect(stdout).toMatch(/half of the slots after \d+ ms, and all after \d+ ms\n5056 locks held/);
 });
 
 test.skipIf(etcdMissing)(

@@ -2,6 +2,8 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { CHUNK_BYTES_MIN, encodeCheckpoint, loadCheckpoint } from '../../src/lock/journal/checkpoint.ts';
 import { JournalError } from '../../src/lock/journal/codec.ts';
+import { EffectList } from '../../src/lock/journal/effect-list.ts';
+import { readEffects } from '../../src/lock/journal/effects.ts';
 import { rearm, replayEntry } from '../../src/lock/journal/replay.ts';
 import { Slot } from '../../src/lock/slot.ts';
 import { history, runStep } from './histories.ts';
@@ -153,4 +155,23 @@ describe('rearm', () => {
     expect(shown.sort((a, b) => a - b)).toEqual([NOW + 1_000 + 2_011, NOW + 10_040]);
     expect(claimsOf(copy).get('timed')).toMatchObject({ promisedUntil: NOW + 10_000, freeAt: NOW + 10_040 });
   });
+});
+
+it('effects that were copied out of entries give the same state, however they fill the list', () => {
+  const property = fc.property(history, fc.integer({ min: 1, max: 60 }), (steps, times) => {
+    const rig = new SlotRig(1_000, new Slot(SLOT, KEEP_ALL_MS));
+    for (const step of steps) runStep(rig, step);
+    rig.seal();
+    const list = new EffectList();
+    for (let i = 0; i < times; i++)
+      for (const entry of rig.entries) readEffects(entry, 0, entry.length, (effect) => list.add(effect));
+    const withoutVersions = (entries: readonly Uint8Array[]) =>
+      Buffer.concat(entries.map((entry) => entry.subarray(1)));
+    const all = Buffer.concat(Array.from({ length: times }, () => withoutVersions(rig.entries)));
+    expect([list.bytes, withoutVersions(list.entries()).equals(all)]).toEqual([all.length, true]);
+    const copy = new Slot(SLOT, KEEP_ALL_MS);
+    expect(replay(copy, list.entries())).toEqual({ applied: rig.slot.counter, early: 0 });
+    expect(durableState(copy)).toEqual(durableState(rig.slot));
+  });
+  fc.assert(property, { seed: 1, numRuns: 100 });
 });

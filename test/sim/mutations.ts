@@ -131,8 +131,8 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: 'the journal is not replayed',
     file: 'src/lane/ownership/recovery.ts',
-    find: 'await replayJournals(store, recovered, me);',
-    replace: 'void replayJournals;',
+    find: 'await replay(effects, loaded, me);',
+    replace: 'void [replay, effects];',
     profile: 'kills',
     seeds: 10,
   },

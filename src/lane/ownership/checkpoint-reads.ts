@@ -26,7 +26,7 @@ export class CheckpointReads {
   /** By slot: what was read and not asked for yet. */
   private readonly chunks = new Map<number, Uint8Array[]>();
 
-  /** @param slots in the order in which they will be asked for */
+  /** Begins to read. @param slots in the order in which they will be asked for */
   constructor(store: Pick<Reader, 'getMany'>, slots: readonly Checkpointed[]) {
     this.store = store;
     const { pages } = this;
@@ -46,6 +46,7 @@ export class CheckpointReads {
       this.pagesNeeded.set(slot, pages.length);
       this.chunks.set(slot, []);
     }
+    this.readAhead();
   }
 
   /** Returns those chunks of the slot's checkpoint that exist. Once for each slot. @throws ShardError */

@@ -17,7 +17,8 @@ import { candidates } from '../../slots/placement.ts';
 import type { SlotRecord, TermRecord } from '../../slots/records.ts';
 import { heirOf } from '../../slots/rendezvous.ts';
 import type { ShardReport } from '../shard-report.ts';
-import { loadCheckpoints, type Recovered } from './recovery.ts';
+import { CheckpointReads } from './checkpoint-reads.ts';
+import { heirIn, loadCheckpoints, type Recovered } from './recovery.ts';
 import type { SlotView } from './slot-view.ts';
 import type { Claimed } from './takeover.ts';
 
@@ -145,10 +146,9 @@ export class ReadAhead {
   }
 
   private async read(reading: Reading, claims: readonly Claimed[]): Promise<void> {
-    const { clock, requestTimeoutMs } = this.host;
-    const me = { term: reading.term, endedKeepMs: 2 * requestTimeoutMs, now: () => clock.now() };
     try {
-      for await (const loaded of loadCheckpoints(newestReader(this.shard.store), claims, me)) {
+      const reads = new CheckpointReads(newestReader(this.shard.store), claims);
+      for await (const loaded of loadCheckpoints(reads, claims, heirIn(reading.term, this.host))) {
         reading.loaded.set(loaded.claimed.slot, loaded);
         if (reading.isStopped) return;
       }

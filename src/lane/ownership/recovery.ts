@@ -1,18 +1,22 @@
 /**
- * Reads the state of slots after a take-over: first their checkpoints, then the
- * journals that their records name. The effects of a slot are numbered without
- * gaps. If an effect comes too early, another journal has to be replayed first, so
- * the journals are read again until no effect is early.
+ * Reads the state of slots after a take-over. First the journals that their records name are sorted by
+ * groups of slots that share an arena. Then each group is loaded from its checkpoints, and its effects are
+ * replayed while its memory is in the processor's cache. So slots are complete step by step, and those that
+ * requests wait for come first.
+ *
+ * The effects of a slot are numbered without gaps. If an effect comes too early, one of another journal
+ * has to be replayed first, so all are replayed again until no effect is early.
  */
+import { type Clock, sleep } from '../../clock.ts';
 import { LIMITS } from '../../limits.ts';
 import { Arena, SLOTS_PER_ARENA } from '../../lock/table/arena.ts';
 import { loadCheckpoint } from '../../lock/journal/checkpoint.ts';
+import { EffectList } from '../../lock/journal/effect-list.ts';
 import { replayEntry } from '../../lock/journal/replay.ts';
 import { Slot } from '../../lock/slot.ts';
-import type { KeyValue, Page, Reader } from '../../shard/store.ts';
-import { journalKey, journalPrefix, type Segment } from '../../slots/records.ts';
-import { prefixEnd } from '../../shard/store.ts';
+import type { Reader } from '../../shard/store.ts';
 import { CheckpointReads } from './checkpoint-reads.ts';
+import { readJournals } from './journal-reads.ts';
 import type { Claimed } from './takeover.ts';
 
 /** A journal gets as large as the checkpoints, and its effects are a little more than their records. */
@@ -38,33 +42,125 @@ interface Heir {
   readonly term: string;
   readonly endedKeepMs: number;
   now(): number;
+  /** Lets the thread do its other work. */
+  pause?(): Promise<void>;
+}
+
+/** A lane's term as it reads. */
+export function heirIn(
+  term: string,
+  { clock, requestTimeoutMs }: { clock: Clock; requestTimeoutMs: number },
+): Heir {
+  return { term, endedKeepMs: 2 * requestTimeoutMs, now: () => clock.now(), pause: () => sleep(clock, 0) };
+}
+
+type IsWanted = (slot: number) => boolean;
+
+/** Slots that share an arena. */
+class Group {
+  readonly claimed: Claimed[] = [];
+  /** All of them, if their checkpoints were read ahead. */
+  readonly loaded: Recovered[] = [];
+  readonly effects = new EffectList();
+
+  get unloaded(): readonly Claimed[] {
+    return this.loaded.length === 0 ? this.claimed : [];
+  }
+
+  get bytes(): number {
+    return this.claimed.reduce((sum, claim) => sum + checkpointBytesOf(claim), this.effects.bytes);
+  }
+}
+
+/** Returns the slots in the order of `claimed`. @throws ShardError, JournalError, RecoveryError */
+export async function recover(store: Reader, claimed: readonly Claimed[], me: Heir): Promise<Recovered[]> {
+  const recovered: Recovered[] = [];
+  for await (const step of recoverInSteps(store, claimed, me, [], () => false)) recovered.push(...step);
+  return recovered;
 }
 
 /**
+ * Yields slots with about LIMITS.takeOverStepBytes at a time, and pauses in between.
+ *
  * @param loaded those of the slots whose checkpoints are loaded already
+ * @param isWanted whether requests wait for a slot; that changes meanwhile
  * @throws ShardError, JournalError, RecoveryError
  */
-export async function recover(
+export async function* recoverInSteps(
   store: Reader,
   claimed: readonly Claimed[],
   me: Heir,
-  loaded: readonly Recovered[] = [],
-): Promise<Recovered[]> {
-  const recovered = [...loaded];
+  loaded: readonly Recovered[],
+  isWanted: IsWanted,
+): AsyncGenerator<Recovered[]> {
+  const left = new Set(groupsOf(claimed, loaded, isWanted));
+  await readJournals(store, left, me.term);
+  const beginStep = () => {
+    const groups = takeStep(left, isWanted);
+    return {
+      groups,
+      reads: new CheckpointReads(
+        store,
+        groups.flatMap(({ unloaded }) => unloaded),
+      ),
+    };
+  };
+  for (let next = beginStep(); next.groups.length > 0;) {
+    const { groups, reads } = next;
+    // The store reads the next checkpoints while these are loaded.
+    next = beginStep();
+    const step: Recovered[] = [];
+    for (const { loaded, unloaded, effects } of groups) {
+      for await (const slot of loadCheckpoints(reads, unloaded, me)) loaded.push(slot);
+      await replay(effects, loaded, me);
+      step.push(...loaded);
+    }
+    yield step;
+    if (next.groups.length > 0) await me.pause?.();
+  }
+}
+
+/** Slots that are wanted now get groups of their own, so that they wait for no others. */
+function groupsOf(claimed: readonly Claimed[], loaded: readonly Recovered[], isWanted: IsWanted): Group[] {
+  const byArena = new Map<Arena, Group>();
+  for (const one of loaded) {
+    const group = byArena.get(one.slot.arena) ?? new Group();
+    byArena.set(one.slot.arena, group);
+    group.claimed.push(one.claimed);
+    group.loaded.push(one);
+  }
+  const groups = [...byArena.values()];
   const known = new Set(loaded.map(({ slot }) => slot.number));
-  const others = claimed.filter(({ slot }) => !known.has(slot));
-  for await (const slot of loadCheckpoints(store, others, me)) recovered.push(slot);
-  await replayJournals(store, recovered, me);
-  return recovered;
+  for (const wanted of [true, false]) {
+    const slots = claimed.filter(({ slot }) => !known.has(slot) && isWanted(slot) === wanted);
+    for (const [i, claim] of slots.entries()) {
+      if (i % SLOTS_PER_ARENA === 0) groups.push(new Group());
+      groups.at(-1)!.claimed.push(claim);
+    }
+  }
+  return groups;
+}
+
+/** Removes the groups of the next step from `left`: only wanted ones, if there are any. */
+function takeStep(left: Set<Group>, isWanted: IsWanted): Group[] {
+  const first = [...left].filter(({ claimed }) => claimed.some(({ slot }) => isWanted(slot)));
+  const step: Group[] = [];
+  let bytes = 0;
+  for (const group of first.length > 0 ? first : left) {
+    if (bytes >= LIMITS.takeOverStepBytes) break;
+    bytes += group.bytes;
+    step.push(group);
+    left.delete(group);
+  }
+  return step;
 }
 
 /** Yields each slot with the state of its checkpoint. @throws ShardError, JournalError, RecoveryError */
 export async function* loadCheckpoints(
-  store: Reader,
+  checkpoints: CheckpointReads,
   claimed: readonly Claimed[],
   me: Heir,
 ): AsyncGenerator<Recovered> {
-  const checkpoints = new CheckpointReads(store, claimed);
   let arena = new Arena();
   for (const [i, claim] of claimed.entries()) {
     const { slot: number, record, direct } = claim;
@@ -96,71 +192,24 @@ export async function* loadCheckpoints(
 
 const checkpointBytesOf = ({ record }: Claimed): number => record.checkpoint?.bytes ?? 0;
 
-async function replayJournals(store: Reader, recovered: readonly Recovered[], me: Heir): Promise<void> {
-  const slots: (Slot | undefined)[] = [];
-  const segments = new Map<string, Segment>();
-  for (const { claimed, slot } of recovered) {
-    slots[claimed.slot] = slot;
-    for (const segment of claimed.record.segments) {
-      if (segment.term !== me.term) segments.set(segment.term, widest(segments.get(segment.term), segment));
-    }
-  }
-  const slotOf = (slot: number): Slot | undefined => slots[slot];
-  for (let pass = 0; ; pass++) {
+/** Applies the effects to the slots of their group. */
+async function replay(effects: EffectList, group: readonly Recovered[], me: Heir): Promise<void> {
+  const slots = new Map(group.map(({ slot }) => [slot.number, slot]));
+  const slotOf = (slot: number): Slot | undefined => slots.get(slot);
+  for (let bytes = 0; ;) {
     let applied = 0;
     let early = 0;
-    for (const segment of segments.values()) {
-      const to =
-        segment.to === null
-          ? prefixEnd(journalPrefix(segment.term))
-          : journalKey(segment.term, segment.to + 1);
-      await eachEntryInPages(store, journalKey(segment.term, segment.from), to, (entry) => {
-        const result = replayEntry(entry.value, 0, entry.value.length, slotOf, me.now());
-        applied += result.applied;
-        early += result.early;
-      });
+    for (const entry of effects.entries()) {
+      if (bytes >= LIMITS.takeOverStepBytes) await me.pause?.();
+      bytes = (bytes % LIMITS.takeOverStepBytes) + entry.length;
+      const result = replayEntry(entry, 0, entry.length, slotOf, me.now());
+      applied += result.applied;
+      early += result.early;
     }
     if (early === 0) return;
-    if (applied === 0)
-      throw new RecoveryError(
-        `entries are missing in the journals of the terms ${[...segments.keys()].join(', ')}`,
-      );
-  }
-}
-
-function widest(a: Segment | undefined, b: Segment): Segment {
-  if (a === undefined) return b;
-  const to = a.to === null || b.to === null ? null : Math.max(a.to, b.to);
-  return { term: a.term, from: Math.min(a.from, b.from), to };
-}
-
-/** Visits the entries of [from, to), read in pages of about LIMITS.pageBytesMax. */
-async function eachEntryInPages(
-  store: Reader,
-  from: string,
-  to: string,
-  visit: (entry: KeyValue) => void,
-): Promise<void> {
-  let next: Promise<Page> | undefined = readPage(store, from, to, 4);
-  while (next !== undefined) {
-    const { entries, more }: Page = await next;
-    const last = entries.at(-1);
-    const bytes = entries.reduce((sum, entry) => sum + entry.value.length, 1);
-    const fits = Math.floor((entries.length * LIMITS.pageBytesMax) / bytes);
-    const limit = Math.max(1, Math.min(fits, entries.length * 4, 1_000));
-    // The store reads the next page while this one is visited.
-    next = more && last !== undefined ? readPage(store, `${last.key}\0`, to, limit) : undefined;
-    next?.catch(() => undefined);
-    for (const entry of entries) visit(entry);
-  }
-}
-
-async function readPage(store: Reader, from: string, to: string, limit: number): Promise<Page> {
-  try {
-    return await store.range(from, to, { limit });
-  } catch (error) {
-    // Entries differ in size by a factor of 10,000, so a page may be too large for one reply.
-    if (limit === 1) throw error;
-    return readPage(store, from, to, Math.ceil(limit / 8));
+    if (applied > 0) continue;
+    const terms = new Set(group.flatMap(({ claimed }) => claimed.record.segments.map(({ term }) => term)));
+    terms.delete(me.term);
+    throw new RecoveryError(`entries are missing in the journals of the terms ${[...terms].join(', ')}`);
   }
 }

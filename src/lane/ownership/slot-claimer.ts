@@ -2,7 +2,6 @@
  * Takes slots over for this lane: claims them, reads their state from the shard,
  * and lets the lane serve them.
  */
-import { sleep } from '../../clock.ts';
 import { LIMITS } from '../../limits.ts';
 import type { Placement } from '../../slots/placement.ts';
 import type { TermRecord } from '../../slots/records.ts';
@@ -11,7 +10,7 @@ import type { ShardReport } from '../shard-report.ts';
 import type { HandOvers } from './hand-overs.ts';
 import type { OwnedSlot } from './owned-slot.ts';
 import { ReadAhead, type ReadAheadHost } from './read-ahead.ts';
-import { type Recovered, recover } from './recovery.ts';
+import { heirIn, type Recovered, recoverInSteps } from './recovery.ts';
 import type { SlotView } from './slot-view.ts';
 import { type Claim, type Claimant, claimSlots } from './takeover.ts';
 import type { Term } from './term.ts';
@@ -105,8 +104,10 @@ export class SlotClaimer {
         this.due = true;
         view.distrust();
       }
-      for (const group of inOrder(claimed, host.wanted)) {
-        if (!(await this.recoverAndServe(term, group, startedAt))) return;
+      // Slots that were handed over need no journal.
+      for (const isDirect of [true, false]) {
+        const group = claimed.filter(({ direct }) => direct === isDirect);
+        if (group.length > 0 && !(await this.recoverAndServe(term, group, startedAt))) return;
       }
       hasMore = more && complete;
     }
@@ -114,27 +115,23 @@ export class SlotClaimer {
 
   /** Returns false when the term is over. */
   private async recoverAndServe(term: Term, claimed: readonly Claim[], startedAt: number): Promise<boolean> {
-    const { shard } = this;
-    const now = (): number => this.host.clock.now();
+    const { shard, host } = this;
     const revision = Math.max(...claimed.map((claim) => claim.revision));
     const reader = shard.store.readerFrom?.(revision) ?? newestReader(shard.store);
     const loaded = await this.readAhead.take(term.id, claimed);
-    const me = { term: term.id, endedKeepMs: 2 * this.host.requestTimeoutMs, now };
-    const recovered = await recover(reader, claimed, me, loaded);
-    const claims = recovered.reduce((sum, { slot }) => sum + slot.claims.held, 0);
-    // In one step ten million rows would stop the lane for nearly as long as its lease lasts.
-    for (const [i, step] of inSteps(recovered).entries()) {
-      if (i > 0) await sleep(this.host.clock, 0);
+    const isWanted = (slot: number): boolean => host.wanted.has(slot);
+    let claims = 0;
+    for await (const step of recoverInSteps(reader, claimed, heirIn(term.id, host), loaded, isWanted)) {
       if (shard.currentTerm !== term || this.stopped) return false;
+      for (const { slot } of step) claims += slot.claims.held;
       this.takeovers++;
       shard.serve(step.map(toOwnedSlot));
     }
-    const direct = claimed.every((claim) => claim.direct);
-    shard.report.log(direct ? 'debug' : 'info', 'slots taken over', undefined, {
-      slots: recovered.length,
+    shard.report.log(claimed[0].direct ? 'debug' : 'info', 'slots taken over', undefined, {
+      slots: claimed.length,
       claims,
       ...(loaded.length > 0 && { readAhead: loaded.length }),
-      ms: Math.round(now() - startedAt),
+      ms: Math.round(host.clock.now() - startedAt),
     });
     return true;
   }
@@ -153,28 +150,4 @@ function toOwnedSlot({ claimed, slot, checkpointCounter, checkpointBytes }: Reco
     checkpointCounter,
     checkpointBytes,
   };
-}
-
-/** Groups the slots by LIMITS.takeOverStepRows. Neighbours that share an arena stay together: it is searched once for all. */
-function inSteps(recovered: readonly Recovered[]): Recovered[][] {
-  const steps: Recovered[][] = [];
-  let rows = Infinity;
-  for (const [i, one] of recovered.entries()) {
-    if (rows >= LIMITS.takeOverStepRows && one.slot.arena !== recovered[i - 1]?.slot.arena) {
-      steps.push([]);
-      rows = 0;
-    }
-    steps[steps.length - 1].push(one);
-    rows += one.slot.claims.count;
-  }
-  return steps;
-}
-
-/** Groups the slots by how soon they are needed: handed over, then waited for by requests, then the others. */
-function inOrder(claimed: readonly Claim[], wanted: ReadonlySet<number>): Claim[][] {
-  const direct = claimed.filter((claim) => claim.direct);
-  const others = claimed.filter((claim) => !claim.direct);
-  const waitedFor = others.filter(({ slot }) => wanted.has(slot));
-  const rest = others.filter(({ slot }) => !wanted.has(slot));
-  return [direct, waitedFor, rest].filter((group) => group.length > 0);
 }

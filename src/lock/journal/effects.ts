@@ -241,6 +241,9 @@ export class EffectWriter extends ByteWriter {
 
 /** One effect that was read. One object is reused as a cursor over an entry. */
 export class Effect extends ClaimRecord {
+  /** Where all of it is in `bytes`. */
+  at = 0;
+  end = 0;
   kind = 0;
   slot = 0;
   /** The number of the effect in its slot: from 1, without gaps. */
@@ -277,7 +280,9 @@ export function readEffects(
   if (version !== ENTRY_VERSION)
     throw new JournalError(`entry version ${version} is not supported, only ${ENTRY_VERSION}`, at);
   while (!reader.done) {
+    effect.at = reader.at;
     readEffect();
+    effect.end = reader.at;
     visit(effect);
   }
 }

@@ -1,0 +1,34 @@
+/** Effects that were copied out of journal entries. They form entries again, so they are replayed as any others. */
+import { copyWords, viewOf } from '../../words.ts';
+import { type Effect, ENTRY_VERSION } from './effects.ts';
+
+/** Each entry has twice the room of the one before, so a short list stays small. */
+const ENTRY_BYTES_MIN = 512;
+const ENTRY_BYTES_MAX = 64 * 1024;
+
+export class EffectList {
+  /** Of all effects. */
+  bytes = 0;
+  private readonly full: Uint8Array[] = [];
+  private open: DataView | undefined;
+  private at = 0;
+
+  add({ bytes, at, end }: Effect): void {
+    const length = end - at;
+    if (this.open === undefined || this.at + length > this.open.byteLength) this.begin(length);
+    this.at = copyWords(viewOf(bytes), at, length, this.open!, this.at);
+    this.bytes += length;
+  }
+
+  entries(): Uint8Array[] {
+    return this.open === undefined ? [] : [...this.full, new Uint8Array(this.open.buffer, 0, this.at)];
+  }
+
+  private begin(length: number): void {
+    if (this.open !== undefined) this.full.push(new Uint8Array(this.open.buffer, 0, this.at));
+    const room = Math.min(ENTRY_BYTES_MAX, Math.max(ENTRY_BYTES_MIN, this.bytes));
+    this.open = new DataView(new ArrayBuffer(Math.max(room, 1 + length)));
+    this.open.setUint8(0, ENTRY_VERSION);
+    this.at = 1;
+  }
+}
