@@ -137,6 +137,13 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 10,
   },
   {
+    name: 'the first entry that a slot needs is left out',
+    file: 'src/lane/ownership/journal-reads.ts',
+    find: 'seq >= from[effect.slot]',
+    replace: 'seq > from[effect.slot]',
+    tests: 'test/lane/recovery.test.ts',
+  },
+  {
     name: 'checkpoints cut the journal one entry too far',
     file: 'src/lane/upkeep/checkpoints.ts',
     find: 'position.seq : position.seq + 1;',
