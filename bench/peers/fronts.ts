@@ -21,7 +21,7 @@ export const FRONTS: readonly Peer[] = [
   NESTED_TXN,
 ].map((peer) => ({ ...peer, names: NAMES }));
 
-/** Under five minutes on a quiet machine. */
+/** About five minutes on a quiet machine. */
 export const FRONT_TIMES = {
   runs: 2,
   seconds: 3,

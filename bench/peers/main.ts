@@ -53,17 +53,18 @@ function readOptions(): Options {
     .option('--rate-seconds <s>', 'measured time at that rate', Number, 5)
     .option('--warmup-seconds <s>', 'time before each measurement', Number, 3)
     .option('--only <peer,…>', 'which peers', (text) => text.split(','), keys)
-    .option(
-      '--fronts',
-      "HTTP and JSON beside others instead, in under five minutes; the times are the mode's own",
-      false,
-    )
+    .option('--fronts', 'HTTP and JSON beside others instead, by default in about five minutes', false)
     .option('--out <folder>', 'for peers.json and the report', 'reports/peers')
     .option('--markdown', 'print the tables as Markdown, too', false)
     .parse();
   const options = command.opts<Options>();
-  for (const key of options.only) if (!keys.includes(key)) command.error(`no peer is called ${key}`);
-  return options.fronts ? { ...options, ...FRONT_TIMES, p95Ms: FRONT_P95_MS } : options;
+  const known = options.fronts ? FRONTS.map(({ key }) => key) : keys;
+  const defaults = Object.entries(options.fronts ? { ...FRONT_TIMES, only: known, p95Ms: FRONT_P95_MS } : {});
+  const unset = defaults.filter(([name]) => command.getOptionValueSource(name) !== 'cli');
+  const chosen = { ...options, ...Object.fromEntries(unset) };
+  for (const key of chosen.only)
+    if (!known.includes(key)) command.error(`no peer is called ${key}; there are ${known.join(', ')}`);
+  return chosen;
 }
 
 async function measure(
@@ -137,7 +138,7 @@ async function writeReports(
 }
 
 async function run(options: Options, cluster: Cluster): Promise<void> {
-  const peers = options.fronts ? FRONTS : PEERS.filter(({ key }) => options.only.includes(key));
+  const peers = (options.fronts ? FRONTS : PEERS).filter(({ key }) => options.only.includes(key));
   const { folder } = cluster;
   // PostgreSQL runs as another user and has its data below.
   chmodSync(folder, 0o755);
