@@ -182,8 +182,10 @@ export const LIMITS = {
   journalBytesMax: 64 * MiB,
   /** Smallest share of a lane in the space of a shard. With less, the lane would trim its journal all the time. */
   laneRoomBytesMin: 16 * MiB,
-  /** A commit deletes old journal only when there is at least this much of it. */
+  /** Each time the journal has grown by so much, a lane looks for entries that no slot needs. */
   journalTrimBytes: 2 * MiB,
+  /** Entries that one commit deletes: etcd takes some 12 µs for each, and thousands become unneeded at once. */
+  journalTrimEntries: 32,
   /** Checkpoint bytes that a commit may carry, or as many as its journal entry has if that is more. */
   checkpointShareBytes: 64 * KiB,
   /** Records of the audit trail that one commit carries, beside the journal entry. */

@@ -95,9 +95,10 @@ export class Checkpoints {
   private readonly arriving: Arriving[] = [];
   /** Bytes of all journal entries of the term. */
   private written = 0;
-  /** Entries before this seq are deleted; `written` at the last deletion. */
+  /** Entries before these seqs are deleted, and needed by no slot; `written` when that was looked up. */
   private deletedTo = 1;
-  private deletedAtBytes = 0;
+  private unneededTo = 1;
+  private searchedAtBytes = 0;
   /** Total size of the last checkpoints of all slots. */
   private stateBytes = 0;
 
@@ -151,7 +152,7 @@ export class Checkpoints {
   /** True when a commit should be made only for checkpoints. */
   get isUrgent(): boolean {
     if (this.writing !== undefined || this.inherited.length > 0) return true;
-    return this.space.state === 'low' && this.queue.length > 0;
+    return this.space.state === 'low' && (this.queue.length > 0 || this.deletedTo < this.unneededTo);
   }
 
   /** True while a slot needs a commit soon: it comes from another shard, or is handed over only in part. */
@@ -325,19 +326,27 @@ export class Checkpoints {
     owned.checkpointBytes = bytes;
   }
 
-  /** Deletes the journal entries that no dirty slot needs, but never the one that is being written. */
+  /** Deletes journal entries that no slot needs, a few with each commit. */
   private truncate(seq: number, changes: Change[]): void {
-    const pileBytes = this.space.state === 'low' ? 0 : LIMITS.journalTrimBytes;
-    if (this.written - this.deletedAtBytes < pileBytes) return;
-    this.deletedAtBytes = this.written;
+    const isLow = this.space.state === 'low';
+    if (isLow || this.written - this.searchedAtBytes >= LIMITS.journalTrimBytes) this.findUnneeded(seq);
+    const to = isLow
+      ? this.unneededTo
+      : Math.min(this.unneededTo, this.deletedTo + LIMITS.journalTrimEntries);
+    if (to <= this.deletedTo) return;
+    changes.push({ delete: journalKey(this.term, this.deletedTo), upTo: journalKey(this.term, to) });
+    this.deletedTo = to;
+  }
+
+  /** Dirty slots need their entries, and so does one whose checkpoint is being written. The entry `seq` stays. */
+  private findUnneeded(seq: number): void {
+    this.searchedAtBytes = this.written;
+    if (this.writing !== undefined) return;
     let bound = seq;
-    if (this.writing !== undefined) bound = Math.min(bound, this.deletedTo);
     for (const owned of this.queue) {
       if (owned.dirtySince !== 0) bound = Math.min(bound, owned.dirtySince);
     }
-    if (bound <= this.deletedTo) return;
-    changes.push({ delete: journalKey(this.term, this.deletedTo), upTo: journalKey(this.term, bound) });
-    this.deletedTo = bound;
+    this.unneededTo = bound;
   }
 }
 
