@@ -55,6 +55,8 @@ async function run({ locks, shards, readSeconds, release }: Options, cluster: Cl
   const killedAt = performance.now();
   first.signal('SIGKILL');
   const { askedMs, halfMs, allMs } = await served(standby, killedAt);
+  // A lane counts its claims when the take-over is over, and after its pause.
+  await reaches(standby, 'holdfast_held', heldNow, killedAt);
   const kept = await scrapeSum(standby.url, 'holdfast_held');
   say(`after kill -9 the standby served a lock that was asked for after ${askedMs} ms,`);
   say(`half of the slots after ${halfMs} ms, and all after ${allMs} ms`);
@@ -86,10 +88,20 @@ async function served(
   return { askedMs, halfMs, allMs };
 }
 
-async function owns(server: HoldfastServer, slots: number, since: number): Promise<number> {
-  while ((await scrapeSum(server.url, 'holdfast_slots_owned')) < slots) {
+function owns(server: HoldfastServer, slots: number, since: number): Promise<number> {
+  return reaches(server, 'holdfast_slots_owned', slots, since);
+}
+
+/** Returns how long after `since` the metric has reached `value`. */
+async function reaches(
+  server: HoldfastServer,
+  metric: string,
+  value: number,
+  since: number,
+): Promise<number> {
+  while ((await scrapeSum(server.url, metric)) < value) {
     if (performance.now() - since > TAKE_OVER_MS_MAX)
-      throw new Error(`slots are not served: ${server.output}`);
+      throw new Error(`${metric} stays below ${value}: ${server.output}`);
     await pause(POLL_MS);
   }
   return Math.round(performance.now() - since);

@@ -89,7 +89,8 @@ test.skipIf(etcdMissing)(
   },
 );
 
-test.skipIf(etcdMissing)('100,000 locks over two shards', SIDE_BY_SIDE, async () => {
+// Alone, because a new process beside two other benchmarks refuses a part of this load.
+test.skipIf(etcdMissing)('100,000 locks over two shards', { timeout: SIDE_BY_SIDE.timeout }, async () => {
   const { stdout } = await program('bench/hundred-thousand.js', []);
   expect(stdout).toContain('100000 different locks taken, all released, 0 failures');
 });
