@@ -196,12 +196,16 @@ const checkpointBytesOf = ({ record }: Claimed): number => record.checkpoint?.by
 async function replay(effects: EffectList, group: readonly Recovered[], me: Heir): Promise<void> {
   const slots = new Map(group.map(({ slot }) => [slot.number, slot]));
   const slotOf = (slot: number): Slot | undefined => slots.get(slot);
-  for (let bytes = 0; ;) {
+  let bytesSincePause = 0;
+  for (;;) {
     let applied = 0;
     let early = 0;
     for (const entry of effects.entries()) {
-      if (bytes >= LIMITS.takeOverStepBytes) await me.pause?.();
-      bytes = (bytes % LIMITS.takeOverStepBytes) + entry.length;
+      if (bytesSincePause >= LIMITS.takeOverStepBytes) {
+        await me.pause?.();
+        bytesSincePause = 0;
+      }
+      bytesSincePause += entry.length;
       const result = replayEntry(entry, 0, entry.length, slotOf, me.now());
       applied += result.applied;
       early += result.early;

@@ -230,18 +230,18 @@ export class ClaimTable extends RowFields {
   /** This client hears of the claim's loss from now on. `peer` and `origin` as in Listener. */
   setListener(row: number, peer: number, origin: number): void {
     this.dropListener(row);
-    const { u32, base, listeners } = this.arena;
+    const { u32, base } = this.arena;
     const at = 2 * (row - base);
     if (peer === 0 && origin !== 0 && this.metadataLength(row) === 0) u32[at + METADATA] = origin;
-    else listeners.set(row, peer, origin);
+    else this.arena.listeners.set(row, peer, origin);
     u32[at + MORE] |= LISTENER;
   }
 
   dropListener(row: number): void {
-    const { u32, base, listeners } = this.arena;
+    const { u32, base } = this.arena;
     const at = 2 * (row - base);
     if ((u32[at + MORE] & LISTENER) === 0) return;
-    if (this.ownListener(row) === 0) listeners.delete(row);
+    if (this.ownListener(row) === 0) this.arena.listeners.delete(row);
     else u32[at + METADATA] = 0;
     u32[at + MORE] &= ~LISTENER;
   }
