@@ -2,9 +2,13 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { freePorts } from '../../src/cli/etcd-server.ts';
 import type { RedisServer } from '../../src/cli/redis-server.ts';
-import { joinRedisCluster, onRedis, startRedises, startSentinel } from '../../test/servers/redis.ts';
-
-const CLUSTER = ['--cluster-enabled', 'yes', '--cluster-node-timeout', '1000'];
+import {
+  joinRedisCluster,
+  onRedis,
+  startClusterNodes,
+  startRedises,
+  startSentinel,
+} from '../../test/servers/redis.ts';
 
 export interface Fault {
   readonly name: string;
@@ -64,7 +68,7 @@ async function startFaultyServer(folder: string): Promise<FaultyRedis> {
 
 /** A cluster of three. */
 async function startFaultyCluster(folder: string): Promise<FaultyRedis> {
-  const servers = await startRedises(3, folder, CLUSTER);
+  const servers = await startClusterNodes(3, folder);
   const { reshard, close } = await joinRedisCluster(servers);
   const faults: Fault[] = [
     { name: 'resharding', run: reshard },

@@ -18,9 +18,29 @@ export async function startRedises(
   folder: string,
   settings: readonly string[] = [],
 ): Promise<RedisServer[]> {
+  return startOn(await freePorts(count), folder, () => settings);
+}
+
+/** Servers for `joinRedisCluster`. Each gets a free port for the cluster's bus: Redis's own choice may be taken. */
+export async function startClusterNodes(
+  count: number,
+  folder: string,
+  settings: readonly string[] = [],
+): Promise<RedisServer[]> {
+  const ports = await freePorts(2 * count);
+  const cluster = ['--cluster-enabled', 'yes', '--cluster-node-timeout', '1000', ...settings];
+  return startOn(ports.slice(0, count), folder, (i) => [...cluster, '--cluster-port', `${ports[count + i]}`]);
+}
+
+async function startOn(
+  ports: readonly number[],
+  folder: string,
+  settingsOf: (index: number) => readonly string[],
+): Promise<RedisServer[]> {
   const binary = await provideRedis();
-  const ports = await freePorts(count);
-  const servers = ports.map((port) => new RedisServer(binary, join(folder, `redis-${port}`), port, settings));
+  const servers = ports.map(
+    (port, i) => new RedisServer(binary, join(folder, `redis-${port}`), port, settingsOf(i)),
+  );
   await Promise.all(servers.map((server) => server.start()));
   return servers;
 }
@@ -67,6 +87,7 @@ export async function joinRedisCluster(
 ): Promise<{ reshard(): Promise<void>; close(): void }> {
   const clients = servers.map(({ port }) => new Redis({ port, host: '127.0.0.1', protocol: 2 }));
   for (const client of clients) client.on('error', () => {});
+  const [, busPort] = await clients[0].config('GET', 'cluster-port');
   const nodes: ClusterNode[] = [];
   for (const [i, client] of clients.entries()) {
     const call = (...[name, ...words]: (string | number)[]): Promise<unknown> =>
@@ -74,7 +95,7 @@ export async function joinRedisCluster(
     const share = (part: number): number => Math.floor((CLUSTER_SLOTS * part) / servers.length);
     await call('CLUSTER', 'SET-CONFIG-EPOCH', i + 1);
     await call('CLUSTER', 'ADDSLOTSRANGE', share(i), share(i + 1) - 1);
-    if (i > 0) await call('CLUSTER', 'MEET', '127.0.0.1', servers[0].port);
+    if (i > 0) await call('CLUSTER', 'MEET', '127.0.0.1', servers[0].port, busPort);
     nodes.push({ port: servers[i].port, id: String(await call('CLUSTER', 'MYID')), call });
   }
   for (const { call } of nodes) {

@@ -3,7 +3,13 @@ import { afterAll, beforeAll, describe, expect, test as base, vi } from 'vitest'
 import type { RedisServer } from '../../../src/cli/redis-server.ts';
 import { pause, temporaryFolder } from '../../servers/holdfast.ts';
 import { redisMissing } from '../../servers/redis-missing.ts';
-import { onRedis, joinRedisCluster, startRedises, startSentinel } from '../../servers/redis.ts';
+import {
+  onRedis,
+  joinRedisCluster,
+  startClusterNodes,
+  startRedises,
+  startSentinel,
+} from '../../servers/redis.ts';
 import { World } from './world.ts';
 
 const test = base.concurrent;
@@ -137,14 +143,8 @@ describe.skipIf(redisMissing)('cached reads while Redis is', () => {
   });
 
   test('a cluster of three that moves its keys around, and loses one', async () => {
-    const cluster = await start(3, [
-      '--cluster-enabled',
-      'yes',
-      '--cluster-node-timeout',
-      '1000',
-      '--cluster-require-full-coverage',
-      'no',
-    ]);
+    const cluster = await startClusterNodes(3, folder.path, ['--cluster-require-full-coverage', 'no']);
+    servers.push(...cluster);
     const { reshard, close } = await joinRedisCluster(cluster);
     const url = `redis+cluster://${cluster.map(({ port }) => `127.0.0.1:${port}`).join(',')}`;
     await during(url, async (world) => {
