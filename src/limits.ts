@@ -307,6 +307,8 @@ export const LIMITS = {
   // ---- several processes
   /** How long a process that stops answers `draining` at least: twice the interval of the checks in deploy/haproxy. */
   balancerCheckMs: 1_000,
+  /** How long it waits for the others to see that its terms are over: one that was alone looks only once a second. */
+  peersLeaveMs: 1_500,
   /** Claims of up to 63 slots that are under way at once over several regions. With all of them, some time out. */
   farClaimsAtOnce: 3,
   /** Slots are rebalanced only after the living terms have stayed the same for this long. */

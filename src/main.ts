@@ -505,17 +505,18 @@ function createStop(settings: Settings, parts: Parts, lock: FolderLock | undefin
     front.refuseClients();
     await pool.handOverSlots();
     await front.drain(settings.requestTimeoutMs + LIMITS.stallMs);
-    await balancersKnow;
-    await stopParts(parts);
+    await stopParts(parts, balancersKnow);
     lock?.release();
   };
   return () => (stopped ??= stop());
 }
 
-async function stopParts({ pool, peers, front, keeper, audit, traces }: Parts): Promise<void> {
+/** @param balancersKnow the front answers until then */
+async function stopParts(parts: Parts, balancersKnow?: Promise<void>): Promise<void> {
+  const { pool, peers, front, keeper, audit, traces } = parts;
   await pool.stop();
-  await audit?.stop();
   peers.close();
+  await Promise.all([audit?.stop(), front.peersLeft(LIMITS.peersLeaveMs), balancersKnow]);
   front.close();
   await Promise.all([keeper.stop(), traces?.close()]);
 }

@@ -117,7 +117,7 @@ export interface FrontNetwork {
  */
 const WEDGED_MS = 1_000;
 const SWEEP_MS_MAX = 100;
-const READY_POLL_MS = 10;
+const POLL_MS = 10;
 const CONNECTION_SWEEP_EVERY = 5;
 
 export class Front {
@@ -225,7 +225,7 @@ export class Front {
 
   /** Resolves when `/readyz` would answer 200 for the first time. */
   async ready(): Promise<void> {
-    while (this.cluster.startingDetail !== undefined) await sleep(this.dependencies.clock, READY_POLL_MS);
+    while (this.cluster.startingDetail !== undefined) await sleep(this.dependencies.clock, POLL_MS);
   }
 
   /** Replaces API keys and issuers of tokens, and closes the sockets whose key or issuer was removed or changed. */
@@ -275,11 +275,21 @@ export class Front {
     for (;;) {
       const passedMs = clock.now() - from;
       this.connections.closeWhenIdle(passedMs > LIMITS.closeGraceMs);
-      if (this.connections.open === 0 || passedMs >= timeoutMs) return;
-      await new Promise<void>((resolve) => {
-        clock.after(10, resolve);
-      });
+      if (this.connections.open === 0) return routing.drained();
+      if (passedMs >= timeoutMs) return;
+      await sleep(clock, POLL_MS);
     }
+  }
+
+  /**
+   * Resolves when the other processes have closed their links, at the latest after `timeoutMs`.
+   * They do so once they see that the terms of this one are over. Until then they may forward
+   * ops, and one that crosses a close from this end has an unknown outcome.
+   */
+  async peersLeft(timeoutMs: number): Promise<void> {
+    const { clock } = this.dependencies;
+    const until = clock.now() + timeoutMs;
+    while (this.inbound.count > 0 && clock.now() < until) await sleep(clock, POLL_MS);
   }
 
   /** Closes everything. WebSockets are closed with 1012, and open HTTP requests get a last answer. */

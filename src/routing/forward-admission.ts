@@ -16,6 +16,7 @@ export class ForwardAdmission {
   private readonly ownership: SlotOwnership;
   private readonly waiting: InboundForwards;
   private isClosed = false;
+  private isDrained = false;
   private readonly refuseNotOwner = (op: Op): void => this.refuser.notOwner(op);
 
   /** @param onWaitingSlots called when ops begin to wait for a slot, or no longer do */
@@ -33,6 +34,7 @@ export class ForwardAdmission {
    * @param readyLane the lane that ops of the slot can go to without waiting, or NOBODY
    */
   submit(op: Op, term: string, readyLane: number): boolean {
+    if (this.isDrained) return false;
     op.flags |= OpFlag.forwarded;
     if (op.kind === Kind.list) return this.submitList(op, term);
     const { slot } = op;
@@ -97,6 +99,14 @@ export class ForwardAdmission {
   /** Admits no more ops: this process is about to give up its terms. */
   close(): void {
     this.isClosed = true;
+  }
+
+  /**
+   * No older op can come back any more, so refusals wait for nothing. A lane that stops never
+   * says that it has sent everything back.
+   */
+  drained(): void {
+    this.isDrained = true;
   }
 
   /** A page of a listing goes to the lane of the term, whatever slots that lane serves. */

@@ -170,6 +170,11 @@ export class Routing {
     for (const slot of [...this.admission.waitingSlots()]) this.sendWaiting(slot);
   }
 
+  /** No op is open any more, and the lanes are about to stop. */
+  drained(): void {
+    this.admission.drained();
+  }
+
   /** The connection of another process closed: its waits end here, or that process sends them again over a new one. */
   connectionClosed(connection: number): void {
     for (const slot of this.admission.dropOf(connection)) this.sendWaiting(slot);

@@ -139,3 +139,19 @@ test.skipIf(etcdMissing)(
   },
   120_000,
 );
+
+// A forward that crosses the closing of its link has an unknown outcome.
+test.skipIf(etcdMissing)('a process that stops leaves it to the other to close their link', async () => {
+  first = await stage.start();
+  second = await stage.start();
+  await expect.poll(() => second.output, { timeout: 10_000 }).toContain('connected to a peer');
+  const before = second.output.length;
+  let isStopped = false;
+  const ended = first.stop().finally(() => (isStopped = true));
+  for (let round = 0; !isStopped; round++) {
+    expect(await timeToServe(second, `round-${round}`)).toMatchObject({ refused: 0, unknown: 0 });
+  }
+  expect((await ended).code).toBe(0);
+  await pause(LIMITS.termPollMs);
+  expect(second.output.slice(before)).not.toContain('not connected to a peer');
+});

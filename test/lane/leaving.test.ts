@@ -113,6 +113,17 @@ describe('a lane that leaves', () => {
     rig.check();
   });
 
+  it('gives its slots to a process that has begun since it last looked', async () => {
+    const rig = await LaneRig.begin();
+    const a = rig.start('a');
+    await rig.run(2.25 * LIMITS.termPollAloneMs);
+    const b = rig.start('b');
+    await rig.run(LIMITS.termPollMs);
+    await leave(rig, a);
+    expect(rig.owned(b.term)).toEqual(allSlots());
+    rig.check();
+  });
+
   it('keeps all where the others leave too', async () => {
     const { rig, lanes } = await LaneRig.resolved('a', 'b');
     const [a, b] = lanes;

@@ -293,6 +293,17 @@ describe('an op that another process forwarded here', () => {
     expect(rig.submitForwarded(9, 2, MINE)).toBe(false);
   });
 
+  test('is refused at once after the drain, when no lane is left to send ops back', () => {
+    rig.terms(termOf(MINE, 'me'));
+    rig.own(0, ALL, 's0', MINE);
+    rig.routing.refuseForwarded();
+    rig.routing.drained();
+    rig.lose(0, ALL, 's0', false);
+    expect(rig.submitForwarded(9, 1, MINE)).toBe(false);
+    const list = Object.assign(opOf('', 2), { kind: Kind.list, slot: 0 });
+    expect(rig.routing.submitForwarded(list, MINE)).toBe(false);
+  });
+
   test('a page of a listing goes to the lane of the term that it names', async () => {
     rig.terms({ ...termOf(MINE, 'me'), lane: 2 });
     const list = Object.assign(opOf('', 1), { kind: Kind.list, slot: 0, connection: 77, hash: 4_711 });

@@ -251,6 +251,7 @@ export class Front implements ConnectionHost {
     while (this.connections.open > 0 && clock.now() < until) {
       await new Promise<void>((resolve) => void clock.after(10, resolve));
     }
+    if (this.connections.open === 0) this.#routing.drained();
   }
 
   close(): void {

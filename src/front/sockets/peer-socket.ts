@@ -348,6 +348,10 @@ export class InboundPeers {
   /** Refusals that were already logged: address and reason. */
   private readonly refusals = new Set<string>();
 
+  get count(): number {
+    return this.sockets.size;
+  }
+
   joined(process: string, socket: PeerSocket): void {
     const older = this.sockets.get(process);
     this.sockets.set(process, socket);

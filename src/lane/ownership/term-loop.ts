@@ -88,6 +88,7 @@ export class TermLoop {
   private readonly questions: Questions;
   private living: ReadonlyMap<string, TermRecord> = new Map();
   private state: TermState = 'serving';
+  private stateSetAt = -Infinity;
   private stopped = false;
   private endPause: (() => void) | undefined;
   /** The next pause is left out. */
@@ -165,6 +166,7 @@ export class TermLoop {
   setState(state: TermState): void {
     if (this.state === state || this.state === 'leaving') return;
     this.state = state;
+    this.stateSetAt = this.clock.now();
     this.shard.currentTerm?.setState(state);
     this.shard.commitTermRecord();
     this.wake();
@@ -172,7 +174,9 @@ export class TermLoop {
 
   /** True when this lane has no slot left that another process could take. */
   get isHandedOver(): boolean {
-    return this.shard.currentTerm === undefined || this.planner.isHandedOver(this.living);
+    if (this.shard.currentTerm === undefined) return true;
+    // Terms that were read earlier may lack a process that has just begun.
+    return this.readAt >= this.stateSetAt && this.planner.isHandedOver(this.living);
   }
 
   /** Resolves when this lane finishes no moves out of the shard. */
