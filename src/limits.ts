@@ -129,8 +129,11 @@ export const LIMITS = {
   batchIdleLaneBytes: 8 * KiB,
   /** Batches under way to a lane. The next one leaves when one is taken, or when it is full: so a busy lane gets few large ones. */
   batchesInFlightMax: 2,
-  /** Batches that a lane takes before it looks for its shards' replies: the ops of a full entry. Smaller rounds lower its rate. */
-  laneTurnBytes: 640 * KiB,
+  /**
+   * How long a lane works on batches before it looks for its shards' replies. An op of a full lane
+   * waits for two or three such turns; shorter ones make smaller rounds, and lower its rate.
+   */
+  laneTurnMs: 10,
   /** Boxes of `batchSealBytes` in shared memory, for each lane and direction. What finds none free is cloned, which is slower. */
   mailboxes: 16,
   /** Buffers of `batchSealBytes` that a thread keeps for reuse: 4 MiB. */

@@ -87,7 +87,7 @@ export interface BatchTaker {
 /**
  * Node delivers a thousand messages of a port in a row, for as long as there is one. A lane that is
  * behind would not read its shard's replies for seconds, and so answer nothing. Therefore messages
- * wait here for the next event-loop turn after each LIMITS.laneTurnBytes.
+ * wait here for the next event-loop turn after each LIMITS.laneTurnMs of work.
  */
 export class LaneEnd {
   private readonly port: MessagePort;
@@ -95,11 +95,11 @@ export class LaneEnd {
   private readonly answers: Mailboxes;
   private readonly taken: Int32Array;
   private readonly waiting: (Parcel | LaneDisconnected)[] = [];
-  /** Until the next pause; none are left during one. */
-  private bytesLeft: number = LIMITS.laneTurnBytes;
+  /** Until the next pause; none is left during one. */
+  private leftMs: number = LIMITS.laneTurnMs;
   private readonly resume = (): void => {
-    this.bytesLeft = LIMITS.laneTurnBytes;
-    while (this.bytesLeft > 0 && this.waiting.length > 0) this.pass(this.waiting.shift()!);
+    this.leftMs = LIMITS.laneTurnMs;
+    while (this.leftMs > 0 && this.waiting.length > 0) this.pass(this.waiting.shift()!);
   };
 
   /** @param buffers gives those of batches, and gets those of answers */
@@ -111,7 +111,7 @@ export class LaneEnd {
     const batches = new Mailboxes(channel.batches, buffers);
     this.port.on('message', (posted: Posted | LaneDisconnected) => {
       const message = isPosted(posted) ? batches.take(posted) : posted;
-      if (this.bytesLeft > 0) this.pass(message);
+      if (this.leftMs > 0) this.pass(message);
       else this.waiting.push(message);
     });
   }
@@ -124,11 +124,12 @@ export class LaneEnd {
 
   private pass(message: Parcel | LaneDisconnected): void {
     if ('kind' in message) return this.lane.disconnected(message.connection);
+    const begunAt = performance.now();
     this.lane.submit(message.buffer, message.length, message.tag);
     Atomics.add(this.taken, COUNT, 1);
     if (Atomics.exchange(this.taken, IS_AWAITED, 0) !== 0) this.port.postMessage(WAKE);
-    this.bytesLeft -= message.length;
-    if (this.bytesLeft <= 0) setImmediate(this.resume);
+    this.leftMs -= performance.now() - begunAt;
+    if (this.leftMs <= 0) setImmediate(this.resume);
   }
 }
 

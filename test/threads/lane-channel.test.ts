@@ -10,14 +10,18 @@ import { Mailboxes, type Posted } from '../../src/threads/mailboxes.ts';
 let main: MainEnd | undefined;
 afterEach(() => main?.close());
 
-function connect() {
+/** @param batchMs how long the lane works on each batch */
+function connect(batchMs = 0) {
   const inMain: unknown[] = [];
   const inLane: unknown[] = [];
   main = new MainEnd(new Buffers(), (message) =>
     inMain.push(message.kind === 'answers' ? message.length : message),
   );
   const lane = new LaneEnd(main.channel, new Buffers(), {
-    submit: (_buffer, length, seen) => inLane.push([length, seen]),
+    submit: (_buffer, length, seen) => {
+      if (batchMs > 0) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, batchMs);
+      inLane.push([length, seen]);
+    },
     disconnected: (connection) => inLane.push(connection),
   });
   return { main, lane, inMain, inLane };
@@ -65,8 +69,9 @@ it('keeps the order of all kinds of messages in both directions, also when the b
 });
 
 it('lets a lane that is behind read its sockets between batches, and keeps their order', async () => {
-  const { main, inLane } = connect();
-  const bytes = LIMITS.batchSealBytes;
+  const batchesOfTurn = 4;
+  const { main, inLane } = connect(LIMITS.laneTurnMs / batchesOfTurn);
+  const bytes = 100;
   const numbers = Array.from({ length: 100 }, (_, i) => i);
   for (const i of numbers) {
     main.send(new ArrayBuffer(bytes), bytes, i, () => undefined);
@@ -75,9 +80,7 @@ it('lets a lane that is behind read its sockets between batches, and keeps their
   while (inLane.length < 2 * numbers.length) {
     const before = inLane.length;
     await turn();
-    expect(inLane.slice(before).filter(Array.isArray).length * bytes).toBeLessThanOrEqual(
-      2 * LIMITS.laneTurnBytes,
-    );
+    expect(inLane.slice(before).filter(Array.isArray).length).toBeLessThanOrEqual(2 * batchesOfTurn);
   }
   expect(inLane).toEqual(numbers.flatMap((i) => [[bytes, i], i]));
 });
