@@ -108,6 +108,10 @@ export const LIMITS = {
   overloadOpsMin: 2_048,
   /** For how long ops must wait without a break until their lane counts as full. Bursts end sooner. */
   overloadPatienceMs: 1_000,
+  /** A lane is full sooner if it was sent more than this burst meanwhile: what one socket may have open. */
+  overloadBurstOps: 131_072,
+  /** Then its queue must also have grown by the work of so long a time. A smaller lag may be the machine's. */
+  overloadGrowthMs: 100,
   /** How often the rate of a full lane is measured. */
   overloadMeasureMs: 200,
   /** A lane that decides nothing for this long waits for its shard. */

@@ -14,6 +14,9 @@
  * While refusing acquires is enough, the queue is long only for moments, and renewals have to
  * get through these. If it stays long, reads or renewals are the cause, and are refused sooner.
  *
+ * If more than a burst has come and the queue still grows fast, the lane is full at once. Otherwise
+ * the ops of that first second would wait for another one.
+ *
  * A lane that decides nothing for a moment, because its shard doesn't answer, is not full.
  */
 import type { Clock } from '../clock.ts';
@@ -85,9 +88,12 @@ class LaneQueue {
   /** When the lane decided something for the last time, and how much it had decided then. */
   private movedAt = -Infinity;
   private decided = 0;
-  /** The same for the begin of the measurement. */
+  /** The same for the begin of the measurement, and how many ops waited then. */
   private fromAt = -Infinity;
   private from = 0;
+  private waitingThen = 0;
+  /** The most ops that have waited since. */
+  private longest = 0;
 
   constructor(load: LaneLoad) {
     this.load = load;
@@ -104,19 +110,32 @@ class LaneQueue {
     }
     if (waiting < LIMITS.overloadOpsMin) {
       if (now - this.longAt > LIMITS.overloadCalmMs) this.rate = 0;
-      this.measureFrom(now);
+      this.measureFrom(now, waiting);
       return 0;
     }
     this.longAt = now;
-    if (isStuck) this.measureFrom(now);
-    else if (now - this.fromAt >= (this.rate === 0 ? LIMITS.overloadPatienceMs : LIMITS.overloadMeasureMs)) {
+    this.longest = Math.max(this.longest, waiting);
+    if (isStuck) this.measureFrom(now, waiting);
+    else if (this.isMeasured(now - this.fromAt, waiting)) {
       this.rate = (decided - this.from) / (now - this.fromAt);
-      this.measureFrom(now);
+      this.measureFrom(now, waiting);
     }
     return this.rate === 0 ? 0 : waiting / this.rate;
   }
 
-  private measureFrom(now: number): void {
+  /** Whether a measurement that has taken `ms` tells the rate of a full lane. */
+  private isMeasured(ms: number, waiting: number): boolean {
+    if (this.rate !== 0) return ms >= LIMITS.overloadMeasureMs;
+    if (ms >= LIMITS.overloadPatienceMs) return true;
+    if (waiting < this.longest) return false;
+    const decided = this.decided - this.from;
+    const growth = waiting - this.waitingThen;
+    return decided + growth > LIMITS.overloadBurstOps && growth * ms > decided * LIMITS.overloadGrowthMs;
+  }
+
+  private measureFrom(now: number, waiting: number): void {
+    this.waitingThen = waiting;
+    this.longest = waiting;
     this.fromAt = now;
     this.from = this.decided;
   }

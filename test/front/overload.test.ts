@@ -64,6 +64,13 @@ describe('a front whose lane is offered more than it can do', () => {
     expect(service.refused).toBe(refused);
   });
 
+  it('begins to refuse as soon as more than a burst has come', () => {
+    const service = new Service();
+    service.run(1_000, 300, { rate: 66 });
+    expect(service.run(600, 300, { rate: 600 }) / 300).toBeLessThan(250);
+    expect(service.waiting / 300).toBeLessThan(25);
+  });
+
   it('follows a lane that becomes slower', () => {
     const service = new Service();
     service.run(3_000, 300, { rate: 600 });
@@ -103,12 +110,29 @@ describe('a front whose lane keeps up', () => {
   it.each([
     ['stands still for half a second, because its shard does not answer', 500, 66],
     ['gets a burst', 1, 40_000],
+    ['gets a burst of nearly all that a socket may have open', 125, 1_024],
     ['is not warm yet', 900, 100],
   ])('refuses nothing when the lane %s', (_, ms, rate) => {
     const service = new Service();
     service.run(1_000, 300, { rate: 66 });
     service.run(ms, rate === 66 ? 0 : 60, { rate });
     service.run(3_000, 300, { rate: 66 });
+    expect(service.refused).toBe(0);
+  });
+
+  it('refuses nothing when a busy lane catches up after a pause', () => {
+    const service = new Service();
+    service.run(1_000, 800, { rate: 600 });
+    service.run(300, 0, { rate: 600 });
+    service.run(3_000, 850, { rate: 600 });
+    expect(service.refused).toBe(0);
+  });
+
+  it('refuses nothing when a busy lane falls a little further behind after a pause', () => {
+    const service = new Service();
+    service.run(200, 0, { rate: 600 });
+    service.run(400, 550, { rate: 600 });
+    service.run(3_000, 1_000, { rate: 600 });
     expect(service.refused).toBe(0);
   });
 });
