@@ -277,6 +277,29 @@ describe('peers', () => {
     expect((await inFlight).body).toMatchObject({ held: true });
     await drained;
   });
+
+  test('after its drain a forward comes back, although the lanes stop without a last word', async () => {
+    const [front, owner] = await start(2, { lanes: 2 });
+    await owner.front.drain(2_000);
+    for (const [i, shard] of ['s0', 's1'].entries())
+      owner.front.laneMessage(i, { kind: 'lost', announcement: 2, shard, term: '', slots: slotsOf(i) });
+    const asked = call(front, 'POST', '/v1/locks/a', {});
+    await sleep(50);
+    for (const i of [0, 1]) {
+      give([front], i, front);
+      front.announce(i, 'owned', slotsOf(i));
+    }
+    expect((await asked).status).toBe(201);
+  });
+
+  test('it waits for the others to close their links, but not for ever', async () => {
+    const [front, owner] = await start(2);
+    const from = performance.now();
+    await owner.front.peersLeft(200);
+    expect(performance.now() - from).toBeGreaterThan(190);
+    introduce(front);
+    await owner.front.peersLeft(60_000);
+  });
 });
 
 test('what each process has done, whoever is asked', async () => {
