@@ -11,11 +11,11 @@
  *
  *   free ─ ops have waited for `overloadPatienceMs` ─► full ─ few for `overloadCalmMs` ─► free
  *
+ * If more than a burst has come and the queue still grows fast, the lane is full sooner: what
+ * queues up while the front is patient takes as long again to be decided.
+ *
  * While refusing acquires is enough, the queue is long only for moments, and renewals have to
  * get through these. If it stays long, reads or renewals are the cause, and are refused sooner.
- *
- * If more than a burst has come and the queue still grows fast, the lane is full at once. Otherwise
- * the ops of that first second would wait for another one.
  *
  * A lane that decides nothing for a moment, because its shard doesn't answer, is not full.
  */
