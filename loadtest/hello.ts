@@ -3,7 +3,7 @@
  * acquire or release: what HTTP and such frames can do at most on this machine. Its only argument is the port.
  */
 import type { WebSocket } from 'uWebSockets.js';
-import { uws } from '../src/front/uws.ts';
+import { loadUws } from '../src/front/server/load-uws.ts';
 import { Kind } from '../src/op.ts';
 import { Answer, AnswerBytes, Section, writeAnswer } from '../src/protocol/answer.ts';
 
@@ -31,7 +31,7 @@ function send(): void {
 }
 
 const port = Number(process.argv[2]);
-uws
+loadUws()
   .App()
   .ws('/v1/ws', { message, close: (socket) => void unsent.delete(socket) })
   .any('/*', (response) => void response.end('hello'))

@@ -88,6 +88,10 @@ export const LIMITS = {
   /** Bytes that may wait to be sent to a slow client before its socket is closed. */
   socketBackpressureBytesMax: 16 * MiB,
   socketIdleSecondsMax: 120,
+  /** How long `node:http` waits for the next request, or for its headers. uWebSockets.js has the same limit built in. */
+  httpIdleMsMax: 10_000,
+  /** How long `node:http` waits for a whole request, so that a trickling body can't hold a connection. */
+  httpRequestReadMsMax: 60_000,
   /** Open waits and watches of the process, and of one socket. Each keeps its request, ~500 B. */
   standingMax: 131_072,
   socketStandingMax: 16_384,

@@ -32,9 +32,10 @@ import { defaultShards, readShardsFile, type ShardSettings, type ShardsFile } fr
 import { Authenticator } from './front/auth.ts';
 import { SlotDemand } from './front/slot-demand.ts';
 import { Front, type FrontDependencies, type FrontNetwork } from './front/front.ts';
-import { Listener } from './front/listener.ts';
 import { Outages } from './front/outages.ts';
 import { Overload } from './front/overload.ts';
+import { chooseListener } from './front/server/choose-listener.ts';
+import type { Listener } from './front/server/listener.ts';
 import { answerWhileStarting } from './front/starting.ts';
 import type { LaneLog, LaneMessage, ProcessIdentity } from './threads/messages.ts';
 import { LIMITS } from './limits.ts';
@@ -93,10 +94,10 @@ export async function serve(
   warnOfOpenPeers(settings, shardsFile, log);
   if (settings.tracesProblem !== undefined) log.warn(`no traces are sent: ${settings.tracesProblem}`);
   sizeThreadPool(settings.workers, shardsFile);
-  const lock = lockData(settings, shardsFile);
   const outages = new Outages(log, systemClock);
   const names = shardsFile.shards.map(({ name }) => name);
-  const listener = new Listener(answerWhileStarting(names, outages), certificate);
+  const listener = chooseListener(settings.front, answerWhileStarting(names, outages), certificate, log);
+  const lock = lockData(settings, shardsFile);
   // The threads load their code while the shards are opened.
   const pool = new Lanes({
     lanes: settings.workers,
@@ -119,7 +120,7 @@ export async function serve(
     );
   } catch (error) {
     await pool.stop();
-    listener.close();
+    await listener.close();
     lock?.release();
     throw error;
   }
@@ -517,8 +518,7 @@ async function stopParts(parts: Parts, balancersKnow?: Promise<void>): Promise<v
   await pool.stop();
   peers.close();
   await Promise.all([audit?.stop(), front.peersLeft(LIMITS.peersLeaveMs), balancersKnow]);
-  front.close();
-  await Promise.all([keeper.stop(), traces?.close()]);
+  await Promise.all([front.close(), keeper.stop(), traces?.close()]);
 }
 
 function logLane(log: Logger, message: LaneLog): void {

@@ -36,6 +36,8 @@ export interface Settings extends FoundTraces {
   /** 0 = any free one. */
   readonly port: number;
   readonly host: string;
+  /** The HTTP and WebSocket server. auto: uWebSockets.js where it loads, otherwise Node's own. */
+  readonly front: 'auto' | 'uws' | 'node';
   /** Absolute path of the shards file; undefined: embedded shards under `data`. */
   readonly shards: string | undefined;
   /** Where this process runs, if the shards file has places. */
@@ -178,6 +180,13 @@ const TABLE: readonly Setting[] = [
     text(HOSTS).refine(isHost, HOSTS),
     'address to listen on; without keys only a loopback address',
     HOST,
+  ),
+  setting(
+    'front',
+    '<kind>',
+    z.enum(['auto', 'uws', 'node'], 'auto, uws or node'),
+    'HTTP and WebSocket server: uws (uWebSockets.js, faster), node (runs everywhere), or auto: uws where it loads',
+    'auto',
   ),
   setting(
     'shards',
@@ -390,6 +399,7 @@ export function readSettings(flags: Flags, environment: Environment = process.en
   return {
     port: value('port', PORT),
     host: withoutBrackets(value('host', HOST)),
+    front: value<Settings['front']>('front', 'auto'),
     shards: value<string | undefined>('shards', undefined),
     region: value<string | undefined>('region', undefined),
     data: value('data', resolve(DATA)),

@@ -1,5 +1,5 @@
 /**
- * The front owns the sockets of the process, on the main thread (uWebSockets.js). It
+ * The front owns the sockets of the process, on the main thread (`server/`). It
  * reads requests, passes ops to routing, and returns each answer to the connection that
  * waits for it. It does no other I/O.
  *
@@ -10,7 +10,6 @@
  * with 1012 as soon as its open requests are answered.
  */
 import { randomBytes } from 'node:crypto';
-import type { HttpResponse } from 'uWebSockets.js';
 import type { AuditTrail } from '../audit/question.ts';
 import type { Routing } from '../routing/routing.ts';
 import { type Clock, sleep, type Timer } from '../clock.ts';
@@ -36,7 +35,7 @@ import { Http, type HttpSettings } from './http/http.ts';
 import type { ShardOperations } from './http/shards.ts';
 import { type FailureLog, Failures } from './failures.ts';
 import { dispatchLaneMessage, type LaneMessageReceivers } from './lane-messages.ts';
-import type { Listener } from './listener.ts';
+import type { Listener } from './server/listener.ts';
 import { InboundPeers, PeerSocket } from './sockets/peer-socket.ts';
 import type { Outages } from './outages.ts';
 import type { Overload } from './overload.ts';
@@ -217,7 +216,7 @@ export class Front {
   /** Starts to answer requests on the port of the process. */
   serve(): void {
     const { listener, clock } = this.dependencies;
-    listener.onConnection = (res) => this.connected(res);
+    listener.admitsConnection = () => this.admitsConnection();
     listener.setHandler((res, request) => this.http.handle(res, request));
     this.stalls.noteTurn(clock.now());
     this.sweepLater();
@@ -293,12 +292,12 @@ export class Front {
   }
 
   /** Closes everything. WebSockets are closed with 1012, and open HTTP requests get a last answer. */
-  close(): void {
+  close(): Promise<void> {
     this.refuseClients();
     this.timer?.cancel();
     this.connections.shutDown();
     this.dependencies.auth.close();
-    this.dependencies.listener.close();
+    return this.dependencies.listener.close();
   }
 
   private otherProcesses(): OtherProcess[] {
@@ -334,23 +333,20 @@ export class Front {
             certificate,
           )),
       acceptsPeers: () => network?.isOpen() ?? false,
-      // uWS does not tell its filter that a connection has changed from HTTP to WebSocket.
-      onUpgrade: () => void listener.httpSockets--,
       logError: (error, requestId) =>
         log.error({ err: error, requestId }, 'unexpected error while handling a WebSocket frame'),
     });
-    listener.addRoutes((app, certificate) => webSockets.addTo(app, certificate?.fingerprint));
+    webSockets.addTo(listener);
     return webSockets;
   }
 
-  private connected(res: HttpResponse): void {
+  private admitsConnection(): boolean {
     const { listener, log } = this.dependencies;
     const sockets = listener.httpSockets + this.webSockets.count;
-    if (sockets <= LIMITS.socketsMax) return;
     if (sockets === LIMITS.socketsMax + 1) {
       log.warn({ socketsMax: LIMITS.socketsMax }, 'too many sockets: closing new connections');
     }
-    res.close();
+    return sockets <= LIMITS.socketsMax;
   }
 
   private sweepLater(): void {

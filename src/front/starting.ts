@@ -5,7 +5,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { Exchange } from './http/exchange.ts';
-import type { RequestHandler } from './listener.ts';
+import type { RequestHandler } from './server/listener.ts';
 import type { Outages } from './outages.ts';
 
 const CONTEXT = { newRequestId: randomUUID, isDraining: () => false };

@@ -83,8 +83,8 @@ test('the headers of answers, byte for byte', async () => {
     const length = body === '' ? '' : `Content-Length: ${body.length}\r\n`;
     const request = `${line} HTTP/1.1\r\nHost: x\r\nX-Request-Id: me\r\n${headers}${length}\r\n${body}`;
     const { text } = await raw(rig.port, request);
-    // uWS adds its own name, and the time where its version does.
-    return text.replace(/uWebSockets: \d+\r\n|Date: [^\r]*\r\n/g, '');
+    // The listeners add these by themselves.
+    return text.replace(/(uWebSockets: |Date: |Connection: keep-alive|Keep-Alive: )[^\r]*\r\n/g, '');
   };
   const token = '0b0e9f3c-3f1d-4c5e-9a2b-5d1f0c7e8a99';
   const common = 'X-Request-Id: me\r\nCache-Control: no-store\r\n';

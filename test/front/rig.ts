@@ -7,7 +7,7 @@ import { systemClock } from '../../src/clock.ts';
 import { Authenticator } from '../../src/front/auth.ts';
 import { SlotDemand } from '../../src/front/slot-demand.ts';
 import { Front, type FrontDependencies, type FrontSettings } from '../../src/front/front.ts';
-import { Listener } from '../../src/front/listener.ts';
+import type { Listener } from '../../src/front/server/listener.ts';
 import { Outages } from '../../src/front/outages.ts';
 import { Buffers } from '../../src/threads/buffers.ts';
 import { NO_TERM, type TermInfo } from '../../src/threads/messages.ts';
@@ -17,6 +17,7 @@ import { Peers } from '../../src/peers/peers.ts';
 import type { Deliver } from '../../src/peers/answer-groups.ts';
 import { openWebSocket } from '../../src/peers/wire.ts';
 import { KeyedTokens } from '../../src/protocol/keyed-token.ts';
+import { newListener } from './listener.ts';
 import { TinyLane } from './tiny-lane.ts';
 
 export const SLOTS = 4_096;
@@ -97,7 +98,7 @@ export async function startRig(options: RigOptions = {}): Promise<Rig> {
     key,
     auth,
     traces,
-    listener = new Listener((res) => void res.close()),
+    listener = newListener(),
     ...settings
   } = options;
   const port = await listener.listen('127.0.0.1', options.port ?? 0);
@@ -152,7 +153,7 @@ export async function startRig(options: RigOptions = {}): Promise<Rig> {
     announce,
     stop: () => {
       links.links.close();
-      front.close();
+      void front.close();
     },
   };
 }

@@ -1,7 +1,8 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { Listener } from '../../src/front/listener.ts';
+import type { Listener } from '../../src/front/server/listener.ts';
 import { Outages } from '../../src/front/outages.ts';
 import { answerWhileStarting } from '../../src/front/starting.ts';
+import { newListener } from './listener.ts';
 import { LIMITS } from '../../src/limits.ts';
 import { problem } from '../../src/protocol/schemas.ts';
 
@@ -20,7 +21,7 @@ let url: string;
 beforeEach(async () => {
   lines = [];
   outages = new Outages(log, clock);
-  listener = new Listener(answerWhileStarting(['s0', 's1'], outages));
+  listener = newListener(answerWhileStarting(['s0', 's1'], outages));
   url = `http://127.0.0.1:${await listener.listen('127.0.0.1', 0)}`;
 });
 
@@ -80,7 +81,7 @@ test('the log tells of an outage once, of another reason, and again after a minu
 });
 
 test('a port that is taken is named, with the way out', async () => {
-  const second = new Listener(() => {});
+  const second = newListener();
   const port = Number(new URL(url).port);
   await expect(second.listen('127.0.0.1', port)).rejects.toThrow(
     `cannot listen on 127.0.0.1:${port}: the port is in use; choose another one with --port`,

@@ -7,7 +7,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Authority, createAuthority } from '../../src/cli/local-authority.ts';
 import { type Certificate, readCertificate } from '../../src/config/certificate.ts';
-import { Listener } from '../../src/front/listener.ts';
+import type { Listener } from '../../src/front/server/listener.ts';
+import { newListener } from './listener.ts';
 import { type Rig, startRig } from './rig.ts';
 
 const SOCKETS = 200;
@@ -22,7 +23,7 @@ describe('a front with TLS', () => {
   beforeAll(async () => {
     authority = await createAuthority(Date.now());
     [first, second] = [await certificate(), await certificate()];
-    listener = new Listener((res) => void res.close(), first);
+    listener = newListener(undefined, first);
     rig = await startRig({ listener });
   });
   afterAll(() => rig.stop());
@@ -96,8 +97,8 @@ describe('a front with TLS', () => {
   });
 
   test('nobody else can listen on the port', async () => {
-    const other = new Listener((res) => void res.close(), second);
+    const other = newListener(undefined, second);
     await expect(other.listen('127.0.0.1', rig.port)).rejects.toThrow(/the port is in use/);
-    other.close();
+    await other.close();
   });
 });

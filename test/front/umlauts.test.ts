@@ -8,8 +8,10 @@ import { once } from 'node:events';
 import type { HttpResponse, us_listen_socket, WebSocket as UwsSocket } from 'uWebSockets.js';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { uws } from '../../src/front/uws.ts';
+import { loadUws } from '../../src/front/server/load-uws.ts';
+import { UwsListener } from '../../src/front/server/uws-listener.ts';
 import { Kind } from '../../src/op.ts';
+import { newListener } from './listener.ts';
 import { type Rig, startRig } from './rig.ts';
 import { binaryAnswers, Client, frameOf, jsonAnswers } from './sockets.ts';
 
@@ -20,8 +22,9 @@ const OWNERS = ['José Weiß', 'Łukasz 東京 🔒'];
 let rig: Rig;
 
 beforeAll(async () => {
-  await sendStringsAsLatin1();
-  rig = await startRig({ allowOrigins: ['*'] });
+  const listener = newListener();
+  if (listener instanceof UwsListener) await sendStringsAsLatin1();
+  rig = await startRig({ listener, allowOrigins: ['*'] });
 });
 afterAll(() => rig.stop());
 
@@ -41,6 +44,7 @@ async function sendStringsAsLatin1(): Promise<void> {
       };
     }
   };
+  const uws = loadUws();
   const app = uws.App();
   app.any('/*', (res) => {
     change(res, ['writeStatus', 'writeHeader', 'end']);

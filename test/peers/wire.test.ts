@@ -1,18 +1,18 @@
-/** Links over real sockets: npm `ws` on one side, uWebSockets.js on the other. */
+/** Links over real sockets: npm `ws` on one side, the listener on the other. */
 import { Buffer } from 'node:buffer';
-import type { TemplatedApp, us_listen_socket, WebSocket } from 'uWebSockets.js';
 import { afterEach, expect, test } from 'vitest';
 import { systemClock } from '../../src/clock.ts';
 import { PEER_FRAME_BYTES_MAX, PeerSocket } from '../../src/front/sockets/peer-socket.ts';
 import { Backlog, SocketWriter } from '../../src/front/sockets/socket-writer.ts';
-import { uws } from '../../src/front/uws.ts';
+import type { SocketRoute } from '../../src/front/server/listener.ts';
 import { LIMITS } from '../../src/limits.ts';
 import { openWebSocket, PEER_PATH, type Wire } from '../../src/peers/wire.ts';
+import { newListener } from '../front/listener.ts';
 import { Owner, KEY, makeOp, Sender, TERM } from './rig.ts';
 
 interface Data {
-  socket: PeerSocket | undefined;
-  writer: SocketWriter | undefined;
+  readonly remoteAddress: string;
+  socket?: PeerSocket;
 }
 
 const CLEAN_UP: (() => void)[] = [];
@@ -20,34 +20,35 @@ afterEach(() => {
   for (const step of CLEAN_UP.splice(0)) step();
 });
 
-/** A process that accepts links on a free port, as the front does. */
-async function listen(owner: Owner): Promise<{ address: string; app: TemplatedApp }> {
-  const app = uws.App();
+/** Listens on a free port. `route`: what happens to links; undefined: none are accepted. */
+async function listenWith(route?: Pick<SocketRoute<Data>, 'open' | 'message'>) {
+  const listener = newListener();
+  if (route !== undefined) {
+    listener.addSocketRoute<Data>(PEER_PATH, {
+      messageBytesMax: PEER_FRAME_BYTES_MAX,
+      unsentBytesMax: LIMITS.socketBackpressureBytesMax,
+      idleSeconds: LIMITS.socketIdleSecondsMax,
+      upgrade: (_response, _request, { accept, remoteAddress }) => accept({ remoteAddress }, '', ''),
+      pong() {},
+      drain() {},
+      close: ({ socket }) => socket?.closed(),
+      ...route,
+    });
+  }
+  CLEAN_UP.push(() => void listener.close());
+  return { address: `127.0.0.1:${await listener.listen('127.0.0.1', 0)}`, listener };
+}
+
+/** A process that accepts links, as the front does. */
+function listen(owner: Owner) {
   const backlog = new Backlog();
-  app.ws<Data>(PEER_PATH, {
-    maxPayloadLength: PEER_FRAME_BYTES_MAX,
-    maxBackpressure: LIMITS.socketBackpressureBytesMax,
-    closeOnBackpressureLimit: 1,
-    upgrade: (res, request, context) => {
-      const data: Data = { socket: undefined, writer: undefined };
-      const key = request.getHeader('sec-websocket-key');
-      const protocol = request.getHeader('sec-websocket-protocol');
-      res.upgrade(data, key, protocol, request.getHeader('sec-websocket-extensions'), context);
-    },
-    open: (ws: WebSocket<Data>) => {
-      const writer = new SocketWriter(ws, backlog);
-      const from = Buffer.from(ws.getRemoteAddressAsText()).toString();
-      Object.assign(ws.getUserData(), { writer, socket: new PeerSocket(owner.context, writer, from) });
+  return listenWith({
+    open: (ws) => {
+      const data = ws.getUserData();
+      data.socket = new PeerSocket(owner.context, new SocketWriter(ws, backlog), data.remoteAddress);
     },
     message: (ws, message, isBinary) => ws.getUserData().socket?.message(message, isBinary),
-    close: (ws) => ws.getUserData().socket?.closed(),
   });
-  const listening = await new Promise<us_listen_socket | false>((resolve) => {
-    app.listen('127.0.0.1', 0, resolve);
-  });
-  if (listening === false) throw new Error('cannot listen');
-  CLEAN_UP.push(() => app.close());
-  return { address: `127.0.0.1:${uws.us_socket_local_port(listening)}`, app };
 }
 
 async function until(done: () => boolean): Promise<void> {
@@ -118,18 +119,14 @@ test('without a key loopback addresses are trusted; with a wrong key no address 
 });
 
 test('a failed connection is closed once, with a reason', async () => {
-  const app = uws.App();
-  const listening = await new Promise<us_listen_socket | false>((resolve) => {
-    app.listen('127.0.0.1', 0, resolve);
-  });
-  const port = uws.us_socket_local_port(listening as us_listen_socket);
+  const { address, listener } = await listenWith();
   const reasonOf = (address: string): Promise<string> =>
     new Promise((resolve, reject) => {
       openWebSocket(address, { opened: reject, message: reject, closed: resolve });
     });
-  expect(await reasonOf(`127.0.0.1:${port}`)).toMatch(/./);
-  app.close();
-  expect(await reasonOf(`127.0.0.1:${port}`)).toMatch(/ECONNREFUSED/);
+  expect(await reasonOf(address)).toMatch(/./);
+  await listener.close();
+  expect(await reasonOf(address)).toMatch(/ECONNREFUSED/);
   const sender = realSender('no address', KEY);
   expect(sender.logged).toEqual(['not connected to a peer: Invalid URL: ws://no address/v1/peer']);
 });
@@ -156,21 +153,12 @@ test('a closed wire emits no more events, whatever its state was', async () => {
 
 test('a frame is copied, so its bytes can be reused at once', async () => {
   const received: Buffer[] = [];
-  const app = uws.App();
-  app.ws(PEER_PATH, {
-    maxPayloadLength: 1 << 20,
-    idleTimeout: 0,
+  const { address } = await listenWith({
+    open() {},
     message: (_, message) => void received.push(Buffer.from(Buffer.from(message))),
   });
-  const listening = await new Promise<us_listen_socket | false>((resolve) => {
-    app.listen('127.0.0.1', 0, resolve);
-  });
-  CLEAN_UP.push(() => app.close());
   const wire = await new Promise<Wire>((resolve) => {
-    const opened: Wire = openWebSocket(
-      `127.0.0.1:${uws.us_socket_local_port(listening as us_listen_socket)}`,
-      { opened: () => resolve(opened), message: () => {}, closed: () => {} },
-    );
+    const opened: Wire = openWebSocket(address, { opened: () => resolve(opened), message() {}, closed() {} });
   });
   CLEAN_UP.push(() => wire.close());
   const frame = new Uint8Array(700_000);

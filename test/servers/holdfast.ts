@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { freePorts } from '../../src/cli/etcd-server.ts';
+import { TEST_FRONT } from './front.ts';
 
 const READY_MS = 90_000;
 const OUTPUT_CHARACTERS_MAX = 256 * 1024;
@@ -151,7 +152,7 @@ export async function spawnHoldfast(options: ServerOptions): Promise<HoldfastSer
     await writeFile(path, shardsYaml(options.etcd));
     args.push('--shards', path);
   }
-  const env = { ...withoutSettings(), ...options.env };
+  const env = { ...withoutSettings(), HOLDFAST_FRONT: TEST_FRONT, ...options.env };
   const child = spawn(
     process.execPath,
     [...(options.nodeArgs ?? []), main, ...args, ...(options.args ?? [])],

@@ -8,7 +8,6 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { STATUS_CODES } from 'node:http';
-import type { HttpRequest, HttpResponse } from 'uWebSockets.js';
 import { CODES, type ErrorCode, type Problem } from '../../errors.ts';
 import { LIMITS } from '../../limits.ts';
 import { detailOf, renderFault, renderProblem } from '../../protocol/json-answer.ts';
@@ -20,6 +19,7 @@ import { describeRequest, FAILURE_STATUS_MIN, type Failures } from '../failures.
 import { type Identity, NO_ACCESS } from '../identity.ts';
 import { EarlyBody } from './early-body.ts';
 import { routeOf } from './request-target.ts';
+import type { HttpRequest, HttpResponse } from '../server/listener.ts';
 import { utf8 } from '../sockets/socket-writer.ts';
 import type { TokenRefusal } from '../tokens/access-tokens.ts';
 import type { Span } from '../../traces/span.ts';

@@ -4,13 +4,13 @@
  * It looks up the path first and then the method. So a known path with another method is
  * answered 405 with `Allow`, and an unknown path 404.
  */
-import type { HttpRequest, HttpResponse } from 'uWebSockets.js';
 import type { AuditAnswers } from '../../audit/question.ts';
 import { LIMITS } from '../../limits.ts';
 import { Kind } from '../../op.ts';
 import { openApiText } from '../../protocol/openapi.ts';
 import { type Restriction, MAYBE_STALE } from '../admission.ts';
 import type { ClusterView } from '../cluster.ts';
+import type { HttpRequest, HttpResponse } from '../server/listener.ts';
 import { type ActivityContext, submitActivity } from './activity.ts';
 import { type AuthenticationContext, authenticate } from './authenticate.ts';
 import { Exchange, type ExchangeContext, UNKNOWN_ORIGIN } from './exchange.ts';

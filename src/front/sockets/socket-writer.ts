@@ -1,19 +1,18 @@
 /**
  * Sends to a WebSocket whose reader may be slow. Data that the kernel does not accept
- * waits in the process. uWS limits it for each socket and closes the socket above the
- * limit; this file limits it for all sockets together.
+ * waits in the process. The listener limits it for each socket and closes the socket above
+ * the limit; this file limits it for all sockets together.
  */
-import type { WebSocket } from 'uWebSockets.js';
 import { UTF8_BYTES_MAX } from '../../text-writer.ts';
+import { SendResult, type WebSocket } from '../server/listener.ts';
 
 /** Longer texts get a buffer of their own. */
 const SCRATCH_BYTES = 512 * 1024;
 const scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES);
 
 /**
- * Encodes `text`. The result is valid until the next call, because uWS copies what it is
- * given. Do not pass strings to uWS: it sends them as Latin-1 on Node 22 and later, and
- * as UTF-8 before.
+ * Encodes `text`. The result is valid until the next call, because the listener copies what
+ * it is given. It takes no strings, since uWS sends them as Latin-1 on Node 22 and later.
  */
 export function utf8(text: string): Uint8Array {
   if (text.length * UTF8_BYTES_MAX > SCRATCH_BYTES) return Buffer.from(text, 'utf8');
@@ -22,8 +21,6 @@ export function utf8(text: string): Uint8Array {
 
 /** Limit for the unsent bytes of all sockets. Above it, the socket that has just grown is closed. */
 export const BACKLOG_BYTES_MAX = 256 * 1024 * 1024;
-
-const DROPPED = 2;
 
 /** Unsent bytes of all sockets in the process. */
 export class Backlog {
@@ -44,8 +41,8 @@ export class SocketWriter {
   send(message: Uint8Array, isBinary: boolean): void {
     if (this.closed) return;
     const result = this.ws.send(message, isBinary);
-    if (result === 1 && this.waiting === 0) return;
-    if (result === DROPPED || this.drained() > BACKLOG_BYTES_MAX) this.cut();
+    if (result === SendResult.sent && this.waiting === 0) return;
+    if (result === SendResult.dropped || this.drained() > BACKLOG_BYTES_MAX) this.cut();
   }
 
   /** Combines several sends into one write. */
@@ -76,7 +73,7 @@ export class SocketWriter {
     if (!this.closed) this.ws.close();
   }
 
-  /** Must be called when uWS reports that the socket is closed: it must not be used after that. */
+  /** Must be called when the listener reports that the socket is closed: it must not be used after that. */
   gone(): void {
     this.closed = true;
     this.backlog.bytes -= this.waiting;

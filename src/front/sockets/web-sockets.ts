@@ -1,12 +1,4 @@
 /** The WebSocket endpoints of the process: /v1/ws for clients, /v1/peer for other processes. */
-import type {
-  HttpRequest,
-  HttpResponse,
-  TemplatedApp,
-  us_socket_context_t,
-  WebSocket,
-  WebSocketBehavior,
-} from 'uWebSockets.js';
 import { LIMITS } from '../../limits.ts';
 import { authorizationOf } from '../auth.ts';
 import { authenticate } from '../http/authenticate.ts';
@@ -14,6 +6,14 @@ import { FULL_ACCESS, type Identity } from '../identity.ts';
 import { BinarySocket, type SocketContext } from './binary-socket.ts';
 import { Exchange, UNKNOWN_ORIGIN } from '../http/exchange.ts';
 import type { HttpSettings } from '../http/http.ts';
+import type {
+  Handshake,
+  HttpRequest,
+  HttpResponse,
+  Listener,
+  SocketRoute,
+  WebSocket,
+} from '../server/listener.ts';
 import { JsonSocket } from './json-socket.ts';
 import { PEER_FRAME_BYTES_MAX } from './peer-socket.ts';
 import { Backlog, SocketWriter } from './socket-writer.ts';
@@ -43,13 +43,11 @@ export interface WebSocketsSettings {
   readonly acceptPeer?: AcceptPeer | undefined;
   /** False: all shards are folders of this process, so nobody else is a peer. */
   acceptsPeers(): boolean;
-  /** Called when a connection changes from HTTP to WebSocket. */
-  onUpgrade(): void;
   /** `requestId`: of the handshake; '' for another process. */
   logError(error: unknown, requestId: string): void;
 }
 
-/** The data that uWS keeps with each WebSocket. */
+/** The data that the listener keeps with each WebSocket. */
 interface SocketData {
   /** For a client its subprotocol, for a peer its IP address. */
   readonly from: string;
@@ -59,6 +57,10 @@ interface SocketData {
   readonly requestId: string;
   socket: Socket | undefined;
   writer: SocketWriter | undefined;
+}
+
+interface PeerData extends SocketData {
+  readonly certificate: Uint8Array | undefined;
 }
 
 export const JSON_PROTOCOL = 'holdfast.v1.json';
@@ -71,11 +73,6 @@ const PEER_IDLE_SECONDS = 8;
 const NO_ADDRESS = new Uint8Array(0);
 
 type Refusal = (exchange: Exchange) => void;
-
-interface HandshakeKeys {
-  readonly key: string;
-  readonly extensions: string;
-}
 
 export class WebSockets {
   /** Number of open sockets of clients. */
@@ -94,36 +91,37 @@ export class WebSockets {
     };
   }
 
-  /** @param certificate SHA-256 of the app's certificate; undefined: no TLS */
-  addTo(app: TemplatedApp, certificate: Uint8Array | undefined): void {
-    app.ws<SocketData>('/v1/ws', {
-      ...this.behavior(),
-      upgrade: (res, request, context) => this.upgrade(res, request, context),
+  addTo(listener: Listener): void {
+    listener.addSocketRoute<SocketData>('/v1/ws', {
+      ...this.commonRoute(),
+      // Above this size the listener closes the connection without a reason. Up to it, the socket can send one.
+      messageBytesMax: 2 * LIMITS.frameBytesMax,
+      idleSeconds: LIMITS.socketIdleSecondsMax,
+      upgrade: (res, request, handshake) => this.upgrade(res, request, handshake),
       open: (ws) => this.opened(ws),
-      pong: (ws, message) => ws.getUserData().socket?.freshness?.pong(message),
-      close: (ws) => {
+      close: (data) => {
         this.clients--;
-        this.settings.quotas.count(ws.getUserData().identity, -1);
-        this.open.delete(ws.getUserData());
-        ws.getUserData().socket?.closed();
+        this.settings.quotas.count(data.identity, -1);
+        this.open.delete(data);
+        data.socket?.closed();
       },
     });
     const { acceptPeer } = this.settings;
     if (acceptPeer === undefined) return;
-    app.ws<SocketData>('/v1/peer', {
-      ...this.behavior(),
-      maxPayloadLength: PEER_FRAME_BYTES_MAX,
+    listener.addSocketRoute<PeerData>('/v1/peer', {
+      ...this.commonRoute(),
+      messageBytesMax: PEER_FRAME_BYTES_MAX,
       // Peers ping each other several times a second.
-      idleTimeout: PEER_IDLE_SECONDS,
-      upgrade: (res, request, context) => this.upgradePeer(res, request, context),
+      idleSeconds: PEER_IDLE_SECONDS,
+      upgrade: (res, request, handshake) => this.upgradePeer(res, request, handshake),
       open: (ws) => {
         const data = ws.getUserData();
         data.writer = new SocketWriter(ws, this.backlog);
-        data.socket = acceptPeer(data.writer, data.from, certificate);
+        data.socket = acceptPeer(data.writer, data.from, data.certificate);
       },
-      close: (ws) => {
+      close: (data) => {
         this.peers--;
-        ws.getUserData().socket?.closed();
+        data.socket?.closed();
       },
     });
   }
@@ -141,26 +139,21 @@ export class WebSockets {
     }
   }
 
-  private behavior(): WebSocketBehavior<SocketData> {
+  private commonRoute(): Pick<SocketRoute<SocketData>, 'unsentBytesMax' | 'message' | 'pong' | 'drain'> {
     return {
-      // uWS closes the connection above this size without a reason. Up to it, the socket can send one.
-      maxPayloadLength: 2 * LIMITS.frameBytesMax,
-      maxBackpressure: LIMITS.socketBackpressureBytesMax,
-      closeOnBackpressureLimit: 1,
-      idleTimeout: LIMITS.socketIdleSecondsMax,
-      sendPingsAutomatically: true,
+      unsentBytesMax: LIMITS.socketBackpressureBytesMax,
       message: (ws, message, isBinary) => this.received(ws, message, isBinary),
+      pong: (ws, payload) => ws.getUserData().socket?.freshness?.pong(payload),
       drain: (ws) => void ws.getUserData().writer?.drained(),
     };
   }
 
-  private upgrade(res: HttpResponse, request: HttpRequest, context: us_socket_context_t): void {
+  private upgrade(res: HttpResponse, request: HttpRequest, handshake: Handshake<SocketData>): void {
     const { http } = this.settings;
     const offered = request.getHeader('sec-websocket-protocol');
     const protocols = offered.split(',').map((protocol) => protocol.trim());
     const authorization = authorizationOf(request.getHeader('authorization'), protocols);
     const protocol = offered === '' ? JSON_PROTOCOL : protocols.find((one) => PROTOCOLS.includes(one));
-    const keys = keysOf(request);
     const exchange = new Exchange(http, res, request);
     if (exchange.origin !== '' && !http.originAllowed(exchange.origin)) {
       http.auth.refusals.count('origin');
@@ -176,12 +169,11 @@ export class WebSockets {
       }
       this.settings.quotas.count(exchange.identity, 1);
       this.clients++;
-      this.settings.onUpgrade();
       const from = protocol ?? JSON_PROTOCOL;
       const { identity, requestId } = exchange;
       const data = { from, identity, requestId, socket: undefined, writer: undefined };
       // Answer with the protocol, never with a key that was offered next to it.
-      res.cork(() => accept(res, context, keys, data, offered === '' ? '' : from));
+      handshake.accept(data, offered === '' ? '' : from, requestId);
     });
   }
 
@@ -202,7 +194,7 @@ export class WebSockets {
   }
 
   /** Accepts a link from another process. A request with an origin comes from a web page and is refused. */
-  private upgradePeer(res: HttpResponse, request: HttpRequest, context: us_socket_context_t): void {
+  private upgradePeer(res: HttpResponse, request: HttpRequest, handshake: Handshake<PeerData>): void {
     if (request.getHeader('origin') !== '') {
       new Exchange(this.settings.http, res, request).fault('forbidden', 'This path is for other processes.');
       return;
@@ -212,10 +204,9 @@ export class WebSockets {
       return;
     }
     this.peers++;
-    this.settings.onUpgrade();
-    const from = Buffer.from(res.getRemoteAddressAsText()).toString('latin1');
+    const { remoteAddress: from, certificate } = handshake;
     const data = { from, identity: FULL_ACCESS, requestId: '', socket: undefined, writer: undefined };
-    accept(res, context, keysOf(request), data, '');
+    handshake.accept({ ...data, certificate }, '', '');
   }
 
   private opened(ws: WebSocket<SocketData>): void {
@@ -237,24 +228,4 @@ export class WebSockets {
       writer?.end(1011, `unexpected error in Holdfast, request ${requestId}`);
     }
   }
-}
-
-/** The headers of the handshake that uWS needs for its answer. */
-function keysOf(request: HttpRequest): HandshakeKeys {
-  const key = request.getHeader('sec-websocket-key');
-  return { key, extensions: request.getHeader('sec-websocket-extensions') };
-}
-
-function accept(
-  res: HttpResponse,
-  context: us_socket_context_t,
-  { key, extensions }: HandshakeKeys,
-  data: SocketData,
-  protocol: string,
-): void {
-  if (data.requestId !== '') {
-    res.writeStatus('101 Switching Protocols');
-    res.writeHeader('X-Request-Id', data.requestId);
-  }
-  res.upgrade(data, key, protocol, extensions, context);
 }

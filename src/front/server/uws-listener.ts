@@ -1,21 +1,16 @@
 /**
- * The port of the process. It is open from the start, before the front exists, so that
- * probes and people learn why the service is not ready yet. `setHandler` replaces what
- * answers the requests.
- *
- *   created ─► listening ─► closed to new connections ─► closed
+ * The listener on uWebSockets.js.
  *
  * A uWS app keeps its certificate for good. So a new certificate gets an app of its own,
  * which listens on the same port. The app before it takes no more connections and keeps
  * those that it has.
  */
 import { createServer } from 'node:net';
-import type { HttpRequest, HttpResponse, TemplatedApp, us_listen_socket } from 'uWebSockets.js';
-import type { Certificate } from '../config/certificate.ts';
-import { createTlsApp } from './tls.ts';
-import { uws } from './uws.ts';
-
-export type RequestHandler = (res: HttpResponse, request: HttpRequest) => void;
+import type { TemplatedApp, us_listen_socket, WebSocketBehavior } from 'uWebSockets.js';
+import type { Certificate } from '../../config/certificate.ts';
+import { type Listener, listenError, type RequestHandler, type SocketRoute } from './listener.ts';
+import type { Uws } from './load-uws.ts';
+import { createTlsApp } from './uws-tls.ts';
 
 /**
  * LIBUS_LISTEN_EXCLUSIVE_PORT of uWS. Without it two processes could listen on the same
@@ -25,35 +20,29 @@ const EXCLUSIVE_PORT = 1;
 /** Lets several apps of this user listen on the port. */
 const SHARED_PORT = 0;
 
-const LISTEN_ERRORS: Readonly<Record<string, string>> = {
-  EADDRINUSE: 'the port is in use; choose another one with --port',
-  EACCES: 'this user may not open that port; choose one above 1023 with --port',
-  EADDRNOTAVAIL: 'this machine does not have that address; choose another one with --host',
-};
+interface App {
+  readonly app: TemplatedApp;
+  /** The certificate that its clients see; undefined: no TLS. */
+  readonly certificate: Certificate | undefined;
+}
 
-/** Adds routes to an app. `certificate` is the one that its clients see; undefined: no TLS. */
-type AddRoutes = (app: TemplatedApp, certificate: Certificate | undefined) => void;
-
-export class Listener {
-  /**
-   * Number of HTTP connections, where uWS has `filter`. Whoever upgrades a connection to a
-   * WebSocket subtracts it.
-   */
+export class UwsListener implements Listener {
   httpSockets = 0;
-  /** Called with each new connection. */
-  onConnection: (res: HttpResponse) => void = () => {};
+  admitsConnection: () => boolean = () => true;
+  private readonly uws: Uws;
   private handler: RequestHandler;
   private certificate: Certificate | undefined;
   /** The last one takes new connections. */
-  private readonly apps: TemplatedApp[] = [];
-  private readonly routes: AddRoutes[] = [];
+  private readonly apps: App[] = [];
+  private readonly routes = new Map<string, SocketRoute<unknown>>();
   private host = '';
   private socket: us_listen_socket | undefined;
   /** Certificates are replaced one after the other. */
   private replacing: Promise<void> = Promise.resolve();
 
   /** @param certificate undefined: no TLS */
-  constructor(handler: RequestHandler, certificate?: Certificate) {
+  constructor(uws: Uws, handler: RequestHandler, certificate?: Certificate) {
+    this.uws = uws;
     this.handler = handler;
     this.certificate = certificate;
     this.addApp();
@@ -63,25 +52,17 @@ export class Listener {
     this.handler = handler;
   }
 
-  /** Adds routes, such as those of WebSockets, to the app and to those of later certificates. */
-  addRoutes(add: AddRoutes): void {
-    this.routes.push(add);
-    for (const app of this.apps) add(app, this.certificate);
+  addSocketRoute<Data>(path: string, route: SocketRoute<Data>): void {
+    this.routes.set(path, route);
+    for (const app of this.apps) this.addRoute(app, path, route);
   }
 
-  /**
-   * Resolves with the port; `port` 0 takes any free one. Rejects with one line that
-   * explains why listening failed.
-   */
   async listen(host: string, port: number): Promise<number> {
     const socket = await listenWith(this.newest, host, port, EXCLUSIVE_PORT);
-    if (socket === false) {
-      const why = await explainListenError(host, port);
-      throw new Error(`cannot listen on ${host}:${port}${why === '' ? '' : `: ${why}`}`);
-    }
+    if (socket === false) throw listenError(host, port, await causeOfListenError(host, port));
     this.host = host;
     this.socket = socket;
-    const taken = uws.us_socket_local_port(socket);
+    const taken = this.uws.us_socket_local_port(socket);
     // The port was free. From here on an app with a new certificate may listen on it as well.
     if (this.certificate !== undefined) {
       this.refuseConnections();
@@ -90,7 +71,6 @@ export class Listener {
     return taken;
   }
 
-  /** New connections get this certificate; open ones keep the old one. Needs a listener with TLS. */
   replaceCertificate(certificate: Certificate): Promise<void> {
     const replaced = this.replacing.then(() => this.replace(certificate));
     this.replacing = replaced.catch(() => undefined);
@@ -103,31 +83,30 @@ export class Listener {
     this.certificate = certificate;
     try {
       this.addApp();
-      await this.share(uws.us_socket_local_port(this.socket));
+      await this.share(this.uws.us_socket_local_port(this.socket));
     } catch (error) {
       this.certificate = before;
       throw error;
     }
   }
 
-  /** Refuses new connections; open ones stay. */
   refuseConnections(): void {
-    if (this.socket !== undefined) uws.us_listen_socket_close(this.socket);
+    if (this.socket !== undefined) this.uws.us_listen_socket_close(this.socket);
     this.socket = undefined;
   }
 
-  /** Closes all connections. */
-  close(): void {
+  async close(): Promise<void> {
     this.refuseConnections();
-    for (const app of this.apps.splice(0)) app.close();
+    for (const { app } of this.apps.splice(0)) app.close();
   }
 
   private get newest(): TemplatedApp {
-    return this.apps[this.apps.length - 1];
+    return this.apps[this.apps.length - 1].app;
   }
 
   private addApp(): void {
-    const app = this.certificate === undefined ? uws.App() : createTlsApp(this.certificate);
+    const { certificate } = this;
+    const app = certificate === undefined ? this.uws.App() : createTlsApp(this.uws, certificate);
     // The build for Node 20 has no `filter`: HTTP connections are not counted there. They end after 10 s
     // without traffic.
     if ('filter' in app) {
@@ -135,12 +114,45 @@ export class Listener {
         // The typings say void, but uWS passes 1 for a new connection and −1 for a closed one.
         const isNew = Number(change) > 0;
         this.httpSockets += isNew ? 1 : -1;
-        if (isNew) this.onConnection(res);
+        if (isNew && !this.admitsConnection()) res.close();
       });
     }
     app.any('/*', (res, request) => this.handler(res, request));
-    for (const add of this.routes) add(app, this.certificate);
-    this.apps.push(app);
+    for (const [path, route] of this.routes) this.addRoute({ app, certificate }, path, route);
+    this.apps.push({ app, certificate });
+  }
+
+  private addRoute<Data>({ app, certificate }: App, path: string, route: SocketRoute<Data>): void {
+    const upgrade: WebSocketBehavior<Data>['upgrade'] = (res, request, context) => {
+      const key = request.getHeader('sec-websocket-key');
+      const extensions = request.getHeader('sec-websocket-extensions');
+      route.upgrade(res, request, {
+        remoteAddress: Buffer.from(res.getRemoteAddressAsText()).toString('latin1'),
+        certificate: certificate?.fingerprint,
+        accept: (data, protocol, requestId) => {
+          // uWS does not tell its filter that a connection has changed from HTTP to WebSocket.
+          if ('filter' in app) this.httpSockets--;
+          res.cork(() => {
+            res.writeStatus('101 Switching Protocols');
+            if (requestId !== '') res.writeHeader('X-Request-Id', requestId);
+            res.upgrade(data, key, protocol, extensions, context);
+          });
+        },
+      });
+    };
+    app.ws<Data>(path, {
+      maxPayloadLength: route.messageBytesMax,
+      maxBackpressure: route.unsentBytesMax,
+      closeOnBackpressureLimit: 1,
+      idleTimeout: route.idleSeconds,
+      sendPingsAutomatically: true,
+      upgrade,
+      open: route.open,
+      message: route.message,
+      pong: route.pong,
+      drain: route.drain,
+      close: (socket) => route.close(socket.getUserData()),
+    });
   }
 
   /** Lets the newest app listen on the port, and then no other. */
@@ -150,7 +162,7 @@ export class Listener {
     const before = this.socket;
     if (before !== undefined) await allAccepted();
     const isStopping = this.socket !== before;
-    if (isStopping) return uws.us_listen_socket_close(socket);
+    if (isStopping) return this.uws.us_listen_socket_close(socket);
     this.refuseConnections();
     this.socket = socket;
   }
@@ -177,12 +189,9 @@ function listenWith(
 }
 
 /** uWS does not report why it cannot listen, so this tries the same with Node, which does. */
-function explainListenError(host: string, port: number): Promise<string> {
+function causeOfListenError(host: string, port: number): Promise<Error | undefined> {
   return new Promise((resolve) => {
-    const server = createServer();
-    server.once('error', (error: NodeJS.ErrnoException) => {
-      resolve(LISTEN_ERRORS[error.code ?? ''] ?? error.message);
-    });
-    server.listen({ host, port, exclusive: true }, () => server.close(() => resolve('')));
+    const server = createServer().once('error', resolve);
+    server.listen({ host, port, exclusive: true }, () => server.close(() => resolve(undefined)));
   });
 }

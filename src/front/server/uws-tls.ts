@@ -9,21 +9,20 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TemplatedApp } from 'uWebSockets.js';
-import type { Certificate } from '../config/certificate.ts';
-import { uws } from './uws.ts';
+import type { Certificate } from '../../config/certificate.ts';
+import { TLS_CIPHERS } from './listener.ts';
+import type { Uws } from './load-uws.ts';
 
-/** For TLS 1.2: only ciphers with forward secrecy and authenticated encryption. TLS 1.3 has no others. */
-const CIPHERS = 'ECDHE+AESGCM:ECDHE+CHACHA20';
 const MEMORY_FOLDER = '/dev/shm';
 
 /** @throws Error when no temporary folder can be written */
-export function createTlsApp({ chain, key }: Certificate): TemplatedApp {
+export function createTlsApp(uws: Uws, { chain, key }: Certificate): TemplatedApp {
   const folder = privateFolder();
   try {
     const files = { cert_file_name: join(folder, 'cert.pem'), key_file_name: join(folder, 'key.pem') };
     writeFileSync(files.cert_file_name, chain, { mode: 0o600 });
     writeFileSync(files.key_file_name, key, { mode: 0o600 });
-    return uws.SSLApp({ ...files, ssl_ciphers: CIPHERS });
+    return uws.SSLApp({ ...files, ssl_ciphers: TLS_CIPHERS });
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }

@@ -1,0 +1,124 @@
+/** Requests and responses of `node:http`, with the methods that the front end calls. */
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { isIPv4 } from 'node:net';
+import type { HttpRequest, HttpResponse } from './listener.ts';
+
+const NO_BYTES = new ArrayBuffer(0);
+const IPV6_GROUPS = 8;
+
+export class NodeRequest implements HttpRequest {
+  readonly #message: IncomingMessage;
+
+  constructor(message: IncomingMessage) {
+    this.#message = message;
+  }
+
+  getCaseSensitiveMethod(): string {
+    return this.#message.method!;
+  }
+
+  getUrl(): string {
+    return pathOf(this.#message);
+  }
+
+  getQuery(): string {
+    return this.#message.url!.slice(this.getUrl().length + 1);
+  }
+
+  getHeader(name: string): string {
+    return String(this.#message.headers[name] ?? '');
+  }
+
+  forEach(visit: (name: string, value: string) => void): void {
+    for (const name of Object.keys(this.#message.headers)) visit(name, this.getHeader(name));
+  }
+}
+
+export class NodeResponse implements HttpResponse {
+  /** False once it has ended, was aborted, or has become a WebSocket. */
+  isOpen = true;
+  readonly #response: ServerResponse;
+  readonly #remoteAddress: string;
+  #aborted: (() => void) | undefined;
+  #head = '200 OK';
+
+  constructor(response: ServerResponse, remoteAddress: string) {
+    this.#response = response;
+    this.#remoteAddress = remoteAddress;
+  }
+
+  /** Must be called when the connection has closed. */
+  connectionClosed(): void {
+    if (!this.isOpen) return;
+    this.isOpen = false;
+    this.#aborted?.();
+  }
+
+  onAborted(aborted: () => void): void {
+    this.#aborted = aborted;
+  }
+
+  onData(receive: (chunk: ArrayBuffer, isLast: boolean) => void): void {
+    const { req } = this.#response;
+    req.on('data', (chunk: Buffer) => receive(arrayBufferOf(chunk), false));
+    req.on('end', () => receive(NO_BYTES, true));
+  }
+
+  getRemoteAddress(): ArrayBuffer {
+    return addressBytes(this.#remoteAddress);
+  }
+
+  cork(write: () => void): void {
+    write();
+  }
+
+  writeStatus(head: string | Uint8Array): void {
+    this.#head = typeof head === 'string' ? head : Buffer.from(head).toString('latin1');
+  }
+
+  end(body: Uint8Array, closeConnection: boolean): void {
+    this.#head += `\r\nContent-Length: ${body.length}${closeConnection ? '\r\nConnection: close' : ''}`;
+    this.#send(Buffer.from(body));
+  }
+
+  endWithoutBody(): void {
+    this.#send(undefined);
+  }
+
+  close(): void {
+    this.#response.req.socket.destroy();
+    this.connectionClosed();
+  }
+
+  #send(body: Buffer | undefined): void {
+    const [status, ...lines] = this.#head.split('\r\n');
+    const headers: string[] = [];
+    for (const line of lines) {
+      const colon = line.indexOf(': ');
+      headers.push(line.slice(0, colon), line.slice(colon + 2));
+    }
+    this.isOpen = false;
+    this.#response.writeHead(Number.parseInt(status), headers).end(body);
+  }
+}
+
+export function pathOf({ url = '' }: IncomingMessage): string {
+  const question = url.indexOf('?');
+  return question < 0 ? url : url.slice(0, question);
+}
+
+/** Copies only a buffer that shares its memory with others. */
+export function arrayBufferOf({ buffer, byteOffset, byteLength }: Buffer): ArrayBuffer {
+  const memory = buffer as ArrayBuffer;
+  return byteLength === memory.byteLength ? memory : memory.slice(byteOffset, byteOffset + byteLength);
+}
+
+/** Converts the address of a socket to its 4 or 16 bytes. */
+export function addressBytes(address: string): ArrayBuffer {
+  if (isIPv4(address)) return Uint8Array.from(address.split('.'), Number).buffer;
+  // URL rewrites an IPv4 suffix as two groups, and does not accept a zone such as %eth0.
+  const normalized = new URL(`http://[${address.split('%')[0]}]`).hostname.slice(1, -1);
+  const [first, last = []] = normalized.split('::').map((half) => (half === '' ? [] : half.split(':')));
+  const groups = [...first, ...Array<string>(IPV6_GROUPS - first.length - last.length).fill(''), ...last];
+  return arrayBufferOf(Buffer.from(groups.map((group) => group.padStart(4, '0')).join(''), 'hex'));
+}
