@@ -112,6 +112,8 @@ export const LIMITS = {
   overloadOpsMin: 2_048,
   /** For how long ops must wait without a break until their lane counts as full. Bursts end sooner. */
   overloadPatienceMs: 1_000,
+  /** Until a worker has decided this many ops, its rate says little about its capacity. */
+  overloadWarmOps: 131_072,
   /** A lane is full sooner if it was sent more than this burst meanwhile: what one socket may have open. */
   overloadBurstOps: 131_072,
   /** Then its queue must also have grown by the work of so long a time. A smaller lag may be the machine's. */

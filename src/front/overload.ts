@@ -11,6 +11,9 @@
  *
  *   free ─ ops have waited for `overloadPatienceMs` ─► full ─ few for `overloadCalmMs` ─► free
  *
+ * A worker that has just started is far slower than it will be once V8 has optimized its code,
+ * so until `overloadWarmOps` only the following rule makes it full.
+ *
  * If more than a burst has come and the queue still grows fast, the lane is full sooner: what
  * queues up while the front is patient takes as long again to be decided.
  *
@@ -126,7 +129,7 @@ class LaneQueue {
   /** Whether a measurement that has taken `ms` tells the rate of a full lane. */
   private isMeasured(ms: number, waiting: number): boolean {
     if (this.rate !== 0) return ms >= LIMITS.overloadMeasureMs;
-    if (ms >= LIMITS.overloadPatienceMs) return true;
+    if (ms >= LIMITS.overloadPatienceMs && this.decided >= LIMITS.overloadWarmOps) return true;
     if (waiting < this.longest) return false;
     const decided = this.decided - this.from;
     const growth = waiting - this.waitingThen;

@@ -71,6 +71,11 @@ describe('a front whose lane is offered more than it can do', () => {
     expect(service.waiting / 300).toBeLessThan(25);
   });
 
+  it('rejects a heavy load even if the worker has just started', () => {
+    const service = new Service();
+    expect(service.run(1_000, 60, { rate: 600 })).toBeLessThan(140_000);
+  });
+
   it('follows a lane that becomes slower', () => {
     const service = new Service();
     service.run(3_000, 300, { rate: 600 });
@@ -118,6 +123,13 @@ describe('a front whose lane keeps up', () => {
     service.run(ms, rate === 66 ? 0 : 60, { rate });
     service.run(3_000, 300, { rate: 66 });
     expect(service.refused).toBe(0);
+  });
+
+  it('rejects nothing of a light load while a new worker is slow for seconds', () => {
+    const service = new Service();
+    service.run(3_000, 2, { rate: 5 });
+    service.run(3_000, 300, { rate: 5 });
+    expect([service.refused, service.waiting]).toEqual([0, 0]);
   });
 
   it('refuses nothing when a busy lane catches up after a pause', () => {
