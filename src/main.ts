@@ -96,7 +96,11 @@ export async function serve(
   sizeThreadPool(settings.workers, shardsFile);
   const outages = new Outages(log, systemClock);
   const names = shardsFile.shards.map(({ name }) => name);
-  const listener = chooseListener(settings.front, answerWhileStarting(names, outages), certificate, log);
+  const { listener, notice } = chooseListener(
+    settings.front,
+    answerWhileStarting(names, outages),
+    certificate,
+  );
   const lock = lockData(settings, shardsFile);
   // The threads load their code while the shards are opened.
   const pool = new Lanes({
@@ -107,6 +111,7 @@ export async function serve(
   try {
     const port = await listener.listen(settings.host, settings.port);
     const { cluster, plan } = await openShards(settings, shardsFile, outages, log);
+    if (notice !== undefined) log.info(notice);
     const early = { listener, port, outages, pool };
     return await startParts(
       settings,

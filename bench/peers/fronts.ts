@@ -1,9 +1,9 @@
 /**
- * `--fronts`: what HTTP and JSON cost, beside the binary protocol, the released version, a
+ * `--fronts`: what HTTP and JSON cost, beside the binary protocol, the released version, `--front node`, a
  * bare server and a bare writer to etcd, all at the same P95.
  */
 import { HELLO, HELLO_FRAMES } from './adapters/hello.ts';
-import { HOLDFAST, HOLDFAST_JSON, RELEASED } from './adapters/holdfast.ts';
+import { HOLDFAST, HOLDFAST_JSON, NODE_FRONT, RELEASED } from './adapters/holdfast.ts';
 import { NESTED_TXN } from './adapters/nested-txn.ts';
 import type { Peer } from './peer.ts';
 import type { Times } from './session.ts';
@@ -15,6 +15,7 @@ const NAMES = 32_768;
 export const FRONTS: readonly Peer[] = [
   ...HOLDFAST,
   HOLDFAST_JSON,
+  ...NODE_FRONT,
   ...RELEASED,
   HELLO,
   HELLO_FRAMES,
@@ -38,6 +39,7 @@ const TARGETS: readonly (readonly [string, number, string])[] = [
   ['holdfast-1', 3, 'release-1'],
   ['holdfast-json', 0.5, 'holdfast'],
   ['holdfast-json', 1, 'nested-txn'],
+  ['node', 0.5, 'holdfast'],
 ];
 
 /** One line for each target, with the processor time of the servers. */

@@ -1,9 +1,6 @@
-import { writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { VERSION } from '../../src/version.ts';
-import { temporaryFolder } from '../servers/holdfast.ts';
 import { holdfast } from './command.ts';
 
 describe('holdfast', () => {
@@ -36,30 +33,5 @@ describe('holdfast', () => {
     const ran = await holdfast(args, tmpdir());
     expect(ran.stderr).toMatch(words);
     expect([ran.code, ran.stdout]).toEqual([code, '']);
-  });
-
-  it('says in one line which system the service needs, and runs the other commands without', async () => {
-    const folder = await temporaryFolder();
-    const preload = join(folder.path, 'preload.cjs');
-    // Simulates a system without a build of the native module.
-    writeFileSync(
-      preload,
-      `const Module = require('node:module');
-       const load = Module._load;
-       Module._load = (name, ...more) => {
-         if (/^uwebsockets/i.test(name)) throw new Error('GLIBC_2.38 not found');
-         return load(name, ...more);
-       };`,
-    );
-    const settings = { NODE_OPTIONS: `--require ${preload}` };
-    expect((await holdfast(['--version'], folder.path, settings)).code).toBe(0);
-    for (const command of ['serve', 'up']) {
-      const ran = await holdfast([command, '--port', '0'], folder.path, settings);
-      expect([ran.code, ran.stderr]).toEqual([
-        69,
-        expect.stringMatching(/^holdfast: Node v.* needs Node 20, .*\n$/),
-      ]);
-    }
-    await folder.remove();
   });
 });

@@ -1,5 +1,6 @@
 /** Holdfast over one etcd shard with fsync, as one process, started as its users start it: the servers of the three Holdfast rows. */
 import { Cluster } from '../../../test/servers/cluster.ts';
+import type { ServerOptions } from '../../../test/servers/holdfast.ts';
 import { provideRelease, RELEASE } from '../../../test/servers/release.ts';
 import type { Peer, Promises, RunningPeer } from '../peer.ts';
 
@@ -10,12 +11,14 @@ const PROMISES: Promises = {
   expiry: 'TTL of each claim',
 };
 
-/** @param program folder of the version to run; undefined: this one */
-async function startVersion(folder: string, program?: string): Promise<RunningPeer> {
+async function startVersion(
+  folder: string,
+  options: Pick<ServerOptions, 'program' | 'args'> = {},
+): Promise<RunningPeer> {
   const cluster = new Cluster(folder);
   try {
     await cluster.startShards(1);
-    const server = await cluster.startHoldfast(program === undefined ? {} : { program });
+    const server = await cluster.startHoldfast(options);
     return {
       pids: new Map([
         ['holdfast', server.pid],
@@ -32,7 +35,7 @@ async function startVersion(folder: string, program?: string): Promise<RunningPe
 
 const start = (folder: string): Promise<RunningPeer> => startVersion(folder);
 const startRelease = async (folder: string): Promise<RunningPeer> =>
-  startVersion(folder, (await provideRelease()).path);
+  startVersion(folder, { program: (await provideRelease()).path });
 
 const SOCKETS = 'binary WebSocket, 8 sockets';
 
@@ -79,6 +82,14 @@ export const HOLDFAST_JSON: Peer = {
   concurrencies: [8, 32, 128, 512],
   start,
 };
+
+/** The same with `node:http` and `ws` instead of uWebSockets.js. */
+export const NODE_FRONT: readonly Peer[] = HOLDFAST.map((peer) => ({
+  ...peer,
+  key: peer.key.replace('holdfast', 'node'),
+  name: peer.name.replace('Holdfast', '--front node'),
+  start: (folder) => startVersion(folder, { args: ['--front', 'node'] }),
+}));
 
 /** The released version, as it is driven here. */
 export const RELEASED: readonly Peer[] = HOLDFAST.filter(({ locksPerBlock }) => locksPerBlock === 1).map(

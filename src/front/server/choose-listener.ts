@@ -7,6 +7,12 @@ import { loadUws } from './load-uws.ts';
 import { NodeListener } from './node-listener.ts';
 import { UwsListener } from './uws-listener.ts';
 
+export interface ChosenListener {
+  readonly listener: Listener;
+  /** A line for the log, if it is not the faster one. */
+  readonly notice?: string;
+}
+
 /**
  * @param certificate undefined: no TLS
  * @throws UnsupportedSystem when `front` is `uws` and uWebSockets.js does not load
@@ -15,15 +21,14 @@ export function chooseListener(
   front: Settings['front'],
   handler: RequestHandler,
   certificate: Certificate | undefined,
-  log: { info(fields: { front: string }, message: string): void },
-): Listener {
+): ChosenListener {
   let reason = 'the setting front is node; with auto, the faster uWebSockets.js is used where it loads';
   try {
-    if (front !== 'node') return new UwsListener(loadUws(), handler, certificate);
+    if (front !== 'node') return { listener: new UwsListener(loadUws(), handler, certificate) };
   } catch (error) {
     if (front === 'uws' || !(error instanceof UnsupportedSystem)) throw error;
     reason = `the faster ${error.message}`;
   }
-  log.info({ front: 'node' }, `serving with node:http and ws, because ${reason}`);
-  return new NodeListener(handler, certificate);
+  const notice = `serving with node:http and ws, because ${reason}`;
+  return { listener: new NodeListener(handler, certificate), notice };
 }

@@ -25,7 +25,7 @@ const PACKAGE = 'uWebSockets.js';
 const NODE_20_MODULES = '115';
 const ADVICE =
   'it needs Node 20, or Node 22 or 24 with glibc 2.38 or newer (Debian 13, Ubuntu 24.04); ' +
-  'for Node 26 also run: npm install --no-save uNetworking/uWebSockets.js#v20.67.0';
+  'for Node 26 also run: npm install uNetworking/uWebSockets.js#v20.67.0';
 
 /** @throws UnsupportedSystem when no build loads */
 export function loadUws(): Uws {

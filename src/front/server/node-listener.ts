@@ -16,6 +16,7 @@ import {
   TLS_CIPHERS,
 } from './listener.ts';
 import { NodeRequest, NodeResponse, pathOf } from './node-http.ts';
+import { rejectUnparsed } from './node-parse-errors.ts';
 import { NodeSockets } from './node-sockets.ts';
 
 type Routes = Map<string, NodeSockets<unknown>>;
@@ -54,6 +55,7 @@ export class NodeListener implements Listener {
             handshakeTimeout: LIMITS.httpIdleMsMax,
           });
     this.#server.on('connection', (socket: Socket) => this.#connected(socket));
+    this.#server.on('clientError', rejectUnparsed);
     this.#server.on('request', (request: IncomingMessage, response: ServerResponse) => {
       const opened = this.#openResponse(request.socket, response);
       if (opened !== undefined) this.#handler(opened, new NodeRequest(request));

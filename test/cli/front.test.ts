@@ -1,0 +1,58 @@
+/** Which HTTP and WebSocket server `holdfast serve` chooses, and what it says about that. */
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { HttpClient } from '../e2e/http.ts';
+import { startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
+import { holdfast } from './command.ts';
+
+/** Simulates a system without a build of the native module. */
+const NO_BUILD = `
+  const Module = require('node:module');
+  const load = Module._load;
+  Module._load = (name, ...more) => {
+    if (/uwebsockets/i.test(name)) throw new Error('GLIBC_2.38 not found');
+    return load(name, ...more);
+  };`;
+
+let folder: Awaited<ReturnType<typeof temporaryFolder>>;
+let withoutUws: Record<string, string>;
+
+beforeAll(async () => {
+  folder = await temporaryFolder();
+  writeFileSync(join(folder.path, 'no-build.cjs'), NO_BUILD);
+  withoutUws = { NODE_OPTIONS: `--require ${join(folder.path, 'no-build.cjs')}` };
+});
+afterAll(() => folder.remove());
+
+it.each([
+  ['auto', /does not load on Node v\d+.*npm install uNetworking\/uWebSockets\.js#v/],
+  ['node', /the setting front is node/],
+])('serves without uWebSockets.js with --front %s, and logs why once', async (front, reason) => {
+  const server = await startHoldfast({ folder: folder.path, args: ['--front', front], env: withoutUws });
+  const { status } = await new HttpClient(server.url).acquire(front);
+  expect([status, (await server.stop()).code]).toEqual([201, 0]);
+  expect(server.output.match(/serving with node:http.*/g)).toEqual([expect.stringMatching(reason)]);
+});
+
+it('exits with one line if --front uws does not load, and runs the other commands without it', async () => {
+  expect((await holdfast(['--version'], folder.path, withoutUws)).code).toBe(0);
+  const { code, stderr } = await holdfast(
+    ['serve', '--port', '0', '--front', 'uws'],
+    folder.path,
+    withoutUws,
+  );
+  expect([code, stderr]).toEqual([
+    69,
+    expect.stringMatching(/^holdfast: uWebSockets\.js does not load.*\n$/),
+  ]);
+});
+
+it('prefers an official uWebSockets.js to the bundled ones', async () => {
+  const modules = join(folder.path, 'modules');
+  const official = join(modules, 'uWebSockets.js');
+  mkdirSync(official, { recursive: true });
+  writeFileSync(join(official, 'package.json'), '{"name":"uWebSockets.js"}');
+  writeFileSync(join(official, 'index.js'), 'exports.App = () => process.exit(42);');
+  expect((await holdfast(['serve', '--port', '0'], folder.path, { NODE_PATH: modules })).code).toBe(42);
+});
