@@ -1,86 +1,71 @@
-import { defineConfig } from 'vitest/config';
+/**
+ * The groups of tests. `npm test` runs those that need only Node: `parts`, `embedded` and
+ * `node-front`. A file that needs more says so in its name, such as `takeover.etcd.test.ts`.
+ */
+import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
-/** Tests that start real servers, or Holdfast itself as users start it. */
-const SERVERS = [
-  'test/{conformance,e2e,cli,deploy}/**/*.test.ts',
-  'test/{audit,cache,client,fence}/live/**/*.test.ts',
-  'test/shard/etcd/**/*.test.ts',
-  // They mostly wait for leases to end, or for etcd to come back.
-  'test/chaos/{etcd-faults,fencing,lost-promises,lost-shard,older-copy}.test.ts',
-];
-/** Those that need the machine for themselves: they measure, or break servers and watch how long they need. */
-const FAULTS = [
-  'test/chaos/{checker,expiry,processes,takeover}.test.ts',
-  'test/bench/{*,peers/*}.test.ts',
-  // Installing the package writes 400 MB, and the others wait for their fsyncs.
-  'test/cli/package.test.ts',
+const OUTSIDE = ['etcd', 'redis', 'audit', 'tools', 'bench'];
+const NODE_VERSIONS = 'test/node-versions/*.test.ts';
+const NEEDS_MORE = [`test/**/*.{${OUTSIDE.join(',')}}.test.ts`, NODE_VERSIONS];
+/** They start the program from dist/, as users do. */
+const PROGRAM = ['test/{e2e,cli,deploy}/**/*.test.ts', 'test/*/live/**/*.test.ts'];
+/** They use the listener, so they run once more with `--front node`. */
+const API = [
+  'test/front/{http,http-*,*-http,*-socket,keys,life,listing,orphans,processes,processes-waits}.test.ts',
+  'test/front/{stalls,starting,tls,umlauts,waiting,watching,server/*}.test.ts',
+  'test/peers/wire.test.ts',
+  'test/e2e/{api,tls}.test.ts',
 ];
 
-/** Each takes about a minute or more. At the end of a project, one of them would run alone. */
-const LONG = [
-  'test/sim/sim.test.ts',
-  'test/e2e/api.test.ts',
-  'test/chaos/etcd-faults.test.ts',
-  'test/chaos/fencing.test.ts',
-  'test/cli/client/with-server.test.ts',
-  'test/e2e/moving-shards.test.ts',
-  'test/client/live/faults.test.ts',
-];
+/** Each takes about a minute or more. Started last, one of them would run alone. */
+const LONG =
+  /\/(sim|api|etcd-faults|fencing|processes|with-server|moving-shards|faults|programs|slo|package)[.\w]*\.ts$/;
 
-/** Vitest begins with the largest files unless it knows how long each took before, as it never does in CI. */
+/** Vitest sorts by project and file size, unless it knows how long each file took before. */
 class LongFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const isLong = ({ moduleId }: TestSpecification) => Number(LONG.some((file) => moduleId.endsWith(file)));
-    const group = ({ project }: TestSpecification) => project.config.sequence.groupOrder;
+    const isLong = ({ moduleId }: TestSpecification): number => Number(LONG.test(moduleId));
+    const order = ({ project }: TestSpecification): number => project.config.sequence.groupOrder;
     const sorted = await super.sort(files);
-    return sorted.sort((a, b) => group(a) - group(b) || isLong(b) - isLong(a));
+    return sorted.sort((a, b) => order(a) - order(b) || isLong(b) - isLong(a));
   }
 }
 
-const servers = {
-  globalSetup: 'test/servers/setup.ts',
-  testTimeout: 120_000,
-  hookTimeout: 180_000,
-};
+function group(name: string, test: TestProjectInlineConfiguration['test']): TestProjectInlineConfiguration {
+  return {
+    test: {
+      name,
+      setupFiles: 'test/patience.ts',
+      // These limits end a test that hangs. None of them is meant to be reached on a slow machine.
+      expect: { poll: { timeout: 30_000 } },
+      testTimeout: 180_000,
+      hookTimeout: 180_000,
+      ...test,
+    },
+  };
+}
+
+const SETUP = { globalSetup: 'test/servers/setup.ts' };
 
 export default defineConfig({
   test: {
     projects: [
-      {
-        test: {
-          name: 'parts',
-          include: ['test/**/*.test.ts'],
-          exclude: [...SERVERS, ...FAULTS],
-          testTimeout: 30_000,
-          hookTimeout: 30_000,
-          maxWorkers: 2,
-          sequence: { groupOrder: 0 },
-        },
-      },
-      {
-        test: {
-          ...servers,
-          name: 'servers',
-          include: SERVERS,
-          exclude: FAULTS,
-          maxWorkers: 2,
-          sequence: { groupOrder: 1 },
-        },
-      },
-      {
-        test: {
-          ...servers,
-          name: 'faults',
-          include: FAULTS,
-          // One file at a time: each has servers of its own that compete for processors and the disk's fsyncs.
-          maxWorkers: 1,
-          // Of the tests of a file that say that they can run side by side.
-          maxConcurrency: 3,
-          sequence: { groupOrder: 2 },
-        },
-      },
+      group('parts', { include: ['test/**/*.test.ts'], exclude: [...PROGRAM, ...NEEDS_MORE] }),
+      group('embedded', { ...SETUP, include: PROGRAM, exclude: NEEDS_MORE }),
+      group('node-front', { ...SETUP, include: API, env: { HOLDFAST_TEST_FRONT: 'node' } }),
+      ...OUTSIDE.map((name) =>
+        group(name, { ...SETUP, include: [`test/**/*.${name}.test.ts`], sequence: { groupOrder: 1 } }),
+      ),
+      group('nodes', {
+        ...SETUP,
+        include: [NODE_VERSIONS],
+        testTimeout: 900_000,
+        sequence: { groupOrder: 2 },
+      }),
     ],
+    // Tests with servers spend most of their time waiting for TTLs and leases.
+    maxWorkers: 3,
     sequence: { sequencer: LongFirst },
     // A process that hangs at the end of a run is a defect in what it tests.
     teardownTimeout: 20_000,

@@ -6,14 +6,14 @@
  * outcomes and violations of the lock's promises. It exits with 1 when there was
  * a violation.
  *
- * test/chaos/processes.test.ts runs a short form of it.
+ * test/chaos/processes.etcd.test.ts runs a short form of it.
  */
 import { writeFile } from 'node:fs/promises';
 import { Command } from 'commander';
 import { processors } from '../loadtest/report/machine.ts';
 import { sayOnStderr } from '../src/cli/provide.ts';
 import { LIMITS } from '../src/limits.ts';
-import { Faults, faultTable } from '../test/chaos/faults.ts';
+import { type EventReport, Faults, faultTable } from '../test/chaos/faults.ts';
 import { runWithCluster, type Cluster } from '../test/servers/cluster.ts';
 
 interface Options {
@@ -30,6 +30,22 @@ interface Options {
 }
 
 const CONTENDED = 60;
+
+/** The longest pause of a slot that is expected, by a part of the event's name. */
+const PAUSE_TARGETS_MS: Readonly<Record<string, number>> = {
+  'kill -9 of': LIMITS.leaseTtlMs + 1_000,
+  'frozen past its lease': LIMITS.leaseTtlMs + 1_000,
+  'leader of': 5_000,
+  'a member of': 2_000,
+  'rolling restart': 2_000,
+};
+
+function slowLines({ event, slotPauseMs }: EventReport): string[] {
+  const [, targetMs = Infinity] =
+    Object.entries(PAUSE_TARGETS_MS).findLast(([words]) => event.includes(words)) ?? [];
+  if (slotPauseMs <= targetMs) return [];
+  return [`SLOW (${event}): a slot paused for ${slotPauseMs.toFixed(0)} ms; the target is ${targetMs} ms`];
+}
 
 function readOptions(): Options {
   return new Command('faults')
@@ -73,6 +89,7 @@ async function run(options: Options, cluster: Cluster): Promise<boolean> {
     `${2 * options.rate} ops/s in the background, a pause of ${Math.round((1_000 * options.groups) / options.rate)} ms a slot ` +
       `between two of them; ${claims} contended claims`,
     faultTable(reports, names),
+    ...reports.flatMap(slowLines),
     ...reports.flatMap(({ event, violations }) => violations.map((one) => `VIOLATION (${event}): ${one}`)),
   ];
   process.stdout.write(`\n${lines.join('\n')}\n`);

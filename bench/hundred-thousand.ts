@@ -3,12 +3,12 @@
  * WebSockets and two etcd shards, and reports how evenly the shards are used. It
  * exits with 1 when an op failed or a shard got less than 40 % of the ops.
  */
+import { Command } from 'commander';
 import { failuresOf } from '../loadtest/result.ts';
 import { runWithCluster, type Cluster } from '../test/servers/cluster.ts';
 import { runLoadDriver } from './children.ts';
 import { scrape } from './scrape.ts';
 
-const LOCKS = 100_000;
 const OPS_PER_FRAME = 50;
 const RATE = 50_000;
 const SHARE_MIN = 0.4;
@@ -29,12 +29,12 @@ function shown(parts: ReadonlyMap<string, number>): string {
   return [...parts].map(([shard, share]) => `${shard} ${(share * 100).toFixed(1)} %`).join(', ');
 }
 
-async function run(cluster: Cluster): Promise<boolean> {
+async function run(cluster: Cluster, locks: number): Promise<boolean> {
   await cluster.startShards(2);
   const server = await cluster.startHoldfast();
   const before = await scrape(server.url, 'holdfast_commit_ops_sum');
   // Each arrival takes the next block of names, so every lock is taken exactly once.
-  const seconds = (2 * LOCKS) / RATE;
+  const seconds = (2 * locks) / RATE;
   const settings = {
     url: server.wsUrl,
     workload: 'acquire-release',
@@ -43,7 +43,7 @@ async function run(cluster: Cluster): Promise<boolean> {
     warmupSeconds: 0,
   } as const;
   const { result } = await runLoadDriver(
-    { ...settings, names: LOCKS, opsPerFrame: OPS_PER_FRAME, holdMs: 500 },
+    { ...settings, names: locks, opsPerFrame: OPS_PER_FRAME, holdMs: 500 },
     new Map(),
   );
   const slots = shares(await scrape(server.url, 'holdfast_slots_owned'));
@@ -58,7 +58,11 @@ async function run(cluster: Cluster): Promise<boolean> {
     `ops: ${shown(ops)}`,
   ];
   process.stdout.write(`${lines.join('\n')}\n`);
-  return taken === LOCKS && failed === 0 && Math.min(...slots.values(), ...ops.values()) >= SHARE_MIN;
+  return taken === locks && failed === 0 && Math.min(...slots.values(), ...ops.values()) >= SHARE_MIN;
 }
 
-process.exitCode = (await runWithCluster('100k', run)) ? 0 : 1;
+const { locks } = new Command('100k')
+  .option('--locks <n>', 'different locks', Number, 100_000)
+  .parse()
+  .opts<{ locks: number }>();
+process.exitCode = (await runWithCluster('100k', (cluster) => run(cluster, locks))) ? 0 : 1;

@@ -7,6 +7,7 @@ import { afterAll, afterEach, expect, test } from 'vitest';
 import { Lanes } from '../../src/batch/lanes.ts';
 import type { LaneMessage } from '../../src/threads/messages.ts';
 import { temporaryFolder } from '../servers/holdfast.ts';
+import { until } from '../patience.ts';
 
 const folder = await temporaryFolder();
 afterAll(() => folder.remove());
@@ -56,11 +57,6 @@ async function start(count: number): Promise<Lanes> {
     await started.start(lane, setup, (from, message) => heard.push({ lane: from, message }));
   }
   return started;
-}
-
-async function until(done: () => boolean): Promise<void> {
-  for (let i = 0; i < 400 && !done(); i++) await sleep(10);
-  expect(done()).toBe(true);
 }
 
 function batch(...bytes: number[]): ArrayBuffer {

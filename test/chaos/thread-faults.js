@@ -2,12 +2,12 @@
  * Loaded into every thread of a tested server (NODE_OPTIONS=--import …). On
  * SIGUSR2 it runs the fault that fault.json in the working directory describes.
  *
- *   {"fault": "block", "threads": "main" | "lanes" | "keeper", "ms": 6000}   the event loop stands still
- *   {"fault": "clock", "ms": -3600000}                                      the wall clock jumps, in all threads
+ *   {"fault": "block", "threads": "main" | "lanes" | "keeper"}   the event loop stalls until fault.json is removed
+ *   {"fault": "clock", "ms": -3600000}                          the wall clock jumps, in all threads
  *
  * Each thread writes «fault begins» and «fault done» to standard error.
  */
-import { readFileSync, writeSync } from 'node:fs';
+import { existsSync, readFileSync, writeSync } from 'node:fs';
 import { BroadcastChannel, isMainThread } from 'node:worker_threads';
 
 const RealDate = Date;
@@ -34,7 +34,7 @@ function suffer({ fault, threads: wanted, ms }) {
   if (fault === 'block' && wanted !== threads) return;
   say('begins', fault);
   if (fault === 'clock') offsetMs += ms;
-  else Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+  else while (existsSync('fault.json')) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);
   say('done', fault);
 }
 

@@ -1,10 +1,10 @@
+import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { PROVISION_MS } from '../servers/etcd.ts';
 import { HttpClient } from './http.ts';
-import { pause } from '../servers/holdfast.ts';
 import { Stage } from './stores.ts';
 
 const START_MS = 60_000;
@@ -59,7 +59,7 @@ describe('a wrong start', () => {
     'a port that is taken ends it with a line that names it',
     async () => {
       const taken = createServer().listen(0, '127.0.0.1');
-      await pause(50);
+      await once(taken, 'listening');
       const { port } = taken.address() as { port: number };
       const server = await stage.spawn({ port });
       const { code } = await server.ended;

@@ -1,4 +1,4 @@
-/** Runs a suite on the embedded store and on two real etcd shards. Each test file has its own servers. */
+/** Runs a suite on the embedded store or on two real etcd shards. Each test file has its own servers. */
 import { afterAll, beforeAll, describe } from 'vitest';
 import { PROVISION_MS, startTestShards, type EtcdCluster } from '../servers/etcd.ts';
 import { startHoldfast, spawnHoldfast, temporaryFolder, type HoldfastServer } from '../servers/holdfast.ts';
@@ -6,7 +6,6 @@ import { HttpClient } from './http.ts';
 import { etcdMissing } from '../servers/etcd-missing.ts';
 
 export type StoreName = 'embedded' | 'etcd';
-export const STORES: readonly StoreName[] = ['embedded', 'etcd'];
 /** Number of members of each etcd shard. */
 const SHARDS: readonly (1 | 3)[] = [1, 1];
 
@@ -78,12 +77,7 @@ export class Stage {
 /** Tests that need a running server, whichever store it has. */
 export type Suite = (stage: Stage) => void;
 
-/** Runs `suite` on each store. */
-export function onEachStore(title: string, suite: Suite): void {
-  for (const store of STORES) onStore(title, store, suite);
-}
-
-function onStore(title: string, store: StoreName, suite: Suite): void {
+export function onStore(title: string, store: StoreName, suite: Suite): void {
   describe.skipIf(store === 'etcd' && etcdMissing)(`${title} on ${store}`, () => {
     const stage = new Stage(store);
     beforeAll(async () => {

@@ -9,7 +9,7 @@ import { expectQuiet } from './calls.ts';
 import { type Rig, startRig } from './rig.ts';
 import { binaryAnswers, Client, frameOf } from './sockets.ts';
 
-const SOON = { timeout: 5_000, interval: 5 };
+const SOON = { interval: 5 };
 
 const NO_ID = 0xffff_ffff;
 const TOKEN = Buffer.from('00112233445566778899aabbccddeeff', 'hex');
@@ -202,7 +202,7 @@ test('a reader that does not read is closed and costs a bounded amount of memory
     ws.send(frame);
     await sleep(10);
   }
-  expect(rig.front.sockets).toBe(0);
+  await expect.poll(() => rig.front.sockets).toBe(0);
   ws.resume();
   ws.terminate();
 });

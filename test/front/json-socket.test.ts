@@ -1,11 +1,10 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import { WebSocket } from 'ws';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import { expectQuiet } from './calls.ts';
 import { type Rig, startRig } from './rig.ts';
 import { Client, jsonAnswers } from './sockets.ts';
 
-const SOON = { timeout: 5_000, interval: 5 };
+const SOON = { interval: 5 };
 
 const TOKEN = '00112233-4455-4677-8899-aabbccddeeff';
 let rig: Rig;
@@ -166,12 +165,13 @@ describe('refusals', () => {
     send(`[${' '.repeat(1_024 * 1_024)}]`);
     expect((await jsonAnswers(client, 1))[0]).toMatchObject({ id: null, status: 413, code: 'too_large' });
     send(' '.repeat(3 * 1_024 * 1_024));
-    expect((await client.end()).code).toBe(1006);
+    // uWebSockets.js sends no close frame, and ws sends the standard code.
+    expect([1006, 1009]).toContain((await client.end()).code);
   });
 
   test('text that is not UTF-8 ends the socket', async () => {
     client.ws.send(Buffer.from([0x22, 0xff, 0x22]), { binary: false });
-    expect((await client.end()).code).toBe(1006);
+    expect([1006, 1007]).toContain((await client.end()).code);
   });
 });
 
@@ -226,7 +226,7 @@ describe('the handshake', () => {
     expect(await status(url, ['holdfast.v1.json'])).toBe('holdfast.v1.json');
     expect(await status(url, ['holdfast.v9', 'holdfast.v1.bin', 'holdfast.v1.json'])).toBe('holdfast.v1.bin');
     expect(await status(url, ['chat'])).toBe(400);
-    await sleep(20);
+    await expect.poll(() => rig.front.sockets).toBe(1);
   });
 
   test('origins, queries, other paths', async () => {

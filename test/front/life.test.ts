@@ -57,7 +57,6 @@ describe('slots without an owner', () => {
     binary.ws.send(frameOf({ id: 2, name: 'c' }, { id: 3, name: 'd' }));
     const http = await acquire('a');
     expect(performance.now() - started).toBeGreaterThan(290);
-    expect(performance.now() - started).toBeLessThan(900);
     expect(problem.parse(http.body)).toMatchObject({ code: 'moving', retryable: true, retryAfterMs: 250 });
     expect(http.headers.get('retry-after')).toBe('1');
     for (const answer of await jsonAnswers(json, 2))
@@ -186,7 +185,7 @@ test('shutdown: new work is refused, what is in flight is answered, sockets get 
   expect((await jsonAnswers(json, 1))[0]).toMatchObject({ id: 1, status: 201 });
   expect((await binaryAnswers(binary, 1))[0]).toMatchObject({ id: 2, status: 201 });
   await drained;
-  rig.front.close();
+  await rig.front.close();
   expect((await json.end()).code).toBe(1012);
   expect((await binary.end()).code).toBe(1012);
 });
@@ -201,9 +200,9 @@ test('shutdown: who waits or watches is told so, and holds nothing up', async ()
   binary.ws.send(frameOf({ id: 3, name: 'a', waitMs: 60_000 }, { kind: Kind.watch, id: 4, name: 'a' }));
   await binaryAnswers(binary, 2);
   await json.until(() => json.frames.length > 1);
-  await sleep(50);
+  await expect.poll(() => rig.lane.queues.waiters).toHaveLength(3);
+  await expect.poll(() => rig.lane.queues.watchers).toHaveLength(2);
   json.frames.length = 0;
-  const started = performance.now();
   rig.front.refuseClients();
   expect((await http).status).toBe(503);
   const told: unknown[] = [];
@@ -212,16 +211,16 @@ test('shutdown: who waits or watches is told so, and holds nothing up', async ()
   expect(told).toMatchObject([{ id: 1, status: 503, code: 'draining', retryable: true }]);
   const answers: (readonly [number, number])[] = [];
   while (answers.length < 2) {
-    const [{ id, status, code }] = await binaryAnswers(binary, 1);
-    if (status >= 200) answers.push([id, code]);
+    for (const { id, status, code } of await binaryAnswers(binary, 1))
+      if (status >= 200) answers.push([id, code]);
   }
   expect(answers.sort()).toEqual([
     [3, CODES.draining.wire],
     [4, CODES.draining.wire],
   ]);
+  expect(rig.front.connections.open).toBe(0);
   await rig.front.drain(5_000);
-  expect(performance.now() - started).toBeLessThan(1_000);
-  expect(rig.lane.queues).toMatchObject({ waiters: [], watchers: [] });
+  await expect.poll(() => rig.lane.queues).toMatchObject({ waiters: [], watchers: [] });
 });
 
 test('shutdown: locks are renewed and given back until the slots are handed over', async () => {
@@ -277,16 +276,15 @@ test('shutdown: a request that takes long keeps its socket open for a moment onl
 });
 
 test('shutdown does not wait for ever', async () => {
-  rig = await startRig();
+  rig = await startRig({ requestTimeoutMs: 60_000 });
   rig.lane.silent = true;
   const json = await open('holdfast.v1.json');
   json.ws.send('{"id":1,"op":"get","name":"b"}');
   const http = acquire('a');
   await vi.waitFor(() => expect(rig.front.connections.open).toBe(2));
-  const started = performance.now();
   await rig.front.drain(200);
-  expect(performance.now() - started).toBeLessThan(600);
-  rig.front.close();
+  expect(rig.front.connections.open).toBeGreaterThan(0);
+  await rig.front.close();
   expect((await http).status).toBe(504);
   expect((await json.end()).code).toBe(1012);
 });

@@ -5,7 +5,7 @@ import { call, expectQuiet, fresh, TOKEN } from './calls.ts';
 import { raw, type Rig, startRig } from './rig.ts';
 import { Client } from './sockets.ts';
 
-const SOON = { timeout: 5_000, interval: 5 };
+const SOON = { interval: 5 };
 let rig: Rig;
 
 beforeAll(async () => {

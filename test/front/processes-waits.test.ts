@@ -6,6 +6,7 @@ import { Event } from '../../src/protocol/answer.ts';
 import { call, TOKEN, withToken } from './calls.ts';
 import { give, introduce, type Rig, type RigOptions, slotsOf, startRig } from './rig.ts';
 import { binaryAnswers, Client, frameOf, jsonAnswers } from './sockets.ts';
+import { until } from '../patience.ts';
 
 const BYTES = Buffer.from(TOKEN.replaceAll('-', ''), 'hex');
 const rigs: Rig[] = [];
@@ -39,12 +40,6 @@ async function start(count: number, options: RigOptions = {}): Promise<Rig[]> {
 function linksOf({ front }: Rig): string[] {
   const { processes } = JSON.parse(front.cluster.report()) as { processes: { link?: string }[] };
   return processes.flatMap(({ link }) => link ?? []);
-}
-
-async function until(done: () => boolean, ms = 4_000): Promise<void> {
-  const end = performance.now() + ms;
-  while (!done() && performance.now() < end) await sleep(5);
-  expect(done()).toBe(true);
 }
 
 async function open(rig: Rig, protocol: string): Promise<Client> {

@@ -6,6 +6,7 @@ import { Kind } from '../../src/op.ts';
 import { call, expectProblem, TOKEN, withToken } from './calls.ts';
 import { give, introduce, raw, type Rig, type RigOptions, slotsOf, startRig } from './rig.ts';
 import { binaryAnswers, Client, frameOf, jsonAnswers } from './sockets.ts';
+import { until } from '../patience.ts';
 
 const rigs: Rig[] = [];
 const clients: Client[] = [];
@@ -38,12 +39,6 @@ async function start(count: number, options: RigOptions = {}): Promise<Rig[]> {
 function linksOf({ front }: Rig): string[] {
   const { processes } = JSON.parse(front.cluster.report()) as { processes: { link?: string }[] };
   return processes.flatMap(({ link }) => link ?? []);
-}
-
-async function until(done: () => boolean, ms = 3_000): Promise<void> {
-  const end = performance.now() + ms;
-  while (!done() && performance.now() < end) await sleep(5);
-  expect(done()).toBe(true);
 }
 
 async function open(rig: Rig, protocol: string): Promise<Client> {
@@ -222,22 +217,18 @@ describe('a list over several processes', () => {
 });
 
 describe('peers', () => {
-  test(
-    'a process that lost touch with most others says so, and when it is over',
-    { timeout: 20_000 },
-    async () => {
-      mayLog = /reach|not connected to a peer/;
-      const [one, two] = await start(2);
-      // Processes that are unknown here.
-      const gone = { ...one, id: 'p8', port: 1 };
-      introduce(one, two, gone as Rig, { ...gone, id: 'p9' } as Rig);
-      await until(() => one.reached.length > 0, LIMITS.isolatedAfterMs + 2_000);
-      expect(one.reached).toEqual([false]);
-      introduce(one, two);
-      await until(() => one.reached.length > 1);
-      expect(one.reached).toEqual([false, true]);
-    },
-  );
+  test('a process that lost touch with most others says so, and when it is over', async () => {
+    mayLog = /reach|not connected to a peer/;
+    const [one, two] = await start(2);
+    // Processes that are unknown here.
+    const gone = { ...one, id: 'p8', port: 1 };
+    introduce(one, two, gone as Rig, { ...gone, id: 'p9' } as Rig);
+    await until(() => one.reached.length > 0);
+    expect(one.reached).toEqual([false]);
+    introduce(one, two);
+    await until(() => one.reached.length > 1);
+    expect(one.reached).toEqual([false, true]);
+  });
 
   test('another key, a web page: they are not let in, and clients never see it', async () => {
     const [one, two] = [

@@ -265,7 +265,7 @@ const noMetrics = (): Promise<string> => Promise.resolve('holdfast_sockets 0\n')
 
 /**
  * Sends raw bytes. Resolves with everything received until the server closed the
- * connection or sent nothing for `waitMs`.
+ * connection, or sent nothing more for `waitMs` after its first bytes.
  */
 export function raw(
   port: number,
@@ -275,7 +275,7 @@ export function raw(
   return new Promise((resolve, reject) => {
     const socket = connect(port, '127.0.0.1', () => socket.write(bytes));
     let text = '';
-    let timer = setTimeout(end, waitMs, false);
+    let timer: NodeJS.Timeout | undefined;
     function end(closed: boolean): void {
       clearTimeout(timer);
       socket.destroy();
@@ -284,7 +284,9 @@ export function raw(
     socket.on('data', (data) => {
       text += data.toString('latin1');
       clearTimeout(timer);
-      timer = setTimeout(end, waitMs, false);
+      // After a pause of this process, timers run before sockets are read.
+      const { length } = text;
+      timer = setTimeout(() => setImmediate(() => text.length === length && end(false)), waitMs);
     });
     socket.on('close', () => end(true));
     socket.on('error', (error: NodeJS.ErrnoException) =>

@@ -1,5 +1,4 @@
 /** Requests on sessions, with Idempotency-Keys, and atomic batches, over HTTP. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { CODES } from '../../src/errors.ts';
 import { Kind } from '../../src/op.ts';
@@ -21,7 +20,7 @@ afterEach(async () => {
     client.ws.close();
     await client.end();
   }
-  await sleep(20);
+  await expect.poll(() => rig.front.connections.open + rig.front.sockets).toBe(0);
   expectQuiet(rig);
 });
 

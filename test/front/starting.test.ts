@@ -57,7 +57,7 @@ test('the process lives, is not ready, and does nothing, and says why', async ()
 
 test('connections that were open before go over to the next who answers', async () => {
   expect((await fetch(`${url}/v1/cluster`)).status).toBe(503);
-  listener.setHandler((res) => void res.end('served'));
+  listener.setHandler((res) => void res.end(Buffer.from('served'), false));
   expect(await (await fetch(`${url}/v1/cluster`)).text()).toBe('served');
 });
 

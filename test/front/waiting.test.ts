@@ -7,6 +7,7 @@ import { Event, Section } from '../../src/protocol/answer.ts';
 import { call, expectProblem, expectQuiet } from './calls.ts';
 import { type Rig, slotsOf, startRig } from './rig.ts';
 import { binaryAnswers, Client, frameOf, jsonAnswers } from './sockets.ts';
+import { until } from '../patience.ts';
 
 const TOKEN = '00112233-4455-4677-8899-aabbccddeeff';
 const BYTES = Buffer.from(TOKEN.replaceAll('-', ''), 'hex');
@@ -27,15 +28,10 @@ afterEach(async () => {
   }
   await until(() => rig.front.connections.open === 0 && rig.front.sockets === 0);
   expectQuiet(rig);
-  expect(rig.lane.queues).toMatchObject({ waiters: [], watchers: [] });
+  await until(() => rig.lane.queues.waiters.length + rig.lane.queues.watchers.length === 0);
 });
 
 afterAll(() => rig.stop());
-
-async function until(done: () => boolean): Promise<void> {
-  for (let i = 0; i < 400 && !done(); i++) await sleep(5);
-  expect(done()).toBe(true);
-}
 
 async function open(protocol: string): Promise<Client> {
   const client = await Client.open(rig.url, protocol);
@@ -62,7 +58,7 @@ describe('HTTP', () => {
     await until(() => waitersOf(name) === 1);
     const second = call(rig, 'POST', path, { waitMs: 60_000, owner: 'second' });
     await until(() => waitersOf(name) === 2);
-    await sleep(30);
+    await sleep(32);
     await release(path, lockToken);
     const granted = await first;
     expect(granted).toMatchObject({ status: 201, body: { name, owner: 'first' } });
@@ -105,7 +101,7 @@ describe('HTTP', () => {
     // The lane decides before the cancellation reaches it.
     rig.lane.silent = true;
     const released = release(path, lockToken);
-    await sleep(30);
+    await until(() => rig.front.connections.open === 2);
     abort.abort();
     await expect(gone).rejects.toThrow();
     await sleep(30);
@@ -119,7 +115,7 @@ describe('HTTP', () => {
     const waiting = call(rig, 'POST', path, { waitMs: 60_000, owner: 'patient' });
     await until(() => waitersOf(name) === 1);
     rig.own(false);
-    await sleep(40);
+    await sleep(42);
     rig.own(true);
     await until(() => rig.lane.queues.waiters[0].attachment !== undefined);
     expect(waitersOf(name)).toBe(1);
@@ -203,7 +199,7 @@ describe('holdfast.v1.json', () => {
     await client.frame();
     rig.lane.silent = true;
     const released = release(path, lockToken);
-    await sleep(30);
+    await until(() => rig.front.connections.open === 2);
     client.ws.send('{"op":"cancel","id":1}');
     await sleep(30);
     rig.lane.speak();

@@ -7,6 +7,7 @@ import { Event, Section } from '../../src/protocol/answer.ts';
 import { call, expectProblem, expectQuiet } from './calls.ts';
 import { type Rig, startRig } from './rig.ts';
 import { binaryAnswers, Client, frameOf, jsonAnswers } from './sockets.ts';
+import { until } from '../patience.ts';
 
 const TOKEN = '00112233-4455-4677-8899-aabbccddeeff';
 const BYTES = Buffer.from(TOKEN.replaceAll('-', ''), 'hex');
@@ -30,11 +31,6 @@ afterEach(async () => {
 });
 
 afterAll(() => rig.stop());
-
-async function until(done: () => boolean): Promise<void> {
-  for (let i = 0; i < 400 && !done(); i++) await sleep(5);
-  expect(done()).toBe(true);
-}
 
 async function open(protocol: string): Promise<Client> {
   const client = await Client.open(rig.url, protocol);

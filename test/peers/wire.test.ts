@@ -8,6 +8,7 @@ import type { SocketRoute } from '../../src/front/server/listener.ts';
 import { LIMITS } from '../../src/limits.ts';
 import { openWebSocket, PEER_PATH, type Wire } from '../../src/peers/wire.ts';
 import { newListener } from '../front/listener.ts';
+import { until } from '../patience.ts';
 import { Owner, KEY, makeOp, Sender, TERM } from './rig.ts';
 
 interface Data {
@@ -49,14 +50,6 @@ function listen(owner: Owner) {
     },
     message: (ws, message, isBinary) => ws.getUserData().socket?.message(message, isBinary),
   });
-}
-
-async function until(done: () => boolean): Promise<void> {
-  const end = performance.now() + 20_000;
-  while (!done()) {
-    if (performance.now() > end) throw new Error('gave up');
-    await new Promise((resolve) => setImmediate(resolve));
-  }
 }
 
 function realSender(address: string, key: Uint8Array | undefined): Sender {

@@ -11,11 +11,13 @@ import { freePorts } from '../../src/cli/etcd-server.ts';
 import { LIMITS } from '../../src/limits.ts';
 import { pause, spawnHoldfast, type Ended, type HoldfastServer, type ServerOptions } from './holdfast.ts';
 
-const ALL_OWN_MS = 30_000;
+const ALL_OWN_MS = 90_000;
 const LOOK_AGAIN_MS = 300;
 
 export interface ProcessesOptions extends Pick<ServerOptions, 'args' | 'env' | 'nodeArgs' | 'program'> {
   readonly count: number;
+  /** Every second process gets `--front node`. */
+  readonly mixesFronts?: boolean;
   /** Endpoints of each shard. */
   readonly etcd: readonly (readonly string[])[];
   /** Each process gets a folder in it. */
@@ -99,14 +101,14 @@ export class Processes {
 
   /** Starts all processes. Resolves once each owns its share of the slots. */
   static async start(options: ProcessesOptions): Promise<Processes> {
-    const { count, folder, etcd, args, env, nodeArgs, program } = options;
+    const { count, folder, etcd, args, env, nodeArgs, program, mixesFronts } = options;
     const ports = await freePorts(count);
     const places = ports.map((port, i) => {
       const own = { etcd, folder: join(folder, `p${i}`) };
       return new Place(`p${i}`, port, {
         ...own,
         ...(args && { args }),
-        ...(env && { env }),
+        env: { ...env, ...(mixesFronts && i % 2 === 1 && { HOLDFAST_FRONT: 'node' }) },
         ...(nodeArgs && { nodeArgs }),
         ...(program && { program }),
       });

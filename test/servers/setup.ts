@@ -1,10 +1,10 @@
 /**
- * Runs once before the tests with servers. It builds dist/ and the benchmarks, which they start,
- * and provides etcd, HAProxy, Redis, Kafka, PostgreSQL, Prometheus, Alertmanager and the released
- * version of Holdfast. If one of them is missing, the tests that need it are skipped and counted
- * (etcd-missing.ts, haproxy-missing.ts, …). In CI that is a failure.
+ * Runs once before each group of tests in vitest.config.ts. It builds dist/, and provides the
+ * programs that the group needs. If one of them is missing, the tests that need it are skipped
+ * and counted (etcd-missing.ts, haproxy-missing.ts, …). In CI that is a failure.
  */
 import { spawnSync } from 'node:child_process';
+import type { TestProject } from 'vitest/node';
 import { provideEtcd } from '../../src/cli/etcd-binary.ts';
 import { provideHaproxy } from '../../src/cli/haproxy-binary.ts';
 import { provideKafka } from '../../src/cli/kafka-binary.ts';
@@ -14,26 +14,47 @@ import { provideRedis } from '../../src/cli/redis-binary.ts';
 import { provideS3 } from '../../src/cli/s3-server.ts';
 import { provideAlertmanager } from './alertmanager.ts';
 import { ROOT } from './holdfast.ts';
-import { provideRelease } from './release.ts';
+import { provideRelease, RELEASES } from './release.ts';
 
-/** Set once everything is there: two projects of tests call this. */
-const READY = 'HOLDFAST_TESTS_READY';
+type Provided = { path: string; version: string };
 
-export default async function setup(): Promise<void> {
-  if (process.env[READY] === 'true') return;
-  build('dist/', 'tools/build.js', '--if-changed');
-  build('build/', 'node_modules/typescript/bin/tsc', '-p', 'tsconfig.bench.json');
-  await provide('ETCD', provideEtcd);
-  await provide('HAPROXY', provideHaproxy);
-  await provide('KAFKA_SERVER', provideKafka);
-  await provide('POSTGRES_SERVER', providePostgres);
-  await provide('REDIS_SERVER', provideRedis);
-  await provide('PROMETHEUS', () => provideProgram('prometheus'));
-  await provide('ALERTMANAGER', provideAlertmanager);
-  await provide('RELEASE', provideRelease);
+const PROGRAMS = {
+  ETCD: provideEtcd,
+  HAPROXY: provideHaproxy,
+  KAFKA_SERVER: provideKafka,
+  POSTGRES_SERVER: providePostgres,
+  REDIS_SERVER: provideRedis,
+  PROMETHEUS: () => provideProgram('prometheus'),
+  ALERTMANAGER: provideAlertmanager,
+  RELEASE: async () => (await Promise.all(RELEASES.map((release) => provideRelease(release))))[0],
+} satisfies Record<string, () => Promise<Provided>>;
+
+type Program = keyof typeof PROGRAMS;
+
+const NEEDS: Readonly<Record<string, readonly Program[]>> = {
+  etcd: ['ETCD', 'HAPROXY', 'REDIS_SERVER', 'RELEASE'],
+  redis: ['ETCD', 'REDIS_SERVER'],
+  audit: ['ETCD', 'KAFKA_SERVER', 'POSTGRES_SERVER'],
+  tools: ['ETCD', 'HAPROXY', 'KAFKA_SERVER', 'POSTGRES_SERVER', 'REDIS_SERVER', 'PROMETHEUS', 'ALERTMANAGER'],
+  bench: ['ETCD', 'REDIS_SERVER'],
+};
+
+export default async function setup({ name: group }: TestProject): Promise<void> {
+  if (isFirstTime('DIST')) build('dist/', 'tools/build.js', '--if-changed');
+  const needs = NEEDS[group] ?? [];
+  if (needs.length > 0 && isFirstTime('BENCH'))
+    build('build/', 'node_modules/typescript/bin/tsc', '-p', 'tsconfig.bench.json');
+  for (const name of needs) if (isFirstTime(name)) await provide(name);
   // Building it takes longer than a test may wait. If it fails here, the tests that need it say why.
-  await provideS3().catch(() => undefined);
-  process.env[READY] = 'true';
+  if (needs.includes('POSTGRES_SERVER')) await provideS3().catch(() => undefined);
+}
+
+/** Each group loads this file anew, so the environment records what is done. */
+function isFirstTime(step: string): boolean {
+  const variable = `HOLDFAST_TESTS_${step}_READY`;
+  const isFirst = process.env[variable] === undefined;
+  process.env[variable] = 'true';
+  return isFirst;
 }
 
 function build(what: string, ...command: string[]): void {
@@ -42,20 +63,9 @@ function build(what: string, ...command: string[]): void {
 }
 
 /** Stores the path in the environment, or the reason why the program is missing. */
-async function provide(
-  name:
-    | 'ALERTMANAGER'
-    | 'ETCD'
-    | 'HAPROXY'
-    | 'KAFKA_SERVER'
-    | 'POSTGRES_SERVER'
-    | 'PROMETHEUS'
-    | 'REDIS_SERVER'
-    | 'RELEASE',
-  find: () => Promise<{ path: string; version: string }>,
-): Promise<void> {
+async function provide(name: Program): Promise<void> {
   try {
-    const { path, version } = await find();
+    const { path, version } = await PROGRAMS[name]();
     process.env[`HOLDFAST_${name}`] = path;
     process.stderr.write(`tests use ${name} ${version} (${path})\n`);
   } catch (error) {

@@ -12,7 +12,7 @@ import { type Rig, startRig } from '../front/rig.ts';
 import { binaryAnswers, Client, frameOf, jsonAnswers } from '../front/sockets.ts';
 import { Collector } from './collector.ts';
 
-const SOON = { timeout: 15_000, interval: 10 };
+const SOON = { interval: 10 };
 const TRACE = '0af7651916cd43dd8448eb211c80319c';
 const SAMPLED = { traceparent: `00-${TRACE}-b7ad6b7169203331-01`, 'x-request-id': 'mine-1' };
 

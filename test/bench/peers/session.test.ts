@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { CoresSampler } from '../../../bench/peers/cores.ts';
 import { PEERS } from '../../../bench/peers/list.ts';
@@ -53,15 +53,15 @@ test('a peer that can not be had, or fails, is noted, tried no more, and leaves 
 });
 
 test('what the processes below a server use counts as its own', async () => {
-  const busy = 'const until = Date.now() + 1500; while (Date.now() < until);';
-  const shell = spawn('sh', ['-c', `"${process.execPath}" -e '${busy}'; true`], { stdio: 'ignore' });
-  const ended = new Promise((resolve) => shell.once('exit', resolve));
+  const busy = 'while (process.cpuUsage().user < 500_000); console.log(); process.stdin.resume();';
+  const shell = spawn('sh', ['-c', `"${process.execPath}" -e '${busy}'; true`]);
   const sampler = new CoresSampler(new Map([['shell', shell.pid!]]));
   const from = performance.timeOrigin + performance.now();
-  await pause(1_100);
-  const cores = sampler.between(from, performance.timeOrigin + performance.now());
+  await once(shell.stdout, 'data');
+  const cores = () => sampler.between(from, performance.timeOrigin + performance.now())['shell'];
+  await expect.poll(cores).toBeGreaterThan(0);
+  expect(cores()).toBeLessThan(1.5);
   sampler.stop();
-  await ended;
-  expect(cores['shell']).toBeGreaterThan(0.2);
-  expect(cores['shell']).toBeLessThan(1.5);
+  shell.stdin.end();
+  await once(shell, 'exit');
 });

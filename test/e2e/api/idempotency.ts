@@ -48,7 +48,7 @@ export const repeats: Suite = (stage) => {
           const now = (await http.get(lock(form))).body;
           expect([form, now.held, now.revision >= revision + 2]).toEqual([form, false, true]);
         },
-        { timeout: 5_000, interval: 20 },
+        { interval: 20 },
       );
     }
     const lockToken = randomUUID();

@@ -81,11 +81,11 @@ export const mainJob: Suite = (stage) => {
   test('the same token again is the same claim; once it ended it is refused', async () => {
     const { http } = stage;
     const lockToken = randomUUID();
-    const first = await http.acquire('repeated', { lockToken, ttlMs: 5_000 });
+    const first = await http.acquire('repeated', { lockToken, ttlMs: 25_000 });
     await pause(300);
     const second = await http.acquire('repeated', { lockToken, ttlMs: 60_000 });
     expect([first.status, second.status]).toEqual([201, 200]);
-    expect(second.body).toMatchObject({ lockToken, fencingToken: first.body.fencingToken, ttlMs: 5_000 });
+    expect(second.body).toMatchObject({ lockToken, fencingToken: first.body.fencingToken, ttlMs: 25_000 });
     expect(second.body.expiresInMs).toBeLessThanOrEqual(first.body.expiresInMs - 250);
     expect((await http.release('repeated', lockToken)).status).toBe(204);
     expect(await http.acquire('repeated', { lockToken })).toMatchObject({
@@ -120,11 +120,11 @@ export const mainJob: Suite = (stage) => {
           const next = await http.acquire(name);
           if (next.status === 201) {
             expect(performance.now() - sentAt).toBeGreaterThanOrEqual(ttlMs);
-            expect(askedAt - answeredAt).toBeLessThan(ttlMs + 1_000);
             expect(next.body.fencingToken).toBeGreaterThan(taken.body.fencingToken);
             return;
           }
           expect(next).toMatchObject({ status: 409, body: { code: 'lock_held' } });
+          expect(askedAt - answeredAt).toBeLessThan(ttlMs + 100);
           await pause(15);
         }
       }),
@@ -135,12 +135,13 @@ export const mainJob: Suite = (stage) => {
 
   test('a renewal moves the end', async () => {
     const { http } = stage;
-    const { lockToken } = (await http.acquire('renewed', { ttlMs: 1_000 })).body;
-    for (let i = 0; i < 4; i++) {
-      await pause(500);
+    const { lockToken } = (await http.acquire('renewed', { ttlMs: 3_000 })).body;
+    for (let i = 0; i < 12; i++) {
+      await pause(300);
       expect((await http.renew('renewed', lockToken)).status).toBe(200);
     }
     expect((await http.acquire('renewed')).status).toBe(409);
+    expect((await http.renew('renewed', lockToken, { ttlMs: 1_000 })).status).toBe(200);
     await pause(1_300);
     expect((await http.renew('renewed', lockToken)).status).toBe(410);
     expect((await http.acquire('renewed', { lockToken })).status).toBe(410);

@@ -8,7 +8,7 @@ import { lockPath } from '../http.ts';
 import { JsonSocket } from '../sockets.ts';
 import type { Suite } from '../stores.ts';
 
-const SOON = { timeout: 5_000, interval: 10 };
+const SOON = { interval: 10 };
 
 function expectDelay(leftMs: unknown): void {
   expect(leftMs).toBeGreaterThan(30_000);
@@ -139,13 +139,15 @@ export const modes: Suite = (stage) => {
     const name = `delay/${stage.store}`;
     const released = (await http.acquire(name, { lockDelayMs: 60_000 })).body;
     await http.release(name, released.lockToken);
-    expect((await http.acquire(name, { ttlMs: 1_000, lockDelayMs: 1_500 })).status).toBe(201);
     const started = performance.now();
-    const next = await http.acquire(name, { waitMs: 20_000 });
-    const waited = performance.now() - started;
-    expect(next.status).toBe(201);
-    expect(waited).toBeGreaterThan(2_400);
-    expect(waited).toBeLessThan(3_500);
+    expect((await http.acquire(name, { ttlMs: 1_000, lockDelayMs: 1_500 })).status).toBe(201);
+    const { delayEndsInMs } = await vi.waitUntil(async () => {
+      const { body } = await http.get(name);
+      return !body.held && body;
+    }, SOON);
+    expect(delayEndsInMs ?? 0).toBeLessThanOrEqual(1_500);
+    expect((await http.acquire(name, { waitMs: 20_000 })).status).toBe(201);
+    expect(performance.now() - started).toBeGreaterThanOrEqual(2_500);
   });
 
   test('a lock delay is told as one, by refusals, by GET and to who watches', async () => {

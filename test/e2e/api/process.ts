@@ -40,7 +40,7 @@ export const process: Suite = (stage) => {
         expect(body).toMatch(/^holdfast_held [1-9]/m);
         expect(body).toMatch(/^holdfast_hold_seconds_count [1-9]/m);
       },
-      { timeout: 5_000, interval: 100 },
+      { interval: 100 },
     );
     const { body } = await http.call('GET', '/metrics');
     for (const name of [
@@ -78,7 +78,7 @@ export const process: Suite = (stage) => {
     expect(await asked).toMatchObject({ status: 503, code: 'overloaded', retryable: true });
     expect(await packed).toMatchObject([{ status: 503 }]);
     expect((await json.ask({ op: 'acquire', name: 'thawed/json' })).status).toBe(201);
-    await vi.waitFor(async () => expect((await http.acquire('thawed/http')).status).toBe(201), 5_000);
+    await vi.waitFor(async () => expect((await http.acquire('thawed/http')).status).toBe(201));
     for (const way of ['json', 'binary', 'http']) {
       expect((await http.get(`frozen/${way}`)).body).toMatchObject({ held: false });
     }

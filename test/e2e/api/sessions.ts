@@ -16,22 +16,25 @@ export const sessions: Suite = (stage) => {
 
   test('one keep-alive keeps locks in many slots, and the end releases all of them', async () => {
     const { http } = stage;
+    let sentAt = performance.now();
+    const leftAtLeast = () => 3_000 - 100 - (performance.now() - sentAt);
     const opened = await open(http, { ttlMs: 3_000, owner: 'worker' });
     expect(opened.status).toBe(201);
     const { sessionId, expiresInMs, ttlMs } = opened.body;
     expect(ttlMs).toBe(3_000);
-    expect(expiresInMs).toBeGreaterThan(2_000);
+    expect(expiresInMs).toBeGreaterThan(leftAtLeast());
     const all = names('kept', 60);
     const taken = await Promise.all(all.map((name) => http.acquire(name, { sessionId })));
     expect(new Set(taken.map(({ status }) => status))).toEqual(new Set([201]));
     expect(taken[0].body).toMatchObject({ sessionId, ttlMs: 3_000 });
     expect(taken[0].body.expiresInMs).toBeLessThanOrEqual(3_000);
-    for (let i = 0; i < 5; i++) {
-      await pause(900);
+    for (let i = 0; i < 12; i++) {
+      await pause(i === 0 ? 0 : 350);
+      sentAt = performance.now();
       const kept = await keepAlive(http, sessionId);
       expect(kept.status).toBe(200);
       expect(kept.body).toMatchObject({ sessionId, ttlMs: 3_000 });
-      expect(kept.body.expiresInMs).toBeGreaterThan(2_000);
+      expect(kept.body.expiresInMs).toBeGreaterThan(leftAtLeast());
     }
     for (const name of all.slice(0, 10)) expect((await http.get(name)).body.held).toBe(true);
     const renewed = await http.renew(all[0], taken[0].body.lockToken);
@@ -50,12 +53,12 @@ export const sessions: Suite = (stage) => {
   test('a session that is not kept alive ends with all its locks, and says so', async () => {
     const { http } = stage;
     const sessionId = randomUUID();
-    expect((await open(http, { ttlMs: 1_000, sessionId })).body.sessionId).toBe(sessionId);
     const socket = await JsonSocket.open(stage.server.wsUrl);
+    expect((await open(http, { ttlMs: 3_000, sessionId })).body.sessionId).toBe(sessionId);
     const all = names('lost', 5);
     const taken = await socket.askAll(all.map((name) => ({ op: 'acquire', name, sessionId })));
     expect(new Set(taken.map(({ status }) => status))).toEqual(new Set([201]));
-    const waits = await Promise.all(all.map((name) => http.acquire(name, { waitMs: 10_000 })));
+    const waits = await Promise.all(all.map((name) => http.acquire(name, { waitMs: 15_000 })));
     expect(new Set(waits.map(({ status }) => status))).toEqual(new Set([201]));
     for (const [i, name] of all.entries()) {
       const lost = await socket.event({ event: 'lost', name });

@@ -5,7 +5,7 @@ import { lockPath } from '../http.ts';
 import { JsonSocket } from '../sockets.ts';
 import type { Stage, Suite } from '../stores.ts';
 
-const SOON = { timeout: 5_000, interval: 10 };
+const SOON = { interval: 10 };
 
 async function queueLength(stage: Stage, name: string): Promise<number> {
   return (await stage.http.get(name)).body.queueLength as number;
@@ -55,11 +55,12 @@ export const waiting: Suite = (stage) => {
     await queued(stage, name, 1);
     const before = performance.now();
     await new Promise((resolve) => setTimeout(resolve, 700));
+    const releasedAt = performance.now();
     await http.release(name, lockToken);
     const { body } = await wait;
-    expect(body.waitedMs).toBeGreaterThanOrEqual(Math.floor(performance.now() - before) - 300);
+    expect(body.waitedMs).toBeGreaterThanOrEqual(Math.floor(releasedAt - before) - 10);
     expect(body.waitedMs).toBeGreaterThanOrEqual(690);
-    expect(body.expiresInMs).toBeGreaterThan(1_500);
+    expect(body.expiresInMs).toBeGreaterThan(2_000 - 50 - (performance.now() - releasedAt));
   });
 
   test('a wait that is over is 409 wait_timeout, with the holder, and leaves no place behind', async () => {

@@ -131,7 +131,7 @@ export const anyProcess = (several: Several): void => {
           expect(counts[0] + counts[1]).toBe(4096);
           for (const shard of body.shards) expect(shard.owners).toHaveLength(several.places.length);
         },
-        { timeout: 5_000, interval: 100 },
+        { interval: 100 },
       );
     }
   });

@@ -1,4 +1,4 @@
-/** Several real processes with a cluster key, on two etcd shards. */
+/** Several real processes with a cluster key and both front ends, on two etcd shards. */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { startTestShards, type EtcdCluster } from '../../servers/etcd.ts';
@@ -24,6 +24,7 @@ export class Several {
     await writeFile(key, '\ufeffa secret of the cluster, for tests\n');
     this.#processes = await Processes.start({
       count,
+      mixesFronts: true,
       etcd: this.#shards.map((shard) => shard.endpoints),
       folder: this.#folder.path,
       args: ['--cluster-key', key],

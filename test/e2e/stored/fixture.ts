@@ -1,5 +1,5 @@
 /**
- * Data as the released version leaves it when it is killed, kept small: the
+ * Data as a released version leaves it when it is killed, kept small: the
  * files of the embedded shards, and the keys of an etcd shard. Beside it stands
  * what that version last answered about its locks.
  *
@@ -16,14 +16,15 @@ import { eachEntry, type ShardStore } from '../../../src/shard/store.ts';
 import { TERM_PREFIX } from '../../../src/slots/records.ts';
 import { shardOn, type EtcdCluster } from '../../servers/etcd.ts';
 import { pause, startHoldfast, type HoldfastServer } from '../../servers/holdfast.ts';
-import { provideRelease, RELEASE } from '../../servers/release.ts';
+import { provideRelease } from '../../servers/release.ts';
 import { HttpClient } from '../http.ts';
 import { listed, writeFirst, writeLater } from './locks.ts';
 
-const FOLDER = join(import.meta.dirname, RELEASE);
 /** In which a process that took its slots over has written them as checkpoints. */
 const CHECKPOINTS_MS = 5_000;
 const KEYS_A_TXN = 100;
+
+const folderOf = (release: string): string => join(import.meta.dirname, release);
 
 /** Where the data goes: a folder, and in it the embedded shards if there is no etcd. */
 export interface Place {
@@ -32,19 +33,19 @@ export interface Place {
 }
 
 /** Puts the fixture there. Returns what `listed` said when it was made. */
-export async function restore(place: Place): Promise<unknown[]> {
+export async function restore(release: string, place: Place): Promise<unknown[]> {
   const kind = place.etcd === undefined ? 'embedded' : 'etcd';
-  const locks = join(FOLDER, `${kind}.json`);
+  const locks = join(folderOf(release), `${kind}.json`);
   if (!existsSync(locks)) {
-    await mkdir(FOLDER, { recursive: true });
-    await writeFile(locks, `${JSON.stringify(await make(place), null, 2)}\n`);
-  } else if (place.etcd === undefined) await restoreFiles(place.folder);
-  else await restoreKeys(place.etcd);
+    await mkdir(folderOf(release), { recursive: true });
+    await writeFile(locks, `${JSON.stringify(await make(release, place), null, 2)}\n`);
+  } else if (place.etcd === undefined) await restoreFiles(release, place.folder);
+  else await restoreKeys(release, place.etcd);
   return JSON.parse(await readFile(locks, 'utf8')) as unknown[];
 }
 
-async function make(place: Place): Promise<unknown[]> {
-  const { path: program } = await provideRelease();
+async function make(release: string, place: Place): Promise<unknown[]> {
+  const { path: program } = await provideRelease(release);
   const { folder, etcd } = place;
   const start = (): Promise<HoldfastServer> =>
     startHoldfast({ folder, program, ...(etcd && { etcd: [etcd.endpoints] }) });
@@ -57,40 +58,40 @@ async function make(place: Place): Promise<unknown[]> {
   await writeLater(http);
   const locks = await listed(http);
   await second.kill();
-  await (etcd === undefined ? saveFiles(folder) : saveKeys(etcd));
+  await (etcd === undefined ? saveFiles(release, folder) : saveKeys(release, etcd));
   return locks;
 }
 
 const SHARDS = ['s0', 's1'];
 
-async function saveFiles(folder: string): Promise<void> {
+async function saveFiles(release: string, folder: string): Promise<void> {
   for (const shard of SHARDS) {
     const data = await readFile(join(folder, 'data', shard, 'data.mdb'));
-    await writeFile(join(FOLDER, `${shard}.mdb.gz`), gzipSync(data, { level: 9 }));
+    await writeFile(join(folderOf(release), `${shard}.mdb.gz`), gzipSync(data, { level: 9 }));
   }
 }
 
-async function restoreFiles(folder: string): Promise<void> {
+async function restoreFiles(release: string, folder: string): Promise<void> {
   for (const shard of SHARDS) {
     await mkdir(join(folder, 'data', shard), { recursive: true });
-    const data = gunzipSync(await readFile(join(FOLDER, `${shard}.mdb.gz`)));
+    const data = gunzipSync(await readFile(join(folderOf(release), `${shard}.mdb.gz`)));
     await writeFile(join(folder, 'data', shard, 'data.mdb'), data);
   }
 }
 
 /** Without the terms: their leases end with the processes. */
-async function saveKeys(cluster: EtcdCluster): Promise<void> {
+async function saveKeys(release: string, cluster: EtcdCluster): Promise<void> {
   const lines: string[] = [];
   await withStore(cluster, (store) =>
     eachEntry(store, 'holdfast/', {}, ({ key, value }) => {
       if (!key.startsWith(TERM_PREFIX)) lines.push(`${key} ${Buffer.from(value).toString('base64')}\n`);
     }),
   );
-  await writeFile(join(FOLDER, 'etcd.txt.gz'), gzipSync(lines.join(''), { level: 9 }));
+  await writeFile(join(folderOf(release), 'etcd.txt.gz'), gzipSync(lines.join(''), { level: 9 }));
 }
 
-async function restoreKeys(cluster: EtcdCluster): Promise<void> {
-  const text = gunzipSync(await readFile(join(FOLDER, 'etcd.txt.gz'))).toString();
+async function restoreKeys(release: string, cluster: EtcdCluster): Promise<void> {
+  const text = gunzipSync(await readFile(join(folderOf(release), 'etcd.txt.gz'))).toString();
   const changes = text
     .trimEnd()
     .split('\n')

@@ -59,7 +59,7 @@ describe.skipIf(etcdMissing)('a start', () => {
             body: { ready: false, shards: [{ name: 's0', up: false, reason }] },
           });
         },
-        { timeout: 20_000, interval: 100 },
+        { interval: 100 },
       );
       expect((await http.call('GET', '/healthz')).status).toBe(200);
       const refused = await http.acquire('early');
@@ -91,7 +91,7 @@ test.each(['pretty', 'json'])(
         expect(child.exitCode, 'its exit code').toBeNull();
         expect(await http.call('GET', '/v1/locks/unread')).toMatchObject({ status: 200 });
       };
-      await vi.waitFor(isServing, { timeout: 20_000, interval: 100 });
+      await vi.waitFor(isServing, { interval: 100 });
       // It says that it listens a moment after its first answer.
       for (let i = 0; i < 10; i++) {
         await sleep(100);

@@ -1,6 +1,6 @@
 /**
  * Kills or stops one of two processes on the same shards. The other must soon
- * serve all slots. fencing.test.ts tests a process that only hangs.
+ * serve all slots. fencing.etcd.test.ts tests a process that only hangs.
  */
 import { randomBytes } from 'node:crypto';
 import { afterEach, beforeEach, expect, test } from 'vitest';
@@ -8,14 +8,17 @@ import { LIMITS } from '../../src/limits.ts';
 import { BinarySocket } from '../e2e/sockets.ts';
 import { HttpClient } from '../e2e/http.ts';
 import { Stage } from '../e2e/stores.ts';
+import { until } from '../patience.ts';
 import { pause, type HoldfastServer } from '../servers/holdfast.ts';
 import { checkClaims } from './checker.ts';
 import { Contenders } from './contenders.ts';
 import { etcdMissing } from '../servers/etcd-missing.ts';
 
-const TAKEOVER_MS = LIMITS.leaseTtlMs + 1_000;
-/** Margin for a busy machine. */
-const SLACK_MS = 500;
+/**
+ * No request times out, however slow the machine is. test/lane/takeover-time.test.ts checks
+ * on a virtual clock how long a takeover takes, and `npm run bench:faults` measures it.
+ */
+const PATIENT = { args: ['--request-timeout-ms', String(LIMITS.requestTimeoutMsMax)] };
 const NAMES = Array.from({ length: 64 }, (_, i) => `takeover/${i}`);
 
 let stage: Stage;
@@ -28,8 +31,8 @@ beforeEach(async () => {
 });
 
 async function startBoth(): Promise<void> {
-  first = await stage.start();
-  second = await stage.spawn();
+  first = await stage.start(PATIENT);
+  second = await stage.spawn(PATIENT);
   await second.listening();
 }
 afterEach(() => stage.close());
@@ -67,7 +70,7 @@ async function expectCurrent(
 }
 
 test.skipIf(etcdMissing)(
-  'after kill -9 the other serves within lease + 1 s, under load, and nothing acknowledged is lost',
+  'after kill -9 the other serves without a rejection, under load, and nothing acknowledged is lost',
   async () => {
     await startBoth();
     let serving = first;
@@ -83,16 +86,16 @@ test.skipIf(etcdMissing)(
     const held = await http.batch(
       Array.from({ length: 500 }, (_, i) => ({ op: 'acquire', name: `kept/${i}`, ttlMs: 120_000 })),
     );
-    await pause(1_500);
+    await until(() => contenders.held.length > NAMES.length);
     first.signal('SIGKILL');
     serving = second;
     const { tookMs, refused } = await timeToServe(second, 'killed');
-    await pause(1_000);
+    const claims = contenders.held.length;
+    await until(() => contenders.held.length > claims + NAMES.length);
     await contenders.stop();
     console.log(
       `take-over after kill -9: every slot served after ${tookMs.toFixed(0)} ms (lease ${LIMITS.leaseTtlMs} ms)`,
     );
-    expect(tookMs).toBeLessThan(TAKEOVER_MS + SLACK_MS);
     // A fail-over causes a delay but no errors, except for requests that were on their way to the killed
     // process.
     expect(refused).toBe(0);
@@ -132,7 +135,6 @@ test.skipIf(etcdMissing)(
     const { tookMs, refused, unknown } = await timeToServe(second, 'stopped');
     expect((await ended).code).toBe(0);
     console.log(`take-over after SIGTERM: every slot served after ${tookMs.toFixed(0)} ms`);
-    expect(tookMs).toBeLessThan(LIMITS.leaseTtlMs);
     expect([refused, unknown]).toEqual([0, 0]);
     const verified = await new HttpClient(second.url).verify('handed-over', { lockToken });
     expect(verified.body).toMatchObject({ current: true, fencingToken });
@@ -144,7 +146,7 @@ test.skipIf(etcdMissing)(
 test.skipIf(etcdMissing)('a process that stops leaves it to the other to close their link', async () => {
   first = await stage.start();
   second = await stage.start();
-  await expect.poll(() => second.output, { timeout: 10_000 }).toContain('connected to a peer');
+  await expect.poll(() => second.output).toContain('connected to a peer');
   const before = second.output.length;
   let isStopped = false;
   const ended = first.stop().finally(() => (isStopped = true));

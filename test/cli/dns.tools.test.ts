@@ -9,7 +9,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Child } from '../../src/cli/children.ts';
 import { freePorts } from '../../src/cli/etcd-server.ts';
 import { dig, provideDns, startGdnsd, stopGdnsd, type DnsPrograms } from '../servers/gdnsd.ts';
-import { pause, ROOT, temporaryFolder } from '../servers/holdfast.ts';
+import { ROOT, temporaryFolder } from '../servers/holdfast.ts';
 import { providePython } from '../servers/python.ts';
 import { holdfast } from './command.ts';
 
@@ -71,11 +71,9 @@ test('known networks get the nearest region, all others one by its share', async
 test('a lost region leaves the answers, and one server is enough', async () => {
   regions[2].close();
   regions[2].closeAllConnections();
-  const lostAt = performance.now();
-  while ((await dig(programs, ports[1], NAME, [NETWORKS[2]]))[0] === ADDRESSES[2]) {
-    expect(performance.now() - lostAt).toBeLessThan(10_000);
-    await pause(100);
-  }
+  await expect
+    .poll(async () => (await dig(programs, ports[1], NAME, [NETWORKS[2]]))[0])
+    .not.toBe(ADDRESSES[2]);
   await stopGdnsd(servers[0]);
   const resolver = new Resolver({ timeout: 500 });
   resolver.setServers(ports.map((port) => `127.0.0.1:${port}`));

@@ -9,7 +9,7 @@ import { etcdMissing } from '../servers/etcd-missing.ts';
 import { ROOT, temporaryFolder } from '../servers/holdfast.ts';
 
 const GATE = join(ROOT, 'build', 'bench', 'slo', 'main.js');
-const QUICK = 'quick: { rate: 2000, seconds: 1, warmupSeconds: 0.2, sockets: 4, names: 1024, clients: 64 }';
+const QUICK = 'quick: { rate: 2000, seconds: 1, warmupSeconds: 0.2, sockets: 4, names: 4096, clients: 64 }';
 /** No server answers in a microsecond. */
 const IMPOSSIBLE = `
 seconds: 1
@@ -22,7 +22,7 @@ profiles:
     workload: waiters
     rate: 1000
     clients: 256
-    targets: { p50Ms: 0.001, handOffP50Ms: 1000, errorRate: 0 }
+    targets: { p50Ms: 0.001, handOffP50Ms: 60000, errorRate: 0 }
 `;
 
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;

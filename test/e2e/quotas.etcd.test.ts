@@ -12,7 +12,7 @@ import { Stage } from './stores.ts';
 
 const START_MS = 90_000;
 /** Longer than others need to hear of a claim, on a busy machine. */
-const TOLD = { timeout: 20_000, interval: 100 };
+const TOLD = { interval: 100 };
 
 const made = { small: makeKey(), other: makeKey(), tenant: makeKey(), second: makeKey(), admin: makeKey() };
 type Who = keyof typeof made;

@@ -4,12 +4,12 @@
  */
 import { randomUUID } from 'node:crypto';
 import { expect, test, vi } from 'vitest';
-import { JsonSocket } from './sockets.ts';
-import { onEachStore } from './stores.ts';
+import { JsonSocket } from '../sockets.ts';
+import type { Suite } from '../stores.ts';
 
-const SOON = { timeout: 5_000, interval: 10 };
+const SOON = { interval: 10 };
 
-onEachStore('waiters over a restart', (stage) => {
+export const waitersOverRestart: Suite = (stage) => {
   test('keep their order after a kill -9 when they come back, whoever comes back first', async () => {
     const name = `restart/${stage.store}`;
     const holder = (await stage.http.acquire(name, { ttlMs: 60_000 })).body;
@@ -42,4 +42,4 @@ onEachStore('waiters over a restart', (stage) => {
     expect(order).toEqual([0, 1, 2]);
     after.close();
   }, 60_000);
-});
+};

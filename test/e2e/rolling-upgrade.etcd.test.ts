@@ -1,4 +1,4 @@
-/** Tests processes of the released and the current version on the same shard, as in a rolling upgrade. */
+/** Tests processes of a released and the current version on the same shard, as in a rolling upgrade. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { openEtcdStore } from '../../src/shard/etcd/store.ts';
 import { eachEntry } from '../../src/shard/store.ts';
@@ -10,7 +10,7 @@ import { etcdMissing } from '../servers/etcd-missing.ts';
 import { temporaryFolder } from '../servers/holdfast.ts';
 import { Owners } from '../servers/owners.ts';
 import { Processes, type Place } from '../servers/processes.ts';
-import { provideRelease, RELEASE } from '../servers/release.ts';
+import { provideRelease, RELEASES } from '../servers/release.ts';
 import { releaseMissing } from '../servers/release-missing.ts';
 import { HttpClient } from './http.ts';
 
@@ -23,7 +23,9 @@ interface Held {
 /** Enough locks that each process owns some of them. */
 const LOCKS = 24;
 
-describe.skipIf(etcdMissing || releaseMissing)(`a rolling upgrade from ${RELEASE}`, () => {
+describe.skipIf(etcdMissing || releaseMissing).each(RELEASES)('a rolling upgrade from %s', (release) => {
+  /** The first release knows no formats, slot moves, audit trail or TTL records. */
+  const isFirst = release === RELEASES[0];
   let folder: Awaited<ReturnType<typeof temporaryFolder>>;
   let etcd: EtcdCluster;
   let processes: Processes;
@@ -31,14 +33,14 @@ describe.skipIf(etcdMissing || releaseMissing)(`a rolling upgrade from ${RELEASE
   beforeAll(async () => {
     folder = await temporaryFolder();
     etcd = await startTestEtcd();
-    const { path: program } = await provideRelease();
+    const { path: program } = await provideRelease(release);
     processes = await Processes.start({
       count: 2,
       etcd: [etcd.endpoints],
       folder: folder.path,
       program,
       args: ['--workers', '1'],
-      // The released version doesn't know this setting, and has to read what the new one writes with it.
+      // The first release doesn't know this setting, and has to read what the new one writes with it.
       env: { HOLDFAST_AUDIT: 'audit' },
     });
   }, PROVISION_MS);
@@ -103,7 +105,7 @@ describe.skipIf(etcdMissing || releaseMissing)(`a rolling upgrade from ${RELEASE
     await expectAllHeld(processes.places);
     const living = await terms();
     expect(living.get(first.address)!.formats).toEqual(READABLE_FORMATS);
-    expect(living.get(second.address)!.formats).toBeUndefined();
+    expect(living.get(second.address)!.formats === undefined).toBe(isFirst);
   });
 
   it('lets a client wait at one version for what is released at the other', async () => {
@@ -120,14 +122,15 @@ describe.skipIf(etcdMissing || releaseMissing)(`a rolling upgrade from ${RELEASE
     }
   });
 
-  it('changes no shards while the old version lives, which would not find a slot that moved', async () => {
-    const [first, second] = processes.places;
-    const { status, body } = await at(first).call('POST', '/v1/shards/apply', {
-      body: { shards: [shardOn(etcd)] },
+  if (isFirst)
+    it('changes no shards while the old version lives, which would not find a slot that moved', async () => {
+      const [first, second] = processes.places;
+      const { status, body } = await at(first).call('POST', '/v1/shards/apply', {
+        body: { shards: [shardOn(etcd)] },
+      });
+      expect([status, body.code]).toEqual([409, 'shards_refused']);
+      expect(body.detail).toContain(`process ${second.address} has version`);
     });
-    expect([status, body.code]).toEqual([409, 'shards_refused']);
-    expect(body.detail).toContain(`process ${second.address} has version`);
-  });
 
   it('can be taken back: the old version reads what the new one wrote until it was killed', async () => {
     const [first, second] = processes.places;
@@ -145,33 +148,35 @@ describe.skipIf(etcdMissing || releaseMissing)(`a rolling upgrade from ${RELEASE
       expect((await at(second).release(name, lockToken)).status).toBe(204);
   });
 
-  it('leaves an audit trail that says where the old version wrote no events', async () => {
-    const [first] = processes.places;
-    const begins = new Set<string>();
-    for (const { name, fencingToken } of held) {
-      const { body } = await at(first).call('GET', `/v1/locks/${name}/history`);
-      const events = body.events as { event: string; number: number; lock?: string }[];
-      expect(events.find(({ lock }) => lock === name)!.event).toBe('released');
-      const granted = events.find(({ number }) => number === fencingToken);
-      const gap = events.find(({ event, number }) => event === 'gap' && number >= fencingToken);
-      begins.add(granted?.event ?? gap!.event);
-    }
-    expect(begins).toEqual(new Set(['granted', 'gap']));
-  });
+  if (isFirst)
+    it('leaves an audit trail that says where the old version wrote no events', async () => {
+      const [first] = processes.places;
+      const begins = new Set<string>();
+      for (const { name, fencingToken } of held) {
+        const { body } = await at(first).call('GET', `/v1/locks/${name}/history`);
+        const events = body.events as { event: string; number: number; lock?: string }[];
+        expect(events.find(({ lock }) => lock === name)!.event).toBe('released');
+        const granted = events.find(({ number }) => number === fencingToken);
+        const gap = events.find(({ event, number }) => event === 'gap' && number >= fencingToken);
+        begins.add(granted?.event ?? gap!.event);
+      }
+      expect(begins).toEqual(new Set(['granted', 'gap']));
+    });
 
-  it('forgets that all TTLs were noted when the old version comes back', async () => {
-    const [first] = processes.places;
-    const store = openEtcdStore(shardOn(etcd));
-    try {
-      expect((await readNote(store)).note.keptMs).toBe(0);
-      await changeNote(store, (note) => ({ ...note, keptMs: keptMsMax() }));
-      await first.stop();
-      first.program = (await provideRelease()).path;
-      await first.start();
-      await processes.settled();
-      expect((await readNote(store)).note.keptMs).toBe(0);
-    } finally {
-      await store.close();
-    }
-  });
+  if (isFirst)
+    it('forgets that all TTLs were noted when the old version comes back', async () => {
+      const [first] = processes.places;
+      const store = openEtcdStore(shardOn(etcd));
+      try {
+        expect((await readNote(store)).note.keptMs).toBe(0);
+        await changeNote(store, (note) => ({ ...note, keptMs: keptMsMax() }));
+        await first.stop();
+        first.program = (await provideRelease(release)).path;
+        await first.start();
+        await processes.settled();
+        expect((await readNote(store)).note.keptMs).toBe(0);
+      } finally {
+        await store.close();
+      }
+    });
 });

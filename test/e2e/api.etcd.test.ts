@@ -1,0 +1,3 @@
+import { describeService } from './api/service.ts';
+
+describeService('etcd');

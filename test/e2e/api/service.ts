@@ -1,0 +1,46 @@
+/**
+ * What the service promises its clients, on one server with default settings.
+ * A start of a server takes longer than most of these suites, so they share it: each has names of
+ * its own, and those that restart the server come last.
+ */
+import { describe } from 'vitest';
+import { atomicBatches } from './atomic.ts';
+import { errors } from './errors.ts';
+import { events } from './events.ts';
+import { repeats } from './idempotency.ts';
+import { listAndBatch } from './list-and-batch.ts';
+import { mainJob } from './main-job.ts';
+import { modes } from './modes.ts';
+import { process } from './process.ts';
+import { restarts } from './restarts.ts';
+import { sessions } from './sessions.ts';
+import { waiting } from './waiting.ts';
+import { webSockets } from './websocket.ts';
+import { expiry } from './expiry.ts';
+import { waitersOverRestart } from './restart-waiters.ts';
+import { onStore, type StoreName, type Suite } from '../stores.ts';
+
+/** Tests that mostly wait for TTLs, and measure no short times, run side by side. */
+const TOGETHER = { concurrent: true };
+
+export function describeService(store: StoreName): void {
+  onStore('the service', store, sharedServer);
+  onStore('waiters over a restart', store, waitersOverRestart);
+}
+
+const sharedServer: Suite = (stage) => {
+  // Comes before the others take so many locks that a lane counts only some of them.
+  describe('listing and batches', () => listAndBatch(stage));
+  describe('a lock over HTTP', TOGETHER, () => mainJob(stage));
+  describe('modes', TOGETHER, () => modes(stage));
+  describe('waiting for a lock', TOGETHER, () => waiting(stage));
+  describe('expiry', TOGETHER, () => expiry(stage));
+  describe('events', () => events(stage));
+  describe('repeats', () => repeats(stage));
+  describe('sessions', () => sessions(stage));
+  describe('atomic batches', () => atomicBatches(stage));
+  describe('WebSockets', () => webSockets(stage));
+  describe('errors', () => errors(stage));
+  describe('the process', () => process(stage));
+  describe('restarts', () => restarts(stage));
+};

@@ -1,0 +1,24 @@
+/** Runs the API suites, both the server and its clients, on each supported version of Node. */
+import { execFile } from 'node:child_process';
+import { join } from 'node:path';
+import { test } from 'vitest';
+import { ROOT } from '../servers/holdfast.ts';
+import { provideNode } from '../servers/node.ts';
+
+const VITEST = [join(ROOT, 'node_modules/vitest/vitest.mjs'), 'run', '--maxWorkers=1'];
+
+test.concurrent.for([22, 24, 26])('the API suites pass on Node %i', async (major, { expect, skip }) => {
+  const node = await provideNode(major).catch((error: Error) => {
+    if (process.env['CI'] === 'true') throw error;
+    return skip(error.message);
+  });
+  const own = Object.entries(process.env).filter(([name]) => !name.startsWith('VITEST'));
+  const options = { cwd: ROOT, env: { ...Object.fromEntries(own), NO_COLOR: '1' }, maxBuffer: Infinity };
+  const { error, output } = await new Promise<{ error: Error | null; output: string }>((resolve) => {
+    execFile(node, [...VITEST, '--project', 'node-front'], options, (error, stdout, stderr) =>
+      resolve({ error, output: stdout + stderr }),
+    );
+  });
+  expect(error === null, output).toBe(true);
+  expect(output).toMatch(/Tests +\d{3,} passed \(/);
+});

@@ -1,0 +1,19 @@
+/**
+ * How long tests wait for a condition. A passing test never waits that long, so the limit is
+ * generous enough for a slow and busy machine. vitest.config.ts loads this file before each test file.
+ */
+import { vi } from 'vitest';
+
+const PATIENCE_MS = 30_000;
+
+/** Resolves as soon as `done` returns true. */
+export async function until(done: () => boolean): Promise<void> {
+  await vi.waitUntil(done, { interval: 2 });
+}
+
+// Vitest has no setting for the time limit of these two, and its default is one second.
+for (const name of ['waitFor', 'waitUntil'] as const) {
+  const wait = vi[name];
+  vi[name] = ((check: () => never, options = {}) =>
+    wait(check, typeof options === 'number' ? options : { timeout: PATIENCE_MS, ...options })) as never;
+}
