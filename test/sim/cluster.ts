@@ -51,6 +51,8 @@ const STAYS_MS = 4_000;
 
 export interface ClusterOptions {
   readonly shards: number;
+  /** etcd if not set. */
+  readonly engine?: ModelStore['engine'] | undefined;
   readonly machines: number;
   /** Number of machines with a process from the start. The others join later. */
   readonly machinesAtFirst: number;
@@ -138,7 +140,9 @@ export class Cluster {
     this.network = new PeerNetwork(scheduler, random.fork('peers'));
     this.network.faults = options.peerFaults;
     for (let shard = 0; shard < options.shards; shard++) {
-      this.stores.push(new ModelStore(scheduler, random.fork(`s${shard}`), `s${shard}`));
+      const store = new ModelStore(scheduler, random.fork(`s${shard}`), `s${shard}`);
+      store.engine = options.engine ?? 'etcd';
+      this.stores.push(store);
     }
     this.#wishes = { shards: this.stores.map(({ name }) => ({ name, weight: 1 })), movesPerSecond: 0 };
   }
@@ -284,6 +288,7 @@ export class Cluster {
     for (const store of this.stores) {
       store.down = false;
       store.full = false;
+      store.slowWrites = 0;
     }
     this.setStoreFaults({ ...CALM });
     this.clientNetwork = CALM_CLIENTS;

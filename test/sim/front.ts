@@ -181,6 +181,11 @@ export class Front implements ConnectionHost {
     return this.#routing.ownedCount;
   }
 
+  /** Whether this front knows no owner for some slot. */
+  get lacksOwner(): boolean {
+    return this.#routing.lacksOwner();
+  }
+
   /** Ops of clients without an answer so far. */
   get unanswered(): readonly string[] {
     return this.#clients.flatMap((client) => client.unanswered);

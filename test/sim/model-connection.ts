@@ -71,7 +71,6 @@ export interface Host {
 
 export class ModelConnection implements ShardStore {
   readonly name: string;
-  readonly engine = 'etcd';
   faults: NetworkFaults;
   /** Cut off from the store: nothing arrives in either direction. */
   partitioned = false;
@@ -113,6 +112,10 @@ export class ModelConnection implements ShardStore {
     this.#client = client;
     this.#host = host;
     this.faults = faults;
+  }
+
+  get engine(): ShardStore['engine'] {
+    return this.#store.engine;
   }
 
   /** Ends the partition. Requests that the network still holds arrive now. */
@@ -183,7 +186,9 @@ export class ModelConnection implements ShardStore {
       ),
       orElseGet: [...(txn.orElseGet ?? [])],
     };
-    return this.#call('txn', LIMITS.callTimeoutMs, () => this.#store.txn(sent, this.#client));
+    const apply = () => this.#store.txn(sent, this.#client);
+    if (sent.changes.length === 0) return this.#call('txn', LIMITS.callTimeoutMs, apply);
+    return this.#write('txn', LIMITS.callTimeoutMs, apply);
   }
 
   commit(commit: Commit): Promise<CommitResult> {
@@ -199,7 +204,7 @@ export class ModelConnection implements ShardStore {
         ...commit.changes,
       ] as Txn['changes'],
     };
-    const reply = this.#call(`commit ${journalKey}`, LIMITS.commitTimeoutMs, () => {
+    const reply = this.#write(`commit ${journalKey}`, LIMITS.commitTimeoutMs, () => {
       const result = this.#store.txn(sent, this.#client);
       if (result.succeeded) this.committed?.(termKey);
       return result;
@@ -218,6 +223,7 @@ export class ModelConnection implements ShardStore {
   }
 
   grantLease(ttlMs: number): Promise<string> {
+    if (this.engine === 'embedded') return Promise.resolve('');
     return this.#call('grantLease', LIMITS.callTimeoutMs, () => this.#store.grant(ttlMs));
   }
 
@@ -294,6 +300,25 @@ export class ModelConnection implements ShardStore {
 
   #cut(): boolean {
     return this.partitioned || this.#store.down;
+  }
+
+  /** A slow write is applied before or after its time-out, and its reply never comes in time. */
+  #write<T>(what: string, timeoutMs: number, apply: () => T): Promise<T> {
+    const { slowWrites } = this.#store;
+    if (slowWrites === 0 || this.#closed || !this.#random.chance(slowWrites))
+      return this.#call(what, timeoutMs, apply);
+    const label = `${this.#client}>${this.name} slow ${what}`;
+    const afterMs = this.#random.chance(0.5) ? 0 : this.#random.between(0, 1.5 * timeoutMs);
+    this.#scheduler.after(afterMs, `${label} applied`, () => {
+      try {
+        if (!this.#cut()) apply();
+      } catch (error) {
+        if (!(error instanceof ShardError)) throw error;
+      }
+    });
+    return new Promise((_, reject) => {
+      this.#host.clock.after(timeoutMs, () => reject(new ShardError('unknown', `${label}: timed out`)));
+    });
   }
 
   #call<T>(what: string, timeoutMs: number, apply: () => T): Promise<T> {

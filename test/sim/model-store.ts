@@ -11,6 +11,7 @@ import {
   type KeyValue,
   type Page,
   type ShardStatus,
+  type ShardStore,
   type Txn,
   type TxnResult,
   type WatchEvent,
@@ -65,6 +66,10 @@ export class ModelStore {
   full = false;
   /** The store can't be reached, and leases do not expire, as in an etcd without a leader. */
   down = false;
+  /** Share of the writes that are committed although their calls time out, as with a slow disk. */
+  slowWrites = 0;
+  /** An embedded store has no leases. */
+  engine: ShardStore['engine'] = 'etcd';
   /** Called after every applied write. */
   readonly watchers = new Set<(events: readonly WatchEvent[], revision: number) => void>();
 

@@ -22,6 +22,14 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 20,
   },
   {
+    name: 'a term whose first write timed out stays in an embedded shard',
+    file: 'src/lane/ownership/abandoned-terms.ts',
+    find: ' || (lane === holder.lane && id !== holder.term)',
+    replace: '',
+    profile: 'slowEmbedded',
+    seeds: 20,
+  },
+  {
     name: 'a checkpoint that was read ahead is used although the record names another',
     file: 'src/lane/ownership/read-ahead.ts',
     find: 'return a?.term === b?.term && a?.seq === b?.seq;',

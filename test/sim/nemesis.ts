@@ -139,6 +139,8 @@ export class Nemesis {
       case 'full':
         store.full = true;
         return this.#later(100, 5_000, `${store.name} has room`, () => void (store.full = false));
+      case 'slowDisk':
+        return this.#slowDisk(machine, store);
       case 'storm':
         this.#cluster.setStoreFaults(STORM);
         return this.#later(300, 4_000, 'storm over', () => this.#cluster.setStoreFaults(this.#profile.store));
@@ -194,6 +196,15 @@ export class Nemesis {
     const weights = this.#cluster.stores.map(() => this.#random.pick<number>([0, 1, 1, 3]));
     if (!weights.some((weight) => weight > 0)) weights[this.#random.below(weights.length)] = 1;
     this.#cluster.reweigh(weights, this.#random.pick([10, 50, 1_000]));
+  }
+
+  /** Often a process starts meanwhile, so that the writes which begin terms and claim slots are slow, too. */
+  #slowDisk(machine: number, store: ModelStore): void {
+    store.slowWrites = this.#random.pick([0.1, 0.5, 1]);
+    this.#later(100, 4_000, `${store.name} is fast`, () => void (store.slowWrites = 0));
+    if (this.#random.chance(0.5)) return;
+    this.#cluster.kill(machine);
+    this.#cluster.start(machine);
   }
 
   #lose(store: ModelStore): void {

@@ -1,6 +1,6 @@
 /**
  * Checks the slots when nothing has changed for long enough: each must be with its
- * planned owner, and no hand-over may be unfinished.
+ * planned owner and be served, and no hand-over may be unfinished.
  */
 import { Buffer } from 'node:buffer';
 import { candidates, laneNames, Placement } from '../../src/slots/placement.ts';
@@ -16,6 +16,7 @@ interface SlotText {
 /** Reports every slot that is not with its planned owner, and everything that is unfinished. */
 export function checkAtRest(cluster: Cluster): void {
   for (const store of cluster.stores) checkPlaces(store, cluster);
+  checkServed(cluster);
   // A client may have just sent a request.
   if (cluster.processes.some(({ front }) => front.unanswered.length > 0)) return;
   for (const { id, front } of cluster.processes) {
@@ -25,6 +26,17 @@ export function checkAtRest(cluster: Cluster): void {
       cluster.violate('answered', `${id}: ${front.waits.size} waits stand and nobody waits`);
     if (front.underWay !== 0) cluster.violate('answered', `${id}: ${front.underWay} forwards are under way`);
   }
+}
+
+/** A record that names an owner is not enough: a lane must serve the slot, and every front must know it. */
+function checkServed(cluster: Cluster): void {
+  const shards = cluster.processes.flatMap(({ lanes }) => lanes.flatMap(({ lane }) => lane.shards));
+  for (let slot = 0; slot < cluster.options.slots; slot++) {
+    const { length } = shards.filter(({ ownedSlots }) => ownedSlots.has(slot));
+    if (length !== 1) cluster.violate('liveness', `slot ${slot} is served by ${length} lanes`);
+  }
+  for (const { id, front } of cluster.processes)
+    if (front.lacksOwner) cluster.violate('liveness', `${id} knows no owner for some slots`);
 }
 
 function checkPlaces(store: ModelStore, cluster: Cluster): void {

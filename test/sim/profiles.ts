@@ -29,6 +29,8 @@ export interface Faults {
   readonly outage?: number;
   readonly full?: number;
   readonly storm?: number;
+  /** Writes to a store time out, but are committed. */
+  readonly slowDisk?: number;
   /** Nothing passes between two processes, in one direction or both. */
   readonly cutPeers?: number;
   /** Nothing passes between a region and all others. Its process reaches only the stores of places that are there alone. */
@@ -61,6 +63,8 @@ export interface Profile {
   readonly prompt?: boolean;
   /** Number of machines with a process from the start. */
   readonly machinesAtFirst?: number;
+  /** The stores have no leases, and there is only one machine. */
+  readonly embedded?: boolean;
   /** Number of stores, 2 if not set. */
   readonly stores?: number;
   /** By store: its place. Each machine is a region of its own, r0, r1, …. */
@@ -320,6 +324,23 @@ export const PROFILES = {
     clients: CALM_CLIENTS,
     peers: FLAKY_PEERS,
     silentAfterMs: 100,
+  },
+  /** Writes to etcd time out, but are committed. */
+  slowEtcd: {
+    faults: { slowDisk: 6, kill: 1, stop: 1, endLease: 1, reweigh: 1 },
+    everyMs: 2_000,
+    store: CALM,
+    clients: CALM_CLIENTS,
+    peers: CALM_PEERS,
+  },
+  /** The same on embedded shards, where no lease ends a term. */
+  slowEmbedded: {
+    faults: { slowDisk: 6, kill: 1, stop: 1, full: 1, pauseLane: 1, reweigh: 1 },
+    everyMs: 2_000,
+    store: CALM,
+    clients: CALM_CLIENTS,
+    peers: CALM_PEERS,
+    embedded: true,
   },
   everything: {
     faults: {

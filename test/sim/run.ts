@@ -160,17 +160,19 @@ export async function run(seed: number, profileName?: ProfileName): Promise<RunR
   const profile: Profile = PROFILES[name];
   const { jumpClock, stopClock } = profile.faults;
   drawLimits(random.fork('limits'), profile);
+  const machines = profile.embedded ? 1 : MACHINES;
   const scheduler = new Scheduler(random.fork('scheduler'));
   const cluster = new Cluster(scheduler, random.fork('cluster'), {
     shards: profile.stores ?? SHARDS,
-    machines: MACHINES,
+    engine: profile.embedded ? 'embedded' : 'etcd',
+    machines,
     lanes: 1 + random.fork('lanes').below(2),
     slots: SLOTS,
     requestTimeoutMs: profile.requestTimeoutMs ?? LIMITS.requestTimeoutMsDefault,
     storeFaults: profile.store,
     clientNetwork: profile.clients,
     peerFaults: profile.peers,
-    machinesAtFirst: profile.machinesAtFirst ?? MACHINES,
+    machinesAtFirst: profile.machinesAtFirst ?? machines,
     slowHop: profile.slowHop ?? SLOW_HOP,
     honestClocks: jumpClock === undefined && stopClock === undefined,
     places: profile.places && new Map(Object.entries(profile.places)),
@@ -274,7 +276,7 @@ async function live(
   scheduler.note('ALL HEALED');
   cluster.heal();
   widenLimits();
-  for (let machine = 0; machine < MACHINES; machine++) {
+  for (let machine = 0; machine < cluster.options.machines; machine++) {
     if (cluster.machines[machine]?.state === 'stopping') cluster.kill(machine);
     if (cluster.machines[machine] === undefined) cluster.start(machine);
   }
@@ -365,7 +367,7 @@ async function readAllBack(cluster: Cluster, random: Random, history: History): 
     });
   }
   await go(cluster, scheduler.now + SERVED_MS);
-  for (let machine = 0; machine < MACHINES; machine++) cluster.kill(machine);
+  for (let machine = 0; machine < cluster.options.machines; machine++) cluster.kill(machine);
   cluster.start(0);
   await go(cluster, scheduler.now + SETTLE_MS);
   let answered = 0;

@@ -13,7 +13,7 @@ import { PROFILE_NAMES, run, type RunResult } from './run.ts';
 import type { ProfileName } from './profiles.ts';
 
 /** Three seeds for each profile. They take about a minute on one slow core. */
-const SEEDS_DEFAULT = 57;
+const SEEDS_DEFAULT = 63;
 const TAIL_LINES = 80;
 
 const one = env.HOLDFAST_SIM_SEED === undefined ? undefined : Number(env.HOLDFAST_SIM_SEED);
@@ -94,6 +94,8 @@ describe('simulation', () => {
         'jumps',
         'links',
         'waits',
+        'slowEtcd',
+        'slowEmbedded',
       ]),
     );
   });

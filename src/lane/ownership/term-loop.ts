@@ -27,6 +27,7 @@ import { OlderCopyDetector, ShardHalted } from '../upkeep/older-copy.ts';
 import type { ShardPositions } from '../upkeep/shard-positions.ts';
 import type { StorageSpace } from '../upkeep/storage-space.ts';
 import { TtlKeeper, type TtlKeeperHost } from '../upkeep/ttl-keeper.ts';
+import { endAbandonedTerms } from './abandoned-terms.ts';
 import { type FinisherHost, MoveFinisher } from './move-finisher.ts';
 import type { OwnedSlot } from './owned-slot.ts';
 import type { OwnerMapPublisher } from './owner-map-publisher.ts';
@@ -266,6 +267,8 @@ export class TermLoop {
     if (this.lastTerm !== undefined) this.olderCopy.recordOwnTerm(this.lastTerm);
     this.lastTerm = undefined;
     await this.olderCopy.checkBeforeTerm();
+    // Before the next attempt, so that a disk that stays slow doesn't collect terms.
+    if (this.store.engine === 'embedded') await this.endAbandoned((await readTerms(this.store)).living);
     const identity = { process: this.host.process, lane: this.host.lane, id: this.host.randomHex(8) };
     const term = await Term.begin(this.store, this.clock, this.shard.observer, this.host.keeper, identity);
     this.begunAt = this.clock.now();
@@ -302,6 +305,9 @@ export class TermLoop {
       this.shard.loseTerm();
       return;
     }
+    // A write that timed out may be committed after the next term has begun.
+    if (this.store.engine === 'embedded' && (await this.endAbandoned(living, term))) return this.wake();
+    if (this.shard.currentTerm !== term || this.stopped) return;
     this.shard.publisher?.publishTerms(living);
     if (this.shard.publisher !== undefined)
       void this.olderCopy.remember(committed, oldestOf(living) === term.id);
@@ -316,6 +322,14 @@ export class TermLoop {
       void this.leaderPlace.check(owners, now);
     }
     void this.finishMoves(term);
+  }
+
+  /** Returns true if some of the `living` terms were abandoned, and are gone now. */
+  private async endAbandoned(living: ReadonlyMap<string, TermRecord>, own?: Term): Promise<boolean> {
+    const holder = { process: this.host.process.id, lane: this.host.lane, term: own?.id };
+    const terms = await endAbandonedTerms(this.store, living, holder);
+    if (terms.length > 0) this.shard.report.log('info', 'abandoned terms ended', undefined, { terms });
+    return terms.length > 0;
   }
 
   private plan(term: Term, now: number): void {

@@ -98,7 +98,11 @@ export class Term {
     this.revision = revision;
   }
 
-  /** Begins a new term. If the reply is lost, the key that may be left ends with its lease. @throws ShardError */
+  /**
+   * Begins a new term. If the reply is lost, a key may be left. It ends with its lease, or in an
+   * embedded shard by abandoned-terms.ts.
+   * @throws ShardError
+   */
   static async begin(
     store: ShardStore,
     clock: Clock,
