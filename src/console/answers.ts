@@ -95,6 +95,8 @@ export interface Cluster {
   readonly processes: readonly Process[];
   readonly slots: number;
   readonly shards: readonly Shard[];
+  /** Slots that have had no owner for longer than a failover takes. Older versions don't send it. */
+  readonly unowned?: readonly { readonly slots: number; readonly forMs: number; readonly detail: string }[];
 }
 
 export interface Key {

@@ -1,7 +1,7 @@
 /** Says in words what is wrong with the cluster, the worst first. */
 import type { Cluster, Process, Shard } from './answers.ts';
 import type { Rates } from './rates.ts';
-import { count, counted } from './words.ts';
+import { count, counted, duration } from './words.ts';
 
 export interface Problem {
   readonly isBad: boolean;
@@ -29,7 +29,11 @@ function ofShard({ name, state, detail }: Shard): Problem[] {
   return state === 'unknown' ? [note(`Shard ${name} has not answered yet.`)] : [];
 }
 
-function ofSlots({ slots, shards }: Cluster): Problem[] {
+function ofSlots({ slots, shards, unowned = [] }: Cluster): Problem[] {
+  if (unowned.length > 0)
+    return unowned.map(({ slots: some, forMs, detail }) =>
+      bad(`No owner for ${duration(forMs)}: requests for ${counted(some, 'slot')} fail. Cause: ${detail}.`),
+    );
   const missing = slots - shards.reduce((sum, shard) => sum + shard.slots, 0);
   if (missing <= 0) return [];
   return [

@@ -58,6 +58,7 @@ export class ClusterView {
     const states = this.states.get(state.shard) ?? new Array<LaneShardState | undefined>(this.lanes);
     this.states.set(state.shard, states);
     states[lane] = state;
+    if (!state.up) this.routing.unowned.shardFailed(state, this.clock.now());
     this.routing.shardDown(state.shard, this.stateOf(state.shard) === 'down');
     const outage = states.find((one) => one?.up === false);
     if (outage === undefined) this.outages.back(state.shard);
@@ -90,11 +91,15 @@ export class ClusterView {
     return this.wasReady ? undefined : startingDetail(this.names, this.outages);
   }
 
-  /** After the start, one shard that answers is enough to be ready. */
+  /**
+   * After the start, one shard that answers and one slot with an owner are enough to be ready. All
+   * processes lack the same slots, so a load balancer that dropped them would stop the other slots, too.
+   */
   readiness(): { ready: boolean; body: string } {
     const shards = this.names.map((name) => ({ name, up: this.stateOf(name) === 'up' }));
-    const ready = shards.some((shard) => shard.up) && this.isMapLoaded();
-    return { ready, body: readinessBody(ready, shards, this.outages) };
+    const { unowned } = this.routing;
+    const ready = shards.some((shard) => shard.up) && this.isMapLoaded() && !unowned.areAll;
+    return { ready, body: readinessBody(ready, shards, this.outages, unowned.groups) };
   }
 
   report(): string {
@@ -118,6 +123,7 @@ export class ClusterView {
       processes: this.processes(),
       slots: this.routing.slots,
       shards,
+      unowned: this.routing.unowned.groups,
     });
   }
 

@@ -4,6 +4,7 @@
  * else is refused with nothing done.
  */
 import { randomUUID } from 'node:crypto';
+import type { UnownedGroup } from '../routing/unowned-slots.ts';
 import { Exchange } from './http/exchange.ts';
 import type { RequestHandler } from './server/listener.ts';
 import type { Outages } from './outages.ts';
@@ -25,18 +26,20 @@ export function answerWhileStarting(shards: readonly string[], outages: Outages)
   };
 }
 
-/** The body of `/readyz`. */
+/** The body of `/readyz`. It needs no key, so it has reasons but no details. */
 export function readinessBody(
   ready: boolean,
   shards: readonly { readonly name: string; readonly up: boolean }[],
   outages: Outages,
+  unowned: readonly UnownedGroup[] = [],
 ): string {
   const told = shards.map(({ name, up }) => ({
     name,
     up,
     reason: up ? undefined : outages.of(name)?.reason,
   }));
-  return JSON.stringify({ ready, shards: told });
+  const groups = unowned.map(({ shard, slots, forMs, reason }) => ({ shard, slots, forMs, reason }));
+  return JSON.stringify({ ready, shards: told, ...(groups.length > 0 && { unowned: groups }) });
 }
 
 /** The detail of errors while the process is starting. */

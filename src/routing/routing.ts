@@ -36,6 +36,7 @@ import { NO_READ_CACHE, type ReadCache, type ReadChecker } from './read-cache.ts
 import { NO_REFUSER, type Refuser } from './refuser.ts';
 import { PlaceLocator, SlotLocator } from './slot-locator.ts';
 import { SlotOwnership } from './slot-ownership.ts';
+import { UnownedSlots } from './unowned-slots.ts';
 import { WantedSlots } from './wanted-slots.ts';
 
 export interface RoutingSettings {
@@ -57,6 +58,8 @@ export class Routing {
   readonly locator: SlotLocator;
   /** undefined: the cluster has none. */
   readonly places: Places | undefined;
+  /** Slots that have had no owner for longer than a failover takes. */
+  readonly unowned: UnownedSlots;
   private readonly collector: Collector;
   private readonly requestTimeoutMs: number;
   private readonly ownership: SlotOwnership;
@@ -88,6 +91,7 @@ export class Routing {
     this.wantedSlots = new WantedSlots(clock, () => this.wanted());
     const onWaitingSlots = (): void => this.wantedSlots.changed();
     this.ownership = new SlotOwnership(slots, shards, settings.process);
+    this.unowned = new UnownedSlots(this.ownership, settings, (slot) => this.hasSlot(slot));
     this.admission = new ForwardAdmission(collector, this.ownership, onWaitingSlots);
     this.clients = new ClientRouter(collector, this.ownership, settings, onWaitingSlots, (slot) =>
       this.sendWaiting(slot),
@@ -268,6 +272,7 @@ export class Routing {
       const slots = part.expire(now - this.requestTimeoutMs, this.refuseTimedOut);
       for (const slot of slots) this.sendWaiting(slot);
     }
+    this.unowned.sweep(now);
   }
 
   /** The slots that ops wait for, in rising order. */

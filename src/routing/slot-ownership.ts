@@ -77,7 +77,16 @@ export class SlotOwnership {
     if (shard >= 0) this.isDown[shard] = isDown;
   }
 
+  isShardDown(shard: number): boolean {
+    return this.isDown[shard] ?? false;
+  }
+
   // ---- one slot
+
+  /** A lane of this process serves the slot, or its record names a living term of another process. */
+  hasOwner(slot: number): boolean {
+    return this.local.laneOf[slot] !== NOBODY || this.map.remote(slot) !== undefined;
+  }
 
   /** The lane of this process that serves the slot, or NOBODY. */
   laneOf(slot: number): number {
@@ -133,10 +142,7 @@ export class SlotOwnership {
 
   /** Some slot that is in use has no owner, as far as this process knows. */
   lacksOwner(isUsed: (slot: number) => boolean): boolean {
-    for (let slot = 0; slot < this.slots; slot++) {
-      if (this.local.laneOf[slot] === NOBODY && this.map.remote(slot) === undefined && isUsed(slot))
-        return true;
-    }
+    for (let slot = 0; slot < this.slots; slot++) if (!this.hasOwner(slot) && isUsed(slot)) return true;
     return false;
   }
 }
