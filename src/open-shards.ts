@@ -6,20 +6,22 @@
 import { randomBytes } from 'node:crypto';
 import type { Logger } from 'pino';
 import { sleep, systemClock } from './clock.ts';
+import { ConfigError } from './config/error.ts';
 import type { Settings } from './config/settings.ts';
-import { nearFirst, type ShardsFile } from './config/shards.ts';
+import { nearFirst, type ShardSettings, type ShardsFile } from './config/shards.ts';
 import type { Outages } from './front/outages.ts';
 import { addPlaces } from './operate/add-places.ts';
+import { checkNoneMissing } from './operate/missing-shards.ts';
 import { readPlan } from './operate/plan-copies.ts';
 import { versionWarning } from './shard/etcd/version.ts';
 import { openStore } from './shard/open.ts';
 import { outageOf } from './shard/outage.ts';
 import { prefixEnd, type ShardStore } from './shard/store.ts';
-import { ClusterUnreachable, openCluster } from './slots/birth.ts';
+import { asUnreachable, ClusterUnreachable, openCluster } from './slots/birth.ts';
 import { openPlaces } from './slots/place-birth.ts';
 import { isServedIn } from './slots/places.ts';
 import { TERM_PREFIX, type ClusterRecord, USAGE_PREFIX } from './slots/records.ts';
-import type { ShardsPlan } from './slots/shards-plan.ts';
+import { firstShards, type ShardsPlan, weightsOf } from './slots/shards-plan.ts';
 
 const RETRY_MS = 1_000;
 
@@ -29,29 +31,36 @@ export interface OpenedShards {
   readonly plan: ShardsPlan;
 }
 
-/** Opens the stores only for this check; the lanes open their own. */
+/**
+ * Opens the stores only for this check; the lanes open their own.
+ * @param lockData locks the data folder to this process, unless it is locked already
+ */
 export async function openShards(
   settings: Settings,
   shardsFile: ShardsFile,
   outages: Outages,
   log: Logger,
+  lockData: () => void,
 ): Promise<OpenedShards> {
   const stores = shardsFile.shards.map((shard) => openStore(shard, settings.data));
   const own = stores.filter((_, i) => isServedIn(shardsFile.shards[i], settings.region));
   try {
-    for (const store of stores) await deleteOldTerms(store);
     for (;;) {
       try {
+        for (const store of stores) await asUnreachable(store, deleteOldTerms(store));
         const cluster = await open(stores, shardsFile, settings.region);
         await checkVersions(own, log);
-        return { cluster, plan: planFor(shardsFile, await readPlan(own), settings.region, log) };
+        const applied = await readPlan(own);
+        const plan = planFor(shardsFile, cluster, applied, settings.region, log);
+        await checkNoneMissing(stores, cluster, applied, plan.shards, log);
+        for (const shard of plan.shards)
+          if (!stores.some(({ name }) => name === shard.name))
+            await openUnlisted(shard, settings.data, lockData);
+        return { cluster, plan };
       } catch (error) {
         if (!(error instanceof ClusterUnreachable)) throw error;
-        for (const { name } of stores) {
-          const failure = error.failures.get(name);
-          if (failure === undefined) outages.back(name);
-          else outages.lost(name, outageOf(failure));
-        }
+        for (const { name } of stores) if (!error.failures.has(name)) outages.back(name);
+        for (const [name, failure] of error.failures) outages.lost(name, outageOf(failure));
         await sleep(systemClock, RETRY_MS);
       }
     }
@@ -78,11 +87,13 @@ async function open(
  */
 function planFor(
   { shards, places }: ShardsFile,
+  cluster: ClusterRecord,
   plan: ShardsPlan | undefined,
   region: string | undefined,
   log: Logger,
 ): ShardsPlan {
-  const none = { version: 0, shards, movesPerSecond: 0, paused: false, before: {}, at: '', by: '' };
+  const before = weightsOf({ shards: firstShards(cluster) });
+  const none = { version: 0, shards, movesPerSecond: 0, paused: false, before, at: '', by: '' };
   if (plan === undefined) return { ...none, places: places?.map(({ name }) => name) };
   // A plan from before there were places knows none. What it would move waits for the operator.
   if (places !== undefined && plan.places === undefined)
@@ -107,6 +118,26 @@ function planFor(
     weight: shard.weight,
   }));
   return { ...plan, places: places?.map(({ name }) => name), shards: [...followed, ...added] };
+}
+
+/** Prepares a shard that the applied plan has, but the shards file lacks. */
+async function openUnlisted(shard: ShardSettings, dataFolder: string, lockData: () => void): Promise<void> {
+  if (shard.engine === 'embedded') lockData();
+  let store: ShardStore;
+  try {
+    store = openStore(shard, dataFolder);
+  } catch (error) {
+    if (!(error instanceof ConfigError)) throw error;
+    throw new ConfigError(
+      `shard ${shard.name} is still part of the cluster, although the shards file lacks it, and can't be used as it was applied: ` +
+        `${error.message}. Put its lines back; to remove it, delete them and run holdfast shards apply`,
+    );
+  }
+  try {
+    await asUnreachable(store, deleteOldTerms(store));
+  } finally {
+    await store.close();
+  }
 }
 
 /**

@@ -9,8 +9,9 @@
  *     ──► every record says born: true
  *
  * If a process dies in between, the next one continues. Once any shard says born, a
- * shard of the plan without its record has lost its data. Continuing would grant
- * locks that are held, so the start is refused.
+ * shard without its record has lost its data if it is one of the first shards, or if an
+ * operator has applied it since. Continuing would grant locks that are held, or leave
+ * its slots without an owner, so the start is refused.
  */
 import type { ShardsFile } from '../config/shards.ts';
 import { LIMITS } from '../limits.ts';
@@ -22,12 +23,14 @@ import {
   encodeRecord,
   HALTED_KEY,
   NEW_SLOT,
+  PLAN_KEY,
   probeKey,
   slotKey,
   type ClusterRecord,
 } from './records.ts';
 import { slotsOf } from './places.ts';
 import { shardOf } from './rendezvous.ts';
+import { decodePlan } from './shards-plan.ts';
 import { noteBirth } from './ttl-notes.ts';
 
 /**
@@ -110,9 +113,14 @@ export async function openPart(
         `shard ${store.name} is not there: its endpoints or its folder hold the data of shard ${record.shard}`,
       );
     }
-    if (record === undefined) await asUnreachable(store, addShard(store, cluster, born));
+    if (record !== undefined) continue;
+    if (born && (await wasMember(store, cluster, found)))
+      await asUnreachable(store, checkHalted(store, cluster));
+    // A shard that doesn't respond may be the only one to know that the empty shard had slots.
+    else if (!born || failures.size === 0) await asUnreachable(store, addShard(store, cluster, born));
   }
   if (born) return cluster;
+  checkFirstShards(stores, cluster);
   if (failures.size > 0) throw new ClusterUnreachable(failures);
   await createSlotRecords(stores, cluster);
   for (const store of stores) await asUnreachable(store, noteBirth(store));
@@ -260,13 +268,43 @@ async function create(store: ShardStore, record: ClusterRecord): Promise<Cluster
   return result.succeeded ? record : decodeClusterRecord(result.found[0].value);
 }
 
-/** Creates the cluster record of a shard that has none, unless the shard has lost its data. */
+/** Whether the shard is one of the first shards, or in the newest plan that an operator applied. */
+async function wasMember(
+  { name }: ShardStore,
+  cluster: ClusterRecord,
+  found: readonly Found[],
+): Promise<boolean> {
+  const copies = await Promise.all(found.map(({ store }) => asUnreachable(store, store.get(PLAN_KEY))));
+  const plans = copies.flatMap((copy) => (copy === undefined ? [] : [decodePlan(copy.value)]));
+  const applied = plans.sort((a, b) => b.version - a.version)[0]?.shards ?? [];
+  return [...cluster.birth, ...applied].some((shard) => shard.name === name);
+}
+
+/** A member without a record may stay if it is halted: nobody serves it, and an operator may declare it lost. */
+async function checkHalted(store: ShardStore, cluster: ClusterRecord): Promise<void> {
+  if ((await store.get(HALTED_KEY)) !== undefined) return;
+  // An operator may have added the shard since its record was read.
+  if ((await store.get(CLUSTER_KEY)) === undefined) throw lostData(store, cluster.id);
+}
+
+/** A bootstrap that another process began can be finished only with all of its shards. */
+function checkFirstShards(stores: readonly ShardStore[], { birth }: ClusterRecord): void {
+  const missing = birth.filter(
+    ({ name, weight }) => weight > 0 && !stores.some((store) => store.name === name),
+  );
+  if (missing.length > 0) throw missingShards(missing.map(({ name }) => name));
+}
+
+/** The error for shards that have slots, but no lines in the shards file. */
+export function missingShards(names: readonly string[]): ClusterMismatch {
+  return new ClusterMismatch(
+    `the shards file lacks shard ${names.join(', ')}, whose slots nobody could serve: put the lines back. ` +
+      'To remove a shard, give it weight 0 and run holdfast shards apply; when it has no slots, delete its lines and apply again',
+  );
+}
+
+/** Creates the cluster record of a new shard. */
 async function addShard(store: ShardStore, cluster: ClusterRecord, born: boolean): Promise<void> {
-  if (born && cluster.birth.some((shard) => shard.name === store.name)) {
-    // Nobody serves it, and an operator may declare it lost.
-    if ((await store.get(HALTED_KEY)) !== undefined) return;
-    throw lostData(store, cluster.id);
-  }
   checkSame(cluster, await create(store, { ...cluster, shard: store.name, born }));
 }
 
@@ -277,9 +315,14 @@ async function whyEmpty(store: ShardStore, cluster: string): Promise<Error> {
   return new ClusterUnreachable(new Map([[store.name, new ShardError('refused', `halted: ${EMPTY}`)]]));
 }
 
-function lostData({ name }: ShardStore, cluster: string): ClusterMismatch {
+function lostData({ name, engine }: ShardStore, cluster: string): ClusterMismatch {
+  const remedy =
+    engine === 'embedded'
+      ? `or the data folder is wrong. Correct --data, or restore a copy of the folder ${name} in it`
+      : 'or the endpoints are wrong. Correct them or restore a backup. If the data is gone for good: stop that etcd, ' +
+        `start Holdfast, start etcd again, and run holdfast shards apply --lost ${name}`;
   return new ClusterMismatch(
-    `shard ${name} belongs to cluster ${cluster} but is empty: it lost its data, or the endpoints are wrong`,
+    `shard ${name} belongs to cluster ${cluster} but is empty: it lost its data, ${remedy}`,
   );
 }
 

@@ -9,6 +9,8 @@
 import { Buffer } from 'node:buffer';
 import type { ShardSettings } from '../config/shards.ts';
 import type { HomeShard, HomeWishes } from './home-plan.ts';
+import type { ClusterRecord } from './records.ts';
+import type { Candidate } from './rendezvous.ts';
 
 export interface ShardsPlan {
   /** Rises by one with each change. 0: nobody has changed the shards since the birth of the cluster. */
@@ -19,7 +21,10 @@ export interface ShardsPlan {
   /** Slots that all processes together may move in a second. */
   readonly movesPerSecond: number;
   readonly paused: boolean;
-  /** The weights before this change, by shard: what `undo` goes back to. */
+  /**
+   * The weights before the last change of weights, by shard: what `undo` goes back to. In version 0:
+   * the weights at bootstrap, which the shards file of a process may no longer have.
+   */
   readonly before: Readonly<Record<string, number>>;
   /** When, and by the name of which API key. */
   readonly at: string;
@@ -55,6 +60,28 @@ export function decidingShard({ shards }: Pick<ShardsPlan, 'shards'>): string {
   return shards.map(({ name }) => name).sort()[0];
 }
 
-export function weightsOf({ shards }: Pick<ShardsPlan, 'shards'>): Record<string, number> {
+export function weightsOf({ shards }: { readonly shards: readonly Candidate[] }): Record<string, number> {
   return Object.fromEntries(shards.map(({ name, weight }) => [name, weight]));
+}
+
+/** The weights that say where slots are, or are moving to. */
+export function weightsInEffect(plan: ShardsPlan): Readonly<Record<string, number>> {
+  return plan.version === 0 ? plan.before : weightsOf(plan);
+}
+
+/** A shard that is absent counts as one with weight 0. */
+export function areSameWeights(
+  a: Readonly<Record<string, number>>,
+  b: Readonly<Record<string, number>>,
+): boolean {
+  return Object.keys({ ...a, ...b }).every((name) => weightIn(a, name) === weightIn(b, name));
+}
+
+export function weightIn(weights: Readonly<Record<string, number>>, shard: string): number {
+  return Object.hasOwn(weights, shard) ? weights[shard] : 0;
+}
+
+/** The shards over which the slots of all places were spread at bootstrap. */
+export function firstShards({ birth, places }: ClusterRecord): ClusterRecord['birth'] {
+  return places?.flatMap((place) => place.birth) ?? birth;
 }

@@ -11,9 +11,11 @@ import {
   CLUSTER_KEY,
   decodeClusterRecord,
   encodeRecord,
+  PLAN_KEY,
   SLOT_PREFIX,
   slotKey,
 } from '../../src/slots/records.ts';
+import { encodePlan } from '../../src/slots/shards-plan.ts';
 
 const randomHex = (bytes: number): string => randomBytes(bytes).toString('hex');
 
@@ -104,6 +106,30 @@ describe('openCluster', () => {
     const empty = open('b', 'empty');
     await expect(openCluster([a, empty], wishFor('a', 'b'), randomHex)).rejects.toThrow(ClusterMismatch);
     expect((await slotsIn(empty)).size).toBe(0);
+  });
+
+  it('rejects an empty shard that an operator had added, and leaves it empty', async () => {
+    await openCluster([a], wishFor('a'), randomHex);
+    const { shards } = wishFor('a', 'b');
+    const plan = { version: 1, shards, movesPerSecond: 1, paused: false, before: {}, at: '', by: '' };
+    await a.txn({ compares: [], changes: [{ put: PLAN_KEY, value: encodePlan(plan) }] });
+    await expect(openCluster([a, b], wishFor('a', 'b'), randomHex)).rejects.toThrow(/shard b .* is empty/);
+    expect(await b.get(CLUSTER_KEY)).toBeUndefined();
+  });
+
+  it('does not take an empty shard for a new one while another shard is down', async () => {
+    await openCluster([a, b], wishFor('a', 'b'), randomHex);
+    await b.close();
+    const c = open('c');
+    await openCluster([a, b, c], wishFor('a', 'b', 'c'), randomHex);
+    expect(await c.get(CLUSTER_KEY)).toBeUndefined();
+  });
+
+  it('does not finish an interrupted bootstrap without one of its shards', async () => {
+    const cluster = await openCluster([a, b], wishFor('a', 'b'), randomHex);
+    const unfinished = encodeRecord({ ...cluster, born: false });
+    await a.txn({ compares: [], changes: [{ put: CLUSTER_KEY, value: unfinished }] });
+    await expect(openCluster([a], wishFor('a'), randomHex)).rejects.toThrow('the shards file lacks shard b');
   });
 
   /** Behaves like an etcd: reports the id of its cluster and grants leases. */
