@@ -4,6 +4,7 @@
  * shard decides where the slot is, not this file.
  */
 import { dirname, resolve } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import * as z from 'zod';
 import { LIMITS } from '../limits.ts';
 import { parseEndpoint } from './address.ts';
@@ -127,16 +128,32 @@ export function readShardsFile(path: string, region?: string): ShardsFile {
 }
 
 /**
+ * Reads and checks a shards file like `readShardsFile`, to be sent to a running process. Paths in it
+ * become absolute. The files that they name need to exist only where that process runs.
+ *
+ * @throws ConfigError
+ */
+export function readShardsRequest(path: string): object {
+  const content = readYaml(path, WHAT) as { readonly shards: readonly object[] };
+  const { shards } = checkContent(content, path, new ShardReader(path, () => {}));
+  const withPaths = shards.map(({ tls, auth }, i) => ({ ...content.shards[i], tls, auth }));
+  return { ...content, shards: withPaths };
+}
+
+/**
  * @param content the file as plain values
  * @param path the name of the file in messages
  * @throws ConfigError
  */
 export function checkShards(content: unknown, path: string, region?: string): ShardsFile {
+  return checkContent(content, path, new ShardReader(path, checkReadable), region);
+}
+
+function checkContent(content: unknown, path: string, reader: ShardReader, region?: string): ShardsFile {
   if (typeof content === 'object' && content !== null && 'places' in content)
-    return checkPlacedShards(content, path, region);
+    return checkPlacedShards(content, path, reader, region);
   const parsed = fileSchema.safeParse(content);
   if (!parsed.success) throw configErrorOf(parsed.error, path, content);
-  const reader = new ShardReader(path);
   const shards = parsed.data.shards.map((shard, index) => reader.shard(shard, `shards[${index}]`));
   if (shards.every((shard) => shard.weight === 0)) {
     throw new ConfigError(`${path}: shards[0].weight is 0 like all others; allowed: at least one above 0`);
@@ -145,12 +162,16 @@ export function checkShards(content: unknown, path: string, region?: string): Sh
 }
 
 /** The same for a file with places. */
-function checkPlacedShards(content: object, path: string, region: string | undefined): ShardsFile {
+function checkPlacedShards(
+  content: object,
+  path: string,
+  reader: ShardReader,
+  region: string | undefined,
+): ShardsFile {
   const parsed = placedFileSchema.safeParse(content);
   if (!parsed.success) throw configErrorOf(parsed.error, path, content);
   const { places, slots } = parsed.data;
   checkPlaces(places, path);
-  const reader = new ShardReader(path);
   const shards = parsed.data.shards.map((shard, i) =>
     reader.placedShard(shard, `shards[${i}]`, places, region),
   );
@@ -171,14 +192,34 @@ export function nearFirst(shard: ShardSettings, region: string | undefined): Sha
   return { ...shard, endpoints: [...new Set([...near, ...shard.endpoints])], near: near.size };
 }
 
+/** Names the settings that differ and that a process reads only when it opens the shard. */
+export function changedConnection(before: ShardSettings, after: ShardSettings): string[] {
+  const comparable = ({ endpoints, byRegion = {}, tls, auth, quotaBytes }: ShardSettings) => ({
+    endpoints: [
+      endpoints.toSorted(),
+      Object.keys(byRegion)
+        .sort()
+        .map((region) => byRegion[region].toSorted()),
+    ],
+    tls: [tls?.ca, tls?.cert, tls?.key],
+    auth: [auth?.username, auth?.passwordFile],
+    quotaBytes,
+  });
+  const [a, b] = [before, after].map(comparable);
+  return (Object.keys(a) as (keyof typeof a)[]).filter((name) => !isDeepStrictEqual(a[name], b[name]));
+}
+
 /** Checks what the schema cannot: rules between settings and between shards. */
 class ShardReader {
   readonly #path: string;
   readonly #folder: string;
   readonly #names = new Set<string>();
   readonly #owners = new Map<string, string>();
+  readonly #checkFile: typeof checkReadable;
 
-  constructor(path: string) {
+  /** @param checkFile called for each file that a setting names */
+  constructor(path: string, checkFile: typeof checkReadable) {
+    this.#checkFile = checkFile;
     this.#path = path;
     this.#folder = dirname(resolve(path));
   }
@@ -290,7 +331,7 @@ class ShardReader {
   #file(path: string, at: string): string {
     const setting = `${this.#path}: ${at}`;
     const absolute = absolutePath(path, this.#folder, setting);
-    checkReadable(absolute, setting);
+    this.#checkFile(absolute, setting);
     return absolute;
   }
 

@@ -6,7 +6,7 @@
  *     └─► a shard that is not in it has no slots any more: closed; its number stays unused
  */
 import type { Logger } from 'pino';
-import { nearFirst, type ShardSettings } from '../config/shards.ts';
+import { changedConnection, nearFirst, type ShardSettings } from '../config/shards.ts';
 import { type ShardsPlan, wishesOf } from '../slots/shards-plan.ts';
 import type { LaneShards } from '../threads/messages.ts';
 
@@ -18,7 +18,7 @@ export interface ShardListHost {
   prepare(shard: ShardSettings): void;
   /** Tells the lanes and the thread that keeps leases. */
   tell(change: Omit<LaneShards, 'kind'>): void;
-  readonly log: Pick<Logger, 'info' | 'error'>;
+  readonly log: Pick<Logger, 'info' | 'warn' | 'error'>;
 }
 
 export class ShardList {
@@ -67,9 +67,13 @@ export class ShardList {
     const isOld = plan.places === undefined && settings.some(({ place }) => place !== undefined);
     if (plan.version <= this.plan.version || isOld) return;
     if (host === undefined) {
-      this.early = plan;
+      if (plan.version > (this.early?.version ?? 0)) this.early = plan;
       return;
     }
+    // Settings that the last plan had, too, may differ from this machine's on purpose.
+    const last = this.plan.shards;
+    const changed = plan.shards.filter((shard) => restartNotes(last, [shard]).length > 0);
+    for (const note of restartNotes(this.current, changed)) host.log.warn({ version: plan.version }, note);
     this.plan = plan;
     for (const shard of plan.shards) {
       const at = names.indexOf(shard.name);
@@ -106,6 +110,19 @@ export class ShardList {
   private tell(removed: readonly string[]): void {
     this.host!.tell({ shards: this.settings, removed, wishes: wishesOf(this.plan) });
   }
+}
+
+/** One sentence for each shard whose new settings take effect only at the next start. */
+export function restartNotes(used: readonly ShardSettings[], wanted: readonly ShardSettings[]): string[] {
+  return wanted.flatMap((shard) => {
+    const before = used.find(({ name }) => name === shard.name);
+    const changed = before === undefined ? [] : changedConnection(before, shard);
+    if (changed.length === 0) return [];
+    return (
+      `shard ${shard.name} has new settings (${changed.join(', ')}) that running processes don't use: ` +
+      'a restart is required. Copy the shards file to each machine, and restart the processes one by one'
+    );
+  });
 }
 
 function textOf({ shards }: ShardsPlan): string {

@@ -14,31 +14,31 @@ import type { ShardSettings, ShardsFile } from '../config/shards.ts';
 import type { ErrorCode } from '../errors.ts';
 import { LIMITS } from '../limits.ts';
 import type { Routing } from '../routing/routing.ts';
+import type { UnownedGroup } from '../routing/unowned-slots.ts';
 import { openStore } from '../shard/open.ts';
 import { PositionFiles } from '../shard/position-files.ts';
-import { eachEntry, prefixEnd, ShardError, type ShardStatus, type ShardStore } from '../shard/store.ts';
+import { prefixEnd, ShardError, type ShardStatus, type ShardStore } from '../shard/store.ts';
 import { ClusterMismatch, ClusterUnreachable, openCluster, raiseFormat } from '../slots/birth.ts';
 import { openPlaces } from '../slots/place-birth.ts';
 import { haltShard } from '../slots/halt.ts';
 import { type SlotLoad, surveyLoads } from '../slots/load-survey.ts';
-import {
-  decodeHalted,
-  decodeMovedRecord,
-  decodeTermRecord,
-  HALTED_KEY,
-  HOMES_PREFIX,
-  MOVED_PREFIX,
-  SLOT_PREFIX,
-  TERM_PREFIX,
-} from '../slots/records.ts';
+import { decodeHalted, decodeTermRecord, HALTED_KEY, TERM_PREFIX } from '../slots/records.ts';
 import { shardId } from '../slots/positions.ts';
-import { homeShards, type ShardsPlan, weightsOf } from '../slots/shards-plan.ts';
+import {
+  areSameWeights,
+  homeShards,
+  type ShardsPlan,
+  weightIn,
+  weightsInEffect,
+  weightsOf,
+} from '../slots/shards-plan.ts';
 import { balancedWeights } from './balance.ts';
 import { waitForLocks } from './lost-locks.ts';
 import { declareLost, NotLost } from './lost-shard.ts';
 import { decidePlan, readPlan } from './plan-copies.ts';
+import { slotsThatNeed } from './removed-shards.ts';
 import { acceptRestored, hasData, type RestoreOptions, ShardChanged } from './restored-shard.ts';
-import type { ShardList } from './shard-list.ts';
+import { restartNotes, type ShardList } from './shard-list.ts';
 import { countOf, type Homes, homesOf, obstacles, type PlannedMoves, plannedMoves } from './shards-report.ts';
 
 /** The operator asked for something that can't be done. */
@@ -55,6 +55,8 @@ export class OperatorRefusal extends Error {
 const HOMES_POLL_MS = 50;
 
 export interface OperatorDependencies {
+  /** The cluster's id. */
+  readonly cluster: string;
   readonly list: ShardList;
   readonly routing: Routing;
   readonly dataFolder: string;
@@ -87,6 +89,8 @@ export interface ShardsPlanned {
   readonly slotsToMove: number;
   readonly expectedMs: number;
   readonly obstacles: readonly string[];
+  /** What applying the file doesn't do: settings that need a restart. */
+  readonly notes: readonly string[];
   /** By shard: the weights that were proposed. */
   readonly weights?: Readonly<Record<string, number>>;
 }
@@ -105,6 +109,7 @@ export interface ShardReport {
 }
 
 export interface ShardsReport {
+  readonly cluster: string;
   readonly version: number;
   readonly at: string;
   readonly by: string;
@@ -113,6 +118,7 @@ export interface ShardsReport {
   readonly slotsToMove: number;
   readonly obstacles: readonly string[];
   readonly shards: readonly ShardReport[];
+  readonly unowned: readonly UnownedGroup[];
 }
 
 export class ShardOperator {
@@ -124,7 +130,7 @@ export class ShardOperator {
 
   /** @param isBrief only what this process knows without asking anybody */
   async status(isBrief: boolean): Promise<ShardsReport> {
-    const { list, routing } = this.dependencies;
+    const { cluster, list, routing } = this.dependencies;
     const { plan, names, current } = list;
     const homes = homesOf(list, routing);
     const moves = plan.version === 0 ? [] : plannedMoves(homes, homeShards(plan.shards, plan.places));
@@ -136,6 +142,7 @@ export class ShardOperator {
     });
     const { version, at, by, paused, movesPerSecond } = plan;
     return {
+      cluster,
       version,
       at,
       by,
@@ -144,21 +151,26 @@ export class ShardOperator {
       slotsToMove,
       obstacles: slotsToMove === 0 ? [] : obstacles(plan.shards, names, routing),
       shards: isBrief ? shards : await this.withLoads(shards),
+      unowned: routing.unowned.groups,
     };
   }
 
-  async plan({ file, movesPerSecond = LIMITS.movesPerSecondDefault }: WantedShards): Promise<ShardsPlanned> {
+  async plan(wanted: WantedShards): Promise<ShardsPlanned> {
+    const { file, movesPerSecond = LIMITS.movesPerSecondDefault } = wanted;
     const { list, routing } = this.dependencies;
+    // The version from before the slots are surveyed: the result may not reflect a later one.
+    const { version } = await this.planAt(wanted.version);
     this.checkKept(file);
     const known = list.current;
     const loads = await this.withStores(known, (stores) => this.loadsOf(stores));
-    const homes = await this.knownHomes();
+    const homes = await this.knownHomes(file);
     this.checkRemoved(file.shards, homes);
     const moves = plannedMoves(homes, homeShards(file.shards, list.plan.places), loads);
     const slotsToMove = sum(moves, ({ slots }) => slots);
     const expectedMs = Math.ceil((slotsToMove * 1_000) / movesPerSecond);
     const all = obstacles(known, list.names, routing);
-    return { version: list.plan.version, moves, slotsToMove, expectedMs, obstacles: all };
+    const notes = restartNotes(known, file.shards);
+    return { version, moves, slotsToMove, expectedMs, obstacles: all, notes };
   }
 
   /** Measures the load of each slot for a while, and plans with weights that spread it evenly over the shards in use. */
@@ -195,12 +207,14 @@ export class ShardOperator {
   }
 
   /** @param by name of the caller's API key */
-  async apply({ file, movesPerSecond, version }: WantedShards, by: string): Promise<void> {
+  async apply(
+    { file, movesPerSecond, version }: WantedShards,
+    by: string,
+  ): Promise<Pick<ShardsPlanned, 'notes'>> {
     const { list, routing } = this.dependencies;
-    const before = list.plan;
-    if (version !== undefined && version !== before.version) throw changed(before);
+    const before = await this.planAt(version);
     this.checkKept(file);
-    this.checkRemoved(file.shards, await this.knownHomes());
+    this.checkRemoved(file.shards, await this.knownHomes(file));
     const old = [...routing.map.living()].find(({ info }) => info.knowsMoves !== true);
     if (old !== undefined) {
       const { address, version: its } = old.info;
@@ -210,12 +224,14 @@ export class ShardOperator {
     }
     const removed = list.current.filter(({ name }) => !file.shards.some((shard) => shard.name === name));
     await this.withStores([...file.shards, ...removed], async (stores) => {
-      for (const { name } of removed) await checkEmpty(stores.find((store) => store.name === name)!);
-      await this.join(stores, file);
+      const kept = stores.slice(0, file.shards.length);
+      for (const store of stores.slice(kept.length)) await this.checkUnneeded(store, kept);
+      await this.join(kept, file);
       const paused = false;
       const rate = movesPerSecond ?? LIMITS.movesPerSecondDefault;
       await this.decide(stores, before, { shards: file.shards, movesPerSecond: rate, paused }, by);
     });
+    return { notes: restartNotes(list.current, file.shards) };
   }
 
   /** Pauses the moves, or lets them go on. */
@@ -231,8 +247,23 @@ export class ShardOperator {
   async undo(by: string, movesPerSecond: number = LIMITS.movesPerSecondDefault): Promise<void> {
     const { list } = this.dependencies;
     const { plan } = list;
-    const shards = plan.shards.map((shard) => ({ ...shard, weight: plan.before[shard.name] ?? 0 }));
-    if (shards.every(({ weight }) => weight === 0)) throw refused('there is no change to undo');
+    const { before } = plan;
+    const gone = Object.keys(before).find(
+      (name) => before[name] > 0 && !plan.shards.some((shard) => shard.name === name),
+    );
+    if (plan.version > 0 && gone !== undefined)
+      throw refused(
+        `the last change of weights can't be undone, because shard ${gone} was removed since: add it to the shards file and apply that`,
+      );
+    // A place that was added since keeps its weights: its slots must be somewhere.
+    const places = new Set(
+      plan.shards.filter(({ name }) => weightIn(before, name) > 0).map(({ place }) => place?.name),
+    );
+    const shards = plan.shards.map((shard) =>
+      places.has(shard.place?.name) ? { ...shard, weight: weightIn(before, shard.name) } : shard,
+    );
+    if (plan.version === 0 || areSameWeights(weightsOf({ shards }), weightsOf(plan)))
+      throw refused('there is no change to undo');
     await this.withStores(list.current, (stores) =>
       this.decide(stores, plan, { shards, movesPerSecond, paused: false }, by),
     );
@@ -310,19 +341,35 @@ export class ShardOperator {
 
   // ---- checks
 
+  /** Returns the current plan, if it is the one that the operator saw. */
+  private async planAt(version: number | undefined): Promise<ShardsPlan> {
+    const { list } = this.dependencies;
+    if (version !== undefined && version > list.plan.version) {
+      // The operator saw it at another process, and this one is about to learn of it.
+      const newest = await this.withStores(list.current, readPlan);
+      if (newest !== undefined) list.follow(newest);
+    }
+    if (version !== undefined && version !== list.plan.version) throw changed(list.plan);
+    return list.plan;
+  }
+
   /**
    * Where all slots are. Right after a start, not all of them have owners who say so; a slot
-   * that another process is moving is back after a moment.
+   * that another process is moving is back after a moment. A file that only adds shards is
+   * accepted without that, because the slots that nobody serves may be in those shards.
    */
-  private async knownHomes(): Promise<Homes> {
+  private async knownHomes({ shards }: ShardsFile): Promise<Homes> {
     const { list, routing, clock } = this.dependencies;
+    const kept = list.current.filter(({ name }) => shards.some((shard) => shard.name === name));
+    const onlyAdds = kept.length === list.current.length && shards.length > kept.length;
     const until = clock.now() + LIMITS.homesKnownMs;
     const homes = new Map<number, string | undefined>();
     for (;;) {
       for (const [slot, home] of homesOf(list, routing)) homes.set(slot, home ?? homes.get(slot));
       const unknown = countOf(homes, undefined);
-      if (unknown === 0) return homes;
-      if (clock.now() >= until)
+      const isLate = clock.now() >= until;
+      if (unknown === 0 || (isLate && onlyAdds)) return homes;
+      if (isLate)
         throw new OperatorRefusal(
           'shard_unavailable',
           `nobody serves ${unknown} of the ${homes.size} slots yet, so it is not known in which shard they are: try again when all shards are up`,
@@ -357,10 +404,27 @@ export class ShardOperator {
   }
 
   private checkRemoved(wanted: readonly ShardSettings[], homes: Homes): void {
-    for (const { name } of this.dependencies.list.current) {
+    const { plan, current } = this.dependencies.list;
+    for (const { name, weight } of current) {
       if (wanted.some((shard) => shard.name === name)) continue;
       const slots = countOf(homes, name);
       if (slots > 0) throw notEmpty(name, slots);
+      if (weight > 0 && plan.version > 0 && !plan.paused)
+        throw refused(
+          `slots may be on their way to shard ${name}: give it weight 0 and apply that, then delete its lines`,
+        );
+    }
+  }
+
+  /** The last moves out of a shard stay pending for a moment after their slots have arrived. */
+  private async checkUnneeded(removed: ShardStore, kept: readonly ShardStore[]): Promise<void> {
+    const { clock } = this.dependencies;
+    const until = clock.now() + LIMITS.homesKnownMs;
+    for (;;) {
+      const slots = await slotsThatNeed(removed, kept);
+      if (slots === 0) return;
+      if (clock.now() >= until) throw notEmpty(removed.name, slots);
+      await sleep(clock, LIMITS.termPollMs);
     }
   }
 
@@ -386,12 +450,12 @@ export class ShardOperator {
   private async join(stores: readonly ShardStore[], file: ShardsFile): Promise<void> {
     try {
       await this.open(stores, file);
+      await raiseFormat(stores);
     } catch (error) {
       if (error instanceof ClusterMismatch) throw refused(error.message);
       if (!(error instanceof ClusterUnreachable)) throw error;
       throw new OperatorRefusal('shard_unavailable', error.message);
     }
-    await raiseFormat(stores);
   }
 
   private async open(stores: readonly ShardStore[], file: ShardsFile): Promise<void> {
@@ -410,12 +474,14 @@ export class ShardOperator {
     by: string,
   ): Promise<void> {
     const { list, clock } = this.dependencies;
-    const hasNewWeights = change.shards !== undefined;
+    const weights = weightsInEffect(now);
+    const hasNewWeights =
+      change.shards !== undefined && !areSameWeights(weights, weightsOf({ shards: change.shards }));
     const next: ShardsPlan = {
       ...now,
       ...change,
       version: now.version + 1,
-      before: hasNewWeights ? weightsOf(now) : now.before,
+      before: hasNewWeights ? weights : now.before,
       at: new Date(clock.wallMs()).toISOString(),
       by,
     };
@@ -487,16 +553,6 @@ async function checkUnserved(store: ShardStore): Promise<void> {
       `process ${address} with version ${version} serves shard ${store.name} all the same: stop it first`,
     );
   }
-}
-
-/** Reads the records themselves: what this process knows may be a little old. */
-async function checkEmpty(store: ShardStore): Promise<void> {
-  let slots = 0;
-  await eachEntry(store, HOMES_PREFIX, {}, ({ key, value }) => {
-    const isHere = key.startsWith(SLOT_PREFIX);
-    if (isHere || (key.startsWith(MOVED_PREFIX) && decodeMovedRecord(value).pending)) slots++;
-  });
-  if (slots > 0) throw notEmpty(store.name, slots);
 }
 
 function notEmpty(name: string, slots: number): OperatorRefusal {

@@ -40,6 +40,7 @@ it('plans the moves of slots that get their owners only now', async () => {
     by: '',
   });
   const operator = new ShardOperator({
+    cluster: 'c',
     list,
     routing,
     dataFolder: folder.path,

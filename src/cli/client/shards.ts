@@ -2,16 +2,14 @@
  * `holdfast shards …`: where slots are, and how they move when the shards file has changed.
  * Every command asks one process of the cluster; which one makes no difference.
  */
-import { readFileSync } from 'node:fs';
-import { dirname, resolve } from 'node:path';
 import { createInterface } from 'node:readline/promises';
 import { setTimeout as pause } from 'node:timers/promises';
-import { parse } from 'yaml';
-import { ConfigError } from '../../config/error.ts';
+import { readShardsRequest } from '../../config/shards.ts';
 import { CommandError, Exit } from '../exit.ts';
 import { isForPeople, type Row, sayToPeople, writeJson, writeTable } from './output.ts';
+import { SeenPlan } from './seen-plans.ts';
 import { exitCodeFor, type ServiceFlags, serviceOf } from './service.ts';
-import { quoted, showDuration } from './text.ts';
+import { printable, showDuration } from './text.ts';
 
 export interface ShardsFlags extends ServiceFlags {
   /** The shards file. */
@@ -19,6 +17,8 @@ export interface ShardsFlags extends ServiceFlags {
   readonly rate?: number;
   /** Don't wait until all slots have moved. */
   readonly detach?: boolean;
+  /** The version of the shards that the operator saw; by default the one that `plan` saw. */
+  readonly ifVersion?: number;
   /** Propose weights. */
   readonly balance?: boolean;
   /** A shard that has lost everything, and what was typed to confirm it. */
@@ -42,6 +42,8 @@ interface Moves {
 }
 
 interface Planned {
+  /** Older versions don't send it. */
+  readonly notes?: readonly string[];
   readonly version: number;
   readonly moves: readonly Moves[];
   readonly slotsToMove: number;
@@ -51,6 +53,9 @@ interface Planned {
 }
 
 interface Status {
+  /** Older versions send neither this nor `unowned`. */
+  readonly cluster?: string;
+  readonly unowned?: readonly Unowned[];
   readonly version: number;
   readonly at: string;
   readonly by: string;
@@ -71,6 +76,14 @@ interface Status {
   }[];
 }
 
+/** Slots that have had no owner for longer than a failover takes. */
+interface Unowned {
+  readonly shard?: string;
+  readonly slots: number;
+  readonly forMs: number;
+  readonly detail: string;
+}
+
 /** A shard that will be served again. */
 interface Accepted {
   readonly slots: number;
@@ -79,6 +92,7 @@ interface Accepted {
 }
 
 const FILE_DEFAULT = 'shards.yaml';
+const CHANGED_ADVICE = 'look at holdfast shards status, and run holdfast shards plan before the next apply';
 const POLL_MS = 500;
 const BAR_CHARACTERS = 30;
 /** Reasons to wait that are gone sooner are not told: processes need a second or two to reach a new shard. */
@@ -95,20 +109,41 @@ export async function status(flags: ShardsFlags): Promise<void> {
       const { name, engine, weight, slots, locks, waiters, bytes, changesPerSecond, detail } = shard;
       const counts = [weight, slots, locks, waiters].map((count) => String(count ?? '?'));
       const size = bytes === undefined ? '?' : showBytes(bytes);
-      return [name, engine, ...counts, size, String(changesPerSecond ?? '?'), detail ?? 'ok'];
+      return [name, engine, ...counts, size, String(changesPerSecond ?? '?'), detail ?? stateOf(name, now)];
     }),
   });
+  for (const group of now.unowned ?? []) warn(unownedText(group));
   sayToPeople(`\n${sentenceOf(now)}`);
 }
 
+function stateOf(name: string, { unowned = [] }: Status): string {
+  const slots = unowned.reduce((sum, group) => sum + (group.shard === name ? group.slots : 0), 0);
+  return slots === 0 ? 'ok' : `${slots} slots without an owner`;
+}
+
+function unownedText({ slots, forMs, detail }: Unowned): string {
+  return `${slots} slots have had no owner for ${showDuration(forMs)}: ${detail}`;
+}
+
+/** For people and for the logs of scripts. */
+function warn(message: string): void {
+  process.stderr.write(`holdfast: ${printable(message)}\n`);
+}
+
 export async function plan(flags: ShardsFlags): Promise<void> {
-  const planned = await ask<Planned>(
-    flags,
-    'POST',
-    '/plan',
-    flags.balance ? { balance: true } : wantedOf(flags),
-  );
+  const content = flags.balance ? { balance: true } : readShardsRequest(fileOf(flags));
+  const before = await ask<Status>(flags, 'GET', '?brief=true');
+  const planned = await ask<Planned>(flags, 'POST', '/plan', { ...content, movesPerSecond: flags.rate });
+  try {
+    seenPlanOf(flags, before).write(content, { version: planned.version, weights: weightsText(before) });
+  } catch (error) {
+    warn(
+      `this plan can't be recorded (${(error as Error).message}); ` +
+        `to notice a change by another operator, run apply with --if-version ${planned.version}`,
+    );
+  }
   if (flags.json) return writeJson(planned);
+  for (const note of planned.notes ?? []) warn(note);
   const weights = Object.entries(planned.weights ?? {});
   for (const [name, weight] of weights) process.stdout.write(`${name}: weight ${weight}\n`);
   if (weights.length > 0)
@@ -121,11 +156,25 @@ export async function apply(flags: ShardsFlags): Promise<void> {
   if (flags.lost !== undefined) return declareLost(flags.lost, flags);
   if (flags.yes !== undefined || flags.longestTtl !== undefined)
     throw new CommandError(Exit.usage, '--yes and --longest-ttl belong to --lost');
-  const wanted = wantedOf(flags);
+  const content = readShardsRequest(fileOf(flags));
+  const before = await ask<Status>(flags, 'GET', '?brief=true');
+  const seen = seenPlanOf(flags, before);
+  const now = { version: before.version, weights: weightsText(before) };
+  const version = flags.ifVersion ?? seen.expectedVersion(content, now);
+  const wanted = { ...content, movesPerSecond: flags.rate, version };
   const planned = await ask<Planned>(flags, 'POST', '/plan', wanted);
   if (!flags.json) tell(planned);
-  await ask<Status>(flags, 'POST', '/apply', { ...wanted, version: planned.version });
-  await follow(flags, planned.slotsToMove);
+  const applied = await ask<Status>(flags, 'POST', '/apply', wanted);
+  try {
+    seen.delete();
+  } catch (error) {
+    warn(
+      `the record of the plan can't be deleted, so the next apply needs a new plan: ${(error as Error).message}`,
+    );
+  }
+  const { notes = [] } = planned;
+  if (!flags.json) for (const note of notes) warn(note);
+  report(flags, { ...(await follow(flags, applied, planned.slotsToMove)), ...(flags.json && { notes }) });
 }
 
 export async function halt(flags: ShardsFlags): Promise<void> {
@@ -134,7 +183,8 @@ export async function halt(flags: ShardsFlags): Promise<void> {
 
 export async function goOn(call: 'resume' | 'undo', flags: ShardsFlags): Promise<void> {
   const rate = flags.rate === undefined ? {} : { movesPerSecond: flags.rate };
-  await follow(flags, (await ask<Status>(flags, 'POST', `/${call}`, rate)).slotsToMove);
+  const begun = await ask<Status>(flags, 'POST', `/${call}`, rate);
+  report(flags, await follow(flags, begun, begun.slotsToMove));
 }
 
 /** Lets a shard that went back in time be served again with the data that it has. */
@@ -187,24 +237,12 @@ async function askToType(name: string): Promise<string> {
   }
 }
 
-/** The shards file as a request. Paths in it are relative to its folder, which the service doesn't know. */
-function wantedOf({
-  shards: path = process.env['HOLDFAST_SHARDS'] || FILE_DEFAULT,
-  rate,
-}: ShardsFlags): object {
-  let file: Record<string, unknown>;
-  try {
-    file = parse(readFileSync(path, 'utf8')) as Record<string, unknown>;
-  } catch (error) {
-    const [why] = (error as Error).message.split('\n');
-    throw new ConfigError(`--shards: ${quoted(path)} can't be read: ${why}`);
-  }
-  const folder = dirname(resolve(path));
-  const text = JSON.stringify(file, (key, value: unknown) => {
-    const isPath = ['ca', 'cert', 'key', 'passwordFile'].includes(key) && typeof value === 'string';
-    return isPath ? resolve(folder, value) : value;
-  });
-  return { ...(JSON.parse(text) as object), ...(rate !== undefined && { movesPerSecond: rate }) };
+function fileOf({ shards }: ShardsFlags): string {
+  return shards ?? (process.env['HOLDFAST_SHARDS'] || FILE_DEFAULT);
+}
+
+function seenPlanOf(flags: ShardsFlags, { cluster }: Status): SeenPlan {
+  return new SeenPlan(cluster ?? serviceOf(flags).url, fileOf(flags));
 }
 
 function tell({ moves, slotsToMove, expectedMs, obstacles }: Planned): void {
@@ -223,15 +261,22 @@ function tell({ moves, slotsToMove, expectedMs, obstacles }: Planned): void {
   for (const obstacle of obstacles) sayToPeople(`  waits: ${obstacle}`);
 }
 
-/** Shows progress until no slot has to move any more. Interrupting it does not stop the moves. */
-async function follow(flags: ShardsFlags, all: number): Promise<void> {
+/**
+ * Shows progress until no slot has to move any more. Interrupting it does not stop the moves.
+ * @param begun the state right after this command's change
+ * @param all how many slots had to move then
+ */
+async function follow(flags: ShardsFlags, begun: Status, all: number): Promise<Status> {
+  if (flags.detach) return begun;
   let tellAt = performance.now() + PATIENCE_MS;
   for (;;) {
     const now = await ask<Status>(flags, 'GET', '?brief=true');
     const left = now.slotsToMove;
-    if (left === 0 || now.paused || flags.detach) return report(flags, now);
+    if (now.version > begun.version && weightsText(now) !== weightsText(begun)) throw replaced(now);
+    // Behind a load balancer, another process may respond that has not learned of the change yet.
+    if (now.version >= begun.version && (left === 0 || now.paused)) return now;
     if (isForPeople() && !flags.json) process.stdout.write(`\r${barOf(all - left, all)}\u001b[K`);
-    const reasons = now.obstacles.join('; ');
+    const reasons = [...now.obstacles, ...(now.unowned ?? []).map(unownedText)].join('; ');
     if (reasons === '') tellAt = performance.now() + PATIENCE_MS;
     if (performance.now() >= tellAt) {
       process.stderr.write(`${isForPeople() ? '\n' : ''}holdfast: slots wait: ${reasons}\n`);
@@ -239,6 +284,19 @@ async function follow(flags: ShardsFlags, all: number): Promise<void> {
     }
     await pause(POLL_MS);
   }
+}
+
+function weightsText({ shards }: Status): string {
+  const used = shards.filter(({ weight }) => weight > 0);
+  return used
+    .map(({ name, weight }) => `${name} ${weight}`)
+    .sort()
+    .join();
+}
+
+function replaced({ by, version, at }: Status): CommandError {
+  const message = `${by === '' ? 'somebody' : by} has changed the weights while slots were moving (version ${version}, ${at})`;
+  return new CommandError(Exit.notGot, message, { cause: { code: 'shards_changed' } });
 }
 
 function barOf(done: number, all: number): string {
@@ -290,5 +348,7 @@ async function ask<T>(flags: ServiceFlags, method: string, path: string, body?: 
     // Not from the service, but from something in between.
   }
   const { code = `http_${answer.status}`, detail = text.slice(0, 200) } = problem;
-  throw new CommandError(exitCodeFor(code), detail, { cause: { code } });
+  const advice =
+    code === 'shards_changed' && (path === '/plan' || path === '/apply') ? `: ${CHANGED_ADVICE}` : '';
+  throw new CommandError(exitCodeFor(code), detail + advice, { cause: { code } });
 }

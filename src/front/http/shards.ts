@@ -18,7 +18,7 @@ export interface ShardOperations {
   status(isBrief: boolean): Promise<object>;
   plan(wanted: WantedShards): Promise<object>;
   planBalance(movesPerSecond?: number): Promise<object>;
-  apply(wanted: WantedShards, by: string): Promise<void>;
+  apply(wanted: WantedShards, by: string): Promise<object>;
   setPaused(paused: boolean, by: string, movesPerSecond?: number): Promise<void>;
   undo(by: string, movesPerSecond?: number): Promise<void>;
   restored(asked: Restored): Promise<object>;
@@ -119,9 +119,10 @@ async function run(
     case 'plan':
       if (file === undefined) return operations.planBalance(movesPerSecond);
       return operations.plan({ file, movesPerSecond, version });
-    case 'apply':
-      await operations.apply({ file: file!, movesPerSecond, version }, by);
-      break;
+    case 'apply': {
+      const applied = await operations.apply({ file: file!, movesPerSecond, version }, by);
+      return { ...(await operations.status(true)), ...applied };
+    }
     case 'undo':
       await operations.undo(by, movesPerSecond);
       break;

@@ -79,7 +79,8 @@ export class MovingShards {
 
   /** Runs `holdfast shards …` at the second process. */
   command(...args: readonly string[]): Promise<Ran> {
-    return holdfast(['shards', ...args], this.#folder!.path, { HOLDFAST_URL: this.places[1].url });
+    const { path } = this.#folder!;
+    return holdfast(['shards', ...args], path, { HOLDFAST_URL: this.places[1].url, XDG_STATE_HOME: path });
   }
 
   /** Every held lock still has its holder and its fencing token, whichever process is asked. */
