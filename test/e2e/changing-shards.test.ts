@@ -119,6 +119,10 @@ describe.concurrent('an operator', () => {
     expect(await cluster.weights()).toEqual({ s0: 9, s1: 1 });
 
     expect((await cluster.apply({ s0: 1, s1: 0 }, FAST)).code).toBe(0);
+    // An emptied shard can be removed even if its data was deleted first.
+    await cluster.kill();
+    await rm(join(cluster.folder, 'data', 's1'), { recursive: true });
+    await cluster.start({ s0: 1 });
     expect((await cluster.apply({ s0: 1 })).code).toBe(0);
     expect(await cluster.shards('undo')).toMatchObject({
       code: 64,
