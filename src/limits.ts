@@ -371,6 +371,12 @@ export const LIMITS = {
   isolatedAfterMs: 6_000,
   /** How long a starting process waits for other processes to claim their slots: a lease, and a little more. */
   awaitOwnersMs: 6_000,
+  /** A slot that has had no owner for this long is reported: a failover takes about a second once the lease has ended. */
+  unownedAfterMs: 10_000,
+  /** How often a process looks for such slots. */
+  unownedCheckMs: 500,
+  /** How long `holdfast shards apply` compares the cluster with what `holdfast shards plan` saw. */
+  planKeptMs: 30 * 86_400_000,
   /** While a shard can't be used, the log repeats the same message at most this often. */
   outageLogIntervalMs: 60_000,
 

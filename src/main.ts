@@ -101,7 +101,7 @@ export async function serve(
     answerWhileStarting(names, outages),
     certificate,
   );
-  const lock = lockData(settings, shardsFile);
+  let lock = lockData(settings, shardsFile);
   // The threads load their code while the shards are opened.
   const pool = new Lanes({
     lanes: settings.workers,
@@ -110,7 +110,9 @@ export async function serve(
   });
   try {
     const port = await listener.listen(settings.host, settings.port);
-    const { cluster, plan } = await openShards(settings, shardsFile, outages, log);
+    const { cluster, plan } = await openShards(settings, shardsFile, outages, log, () => {
+      lock ??= lockFolder(settings.data);
+    });
     if (notice !== undefined) log.info(notice);
     const early = { listener, port, outages, pool };
     return await startParts(
@@ -179,6 +181,7 @@ interface Parts {
   readonly keeper: KeeperThread;
   readonly pool: Lanes;
   readonly front: Front;
+  readonly routing: Routing;
   readonly list: ShardList;
   readonly peers: Peers;
   /** undefined: cached reads are answered as strong ones. */
@@ -277,6 +280,7 @@ function createReports(
     slots: places?.reduce((sum, place) => sum + place.slots, 0) ?? slots,
     regionsOf: (shard) => shards.find(({ name }) => name === shard)?.place?.regions ?? [],
     sockets: () => parts().front.sockets,
+    unownedSlots: () => parts().routing.unowned.count,
     refusals: () => auth.refusals.entries(),
     cache: settings.redis && (() => parts().cache!),
   });
@@ -317,13 +321,14 @@ function createFront(
   { writers, ...reports }: Reports,
   audit: AuditThread | undefined,
   log: Logger,
-): Pick<Parts, 'identity' | 'slots' | 'pool' | 'front' | 'list' | 'peers' | 'cache'> {
+): Pick<Parts, 'identity' | 'slots' | 'pool' | 'front' | 'routing' | 'list' | 'peers' | 'cache'> {
   const { requestTimeoutMs, workers: lanes } = settings;
   const identity = newIdentity(settings);
   const { buffers } = pool;
   const collector = new Collector(lanes, pool, buffers);
   const routing = newRouting(collector, cluster, list, requestTimeoutMs, identity.id);
   const { slots } = routing;
+  routing.unowned.log = log;
   const demand = new SlotDemand(slots, (wanted) => pool.setWantedSlots(wanted));
   routing.onWantedSlots((slots) => {
     demand.update(identity.id, slots);
@@ -350,7 +355,7 @@ function createFront(
     buffers,
     identity,
     shards: list.settings,
-    shardOperations: createOperator(settings, list, routing),
+    shardOperations: createOperator(settings, cluster, list, routing),
     ...reports,
     overload: createOverload(collector, writers),
     log,
@@ -359,7 +364,7 @@ function createFront(
     audit,
   });
   const cache = openReadCache(settings, { ...cluster, slots }, routing, front.connections, log);
-  return { identity, slots, pool, front, list, peers: network.links, cache };
+  return { identity, slots, pool, front, routing, list, peers: network.links, cache };
 }
 
 function newRouting(
@@ -406,9 +411,14 @@ function networkHandlers(
   };
 }
 
-function createOperator({ data: dataFolder }: Settings, list: ShardList, routing: Routing): ShardOperator {
+function createOperator(
+  { data: dataFolder }: Settings,
+  { id: cluster }: ClusterRecord,
+  list: ShardList,
+  routing: Routing,
+): ShardOperator {
   const randomHex = (bytes: number): string => randomBytes(bytes).toString('hex');
-  return new ShardOperator({ list, routing, dataFolder, clock: systemClock, randomHex });
+  return new ShardOperator({ cluster, list, routing, dataFolder, clock: systemClock, randomHex });
 }
 
 /** Creates the links to the other processes of the cluster. */

@@ -34,12 +34,15 @@ groups:
           description: Requests for its locks wait until their time-out, then fail with moving.
           runbook: docs/operations.md#holdfastshardwithoutowner
       - alert: HoldfastSlotsWithoutOwner
-        expr: sum by (job) (holdfast_slots_owned) < job:holdfast_slots:max
+        # The processes report it themselves; the sum also finds slots of an owner that can't be scraped.
+        expr: >-
+          max by (job) (holdfast_slots_unowned) > 0
+          or job:holdfast_slots:max - sum by (job) (holdfast_slots_owned) > 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: Only {{ $value }} slots have an owner
-          description: Requests for the other slots wait until their time-out, then fail with moving.
+          summary: '{{ $value }} slots have no owner'
+          description: Requests for their locks wait until their time-out, then fail with moving.
           runbook: docs/operations.md#holdfastslotswithoutowner
       - alert: HoldfastErrors
         # The second condition keeps a single fault in a quiet hour from waking somebody.

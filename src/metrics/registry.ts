@@ -43,6 +43,8 @@ export interface MetricsSources {
   readonly shardNames: readonly string[];
   /** How many slots the cluster has. */
   readonly slots: number;
+  /** How many of them have had no owner for longer than a failover takes. */
+  readonly unownedSlots?: () => number;
   /** The regions of a shard, as lanes number them; none if there are no places. */
   readonly regionsOf: (shard: string) => readonly string[];
   /** Open WebSockets. */
@@ -200,6 +202,11 @@ export class Metrics {
       total(lanes, (lane) => lane.slotsOwned(shard)),
     );
     this.addGauge('holdfast_slots', 'Slots that the cluster has.', () => this.sources.slots);
+    this.addGauge(
+      'holdfast_slots_unowned',
+      'Slots that have had no owner for longer than a failover takes, as this process sees it.',
+      () => this.sources.unownedSlots?.() ?? 0,
+    );
     this.addLeaders();
     const series = (add: (lane: LaneCounters, shard: number, sum: Float64Array) => void) => (): Series[] =>
       shardNames.flatMap((name, shard) => {

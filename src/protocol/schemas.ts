@@ -242,7 +242,9 @@ export const shardRestored = z.object({
   waitFrom: z.enum(['stated', 'noted', 'unnoted']).optional(),
 });
 
+const restartNotes = z.array(z.string()).describe('Settings that take effect only after a restart');
 export const shardsPlanned = z.object({
+  notes: restartNotes,
   version: count,
   moves: z.array(z.object({ from: z.string(), to: z.string(), slots: count, locks: count, bytes: count })),
   slotsToMove: count,
@@ -251,6 +253,19 @@ export const shardsPlanned = z.object({
   weights: z.record(z.string(), count).optional().describe('With balance: what was proposed'),
 });
 export const shardsStatus = z.object({
+  cluster: z.string(),
+  notes: restartNotes.optional(),
+  unowned: z
+    .array(
+      z.object({
+        shard: z.string().optional(),
+        slots: count,
+        forMs: count,
+        reason: z.string(),
+        detail: z.string(),
+      }),
+    )
+    .describe('Slots that have had no owner for longer than a failover takes'),
   version: count,
   at: z.string(),
   by: z.string(),

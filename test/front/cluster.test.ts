@@ -11,7 +11,8 @@ test('it waits only a little for a shard of which nothing is known', () => {
   const clock = { now: () => now, wallMs: () => 0, after: () => ({ cancel() {} }) };
   const log = { info: () => {}, warn: () => {} };
   const shards = ['near', 'far'].map((name) => ({ name }) as ShardSettings);
-  const routing = { lacksOwner: () => true, shardDown: () => {} } as unknown as Routing;
+  const unowned = { groups: [], shardFailed: () => {} };
+  const routing = { lacksOwner: () => true, shardDown: () => {}, unowned } as unknown as Routing;
   const identity = { id: 'p', address: 'a:1', version: '1', startedAt: 0 };
   const view = new ClusterView(identity, shards, 1, routing, new Outages(log, clock), clock, () => []);
   expect(view.readiness().ready).toBe(false);

@@ -127,6 +127,9 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   // Starts the service, or reads a shard's bytes; never a part of serving.
   'cli/etcd-server': [],
   'cli/etcd-binary': [],
+  // Loaded only for `holdfast shards`, which must read a file as the server does.
+  'cli/client/shards': ['client', 'config/error', 'config/shards'],
+  'cli/client/seen-plans': ['limits'],
   // Client commands start quickly: they load nothing of the service.
   'cli/client': ['client', 'config/error'],
   cli: [

@@ -234,6 +234,9 @@ function addCompletion(program: Command): void {
     });
 }
 
+const detach = '--detach';
+const detached = 'return at once; the slots move anyway';
+
 function addShards(program: Command): void {
   const group = program.command('shards').description('show the shards, and move slots between them');
   const rate = (command: Command): Command =>
@@ -244,8 +247,6 @@ function addShards(program: Command): void {
   const run = (command: Command, work: (flags: ShardsFlags) => Promise<void>): void => {
     command.action((flags: ShardsFlags) => answer(flags, () => work(flags)));
   };
-  const detach = '--detach';
-  const detached = 'return at once; the slots move anyway';
   run(
     clientCommand(
       group,
@@ -279,6 +280,7 @@ function addShards(program: Command): void {
       ),
     )
       .option(detach, detached)
+      .addOption(ifVersion())
       .option('--lost <shard>', 'instead: make its slots anew, since it has lost all its members and data')
       .option('--yes <shard>', 'its name once more, where nobody can type it')
       .addOption(longestTtl()),
@@ -303,6 +305,13 @@ function addShards(program: Command): void {
     async (flags) => (await load()).goOn('undo', flags),
   );
   addRestored(group);
+}
+
+function ifVersion(): Option {
+  return new Option(
+    '--if-version <n>',
+    'exit with 75 unless the shards have this version (default: the one that plan saw)',
+  ).argParser(integer(0, Number.MAX_SAFE_INTEGER));
 }
 
 function longestTtl(): Option {

@@ -116,8 +116,24 @@ tests:
         exp_alerts:
           - exp_labels: { job: holdfast, severity: critical }
             exp_annotations:
-              summary: Only 2048 slots have an owner
-              description: Requests for the other slots wait until their time-out, then fail with moving.
+              summary: 2048 slots have no owner
+              description: Requests for their locks wait until their time-out, then fail with moving.
+              runbook: docs/operations.md#holdfastslotswithoutowner
+
+  - name: slots that a process reports as unowned
+    interval: 10s
+    input_series:
+      - { series: 'holdfast_slots_unowned{job="holdfast", instance="p0"}', values: '0x6 7x30' }
+      - { series: 'holdfast_slots_unowned{job="holdfast", instance="p1"}', values: '0x36' }
+    alert_rule_test:
+      - { alertname: HoldfastSlotsWithoutOwner, eval_time: 100s, exp_alerts: [] }
+      - alertname: HoldfastSlotsWithoutOwner
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { job: holdfast, severity: critical }
+            exp_annotations:
+              summary: 7 slots have no owner
+              description: Requests for their locks wait until their time-out, then fail with moving.
               runbook: docs/operations.md#holdfastslotswithoutowner
 
   - name: places
