@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { openEmbeddedStore } from '../../src/shard/embedded/store.ts';
 import { eachEntry, type ShardStore } from '../../src/shard/store.ts';
 import { answeredSoon, ClusterMismatch, ClusterUnreachable, openCluster } from '../../src/slots/birth.ts';
@@ -96,8 +96,13 @@ describe('the birth of places', () => {
     setLimits({ openingReadMs: 400 });
     const silent = { name: 'global' } as ShardStore;
     const never = new Promise<never>(() => {});
+    vi.useFakeTimers();
+    onTestFinished(() => void vi.useRealTimers());
     const from = performance.now();
-    for (let i = 0; i < 5; i++) await expect(answeredSoon(silent, never)).rejects.toThrow('no answer within');
+    for (let i = 0; i < 5; i++) {
+      const rejected = expect(answeredSoon(silent, never)).rejects.toThrow('no answer within');
+      await Promise.all([rejected, vi.runAllTimersAsync()]);
+    }
     expect(performance.now() - from).toBeGreaterThan(550);
     expect(performance.now() - from).toBeLessThan(1_600);
     expect(await answeredSoon(silent, Promise.resolve('back'))).toBe('back');
