@@ -6,14 +6,23 @@
  * One send is under way at a time. After a failure a new producer begins, and the events
  * are sent again: they may be there twice.
  */
-import { Producer, type ProducerInfo, type ProducerOptions, stringSerializers } from '@platformatic/kafka';
-import type { KafkaSettings } from '../config/kafka.ts';
+import {
+  type BaseOptions,
+  Producer,
+  type ProducerInfo,
+  type ProducerOptions,
+  stringSerializers,
+} from '@platformatic/kafka';
+import { DEFAULT_COMPRESSION, type KafkaCompression, type KafkaSettings } from '../config/kafka.ts';
 import { LIMITS } from '../limits.ts';
 import type { ChainedEvent } from './chain.ts';
-import { connectionOf } from './kafka-connection.ts';
+import { withDeadline } from './deadline.ts';
+import { closeClient, findBroker } from './kafka-connection.ts';
+import { explained, isTooLarge } from './kafka-errors.ts';
 import { leadersOf, produce, type TextProducer } from './produce.ts';
 import { RecordBatch } from './record-batch.ts';
 import { HEADS_TOPIC } from './signed-heads.ts';
+import type { Report } from './stage.ts';
 
 export const AUDIT_TOPIC = 'holdfast.audit';
 
@@ -41,20 +50,34 @@ interface Message {
 
 export class KafkaProducer {
   private readonly settings: KafkaSettings;
-  private session: Session | undefined;
   private readonly timeoutMs: number;
+  private readonly report: Report | undefined;
+  private session: Session | undefined;
+  /** Uncompressed bytes of one request. Lowered when the topic rejects a batch for its size. */
+  private batchBytes: number = LIMITS.kafkaBatchBytes;
 
-  constructor(settings: KafkaSettings, timeoutMs: number = LIMITS.kafkaSendMs) {
+  constructor(settings: KafkaSettings, timeoutMs: number = LIMITS.kafkaSendMs, report?: Report) {
     this.settings = settings;
     this.timeoutMs = timeoutMs;
+    this.report = report;
   }
 
   /** Resolves when all in-sync replicas have all events. */
   async send(events: readonly ChainedEvent[]): Promise<void> {
+    const { compression = DEFAULT_COMPRESSION } = this.settings;
     for (let at = 0; at < events.length;) {
-      const end = endOfBatch(events, at);
-      await this.run((session) => sendEvents(session, events.slice(at, end)));
-      at = end;
+      const batch = events.slice(at, endOfBatch(events, at, this.batchBytes));
+      try {
+        await this.run((session) => sendEvents(session, batch, compression));
+        at += batch.length;
+      } catch (error) {
+        if (!isTooLarge(error) || batch.length === 1) throw explained(error, { topic: AUDIT_TOPIC });
+        this.batchBytes = batch.reduce((sum, { from, to }) => sum + to - from, 0) >> 1;
+        this.report?.('info', 'a batch exceeded max.message.bytes of the topic; sending smaller ones', {
+          topic: AUDIT_TOPIC,
+          bytes: this.batchBytes,
+        });
+      }
     }
   }
 
@@ -62,61 +85,52 @@ export class KafkaProducer {
     await this.sendMessages([{ topic: HEADS_TOPIC, key: cluster, value: text }]);
   }
 
+  /** @param messages all for the same topic */
   async sendMessages(messages: Message[]): Promise<void> {
-    await this.run(({ producer }) => producer.send({ messages }));
+    try {
+      await this.run(({ producer }) => producer.send({ messages }));
+    } catch (error) {
+      throw explained(error, { topic: messages[0].topic });
+    }
   }
 
   private async run(send: (session: Session) => Promise<unknown>): Promise<void> {
-    this.session ??= {
-      producer: new Producer(optionsOf(this.settings)),
-      origin: undefined,
-      sequences: new Map(),
-    };
+    if (this.session === undefined) {
+      const producer = new Producer(optionsOf(await findBroker(this.settings), this.settings));
+      this.session = { producer, origin: undefined, sequences: new Map() };
+    }
+    const { session } = this;
+    const late = `no response from Kafka within ${this.timeoutMs} ms: check the brokers and their advertised.listeners`;
     try {
-      await this.inTime(send(this.session));
+      await withDeadline(this.timeoutMs, late, () => send(session));
     } catch (error) {
       await this.close();
       throw error;
     }
   }
 
-  /** With a wrong login, for example, the library waits for ever. */
-  private async inTime(sent: Promise<unknown>): Promise<void> {
-    let timer: NodeJS.Timeout | undefined;
-    const late = new Promise<never>((_, reject) => {
-      const why = `no answer from ${this.settings.brokers.join(', ')} within ${this.timeoutMs} ms`;
-      timer = setTimeout(() => reject(new Error(`${why}: check address, TLS and login`)), this.timeoutMs);
-    });
-    try {
-      await Promise.race([sent, late]);
-    } finally {
-      clearTimeout(timer);
-    }
-  }
-
   async close(): Promise<void> {
     const { session } = this;
     this.session = undefined;
-    try {
-      await session?.producer.close(true);
-    } catch {
-      // It has lost its connections, which doesn't matter now.
-    }
+    if (session !== undefined) await closeClient(session.producer);
   }
 }
 
 /** Up to where the events fit into one request, in which all may go to one partition. */
-function endOfBatch(events: readonly ChainedEvent[], from: number): number {
+function endOfBatch(events: readonly ChainedEvent[], from: number, bytesMax: number): number {
   let bytes = 0;
-  let end = from;
-  while (end < events.length && (end === from || bytes < LIMITS.kafkaBatchBytes)) {
+  for (let end = from; end < events.length; end++) {
     bytes += events[end].to - events[end].from;
-    end++;
+    if (bytes > bytesMax && end > from) return end;
   }
-  return end;
+  return events.length;
 }
 
-async function sendEvents(session: Session, events: readonly ChainedEvent[]): Promise<void> {
+async function sendEvents(
+  session: Session,
+  events: readonly ChainedEvent[],
+  compression: KafkaCompression,
+): Promise<void> {
   const { producer, sequences } = session;
   const origin = (session.origin ??= await producer.initIdempotentProducer({}));
   const { partitionsCount } = (await leadersOf(producer, AUDIT_TOPIC)).topic;
@@ -131,24 +145,28 @@ async function sendEvents(session: Session, events: readonly ChainedEvent[]): Pr
   const batches = [...open].map(([partition, batch]) => {
     const sequence = sequences.get(partition) ?? 0;
     sequences.set(partition, (sequence + batch.count) % SEQUENCES);
-    return [partition, batch.end(now, { ...origin, sequence })] as const;
+    return [partition, batch.end(now, { ...origin, sequence }, compression)] as const;
   });
   try {
     await produce(producer, AUDIT_TOPIC, batches);
-  } catch {
+  } catch (error) {
+    if (isTooLarge(error)) throw error;
     // The partitions may have other leaders now. Brokers leave out what they have already.
     producer.clearMetadata();
     await produce(producer, AUDIT_TOPIC, batches);
   }
 }
 
-function optionsOf(settings: KafkaSettings): ProducerOptions<string, string, string, string> {
+function optionsOf(
+  connection: BaseOptions,
+  { compression = DEFAULT_COMPRESSION }: KafkaSettings,
+): ProducerOptions<string, string, string, string> {
   return {
-    ...connectionOf(settings),
+    ...connection,
     serializers: stringSerializers,
     idempotent: true,
     acks: -1,
-    compression: 'lz4',
+    compression,
     // This process has its own retries, which watch how much the shards keep.
     retries: 1,
   };

@@ -9,6 +9,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { compressionsAlgorithms, crc32c } from '@platformatic/kafka';
+import { DEFAULT_COMPRESSION, type KafkaCompression } from '../config/kafka.ts';
 import type { ChainedEvent } from './chain.ts';
 
 const HEAD_BYTES = 61;
@@ -21,7 +22,6 @@ const VARINT_BYTES_MAX = 5;
 /** Attributes, time and headers of a record. */
 const FIXED_BYTES = 3;
 const SLASH = 0x2f;
-const { bitmask: LZ4, compressSync: compress } = compressionsAlgorithms.lz4;
 
 /** Whoever writes to a partition numbers the messages, so that the broker notices repeats and what is missing. */
 export interface BatchOrigin {
@@ -62,12 +62,17 @@ export class RecordBatch {
   }
 
   /** @param wallMs time of all messages */
-  end(wallMs: number, { producerId, producerEpoch, sequence }: BatchOrigin): Buffer {
-    const records = compress(this.bytes.subarray(0, this.at));
+  end(
+    wallMs: number,
+    { producerId, producerEpoch, sequence }: BatchOrigin,
+    compression: KafkaCompression = DEFAULT_COMPRESSION,
+  ): Buffer {
+    const { bitmask, compressSync } = compressionsAlgorithms[compression];
+    const records = compressSync(this.bytes.subarray(0, this.at));
     const batch = Buffer.alloc(HEAD_BYTES + records.length);
     batch.writeInt32BE(batch.length - LENGTH_AT - 4, LENGTH_AT);
     batch[MAGIC_AT] = VERSION;
-    let at = batch.writeInt16BE(LZ4, ATTRIBUTES_AT);
+    let at = batch.writeInt16BE(bitmask, ATTRIBUTES_AT);
     at = batch.writeInt32BE(this.count - 1, at);
     at = batch.writeBigInt64BE(BigInt(wallMs), at);
     at = batch.writeBigInt64BE(BigInt(wallMs), at);

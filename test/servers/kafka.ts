@@ -1,45 +1,73 @@
 /** A real Kafka broker for tests, with data in a temporary folder and on free ports of 127.0.0.1. */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { networkInterfaces, tmpdir } from 'node:os';
 import { join } from 'node:path';
+import {
+  AclOperations,
+  AclPermissionTypes,
+  Admin,
+  ResourcePatternTypes,
+  ResourceTypes,
+} from '@platformatic/kafka';
 import { freePorts } from '../../src/cli/etcd-server.ts';
 import { provideKafka } from '../../src/cli/kafka-binary.ts';
 import { KafkaServer } from '../../src/cli/kafka-server.ts';
 
 export interface KafkaOptions {
-  /** Opens a second listener, with TLS and a login with the mechanism PLAIN. */
+  /** Opens a second listener, with TLS and the login mechanisms PLAIN and OAUTHBEARER, and a third for client certificates. */
   readonly secure?: {
     /** In PEM, the key in PKCS 8. */
     readonly cert: string;
     readonly key: string;
     readonly username: string;
     readonly password: string;
+    /** The one client certificate that is trusted, in PEM. */
+    readonly clientCert: string;
   };
+  /** More lines of its settings. */
+  readonly lines?: readonly string[];
 }
+
+/** Makes the broker check ACLs. What has none is open to everybody. */
+export const WITH_ACLS = [
+  'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+  'allow.everyone.if.no.acl.found=true',
+];
+
+/** Some containers have no IPv6. */
+const HAS_IPV6 = Object.values(networkInterfaces()).some((all) =>
+  all?.some(({ address }) => address === '::1'),
+);
 
 export class TestKafka {
   /** HOST:PORT of the listener with TLS and login, if there is one. */
   readonly secureAddress: string;
+  /** HOST:PORT of the listener for client certificates, if there is one. It is on IPv6 if the machine has that. */
+  readonly mutualAddress: string;
   readonly #folder: string;
   readonly #server: KafkaServer;
 
-  private constructor(folder: string, server: KafkaServer, securePort: number) {
+  private constructor(folder: string, server: KafkaServer, securePort: number, mutualAddress: string) {
+    this.mutualAddress = mutualAddress;
     this.#folder = folder;
     this.#server = server;
     this.secureAddress = `127.0.0.1:${securePort}`;
   }
 
-  static async start({ secure }: KafkaOptions = {}): Promise<TestKafka> {
+  static async start({ secure, lines = [] }: KafkaOptions = {}): Promise<TestKafka> {
     const { path } = await provideKafka();
     const folder = await mkdtemp(join(tmpdir(), 'holdfast-test-kafka-'));
-    const [broker, controller, secured] = await freePorts(3);
-    if (secure !== undefined) await writeFile(join(folder, 'store.pem'), `${secure.key}\n${secure.cert}`);
-    const lines = secure && securely(folder, { broker, controller, secured }, secure);
-    const kafka = new TestKafka(
-      folder,
-      new KafkaServer(path, folder, { broker, controller }, lines),
-      secured,
-    );
+    const [broker, controller, secured, mutual] = await freePorts(4);
+    const mutualAddress = `${HAS_IPV6 ? '[::1]' : '127.0.0.1'}:${mutual}`;
+    // The default of 50 partitions delays the first consumer by seconds.
+    const settings = ['offsets.topic.num.partitions=1', ...lines];
+    if (secure !== undefined) {
+      await writeFile(join(folder, 'store.pem'), `${secure.key}\n${secure.cert}`);
+      await writeFile(join(folder, 'trusted.pem'), secure.clientCert);
+      settings.push(...securely(folder, { broker, controller, secured }, mutualAddress, secure));
+    }
+    const server = new KafkaServer(path, folder, { broker, controller }, settings);
+    const kafka = new TestKafka(folder, server, secured, mutualAddress);
     try {
       await kafka.restart();
       return kafka;
@@ -56,6 +84,32 @@ export class TestKafka {
 
   get pid(): number | undefined {
     return this.#server.pid;
+  }
+
+  /** Does what an operator does. */
+  async administer<Result>(work: (admin: Admin) => Promise<Result>): Promise<Result> {
+    const admin = new Admin({ clientId: 'operator', bootstrapBrokers: [this.address] });
+    return work(admin).finally(() => admin.close());
+  }
+
+  /** Denies everybody an operation. Returns a function that allows it again. Needs `WITH_ACLS`. */
+  async deny(
+    operation: 'READ' | 'WRITE',
+    type: 'TOPIC' | 'GROUP',
+    name: string,
+  ): Promise<() => Promise<unknown>> {
+    const resource = {
+      resourceType: ResourceTypes[type],
+      resourceName: name,
+      resourcePatternType: ResourcePatternTypes.LITERAL,
+    };
+    const everybody = { ...resource, principal: 'User:*', host: '*' };
+    const acls = [
+      { ...everybody, operation: AclOperations.ALL, permissionType: AclPermissionTypes.ALLOW },
+      { ...everybody, operation: AclOperations[operation], permissionType: AclPermissionTypes.DENY },
+    ];
+    await this.administer((admin) => admin.createAcls({ creations: acls }));
+    return () => this.administer((admin) => admin.deleteAcls({ filters: acls }));
   }
 
   /** Starts the broker again, with the same data and ports, and waits until it answers. */
@@ -88,14 +142,20 @@ export class TestKafka {
 function securely(
   folder: string,
   { broker, controller, secured }: Record<'broker' | 'controller' | 'secured', number>,
+  mutualAddress: string,
   { username, password }: NonNullable<KafkaOptions['secure']>,
 ): string[] {
   const login = `username="${username}" password="${password}" user_${username}="${password}"`;
-  const open = `PLAINTEXT://127.0.0.1:${broker},SASL_SSL://127.0.0.1:${secured}`;
+  const open = `PLAINTEXT://127.0.0.1:${broker},SASL_SSL://127.0.0.1:${secured},SSL://${mutualAddress}`;
   return [
     `listeners=${open},CONTROLLER://127.0.0.1:${controller}`,
     `advertised.listeners=${open}`,
-    'sasl.enabled.mechanisms=PLAIN',
+    'sasl.enabled.mechanisms=PLAIN,OAUTHBEARER',
+    // Kafka's default validator accepts unsigned tokens that have not expired.
+    'listener.name.sasl_ssl.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub="broker";',
+    'listener.name.ssl.ssl.client.auth=required',
+    'ssl.truststore.type=PEM',
+    `ssl.truststore.location=${folder}/trusted.pem`,
     `listener.name.sasl_ssl.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required ${login};`,
     'ssl.keystore.type=PEM',
     `ssl.keystore.location=${folder}/store.pem`,
