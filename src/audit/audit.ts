@@ -5,8 +5,15 @@ import type { ShardSettings } from '../config/shards.ts';
 import { LIMITS } from '../limits.ts';
 import type { RefusedRequests } from '../threads/refused.ts';
 import { AuditLog } from './log.ts';
-import type { AuditAnswers, AuditTrail, Found, Question } from './question.ts';
+import {
+  type AuditAnswers,
+  type AuditTrail,
+  AuditUnavailable,
+  type Found,
+  type Question,
+} from './question.ts';
 import type { RefusalCode } from './refusals.ts';
+import type { StageName, StageUpdate } from './stage.ts';
 import type { AuditReport, AuditTask, AuditThreadData } from './thread.ts';
 
 export type AuditLogger = (
@@ -24,28 +31,44 @@ interface FrontRefusals {
 interface Asked {
   readonly resolve: (found: Found) => void;
   readonly reject: (error: Error) => void;
+  readonly timer: NodeJS.Timeout;
+}
+
+interface StageState {
+  errors: number;
+  /** By `performance.now()`; undefined: the stage works. */
+  stuckSince: number | undefined;
 }
 
 export class AuditThread implements AuditTrail, AuditAnswers {
   private data: AuditThreadData;
   private readonly log: AuditLogger;
   private readonly asked = new Map<number, Asked>();
+  private readonly queryMs: number;
+  private readonly states = new Map<StageName, StageState>();
   private lastId = 0;
   private worker: Worker | undefined;
   private restart: NodeJS.Timeout | undefined;
   private ended: Promise<void> = Promise.resolve();
   private stopping = false;
 
-  private constructor(data: AuditThreadData, log: AuditLogger) {
+  private constructor(data: AuditThreadData, log: AuditLogger, queryMs: number) {
     this.data = data;
     this.log = log;
+    this.queryMs = queryMs;
+    const stages: StageName[] = data.kafka === undefined ? [] : ['kafka', 'heads', 'refusals'];
+    if (data.log !== undefined) stages.push('log');
+    for (const stage of stages) this.states.set(stage, { errors: 0, stuckSince: undefined });
   }
 
-  /** @throws ConfigError: the folder can't be used */
-  static async start(data: AuditThreadData, log: AuditLogger): Promise<AuditThread> {
+  /**
+   * @param queryMs time limit of a query
+   * @throws ConfigError: the folder can't be used
+   */
+  static async start(data: AuditThreadData, log: AuditLogger, queryMs: number): Promise<AuditThread> {
     const { log: own, identity } = data;
     if (own !== undefined) await AuditLog.open(own.folder, identity.cluster, own.retention).close();
-    const thread = new AuditThread(data, log);
+    const thread = new AuditThread(data, log, queryMs);
     thread.begin();
     return thread;
   }
@@ -56,10 +79,25 @@ export class AuditThread implements AuditTrail, AuditAnswers {
 
   ask(question: Question): Promise<Found> {
     return new Promise((resolve, reject) => {
-      if (this.worker === undefined) return reject(new Error('the audit thread is starting again'));
-      this.asked.set(++this.lastId, { resolve, reject });
+      if (this.worker === undefined) throw new AuditUnavailable('the audit thread is starting again');
+      if (this.asked.size >= LIMITS.auditQueriesMax)
+        throw new AuditUnavailable('too many queries are waiting for the audit log');
+      const late = `the audit log did not catch up with the shards within ${this.queryMs} ms`;
+      // A query that timed out stays in `asked`: the thread still works on it, so it counts towards the limit.
+      const timer = setTimeout(() => reject(new AuditUnavailable(late)), this.queryMs);
+      this.asked.set(++this.lastId, { resolve, reject, timer });
       this.send({ kind: 'ask', id: this.lastId, question });
     });
+  }
+
+  /** For the metrics. */
+  stages(): { stage: StageName; errors: number; stuckMs: number }[] {
+    const now = performance.now();
+    return [...this.states].map(([stage, { errors, stuckSince = now }]) => ({
+      stage,
+      errors,
+      stuckMs: now - stuckSince,
+    }));
   }
 
   /** Passes on what the front refuses, once a second. */
@@ -105,8 +143,9 @@ export class AuditThread implements AuditTrail, AuditAnswers {
     this.ended = new Promise((resolve) => {
       worker.once('exit', () => {
         this.worker = undefined;
-        for (const { reject } of this.asked.values()) reject(new Error('the audit thread has ended'));
-        this.asked.clear();
+        for (const id of this.asked.keys())
+          this.takeAsked(id)?.reject(new AuditUnavailable('the audit thread has ended'));
+        for (const stage of this.states.keys()) this.update({ stage, isStuck: true, isError: true });
         if (!this.stopping) this.restart = setTimeout(() => this.begin(), LIMITS.auditRestartMs);
         resolve();
       });
@@ -115,10 +154,23 @@ export class AuditThread implements AuditTrail, AuditAnswers {
 
   private heard(report: AuditReport): void {
     if (report.kind === 'log') return this.log(report.level, report.message, report.fields);
-    const question = this.asked.get(report.id);
-    this.asked.delete(report.id);
+    if (report.kind === 'stage') return this.update(report);
+    const question = this.takeAsked(report.id);
     if (report.kind === 'found') question?.resolve(report.found);
-    else question?.reject(report.error);
+    else question?.reject(report.kind === 'failed' ? report.error : new AuditUnavailable(report.why));
+  }
+
+  private takeAsked(id: number): Asked | undefined {
+    const asked = this.asked.get(id);
+    this.asked.delete(id);
+    clearTimeout(asked?.timer);
+    return asked;
+  }
+
+  private update({ stage, isStuck, isError }: StageUpdate): void {
+    const state = this.states.get(stage)!;
+    if (isError) state.errors++;
+    state.stuckSince = isStuck ? (state.stuckSince ?? performance.now()) : undefined;
   }
 
   private send(task: AuditTask): void {

@@ -19,6 +19,7 @@ import { type KeyValue, ShardError, type ShardStore } from '../shard/store.ts';
 import { JournalError } from '../lock/journal/codec.ts';
 import { Chain, type ChainedEvent, type ChainIdentity, type Head } from './chain.ts';
 import { Outbox } from './outbox.ts';
+import type { Stage } from './stage.ts';
 
 export type Positions = Readonly<Record<string, number>>;
 
@@ -45,12 +46,6 @@ export interface FollowerStart {
   readonly positions: Positions;
 }
 
-export type Report = (
-  level: 'info' | 'warn' | 'error',
-  message: string,
-  fields: Record<string, unknown>,
-) => void;
-
 /** What is read and delivered at once. */
 interface Group {
   readonly events: ChainedEvent[];
@@ -68,6 +63,8 @@ interface Source {
   isLeaving: boolean;
 }
 
+export const UNDELIVERED = 'the audit trail can not be delivered; the shards keep it';
+
 const RETRY_MS_MAX = 5_000;
 
 export class Follower {
@@ -76,7 +73,7 @@ export class Follower {
   private readonly chain: Chain;
   private readonly sink: Sink;
   private readonly clock: Clock;
-  private readonly report: Report;
+  private readonly stage: Stage;
   private stopped = false;
   private notedAt = -Infinity;
   private running: Promise<void> = Promise.resolve();
@@ -89,14 +86,14 @@ export class Follower {
     { heads, positions }: FollowerStart,
     sink: Sink,
     clock: Clock,
-    report: Report,
+    stage: Stage,
   ) {
     this.start = positions;
     this.setStores(stores);
     this.chain = new Chain(identity, heads);
     this.sink = sink;
     this.clock = clock;
-    this.report = report;
+    this.stage = stage;
   }
 
   /** Operators have added or removed shards. */
@@ -118,9 +115,10 @@ export class Follower {
     while (!this.stopped) {
       try {
         await this.catchUp();
+        this.stage.succeeded('follow');
       } catch (error) {
         if (error instanceof SinkClosed) return;
-        if (!this.stopped) this.report('error', 'unexpected error in the audit trail', { err: error });
+        if (!this.stopped) this.stage.failed('follow', 'following the audit trail failed; retrying', error);
       }
       await this.pause();
     }
@@ -180,12 +178,14 @@ export class Follower {
       try {
         const dropped = await outbox.acknowledge(this.sink.reader, settled[name] ?? 0, this.clock.wallMs());
         if (dropped > 0)
-          this.report('error', 'the audit trail has a gap: the shard could not keep more of it', {
+          this.stage.report('error', 'the audit trail has a gap: the shard could not keep more of it', {
             shard: name,
             bytes: dropped,
           });
+        this.stage.succeeded(`acknowledge ${name}`);
       } catch (error) {
         if (!(error instanceof ShardError)) throw error;
+        this.stage.failed(`acknowledge ${name}`, 'the position in the audit trail cannot be recorded', error);
       }
     }
   }
@@ -199,20 +199,25 @@ export class Follower {
     let some = false;
     let isBehind = false;
     for (const source of this.sources) {
+      const { name } = source.outbox.store;
       let entries: KeyValue[] = [];
       try {
         entries = await source.outbox.next();
         const { seen, complete } = source.outbox;
         if (!goals.has(source)) goals.set(source, seen);
         if (complete < goals.get(source)!) isBehind = true;
+        this.stage.succeeded(`read ${name}`);
       } catch (error) {
         if (!(error instanceof ShardError)) throw error;
+        this.stage.failed(`read ${name}`, 'the audit trail of a shard cannot be read', error);
       }
       if (entries.length > 0) some = true;
       for (const { value } of entries) group.bytes += value.length;
       source.waiting.push(...entries);
-      if (source.isLeaving && source.waiting.length === 0)
+      if (source.isLeaving && source.waiting.length === 0) {
         this.sources = this.sources.filter((other) => other !== source);
+        for (const step of ['read', 'acknowledge']) this.stage.succeeded(`${step} ${name}`);
+      }
     }
     for (const source of this.sources) if (await this.addEntries(source, group.events)) some = true;
     return isBehind || (some && this.sources.some(({ waiting }) => waiting.length > 0));
@@ -232,7 +237,7 @@ export class Follower {
       } catch (error) {
         if (!(error instanceof JournalError)) throw error;
         // Its slots will have a gap.
-        this.report('error', 'an entry of the audit trail can not be read', { key, err: error });
+        this.stage.report('error', 'an entry of the audit trail can not be read', { key, err: error });
       }
     }
     source.waiting = waiting.slice(done);
@@ -269,19 +274,17 @@ export class Follower {
     for (let waitMs = 100; ; waitMs = Math.min(2 * waitMs, RETRY_MS_MAX)) {
       try {
         await this.sink.deliver(events, heads, positions);
-        if (scouts !== undefined)
-          this.report('info', 'the audit trail is delivered again', { to: this.sink.reader });
+        this.stage.succeeded('deliver');
         return;
       } catch (error) {
         if (this.stopped) throw error;
-        if (scouts === undefined)
-          this.report('warn', 'the audit trail can not be delivered; the shards keep it', {
-            to: this.sink.reader,
-            err: error,
-          });
+        this.stage.failed('deliver', UNDELIVERED, error);
       }
       scouts ??= this.sources.map(({ outbox }) => new Outbox(outbox.store, outbox.position));
-      await this.scout(scouts);
+      // The chain has moved past these events, so giving up on them here would lose them.
+      await this.scout(scouts).catch((error: unknown) => {
+        if (!(error instanceof ShardError)) throw error;
+      });
       await sleep(this.clock, waitMs);
     }
   }

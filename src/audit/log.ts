@@ -14,11 +14,12 @@
  */
 import { Buffer } from 'node:buffer';
 import { randomUUID } from 'node:crypto';
-import { existsSync, mkdirSync } from 'node:fs';
+import { existsSync, mkdirSync, statfsSync } from 'node:fs';
 import { join } from 'node:path';
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import type { RootDatabase } from 'lmdb';
 import { ConfigError } from '../config/error.ts';
+import { LIMITS } from '../limits.ts';
 import { lmdb } from '../shard/embedded/lmdb.ts';
 import type { ChainedEvent, Head } from './chain.ts';
 import { type AuditEvent, eventText, hashOfEvent } from './event.ts';
@@ -29,6 +30,7 @@ import { type Found, matches, type Question } from './question.ts';
 /** Names of locks, owners and addresses are nobody else's business. */
 const PRIVATE = 0o700;
 const FORMAT = 'holdfast audit 1';
+const UNWRITABLE = 'the audit log can not be written';
 const GROUP_BYTES = 6;
 const BRACE = 0x7b;
 /** Greater than any number of a group. */
@@ -78,6 +80,7 @@ export interface Retention {
 }
 
 export class AuditLog {
+  private readonly folder: string;
   private readonly db: RootDatabase<Buffer, Buffer>;
   private state: State;
   private readonly retention: Retention;
@@ -86,7 +89,8 @@ export class AuditLog {
   private readonly unwritten: PendingEvents[] = [];
   private writing: Promise<void> = Promise.resolve();
 
-  private constructor(db: RootDatabase<Buffer, Buffer>, state: State, retention: Retention) {
+  private constructor(folder: string, db: RootDatabase<Buffer, Buffer>, state: State, retention: Retention) {
+    this.folder = folder;
     this.db = db;
     this.state = state;
     this.retention = retention;
@@ -104,7 +108,7 @@ export class AuditLog {
       bytes: 0,
       positions: {},
     };
-    if (state.cluster === cluster) return new AuditLog(db, state, retention);
+    if (state.cluster === cluster) return new AuditLog(folder, db, state, retention);
     void db.close();
     throw new ConfigError(`the audit folder ${folder} has the log of another cluster`);
   }
@@ -114,7 +118,7 @@ export class AuditLog {
     if (!existsSync(join(folder, 'data.mdb'))) throw new ConfigError(`${folder} has no audit log`);
     const db = openFolder(folder, true);
     const state = stateIn(db, folder);
-    if (state !== undefined) return new AuditLog(db, state, { days: Infinity, bytesMax: Infinity });
+    if (state !== undefined) return new AuditLog(folder, db, state, { days: Infinity, bytesMax: Infinity });
     void db.close();
     throw new ConfigError(`${folder} has no audit log`);
   }
@@ -166,6 +170,8 @@ export class AuditLog {
     { slots, principals, heads, positions }: PendingEvents,
     now: number,
   ): Promise<void> {
+    // LMDB prints each failed commit to standard error, past the log of the process.
+    if (isFull(this.folder)) throw new Error(`${UNWRITABLE}: No space left on device`);
     const number = this.state.group + 1;
     let bytes = 0;
     const values: [Buffer, Buffer][] = [];
@@ -198,7 +204,7 @@ export class AuditLog {
       // lmdb-js reports why a commit failed in a separate promise, which ends the thread if nobody waits for it.
       const { commitError } = error as { commitError?: Promise<never> };
       const cause = (await commitError?.catch((reason: unknown) => reason)) ?? error;
-      throw new Error(`the audit log can not be written: ${(cause as Error).message}`, { cause: error });
+      throw new Error(`${UNWRITABLE}: ${(cause as Error).message}`, { cause: error });
     }
   }
 
@@ -272,6 +278,13 @@ export class AuditLog {
   async close(): Promise<void> {
     await this.db.close();
   }
+}
+
+function isFull(folder: string): boolean {
+  const { blocks, bfree, bavail, bsize } = statfsSync(folder);
+  const free = process.getuid?.() === 0 ? bfree : bavail;
+  // Some file systems report no sizes.
+  return blocks > 0 && free * bsize < LIMITS.auditFreeBytesMin;
 }
 
 function openFolder(folder: string, readOnly: boolean): RootDatabase<Buffer, Buffer> {

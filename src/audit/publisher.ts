@@ -10,11 +10,12 @@
  */
 import { type Clock, sleep } from '../clock.ts';
 import { LIMITS } from '../limits.ts';
-import { type Change, eachEntry, type KeyValue, ShardError, type ShardStore } from '../shard/store.ts';
+import { type Change, eachEntry, type KeyValue, type ShardStore } from '../shard/store.ts';
 import { PUBLISHER_KEY, publisherHeadsKey, PUBLISHER_HEADS_PREFIX } from '../slots/records.ts';
 import type { ChainedEvent, ChainIdentity, Head } from './chain.ts';
-import { Follower, type Positions, type Report, type Sink, SinkClosed } from './follower.ts';
+import { Follower, type Positions, type Sink, SinkClosed } from './follower.ts';
 import { signHeads } from './signed-heads.ts';
+import type { Stage } from './stage.ts';
 
 /** How many slots share a key: few keys when all slots change, and small ones when few do. */
 const SLOTS_A_KEY = 64;
@@ -44,6 +45,11 @@ export interface EventProducer {
   close(): Promise<void>;
 }
 
+interface PublisherStages {
+  readonly events: Stage;
+  readonly heads: Stage;
+}
+
 export class Publisher implements Sink {
   readonly reader = 'kafka';
   private stores: readonly ShardStore[];
@@ -53,7 +59,7 @@ export class Publisher implements Sink {
   private readonly process: string;
   private readonly producer: EventProducer;
   private readonly clock: Clock;
-  private readonly report: Report;
+  private readonly stages: PublisherStages;
   private stopped = false;
   private endPause: (() => void) | undefined;
   private follower: Follower | undefined;
@@ -77,7 +83,7 @@ export class Publisher implements Sink {
     process: string,
     producer: EventProducer,
     clock: Clock,
-    report: Report,
+    stages: PublisherStages,
   ) {
     this.stores = stores;
     this.home = firstOf(stores);
@@ -85,7 +91,7 @@ export class Publisher implements Sink {
     this.process = process;
     this.producer = producer;
     this.clock = clock;
-    this.report = report;
+    this.stages = stages;
   }
 
   async run(): Promise<void> {
@@ -100,9 +106,11 @@ export class Publisher implements Sink {
         // Embedded shards have one process, so the last one is gone.
         const isFree = this.record.process === '' || this.home.engine === 'embedded';
         if (isFree || now - seenAt > LIMITS.publisherMs) await this.publish();
+        this.stages.events.reset();
+        this.stages.heads.reset();
       } catch (error) {
-        if (!(error instanceof ShardError || error instanceof SinkClosed))
-          this.report('error', 'unexpected error while publishing the audit trail', { err: error });
+        if (!(error instanceof SinkClosed))
+          this.stages.events.failed('elect', 'the record of the audit publisher cannot be used', error);
       }
       if (!this.stopped) await this.pause();
     }
@@ -133,10 +141,12 @@ export class Publisher implements Sink {
     this.isUnsigned = true;
     this.triedToSignAt = -Infinity;
     await this.write({ ...this.record, process: this.process }, []);
-    this.report('info', 'this process publishes the audit trail', { to: 'kafka' });
+    const stage = this.stages.events;
+    stage.succeeded('elect');
+    stage.report('info', 'this process publishes the audit trail', { to: 'kafka' });
     const { heads, record } = this;
     const start = { heads: new Map(heads), positions: record.positions };
-    const follower = new Follower(this.stores, this.identity, start, this, this.clock, this.report);
+    const follower = new Follower(this.stores, this.identity, start, this, this.clock, stage);
     this.follower = follower;
     // Nobody else can publish the trail of embedded shards.
     const beatMs = this.home.engine === 'embedded' ? LIMITS.trailReaderMs : LIMITS.publisherMs / 3;
@@ -186,10 +196,11 @@ export class Publisher implements Sink {
       const text = signHeads(this.identity, this.heads, this.clock.wallMs());
       await this.producer.sendHeads(this.identity.cluster, text);
       this.isUnsigned = false;
+      this.stages.heads.succeeded('sign');
     } catch (error) {
       this.isUnsigned = true;
       if (!this.stopped)
-        this.report('warn', 'signed heads of the audit trail could not be sent', { err: error });
+        this.stages.heads.failed('sign', 'signed heads of the audit trail could not be sent', error);
     }
   }
 

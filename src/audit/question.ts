@@ -27,8 +27,14 @@ export interface Found {
   readonly next: LogCursor | undefined;
 }
 
+/** The log cannot respond with everything that was committed. The message says why; a retry may succeed. */
+export class AuditUnavailable extends Error {
+  override readonly name = 'AuditUnavailable';
+}
+
 /** Whoever answers them. */
 export interface AuditAnswers {
+  /** @throws AuditUnavailable */
   ask(question: Question): Promise<Found>;
 }
 

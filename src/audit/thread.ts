@@ -13,13 +13,13 @@ import type { RefusedRequests } from '../threads/refused.ts';
 import { openStore } from '../shard/open.ts';
 import type { ShardStore } from '../shard/store.ts';
 import type { ChainIdentity } from './chain.ts';
-import { Follower, type Report, type Sink } from './follower.ts';
-import { KafkaProducer } from './kafka-producer.ts';
+import { History } from './history.ts';
 import { AuditLog, type Retention } from './log.ts';
 import { yieldToOtherThreads } from './priority.ts';
-import { Publisher } from './publisher.ts';
+import { type EventProducer, Publisher } from './publisher.ts';
 import { type RefusalCode, Refusals, REFUSALS_TOPIC } from './refusals.ts';
-import type { Found, Question } from './question.ts';
+import { AuditUnavailable, type Found, type Question } from './question.ts';
+import { type Report, Stage, type StageName, type StageUpdate } from './stage.ts';
 
 export interface AuditThreadData {
   readonly shards: readonly ShardSettings[];
@@ -43,6 +43,8 @@ export type AuditTask =
 export type AuditReport =
   | { readonly kind: 'found'; readonly id: number; readonly found: Found }
   | { readonly kind: 'failed'; readonly id: number; readonly error: Error }
+  | { readonly kind: 'unavailable'; readonly id: number; readonly why: string }
+  | ({ readonly kind: 'stage' } & StageUpdate)
   | {
       readonly kind: 'log';
       readonly level: 'info' | 'warn' | 'error';
@@ -50,9 +52,11 @@ export type AuditReport =
       readonly fields: Readonly<Record<string, unknown>>;
     };
 
-function serve(main: MessagePort, data: AuditThreadData): void {
+async function serve(main: MessagePort, data: AuditThreadData): Promise<void> {
   const tell = (message: AuditReport): void => main.postMessage(message);
   const report: Report = (level, message, fields) => tell({ kind: 'log', level, message, fields });
+  const stageOf = (name: StageName): Stage =>
+    new Stage(name, report, (update) => tell({ kind: 'stage', ...update }));
   const { identity } = data;
   // Embedded shards have one writer at a time, so lanes would wait for a slow one.
   if (data.shards.every(({ engine }) => engine === 'etcd')) yieldToOtherThreads();
@@ -70,15 +74,10 @@ function serve(main: MessagePort, data: AuditThreadData): void {
       stores,
       identity,
       AuditLog.open(data.log.folder, identity.cluster, data.log.retention),
-      report,
+      stageOf('log'),
     );
-  const publisher =
-    data.kafka &&
-    new Publisher(stores, identity, randomUUID(), new KafkaProducer(data.kafka), systemClock, report);
-  const lossy = data.kafka && new KafkaProducer(data.kafka);
-  const refusals =
-    lossy &&
-    new Refusals(randomUUID(), (key, value) => lossy.sendMessages([{ topic: REFUSALS_TOPIC, key, value }]));
+  const { publisher, refusals, lossy } =
+    (data.kafka && (await openKafka(data.kafka, stores, identity, stageOf))) ?? {};
   const timer = setInterval(() => void refusals?.publish(Date.now()), LIMITS.refusedEveryMs);
   const ended = Promise.all([history?.follower.run(), publisher?.run()]);
   main.on('message', (task: AuditTask) => {
@@ -95,7 +94,8 @@ function serve(main: MessagePort, data: AuditThreadData): void {
     try {
       tell({ kind: 'found', id, found: await history!.find(question) });
     } catch (error) {
-      tell({ kind: 'failed', id, error: error as Error });
+      if (error instanceof AuditUnavailable) tell({ kind: 'unavailable', id, why: error.message });
+      else tell({ kind: 'failed', id, error: error as Error });
     }
   }
 
@@ -109,54 +109,28 @@ function serve(main: MessagePort, data: AuditThreadData): void {
   }
 }
 
-/** The log, and what fills it. */
-class History {
-  readonly log: AuditLog;
-  readonly follower: Follower;
-  private isStopping = false;
-  private writtenAt = -Infinity;
-
-  constructor(stores: readonly ShardStore[], identity: ChainIdentity, log: AuditLog, report: Report) {
-    this.log = log;
-    const sink: Sink = {
-      reader: log.reader,
-      // After a failure the same events come again, so nothing is taken before.
-      deliver: async (events, heads, positions) => {
-        await this.writeIfDue();
-        log.take(events, heads, positions);
-      },
-      settle: async () => {
-        // If that fails, the next events can't be delivered either, which is told.
-        await this.writeIfDue().catch(() => undefined);
-        return log.positions;
-      },
-    };
-    const start = { heads: log.heads(), positions: log.positions };
-    this.follower = new Follower(stores, identity, start, sink, systemClock, report);
-  }
-
-  /** An answer has everything that was committed before the question. */
-  async find(question: Question): Promise<Found> {
-    await this.follower.catchUp();
-    await this.write();
-    return this.log.find(question);
-  }
-
-  async stop(): Promise<void> {
-    this.isStopping = true;
-    await this.follower.stop();
-  }
-
-  /** Few large groups cost less than many small ones. */
-  private async writeIfDue(): Promise<void> {
-    const isOld = systemClock.now() - this.writtenAt >= LIMITS.auditGroupMs;
-    if (this.isStopping || isOld || this.log.takenBytes >= LIMITS.auditGroupBytes) await this.write();
-  }
-
-  private async write(): Promise<void> {
-    await this.log.write(systemClock.wallMs());
-    this.writtenAt = systemClock.now();
-  }
+async function openKafka(
+  settings: KafkaSettings,
+  stores: readonly ShardStore[],
+  identity: ChainIdentity,
+  stageOf: (name: StageName) => Stage,
+): Promise<{ publisher: Publisher; refusals: Refusals; lossy: EventProducer }> {
+  // Only processes that publish load the library of Kafka.
+  const { KafkaProducer } = await import('./kafka-producer.ts');
+  const stages = { events: stageOf('kafka'), heads: stageOf('heads') };
+  const producer = new KafkaProducer(settings, LIMITS.kafkaSendMs, stages.events.report);
+  const publisher = new Publisher(stores, identity, randomUUID(), producer, systemClock, stages);
+  const lossy = new KafkaProducer(settings);
+  const stage = stageOf('refusals');
+  stage.reset();
+  const refusals = new Refusals(randomUUID(), (key, value) =>
+    lossy.sendMessages([{ topic: REFUSALS_TOPIC, key, value }]).then(
+      () => stage.succeeded('send'),
+      (error: unknown) => stage.failed('send', 'counts of rejected requests could not be sent', error),
+    ),
+  );
+  return { publisher, refusals, lossy };
 }
 
-if (parentPort !== null) serve(parentPort, workerData as AuditThreadData);
+// The bundle allows no top-level await. A rejection ends the thread like an exception.
+if (parentPort !== null) void serve(parentPort, workerData as AuditThreadData);

@@ -2,15 +2,16 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { ChainedEvent } from '../../src/audit/chain.ts';
 import { Follower, type Positions } from '../../src/audit/follower.ts';
 import { Outbox } from '../../src/audit/outbox.ts';
+import { Stage } from '../../src/audit/stage.ts';
 import { verifySlot } from '../../src/audit/verify.ts';
 import { systemClock } from '../../src/clock.ts';
 import { LIMITS } from '../../src/limits.ts';
 import { openEmbeddedStore } from '../../src/shard/embedded/store.ts';
-import { eachEntry, type ShardStore } from '../../src/shard/store.ts';
+import { eachEntry, ShardError, type ShardStore } from '../../src/shard/store.ts';
 import { TRAIL_PREFIX, trailKey } from '../../src/slots/records.ts';
 import { eventOf, textOf } from '../servers/audit-events.ts';
 import { Entries, numbersIn } from './entries.ts';
@@ -111,6 +112,7 @@ describe('a follower', () => {
   let failures = 0;
   let positions: Positions = {};
   const logged: string[] = [];
+  const stuck: boolean[] = [];
   const follow = (): Follower =>
     new Follower(
       stores,
@@ -126,11 +128,16 @@ describe('a follower', () => {
         settle: async () => positions,
       },
       systemClock,
-      (level, message) => logged.push(`${level}: ${message}`),
+      new Stage(
+        'log',
+        (level, message) => logged.push(`${level}: ${message}`),
+        ({ isStuck }) => stuck.push(isStuck),
+      ),
     );
   beforeEach(() => {
     delivered.length = 0;
     logged.length = 0;
+    stuck.length = 0;
     failures = 0;
     positions = {};
   });
@@ -183,6 +190,24 @@ describe('a follower', () => {
       'warn: the audit trail can not be delivered; the shards keep it',
       'info: the audit trail is delivered again',
     ]);
+    expect(stuck).toEqual([false, true, true, true, false]);
+  });
+
+  it('is stuck while a shard cannot be read, and logs that once', async () => {
+    const follower = follow();
+    const { range } = stores[1];
+    stores[1].range = () => Promise.reject(new ShardError('unknown', 'no leader'));
+    await follower.catchUp();
+    await follower.catchUp();
+    expect(stuck.at(-1)).toBe(true);
+    expect(logged.filter((line) => line === 'warn: the audit trail of a shard cannot be read')).toHaveLength(
+      1,
+    );
+    stores[1].range = range;
+    await vi.waitFor(async () => {
+      await follower.catchUp();
+      expect(stuck.at(-1)).toBe(false);
+    }, 20_000);
   });
 
   it('tells of a gap when a shard had to give up the oldest, and of nothing else', async () => {

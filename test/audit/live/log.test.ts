@@ -1,6 +1,8 @@
 /** The audit log of a real process, which is killed under load. */
+import { spawnSync } from 'node:child_process';
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { holdfast } from '../../cli/command.ts';
 import { HttpClient } from '../../e2e/http.ts';
 import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
@@ -71,5 +73,101 @@ describe('one process with embedded shards', () => {
       expect([status, body.errors[0].pointer]).toEqual([400, `query/${query.split('=')[0]}`]);
     }
     expect((await http.call('GET', '/v1/audit')).body.errors[0].pointer).toBe('query/principal');
+  });
+});
+
+describe.concurrent('a process with an audit log', () => {
+  const WAIT = { timeout: 100_000, interval: 50 };
+
+  function subfolder(name: string): string {
+    const path = join(folder.path, name);
+    mkdirSync(path);
+    return path;
+  }
+
+  it('knows holders whose grants it has deleted, and loads nothing of Kafka', async ({ onTestFinished }) => {
+    const own = subfolder('old');
+    const args = [...ARGS, '--audit-days', '7', '--workers', '1'];
+    writeFileSync(join(own, 'past.cjs'), 'const { now } = Date; Date.now = () => now() - 9 * 86_400_000;');
+    let server = await startHoldfast({ folder: own, args, nodeArgs: ['--require', './past.cjs'] });
+    onTestFinished(() => server.kill());
+    const http = new HttpClient(server.url);
+    const ttlMs = 3_600_000;
+    for (const name of ['leader', 'quiet']) await http.acquire(name, { owner: 'first', ttlMs });
+    await http.acquire('readers', { owner: 'first', mode: 'shared', ttlMs });
+    await server.stop();
+    const loads = join(own, 'loads');
+    // Each thread lists its CommonJS modules. The Kafka client depends on one: ajv.
+    const spy = `process.on('exit', () => require('fs').appendFileSync('loads', Object.keys(require.cache).join()));`;
+    writeFileSync(join(own, 'spy.cjs'), spy);
+    server = await startHoldfast({
+      folder: own,
+      args,
+      port: server.port,
+      nodeArgs: ['--require', './spy.cjs'],
+    });
+    await http.acquire('leader', { owner: 'second', waitMs: 50 });
+    await http.acquire('readers', { owner: 'second', mode: 'shared', ttlMs });
+    const at = new Date().toISOString();
+    const ask = (name: string, ...more: string[]): ReturnType<typeof holdfast> =>
+      holdfast(['audit', 'history', name, '--at', at, '--url', server.url, ...more], own);
+    const [leader, readers, quiet, verified] = await Promise.all([
+      ask('leader', '--json'),
+      ask('readers', '--from', at),
+      ask('quiet'),
+      verify(server.url, join(own, 'audit')),
+    ]);
+    expect(JSON.parse(leader.stdout)).toMatchObject({
+      holders: [{ claim: { owner: 'first' } }],
+      complete: true,
+    });
+    expect(readers).toMatchObject({
+      code: 0,
+      stdout: expect.stringMatching(/granted.*second.*\n\theld.*first/),
+    });
+    expect(quiet).toMatchObject({
+      code: 69,
+      stdout: '',
+      stderr: expect.stringContaining('cannot tell who held'),
+    });
+    expect(verified).toMatchObject({ code: 0 });
+    await server.stop();
+    expect(readFileSync(loads, 'utf8')).toMatch(/lmdb/);
+    expect(readFileSync(loads, 'utf8')).not.toMatch(/\bajv\b/);
+  });
+
+  it('responds to history requests on a full disk, and recovers', async ({ skip, onTestFinished }) => {
+    const own = subfolder('full');
+    const disk = subfolder('disk');
+    if (spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=2m', 'tmpfs', disk]).status !== 0)
+      skip('this user can make no file system');
+    onTestFinished(() => void spawnSync('umount', ['--lazy', disk]));
+    const args = ['--audit', join(disk, 'audit'), '--workers', '1', '--log', 'json'];
+    const server = await startHoldfast({ folder: own, args });
+    onTestFinished(() => server.kill());
+    const http = new HttpClient(server.url);
+    const stuckSeconds = async (): Promise<number> => {
+      const metrics = await (await fetch(`${server.url}/metrics`)).text();
+      return Number(/^holdfast_audit_stuck_seconds\{stage="log"\} (.*)$/m.exec(metrics)![1]);
+    };
+    expect(() => writeFileSync(join(disk, 'other'), new Uint8Array(4 * 1024 * 1024))).toThrow('ENOSPC');
+    // The second event makes the follower retry, which a query must not wait for.
+    for (const name of ['first', 'second']) {
+      await http.acquire(name, {});
+      await vi.waitFor(async () => {
+        const { status, body } = await http.call('GET', `/v1/locks/${name}/history`);
+        expect([status, body.detail]).toEqual([503, expect.stringContaining('No space left on device')]);
+      }, WAIT);
+    }
+    expect(await stuckSeconds()).toBeGreaterThan(0);
+    rmSync(join(disk, 'other'));
+    await vi.waitFor(async () => {
+      const { body } = await http.call('GET', '/v1/locks/second/history');
+      expect(body.events).toMatchObject([{ event: 'granted' }]);
+      expect(await stuckSeconds()).toBe(0);
+    }, WAIT);
+    const lines = server.output.trim().split('\n');
+    expect(lines.filter((line) => !line.startsWith('{'))).toEqual([]);
+    expect(lines.filter((line) => line.includes('No space left'))).toHaveLength(1);
   });
 });

@@ -1,0 +1,63 @@
+/**
+ * Whether a stage of the audit trail works. A stage has steps that fail and recover independently, such as reading
+ * each shard and delivering. It is stuck while the last attempt of any step has failed.
+ */
+
+export type Report = (
+  level: 'info' | 'warn' | 'error',
+  message: string,
+  fields: Record<string, unknown>,
+) => void;
+
+/** `log`: the audit log. The others are Kafka's topics of events, signed heads and refusals. */
+export type StageName = 'log' | 'kafka' | 'heads' | 'refusals';
+
+export interface StageUpdate {
+  readonly stage: StageName;
+  readonly isStuck: boolean;
+  /** The update comes from a failed attempt. */
+  readonly isError: boolean;
+}
+
+export class Stage {
+  readonly report: Report;
+  private readonly name: StageName;
+  private readonly onUpdate: (update: StageUpdate) => void;
+  /** The last error of each failing step. */
+  private readonly causes = new Map<string, string>();
+  private hasUpdated = false;
+
+  constructor(name: StageName, report: Report, onUpdate: (update: StageUpdate) => void) {
+    this.name = name;
+    this.report = report;
+    this.onUpdate = onUpdate;
+  }
+
+  /** Logs `message`, unless the step failed for the same cause last time. */
+  failed(step: string, message: string, error: unknown): void {
+    const cause = (error as Error).message;
+    if (this.causes.get(step) !== cause) this.report('warn', message, { to: this.name, step, err: error });
+    this.causes.set(step, cause);
+    this.update(true);
+  }
+
+  succeeded(step: string): void {
+    const hadFailed = this.causes.delete(step);
+    if (hadFailed && this.causes.size === 0)
+      this.report('info', 'the audit trail is delivered again', { to: this.name });
+    // The first update ends the stuck state that an earlier thread may have left behind.
+    if (hadFailed || !this.hasUpdated) this.update(false);
+  }
+
+  /** Another process does this work now. */
+  reset(): void {
+    if (this.causes.size === 0 && this.hasUpdated) return;
+    this.causes.clear();
+    this.update(false);
+  }
+
+  private update(isError: boolean): void {
+    this.hasUpdated = true;
+    this.onUpdate({ stage: this.name, isStuck: this.causes.size > 0, isError });
+  }
+}
