@@ -109,9 +109,11 @@ interface StoreOptions {
   readonly postgres?: string;
   readonly s3?: string;
   readonly s3Endpoint?: string;
+  readonly s3StorageClass?: string;
 }
 
-interface SinkOptions extends StoreOptions, Pick<SinkFlags, 'kafkaCa' | 'kafkaLogin' | 'log'> {
+interface SinkOptions
+  extends StoreOptions, Pick<SinkFlags, 'kafkaCa' | 'kafkaLogin' | 'kafkaCert' | 'kafkaKey' | 'log'> {
   readonly kafka?: string;
   readonly metrics?: string;
 }
@@ -124,6 +126,17 @@ function addSink(audit: Command): void {
       .option('--kafka <brokers>', `${BROKERS} (${environmentName('kafka')})`, variable('kafka'))
       .option('--kafka-ca <file>', 'TLS to Kafka, as for holdfast serve', variable('kafka-ca'))
       .option('--kafka-login <file>', 'login for Kafka, as for holdfast serve', variable('kafka-login'))
+      .option(
+        '--kafka-cert <file>',
+        'client certificate for Kafka, as for holdfast serve',
+        variable('kafka-cert'),
+      )
+      .option('--kafka-key <file>', 'key of that certificate', variable('kafka-key'))
+      .option(
+        '--s3-storage-class <class>',
+        `of archived days (${environmentName('s3-storage-class')}); default: GLACIER, or STANDARD on a server without it`,
+        variable('s3-storage-class'),
+      )
       .option(
         '--metrics <address>',
         `HOST:PORT where Prometheus finds metrics (${environmentName('metrics')})`,
@@ -167,10 +180,13 @@ function withStores(command: Command): Command {
     .allowExcessArguments(false);
 }
 
-function storesOf({ postgres, s3, s3Endpoint }: StoreOptions): { postgres: string; s3: S3Place | undefined } {
+function storesOf({ postgres, s3, s3Endpoint, s3StorageClass }: StoreOptions): {
+  postgres: string;
+  s3: S3Place | undefined;
+} {
   return {
     postgres: checkPostgresUrl(postgres ?? variable('postgres') ?? '', '--postgres'),
-    s3: s3 === undefined ? undefined : parseS3Place(s3, s3Endpoint),
+    s3: s3 === undefined ? undefined : parseS3Place(s3, s3Endpoint, s3StorageClass),
   };
 }
 

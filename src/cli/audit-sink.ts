@@ -5,8 +5,9 @@ import { InGlacier, Objects } from '../audit/archive/objects.ts';
 import { restoreDay } from '../audit/archive/restore.ts';
 import { reasonOf } from '../audit/archive/retries.ts';
 import type { HostAndPort } from '../config/address.ts';
+import { ConfigError } from '../config/error.ts';
 import { readKafka } from '../config/kafka.ts';
-import type { Report } from '../audit/follower.ts';
+import type { Report } from '../audit/stage.ts';
 import { runSink } from '../audit/archive/sink.ts';
 import type { S3Place } from '../config/s3-url.ts';
 import { LIMITS } from '../limits.ts';
@@ -17,6 +18,8 @@ export interface SinkFlags {
   readonly kafka: readonly string[];
   readonly kafkaCa?: string;
   readonly kafkaLogin?: string;
+  readonly kafkaCert?: string;
+  readonly kafkaKey?: string;
   readonly postgres: string;
   readonly s3: S3Place | undefined;
   readonly metrics: HostAndPort | undefined;
@@ -34,7 +37,10 @@ export async function sink(flags: SinkFlags): Promise<void> {
       stop.abort();
     });
   }
-  const kafka = readKafka(flags.kafka, flags.kafkaCa, flags.kafkaLogin);
+  const kafka = readKafka(flags.kafka, flags.kafkaCa, flags.kafkaLogin, {
+    certPath: flags.kafkaCert,
+    keyPath: flags.kafkaKey,
+  });
   const { postgres, s3, metrics } = flags;
   await runSink({ kafka, postgres, s3, metrics }, report, stop.signal).catch((error: Error) => {
     if (!error.message.startsWith('cannot listen')) throw error;
@@ -51,10 +57,10 @@ export async function restore(day: string, postgres: string, s3: S3Place): Promi
     if (events === 0) throw new CommandError(Exit.noInput, `S3 has no events of ${day}`);
     process.stdout.write(`${events} events of ${day} are in PostgreSQL for ${LIMITS.archiveDays} days\n`);
   } catch (error) {
-    if (error instanceof CommandError) throw error;
+    if (error instanceof CommandError || error instanceof ConfigError) throw error;
     const why =
       error instanceof InGlacier
-        ? `${day} is in Glacier and was requested: run this command again in 3 to 5 hours`
+        ? `${day} is in Glacier and was requested: run this command again in 3 to 5 hours (DEEP_ARCHIVE: 12)`
         : `${day} could not be restored: ${reasonOf(error)}`;
     throw new CommandError(Exit.unavailable, why, { cause: error });
   } finally {

@@ -35,4 +35,8 @@ it('reads places in S3', () => {
     expect(() => parseS3Place(wrong, undefined)).toThrow('--s3 is');
   for (const wrong of ['s3.example.com', 'https://user:secret@host', 'https://host/path'])
     expect(() => parseS3Place('s3://bucket', wrong)).toThrow('--s3-endpoint is');
+  expect(parseS3Place('s3://bucket', undefined, 'STANDARD_IA').storageClass).toBe('STANDARD_IA');
+  expect(() => parseS3Place('s3://bucket', undefined, 'glacier')).toThrow(
+    '--s3-storage-class is "glacier"; allowed: ',
+  );
 });

@@ -9,8 +9,7 @@ import {
   type KafkaRecord,
   stringDeserializers,
 } from '@platformatic/kafka';
-import type { KafkaSettings } from '../../config/kafka.ts';
-import { consumerOptions } from './consumer.ts';
+import type { MemberOptions } from './consumer.ts';
 
 export type Texts = readonly string[];
 
@@ -20,10 +19,10 @@ type FetchResponse = Awaited<ReturnType<Consumer['fetch']>>;
 type Batch = NonNullable<FetchResponse['responses'][number]['partitions'][number]['records']>[number];
 
 export class BatchConsumer extends Consumer<string, Texts, string, string> {
-  constructor(kafka: KafkaSettings, groupId: string) {
+  constructor(options: MemberOptions) {
     // `joined` has made texts of them.
     const value = (texts: unknown): Texts => texts as Texts;
-    super({ ...consumerOptions(kafka, groupId), deserializers: { ...stringDeserializers, value } });
+    super({ ...options, deserializers: { ...stringDeserializers, value } });
   }
 
   /** The stream of messages calls this. */

@@ -1,30 +1,191 @@
-/** Consumers of Kafka with what all of them have in common. */
-import { Consumer, stringDeserializers } from '@platformatic/kafka';
+/**
+ * Reads a topic as a member of a consumer group, and covers what the library leaves undone:
+ *
+ *   partitions are added, or the topic is re-created   a new consumer joins, so they are assigned
+ *   an offset is no longer in the partition            the group continues at the oldest message
+ *   a heartbeat fails, or fetching stalls              an error, where the library would stay silent
+ */
+import {
+  type BaseOptions,
+  type Consumer,
+  type GroupOptions,
+  ListOffsetTimestamps,
+  type MessagesStream,
+  MessagesStreamFallbackModes,
+  MessagesStreamModes,
+} from '@platformatic/kafka';
 import type { KafkaSettings } from '../../config/kafka.ts';
 import { LIMITS } from '../../limits.ts';
-import { connectionOf } from '../kafka-connection.ts';
+import { withDeadline } from '../deadline.ts';
+import { closeClient, findBroker } from '../kafka-connection.ts';
+import { errorsIn, explained } from '../kafka-errors.ts';
+import { supportFramedSnappy } from './framed-snappy.ts';
+import { type SinkRun, type SinkStage, untilDone } from './retries.ts';
 
-export type TextConsumer = Consumer<string, string, string, string>;
+export type MemberOptions = BaseOptions & GroupOptions & { readonly groupId: string };
+type Member<Value> = Consumer<string, Value, string, string>;
 
-export function openConsumer(kafka: KafkaSettings, groupId: string): TextConsumer {
-  return new Consumer({ ...consumerOptions(kafka, groupId), deserializers: stringDeserializers });
+export interface Reading<Value> {
+  readonly consumer: Member<Value>;
+  readonly stream: MessagesStream<string, Value, string, string>;
+  /** Call when messages have been stored and committed. */
+  readonly works: () => void;
 }
 
-export function consumerOptions(kafka: KafkaSettings, groupId: string) {
-  return {
-    ...connectionOf(kafka),
-    groupId,
-    sessionTimeout: LIMITS.sinkSessionMs,
-    rebalanceTimeout: LIMITS.sinkSessionMs,
-    heartbeatInterval: LIMITS.sinkSessionMs / 3,
-    retries: 1,
-  };
+export interface TopicReader<Value> {
+  readonly stage: SinkStage;
+  readonly topic: string;
+  readonly group: string;
+  newConsumer(options: MemberOptions): Member<Value>;
+  /** Rejects with the error of the stream, or ends after the signal of the sink. */
+  read(reading: Reading<Value>): Promise<void>;
 }
 
-export async function closeConsumer(consumer: Pick<TextConsumer, 'close'>): Promise<void> {
+interface FetchResponse {
+  readonly responses?: readonly {
+    readonly partitions: readonly { readonly partitionIndex: number; readonly errorCode: number }[];
+  }[];
+}
+
+export const ANY_EPOCH = -1;
+const OFFSET_OUT_OF_RANGE = 1;
+
+class TopicChanged extends Error {}
+
+/** Resolves after the signal. @throws AbortError: likewise */
+export async function readTopic<Value>(
+  kafka: KafkaSettings,
+  reader: TopicReader<Value>,
+  run: SinkRun,
+): Promise<void> {
+  supportFramedSnappy();
+  run.health.lost.set(reader.topic, 0);
+  await untilDone(reader.stage, run, async (works) => {
+    while (!run.stop.aborted) {
+      const consumer = reader.newConsumer({
+        ...(await findBroker(kafka)),
+        groupId: reader.group,
+        sessionTimeout: LIMITS.sinkSessionMs,
+        rebalanceTimeout: LIMITS.sinkSessionMs,
+        heartbeatInterval: LIMITS.sinkSessionMs / 3,
+        retries: 1,
+      });
+      try {
+        await readAsMember(consumer, reader, run, works).catch((error: unknown) =>
+          recover(error, consumer, reader, run),
+        );
+      } catch (error) {
+        throw explained(error, reader);
+      } finally {
+        await closeClient(consumer);
+      }
+    }
+  });
+}
+
+async function readAsMember<Value>(
+  consumer: Member<Value>,
+  reader: TopicReader<Value>,
+  { stop }: SinkRun,
+  works: () => void,
+): Promise<void> {
+  const { topic } = reader;
+  // Before there is a stream, the call that joins the group fails too.
+  consumer.on('error', () => {});
+  const join = async (): Promise<[string, Reading<Value>['stream']]> => [
+    // First, so that a change during the join is noticed.
+    await layoutOf(consumer, topic),
+    await consumer.consume({
+      topics: [topic],
+      mode: MessagesStreamModes.COMMITTED,
+      fallbackMode: MessagesStreamFallbackModes.EARLIEST,
+      autocommit: false,
+      // While this one waits, none is asked for.
+      highWaterMark: 1,
+    }),
+  ];
+  const late = `joining the consumer group ${reader.group} took more than ${LIMITS.kafkaStallMs} ms`;
+  const [layout, stream] = await withDeadline(LIMITS.kafkaStallMs, late, join, stop);
+  const reading = { consumer, stream, works };
+  const timer = watch(reading, topic, layout);
   try {
-    await consumer.close(true);
-  } catch {
-    // It has lost its connections, which doesn't matter now.
+    await reader.read(reading);
+  } finally {
+    clearInterval(timer);
   }
+}
+
+/** Destroys the stream when the consumer has to be replaced. */
+function watch<Value>(
+  { consumer, stream, works }: Reading<Value>,
+  topic: string,
+  layout: string,
+): NodeJS.Timeout {
+  const fail = (error: Error): void => void stream.destroy(error);
+  // The reader may have stopped listening by then.
+  stream.on('error', () => {});
+  consumer.on('error', fail);
+  consumer.on('consumer:heartbeat:error', ({ error }) => fail(error));
+  let activeAt = performance.now();
+  stream.on('fetch', () => (activeAt = performance.now()));
+  const check = async (): Promise<void> => {
+    const hasPartitions = consumer.assignments?.some(({ partitions }) => partitions.length > 0);
+    // No fetch is due while messages wait for the reader.
+    if (!hasPartitions || stream.isPaused() || stream.readableLength > 0) activeAt = performance.now();
+    if (performance.now() - activeAt > LIMITS.kafkaStallMs)
+      throw new Error(`nothing was fetched from ${topic} for ${LIMITS.kafkaStallMs} ms`);
+    if ((await layoutOf(consumer, topic)) !== layout) throw new TopicChanged();
+    // With nothing to read there is no progress that could show a recovery.
+    const lags = (await consumer.getLag({ topics: [topic] })).get(topic) ?? [];
+    const knowsOffsets = stream.offsetsCommitted.size > 0 || !hasPartitions;
+    if (knowsOffsets && lags.every((lag) => lag <= 0n)) works();
+  };
+  return setInterval(() => void check().catch(fail), LIMITS.kafkaTopicCheckMs);
+}
+
+/** The result changes when partitions are added or the topic is re-created. */
+async function layoutOf<Value>(consumer: Member<Value>, topic: string): Promise<string> {
+  const { topics } = await consumer.metadata({ topics: [topic], forceUpdate: true });
+  const { id, partitionsCount } = topics.get(topic)!;
+  return `${id} ${partitionsCount}`;
+}
+
+/** Resolves if a new consumer can continue at once. Otherwise it throws `error`. */
+async function recover<Value>(
+  error: unknown,
+  consumer: Member<Value>,
+  { topic, group }: TopicReader<Value>,
+  { report, health }: SinkRun,
+): Promise<void> {
+  if (error instanceof TopicChanged)
+    return report('info', 'the partitions of the topic have changed', { topic });
+  const partitions = partitionsOutOfRange(error);
+  if (partitions.length === 0) throw error;
+  const oldest = await consumer.listOffsets({ topics: [topic], timestamp: ListOffsetTimestamps.EARLIEST });
+  const committed = await consumer.listCommittedOffsets({ topics: [{ topic, partitions }] });
+  const offsets = partitions.map((partition) => {
+    return { topic, partition, offset: oldest.get(topic)![partition], leaderEpoch: ANY_EPOCH };
+  });
+  await consumer.commit({ offsets });
+  for (const { partition, offset } of offsets) {
+    const before = committed.get(topic)![partition];
+    const lost = before < 0n ? 0 : Number(offset - before);
+    const place = { topic, group, partition };
+    if (lost > 0) {
+      health.lost.set(topic, health.lost.get(topic)! + lost);
+      report('error', 'Kafka deleted messages before the sink had read them', {
+        ...place,
+        lost,
+        why: 'they exceeded retention.ms or retention.bytes of the topic, or were deleted by hand',
+      });
+    } else report('warn', 'the offset is not in the partition; reading it from the start', place);
+  }
+}
+
+function partitionsOutOfRange(error: unknown): number[] {
+  const partitions = errorsIn(error)
+    .flatMap(({ response }) => (response as FetchResponse | undefined)?.responses ?? [])
+    .flatMap((topic) => topic.partitions)
+    .filter(({ errorCode }) => errorCode === OFFSET_OUT_OF_RANGE);
+  return [...new Set(partitions.map(({ partitionIndex }) => partitionIndex))];
 }

@@ -37,7 +37,7 @@ class CopyIn implements Submittable {
   handleCommandComplete(): void {}
 }
 
-/** Resolves when all rows are durable. @throws DatabaseError: there are none of them */
+/** Resolves when PostgreSQL has all rows. @throws DatabaseError: there are none of them */
 export function copyIn(client: ClientBase, command: string, data: Buffer): Promise<void> {
   return client.query(new CopyIn(command, data)).ended;
 }

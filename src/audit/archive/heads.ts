@@ -3,41 +3,41 @@
  * the events in PostgreSQL with them.
  */
 import { addAbortSignal } from 'node:stream';
-import { MessagesStreamFallbackModes, MessagesStreamModes } from '@platformatic/kafka';
+import { Consumer, stringDeserializers } from '@platformatic/kafka';
 import type { KafkaSettings } from '../../config/kafka.ts';
 import { LIMITS } from '../../limits.ts';
 import type { AuditEvent } from '../event.ts';
-import type { Report } from '../follower.ts';
 import { HEADS_TOPIC, readSignedHeads, type SignedHead, type SignedHeads } from '../signed-heads.ts';
+import type { Report } from '../stage.ts';
 import { SlotVerifier } from '../verify.ts';
-import { closeConsumer, openConsumer } from './consumer.ts';
+import { readTopic } from './consumer.ts';
 import type { Database } from './database.ts';
-import { DAY_MS, dayOf } from './days.ts';
+import { DAY_MS, dayOf, oldestDay } from './days.ts';
 import type { Objects } from './objects.ts';
 import { eventsOfCluster, type StoredEvent } from './questions.ts';
-import { type SinkRun, untilDone } from './retries.ts';
+import type { SinkRun } from './retries.ts';
 
 const GROUP = 'holdfast-audit-heads';
 
 /** Resolves after the signal. @throws AbortError: likewise */
 export async function archiveHeads(kafka: KafkaSettings, objects: Objects, run: SinkRun): Promise<void> {
-  await untilDone('archiving signed heads', run, async () => {
-    const consumer = openConsumer(kafka, GROUP);
-    try {
-      const stream = await consumer.consume({
-        topics: [HEADS_TOPIC],
-        mode: MessagesStreamModes.COMMITTED,
-        fallbackMode: MessagesStreamFallbackModes.EARLIEST,
-        autocommit: false,
-      });
-      for await (const message of addAbortSignal(run.stop, stream)) {
-        await archive(objects, message.value, run.report);
-        await message.commit();
-      }
-    } finally {
-      await closeConsumer(consumer);
-    }
-  });
+  await readTopic<string>(
+    kafka,
+    {
+      stage: 'archiving signed heads',
+      topic: HEADS_TOPIC,
+      group: GROUP,
+      newConsumer: (options) => new Consumer({ ...options, deserializers: stringDeserializers }),
+      read: async ({ stream, works }) => {
+        for await (const message of addAbortSignal(run.stop, stream)) {
+          await archive(objects, message.value, run.report);
+          await message.commit();
+          works();
+        }
+      },
+    },
+    run,
+  );
 }
 
 async function archive(objects: Objects, text: string, report: Report): Promise<void> {
@@ -47,7 +47,7 @@ async function archive(objects: Objects, text: string, report: Report): Promise<
   } catch (error) {
     return report('error', 'a message in Kafka has no signed heads, and is left out', { err: error });
   }
-  await objects.put(nameOf(read), Buffer.from(text), 'STANDARD');
+  await objects.put(nameOf(read), Buffer.from(text));
 }
 
 /** Names sort by time. */
@@ -91,11 +91,6 @@ export async function signedSpans(objects: Objects, now: number): Promise<Signed
       last: await read(last),
     })),
   );
-}
-
-/** Older days are on their way to S3, or were brought back without those around them. */
-function oldestDay(now: number): string {
-  return dayOf(now - LIMITS.archiveDays * DAY_MS);
 }
 
 /** Checks all events between the two ends of a span. Returns what is wrong, one line each. */

@@ -6,19 +6,13 @@
  *   reading ──Kafka fails──► waiting a moment ──► reading, from what Kafka was told last
  *      └─ PostgreSQL fails: the same events again, until it has them
  */
-import {
-  type GenericError,
-  type Message,
-  type MessagesStream,
-  MessagesStreamFallbackModes,
-  MessagesStreamModes,
-} from '@platformatic/kafka';
+import type { GenericError, Message } from '@platformatic/kafka';
 import type { KafkaSettings } from '../../config/kafka.ts';
 import { LIMITS } from '../../limits.ts';
 import { AUDIT_TOPIC } from '../kafka-producer.ts';
 import { BatchConsumer, type Texts } from './batches.ts';
-import { closeConsumer } from './consumer.ts';
-import type { Database } from './database.ts';
+import { ANY_EPOCH, type Reading, readTopic } from './consumer.ts';
+import { type Database, isBadValue } from './database.ts';
 import { type ArchivedEvent, readArchived } from './rows.ts';
 import { reasonOf, type SinkRun, untilDone } from './retries.ts';
 
@@ -26,21 +20,15 @@ import { reasonOf, type SinkRun, untilDone } from './retries.ts';
 type Batch = Message<string, Texts, string, string>;
 
 const GROUP = 'holdfast-audit-sink';
-const ANY_EPOCH = -1;
 const LEFT_OUT = 'a message in Kafka is no event of the audit trail, and is left out';
-/** PostgreSQL's codes for values that are wrong, missing, or too large for an index. */
-const NEVER_TAKEN = /^(?:22|54|23502)/;
-
-interface Reading {
-  readonly consumer: BatchConsumer;
-  readonly stream: MessagesStream<string, Texts, string, string>;
-}
 
 export class Intake {
   private readonly kafka: KafkaSettings;
   private readonly database: Database;
   private readonly run: SinkRun;
-  private reading: Reading | undefined;
+  private reading: Reading<Texts> | undefined;
+  /** By partition: the time of the last event that this sink has stored. */
+  private readonly lastTimes = new Map<number, string>();
   private wake = (): void => {};
   /** Events that PostgreSQL got, with repeats. */
   count = 0;
@@ -54,28 +42,28 @@ export class Intake {
 
   /** Resolves after the signal. @throws AbortError: likewise */
   async start(): Promise<void> {
-    await untilDone('Kafka', this.run, () => this.read());
+    await readTopic<Texts>(
+      this.kafka,
+      {
+        stage: 'Kafka',
+        topic: AUDIT_TOPIC,
+        group: GROUP,
+        newConsumer: (options) => new BatchConsumer(options),
+        read: (reading) => this.read(reading),
+      },
+      this.run,
+    );
   }
 
   /** Ends with an error, or after the signal. */
-  private async read(): Promise<void> {
-    const consumer = new BatchConsumer(this.kafka, GROUP);
+  private async read(reading: Reading<Texts>): Promise<void> {
+    const { stream } = reading;
     const failures: Error[] = [];
     const fail = (error: Error): void => {
       failures.push(error);
       this.wake();
     };
-    consumer.on('error', fail);
     try {
-      const stream = await consumer.consume({
-        topics: [AUDIT_TOPIC],
-        mode: MessagesStreamModes.COMMITTED,
-        fallbackMode: MessagesStreamFallbackModes.EARLIEST,
-        autocommit: false,
-        // While this one waits, none is asked for.
-        highWaterMark: 1,
-      });
-      const reading = { consumer, stream };
       this.reading = reading;
       let waiting: Batch[] = [];
       let events = 0;
@@ -103,7 +91,6 @@ export class Intake {
       if (failures.length > 0) throw failures[0];
     } finally {
       this.reading = undefined;
-      await closeConsumer(consumer);
     }
   }
 
@@ -113,18 +100,42 @@ export class Intake {
    * @throws Error: Kafka doesn't answer
    */
   async lag(): Promise<Map<number, number>> {
-    const lags = await this.reading?.consumer.getLag({ topics: [AUDIT_TOPIC] });
-    const numbers = (lags?.get(AUDIT_TOPIC) ?? []).map((lag, partition) => [partition, Number(lag)] as const);
-    // Those of other sinks are negative.
-    return new Map(numbers.filter(([, lag]) => lag >= 0));
+    return ownOf(await this.allLags());
+  }
+
+  /**
+   * The number of partitions, and up to which time PostgreSQL has the events of those that this sink reads.
+   *
+   * @throws Error: Kafka doesn't answer
+   */
+  async progress(): Promise<{ partitions: number; storedUntil: Map<number, string> }> {
+    const now = new Date().toISOString();
+    const lags = await this.allLags();
+    const times = [...ownOf(lags)].map(([partition, lag]) => {
+      const last = this.lastTimes.get(partition) ?? '';
+      // Others may write to the topic, with any time.
+      return [partition, lag === 0 || last > now ? now : last > '1970' ? last : '-infinity'] as const;
+    });
+    return { partitions: lags.length, storedUntil: new Map(times) };
+  }
+
+  private async allLags(): Promise<readonly bigint[]> {
+    return (await this.reading?.consumer.getLag({ topics: [AUDIT_TOPIC] }))?.get(AUDIT_TOPIC) ?? [];
   }
 
   /** @param before the batches before these: Kafka is told in their order, and nothing after one that failed */
-  private async store(reading: Reading, batches: readonly Batch[], before: Promise<void>): Promise<void> {
-    const events = batches.flatMap((batch) => this.eventsIn(batch));
+  private async store(
+    reading: Reading<Texts>,
+    batches: readonly Batch[],
+    before: Promise<void>,
+  ): Promise<void> {
+    const byBatch = batches.map((batch) => this.eventsIn(batch));
+    const events = byBatch.flat();
     await untilDone('PostgreSQL', this.run, () => this.insert(events));
     await before;
     this.count += events.length;
+    for (const [i, some] of byBatch.entries())
+      if (some.length > 0) this.lastTimes.set(batches[i].partition, some.at(-1)!.time);
     await commit(reading, batches);
   }
 
@@ -133,7 +144,7 @@ export class Intake {
     try {
       await this.database.insert(events);
     } catch (error) {
-      if (!NEVER_TAKEN.test((error as { code?: string }).code ?? '')) throw error;
+      if (!isBadValue(error)) throw error;
       const half = events.length >> 1;
       if (half === 0) return this.run.report('error', LEFT_OUT, { why: reasonOf(error) });
       await this.insert(events.slice(0, half));
@@ -151,8 +162,15 @@ export class Intake {
   }
 }
 
+/** The lags of partitions that other sinks read are negative. */
+function ownOf(lags: readonly bigint[]): Map<number, number> {
+  return new Map(
+    lags.map((lag, partition) => [partition, Number(lag)] as const).filter(([, lag]) => lag >= 0),
+  );
+}
+
 /** Tells Kafka that everything up to the end of these batches is done. */
-async function commit({ consumer, stream }: Reading, batches: readonly Batch[]): Promise<void> {
+async function commit({ consumer, stream, works }: Reading<Texts>, batches: readonly Batch[]): Promise<void> {
   const next = new Map(batches.map(({ partition, offset }) => [partition, offset + 1n]));
   const offsets = [...next].map(([partition, offset]) => ({
     topic: AUDIT_TOPIC,
@@ -168,6 +186,7 @@ async function commit({ consumer, stream }: Reading, batches: readonly Batch[]):
       const place = `${topic}:${partition}`;
       if (offsetsCommitted.has(place)) offsetsCommitted.set(place, offset);
     }
+    works();
   } catch (error) {
     // The sinks are sharing the partitions anew. Whoever reads these next repeats some events.
     if (!(error as Partial<GenericError>).findBy?.('needsRejoin', true)) throw error;

@@ -6,19 +6,19 @@ import { collectDefaultMetrics, Counter, Gauge, Registry } from 'prom-client';
 import type { HostAndPort } from '../../config/address.ts';
 import { LIMITS } from '../../limits.ts';
 import type { Intake } from './intake.ts';
+import { SINK_STAGES, type SinkHealth } from './retries.ts';
 
 /**
  * Answers `GET /metrics` until it is closed.
  *
- * @param failures when each part failed last, in ms since 1970
  * @throws Error: the address can't be had
  */
 export async function serveMetrics(
   { host, port }: HostAndPort,
   intake: Intake,
-  failures: ReadonlyMap<string, number>,
+  health: SinkHealth,
 ): Promise<{ close(): void }> {
-  const registry = registryOf(intake, failures);
+  const registry = registryOf(intake, health);
   const server = createServer((request, response) => {
     if (request.url !== '/metrics') return void response.writeHead(404).end();
     void registry
@@ -38,7 +38,7 @@ export async function serveMetrics(
   };
 }
 
-function registryOf(intake: Intake, failures: ReadonlyMap<string, number>): Registry {
+function registryOf(intake: Intake, health: SinkHealth): Registry {
   const registry = new Registry();
   const registers = [registry];
   const events = new Counter({
@@ -61,18 +61,55 @@ function registryOf(intake: Intake, failures: ReadonlyMap<string, number>): Regi
       for (const [partition, events] of lags) this.set({ partition }, events);
     },
   });
+  void [events, lag];
+  addHealth(registry, health);
+  collectDefaultMetrics({ register: registry });
+  return registry;
+}
+
+function addHealth(registry: Registry, health: SinkHealth): void {
+  const registers = [registry];
   const lastError = new Gauge({
     name: 'holdfast_sink_last_error_timestamp_seconds',
     help: 'When something failed last that the sink tries again, since it was started.',
     labelNames: ['what'],
     registers,
     collect() {
-      for (const [what, at] of failures) this.set({ what }, at / 1_000);
+      for (const [what, at] of health.failedAt) this.set({ what }, at / 1_000);
     },
   });
-  void [events, lag, lastError];
-  collectDefaultMetrics({ register: registry });
-  return registry;
+  const stuck = new Gauge({
+    name: 'holdfast_sink_stuck_seconds',
+    help: 'How long a stage of the sink has been failing; 0 while it works.',
+    labelNames: ['what'],
+    registers,
+    collect() {
+      const now = performance.now();
+      for (const what of SINK_STAGES) {
+        const starts = [...health.stuck].filter(({ stage }) => stage === what).map(({ since }) => since);
+        this.set({ what }, (now - Math.min(now, ...starts)) / 1_000);
+      }
+    },
+  });
+  const lost = new Counter({
+    name: 'holdfast_sink_lost_messages_total',
+    help: 'Messages that Kafka deleted before the sink had read them.',
+    labelNames: ['topic'],
+    registers,
+    collect() {
+      this.reset();
+      for (const [topic, count] of health.lost) this.inc({ topic }, count);
+    },
+  });
+  const overdue = new Gauge({
+    name: 'holdfast_sink_overdue_days',
+    help: 'Days that PostgreSQL still has although they are due to be archived or dropped.',
+    registers,
+    collect() {
+      this.set(health.overdueDays);
+    },
+  });
+  void [lastError, stuck, lost, overdue];
 }
 
 /** Empty while Kafka can't tell: an old number would hide that. */

@@ -3,6 +3,7 @@ import { promisify } from 'node:util';
 import { gunzip } from 'node:zlib';
 import { LIMITS } from '../../limits.ts';
 import type { Database } from './database.ts';
+import { tableOf } from './days.ts';
 import { hashOf, type Manifest, manifestsOf, parseManifest } from './old-days.ts';
 import { InGlacier, type Objects } from './objects.ts';
 import { readArchived } from './rows.ts';
@@ -10,17 +11,19 @@ import { SCHEMA } from './schema.ts';
 
 const decompress = promisify(gunzip);
 
-/** Returns how many events the archive has of the day. @throws InGlacier: they were asked for, and come later */
+/** Returns how many events of the day PostgreSQL has then. @throws InGlacier: they were asked for, and come later */
 export async function restoreDay(database: Database, objects: Objects, day: string): Promise<number> {
   const names = await objects.list(manifestsOf(day));
   const manifests = await Promise.all(
     names.map(async (name) => parseManifest(Buffer.from(await objects.get(name)).toString())),
   );
-  const parts = manifests.flatMap((manifest) => manifest.parts);
+  // A day that got an event during its export was exported again, so manifests can overlap.
+  const byName = new Map(manifests.flatMap(({ parts }) => parts.map((part) => [part.name, part] as const)));
+  const parts = [...byName.values()];
   if (parts.length === 0) return 0;
   await database.prepare();
   // First, so that no sink takes the day away meanwhile.
-  await database.use((client) =>
+  await database.transaction((client) =>
     client.query(
       `INSERT INTO ${SCHEMA}.restored VALUES ($1, now() + interval '${LIMITS.archiveDays} days')
        ON CONFLICT (day) DO UPDATE SET until = excluded.until`,
@@ -33,7 +36,11 @@ export async function restoreDay(database: Database, objects: Objects, day: stri
     if (error instanceof InGlacier) for (const { name } of parts) await objects.request(name);
     throw error;
   }
-  return parts.reduce((sum, { events }) => sum + events, 0);
+  return database.transaction(async (client) => {
+    await client.query(`DELETE FROM ${SCHEMA}.removed WHERE day = $1`, [day]);
+    const { rows } = await client.query<{ count: string }>(`SELECT count(*) FROM ${SCHEMA}.${tableOf(day)}`);
+    return Number(rows[0].count);
+  }, LIMITS.postgresWholeDayMs);
 }
 
 async function restorePart(

@@ -1,18 +1,20 @@
 /** What `holdfast audit sink` runs until it is stopped. */
+import { once, setMaxListeners } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { HostAndPort } from '../../config/address.ts';
 import type { KafkaSettings } from '../../config/kafka.ts';
 import type { S3Place } from '../../config/s3-url.ts';
 import { LIMITS } from '../../limits.ts';
-import type { Report } from '../follower.ts';
+import type { Report } from '../stage.ts';
 import { Database } from './database.ts';
 import { DAY_MS, dayOf } from './days.ts';
 import { archiveHeads } from './heads.ts';
 import { Intake } from './intake.ts';
 import type { Objects } from './objects.ts';
-import { archiveOldDays } from './old-days.ts';
+import { OldDays } from './old-days.ts';
 import { serveMetrics } from './metrics.ts';
-import { type SinkRun, untilDone } from './retries.ts';
+import { recordProgress } from './progress.ts';
+import { SinkHealth, type SinkRun, untilDone } from './retries.ts';
 
 export interface SinkSettings {
   readonly kafka: KafkaSettings;
@@ -23,36 +25,57 @@ export interface SinkSettings {
   readonly metrics: HostAndPort | undefined;
 }
 
-/** Resolves after the signal, when everything is closed. @throws Error: `metrics` can't be had */
-export async function runSink(settings: SinkSettings, report: Report, stop: AbortSignal): Promise<void> {
-  const run = { report, stop, failures: new Map<string, number>() };
+/**
+ * Resolves after the signal, when everything is closed.
+ *
+ * @throws Error: `metrics` can't be had
+ * @throws ConfigError: the database cannot store every event
+ */
+export async function runSink(settings: SinkSettings, report: Report, signal: AbortSignal): Promise<void> {
+  const failed = new AbortController();
+  const stop = AbortSignal.any([signal, failed.signal]);
+  // Each part, and each request to S3, listens to it.
+  setMaxListeners(0, stop);
+  const run = { report, stop, health: new SinkHealth() };
   const database = new Database(settings.postgres);
   const intake = new Intake(settings.kafka, database, run);
   let metrics: Awaited<ReturnType<typeof serveMetrics>> | undefined;
+  const parts: Promise<unknown>[] = [];
   try {
-    if (settings.metrics !== undefined) metrics = await serveMetrics(settings.metrics, intake, run.failures);
+    if (settings.metrics !== undefined) metrics = await serveMetrics(settings.metrics, intake, run.health);
     // Its library takes long to load.
-    const objects = settings.s3 && new (await import('./objects.ts')).Objects(settings.s3);
-    await Promise.all([
-      intake.start(),
-      keepDays(database, objects, run),
-      objects && archiveHeads(settings.kafka, objects, run),
-    ]);
+    const objects = settings.s3 && new (await import('./objects.ts')).Objects(settings.s3, run);
+    parts.push(intake.start(), createComingDays(database, run), archiveOldDays(database, objects, run));
+    parts.push(recordProgress(database, intake, run));
+    if (objects !== undefined) parts.push(archiveHeads(settings.kafka, objects, run));
+    // Parts that wait for a hung server do not notice the signal.
+    await Promise.race([Promise.all(parts), stop.aborted || once(stop, 'abort')]);
   } catch (error) {
     if (!stop.aborted) throw error;
   } finally {
+    failed.abort();
     metrics?.close();
-    await database.close();
+    const closed = Promise.allSettled(parts).then(() => database.close());
+    await Promise.race([closed, pause(LIMITS.sinkStopMs, undefined, { ref: false })]);
     report('info', 'stopped', { events: intake.count });
   }
 }
 
-/** Makes the tables of coming days, and takes old ones away. @throws AbortError */
-async function keepDays(database: Database, objects: Objects | undefined, run: SinkRun): Promise<void> {
+/** @throws AbortError */
+async function createComingDays(database: Database, run: SinkRun): Promise<void> {
   for (;;) {
     const ahead = Array.from({ length: LIMITS.daysAhead + 1 }, (_, i) => dayOf(Date.now() + i * DAY_MS));
     await untilDone('PostgreSQL', run, () => database.createDays(ahead));
-    await untilDone('archiving old days', run, () => archiveOldDays(database, objects, run.report));
     await pause(LIMITS.archiveEveryMs, undefined, { signal: run.stop });
+  }
+}
+
+/** @throws AbortError */
+async function archiveOldDays(database: Database, objects: Objects | undefined, run: SinkRun): Promise<void> {
+  const oldDays = new OldDays(database, objects, run);
+  await untilDone('PostgreSQL', run, () => database.prepare());
+  for (;;) {
+    const isDone = await untilDone('archiving old days', run, () => oldDays.archive());
+    await pause(isDone ? LIMITS.archiveEveryMs : LIMITS.archiveRetryMs, undefined, { signal: run.stop });
   }
 }

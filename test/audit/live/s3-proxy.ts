@@ -1,6 +1,6 @@
 /** Stands between a program and an S3 server: it can fail, put objects into Glacier, and tells what was asked. */
 import { once } from 'node:events';
-import { createServer, request, type Server } from 'node:http';
+import { createServer, type IncomingMessage, request, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 
 const IN_GLACIER = '<Error><Code>InvalidObjectState</Code><Message>It is in Glacier</Message></Error>';
@@ -13,10 +13,13 @@ export class S3Proxy {
   /** Objects that were asked back from Glacier. */
   readonly requested = new Set<string>();
   refusals = 0;
+  /** Sees each request first. If it returns true, the request is not passed on. */
+  intercept: ((request: IncomingMessage, response: ServerResponse) => boolean | Promise<boolean>) | undefined;
   readonly #server: Server;
 
   private constructor(target: string) {
-    this.#server = createServer((from, to) => {
+    this.#server = createServer(async (from, to) => {
+      if (await this.intercept?.(from, to)) return;
       const { method, headers, url = '' } = from;
       const path = url.split('?')[0];
       const refuse = (status: number, text = ''): void => {

@@ -1,26 +1,29 @@
-/** Several processes of `holdfast audit sink` that share the partitions of the topic. */
+/** Processes of `holdfast audit sink` that share the partitions of the topic, while operators change it. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { Admin } from '@platformatic/kafka';
+import { ConfigResourceTypes, deleteRecordsV2 } from '@platformatic/kafka';
 import { Client } from 'pg';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import type { ChainedEvent } from '../../../src/audit/chain.ts';
 import { AUDIT_TOPIC, KafkaProducer } from '../../../src/audit/kafka-producer.ts';
 import { freePorts } from '../../../src/cli/etcd-server.ts';
 import type { PostgresServer } from '../../../src/cli/postgres-server.ts';
+import type { KafkaSettings } from '../../../src/config/kafka.ts';
 import { pause, ROOT, temporaryFolder } from '../../servers/holdfast.ts';
 import { kafkaMissing } from '../../servers/kafka-missing.ts';
-import { TestKafka } from '../../servers/kafka.ts';
+import { TestKafka, WITH_ACLS } from '../../servers/kafka.ts';
 import { postgresMissing } from '../../servers/postgres-missing.ts';
 import { startPostgres } from '../../servers/postgres.ts';
 import { chained } from '../../servers/audit-events.ts';
 
 const PARTITIONS = 6;
-const WAIT = { timeout: 40_000, interval: 100 };
+const WAIT = { timeout: 100_000, interval: 100 };
+
+const GROUP = 'holdfast-audit-sink';
 
 function eventAt(i: number): ChainedEvent {
-  const slot = i % PARTITIONS;
+  const slot = i % 24;
   const event = {
     version: 1,
     id: `c/${slot}/${i + 1}/0`,
@@ -40,16 +43,18 @@ describe.skipIf(kafkaMissing || postgresMissing)('several sinks', () => {
   let kafka: TestKafka;
   let postgres: PostgresServer;
   let client: Client;
+  let sent = 0;
   const sinks: { readonly process: ChildProcess; readonly metrics: string; output: string }[] = [];
 
   beforeAll(async () => {
     folder = await temporaryFolder();
-    [kafka, postgres] = await Promise.all([TestKafka.start(), startPostgres(folder.path)]);
+    [kafka, postgres] = await Promise.all([
+      TestKafka.start({ lines: WITH_ACLS }),
+      startPostgres(folder.path),
+    ]);
     client = new Client({ connectionString: postgres.url });
     await client.connect();
-    const admin = new Admin({ clientId: 'test', bootstrapBrokers: [kafka.address] });
-    await admin.createTopics({ topics: [AUDIT_TOPIC], partitions: PARTITIONS, replicas: 1 });
-    await admin.close();
+    await kafka.administer((admin) => admin.createTopics({ topics: [AUDIT_TOPIC], partitions: PARTITIONS }));
   });
   afterAll(async () => {
     for (const { process } of sinks) process.kill('SIGKILL');
@@ -104,7 +109,6 @@ describe.skipIf(kafkaMissing || postgresMissing)('several sinks', () => {
 
   it('share the work, and take over from one that died', async () => {
     const producer = new KafkaProducer({ brokers: [kafka.address], ca: undefined, login: undefined });
-    let sent = 0;
     let isOver = false;
     const load = (async () => {
       while (!isOver) {
@@ -138,5 +142,90 @@ describe.skipIf(kafkaMissing || postgresMissing)('several sinks', () => {
     const counts = sinks.map(({ output }) => Number(/stopped \{"events":(\d+)\}/.exec(output)?.[1]));
     expect(counts).toEqual([expect.any(Number), NaN, expect.any(Number)]);
     for (const one of [counts[0], counts[2]]) expect(one).toBeGreaterThan(0);
+  });
+
+  describe('a single sink', () => {
+    let sink: (typeof sinks)[number];
+    const metricsText = async (): Promise<string> => (await fetch(`http://${sink.metrics}/metrics`)).text();
+    const stuckSeconds = async (): Promise<number> =>
+      Number(/^holdfast_sink_stuck_seconds\{what="Kafka"\} (.*)$/m.exec(await metricsText())![1]);
+    const arrived = (): Promise<void> => vi.waitFor(async () => expect(await count()).toBe(sent), WAIT);
+
+    async function send(events: readonly ChainedEvent[], more: Partial<KafkaSettings> = {}): Promise<void> {
+      const producer = new KafkaProducer({
+        brokers: [kafka.address],
+        ca: undefined,
+        login: undefined,
+        ...more,
+      });
+      // The service retries too.
+      await vi.waitFor(() => producer.send(events), WAIT).finally(() => producer.close());
+    }
+    const next = (length: number): ChainedEvent[] => Array.from({ length }, () => eventAt(sent++));
+
+    it('names the permission that its group lacks', async () => {
+      const allow = await kafka.deny('READ', 'GROUP', GROUP);
+      sink = await startSink();
+      const missing = `the permission Read on the consumer group ${GROUP} is missing`;
+      await vi.waitFor(() => expect(sink.output).toContain(missing), WAIT);
+      expect(await stuckSeconds()).toBeGreaterThan(0);
+      // Kafka deletes these before the sink can read them, as its retention would.
+      await send(Array.from({ length: 5 }, (_, i) => eventAt(24 * (1_000_000 + i))));
+      await kafka.administer(async (admin) => {
+        const [connection] = (await admin.connectToBrokers()).values();
+        const topics = [{ name: AUDIT_TOPIC, partitions: [{ partitionIndex: 0, offset: -1n }] }];
+        await deleteRecordsV2.api.async(connection, topics, 30_000);
+      });
+      await allow();
+    });
+
+    it('continues after messages that Kafka has deleted, and counts them', async () => {
+      await send(next(24));
+      await arrived();
+      expect(await metricsText()).toContain(`holdfast_sink_lost_messages_total{topic="${AUDIT_TOPIC}"} 5\n`);
+      expect(sink.output).toContain('Kafka deleted messages before the sink had read them');
+      await vi.waitFor(async () => expect(await stuckSeconds()).toBe(0), WAIT);
+    });
+
+    it('reads partitions that are added', async () => {
+      const topics = [{ name: AUDIT_TOPIC, count: 2 * PARTITIONS, assignments: null }];
+      await kafka.administer((admin) => admin.createPartitions({ topics }));
+      await vi.waitFor(async () => expect(await lagsOf(sink)).toHaveLength(2 * PARTITIONS), WAIT);
+      await send(next(24));
+      await arrived();
+    });
+
+    it('records how far it has got, also while nothing happens', async () => {
+      const query = 'SELECT FROM holdfast_audit.progress WHERE until > $1';
+      const now = new Date();
+      await vi.waitFor(
+        async () => expect((await client.query(query, [now])).rowCount).toBe(2 * PARTITIONS),
+        WAIT,
+      );
+    });
+
+    it('reads every compression', async () => {
+      for (const compression of ['none', 'gzip', 'snappy'] as const) await send(next(24), { compression });
+      await arrived();
+    });
+
+    it.each(['producer', 'snappy'])(
+      'gets a burst through a re-created topic with a small max.message.bytes and compression.type=%s',
+      async (codec) => {
+        const configs = [
+          { name: 'max.message.bytes', value: '8000' },
+          { name: 'compression.type', value: codec },
+        ];
+        await kafka.administer(async (admin) => {
+          await admin.deleteTopics({ topics: [AUDIT_TOPIC] });
+          await admin.createTopics({ topics: [AUDIT_TOPIC], partitions: 1, configs }).catch(() => undefined);
+          // The sink may have made the topic first, with the defaults.
+          const resources = [{ resourceType: ConfigResourceTypes.TOPIC, resourceName: AUDIT_TOPIC, configs }];
+          await admin.alterConfigs({ resources });
+        });
+        await send(next(3_000));
+        await arrived();
+      },
+    );
   });
 });

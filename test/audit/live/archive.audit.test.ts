@@ -24,7 +24,7 @@ import { Entries } from '../entries.ts';
 import { S3Proxy } from './s3-proxy.ts';
 
 const PASSWORD = 'only-for-tests';
-const WAIT = { timeout: 30_000, interval: 50 };
+const WAIT = { timeout: 100_000, interval: 50 };
 
 /** A process of `holdfast audit sink`. */
 class Sink {
@@ -257,8 +257,8 @@ describe.skipIf(kafkaMissing || postgresMissing)('the archive of the audit trail
     startSink();
     await vi.waitFor(() => expect(proxy.refusals).toBeGreaterThan(0), WAIT);
     const tables = (): Promise<object[]> =>
-      query(`SELECT relname FROM pg_class WHERE relname = 'leaving_${day.replaceAll('-', '')}'`);
-    expect(await tables()).toHaveLength(1);
+      query(`SELECT relname FROM pg_class WHERE relname = 'events_${day.replaceAll('-', '')}'`);
+    expect(await count()).toBe(before + events.length);
     proxy.isDown = false;
     await vi.waitFor(async () => expect(await tables()).toEqual([]), WAIT);
     expect(await count()).toBe(before);

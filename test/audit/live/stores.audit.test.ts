@@ -1,0 +1,346 @@
+/** The archive on PostgreSQL and S3 servers that are set up, or fail, as real ones do. It needs no Kafka. */
+import type { ServerResponse } from 'node:http';
+import { Client } from 'pg';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
+import { Database, isBadValue } from '../../../src/audit/archive/database.ts';
+import { DAY_MS, dayOf, tableOf } from '../../../src/audit/archive/days.ts';
+import { Objects } from '../../../src/audit/archive/objects.ts';
+import { OldDays } from '../../../src/audit/archive/old-days.ts';
+import { eventsOfCluster, eventsOfLock } from '../../../src/audit/archive/questions.ts';
+import { restoreDay } from '../../../src/audit/archive/restore.ts';
+import { SinkHealth, type SinkRun } from '../../../src/audit/archive/retries.ts';
+import { type ArchivedEvent, readArchived } from '../../../src/audit/archive/rows.ts';
+import type { AuditEvent } from '../../../src/audit/event.ts';
+import { freePorts } from '../../../src/cli/etcd-server.ts';
+import type { PostgresServer } from '../../../src/cli/postgres-server.ts';
+import { parseS3Place } from '../../../src/config/s3-url.ts';
+import { holdfast } from '../../cli/command.ts';
+import { temporaryFolder } from '../../servers/holdfast.ts';
+import { providePgbouncer, startPgbouncer } from '../../servers/pgbouncer.ts';
+import { postgresMissing } from '../../servers/postgres-missing.ts';
+import { startPostgres } from '../../servers/postgres.ts';
+import { type S3Server, startS3 } from '../../servers/s3.ts';
+import { S3Proxy } from './s3-proxy.ts';
+
+const WAIT = { timeout: 100_000, interval: 20 };
+const NOW = Date.now();
+const timeOf = (daysAgo: number): string => `${dayOf(NOW - daysAgo * DAY_MS)}T00:00:00.000Z`;
+const OLD_DAY = timeOf(9).slice(0, 10);
+
+function eventAt(daysAgo: number, number: number, more: Partial<AuditEvent> = {}): ArchivedEvent {
+  const place = { id: `c/7/${number}/0`, time: timeOf(daysAgo), slot: 7, number, place: 0 };
+  return readArchived(
+    JSON.stringify({ version: 1, ...place, event: 'granted', lock: 'a', fencingToken: number, ...more }),
+  )!;
+}
+
+function rejectWith(response: ServerResponse, status: number, code: string): true {
+  response.req.resume();
+  response.writeHead(status).end(`<Error><Code>${code}</Code><Message>${code}</Message></Error>`);
+  return true;
+}
+
+describe.skipIf(postgresMissing)('the archive', () => {
+  let folder: Awaited<ReturnType<typeof temporaryFolder>>;
+  let postgres: PostgresServer;
+  let s3: S3Server;
+  let proxy: S3Proxy;
+  /** Each test has a database and a folder in S3 with this name. */
+  let name = 'test';
+  let url: string;
+  let database: Database;
+  let run: SinkRun;
+  let logged: string[];
+  const opened: (() => Promise<void>)[] = [];
+
+  beforeAll(async () => {
+    folder = await temporaryFolder();
+    [postgres, s3] = await Promise.all([startPostgres(folder.path, ['fsync=off']), startS3(folder.path)]);
+    await s3.createBucket('audit');
+    proxy = await S3Proxy.start(s3.client.endpoint);
+    vi.stubEnv('AWS_ACCESS_KEY_ID', s3.client.credentials.accessKeyId);
+    vi.stubEnv('AWS_SECRET_ACCESS_KEY', s3.client.credentials.secretAccessKey);
+    vi.stubEnv('AWS_REGION', s3.client.region);
+    vi.stubEnv('AWS_PROFILE', undefined);
+    vi.stubEnv('AWS_EC2_METADATA_DISABLED', 'true');
+  });
+  afterAll(async () => {
+    vi.unstubAllEnvs();
+    proxy?.stop();
+    await Promise.all([postgres?.stop(), s3?.stop()]);
+    await folder.remove();
+  });
+  beforeEach(async () => {
+    name += 'x';
+    await (await connect(postgres.url)).query(`CREATE DATABASE ${name}`);
+    url = postgres.url.replace(/postgres$/, name);
+    database = open(url);
+    logged = [];
+    run = {
+      report: (_, message) => logged.push(message),
+      stop: new AbortController().signal,
+      health: new SinkHealth(),
+    };
+    proxy.intercept = undefined;
+  });
+  afterEach(async () => {
+    for (const close of opened.splice(0).reverse()) await close();
+  });
+
+  async function connect(to: string): Promise<Client> {
+    const client = new Client({ connectionString: to });
+    await client.connect();
+    opened.push(() => client.end());
+    return client;
+  }
+
+  function open(to: string): Database {
+    const one = new Database(to);
+    opened.push(() => one.close());
+    return one;
+  }
+
+  const objectsOf = (storageClass?: string, requestMs = 60_000): Objects =>
+    new Objects(parseS3Place(`s3://audit/${name}`, proxy.url, storageClass), { ...run, requestMs });
+
+  async function numbersIn(from: Database): Promise<number[]> {
+    const numbers: number[] = [];
+    for await (const text of eventsOfLock(from, 'a', {
+      namespace: undefined,
+      from: undefined,
+      to: undefined,
+    }))
+      numbers.push((JSON.parse(text) as AuditEvent).number);
+    return numbers;
+  }
+
+  async function archive(oldDays: OldDays): Promise<void> {
+    // On a busy machine the lock for the drop can time out, and a sink tries again too.
+    await vi.waitUntil(() => oldDays.archive(), WAIT);
+  }
+
+  /** Inserts both ways, archives more than one page, restores and queries. */
+  async function useEverything(one: Database): Promise<void> {
+    const old = Array.from({ length: 5_100 }, (_, i) => eventAt(9, i + 1, { lock: 'Łukasz' }));
+    await one.insert(old);
+    await one.insert([eventAt(0, 6_000)]);
+    await one.insert([eventAt(0, 6_000), eventAt(0, 6_001)]);
+    await archive(new OldDays(one, objectsOf(), run));
+    expect(await restoreDay(one, objectsOf(), OLD_DAY)).toBe(old.length);
+    expect(await numbersIn(one)).toEqual([6_001, 6_000]);
+    for await (const { time, lock } of eventsOfCluster(one, 'c', OLD_DAY)) {
+      expect([time.toISOString(), lock]).toEqual([timeOf(9), 'Łukasz']);
+      break;
+    }
+  }
+
+  it('works behind PgBouncer in transaction mode, and leaves nothing in its sessions', async ({ skip }) => {
+    const program = await providePgbouncer().catch((error: Error) => {
+      if (process.env['CI'] === 'true') throw error;
+      return skip(`no PgBouncer: ${error.message}`);
+    });
+    const pooler = await startPgbouncer(program, folder.path, postgres.port);
+    opened.push(pooler.stop);
+    const pooled = url.replace(String(postgres.port), String(pooler.port));
+    await Promise.all([1, 2, 3].map(() => open(pooled).insert([eventAt(0, 6_000)])));
+    await useEverything(open(pooled));
+    const { rows } = await (
+      await connect(pooled)
+    ).query(
+      `SELECT name FROM pg_settings WHERE source = 'session' AND name <> 'application_name'
+       UNION ALL SELECT name FROM pg_prepared_statements
+       UNION ALL SELECT locktype FROM pg_locks WHERE locktype = 'advisory'`,
+    );
+    expect(rows).toEqual([]);
+  });
+
+  it('works with any session defaults', async () => {
+    const admin = await connect(url);
+    for (const setting of [
+      `DateStyle = 'SQL, DMY'`,
+      `TimeZone = 'Asia/Kolkata'`,
+      `client_encoding = 'LATIN1'`,
+      `search_path = ''`,
+      `default_transaction_isolation = 'serializable'`,
+      'default_transaction_read_only = on',
+      'synchronous_commit = off',
+      'lock_timeout = 1',
+      'idle_in_transaction_session_timeout = 1',
+      `statement_timeout = '50s'`,
+    ])
+      await admin.query(`ALTER DATABASE ${name} SET ${setting}`);
+    await Promise.all([1, 2, 3].map(() => open(url).insert([eventAt(0, 6_000)])));
+    await useEverything(database);
+    const { rows } = await database.transaction((client) =>
+      client.query(
+        `SELECT current_setting('synchronous_commit') AS sync, current_setting('statement_timeout') AS ms`,
+      ),
+    );
+    expect(rows).toEqual([{ sync: 'on', ms: '30s' }]);
+  });
+
+  it('stores and responds beside pg_dump, and drops an old day after it', async () => {
+    await database.insert([eventAt(9, 1)]);
+    const dump = await connect(url);
+    await dump.query('BEGIN; LOCK TABLE holdfast_audit.events IN ACCESS SHARE MODE');
+    await database.insert([eventAt(0, 2)]);
+    const oldDays = new OldDays(database, objectsOf(), run);
+    expect(await oldDays.archive()).toBe(false);
+    expect([await numbersIn(database), run.health.overdueDays]).toEqual([[2, 1], 1]);
+    expect(logged).toEqual([expect.stringContaining('pg_dump')]);
+    await dump.query('COMMIT');
+    await archive(oldDays);
+    expect([await numbersIn(database), run.health.overdueDays]).toEqual([[2], 0]);
+  });
+
+  it('rejects a database that is not in UTF-8 when the sink starts', async () => {
+    await (await connect(url)).query(`CREATE DATABASE latin ENCODING 'LATIN1' TEMPLATE template0`);
+    const [port] = await freePorts(1);
+    const args = ['audit', 'sink', '--kafka', `127.0.0.1:${port}`, '--postgres', url.replace(name, 'latin')];
+    expect(await holdfast(args, folder.path)).toMatchObject({
+      code: 78,
+      stderr: expect.stringContaining('is LATIN1; allowed: UTF8'),
+    });
+  });
+
+  it('names the missing permission, and needs no more than a schema of its own', async () => {
+    const admin = await connect(url);
+    await admin.query('CREATE ROLE sink LOGIN');
+    const limited = open(url.replace('postgres@', 'sink@'));
+    await expect(limited.prepare()).rejects.toThrow(/permission denied.*CREATE on the database/);
+    await admin.query('CREATE SCHEMA holdfast_audit AUTHORIZATION sink');
+    await useEverything(limited);
+  });
+
+  it('gives up a transaction that hangs', async () => {
+    await expect(database.transaction(() => new Promise(() => {}), 50)).rejects.toThrow(
+      /took more than 50 ms|timeout/,
+    );
+    await database.prepare();
+  });
+
+  it('tells an event that can never be stored from a server that stores nothing', async () => {
+    const lock = Buffer.from(crypto.getRandomValues(new Uint8Array(4_000))).toString('hex');
+    expect(await database.insert([eventAt(0, 1, { lock })]).catch(isBadValue)).toBe(true);
+    const wraparound = `DO $$ BEGIN RAISE 'database is not accepting commands' USING ERRCODE = '54000'; END $$`;
+    expect(await database.transaction((client) => client.query(wraparound)).catch(isBadValue)).toBe(false);
+  });
+
+  it('continues with the tables of the previous version', async () => {
+    await database.insert([eventAt(9, 1)]);
+    await (
+      await connect(url)
+    ).query(
+      `SET search_path = holdfast_audit;
+       DROP TABLE removed, archiver, progress; DELETE FROM migrations WHERE name <> '1_events';
+       ALTER TABLE events DETACH PARTITION ${tableOf(OLD_DAY)};
+       ALTER TABLE ${tableOf(OLD_DAY)} RENAME TO ${tableOf(OLD_DAY).replace('events', 'leaving')}`,
+    );
+    const upgraded = open(url);
+    await upgraded.prepare();
+    await archive(new OldDays(upgraded, objectsOf(), run));
+    expect(await restoreDay(upgraded, objectsOf(), OLD_DAY)).toBe(1);
+  });
+
+  it('keeps a day queryable until S3 has all of it, also events that come during the export', async () => {
+    await database.insert([eventAt(9, 2)]);
+    const oldDays = new OldDays(database, objectsOf(), run);
+    proxy.intercept = (_, response) => rejectWith(response, 403, 'AccessDenied');
+    await expect(oldDays.archive()).rejects.toThrow('the permission s3:GetObject and s3:ListBucket');
+    proxy.intercept = ({ method }, response) => method === 'PUT' && rejectWith(response, 403, 'AccessDenied');
+    await expect(oldDays.archive()).rejects.toThrow('the permission s3:PutObject');
+    expect(await numbersIn(database)).toEqual([2]);
+    proxy.intercept = async () => {
+      await database.insert([eventAt(9, 1)]);
+      return false;
+    };
+    expect(await oldDays.archive()).toBe(false);
+    expect(await numbersIn(database)).toEqual([2, 1]);
+    await archive(oldDays);
+    expect(await numbersIn(database)).toEqual([]);
+    expect(await restoreDay(database, objectsOf(), OLD_DAY)).toBe(2);
+  });
+
+  it('leaves old days to the sink that has the lease, until that expires', async () => {
+    await database.insert([eventAt(9, 1)]);
+    const admin = await connect(url);
+    await admin.query(`INSERT INTO holdfast_audit.archiver VALUES (true, gen_random_uuid(), 'infinity')`);
+    const oldDays = new OldDays(database, undefined, run);
+    expect(await oldDays.archive()).toBe(false);
+    await admin.query('UPDATE holdfast_audit.archiver SET until = now()');
+    await archive(oldDays);
+    expect(await numbersIn(database)).toEqual([]);
+  });
+
+  it('uses the storage class of the setting, and without one what the server has', async () => {
+    const classes: unknown[] = [];
+    proxy.intercept = ({ method, headers }, response) => {
+      if (method !== 'PUT') return false;
+      classes.push(headers['x-amz-storage-class']);
+      return classes.at(-1) === 'GLACIER' && rejectWith(response, 400, 'InvalidStorageClass');
+    };
+    const body = Buffer.from('events');
+    await expect(objectsOf('GLACIER').putCold('a', body)).rejects.toThrow('set --s3-storage-class');
+    await objectsOf('REDUCED_REDUNDANCY').putCold('b', body);
+    const objects = objectsOf();
+    for (const object of ['c', 'd']) await objects.putCold(object, body);
+    expect(classes).toEqual(['GLACIER', 'REDUCED_REDUNDANCY', 'GLACIER', 'STANDARD', 'STANDARD']);
+    expect(logged).toEqual([expect.stringContaining('using STANDARD')]);
+  });
+
+  it('reads an object back from a server that keeps no checksums', async () => {
+    let stored = 'evenXs';
+    proxy.intercept = (request, response) => {
+      request.resume();
+      response.writeHead(200, { 'content-length': stored.length }).end(stored);
+      return true;
+    };
+    await expect(objectsOf().put('a', Buffer.from('events'))).rejects.toThrow(
+      'does not confirm the checksum',
+    );
+    stored = 'events';
+    await objectsOf().put('a', Buffer.from('events'));
+  });
+
+  it('gives up a request to S3 whose response never begins or never ends, or when the sink stops', async () => {
+    proxy.intercept = ({ method }, response) => {
+      if (method === 'GET') response.writeHead(200, { 'content-length': 10 }).write('half');
+      return true;
+    };
+    await expect(objectsOf(undefined, 200).put('a', Buffer.of(1))).rejects.toThrow('timed out after 200 ms');
+    await expect(objectsOf(undefined, 200).get('a')).rejects.toThrow('timed out after 200 ms');
+    const stop = new AbortController();
+    run = { ...run, stop: stop.signal };
+    const getting = objectsOf().get('a');
+    stop.abort();
+    await expect(getting).rejects.toThrow('aborted');
+  });
+
+  it('says when it cannot tell who held a lock', async () => {
+    const previous = 'x'.repeat(22);
+    await database.insert([
+      eventAt(11, 1),
+      eventAt(10, 2, { event: 'released', fencingToken: 1, previous }),
+      eventAt(9, 3, { previous }),
+      eventAt(2, 4, { event: 'queued', fencingToken: undefined, previous }),
+      eventAt(2, 1, { id: 'c/8/1/0', slot: 8, lock: 'shared', mode: 'shared' }),
+    ]);
+    await archive(new OldDays(database, objectsOf(), run));
+    await restoreDay(database, objectsOf(), timeOf(11).slice(0, 10));
+    // A late event makes a table for a day whose other events are in S3.
+    await database.insert([eventAt(10, 1, { id: 'c/9/1/0', slot: 9, lock: 'late' })]);
+    const ask = (lock: string, daysAgo: number): ReturnType<typeof holdfast> =>
+      holdfast(['audit', 'history', lock, '--at', timeOf(daysAgo), '--postgres', url], folder.path);
+    expect(await Promise.all([ask('a', 11), ask('a', 10), ask('a', 1), ask('shared', 1)])).toMatchObject([
+      { code: 0, stdout: expect.stringContaining('granted\ta\t1') },
+      { code: 69, stdout: '', stderr: expect.stringContaining(`audit restore ${timeOf(10).slice(0, 10)}`) },
+      { code: 69, stdout: '', stderr: expect.stringContaining('cannot tell who held') },
+      { code: 0, stdout: expect.stringContaining('granted\tshared\t1') },
+    ]);
+    await (await connect(url)).query('INSERT INTO holdfast_audit.progress VALUES (0, $1)', [timeOf(2)]);
+    expect(await Promise.all([ask('shared', 2), ask('shared', 1)])).toMatchObject([
+      { code: 0 },
+      { code: 69 },
+    ]);
+  });
+});
