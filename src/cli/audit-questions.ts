@@ -1,8 +1,16 @@
 /** `holdfast audit history` and `who` with `--postgres`: answers from the archive, without the service. */
 import { Database } from '../audit/archive/database.ts';
-import { eventsOfLock, eventsOfPrincipal, type Range } from '../audit/archive/questions.ts';
+import {
+  beginsSince,
+  eventsOfLock,
+  eventsOfPrincipal,
+  firstCompleteDay,
+  isBehind,
+  type Range,
+} from '../audit/archive/questions.ts';
 import { reasonOf } from '../audit/archive/retries.ts';
-import { type AtFlags, history, type HistoryFlags, type ShownEvent, timeOf, who } from './client/history.ts';
+import { type AtFlags, history, type HistoryFlags, showHolders, timeOf, who } from './client/history.ts';
+import type { ShownEvent, Trail } from './client/holders-at.ts';
 import { CommandError, Exit } from './exit.ts';
 
 /** PostgreSQL's code for a table that doesn't exist. */
@@ -15,7 +23,33 @@ interface ArchiveFlags {
 
 export async function archivedHistory(name: string, flags: AtFlags & ArchiveFlags): Promise<void> {
   const range = rangeOf(flags);
-  await ask(flags.postgres, (database) => history(name, flags, parsed(eventsOfLock(database, name, range))));
+  const at = flags.at === undefined ? undefined : timeOf(flags.at, '--at');
+  await ask(flags.postgres, async (database) => {
+    if (at === undefined) await history(name, flags, parsed(eventsOfLock(database, name, range)));
+    else await showHolders(await trailAround(at, database, name, range), at, name, flags);
+  });
+}
+
+async function trailAround(
+  at: string,
+  database: Database,
+  name: string,
+  { namespace }: Range,
+): Promise<Trail> {
+  const day = at.slice(0, 10);
+  const first = await firstCompleteDay(database, day, Date.now());
+  if (first === undefined)
+    throw new CommandError(
+      Exit.unavailable,
+      `cannot tell who held the lock at ${at}: PostgreSQL does not have that day; if S3 has it, run holdfast audit restore ${day}`,
+    );
+  return {
+    // A range would hide grants and releases.
+    events: parsed(eventsOfLock(database, name, { namespace, from: undefined, to: undefined })),
+    completeSince: first,
+    ...((await isBehind(database, at)) && { holdersNow: 'unknown' }),
+    hasBeginning: () => beginsSince(database, name, namespace, first),
+  };
 }
 
 export async function archivedWho(principal: string, flags: HistoryFlags & ArchiveFlags): Promise<void> {

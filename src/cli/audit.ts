@@ -1,4 +1,5 @@
 /** `holdfast audit verify`: checks the log of this machine, and compares it with the service. */
+import type { AuditEvent } from '../audit/event.ts';
 import { AuditLog } from '../audit/log.ts';
 import { type Holder, verifySlot } from '../audit/verify.ts';
 import { queryOf, readJson } from '../client/reading.ts';
@@ -17,6 +18,8 @@ interface Checked {
   readonly problems: string[];
   /** By name and fencing token. */
   readonly holders: Map<string, Holder>;
+  /** By slot: grants up to this fencing token may have been deleted as too old. */
+  readonly deletedUpTo: Map<number, number>;
 }
 
 const TIMEOUT_MS = 10_000;
@@ -29,7 +32,7 @@ export async function verify(flags: VerifyFlags): Promise<boolean> {
   const startedAt = Date.now();
   const before = flags.offline ? undefined : await readHeld(flags);
   // The answer comes when the log has all that was committed before the question.
-  if (before !== undefined) await gapsOf('-', flags);
+  if (before !== undefined) await historyOf('-', flags);
   const checked = await checkLog(flags.audit);
   const after = flags.offline ? undefined : await readHeld(flags);
   const { problems, events, slots, holders } = checked;
@@ -37,7 +40,7 @@ export async function verify(flags: VerifyFlags): Promise<boolean> {
     for (const [key, name] of before) {
       if (!after.has(key) || holders.has(key)) continue;
       const fencingToken = Number(key.slice(key.lastIndexOf(' ')));
-      if ((await gapsOf(name, flags)).some((number) => number >= fencingToken)) continue;
+      if (fencingToken <= unknownUpTo(await historyOf(name, flags), checked)) continue;
       problems.push(`${quoted(name)} is held with fencing token ${fencingToken}, but not in the log`);
     }
     const settled = new Date(startedAt - SETTLED_MS).toISOString();
@@ -60,10 +63,11 @@ export async function verify(flags: VerifyFlags): Promise<boolean> {
 
 async function checkLog(folder: string): Promise<Checked> {
   const log = AuditLog.openToRead(folder);
-  const checked: Checked = { events: 0, slots: 0, problems: [], holders: new Map() };
+  const checked: Checked = { events: 0, slots: 0, problems: [], holders: new Map(), deletedUpTo: new Map() };
   const { isShortened } = log;
   for (const [slot, head] of log.heads()) {
-    const { events, problems, holders } = verifySlot(log.eventsOfSlot(slot), head.hash);
+    const { events, problems, holders, knownAfter } = verifySlot(log.eventsOfSlot(slot), head.hash);
+    if (isShortened) checked.deletedUpTo.set(slot, events === 0 ? head.number : knownAfter);
     if (events === 0 && isShortened) continue;
     checked.events += events;
     checked.slots++;
@@ -83,13 +87,15 @@ async function readHeld(flags: ServiceFlags): Promise<Map<string, string>> {
   return held;
 }
 
-/** Up to which fencing tokens the log knows nothing of a lock. */
-async function gapsOf(name: string, flags: ServiceFlags): Promise<number[]> {
+/** Up to which fencing token the log can know nothing of the lock with this history. */
+function unknownUpTo(history: readonly AuditEvent[], { deletedUpTo }: Checked): number {
+  const gaps = history.filter(({ event }) => event === 'gap').map(({ number }) => number);
+  // Without an event the slot of the lock is not known here.
+  const deleted = history.length === 0 ? deletedUpTo.values() : [deletedUpTo.get(history[0].slot) ?? 0];
+  return Math.max(0, ...gaps, ...deleted);
+}
+
+async function historyOf(name: string, flags: ServiceFlags): Promise<AuditEvent[]> {
   const path = `/v1/locks/${encodeURIComponent(name)}/history?${queryOf({ limit: PAGE })}`;
-  const { events } = await readJson<{ events: { event: string; number: number }[] }>(
-    serversOf(flags),
-    path,
-    TIMEOUT_MS,
-  );
-  return events.filter(({ event }) => event === 'gap').map(({ number }) => number);
+  return (await readJson<{ events: AuditEvent[] }>(serversOf(flags), path, TIMEOUT_MS)).events;
 }

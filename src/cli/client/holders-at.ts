@@ -1,0 +1,173 @@
+/**
+ * Works out who held a lock at a time from a trail that may begin after a grant and may have gaps. The list of
+ * holders is complete if one of these holds:
+ *
+ *   looking back      the events lead, without a gap, to an exclusive claim or to the start of the trail
+ *   looking forward   the events lead, without a gap, to the present, and the present holders are known
+ *   no room           the holders that were found leave no room for another one
+ */
+
+export interface Claim {
+  readonly fencingToken?: number;
+  /** undefined: exclusive. */
+  readonly mode?: string | undefined;
+  readonly limit?: number | undefined;
+  readonly owner?: string | undefined;
+  readonly principal?: string | undefined;
+}
+
+/** The members of an event that are used (docs/audit.md). */
+export interface ShownEvent extends Claim {
+  readonly time: string;
+  readonly event: string;
+  readonly number: number;
+  readonly lock?: string;
+  readonly address?: string;
+  readonly heldMs?: number;
+  readonly by?: string;
+  readonly why?: string;
+}
+
+export interface Trail {
+  /** Of one lock, with the gaps of its slot, newest first. */
+  readonly events: AsyncIterable<ShownEvent>;
+  /**
+   * The holders just before the events were read. `unknown`: they could not be read or the trail is behind, so the
+   * newest events may be missing. undefined: this kind of trail has no access to them.
+   */
+  readonly holdersNow?: readonly Claim[] | 'unknown';
+  /** Events before this time may be missing without a `gap`. */
+  readonly completeSince?: string;
+  /** Whether the trail reaches back to the first event of the slot. Called only if nothing else decides. */
+  hasBeginning?(): Promise<boolean>;
+}
+
+export interface HeldClaim {
+  readonly claim: Claim;
+  /** undefined: the trail begins later. */
+  granted: ShownEvent | undefined;
+  readonly ended: ShownEvent | undefined;
+}
+
+export interface HoldersAt {
+  /** Each of these held the lock. Newest first. */
+  readonly holders: readonly HeldClaim[];
+  /** Nobody else held it. */
+  readonly complete: boolean;
+  readonly gaps: readonly ShownEvent[];
+}
+
+const ENDS: ReadonlySet<string> = new Set(['released', 'expired', 'forced']);
+
+/** @param at a time as events have it */
+export async function holdersAt(trail: Trail, at: string): Promise<HoldersAt> {
+  const search = new Search(trail, at);
+  for await (const event of trail.events) if (search.add(event)) break;
+  const complete = search.isComplete || (search.canLookBack && ((await trail.hasBeginning?.()) ?? false));
+  const holders = [...search.holders].sort(([a], [b]) => b - a).map(([, holder]) => holder);
+  return { holders, complete, gaps: search.gaps };
+}
+
+class Search {
+  /** By fencing token. */
+  readonly holders = new Map<number, HeldClaim>();
+  readonly gaps: ShownEvent[] = [];
+  private readonly trail: Trail;
+  private readonly at: string;
+  /** Claims that existed after `at` and whose grant has not turned up after `at`. */
+  private readonly later = new Map<number, HeldClaim>();
+  private readonly endedBefore = new Set<number>();
+  private hasPassed = false;
+  /** Every change between `at` and the present holders is in the trail. */
+  private reachesPresent: boolean;
+  /** No event is missing between `at` and the event that was added last. */
+  private isUnbroken: boolean;
+  private hasReachedExclusive = false;
+
+  constructor(trail: Trail, at: string) {
+    this.trail = trail;
+    this.at = at;
+    const { holdersNow } = trail;
+    this.reachesPresent = typeof holdersNow === 'object';
+    this.isUnbroken = holdersNow !== 'unknown';
+    for (const claim of typeof holdersNow === 'object' ? holdersNow : [])
+      this.later.set(claim.fencingToken!, { claim, granted: undefined, ended: undefined });
+  }
+
+  /** Takes the next older event. Returns true if still older ones cannot add anything. */
+  add(event: ShownEvent): boolean {
+    const isGap = event.event === 'gap';
+    if (isGap && event.why !== 'before') this.gaps.push(event);
+    if (!this.hasPassed && event.time > this.at) {
+      // A gap has the time of its end. It began at some time after the previous event.
+      this.isUnbroken = !isGap;
+      if (isGap) this.reachesPresent = false;
+      else this.addLater(event);
+      return false;
+    }
+    if (!this.hasPassed) this.pass(event);
+    if (isGap || event.time < (this.trail.completeSince ?? '')) this.isUnbroken = false;
+    if (event.fencingToken !== undefined) this.addEarlier(event, event.fencingToken);
+    const isExclusive = event.fencingToken !== undefined && event.mode === undefined;
+    // All claims before an exclusive one had ended when it was granted.
+    if (isExclusive && event.event !== 'renewed') return true;
+    return this.isComplete && [...this.holders.values()].every(({ granted }) => granted !== undefined);
+  }
+
+  get isComplete(): boolean {
+    const claims = [...this.holders.values()].map(({ claim }) => claim);
+    if (claims.some(({ mode, limit }) => mode === undefined || limit === claims.length)) return true;
+    return this.hasPassed && this.later.size === 0 && (this.reachesPresent || this.hasReachedExclusive);
+  }
+
+  get canLookBack(): boolean {
+    return this.hasPassed && this.isUnbroken && this.later.size === 0;
+  }
+
+  private addLater(event: ShownEvent): void {
+    const { fencingToken: token, heldMs } = event;
+    if (token === undefined) return;
+    if (event.event === 'granted') {
+      this.later.delete(token);
+      this.holders.delete(token);
+      return;
+    }
+    const held = {
+      claim: claimOf(event),
+      granted: undefined,
+      ended: ENDS.has(event.event) ? event : undefined,
+    };
+    if (held.ended === undefined && (this.later.has(token) || this.holders.has(token))) return;
+    this.later.delete(token);
+    // `heldMs` is by another clock, so an event of the grant overrides this.
+    const wasHeld = heldMs !== undefined && Date.parse(event.time) - heldMs <= Date.parse(this.at);
+    (wasHeld ? this.holders : this.later).set(token, held);
+  }
+
+  /** @param event the last one at or before `at` */
+  private pass({ number }: ShownEvent): void {
+    this.hasPassed = true;
+    for (const [token, held] of this.later) {
+      // A fencing token is the number of its grant. A higher one was granted in a gap, at an unknown time.
+      if (token > number) continue;
+      this.holders.set(token, held);
+      this.later.delete(token);
+    }
+  }
+
+  private addEarlier(event: ShownEvent, token: number): void {
+    if (ENDS.has(event.event)) this.endedBefore.add(token);
+    else if (this.isUnbroken && !this.endedBefore.has(token) && !this.holders.has(token)) {
+      // The trail has no end of a claim that is gone: a gap follows, which has no event yet.
+      if (this.reachesPresent) this.reachesPresent = this.isUnbroken = false;
+      else this.holders.set(token, { claim: claimOf(event), granted: undefined, ended: undefined });
+    }
+    const holder = this.holders.get(token);
+    if (holder !== undefined && event.event === 'granted') holder.granted = event;
+    if (this.isUnbroken && event.mode === undefined) this.hasReachedExclusive = true;
+  }
+}
+
+function claimOf({ fencingToken = 0, mode, limit, owner, principal }: ShownEvent): Claim {
+  return { fencingToken, mode, limit, owner, principal };
+}

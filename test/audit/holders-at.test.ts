@@ -1,0 +1,116 @@
+/** `holdfast audit history --at` against a model that knows the truth, with parts of the trail missing. */
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import { type Claim, holdersAt, type ShownEvent, type Trail } from '../../src/cli/client/holders-at.ts';
+
+const RUNS = { seed: 36, numRuns: 10_000 };
+const timeOf = (number: number): string => new Date(Date.UTC(2026, 0) + number * 1_000).toISOString();
+
+const steps = fc.array(
+  fc.record({
+    action: fc.constantFrom('exclusive', 'shared', 'shared', 'semaphore', 'end', 'end', 'renew', 'queue'),
+    pick: fc.nat(5),
+    knowsStart: fc.boolean(),
+  }),
+  { minLength: 1, maxLength: 25, size: 'max' },
+);
+type Steps = typeof steps extends fc.Arbitrary<infer Value> ? Value : never;
+
+/** Event `n` has the number and the time `n`. `states[n]` are the holders after it. */
+function play(script: Steps): { events: ShownEvent[]; states: Claim[][] } {
+  const states: Claim[][] = [[]];
+  const events = script.map(({ action, pick, knowsStart }, i): ShownEvent => {
+    const number = i + 1;
+    const held = [...states[i]];
+    states.push(held);
+    const base = { time: timeOf(number), number };
+    const claim = held[pick % held.length];
+    if (action === 'renew' && claim) return { ...base, ...claim, event: 'renewed' };
+    if (action === 'end' && claim) {
+      held.splice(held.indexOf(claim), 1);
+      const heldMs = (number - claim.fencingToken!) * 1_000;
+      return { ...base, ...claim, event: 'released', ...(knowsStart && { heldMs }) };
+    }
+    const fits = held.length === 0 || (held[0].mode === action && held.length !== held[0].limit);
+    if (!fits || !['exclusive', 'shared', 'semaphore'].includes(action)) return { ...base, event: 'queued' };
+    const mode = action === 'exclusive' ? undefined : action;
+    held.push({ fencingToken: number, mode, limit: action === 'semaphore' ? 2 : undefined });
+    return { ...base, ...held.at(-1), event: 'granted' };
+  });
+  return { events, states };
+}
+
+async function ask(
+  events: readonly ShownEvent[],
+  at: number,
+  more: Omit<Trail, 'events'>,
+): Promise<{ tokens: number[]; complete: boolean }> {
+  async function* newestFirst(): AsyncIterable<ShownEvent> {
+    yield* events.toReversed();
+  }
+  const { holders, complete } = await holdersAt({ events: newestFirst(), ...more }, timeOf(at));
+  return { tokens: tokensOf(holders.map(({ claim }) => claim)), complete };
+}
+
+const tokensOf = (claims: readonly Claim[]): number[] =>
+  claims.map(({ fencingToken }) => fencingToken!).toSorted((a, b) => a - b);
+
+it('names only real holders, and all of them if it says that the list is complete', async () => {
+  const damage = fc.record({
+    deleted: fc.nat(12),
+    gapAt: fc.nat(25),
+    gapLength: fc.nat(4),
+    behind: fc.nat(3),
+  });
+  const source = fc.constantFrom('service', 'service without its shard', 'archive');
+  await fc.assert(
+    fc.asyncProperty(steps, fc.nat(25), damage, source, async (script, when, lost, kind) => {
+      const { events, states } = play(script);
+      const at = when % states.length;
+      const gapEnd = lost.gapAt + lost.gapLength;
+      const last = kind === 'service without its shard' ? events.length - lost.behind : events.length;
+      const kept = events.slice(0, Math.max(0, last)).flatMap((event): ShownEvent[] => {
+        const { number, time } = event;
+        if (lost.gapLength === 0 || gapEnd >= last) return [event];
+        if (number > lost.gapAt && number <= gapEnd) return [];
+        const gap = { event: 'gap', why: lost.gapAt === 0 ? 'before' : 'missing', number: gapEnd, time };
+        return number === gapEnd + 1 ? [gap, event] : [event];
+      });
+      const trail = kept.filter(({ number }) => number > lost.deleted);
+      const more =
+        kind === 'archive'
+          ? { hasBeginning: async () => lost.deleted === 0 }
+          : { holdersNow: kind === 'service' ? states.at(-1)! : ('unknown' as const) };
+      const { tokens, complete } = await ask(trail, at, more);
+      expect(tokensOf(states[at])).toEqual(complete ? tokens : expect.arrayContaining(tokens));
+    }),
+    RUNS,
+  );
+});
+
+it('knows all holders if the trail has no gap and an event of the lock up to that time', async () => {
+  await fc.assert(
+    fc.asyncProperty(steps, fc.nat(24), fc.nat(24), async (script, when, cut) => {
+      const { events, states } = play(script);
+      const at = 1 + (when % events.length);
+      const expected = { tokens: tokensOf(states[at]), complete: true };
+      expect(await ask(events.slice(cut % at), at, { holdersNow: states.at(-1)! })).toEqual(expected);
+      expect(await ask(events, at, { hasBeginning: async () => true })).toEqual(expected);
+    }),
+    { ...RUNS, numRuns: 3_000 },
+  );
+});
+
+it('does not trust a trail that disagrees with the present holders', async () => {
+  const granted = { time: timeOf(1), number: 1, event: 'granted', fencingToken: 1 };
+  const released = { ...granted, time: timeOf(2), number: 2, event: 'released' };
+  expect(await ask([granted], 5, { holdersNow: [] })).toEqual({ tokens: [], complete: false });
+  expect(await ask([granted, released], 5, { holdersNow: [{ fencingToken: 9 }] })).toMatchObject({
+    complete: false,
+  });
+});
+
+it('does not look back across days that the archive lacks', async () => {
+  const granted = { time: timeOf(1), number: 1, event: 'granted', fencingToken: 1 };
+  expect(await ask([granted], 5, { completeSince: timeOf(3) })).toEqual({ tokens: [], complete: false });
+});
