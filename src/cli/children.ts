@@ -23,6 +23,25 @@ export function killAtExit(child: ChildProcess): void {
 }
 
 /**
+ * Reports the end of a child of `killAtExit`, unless this process has sent it a signal.
+ *
+ * @param consequence what no longer works, and where to look
+ */
+export function reportExit(
+  pid: number | undefined,
+  name: string,
+  consequence: string,
+  say: (line: string) => void,
+): void {
+  const report = (how: string): void => say(`${name} (pid ${pid}) ended: ${how}; ${consequence}`);
+  const child = [...running].find((one) => one.pid === pid);
+  if (child === undefined) return report('right after its start');
+  child.once('exit', (code, signal) => {
+    if (!child.killed) report(signal ?? `exit ${code}`);
+  });
+}
+
+/**
  * Runs `start`. A signal meanwhile ends this process, and with it its children, which the
  * default action of a signal would leave running.
  */

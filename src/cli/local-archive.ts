@@ -7,9 +7,10 @@
  */
 import { createHash, randomBytes } from 'node:crypto';
 import { closeSync, openSync, writeFileSync } from 'node:fs';
+import { devNull } from 'node:os';
 import { join } from 'node:path';
 import { reasonOf } from '../audit/archive/retries.ts';
-import { Child, endedBySignals } from './children.ts';
+import { Child, endedBySignals, reportExit } from './children.ts';
 import { freePorts } from './etcd-server.ts';
 import { provideKafka } from './kafka-binary.ts';
 import { KafkaServer } from './kafka-server.ts';
@@ -25,6 +26,9 @@ const BUCKET = 'audit';
 const STOP_MS = 10_000;
 /** PostgreSQL doesn't run as root, and other users don't reach root's folders. */
 const DATA_FOR_ROOT = '/var/lib/holdfast';
+
+/** Variables that describe the user's own Kafka, PostgreSQL or S3. Those that name a server program are not among them. */
+const FOREIGN = /^(?:AWS_|PG[A-Z]|VGW_|HOLDFAST_(?:S3|KAFKA_(?:CA|LOGIN|CERT|KEY)$))/;
 
 export interface LocalArchive {
   /** HOST:PORT of the broker. */
@@ -43,6 +47,7 @@ export async function startLocalArchive(folder: string, say: Say): Promise<Local
   const postgres = await orSay('PostgreSQL', providePostgres(say));
   if (kafka === undefined || postgres === undefined) return undefined;
   const s3 = await orSay('S3 server', provideS3(say));
+  ignoreOwnServers();
   return endedBySignals(async () => {
     const stops: (() => Promise<void>)[] = [];
     /** The sink first, then what it needs. */
@@ -62,6 +67,9 @@ export async function startLocalArchive(folder: string, say: Say): Promise<Local
       await Promise.all([broker.start(), database.start()]);
       say(`Kafka ${kafka.version}: ${broker.address}`);
       say(`PostgreSQL ${postgres.version}: ${database.url}`);
+      const waiting = 'the audit trail waits until holdfast up is restarted';
+      reportExit(broker.pid, 'Kafka', `${waiting}. Its log is in ${join(folder, 'kafka')}`, say);
+      reportExit(database.pid, 'PostgreSQL', `${waiting}. Its log is in ${postgresFolder(folder)}`, say);
       const archive = s3 === undefined ? undefined : await startS3(s3, folder, say);
       if (archive !== undefined) stops.push(() => archive.server.stop());
       const metrics = `127.0.0.1:${await portOf('metrics')}`;
@@ -78,6 +86,17 @@ export async function startLocalArchive(folder: string, say: Say): Promise<Local
       await Promise.all(stops.map((end) => end()));
       throw error;
     }
+  });
+}
+
+/** The clients in this process and in its children must reach the local servers, whatever the shell exports. */
+function ignoreOwnServers(): void {
+  for (const name of Object.keys(process.env)) if (FOREIGN.test(name)) delete process.env[name];
+  Object.assign(process.env, {
+    AWS_CONFIG_FILE: devNull,
+    AWS_SHARED_CREDENTIALS_FILE: devNull,
+    AWS_EC2_METADATA_DISABLED: 'true',
+    AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED: 'true',
   });
 }
 
@@ -98,11 +117,13 @@ async function startS3(
   const credentials = { accessKeyId: 'holdfast', secretAccessKey: randomBytes(16).toString('hex') };
   const server = await S3Server.start(program, join(folder, 's3'), await portOf('s3'), credentials);
   await server.createBucket(BUCKET);
-  const { endpoint } = server.access;
+  reportExit(server.pid, 'the S3 server', 'nothing is archived until holdfast up is restarted', say);
+  const { endpoint, region } = server.access;
   say(`S3: ${endpoint}, bucket ${BUCKET}`);
   const settings = {
     HOLDFAST_S3: `s3://${BUCKET}`,
     HOLDFAST_S3_ENDPOINT: endpoint,
+    AWS_REGION: region,
     AWS_ACCESS_KEY_ID: credentials.accessKeyId,
     AWS_SECRET_ACCESS_KEY: credentials.secretAccessKey,
   };
@@ -126,8 +147,6 @@ function startSink(
     env: { ...process.env, ...settings },
   });
   closeSync(log);
-  void sink.ended.then((how) => {
-    if (how !== 'exit 0') say(`the audit sink has ended (${how}); ${path} says why`);
-  });
+  reportExit(sink.pid, 'the audit sink', `PostgreSQL gets no more events. Its log is ${path}`, say);
   return sink;
 }

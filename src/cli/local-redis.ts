@@ -1,6 +1,6 @@
 /** The Redis of `holdfast up --redis`. It keeps nothing: what was in it is read again from the shards. */
 import { join } from 'node:path';
-import { endedBySignals } from './children.ts';
+import { endedBySignals, reportExit } from './children.ts';
 import { freePorts } from './etcd-server.ts';
 import { isFree } from './local-shards.ts';
 import type { Say } from './provide.ts';
@@ -23,6 +23,12 @@ export async function startLocalRedis(folder: string, say: Say): Promise<LocalRe
     await server.start();
     const url = `redis://127.0.0.1:${port}`;
     say(`Redis ${binary.version} for cached reads: ${url}`);
+    reportExit(
+      server.pid,
+      'Redis',
+      `cached reads go to the shards. Its log is in ${join(folder, 'redis')}`,
+      say,
+    );
     return { url, stop: () => server.stop() };
   });
 }

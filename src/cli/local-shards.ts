@@ -16,6 +16,7 @@ import { stringify } from 'yaml';
 import * as z from 'zod';
 import { ConfigError } from '../config/error.ts';
 import { LIMITS } from '../limits.ts';
+import { reportExit } from './children.ts';
 import { freePorts, startEtcd, type EtcdCluster, type EtcdOptions } from './etcd-server.ts';
 import { provideEtcd } from './etcd-binary.ts';
 import { CommandError, Exit } from './exit.ts';
@@ -77,7 +78,10 @@ export async function startLocalShards(
         ownGroup: true,
         say,
       };
-      clusters.push(await startEtcd(options));
+      const cluster = await startEtcd(options);
+      clusters.push(cluster);
+      const consequence = `its locks are unavailable until holdfast up is restarted. Its log is in ${options.dataFolder}`;
+      reportExit(cluster.members[0].pid, `etcd of shard ${shard.name}`, consequence, say);
       say(`shard ${shard.name}: etcd on http://127.0.0.1:${shard.client}`);
     }
   } catch (error) {

@@ -73,6 +73,10 @@ export class S3Server {
     return new S3Server({ endpoint, region: 'us-east-1', forcePathStyle: true, credentials }, child);
   }
 
+  get pid(): number | undefined {
+    return this.#server.pid;
+  }
+
   /** Makes the bucket if there is none. */
   async createBucket(name: string): Promise<void> {
     const client = new S3Client(this.access);

@@ -63,6 +63,16 @@ describe.skipIf(etcdMissing)('holdfast up', () => {
     expect(await isFree(port)).toBe(true);
   });
 
+  it('reports a server that dies', async () => {
+    const run = await start();
+    process.kill(await run.childWith(join('up', 's1')), 'SIGKILL');
+    await run.says('ended: SIGKILL; its locks are unavailable');
+    await run.stop();
+    expect(run.output.match(/^.* \(pid \d+\) ended/gm)).toEqual([
+      expect.stringContaining('etcd of shard s1'),
+    ]);
+  });
+
   it('names a port that is taken by now, and where it is written', async () => {
     const plan = JSON.parse(readFileSync(join(folder.path, 'up', 'up.json'), 'utf8')) as {
       shards: { client: number }[];

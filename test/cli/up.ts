@@ -1,7 +1,8 @@
 /** Runs `holdfast up` as a child process, like users. */
-import { spawn, type ChildProcess } from 'node:child_process';
+import { execFile, spawn, type ChildProcess } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { isFree } from '../../src/cli/local-shards.ts';
 import { ROOT } from '../servers/holdfast.ts';
 
@@ -28,6 +29,13 @@ export async function planPorts(folder: string): Promise<number> {
   }
 }
 
+/** What a user's shell exports for other servers. `--full` must not apply it to its own. */
+const OWN_SERVERS = {
+  AWS_REGION: 'eu-central-1',
+  AWS_EC2_METADATA_DISABLED: 'true',
+  PGSSLMODE: 'verify-full',
+};
+
 /** One run of `holdfast up`. */
 export class Up {
   output = '';
@@ -38,7 +46,8 @@ export class Up {
     const main = join(ROOT, 'dist', 'cli', 'main.js');
     // Passes only the etcd and HAProxy that the setup found from this environment.
     const args = [main, 'up', '--port', String(port), '--data', 'up', ...more];
-    this.child = spawn(process.execPath, args, { cwd: folder, stdio: ['ignore', 'pipe', 'pipe'] });
+    const env = { ...process.env, ...OWN_SERVERS };
+    this.child = spawn(process.execPath, args, { cwd: folder, env, stdio: ['ignore', 'pipe', 'pipe'] });
     for (const stream of [this.child.stdout!, this.child.stderr!]) {
       stream.setEncoding('utf8').on('data', (text: string) => (this.output += text));
     }
@@ -52,6 +61,27 @@ export class Up {
         throw new Error(`no «${words}» in: ${this.output}`);
       await new Promise((resolve) => setTimeout(resolve, 50));
     }
+  }
+
+  /** Returns the pid of the child whose command line contains `text`. */
+  async childWith(text: string): Promise<number> {
+    const { stdout } = await promisify(execFile)('ps', [
+      '-A',
+      '-ww',
+      '-o',
+      'ppid=',
+      '-o',
+      'pid=',
+      '-o',
+      'args=',
+    ]);
+    const rows = stdout
+      .split('\n')
+      .filter((row) => row.includes(text))
+      .map((row) => row.trim().split(/\s+/, 2).map(Number));
+    const own = rows.find(([parent]) => parent === this.child.pid);
+    if (own === undefined) throw new Error(`holdfast up has no child with ${text}`);
+    return own[1];
   }
 
   async stop(): Promise<number | null> {
