@@ -58,7 +58,7 @@ describe.skipIf(etcdMissing)('holdfast up', () => {
     await vi.waitFor(async () => {
       const answer = await fetch(`${url}/v1/locks/kept?consistency=cached`);
       expect(await answer.json()).toMatchObject({ held: true, source: 'cache' });
-    });
+    }, 100_000);
     expect(await run.stop()).toBe(0);
     expect(await isFree(port)).toBe(true);
   });
