@@ -292,6 +292,10 @@ export const LIMITS = {
   /** Time limit of a request to Kafka, and of sending events with its retries. */
   kafkaTimeoutMs: 5_000,
   kafkaSendMs: 15_000,
+  /** A consumer that has neither joined its group nor fetched for this long is replaced. Empty fetches take 5 s. */
+  kafkaStallMs: 30_000,
+  /** How often a sink checks its topics for added partitions. */
+  kafkaTopicCheckMs: 3_000,
   /** `holdfast audit sink`: events of one insert, about 4 MB, and as many that may wait for the next one. */
   sinkEventsMax: 10_000,
   /** A sink that has not been heard of for this long has died, and others read its partitions. Brokers allow no less. */
@@ -299,19 +303,35 @@ export const LIMITS = {
   /** Delay before a sink tries again what PostgreSQL, Kafka or S3 refused: at first, and at most. */
   sinkRetryMsMin: 200,
   sinkRetryMsMax: 2_000,
+  /** How often a sink records how far it has got, and how far that may trail a query's time before `--at` cannot tell. */
+  sinkProgressMs: 2_000,
+  sinkProgressSlackMs: 10_000,
+  /** How long a stopping sink waits for work in progress. */
+  sinkStopMs: 8_000,
   postgresConnectMs: 10_000,
+  /** Time limit of a sink's transaction, and of one that counts the events of a whole day. */
+  postgresTransactionMs: 30_000,
+  postgresWholeDayMs: 3_600_000,
   /** How often a sink makes the tables of coming days, and archives old ones. */
   archiveEveryMs: 60_000,
   /** How long PostgreSQL keeps events, and those that were brought back. */
   archiveDays: 7,
-  /** How long taking a day out of the table may wait for others. Inserts wait behind it. */
-  detachMs: 3_000,
+  /** How long dropping a day waits for readers. Inserts and queries wait behind it. */
+  dropDayLockMs: 500,
+  /** Delay before the next attempt to archive a day that a reader or another sink is busy with. */
+  archiveRetryMs: 5_000,
+  /** One sink archives at a time; another takes over when it has not renewed its lease for this long. */
+  archiveLeaseMs: 15_000,
   /** Text of a part of an archived day, before it is compressed: a part is built in memory. */
   archivePartCharacters: 64 * MiB,
   s3ConnectMs: 5_000,
   s3RequestMs: 60_000,
   /** Days whose tables exist before their first event. */
   daysAhead: 2,
+  /** The audit log is not written while its disk has less free space than this. */
+  auditFreeBytesMin: 256 * KiB,
+  /** History requests that may wait for the audit thread. */
+  auditQueriesMax: 1_000,
   /** How long a stopping process waits for its audit thread. */
   auditStopMs: 4_000,
   /** Delay before an audit thread that has died is started again. */

@@ -283,6 +283,7 @@ function createReports(
     unownedSlots: () => parts().routing.unowned.count,
     refusals: () => auth.refusals.entries(),
     cache: settings.redis && (() => parts().cache!),
+    audit: (settings.audit ?? settings.kafka) === undefined ? undefined : () => parts().audit!.stages(),
   });
   return {
     metrics: () => metrics.metricsText(),
@@ -294,7 +295,7 @@ function createReports(
 }
 
 async function startAudit(
-  { audit: folder, auditDays: days, auditMib, kafka, data: dataFolder }: Settings,
+  { audit: folder, auditDays: days, auditMib, kafka, data: dataFolder, requestTimeoutMs }: Settings,
   shards: readonly ShardSettings[],
   { id, secret }: ClusterRecord,
   { refusals }: Authenticator,
@@ -306,6 +307,7 @@ async function startAudit(
   const thread = await AuditThread.start(
     { shards, dataFolder, identity: { cluster: id, secret }, log: own, kafka },
     (level, message, fields) => log[level](fields, message),
+    requestTimeoutMs,
   );
   thread.collectRefused(refusals);
   return thread;

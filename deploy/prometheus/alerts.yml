@@ -127,6 +127,15 @@ groups:
           summary: Cached reads got wrong answers
           description: The log has the slot and the revisions. Until this is understood, run without redis; cached reads are then strong ones.
           runbook: docs/operations.md#holdfastcachewrong
+      - alert: HoldfastAuditStuck
+        # Refusals are sent only when there are some, so their last attempt can be long ago.
+        expr: holdfast_audit_stuck_seconds{stage!="refusals"} > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The audit trail of {{ $labels.instance }} is stuck in the stage {{ $labels.stage }}
+          description: Its log says why. Locks are not affected, but the shards keep only so many events.
+          runbook: docs/operations.md#holdfastauditstuck
       - alert: HoldfastSinkBehind
         # A busy sink always has some thousands on their way, but not more and more.
         expr: job:holdfast_sink_lag:sum > 1000 and deriv(job:holdfast_sink_lag:sum[5m]) > 0
@@ -137,13 +146,29 @@ groups:
           description: Nothing is lost as long as Kafka keeps them, but questions get old answers.
           runbook: docs/operations.md#holdfastsinkbehind
       - alert: HoldfastSinkFailing
-        expr: up{job="sink"} == 0 or changes(holdfast_sink_last_error_timestamp_seconds[2m]) > 0
+        expr: up{job="sink"} == 0 or holdfast_sink_stuck_seconds > 0 or changes(holdfast_sink_last_error_timestamp_seconds[2m]) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: The audit sink {{ $labels.instance }} does not answer, or tries the same again and again
           description: Its log says why. Locks are not affected.
           runbook: docs/operations.md#holdfastsinkfailing
+      - alert: HoldfastSinkLostMessages
+        # A sink finds out right after its start, so the counter may never have been seen at 0.
+        expr: holdfast_sink_lost_messages_total > 0 unless holdfast_sink_lost_messages_total == holdfast_sink_lost_messages_total offset 1h
+        labels: { severity: warning }
+        annotations:
+          summary: Kafka deleted {{ $value }} messages of {{ $labels.topic }} before the audit sink had read them
+          description: The archive lacks them. Raise the retention of the topic.
+          runbook: docs/operations.md#holdfastsinklostmessages
+      - alert: HoldfastArchiveOverdue
+        expr: max by (job) (holdfast_sink_overdue_days) > 0
+        for: 6h
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value }} days of the audit trail should have left PostgreSQL'
+          description: Nothing is lost, but the database grows. The log of the sink says why.
+          runbook: docs/operations.md#holdfastarchiveoverdue
       - alert: EtcdDatabaseLarge
         expr: etcd_mvcc_db_total_size_in_use_in_bytes / etcd_server_quota_backend_bytes > 0.4
         for: 5m

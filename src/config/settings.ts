@@ -26,7 +26,15 @@ import type { TlsFiles } from './certificate.ts';
 import { ConfigError, shown } from './error.ts';
 import { absolutePath } from './path.ts';
 import { parseRedisUrl, REDIS_URLS, type RedisAddress } from './redis-url.ts';
-import { BROKERS, type KafkaSettings, parseBrokers, readKafka } from './kafka.ts';
+import {
+  BROKERS,
+  COMPRESSIONS,
+  DEFAULT_COMPRESSION,
+  type KafkaCompression,
+  type KafkaSettings,
+  parseBrokers,
+  readKafka,
+} from './kafka.ts';
 import { integer, share } from './schema.ts';
 import { readSecret } from './secret.ts';
 import { COLLECTOR, findTraces, type FoundTraces, parseCollector } from './traces.ts';
@@ -341,9 +349,32 @@ const TABLE: readonly Setting[] = [
     'kafka-login',
     '<file>',
     text('the path of a file with mechanism, username and password'),
-    'login for Kafka (YAML: mechanism, username, password)',
+    'login for Kafka (YAML: mechanism, and a password or the source of a token)',
     'none',
     { isPath: true },
+  ),
+  setting(
+    'kafka-cert',
+    '<file>',
+    text('the path of a file with a certificate in PEM'),
+    'client certificate for Kafka (PEM); turns TLS on',
+    'none',
+    { isPath: true },
+  ),
+  setting(
+    'kafka-key',
+    '<file>',
+    text('the path of a file with a key in PEM'),
+    'key of the client certificate for Kafka (PEM)',
+    'none',
+    { isPath: true },
+  ),
+  setting(
+    'kafka-compression',
+    '<codec>',
+    z.enum(COMPRESSIONS, `one of ${COMPRESSIONS.join(', ')}`),
+    `compression of the messages to Kafka: ${COMPRESSIONS.join(', ')}`,
+    DEFAULT_COMPRESSION,
   ),
   setting(
     'traces',
@@ -449,7 +480,8 @@ function checkTogether(values: ReadonlyMap<string, unknown>, sources: ReadonlyMa
     const burst = limit.replace('limit', 'burst');
     if (values.has(burst) && !values.has(limit)) refuse(limit, `requests a second, beside ${burst}`);
   }
-  if ((values.has('kafka-ca') || values.has('kafka-login')) && !values.has('kafka')) refuse('kafka', BROKERS);
+  if ([...values.keys()].some((name) => name.startsWith('kafka-')) && !values.has('kafka'))
+    refuse('kafka', BROKERS);
   if (values.has('tls-cert') && !values.has('tls-key')) refuse('tls-key', 'the key file of tls-cert');
   if (values.has('tls-key') && !values.has('tls-cert')) refuse('tls-cert', 'the certificate file of tls-key');
 }
@@ -458,7 +490,11 @@ function kafkaFrom(values: ReadonlyMap<string, unknown>): KafkaSettings | undefi
   const brokers = values.get('kafka') as readonly string[] | undefined;
   if (brokers === undefined) return undefined;
   const file = (name: string): string | undefined => values.get(name) as string | undefined;
-  return readKafka(brokers, file('kafka-ca'), file('kafka-login'));
+  return readKafka(brokers, file('kafka-ca'), file('kafka-login'), {
+    certPath: file('kafka-cert'),
+    keyPath: file('kafka-key'),
+    compression: values.get('kafka-compression') as KafkaCompression | undefined,
+  });
 }
 
 /** Leaves one processor for the front and the store. More than 8 lanes only help with many clients. */

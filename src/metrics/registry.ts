@@ -7,6 +7,7 @@
 import { Counter, Gauge, Registry, collectDefaultMetrics, type Metric } from 'prom-client';
 import { CODES, codeOfWire } from '../errors.ts';
 import { KIND_NAMES } from '../op.ts';
+import { addAuditMetrics, type AuditStage } from './audit.ts';
 import {
   COMMIT_OPS_BOUNDS,
   DURATION_BOUNDS_MS,
@@ -53,6 +54,8 @@ export interface MetricsSources {
   readonly refusals: () => Iterable<readonly [cause: string, count: number]>;
   /** undefined: the process has no cache. */
   readonly cache?: (() => CacheCounts) | undefined;
+  /** undefined: the process has no audit trail. */
+  readonly audit?: (() => readonly AuditStage[]) | undefined;
 }
 
 /** What the cache has done since the start of the process. */
@@ -87,6 +90,7 @@ export class Metrics {
     this.addLoopDelays();
     this.addRefusals();
     if (sources.cache !== undefined) this.addCache(sources.cache);
+    if (sources.audit !== undefined) addAuditMetrics(this.registry, sources.audit);
     collectDefaultMetrics({ register: this.registry, eventLoopMonitoringPrecision: EVENT_LOOP_PRECISION_MS });
   }
 

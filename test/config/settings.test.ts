@@ -122,6 +122,9 @@ describe('readSettings', () => {
     const elsewhere = [
       'kafka-ca',
       'kafka-login',
+      'kafka-cert',
+      'kafka-key',
+      'kafka-compression',
       'traces-share',
       'cluster-key',
       'tls-cert',

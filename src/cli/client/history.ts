@@ -1,24 +1,11 @@
 /** `holdfast audit history` and `who`: questions to the audit log of a service. */
+import type { LockState } from '../../client/answer.ts';
 import { queryOf, readJson } from '../../client/reading.ts';
 import { CommandError, Exit } from '../exit.ts';
+import { type HeldClaim, holdersAt, type ShownEvent, type Trail } from './holders-at.ts';
 import { isForPeople, type Row, writeJson, writeTable } from './output.ts';
 import { serversOf, type ServiceFlags } from './service.ts';
 import { quoted, showDuration } from './text.ts';
-
-/** The members of an event that are shown (docs/audit.md). */
-export interface ShownEvent {
-  readonly time: string;
-  readonly event: string;
-  readonly lock?: string;
-  readonly fencingToken?: number;
-  readonly mode?: string;
-  readonly owner?: string;
-  readonly principal?: string;
-  readonly address?: string;
-  readonly heldMs?: number;
-  readonly by?: string;
-  readonly why?: string;
-}
 
 interface Page {
   readonly events: readonly ShownEvent[];
@@ -48,7 +35,8 @@ const HEADER: Row = [
   'HELD FOR',
   'WHY',
 ];
-const ENDS: ReadonlySet<string> = new Set(['released', 'expired', 'forced']);
+/** A time this far ahead of the clock of this machine still counts as the present. */
+const CLOCK_SKEW_MS = 60_000;
 
 /** @param events of this lock, newest first; without them the service is asked */
 export async function history(
@@ -56,9 +44,21 @@ export async function history(
   flags: AtFlags,
   events?: AsyncIterable<ShownEvent>,
 ): Promise<void> {
-  const found = events ?? eventsOf(`/v1/locks/${encodeURIComponent(name)}/history`, flags);
-  if (flags.at === undefined) await show(found, flags);
-  else await showHolders(found, timeOf(flags.at, '--at'), name, flags);
+  const path = `/v1/locks/${encodeURIComponent(name)}`;
+  if (flags.at === undefined) return show(events ?? eventsOf(`${path}/history`, flags), flags);
+  const at = timeOf(flags.at, '--at');
+  const state = await readJson<LockState>(serversOf(flags), path, TIMEOUT_MS).catch(() => undefined);
+  const holdersNow = state?.holders.map(({ fencingToken, mode, owner }) => {
+    return { fencingToken, mode: mode === 'exclusive' ? undefined : mode, limit: state.limit, owner };
+  });
+  // A range would hide grants and releases.
+  const { from: _from, to: _to, ...unbounded } = flags;
+  await showHolders(
+    { events: eventsOf(`${path}/history`, unbounded), holdersNow: holdersNow ?? 'unknown' },
+    at,
+    name,
+    flags,
+  );
 }
 
 /** @param events of this principal, newest first; without them the service is asked */
@@ -111,34 +111,31 @@ function rowOf(event: ShownEvent): Row {
   ];
 }
 
-/** Shows who held the lock at a time, and how that ended. */
-async function showHolders(
-  events: AsyncIterable<ShownEvent>,
-  at: string,
-  name: string,
-  flags: AtFlags,
-): Promise<void> {
-  const ends = new Map<number, ShownEvent>();
-  const holders: { readonly granted: ShownEvent; readonly ended: ShownEvent | undefined }[] = [];
-  const gaps: ShownEvent[] = [];
-  let isKnown = false;
-  for await (const event of events) {
-    const { fencingToken = 0 } = event;
-    if (event.time <= at) isKnown = true;
-    if (ENDS.has(event.event)) ends.set(fencingToken, event);
-    if (event.event === 'gap' && event.why !== 'before') gaps.push(event);
-    if (event.event !== 'granted' || event.time > at) continue;
-    const ended = ends.get(fencingToken);
-    if (ended === undefined || ended.time > at) holders.push({ granted: event, ended });
-    // Whoever held it before had lost it by then.
-    if (event.mode === undefined) break;
+/** Shows who held the lock at a time, and how that ended. @throws CommandError: the trail cannot tell */
+export async function showHolders(trail: Trail, at: string, name: string, flags: AtFlags): Promise<void> {
+  if (Date.parse(at) > Date.now() + CLOCK_SKEW_MS)
+    throw new CommandError(
+      Exit.unavailable,
+      `cannot tell who holds ${quoted(name)} at ${at}: that is in the future`,
+    );
+  const { holders, complete, gaps } = await holdersAt(trail, at);
+  const rows = [...holders.flatMap((holder) => rowsOf(holder, name)), ...gaps.map(rowOf)];
+  if (rows.length > 0 || complete) {
+    if (flags.json) writeJson({ name, at, holders, gaps, complete });
+    else if (rows.length > 0 || !isForPeople()) writeTable({ header: HEADER, rows });
+    else process.stdout.write(`Nobody held ${quoted(name)} at ${at}.\n`);
   }
-  if (!isKnown)
-    throw new CommandError(Exit.unavailable, `the log has nothing about ${quoted(name)} before ${at}`);
-  if (flags.json) return writeJson({ name, at, holders, gaps });
-  const shown = [...holders.flatMap(({ granted, ended }) => [granted, ...(ended ? [ended] : [])]), ...gaps];
-  if (shown.length > 0 || !isForPeople()) writeTable({ header: HEADER, rows: shown.map(rowOf) });
-  else process.stdout.write(`Nobody held ${quoted(name)} at ${at}.\n`);
+  if (complete) return;
+  const who = holders.length > 0 ? 'who else' : 'who';
+  throw new CommandError(
+    Exit.unavailable,
+    `cannot tell ${who} held ${quoted(name)} at ${at}: the log has nothing about it before then, or events are missing or not stored yet`,
+  );
+}
+
+function rowsOf({ claim, granted, ended }: HeldClaim, lock: string): Row[] {
+  const held = { ...claim, time: '', number: 0, event: 'held', lock, why: 'the grant is not in the log' };
+  return [granted ?? held, ...(ended ? [ended] : [])].map(rowOf);
 }
 
 /** @throws CommandError: it is no time */

@@ -7,7 +7,7 @@
 import { existsSync, mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { readShardsFile } from '../../config/shards.ts';
-import { endedBySignals, type Child } from '../children.ts';
+import { endedBySignals, reportExit, type Child } from '../children.ts';
 import { freePorts } from '../etcd-server.ts';
 import type { LocalTls } from '../local-authority.ts';
 import { isFree } from '../local-shards.ts';
@@ -133,7 +133,7 @@ class Observers implements LocalObservers {
     const service = `${tls === undefined ? 'http' : 'https'}://127.0.0.1:${processes[0]}`;
     const urls = { Prometheus: `http://${prometheus}`, Holdfast: service };
     const provisioning = writeGrafanaFiles(this.#folder, urls);
-    this.#children.push(await startGrafana({ home, folder: this.#folder, provisioning, port }));
+    this.#add('Grafana', await startGrafana({ home, folder: this.#folder, provisioning, port }));
     this.#say(`Grafana: http://127.0.0.1:${port}`);
   }
 
@@ -159,9 +159,14 @@ class Observers implements LocalObservers {
     const readyUrl = `http://${address}${readyPath}`;
     const args = argsFor(address, program);
     const child = await startServer({ name, folder: this.#folder, program, args, readyUrl });
-    this.#children.push(child);
+    this.#add(name, child);
     this.#say(`${name} ${version}: http://${address}, pid ${child.pid}`);
     return address;
+  }
+
+  #add(name: string, child: Child): void {
+    this.#children.push(child);
+    reportExit(child.pid, name, `its log is in ${this.#folder}`, this.#say);
   }
 }
 

@@ -4,7 +4,13 @@
  *   GET /v1/locks/{name}/history    what happened to one lock
  *   GET /v1/audit?principal=        what one principal did
  */
-import type { AuditAnswers, Found, LogCursor, Question } from '../../audit/question.ts';
+import {
+  type AuditAnswers,
+  AuditUnavailable,
+  type Found,
+  type LogCursor,
+  type Question,
+} from '../../audit/question.ts';
 import { LIMITS } from '../../limits.ts';
 import { checkName } from '../../protocol/field-checks.ts';
 import type { Routing } from '../../routing/routing.ts';
@@ -60,6 +66,7 @@ function answer(context: HistoryContext, exchange: Exchange, question: Question,
   audit.ask(question).then(
     (found) => exchange.json(200, `{${members}${render(found)}}`),
     (error: unknown) => {
+      if (error instanceof AuditUnavailable) return exchange.fault('shard_unavailable', error.message);
       context.logError(error, exchange.requestId);
       exchange.fault('internal');
     },

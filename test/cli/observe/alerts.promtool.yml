@@ -256,3 +256,23 @@ tests:
           - { labels: '{alertname="MemoryFull", severity="warning"}', value: 1 }
           - { labels: '{alertname="HoldfastSinkBehind", severity="warning"}', value: 1 }
           - { labels: '{alertname="HoldfastSinkFailing", severity="warning"}', value: 1 }
+
+  - name: stages of the audit trail that are stuck, and what is lost or overdue
+    interval: 1m
+    input_series:
+      - { series: 'holdfast_audit_stuck_seconds{job="holdfast", stage="kafka"}', values: '0+60x20 0x400' }
+      - { series: 'holdfast_audit_stuck_seconds{job="holdfast", stage="refusals"}', values: '0+60x420' }
+      - { series: 'holdfast_sink_stuck_seconds{job="sink", what="Kafka"}', values: '0+60x20 0x400' }
+      - { series: 'holdfast_sink_lost_messages_total{job="sink", topic="holdfast.audit"}', values: '5x420' }
+      - { series: 'holdfast_sink_overdue_days{job="sink"}', values: '1x420' }
+    promql_expr_test:
+      - expr: group by (alertname) (ALERTS{alertstate="firing", alertname=~"Holdfast(Audit|Sink|Archive).*"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="HoldfastAuditStuck"}', value: 1 }
+          - { labels: '{alertname="HoldfastSinkFailing"}', value: 1 }
+          - { labels: '{alertname="HoldfastSinkLostMessages"}', value: 1 }
+      - expr: group by (alertname) (ALERTS{alertstate="firing", alertname=~"Holdfast(Audit|Sink|Archive).*"})
+        eval_time: 400m
+        exp_samples:
+          - { labels: '{alertname="HoldfastArchiveOverdue"}', value: 1 }
