@@ -23,6 +23,7 @@ const REASON_TEXT: Readonly<Record<ShardReason, string>> = {
   not_understood: 'something else than etcd answers, or http is used for https',
   file: 'a file cannot be used',
   full: 'out of space',
+  too_large: 'a message exceeds a size limit',
   halted: 'halted, because its data went back in time',
   other: 'it fails',
 };
@@ -36,6 +37,7 @@ const WITH_DETAIL: ReadonlySet<ShardReason> = new Set([
   'not_allowed',
   'not_understood',
   'file',
+  'too_large',
   'other',
 ]);
 

@@ -118,6 +118,8 @@ export interface ShardStatus {
   readonly noSpace: boolean;
   readonly version: string;
   readonly revision: number;
+  /** The store denies its status to this user: the sizes are 0 and the version is empty. */
+  readonly isDenied?: true;
 }
 
 /** Reads that don't have to see the newest state. */
@@ -173,6 +175,9 @@ export interface ShardStore {
     onReset: (reason: Error) => void,
   ): Watch;
 
+  /** Why a watch can't connect. undefined: all are connected, or the store has no connections. */
+  readonly watchFailure?: ShardError | undefined;
+
   /**
    * Creates a lease for a term key. Returns '' if the store needs none. The
    * caller must have its lease keeper renew it.
@@ -227,13 +232,15 @@ export type ShardReason =
   /** Cannot use a file with a password, certificate or key. */
   | 'file'
   | 'full'
+  /** The store, or a proxy in front of it, limits the size of messages. */
+  | 'too_large'
   /** The shard is halted until an operator confirms that its data is valid. */
   | 'halted'
   | 'other';
 
 /** The failure at one address of a store. */
 export interface AddressFailure {
-  /** An origin such as `http://127.0.0.1:2379`. */
+  /** An origin such as `http://127.0.0.1:2379`, with the IP address if its host name has several. */
   readonly address: string;
   readonly reason: ShardReason;
   readonly detail: string;
@@ -261,6 +268,18 @@ export class ShardError extends Error {
     this.noSpace = options.noSpace ?? false;
     this.reason = options.reason ?? (this.noSpace ? 'full' : 'other');
     this.addresses = options.addresses ?? [];
+  }
+}
+
+/** A commit was rejected for its size, so sending it again is useless. */
+export class CommitTooLarge extends ShardError {
+  readonly bytes: number;
+
+  constructor(bytes: number, cause: ShardError) {
+    const { outcome, message, reason, addresses } = cause;
+    super(outcome, message, { cause, reason, addresses });
+    this.name = 'CommitTooLarge';
+    this.bytes = bytes;
   }
 }
 

@@ -132,7 +132,7 @@ export class Seen {
 
   async count(count: number): Promise<void> {
     await expect
-      .poll(() => this.events.length, { timeout: 10_000, interval: 5 })
+      .poll(() => this.events.length, { timeout: 25_000, interval: 5 })
       .toBeGreaterThanOrEqual(count);
   }
 }

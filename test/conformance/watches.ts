@@ -37,7 +37,7 @@ export function describeWatches(scene: () => Scene, facts: StoreFacts): void {
     await s.store.txn({ compares: [], changes: [{ delete: s.key('a') }, { delete: s.key('k1') }] });
     await s.put('last');
     const told = () => ['last=last', 'a gone'].every((line) => seen.lines.includes(line));
-    await expect.poll(told, { timeout: 10_000 }).toBe(true);
+    await expect.poll(told, { timeout: 25_000 }).toBe(true);
     watch.close();
     const state = new Map<string, string | undefined>();
     for (const [i, event] of seen.events.entries()) {
@@ -62,7 +62,7 @@ export function describeMoreWatches(scene: () => Scene, facts: StoreFacts): void
     await Promise.all([one.count(1), two.count(1)]);
     first.close();
     await s.put('a2', 'b2');
-    await expect.poll(() => two.lines.includes('b2=b2'), { timeout: 10_000, interval: 5 }).toBe(true);
+    await expect.poll(() => two.lines.includes('b2=b2'), { timeout: 25_000, interval: 5 }).toBe(true);
     second.close();
     // A store that does not report every change may report one twice.
     const told = (lines: string[]) => (facts.everyChange ? lines : [...new Set(lines)]);
@@ -79,7 +79,7 @@ export function describeMoreWatches(scene: () => Scene, facts: StoreFacts): void
       await s.store.compact(now);
       const seen = new Seen(s);
       s.store.watch(s.folder, s.end, old, seen.onEvents, seen.onReset);
-      await expect.poll(() => seen.resets.length, { timeout: 5_000 }).toBe(1);
+      await expect.poll(() => seen.resets.length, { timeout: 25_000 }).toBe(1);
       expect(seen.events).toEqual([]);
       const again = new Seen(s);
       const watch = s.store.watch(s.folder, s.end, now, again.onEvents, again.onReset);

@@ -6,7 +6,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ShardSettings } from '../../src/config/shards.ts';
-import { startEtcd } from '../../src/cli/etcd-server.ts';
+import { Child } from '../../src/cli/children.ts';
+import { freePorts, startEtcd } from '../../src/cli/etcd-server.ts';
 import type { EtcdCluster, EtcdMember, EtcdOptions } from '../../src/cli/etcd-server.ts';
 
 export type { EtcdCluster, EtcdMember } from '../../src/cli/etcd-server.ts';
@@ -34,6 +35,27 @@ export async function startTestEtcd(options: Omit<EtcdOptions, 'dataFolder'> = {
     await remove();
     throw error;
   }
+}
+
+/** Starts `etcd grpc-proxy` in front of the cluster. */
+export async function startGrpcProxy(
+  cluster: EtcdCluster,
+  flags: readonly string[] = [],
+): Promise<{ url: string; stop(): Promise<void> }> {
+  const address = `127.0.0.1:${(await freePorts(1))[0]}`;
+  const url = `http://${address}`;
+  const addresses = [
+    `--endpoints=${cluster.endpoints.join(',')}`,
+    `--listen-addr=${address}`,
+    `--advertise-client-url=${address}`,
+  ];
+  const args = ['grpc-proxy', 'start', ...addresses, ...flags];
+  const child = new Child({ command: cluster.binary.path, args, stdio: 'ignore' });
+  while (!(await fetch(`${url}/health`).catch(() => undefined))?.ok) {
+    if (!child.isRunning) throw new Error('etcd grpc-proxy ended while starting');
+    await new Promise((resolve) => setTimeout(resolve, 50));
+  }
+  return { url, stop: async () => void (await child.stop(1_000)) };
 }
 
 /** Returns the settings of a shard on this cluster. */

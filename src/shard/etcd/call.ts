@@ -2,7 +2,7 @@
  * One unary gRPC call on an HTTP/2 stream, from its request to an answer, an
  * error status or a deadline. session.ts explains how it detects a frozen peer.
  */
-import { EtcdError, neverSent } from './failure.ts';
+import { EtcdError, GrpcStatus, neverSent } from './failure.ts';
 import { GrpcMessages } from './grpc-messages.ts';
 import type { Receiver } from './transport.ts';
 
@@ -15,13 +15,16 @@ const QUIET_MS_MAX = 500;
 /** Interval for further pings during a long call. The connection limits how often it sends one. */
 const PING_AGAIN_MS = 6_000;
 
+/** A proxy in front of etcd has not passed the request on. */
+const HTTP_TOO_LARGE = 413;
+
 export interface Ping {
   readonly answered: boolean;
 }
 
 /** The parts of a connection that a call uses. */
 export interface CallConnection {
-  readonly endpoint: { readonly url: string };
+  readonly address: { readonly label: string };
   ping(): Ping;
   release(call: Call, isAnswered: boolean, message?: Uint8Array): void;
   cut(reason: string): void;
@@ -107,7 +110,8 @@ export class Call implements Receiver {
   headers(get: (name: string) => string | undefined): void {
     const http = get(':status');
     if (http !== undefined && Number(http) !== 200) {
-      this.#fail(new EtcdError(-1, `HTTP status ${http}`, this.#where()));
+      const status = Number(http) === HTTP_TOO_LARGE ? GrpcStatus.invalidArgument : -1;
+      this.#fail(new EtcdError(status, `HTTP status ${http}`, this.#where()));
       return;
     }
     const status = get('grpc-status');
@@ -124,7 +128,7 @@ export class Call implements Receiver {
   }
 
   #where(): { address: string } {
-    return { address: this.#connection.endpoint.url };
+    return { address: this.#connection.address.label };
   }
 
   #succeed(message: Uint8Array): void {

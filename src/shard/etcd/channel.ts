@@ -10,13 +10,16 @@
  * If some members are near, the connection returns to them: while it uses another
  * one, it tries them every nearCheckMs.
  *
- * The channel checks the status of a member before using it. It skips learners
+ * A host name with several addresses counts as several members (addresses.ts).
+ *
+ * The channel checks the state of a member before using it. It skips learners
  * and members of another cluster. It uses a member without a leader only if
  * there is no other, because a leader may be elected soon.
  */
 import { LIMITS } from '../../limits.ts';
 import type { AddressFailure, ShardError } from '../store.ts';
 import type { Endpoint } from '../../config/address.ts';
+import type { Address } from './addresses.ts';
 import type { Access } from './credentials.ts';
 import {
   addressesOf,
@@ -30,8 +33,8 @@ import {
   decodeAnswer,
 } from './failure.ts';
 import { Login } from './login.ts';
-import { decodeMember, encodeEmpty, grpcPieces } from './messages.ts';
-import { Method } from './methods.ts';
+import { type MemberState, readMemberState } from './member-check.ts';
+import { grpcPieces } from './messages.ts';
 import { Session } from './session.ts';
 import type { OpenTransport } from './transport.ts';
 
@@ -56,8 +59,8 @@ export class Channel {
   readonly #openTransport: OpenTransport | undefined;
   readonly #access: Access;
   readonly #timeoutMs: number;
-  /** Called when a member is unreachable or frozen, or too far, so that other connections leave it, too. */
-  readonly #onEndpointLost: ((url: string) => void) | undefined;
+  /** Called when an address is unreachable or frozen, or an endpoint too far, so that other connections leave it, too. */
+  readonly #onAddressLost: ((address: Address | Endpoint) => void) | undefined;
   #session: Session | undefined;
   #opening: Promise<Session> | undefined;
   #next = 0;
@@ -76,22 +79,19 @@ export class Channel {
   constructor(
     access: Access,
     timeoutMs: number,
-    onEndpointLost?: (url: string) => void,
+    onAddressLost?: (address: Address | Endpoint) => void,
     openTransport?: OpenTransport,
   ) {
     this.login = new Login(access);
     this.#openTransport = openTransport;
     this.#access = access;
     this.#timeoutMs = timeoutMs;
-    this.#onEndpointLost = onEndpointLost;
+    this.#onAddressLost = onAddressLost;
   }
 
-  /** The number of the member that is in use, or that will be tried next. */
+  /** The number of the endpoint that is in use, or that will be tried next. */
   get member(): number {
-    const { endpoints } = this.#access;
-    return this.#session === undefined
-      ? this.#next % endpoints.length
-      : endpoints.indexOf(this.#session.endpoint);
+    return this.#next % this.#access.endpoints.length;
   }
 
   /**
@@ -121,10 +121,9 @@ export class Channel {
    */
   async run<T>(kind: Kind, timeoutMs: number, send: (target: CallTarget) => Promise<T>): Promise<T> {
     const deadline = performance.now() + timeoutMs;
-    const firstMs =
-      this.#access.endpoints.length > 1
-        ? Math.min(timeoutMs, this.#access.limits.commitTimeoutMs)
-        : timeoutMs;
+    const firstMs = this.#access.addresses.areSeveral
+      ? Math.min(timeoutMs, this.#access.limits.commitTimeoutMs)
+      : timeoutMs;
     // Without an `await`, the request leaves at once, not after everything else that the caller does.
     const target = this.#readyTarget(firstMs) ?? (await this.#target(deadline, firstMs));
     try {
@@ -143,7 +142,7 @@ export class Channel {
       const failure = error as ShardError;
       this.#handleFailure(second, failure, kind);
       // This member also refused a new token, so it may verify tokens with another key.
-      if (isStaleToken(failure.message) && this.#access.endpoints.length > 1) {
+      if (isStaleToken(failure.message) && this.#access.addresses.areSeveral) {
         second.session.retire(failure.message);
       }
       throw failure;
@@ -165,14 +164,14 @@ export class Channel {
       return false;
     }
     if (!isMemberFault(failure)) return false;
-    if (this.#access.endpoints.length > 1) session.retire(failure.message);
+    if (this.#access.addresses.areSeveral) session.retire(failure.message);
     return kind === 'repeatable' || failure.outcome === 'refused';
   }
 
   /** A member drops writes while it knows no leader, and for a moment when it gives that role away. */
   async #leaveIfLeaderless(session: Session): Promise<void> {
-    await this.#check(session, this.#timeoutMs / 2).catch(() => (session.hasLeader = false));
-    if (!session.hasLeader && this.#access.endpoints.length > 1) session.retire('the member knows no leader');
+    await this.#check(session).catch(() => (session.hasLeader = false));
+    if (!session.hasLeader && this.#access.addresses.areSeveral) session.retire('the member knows no leader');
   }
 
   /** undefined: it has to connect or to log in first. */
@@ -201,13 +200,14 @@ export class Channel {
   async #connect(): Promise<Session> {
     if (this.#backoffMs > 0)
       await new Promise((resolve) => setTimeout(resolve, this.#backoffMs * (0.5 + Math.random() / 2)));
-    const { endpoints } = this.#access;
+    const { endpoints, addresses } = this.#access;
+    const inTurn = [...endpoints.slice(this.member), ...endpoints.slice(0, this.member)];
     const failures: AddressFailure[] = [];
     let leaderless: Session | undefined;
-    for (let tried = 0; tried < endpoints.length && !this.#closed; tried++) {
-      const endpoint = endpoints[this.#next % endpoints.length];
+    for await (const address of addresses.ofAll(inTurn, this.#connectMs, failures)) {
+      if (this.#closed) break;
       try {
-        const session = await this.#openMember(endpoint);
+        const session = await this.#openMember(address);
         if (session.hasLeader) {
           leaderless?.cut('another member knows a leader');
           return this.#use(session);
@@ -215,10 +215,9 @@ export class Channel {
         leaderless?.cut('not needed');
         leaderless = session;
       } catch (error) {
-        failures.push(...addressesOf(error, endpoint.url));
-        this.#onEndpointLost?.(endpoint.url);
+        failures.push(...addressesOf(error, address.label));
+        this.#lost(address);
       }
-      this.#next++;
     }
     this.#failures = failures;
     if (leaderless?.usable) return this.#use(leaderless);
@@ -226,19 +225,22 @@ export class Channel {
     throw noneReached(this.#access.shard, failures);
   }
 
+  /** Half of the time of a call, so that a second member can still be tried. */
+  get #connectMs(): number {
+    return this.#timeoutMs / 2;
+  }
+
   /** Opens a connection to a member and checks that it can serve. */
-  async #openMember(endpoint: Endpoint): Promise<Session> {
-    // Use half of the time of a call, so that a second member can still be tried.
-    const connectMs = this.#timeoutMs / 2;
+  async #openMember(address: Address): Promise<Session> {
     const session = await Session.open(
       this.#access,
-      endpoint,
-      connectMs,
+      address,
+      this.#connectMs,
       (ended) => this.#ended(ended),
       this.#openTransport,
     );
     try {
-      await this.#check(session, connectMs);
+      await this.#check(session);
       return session;
     } catch (error) {
       session.cut('this member does not serve');
@@ -246,9 +248,9 @@ export class Channel {
     }
   }
 
-  async #check(session: Session, timeoutMs: number): Promise<void> {
-    const address = session.endpoint.url;
-    const member = decodeAnswer(decodeMember, await this.#status(session, timeoutMs), address);
+  async #check(session: Session): Promise<void> {
+    const address = session.address.label;
+    const member = await this.#stateOf(session);
     if (member.isLearner) {
       throw neverSent('a learner, which serves nobody until it is promoted', { address, reason: 'learner' });
     }
@@ -257,17 +259,17 @@ export class Channel {
       const detail = `a member of cluster ${member.cluster}; this process works with ${this.#cluster}`;
       throw neverSent(detail, { address, reason: 'wrong_cluster' });
     }
-    session.hasLeader = member.leader !== 0n;
+    session.hasLeader = member.hasLeader;
   }
 
-  async #status(session: Session, timeoutMs: number, isRetry = false): Promise<Uint8Array> {
+  async #stateOf(session: Session, isRetry = false): Promise<MemberState> {
     const token = await this.login.token();
     try {
-      return await session.call(Method.status, token, [encodeEmpty()], timeoutMs);
+      return await readMemberState(session, token, this.#connectMs);
     } catch (error) {
       if (isRetry || !(error instanceof EtcdError) || !error.staleToken) throw error;
       this.login.renew(token);
-      return this.#status(session, timeoutMs, true);
+      return this.#stateOf(session, true);
     }
   }
 
@@ -279,6 +281,7 @@ export class Channel {
     }
     const before = this.#session;
     this.#session = session;
+    this.#next = this.#access.endpoints.findIndex(({ url }) => url === session.address.url);
     before?.retire('another member is used');
     if (this.member >= this.#access.near && this.#access.near > 0) this.#returnLater();
     return session;
@@ -290,14 +293,14 @@ export class Channel {
 
   /** Goes back to a near member if one serves again. */
   async #returnNear(): Promise<void> {
-    const { endpoints, near } = this.#access;
-    for (const endpoint of endpoints.slice(0, near)) {
+    const { endpoints, addresses, near } = this.#access;
+    for await (const address of addresses.ofAll(endpoints.slice(0, near), this.#connectMs)) {
       if (this.#closed) return;
-      const session = await this.#openMember(endpoint).catch(() => undefined);
+      const session = await this.#openMember(address).catch(() => undefined);
       if (session?.hasLeader && !this.#closed) {
         this.#return = undefined;
         this.#use(session);
-        for (const { url } of endpoints.slice(near)) this.#onEndpointLost?.(url);
+        for (const far of endpoints.slice(near)) this.#onAddressLost?.(far);
         return;
       }
       session?.cut('not needed');
@@ -310,7 +313,12 @@ export class Channel {
     if (this.#session !== session) return;
     this.#session = undefined;
     this.#next++;
-    this.#onEndpointLost?.(session.endpoint.url);
+    this.#lost(session.address);
+  }
+
+  #lost(address: Address): void {
+    this.#access.addresses.failed(address);
+    this.#onAddressLost?.(address);
   }
 
   #withDeadline<T>(deadline: number, promise: Promise<T>): Promise<T> {

@@ -10,6 +10,7 @@ import type { Endpoint } from '../../config/address.ts';
 import type { ShardSettings } from '../../config/shards.ts';
 import { type TimeLimits, timeLimits } from '../../limits.ts';
 import { readPem, readText } from '../../config/text-file.ts';
+import { Addresses } from './addresses.ts';
 
 /** In PEM. */
 export interface Certificates {
@@ -22,6 +23,7 @@ export interface Certificates {
 export interface Access {
   readonly shard: string;
   readonly endpoints: readonly Endpoint[];
+  readonly addresses: Addresses;
   /** Uses TLS, which all endpoints or none must do. */
   readonly tls: boolean;
   readonly username: string | undefined;
@@ -48,6 +50,7 @@ export function readAccess(settings: ShardSettings): Access {
   return {
     shard,
     endpoints,
+    addresses: new Addresses(endpoints),
     tls: secure > 0,
     username: auth?.username,
     password: () =>

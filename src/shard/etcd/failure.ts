@@ -52,6 +52,24 @@ const REQUEST_ERRORS: ReadonlySet<number> = new Set([
   GrpcStatus.outOfRange,
 ]);
 
+/** `etcd grpc-proxy` passes etcd's errors on with the status `unknown`. Their texts tell the real one. */
+const STATUS_BY_TEXT: readonly (readonly [RegExp, number])[] = [
+  [/etcdserver: permission denied/, GrpcStatus.permissionDenied],
+  [/etcdserver: invalid auth token/, GrpcStatus.unauthenticated],
+  [/etcdserver: mvcc: required revision/, GrpcStatus.outOfRange],
+  [/etcdserver: requested lease not found/, GrpcStatus.notFound],
+  [/etcdserver: (mvcc: database space exceeded|too many requests)/, GrpcStatus.resourceExhausted],
+  [
+    /etcdserver: (request is too large|too many operations|duplicate key|key not found|user name is empty|revision of auth store is old|authentication failed)/,
+    GrpcStatus.invalidArgument,
+  ],
+];
+
+function realStatus(status: number, detail: string): number {
+  if (status !== GrpcStatus.unknown) return status;
+  return STATUS_BY_TEXT.find(([pattern]) => pattern.test(detail))?.[1] ?? status;
+}
+
 export interface FailureOptions {
   /** The address of the member. It is put in front of the text. */
   readonly address?: string;
@@ -64,7 +82,8 @@ export class EtcdError extends ShardError {
   /** −1: no status was received. */
   readonly status: number;
 
-  constructor(status: number, detail: string, options: FailureOptions = {}) {
+  constructor(receivedStatus: number, detail: string, options: FailureOptions = {}) {
+    const status = realStatus(receivedStatus, detail);
     const noSpace = detail.includes('database space exceeded');
     super(isRefusal(status, detail) ? 'refused' : 'unknown', withAddress(detail, options), {
       ...describeFailure(detail, options),
@@ -91,6 +110,11 @@ const DROPPED = 'raft proposal dropped';
 
 /** Errors of a member that answers but cannot serve. */
 const CANNOT_SERVE = /not supported for learner|not capable/;
+
+/** The user lacks the permission for this call. */
+export function isDenied(error: unknown): boolean {
+  return error instanceof EtcdError && error.status === GrpcStatus.permissionDenied;
+}
 
 /** The member is fine: it has a new leader. */
 export function isLeaderChange(error: unknown): boolean {

@@ -3,9 +3,10 @@
  * elects any member and knows no priorities. Only the leader can give its role away, so the call
  * goes to its own address.
  */
-import { ShardError, type StoreLeader } from '../store.ts';
+import { type AddressFailure, ShardError, type StoreLeader } from '../store.ts';
+import type { Address } from './addresses.ts';
 import type { Access } from './credentials.ts';
-import { decodeAnswer } from './failure.ts';
+import { addressesOf, decodeAnswer, noneReached } from './failure.ts';
 import type { Login } from './login.ts';
 import { decodeMember, encodeEmpty, grpcPieces, type Member } from './messages.ts';
 import { Method } from './methods.ts';
@@ -13,7 +14,7 @@ import { encodeMoveLeader } from './rare-messages.ts';
 import { Session } from './session.ts';
 
 interface MemberAt extends Member {
-  readonly url: string;
+  readonly address: Address;
 }
 
 export class EtcdLeader implements StoreLeader {
@@ -29,35 +30,45 @@ export class EtcdLeader implements StoreLeader {
   }
 
   async regions(): Promise<readonly string[]> {
-    const { url } = leaderOf(await this.#members(), this.#access.shard);
+    const { url } = leaderOf(await this.#members(), this.#access.shard).address;
     return Object.keys(this.#regions).filter((region) => this.#regions[region].includes(url));
   }
 
   async moveTo(region: string): Promise<void> {
     const members = await this.#members();
     const leader = leaderOf(members, this.#access.shard);
-    const there = members.filter(({ url }) => this.#regions[region].includes(url));
+    const there = members.filter(({ address }) => this.#regions[region].includes(address.url));
     if (there.length === 0)
       throw new ShardError('refused', `${this.#access.shard}: no member in ${region} can be reached`);
     if (there.some(({ id }) => id === leader.id)) return;
-    await this.#ask(leader.url, Method.moveLeader, grpcPieces(encodeMoveLeader(there[0].id)));
+    await this.#ask(leader.address, Method.moveLeader, grpcPieces(encodeMoveLeader(there[0].id)));
   }
 
-  /** The members that answer. */
+  /** Returns the members that respond. @throws ShardError with the causes if none does */
   async #members(): Promise<MemberAt[]> {
-    const asked = this.#access.endpoints.map(async ({ url }): Promise<MemberAt> => {
-      const status = await this.#ask(url, Method.status, [encodeEmpty()]);
-      return { ...decodeAnswer(decodeMember, status, url), url };
-    });
-    const answers = await Promise.allSettled(asked);
-    return answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : []));
+    const { shard, endpoints, addresses, limits } = this.#access;
+    const failures: AddressFailure[] = [];
+    const members: MemberAt[] = [];
+    const ask = async (address: Address): Promise<void> => {
+      try {
+        const status = await this.#ask(address, Method.status, [encodeEmpty()]);
+        members.push({ ...decodeAnswer(decodeMember, status, address.label), address });
+      } catch (error) {
+        failures.push(...addressesOf(error, address.label));
+      }
+    };
+    const calls: Promise<void>[] = [];
+    for await (const address of addresses.ofAll(endpoints, limits.commitTimeoutMs, failures))
+      calls.push(ask(address));
+    await Promise.all(calls);
+    if (members.length === 0) throw noneReached(shard, failures, 'no member tells its status');
+    return members;
   }
 
-  async #ask(url: string, path: string, pieces: readonly Uint8Array[]): Promise<Uint8Array> {
+  async #ask(address: Address, path: string, pieces: readonly Uint8Array[]): Promise<Uint8Array> {
     const token = await this.#login.token();
-    const endpoint = this.#access.endpoints.find((one) => one.url === url)!;
     const timeoutMs = this.#access.limits.commitTimeoutMs;
-    const session = await Session.open(this.#access, endpoint, timeoutMs);
+    const session = await Session.open(this.#access, address, timeoutMs);
     try {
       return await session.call(path, token, pieces, timeoutMs);
     } finally {

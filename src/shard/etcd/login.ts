@@ -13,7 +13,7 @@
  */
 import { LIMITS } from '../../limits.ts';
 import type { AddressFailure } from '../store.ts';
-import type { Endpoint } from '../../config/address.ts';
+import type { Address } from './addresses.ts';
 import type { Access } from './credentials.ts';
 import { addressesOf, EtcdError, isMemberFault, loginFailed, noneReached, decodeAnswer } from './failure.ts';
 import { decodeToken, encodeAuthenticate } from './messages.ts';
@@ -83,27 +83,29 @@ export class Login {
 
   async #tryMembers(username: string, password: string): Promise<string> {
     const failures: AddressFailure[] = [];
-    for (const endpoint of this.#access.endpoints) {
+    const { addresses, endpoints, limits } = this.#access;
+    for await (const address of addresses.ofAll(endpoints, limits.commitTimeoutMs, failures)) {
       if (this.#closed) break;
       try {
-        return await this.#authenticate(endpoint, username, password);
+        return await this.#authenticate(address, username, password);
       } catch (error) {
         if (error instanceof EtcdError && error.message.includes('authentication is not enabled')) return '';
         if (!isMemberFault(error)) throw error;
-        failures.push(...addressesOf(error, endpoint.url));
+        addresses.failed(address);
+        failures.push(...addressesOf(error, address.label));
       }
     }
     throw noneReached(this.#access.shard, failures);
   }
 
-  async #authenticate(endpoint: Endpoint, username: string, password: string): Promise<string> {
-    const session = await Session.open(this.#access, endpoint, this.#access.limits.commitTimeoutMs);
+  async #authenticate(address: Address, username: string, password: string): Promise<string> {
+    const session = await Session.open(this.#access, address, this.#access.limits.commitTimeoutMs);
     this.#session = session;
     if (this.#closed) session.cut('closed');
     try {
       const request = encodeAuthenticate(username, password);
       const answer = await session.call(Method.authenticate, '', [request], LIMITS.loginTimeoutMs);
-      return decodeAnswer(decodeToken, answer, endpoint.url);
+      return decodeAnswer(decodeToken, answer, address.label);
     } finally {
       session.cut('the login is over');
     }

@@ -25,7 +25,7 @@ import { fieldBytes, varintBytes, WireReader, WireWriter } from './wire.ts';
 export const GRPC_PREFIX_BYTES = 5;
 
 const encoder = new TextEncoder();
-const decoder = new TextDecoder();
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /** Returns a message as the pieces of a request. */
 export function grpcPieces(message: Uint8Array): readonly Uint8Array[] {
@@ -165,7 +165,7 @@ export function decodeCommit(message: Uint8Array): CommitResult {
 export function headerRevision(reader: WireReader): number {
   let revision = 0;
   while (reader.next()) {
-    if (reader.number === 3) revision = reader.int();
+    if (reader.number === 3) revision = reader.exactInt();
     else reader.skip();
   }
   return revision;
@@ -231,7 +231,7 @@ export function decodeKeyValue(reader: WireReader): KeyValue {
   };
   while (reader.next()) {
     if (reader.number === 1) entry.key = decoder.decode(reader.value());
-    else if (reader.number === 3) entry.modRevision = reader.int();
+    else if (reader.number === 3) entry.modRevision = reader.exactInt();
     else if (reader.number === 5) entry.value = reader.value();
     else reader.skip();
   }
@@ -254,7 +254,8 @@ export function decodeKeepAlive(message: Uint8Array): number {
     if (reader.number === 3) seconds = reader.int();
     else reader.skip();
   }
-  return seconds;
+  // `etcd grpc-proxy` reports −1 for a lease that is gone.
+  return Math.max(0, seconds);
 }
 
 export function encodeAuthenticate(username: string, password: string): Uint8Array {
@@ -290,7 +291,8 @@ export function decodeStatus(message: Uint8Array): ShardStatus {
     else if (reader.number === 8) {
       if (decoder.decode(reader.value()).includes('alarm:NOSPACE')) status.noSpace = true;
     } else if (reader.number === 9) status.bytesInUse = reader.int();
-    else if (reader.number === 12) status.quotaBytes = reader.int();
+    // A negative quota means that there is none.
+    else if (reader.number === 12) status.quotaBytes = Math.max(0, reader.int());
     else reader.skip();
   }
   return status;

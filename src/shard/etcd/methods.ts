@@ -11,3 +11,11 @@ export const Method = {
   moveLeader: '/etcdserverpb.Maintenance/MoveLeader',
   authenticate: '/etcdserverpb.Auth/Authenticate',
 } as const;
+
+/**
+ * Whether the request is a stream. The client must keep its side open while it waits for a response:
+ * `etcd grpc-proxy` cancels the call as soon as that side is closed.
+ */
+export function isStreaming(path: string): boolean {
+  return path === Method.watch || path === Method.leaseKeepAlive;
+}

@@ -15,7 +15,7 @@
  *   Event              { type=1 kv=2 }                          type DELETE = 1
  */
 import type { KeyValue, Txn, TxnResult, WatchEvent } from '../store.ts';
-import { decodeKeyValue, decodePage, encodeChanges, headerRevision } from './messages.ts';
+import { decodeKeyValue, decodePage, encodeChanges, grpcPieces, headerRevision } from './messages.ts';
 import { WireReader, WireType } from './wire.ts';
 
 type Value = string | number | bigint | boolean | Uint8Array;
@@ -63,6 +63,11 @@ export function encodeRange(range: RangeRequest): Uint8Array {
   const { key, to, limit, revision, serializable, keysOnly, afterRevision } = range;
   const from = afterRevision === undefined ? undefined : afterRevision + 1;
   return message([1, key], [2, to], [3, limit], [4, revision], [7, serializable], [8, keysOnly], [10, from]);
+}
+
+/** Encodes a read that every user of Holdfast may make, for the sake of the header of its response. */
+export function encodeProbe({ serializable }: { readonly serializable: boolean }): readonly Uint8Array[] {
+  return grpcPieces(encodeRange({ key: 'holdfast/', limit: 1, keysOnly: true, serializable }));
 }
 
 export function encodeTxn({ compares, changes, orElseGet = [] }: Txn): Uint8Array {
@@ -150,7 +155,7 @@ export function decodeWatchAnswer(answer: Uint8Array): WatchAnswer {
   while (reader.next()) {
     if (reader.number === 3) result.created = reader.int() !== 0;
     else if (reader.number === 4) result.canceled = reader.int() !== 0;
-    else if (reader.number === 5) result.compactRevision = reader.int();
+    else if (reader.number === 5) result.compactRevision = reader.exactInt();
     else if (reader.number === 6) result.cancelReason = decoder.decode(reader.value());
     else if (reader.number === 11) events.push(decodeEvent(reader.message()));
     else reader.skip();

@@ -6,6 +6,7 @@ const REASONS: readonly (readonly [RegExp, ShardReason])[] = [
   [/database space exceeded/, 'full'],
   [/invalid user ID or password|invalid auth token|auth store is old/, 'wrong_password'],
   [/user name is empty/, 'login_required'],
+  [/request is too large|message larger than max|HTTP status 413/, 'too_large'],
   [/permission denied/, 'not_allowed'],
   [/not supported for learner/, 'learner'],
   [/cluster ID mismatch/, 'wrong_cluster'],

@@ -19,13 +19,14 @@
  * That says nothing against the member, so the connection stays.
  */
 import { Call, type CallConnection, type Ping } from './call.ts';
-import type { Endpoint } from '../../config/address.ts';
+import type { Address } from './addresses.ts';
 import type { Access, Certificates } from './credentials.ts';
 import { neverSent } from './failure.ts';
 import { openFrameConnection } from './http2/connection.ts';
 import { LostWrites } from './lost-writes.ts';
 import { encodeEmpty, raftTermOf } from './messages.ts';
 import { Method } from './methods.ts';
+import { encodeProbe } from './rare-messages.ts';
 import type { OpenTransport, Request, Transport } from './transport.ts';
 
 /** The minimum interval between pings that etcd allows, plus a margin for the network. */
@@ -37,9 +38,11 @@ const ASK_MS_MAX = 3_000;
 type State = 'connecting' | 'ready' | 'draining' | 'gone';
 
 export class Session implements CallConnection {
-  readonly endpoint: Endpoint;
+  readonly address: Address;
   /** Whether the member had a leader in its last status. */
   hasLeader = true;
+  /** The member tells its status only to the role root, which this user lacks. */
+  isStatusDenied = false;
   readonly #transport: Transport;
   readonly #onReady: () => void;
   readonly #onEnd: (session: Session, reason: string) => void;
@@ -58,14 +61,14 @@ export class Session implements CallConnection {
   private constructor(
     openTransport: OpenTransport,
     certificates: Certificates | undefined,
-    endpoint: Endpoint,
+    address: Address,
     onReady: () => void,
     onEnd: (session: Session, reason: string) => void,
   ) {
-    this.endpoint = endpoint;
+    this.address = address;
     this.#onReady = onReady;
     this.#onEnd = onEnd;
-    this.#transport = openTransport(endpoint, certificates, {
+    this.#transport = openTransport(address, certificates, {
       ready: () => this.#ready(),
       goingAway: () => this.retire('the member is going away'),
       lost: (reason) => this.cut(reason),
@@ -75,7 +78,7 @@ export class Session implements CallConnection {
   /** Opens a connection. Rejects with a `refused` ShardError. */
   static open(
     access: Access,
-    endpoint: Endpoint,
+    address: Address,
     timeoutMs: number,
     onEnd: (session: Session, reason: string) => void = () => undefined,
     openTransport: OpenTransport = openFrameConnection,
@@ -86,7 +89,7 @@ export class Session implements CallConnection {
         if (access.tls) certificates = access.certificates();
       } catch (error) {
         const { message } = error as Error;
-        reject(neverSent(message, { address: endpoint.url, reason: 'file', cause: error }));
+        reject(neverSent(message, { address: address.label, reason: 'file', cause: error }));
         return;
       }
       let ready = false;
@@ -95,10 +98,10 @@ export class Session implements CallConnection {
         ready = true;
         resolve(session);
       };
-      const session = new Session(openTransport, certificates, endpoint, begin, (ended, reason) => {
+      const session = new Session(openTransport, certificates, address, begin, (ended, reason) => {
         clearTimeout(timer);
         if (ready) onEnd(ended, reason);
-        else reject(neverSent(reason, { address: endpoint.url }));
+        else reject(neverSent(reason, { address: address.label }));
       });
       const timer = setTimeout(() => {
         // Wait for one more turn of the event loop: if this thread was busy, the answer may be in the
@@ -124,10 +127,16 @@ export class Session implements CallConnection {
    * message of the answer. The caller must not change the pieces before the
    * promise settles.
    */
-  call(path: string, token: string, pieces: readonly Uint8Array[], timeoutMs: number): Promise<Uint8Array> {
+  call(
+    path: string,
+    token: string,
+    pieces: readonly Uint8Array[],
+    timeoutMs: number,
+    needsLeader = false,
+  ): Promise<Uint8Array> {
     this.#token = token;
     return new Promise((resolve, reject) => {
-      this.#send(new Call(this, timeoutMs, resolve, reject), { path, token, pieces, timeoutMs });
+      this.#send(new Call(this, timeoutMs, resolve, reject), { path, token, pieces, timeoutMs, needsLeader });
     });
   }
 
@@ -147,9 +156,9 @@ export class Session implements CallConnection {
     const ignore = () => {};
     this.#question = new Call(this, ASK_MS_MAX, ignore, ignore);
     const request = {
-      path: Method.status,
+      path: this.isStatusDenied ? Method.range : Method.status,
       token: this.#token,
-      pieces: [encodeEmpty()],
+      pieces: this.isStatusDenied ? encodeProbe({ serializable: true }) : [encodeEmpty()],
       timeoutMs: ASK_MS_MAX,
     };
     this.#send(this.#question, request);

@@ -1,7 +1,7 @@
 /** `ShardStore` over an etcd cluster (3.4 – 3.6). All calls use one connection (channel.ts), watches their own. */
 import type { ShardSettings } from '../../config/shards.ts';
 import { LIMITS } from '../../limits.ts';
-import { ShardError } from '../store.ts';
+import { CommitTooLarge, ShardError } from '../store.ts';
 import type {
   Commit,
   CommitResult,
@@ -18,7 +18,7 @@ import type {
 import { Channel } from './channel.ts';
 import { readAccess } from './credentials.ts';
 import type { Access } from './credentials.ts';
-import { EtcdError, neverSent, decodeAnswer } from './failure.ts';
+import { EtcdError, isDenied, neverSent, decodeAnswer } from './failure.ts';
 import { EtcdLeader } from './leader.ts';
 import {
   clusterOf,
@@ -40,6 +40,7 @@ import {
   encodeCompaction,
   encodeLeaseGrant,
   encodeLeaseRevoke,
+  encodeProbe,
   encodeRange,
   encodeTxn,
 } from './rare-messages.ts';
@@ -65,6 +66,10 @@ export class EtcdStore implements ShardStore {
   readonly #watches = new Set<EtcdWatch>();
   readonly #pages = new PageSizer();
   readonly leader: EtcdLeader | undefined;
+  /** The watch that etcd cancelled last, until another one is started. */
+  #cancelled: EtcdWatch | undefined;
+  /** etcd rejected the last commit for lack of space, and has granted no lease since. */
+  #wasFull = false;
   #closed = false;
 
   constructor(
@@ -74,19 +79,25 @@ export class EtcdStore implements ShardStore {
     this.name = access.shard;
     this.#access = access;
     this.#quotaBytes = quotaBytes;
-    this.#channel = new Channel(access, access.limits.commitTimeoutMs, (url) => {
-      for (const watch of this.#watches) watch.endpointLost(url);
+    this.#channel = new Channel(access, access.limits.commitTimeoutMs, (address) => {
+      for (const watch of this.#watches) watch.addressLost(address);
     });
     this.#compactions = new Channel(access, access.limits.commitTimeoutMs);
     this.leader = byRegion && new EtcdLeader(access, this.#channel.login, byRegion);
   }
 
   async commit(commit: Commit): Promise<CommitResult> {
+    const pieces = encodeCommit(commit);
     try {
-      return decodeAnswer(decodeCommit, await this.#channel.call(Method.txn, encodeCommit(commit)));
+      const response = await this.#channel.call(Method.txn, pieces);
+      this.#wasFull = false;
+      return decodeAnswer(decodeCommit, response);
     } catch (error) {
-      if (error instanceof EtcdError && error.noSpace) return this.#resolveNoSpace(commit, error);
-      throw error;
+      if (!(error instanceof EtcdError)) throw error;
+      if (error.noSpace) return this.#resolveNoSpace(commit, error);
+      if (error.reason !== 'too_large') throw error;
+      const bytes = pieces.reduce((sum, piece) => sum + piece.length, 0);
+      throw new CommitTooLarge(bytes, error);
     }
   }
 
@@ -97,6 +108,7 @@ export class EtcdStore implements ShardStore {
    * read shows the result.
    */
   async #resolveNoSpace(commit: Commit, error: EtcdError): Promise<CommitResult> {
+    this.#wasFull = true;
     const term = await this.get(commit.termKey).catch(() => {
       throw error;
     });
@@ -114,8 +126,16 @@ export class EtcdStore implements ShardStore {
   }
 
   async status(): Promise<ShardStatus> {
-    const status = decodeAnswer(decodeStatus, await this.#channel.call(Method.status, [encodeEmpty()]));
-    return { ...status, quotaBytes: status.quotaBytes || this.#quotaBytes };
+    try {
+      const status = decodeAnswer(decodeStatus, await this.#channel.call(Method.status, [encodeEmpty()]));
+      return { ...status, quotaBytes: status.quotaBytes || this.#quotaBytes };
+    } catch (error) {
+      if (!isDenied(error)) throw error;
+    }
+    const page = await this.#channel.call(Method.range, encodeProbe({ serializable: false }));
+    const { revision } = decodeAnswer(decodePage, page);
+    const unknown = { bytes: 0, bytesInUse: 0, version: '', isDenied: true } as const;
+    return { ...unknown, quotaBytes: this.#quotaBytes, noSpace: this.#wasFull, revision };
   }
 
   async get(key: string): Promise<KeyValue | undefined> {
@@ -172,9 +192,13 @@ export class EtcdStore implements ShardStore {
       onEvents,
       (reason) => {
         this.#watches.delete(watch);
+        this.#cancelled = watch;
         onReset(reason);
       },
     );
+    // Whoever retries after a cancellation has not succeeded until etcd creates the new watch.
+    watch.failure = this.#cancelled?.failure;
+    this.#cancelled = undefined;
     this.#watches.add(watch);
     return {
       close: () => {
@@ -184,11 +208,16 @@ export class EtcdStore implements ShardStore {
     };
   }
 
+  get watchFailure(): ShardError | undefined {
+    return [this.#cancelled, ...this.#watches].find((watch) => watch?.failure !== undefined)?.failure;
+  }
+
   /** etcd uses whole seconds, and extends short leases to about two election time-outs. */
   async grantLease(ttlMs: number): Promise<string> {
     const request = encodeLeaseGrant(Math.ceil(ttlMs / 1000));
     const { lease, error } = await this.#channel.ask('once', Method.leaseGrant, request, decodeLeaseGrant);
     if (error !== '') throw neverSent(`${this.name}: ${error}`);
+    this.#wasFull = false;
     return lease;
   }
 

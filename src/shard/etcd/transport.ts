@@ -7,14 +7,17 @@ import { connect as connectTcp, isIP } from 'node:net';
 import type { OnReadOpts, Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import type { Endpoint } from '../../config/address.ts';
+import type { Address } from './addresses.ts';
 import type { Certificates } from './credentials.ts';
 
 export interface Request {
   readonly path: string;
   /** The login token, or '' if none is needed. */
   readonly token: string;
-  /** undefined: the peer may go on answering for ever, and the stream stays open for that. */
+  /** undefined: the peer may go on responding forever. */
   readonly timeoutMs?: number;
+  /** A member without a leader rejects the call, and ends it when it has lost its leader for some seconds. */
+  readonly needsLeader?: boolean;
   /** Sent one after the other. They are not read any more once the call is over. */
   readonly pieces: readonly Uint8Array[];
 }
@@ -52,12 +55,15 @@ export interface Transport {
 }
 
 export type OpenTransport = (
-  endpoint: Endpoint,
+  address: Address,
   certificates: Certificates | undefined,
   events: TransportEvents,
 ) => Transport;
 
-/** The headers of a request, except for its time-out. */
+/** The header for `needsLeader`. */
+export const NEEDS_LEADER = ['hasleader', 'true'] as const;
+
+/** The headers that all requests with this path and token have. */
 export function headersOf(endpoint: Endpoint, path: string, token: string): Record<string, string> {
   const { protocol, host } = new URL(endpoint.url);
   return {
@@ -78,14 +84,14 @@ export function timeoutText(timeoutMs: number): string {
 
 /** @param onread gets what arrives, instead of the socket's events */
 export function openSocket(
-  { host, port }: Endpoint,
+  { host, ip, port }: Address,
   certificates: Certificates | undefined,
   onread?: OnReadOpts,
 ): Socket {
   const reader = onread && { onread };
-  if (certificates === undefined) return connectTcp({ host, port, noDelay: true, ...reader });
+  if (certificates === undefined) return connectTcp({ host: ip, port, noDelay: true, ...reader });
   return connectTls({
-    host,
+    host: ip,
     port,
     ALPNProtocols: ['h2'],
     ...(isIP(host) === 0 && { servername: host }),

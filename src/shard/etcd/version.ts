@@ -4,8 +4,13 @@
  * no answer depends on a lease.
  */
 
-/** Returns a warning if `version` of a member is older than recommended, otherwise undefined. */
+/**
+ * Returns a warning if `version` of a member is older than recommended, otherwise undefined.
+ *
+ * @param version empty if etcd denies its status
+ */
 export function versionWarning(version: string): string | undefined {
+  if (version === '') return undefined;
   const match = /^v?(\d+)\.(\d+)\.(\d+)/.exec(version);
   if (match === null) return `etcd reports the version ${JSON.stringify(version)}, which is not understood`;
   const [major, minor, patch] = match.slice(1).map(Number);

@@ -1,9 +1,10 @@
 /**
  * A connection to one etcd member with one watch on it. It belongs to the watch alone, so that
  * nothing else can close it, and pings show whether the member still lives: a watch may hear
- * nothing for days.
+ * nothing for days. The watch needs a leader: a member that is cut off from its cluster would
+ * otherwise keep it open and silent.
  */
-import type { Endpoint } from '../../config/address.ts';
+import type { Address } from './addresses.ts';
 import type { Access } from './credentials.ts';
 import { GrpcMessages } from './grpc-messages.ts';
 import { openFrameConnection } from './http2/connection.ts';
@@ -20,7 +21,7 @@ const PING_ANSWER_MS_MAX = 2_000;
 export interface WatchListener {
   answered(answer: WatchAnswer): void;
   /** The stream has ended, or the member is gone. Called at most once. */
-  lost(): void;
+  lost(reason: string): void;
 }
 
 export class WatchStream implements Receiver {
@@ -31,25 +32,26 @@ export class WatchStream implements Receiver {
   #timer: NodeJS.Timeout | undefined;
 
   /** @throws ConfigError when a certificate can't be read */
-  constructor(
-    access: Access,
-    endpoint: Endpoint,
-    token: string,
-    request: Uint8Array,
-    listener: WatchListener,
-  ) {
+  constructor(access: Access, address: Address, token: string, request: Uint8Array, listener: WatchListener) {
     this.#listener = listener;
-    const lost = () => this.#lose();
+    const lost = (reason: string) => this.#lose(reason);
+    const goingAway = () => this.#lose('the member is going away');
     const ready = () => {
-      this.#transport.request({ path: Method.watch, token, pieces: grpcPieces(request) }, this);
+      this.#transport.request(
+        { path: Method.watch, token, needsLeader: true, pieces: grpcPieces(request) },
+        this,
+      );
       this.#pingLater();
     };
     const certificates = access.tls ? access.certificates() : undefined;
-    this.#transport = openFrameConnection(endpoint, certificates, { ready, goingAway: lost, lost });
+    this.#transport = openFrameConnection(address, certificates, { ready, goingAway, lost });
   }
 
   headers(get: (name: string) => string | undefined): void {
-    if ((get('grpc-status') ?? '0') !== '0') this.#lose();
+    const http = get(':status') ?? '200';
+    const status = get('grpc-status') ?? '0';
+    if (http !== '200') this.#lose(`HTTP status ${http}`);
+    else if (status !== '0') this.#lose(`${get('grpc-message') ?? ''} (gRPC status ${status})`);
   }
 
   data(chunk: Uint8Array): boolean {
@@ -60,13 +62,13 @@ export class WatchStream implements Receiver {
       }
     } catch (error) {
       if (!(error instanceof WireError)) throw error;
-      this.#lose();
+      this.#lose(`the response was not understood: ${error.message}`);
     }
     return true;
   }
 
   closed(): void {
-    this.#lose();
+    this.#lose('the stream ended');
   }
 
   close(): void {
@@ -77,7 +79,7 @@ export class WatchStream implements Receiver {
 
   #pingLater(): void {
     this.#timer = setTimeout(() => {
-      this.#timer = setTimeout(() => this.#lose(), PING_ANSWER_MS_MAX);
+      this.#timer = setTimeout(() => this.#lose('the member does not answer pings'), PING_ANSWER_MS_MAX);
       this.#transport.ping(() => {
         clearTimeout(this.#timer);
         if (this.isOpen) this.#pingLater();
@@ -85,9 +87,9 @@ export class WatchStream implements Receiver {
     }, PING_MS);
   }
 
-  #lose(): void {
+  #lose(reason: string): void {
     if (!this.isOpen) return;
     this.close();
-    this.#listener.lost();
+    this.#listener.lost(reason);
   }
 }

@@ -11,8 +11,9 @@
 import { ShardError } from '../store.ts';
 import type { Watch, WatchEvent } from '../store.ts';
 import type { Endpoint } from '../../config/address.ts';
+import type { Address } from './addresses.ts';
 import type { Access } from './credentials.ts';
-import { isStaleToken } from './failure.ts';
+import { isStaleToken, neverSent } from './failure.ts';
 import type { Login } from './login.ts';
 import { encodeWatch, type WatchAnswer } from './rare-messages.ts';
 import { WatchStream } from './watch-stream.ts';
@@ -21,6 +22,8 @@ const PAUSE_MS_MIN = 50;
 const PAUSE_MS_MAX = 1_000;
 
 export class EtcdWatch implements Watch {
+  /** Why the watch is not connected, or why etcd cancelled it. undefined: nothing has failed since it connected. */
+  failure: ShardError | undefined;
   readonly #access: Access;
   readonly #login: Login;
   readonly #from: string;
@@ -29,7 +32,7 @@ export class EtcdWatch implements Watch {
   readonly #onReset: (reason: Error) => void;
   readonly #pick: (tries: number) => number;
   #afterRevision: number;
-  #endpoint: Endpoint;
+  #address: Address | undefined;
   /** How often it has connected since it was open. */
   #tries = 0;
   #stream: WatchStream | undefined;
@@ -50,7 +53,6 @@ export class EtcdWatch implements Watch {
     this.#access = access;
     this.#login = login;
     this.#pick = pick;
-    this.#endpoint = access.endpoints[0];
     this.#from = range.from;
     this.#to = range.to;
     this.#afterRevision = range.afterRevision;
@@ -63,10 +65,10 @@ export class EtcdWatch implements Watch {
    * Reconnects if the watch uses this member, which is dead or frozen. HTTP/2
    * alone would need 8 s to notice.
    */
-  endpointLost(url: string): void {
-    if (this.#stream !== undefined && this.#endpoint.url === url && this.#access.endpoints.length > 1) {
-      this.#reconnect();
-    }
+  addressLost(lost: Address | Endpoint): void {
+    const address = this.#address;
+    if (this.#stream === undefined || address?.url !== lost.url || !this.#access.addresses.areSeveral) return;
+    if (!('ip' in lost) || lost.ip === address.ip) this.#reconnect();
   }
 
   close(): void {
@@ -75,39 +77,49 @@ export class EtcdWatch implements Watch {
   }
 
   async #open(): Promise<void> {
-    const { endpoints, limits } = this.#access;
-    this.#endpoint = endpoints[this.#pick(this.#tries++) % endpoints.length];
+    const { endpoints, addresses, limits } = this.#access;
+    const endpoint = endpoints[this.#pick(this.#tries++) % endpoints.length];
     try {
       this.#token = await this.#login.token();
+      const [address] = await addresses.of(endpoint, limits.commitTimeoutMs);
       if (this.#closed) return;
       const request = encodeWatch(this.#from, this.#to, this.#afterRevision + 1);
-      const stream = new WatchStream(this.#access, this.#endpoint, this.#token, request, {
+      const stream = new WatchStream(this.#access, address, this.#token, request, {
         answered: (answer) => this.#answered(answer),
-        lost: () => this.#stream === stream && this.#reconnect(),
+        lost: (reason) => this.#stream === stream && this.#lost(address, reason),
       });
+      this.#address = address;
       this.#stream = stream;
-      this.#timer = setTimeout(() => this.#reconnect(), limits.callTimeoutMs);
-    } catch {
-      // There is no login, or a certificate can't be read now.
+      const late = `the watch was not created within ${limits.callTimeoutMs} ms`;
+      this.#timer = setTimeout(() => this.#lost(address, late), limits.callTimeoutMs);
+    } catch (error) {
+      // There is no login or no address, or a certificate can't be read now.
+      this.failure = neverSent((error as Error).message, { cause: error });
       if (!this.#closed) this.#reconnect();
     }
   }
 
+  #lost(address: Address, reason: string): void {
+    this.failure = neverSent(reason, { address: address.label });
+    if (isStaleToken(reason)) this.#login.renew(this.#token);
+    else this.#access.addresses.failed(address);
+    this.#reconnect();
+  }
+
   #answered(answer: WatchAnswer): void {
-    if (answer.canceled) {
-      if (isStaleToken(answer.cancelReason)) {
-        this.#login.renew(this.#token);
-        this.#reconnect();
-        return;
-      }
-      const { compactRevision, cancelReason } = answer;
+    const { canceled, compactRevision, cancelReason } = answer;
+    if (canceled) {
+      if (isStaleToken(cancelReason)) return this.#lost(this.#address!, cancelReason);
       const reason = compactRevision > 0 ? `history is compacted up to ${compactRevision}` : cancelReason;
+      const error = new ShardError('refused', `${this.#access.shard}: watch ended: ${reason}`);
+      this.failure = compactRevision > 0 ? undefined : error;
       this.close();
-      this.#onReset(new ShardError('refused', `${this.#access.shard}: watch ended: ${reason}`));
+      this.#onReset(error);
       return;
     }
     if (answer.created) {
       clearTimeout(this.#timer);
+      this.failure = undefined;
       this.#pauseMs = 0;
       this.#tries = 0;
     }

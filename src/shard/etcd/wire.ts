@@ -6,11 +6,14 @@
  *   field   := tag varint | tag 8 bytes | tag length bytes | tag 4 bytes
  *   tag     := varint (number << 3 | type)       type 0 varint, 1 = 8 bytes, 2 = length-delimited, 5 = 4 bytes
  *
- * Numbers are int64 in etcd and safe integers here. A revision above 2^53 is
- * refused.
+ * Numbers are int64 in etcd and doubles here. Sizes and times beyond 2^53 are rounded. A
+ * revision beyond that is rejected, because transactions compare revisions exactly.
  */
 
-export const WireType = { varint: 0, fixed64: 1, bytes: 2, fixed32: 5 } as const;
+export const WireType = { varint: 0, fixed64: 1, bytes: 2, groupStart: 3, groupEnd: 4, fixed32: 5 } as const;
+
+/** A varint of this length has at most 49 bits. */
+const SAFE_VARINT_BYTES = 7;
 
 /** The bytes are not a valid message. */
 export class WireError extends Error {
@@ -146,9 +149,21 @@ export class WireReader {
     return this.bytes.subarray(at, end);
   }
 
+  /** Reads an int64, which may be negative. */
   int(): number {
     if (this.type !== WireType.varint) throw new WireError(`field ${this.number} is not a number`);
-    return this.varint();
+    const from = this.at;
+    this.#skipVarint();
+    const isShort = this.at - from <= SAFE_VARINT_BYTES;
+    this.at = from;
+    return isShort ? this.varint() : Number(BigInt.asIntN(64, this.bigint()));
+  }
+
+  /** Reads an int64 that must not be rounded. */
+  exactInt(): number {
+    const value = this.int();
+    if (!Number.isSafeInteger(value)) throw new WireError(`revision ${value} is past 2^53`);
+    return value;
   }
 
   /** Reads the id of a lease, cluster or member: a full 64-bit number. */
@@ -158,7 +173,7 @@ export class WireReader {
     this.#skipVarint();
     let value = 0n;
     for (let i = this.at - 1; i >= from; i--) value = (value << 7n) | BigInt(this.bytes[i] & 127);
-    return value;
+    return BigInt.asUintN(64, value);
   }
 
   skip(): void {
@@ -166,7 +181,17 @@ export class WireReader {
     else if (this.type === WireType.bytes) this.span();
     else if (this.type === WireType.fixed64) this.#forward(8);
     else if (this.type === WireType.fixed32) this.#forward(4);
+    else if (this.type === WireType.groupStart) this.#skipGroup();
     else throw new WireError(`unknown wire type ${this.type}`);
+  }
+
+  #skipGroup(): void {
+    for (let depth = 1; depth > 0;) {
+      if (!this.next()) throw new WireError('cut group');
+      if (this.type === WireType.groupStart) depth++;
+      else if (this.type === WireType.groupEnd) depth--;
+      else this.skip();
+    }
   }
 
   /** Does not use `varint`, because ids of members and clusters are full 64-bit numbers. */

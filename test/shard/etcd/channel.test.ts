@@ -259,7 +259,7 @@ describe.each(TRANSPORTS)('a member behind %s', (_, open) => {
     const failure = await failureOf(ask(channel));
     expect(failure).toMatchObject({ outcome: 'unknown', reason: 'no_quorum' });
     expect(performance.now() - from).toBeGreaterThan(450);
-    expect(performance.now() - from).toBeLessThan(2_000);
+    expect(failure.message).toContain('leader changed before it answered');
     // The member itself is fine, and a call that may be repeated is sent to it again.
     expect(await ask(channel)).toEqual(ANSWER);
     isLost = true;

@@ -17,13 +17,24 @@ export interface MemberState {
   isLearner?: boolean;
   /** Raft's term, at most 127. */
   term?: number;
+  /** The status is only for the role root. */
+  deniesStatus?: boolean;
 }
 
 /** Encodes a message with one number. */
 export const ANSWER = Buffer.from([0x10, 1]);
 
-export async function listen(server: Server): Promise<number> {
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+/** Where to listen. By default on a free port of 127.0.0.1. */
+export interface Location {
+  readonly host?: string;
+  readonly port?: number;
+}
+
+export async function listen(
+  server: Server,
+  { host = '127.0.0.1', port = 0 }: Location = {},
+): Promise<number> {
+  await new Promise<void>((resolve) => server.listen(port, host, resolve));
   onTestFinished(() => void server.close());
   return (server.address() as AddressInfo).port;
 }
@@ -32,6 +43,7 @@ export async function listen(server: Server): Promise<number> {
 export function startMember(
   onStream: (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => void,
   state: MemberState = {},
+  location: Location = {},
 ): Promise<number> {
   const server = createServer({ settings: { initialWindowSize: WINDOW_BYTES } });
   server.on('session', (session) => {
@@ -41,10 +53,11 @@ export function startMember(
   });
   server.on('stream', (stream, headers) => {
     stream.on('error', () => undefined);
-    if (String(headers[':path']).endsWith('/Status')) answerWith(stream, encodeState(state));
-    else onStream(stream, headers);
+    if (!String(headers[':path']).endsWith('/Status')) onStream(stream, headers);
+    else if (state.deniesStatus) rejectWith(stream, 7, 'etcdserver: permission denied');
+    else answerWith(stream, encodeState(state));
   });
-  return listen(server as unknown as Server);
+  return listen(server as unknown as Server, location);
 }
 
 export function answer(stream: ServerHttp2Stream): void {
@@ -56,6 +69,11 @@ export function answerWith(stream: ServerHttp2Stream, message: Buffer): void {
   stream.respond({ ':status': 200, 'content-type': 'application/grpc' }, { waitForTrailers: true });
   stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }));
   stream.end(Buffer.concat([Buffer.from([0, 0, 0, 0, message.length]), message]));
+}
+
+export function rejectWith(stream: ServerHttp2Stream, status: number, message: string): void {
+  stream.resume();
+  stream.respond({ 'grpc-status': String(status), 'grpc-message': message }, { endStream: true });
 }
 
 /** A StatusResponse { header=1 { cluster_id=1 raft_term=4 } leader=4 isLearner=10 }. */

@@ -211,6 +211,34 @@ describe('answers', () => {
     );
   });
 
+  it('with any int64 as a TTL, a size or a quota', () => {
+    const int64 = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n });
+    fc.assert(
+      fc.property(int64, (value) => {
+        const number = Number(value);
+        const keepAlive = KEEP_ALIVE.responseSerialize({ ID: String(value), TTL: String(value) });
+        expect(decodeKeepAlive(keepAlive)).toBe(Math.max(0, number));
+        const size = STATUS.responseSerialize({ dbSize: String(value) });
+        // The rpc.proto of etcd3 is older than dbSizeQuota=12, which is encoded like dbSize=3.
+        const quota = value === 0n ? [] : [0x60, ...size.subarray(1)];
+        const status = decodeStatus(Buffer.from([...size, ...quota]));
+        expect(status).toMatchObject({ bytes: number, quotaBytes: Math.max(0, number) });
+      }),
+      { seed: 36, examples: [[-1n], [2n ** 53n], [2n ** 63n - 1n], [-(2n ** 63n)]] },
+    );
+  });
+
+  it('with unknown fields of every wire type', () => {
+    const fixed = [0x79, ...Array<number>(8).fill(0xff), 0x7d, 1, 2, 3, 4];
+    const nestedGroups = [0x7b, 0x18, 9, 0x73, 0x0a, 1, 0x7c, 0x74, 0x7c];
+    expect(decodeKeepAlive(Buffer.from([...fixed, 0x18, 4, ...nestedGroups]))).toBe(4);
+  });
+
+  it('with a revision that a double would round are rejected', () => {
+    const response = TXN.responseSerialize({ header: { revision: String(2n ** 53n + 1n) } });
+    expect(() => decodeCommit(response)).toThrow('past 2^53');
+  });
+
   it('that are not messages end in a WireError, never in anything else', () => {
     fc.assert(
       fc.property(bytes(60), (any) => {

@@ -11,9 +11,10 @@
  * GOAWAY without an error, say that a request was certainly not processed.
  */
 import type { Socket } from 'node:net';
-import type { Endpoint } from '../../../config/address.ts';
+import type { Address } from '../addresses.ts';
 import type { Certificates } from '../credentials.ts';
-import { headersOf, openSocket, timeoutText } from '../transport.ts';
+import { isStreaming } from '../methods.ts';
+import { headersOf, NEEDS_LEADER, openSocket, timeoutText } from '../transport.ts';
 import type { OpenTransport, Receiver, Request, Transport, TransportEvents } from '../transport.ts';
 import { ErrorCode, Flag, FrameReader, FrameType, ProtocolError, readUint32 } from './frames.ts';
 import { decodeHeaders, encodeHeader, encodeHeaders } from './headers.ts';
@@ -21,6 +22,7 @@ import { Outbox } from './outbox.ts';
 import { RequestStream } from './stream.ts';
 
 const PREFACE = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
+const NEEDS_LEADER_HEADER = encodeHeader(...NEEDS_LEADER);
 const READ_BYTES = 64 * 1024;
 /** So large that streams hardly ever have to wait for the client. */
 const STREAM_WINDOW = 16 * 1024 * 1024;
@@ -42,11 +44,11 @@ const PINGS_HELD_MAX = 8;
 
 const Setting = { headerTableSize: 1, enablePush: 2, maxConcurrentStreams: 3, initialWindowSize: 4 } as const;
 
-export const openFrameConnection: OpenTransport = (endpoint, certificates, events) =>
-  new FrameConnection(endpoint, certificates, events);
+export const openFrameConnection: OpenTransport = (address, certificates, events) =>
+  new FrameConnection(address, certificates, events);
 
 export class FrameConnection implements Transport {
-  readonly #endpoint: Endpoint;
+  readonly #address: Address;
   readonly #events: TransportEvents;
   readonly #socket: Socket;
   readonly #out: Outbox;
@@ -79,19 +81,19 @@ export class FrameConnection implements Transport {
 
   /** @param firstId the odd id of the first stream */
   constructor(
-    endpoint: Endpoint,
+    address: Address,
     certificates: Certificates | undefined,
     events: TransportEvents,
     firstId = 1,
   ) {
-    this.#endpoint = endpoint;
+    this.#address = address;
     this.#events = events;
     this.#nextId = firstId;
     const callback = (length: number, buffer: Uint8Array) => {
       this.#read(buffer.subarray(0, length));
       return true;
     };
-    this.#socket = openSocket(endpoint, certificates, { buffer: new Uint8Array(READ_BYTES), callback });
+    this.#socket = openSocket(address, certificates, { buffer: new Uint8Array(READ_BYTES), callback });
     this.#socket.on('error', (error) => events.lost(error.message));
     for (const event of ['end', 'close']) this.#socket.on(event, () => events.lost('connection closed'));
     this.#socket.once(certificates === undefined ? 'connect' : 'secureConnect', () => this.#begin());
@@ -102,11 +104,12 @@ export class FrameConnection implements Transport {
     return !this.#isClosing && !this.#isDestroyed;
   }
 
-  request({ path, token, timeoutMs, pieces }: Request, receiver: Receiver): void {
+  request({ path, token, timeoutMs, needsLeader, pieces }: Request, receiver: Receiver): void {
     if (!this.isOpen) throw new Error('the connection accepts no more calls');
     const head = [this.#head(path, token)];
     if (timeoutMs !== undefined) head.push(this.#timeoutHeader(timeoutMs));
-    this.#waiting.push(new RequestStream(receiver, head, pieces, timeoutMs === undefined));
+    if (needsLeader) head.push(NEEDS_LEADER_HEADER);
+    this.#waiting.push(new RequestStream(receiver, head, pieces, isStreaming(path)));
     this.#openStreams();
     this.#out.flush();
   }
@@ -144,7 +147,7 @@ export class FrameConnection implements Transport {
   #head(path: string, token: string): Uint8Array {
     const known = this.#heads.get(path);
     if (known?.token === token) return known.bytes;
-    const bytes = encodeHeaders(headersOf(this.#endpoint, path, token));
+    const bytes = encodeHeaders(headersOf(this.#address, path, token));
     this.#heads.set(path, { token, bytes });
     return bytes;
   }
@@ -243,6 +246,7 @@ export class FrameConnection implements Transport {
     frame.removePadding();
     if (!stream.receiver.data(frame.bytes.subarray(frame.at, frame.end))) this.#cancel(stream);
     else if (frame.flags & Flag.endStream) this.#end(stream);
+    else if (!stream.receiver.isOpen) stream.finish(this.#out);
   }
 
   #takeHeaders(frame: FrameReader): void {
@@ -278,8 +282,9 @@ export class FrameConnection implements Transport {
 
   /** The answer is complete. If the request is not, nobody needs the rest of it. */
   #end(stream: RequestStream): void {
-    if (stream.isSent) this.#close(stream, false);
-    else this.#cancel(stream);
+    if (!stream.isSent) return this.#cancel(stream);
+    stream.finish(this.#out);
+    this.#close(stream, false);
   }
 
   #takeSettings(frame: FrameReader): void {

@@ -13,17 +13,14 @@ export class RequestStream {
   received = 0;
   readonly #head: readonly Uint8Array[];
   readonly #pieces: readonly Uint8Array[];
-  /** The flags of the last frame. */
-  readonly #lastFlags: number;
+  /** The peer is not told that the request is complete until `finish` is called. */
+  #staysOpen: boolean;
   #piece = 0;
   /** Position in the current piece. */
   #at = 0;
   #left = 0;
 
-  /**
-   * @param head the header block, in pieces
-   * @param staysOpen the peer is not told that the request is complete
-   */
+  /** @param head the header block, in pieces */
   constructor(
     receiver: Receiver,
     head: readonly Uint8Array[],
@@ -31,7 +28,7 @@ export class RequestStream {
     staysOpen = false,
   ) {
     this.receiver = receiver;
-    this.#lastFlags = staysOpen ? 0 : Flag.endStream;
+    this.#staysOpen = staysOpen;
     this.#head = head;
     this.#pieces = pieces;
     for (const piece of pieces) this.#left += piece.length;
@@ -58,10 +55,17 @@ export class RequestStream {
       this.#left -= length;
       this.window -= length;
       sent += length;
-      out.begin(FrameType.data, this.#left === 0 ? this.#lastFlags : 0, this.id, length);
+      out.begin(FrameType.data, this.#left === 0 && !this.#staysOpen ? Flag.endStream : 0, this.id, length);
       this.#copy(length, out);
     }
     return sent;
+  }
+
+  /** Closes this side of a stream that was kept open after its request. */
+  finish(out: Outbox): void {
+    if (!this.#staysOpen || !this.isSent) return;
+    this.#staysOpen = false;
+    out.begin(FrameType.data, Flag.endStream, this.id, 0);
   }
 
   /** Tells the peer that nobody waits for the answer, or sends the rest of the request. */

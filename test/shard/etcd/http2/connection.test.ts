@@ -40,7 +40,8 @@ async function connect(
 ): Promise<Session> {
   const endpoint = `http://127.0.0.1:${port}`;
   const access = readAccess({ name: 's0', engine: 'etcd', endpoints: [endpoint], weight: 1 });
-  const session = await Session.open(access, parseEndpoint(endpoint), 5_000, onEnd, open);
+  const [address] = await access.addresses.of(parseEndpoint(endpoint), 5_000);
+  const session = await Session.open(access, address, 5_000, onEnd, open);
   onTestFinished(() => session.cut('the test is over'));
   return session;
 }

@@ -2,9 +2,9 @@
 import { connect, constants } from 'node:http2';
 import type { ClientHttp2Session } from 'node:http2';
 import type { Socket } from 'node:net';
-import type { Endpoint } from '../../../../src/config/address.ts';
+import type { Address } from '../../../../src/shard/etcd/addresses.ts';
 import type { Certificates } from '../../../../src/shard/etcd/credentials.ts';
-import { headersOf, openSocket, timeoutText } from '../../../../src/shard/etcd/transport.ts';
+import { headersOf, NEEDS_LEADER, openSocket, timeoutText } from '../../../../src/shard/etcd/transport.ts';
 import type {
   OpenTransport,
   Receiver,
@@ -17,11 +17,11 @@ export const openNodeHttp2: OpenTransport = (endpoint, certificates, events) =>
   new NodeHttp2(endpoint, certificates, events);
 
 class NodeHttp2 implements Transport {
-  readonly #endpoint: Endpoint;
+  readonly #endpoint: Address;
   readonly #socket: Socket;
   readonly #http2: ClientHttp2Session;
 
-  constructor(endpoint: Endpoint, certificates: Certificates | undefined, events: TransportEvents) {
+  constructor(endpoint: Address, certificates: Certificates | undefined, events: TransportEvents) {
     this.#endpoint = endpoint;
     this.#socket = openSocket(endpoint, certificates);
     this.#socket.on('error', (error) => events.lost(error.message));
@@ -39,9 +39,10 @@ class NodeHttp2 implements Transport {
     return !this.#http2.closed;
   }
 
-  request({ path, token, timeoutMs, pieces }: Request, receiver: Receiver): void {
+  request({ path, token, timeoutMs, needsLeader, pieces }: Request, receiver: Receiver): void {
     const stream = this.#http2.request({
       ...headersOf(this.#endpoint, path, token),
+      ...(needsLeader && Object.fromEntries([NEEDS_LEADER])),
       ...(timeoutMs !== undefined && { 'grpc-timeout': timeoutText(timeoutMs) }),
     });
     const onHeaders = (headers: Record<string, unknown>) =>

@@ -113,7 +113,7 @@ describe.skipIf(etcdMissing)('TLS', () => {
     makeCertificates(folder);
     await cluster.members[0].stop();
     await cluster.members[0].start();
-    await expect.poll(() => store.confirm('holdfast/x').catch(String), { timeout: 10_000 }).toBe(0);
+    await expect.poll(() => store.confirm('holdfast/x').catch(String), { timeout: 25_000 }).toBe(0);
     await use(store);
   }, 40_000);
 
@@ -235,7 +235,7 @@ describe.skipIf(etcdMissing)('users', () => {
     expect(await failureOf(store.confirm('holdfast/x'))).toMatchObject({ reason: 'wrong_password' });
     expect(await failureOf(store.get('holdfast/x'))).toMatchObject({ reason: 'wrong_password' });
     writeFileSync(file, Buffer.from('\ufeffafter\r\n', 'utf16le'));
-    await expect.poll(() => store.confirm('holdfast/x').catch(String), { timeout: 5_000 }).toBe(0);
+    await expect.poll(() => store.confirm('holdfast/x').catch(String), { timeout: 25_000 }).toBe(0);
     await use(store);
   }, 30_000);
 

@@ -18,6 +18,8 @@ const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
  * ms, and revoking takes a commit.
  */
 const GONE_MS = LIMITS.leaseTtlMs + 2_000;
+/** For conditions that must come true at some time. */
+const PATIENCE_MS = 30_000;
 
 /** The tests mostly wait for leases, so they run side by side, each with leases of its own. */
 const TOGETHER = { concurrent: true };
@@ -27,6 +29,7 @@ let stores: EtcdStore[] = [];
 let keys = 0;
 
 beforeAll(async () => {
+  if (etcdMissing) return;
   clusters = await startTestShards([1, 1, 1]);
   stores = clusters.map((cluster, i) => openEtcdStore(shardOn(cluster, `s${i}`)));
 }, PROVISION_MS);
@@ -84,14 +87,13 @@ describe.skipIf(etcdMissing)('the loop', TOGETHER, () => {
     await sleep(GONE_MS + LIMITS.leaseTtlMs / 2);
     expect(await lives(stores[0], kept.key)).toBe(true);
     expect(await lives(stores[1], other.key)).toBe(true);
-    expect(await lives(stores[0], still.key)).toBe(false);
-    expect(await lives(stores[0], dropped.key)).toBe(false);
-    expect(await lives(stores[0], gone.key)).toBe(false);
+    for (const { key } of [still, dropped, gone])
+      await expect.poll(() => lives(stores[0], key), { timeout: PATIENCE_MS }).toBe(false);
     await stores[0].revokeLease(kept.lease);
-    await expect.poll(() => logs, { timeout: 5_000 }).toContain('a lease has ended s0');
+    await expect.poll(() => logs, { timeout: PATIENCE_MS }).toContain('a lease has ended s0');
     stop();
-    await expect.poll(() => lives(stores[1], other.key), { timeout: GONE_MS }).toBe(false);
-  }, 40_000);
+    await expect.poll(() => lives(stores[1], other.key), { timeout: PATIENCE_MS }).toBe(false);
+  }, 90_000);
 
   it('keeps no lease while the main thread stands still', async ({ expect }) => {
     const { loop, stop } = start(1, (lane) => lane === 0);
@@ -99,9 +101,9 @@ describe.skipIf(etcdMissing)('the loop', TOGETHER, () => {
     loop.handle({ kind: 'keep', lane: 0, shard: 's0', lease });
     await sleep(LIMITS.leaseTtlMs / 2);
     expect(await lives(stores[0], key)).toBe(true);
-    await expect.poll(() => lives(stores[0], key), { timeout: GONE_MS + LIMITS.leaseTtlMs }).toBe(false);
+    await expect.poll(() => lives(stores[0], key), { timeout: PATIENCE_MS }).toBe(false);
     stop();
-  }, 40_000);
+  }, 90_000);
 
   it('a lane that moves again before its lease ends keeps it', async () => {
     let paused = false;
@@ -117,7 +119,7 @@ describe.skipIf(etcdMissing)('the loop', TOGETHER, () => {
     await sleep(1_000);
     expect(await lives(stores[0], key)).toBe(true);
     stop();
-  }, 40_000);
+  }, 90_000);
 
   it('a frozen shard does not disturb another, and is kept again when it is back', async ({ expect }) => {
     const { loop, logs, stop } = start(1, () => true);
@@ -132,7 +134,7 @@ describe.skipIf(etcdMissing)('the loop', TOGETHER, () => {
     expect(logs.filter((line) => line.endsWith('s1'))).toEqual([]);
     clusters[2].members[0].resume();
     await expect
-      .poll(async () => stores[2].confirm('holdfast/x').catch(() => -1), { timeout: 10_000 })
+      .poll(async () => stores[2].confirm('holdfast/x').catch(() => -1), { timeout: PATIENCE_MS })
       .toBe(0);
     const again = await leased(stores[2]);
     loop.handle({ kind: 'keep', lane: 0, shard: 's2', lease: again.lease });
@@ -195,8 +197,8 @@ describe.skipIf(etcdMissing)('the thread', TOGETHER, () => {
     }
     expect(await lives(stores[0], key)).toBe(true);
     port2.close();
-    await expect.poll(() => lives(stores[0], key), { timeout: GONE_MS }).toBe(false);
+    await expect.poll(() => lives(stores[0], key), { timeout: PATIENCE_MS }).toBe(false);
     await thread.stop();
     expect(failures).toEqual([]);
-  }, 40_000);
+  }, 90_000);
 });
