@@ -8,7 +8,7 @@
  * machines that Node runs on) and exact up to 2^53.
  *
  *   counters  := ops[kind][code] durations[kind] wait hold memoryReads move loopDelay decided longestTtl shard*
- *   shard     := commit durations, commit ops, gauges[6]
+ *   shard     := commit durations, commit ops, gauges[6], commits too large, failing[task]
  *   histogram := one count per bound, the count above the last bound, the sum
  */
 
@@ -31,6 +31,19 @@ export const SPAN_BOUNDS_MS: readonly number[] = [
 export const COMMIT_OPS_BOUNDS: readonly number[] = [
   1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000,
 ];
+
+/** What a lane does for a shard in the background. The names are values of a label, so they do not change. */
+export const BACKGROUND_TASKS = [
+  'compaction',
+  'cleanup',
+  'size_check',
+  'watch',
+  'moves',
+  'ttl_records',
+  'leader_check',
+  'usage_exchange',
+] as const;
+export type BackgroundTask = (typeof BACKGROUND_TASKS)[number];
 
 /** Array elements of a histogram: its buckets, the one above the last bound, and the sum. */
 export function histogramSize(bounds: readonly number[]): number {
@@ -57,7 +70,9 @@ const HELD_AT = UP_AT + 2;
 const WAITERS_AT = UP_AT + 3;
 const LEADER_AT = UP_AT + 4;
 const LEADER_AWAY_AT = UP_AT + 5;
-const SHARD_SIZE = UP_AT + GAUGES;
+const TOO_LARGE_AT = UP_AT + GAUGES;
+const FAILING_AT = TOO_LARGE_AT + 1;
+const SHARD_SIZE = FAILING_AT + BACKGROUND_TASKS.length;
 
 /**
  * The counters of one writer: a lane, or the front, which has no shards. Shards
@@ -164,6 +179,15 @@ export class LaneCounters {
     this.cells[this.shardAt(shard) + LEADER_AWAY_AT] = isAway ? 1 : 0;
   }
 
+  /** Counts a commit that was rejected for its size. */
+  countTooLarge(shard: number): void {
+    this.cells[this.shardAt(shard) + TOO_LARGE_AT] += 1;
+  }
+
+  setFailing(shard: number, task: BackgroundTask, isFailing: boolean): void {
+    this.cells[this.shardAt(shard) + FAILING_AT + BACKGROUND_TASKS.indexOf(task)] = isFailing ? 1 : 0;
+  }
+
   // ---- read at a scrape
 
   ops(kind: number, wireCode: number): number {
@@ -196,6 +220,14 @@ export class LaneCounters {
 
   waiters(shard: number): number {
     return this.cells[this.shardAt(shard) + WAITERS_AT];
+  }
+
+  commitsTooLarge(shard: number): number {
+    return this.cells[this.shardAt(shard) + TOO_LARGE_AT];
+  }
+
+  isFailing(shard: number, task: BackgroundTask): boolean {
+    return this.cells[this.shardAt(shard) + FAILING_AT + BACKGROUND_TASKS.indexOf(task)] === 1;
   }
 
   leader(shard: number): { readonly region: number; readonly isAway: boolean } {

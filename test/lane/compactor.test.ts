@@ -2,6 +2,7 @@ import { expect, it, vi } from 'vitest';
 import { systemClock } from '../../src/clock.ts';
 import { Compactor } from '../../src/lane/upkeep/compactor.ts';
 import { LIMITS } from '../../src/limits.ts';
+import { ShardError } from '../../src/shard/store.ts';
 
 /** A compactor that has just compacted a store of 100 bytes. */
 async function compacted() {
@@ -9,7 +10,8 @@ async function compacted() {
   const compact = vi.fn(async (_revision: number) => {});
   const store = { compact, range: vi.fn(), status: async () => ({ ...status, revision: ++status.revision }) };
   let now = 0;
-  const compactor = new Compactor(store, { ...systemClock, now: () => now }, { log: () => undefined });
+  const tasks = { failed: vi.fn(), succeeded: vi.fn() };
+  const compactor = new Compactor(store, { ...systemClock, now: () => now }, tasks);
   const look = (afterMs: number = LIMITS.compactEveryMs): Promise<void> => {
     now += afterMs;
     return compactor.compact();
@@ -18,7 +20,8 @@ async function compacted() {
   await look();
   expect(compact).toHaveBeenCalledExactlyOnceWith(1);
   compact.mockClear();
-  return { status, compact, look };
+  tasks.succeeded.mockClear();
+  return { status, compact, look, tasks, range: store.range };
 }
 
 it('compacts when the store has grown by half, and keeps the history since its last look', async () => {
@@ -60,4 +63,27 @@ it('begins no compaction before the last one has ended, or failed', async () => 
   await slow;
   await look();
   expect(compact).toHaveBeenCalledTimes(2);
+});
+
+it('reports a failed compaction with its own cause', async () => {
+  const { compact, look, tasks } = await compacted();
+  const error = new ShardError('unknown', 'no answer');
+  compact.mockRejectedValueOnce(error);
+  await look(LIMITS.compactAfterMsMax);
+  expect(tasks.failed).toHaveBeenCalledExactlyOnceWith('compaction', error);
+  expect(tasks.succeeded).not.toHaveBeenCalled();
+  await look();
+  expect(tasks.succeeded).toHaveBeenCalledOnce();
+});
+
+it('without the permission, fails only while nobody else compacts', async () => {
+  const { compact, look, tasks, range } = await compacted();
+  compact.mockRejectedValue(new ShardError('refused', 'permission denied', { reason: 'not_allowed' }));
+  range.mockRejectedValueOnce(new ShardError('refused', 'required revision has been compacted'));
+  await look(LIMITS.compactAfterMsMax);
+  await look(LIMITS.historyMsMax - 1);
+  expect(tasks.failed).not.toHaveBeenCalled();
+  await look(1);
+  const advice = expect.stringContaining('--auto-compaction-mode');
+  expect(tasks.failed).toHaveBeenCalledExactlyOnceWith('compaction', expect.anything(), advice);
 });

@@ -20,6 +20,7 @@ import {
   termKey,
 } from '../../slots/records.ts';
 import { ownerToLookUp } from '../../slots/ttl-notes.ts';
+import type { BackgroundTasks } from './background-tasks.ts';
 import { Compactor } from './compactor.ts';
 import { StorageSpace } from './storage-space.ts';
 import type { ShardReport } from '../shard-report.ts';
@@ -30,21 +31,25 @@ export class Janitor {
 
   private readonly store: ShardStore;
   private readonly clock: Clock;
+  private readonly tasks: BackgroundTasks;
   private readonly compactor: Compactor;
   private compactedAt = 0;
   private sweptAt = 0;
+  /** False: the last sweep failed, so the next one is due sooner. */
+  private isSwept = true;
   private statusAt = 0;
 
   /** @param isFirst whether this is the first lane of its process: only that one logs how full the store is */
-  constructor(store: ShardStore, clock: Clock, report: Pick<ShardReport, 'log'>, isFirst: boolean) {
+  constructor(store: ShardStore, clock: Clock, report: Pick<ShardReport, 'log' | 'tasks'>, isFirst: boolean) {
     this.store = store;
     this.clock = clock;
     this.space = new StorageSpace(store, isFirst ? report : undefined);
-    this.compactor = new Compactor(store, clock, report);
+    this.tasks = report.tasks;
+    this.compactor = new Compactor(store, clock, report.tasks);
   }
 
   /**
-   * Does what is due.
+   * Does what is due. Never rejects.
    * @param lanes how many lanes share the shard
    * @param isOldest whether this lane does the work that is needed only once for the shard
    * @param recordsAreCurrent whether the records of this lane's slots no longer name dead terms
@@ -53,17 +58,25 @@ export class Janitor {
     const now = this.clock.now();
     if (now - this.statusAt > LIMITS.statusEveryMs) {
       this.statusAt = now;
-      await this.space.check(lanes);
+      await this.tasks.run('size_check', () => this.space.check(lanes));
     }
-    if (!isOldest) return;
+    const { watchFailure } = this.store;
+    if (watchFailure === undefined) this.tasks.succeeded('watch');
+    else this.tasks.failed('watch', watchFailure);
+    if (!isOldest) {
+      this.tasks.clear('compaction');
+      this.tasks.clear('cleanup');
+      return;
+    }
     if (now - this.compactedAt > LIMITS.compactEveryMs) {
       this.compactedAt = now;
       void this.compactor.compact();
     }
-    const sweepEveryMs = this.space.state === 'enough' ? LIMITS.sweepEveryMs : LIMITS.statusEveryMs;
+    const sweepEveryMs =
+      this.space.state === 'enough' && this.isSwept ? LIMITS.sweepEveryMs : LIMITS.statusEveryMs;
     if (recordsAreCurrent && now - this.sweptAt > sweepEveryMs) {
       this.sweptAt = now;
-      await this.sweep();
+      this.isSwept = await this.tasks.run('cleanup', () => this.sweep());
     }
   }
 
