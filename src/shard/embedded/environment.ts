@@ -26,12 +26,15 @@
  *                  commit; watches check it
  */
 import { Buffer } from 'node:buffer';
-import { closeSync, existsSync, fsyncSync, mkdirSync, openSync, statfsSync } from 'node:fs';
-import { constants } from 'node:os';
-import { dirname, resolve } from 'node:path';
+import { accessSync, closeSync, constants, existsSync, fsyncSync, mkdirSync, openSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import { isMainThread } from 'node:worker_threads';
 import type { RootDatabase, RootDatabaseOptionsWithPath } from 'lmdb';
+import { ConfigError } from '../../config/error.ts';
 import { LIMITS } from '../../limits.ts';
 import { ShardError, type ShardOutcome } from '../store.ts';
+import { checkDataFile, dataFileOf } from './data-file.ts';
+import { DiskGuard } from './disk-guard.ts';
 import { lmdb } from './lmdb.ts';
 
 const REVISION_KEY = reserved('revision');
@@ -70,13 +73,15 @@ const FIRST = Buffer.of(0);
  */
 const opened = new Map<string, Environment>();
 
+/** Folders whose files were checked. The main thread opens each shard before the lanes do, and often later. */
+const checked = new Set<string>();
+
 export class Environment {
   readonly folder: string;
+  readonly disk: DiskGuard;
   readonly db: RootDatabase<Uint8Array, Buffer>;
   #users = 1;
   #lastBytes = 0;
-  /** What was free when the file system last refused a write for lack of space. */
-  #freeBytesWhenFull = -1;
 
   /** Opens the folder, and creates it if needed. Reuses the environment that this thread has open. */
   static open(folder: string): Environment {
@@ -93,8 +98,10 @@ export class Environment {
 
   private constructor(folder: string) {
     this.folder = folder;
-    const isNew = !existsSync(`${folder}/data.mdb`);
+    this.disk = new DiskGuard(folder);
+    const isNew = !existsSync(dataFileOf(folder));
     if (isNew) mkdirSync(folder, { recursive: true });
+    if (isMainThread && !checked.has(folder)) this.#checkFiles(isNew);
     const options: RootDatabaseOptionsWithPath = {
       path: folder,
       noSubdir: false,
@@ -112,11 +119,23 @@ export class Environment {
     this.#checkFormat();
   }
 
+  /** Finds what would make LMDB crash instead of reporting an error. */
+  #checkFiles(isNew: boolean): void {
+    const { folder } = this;
+    const lockFile = join(folder, 'lock.mdb');
+    for (const path of [dataFileOf(folder), lockFile])
+      accessSync(existsSync(path) ? path : folder, constants.R_OK | constants.W_OK);
+    checkDataFile(folder);
+    const obstacle = isNew || !existsSync(lockFile) ? this.disk.obstacle() : undefined;
+    if (obstacle !== undefined) throw obstacle;
+    checked.add(folder);
+  }
+
   #checkFormat(): void {
     const format = this.db.getBinary(REVISION_KEY);
     if (format === undefined ? this.db.getKeysCount({ limit: 1 }) === 0 : FORMAT.equals(format)) return;
     void this.db.close();
-    throw new Error(`${this.folder} holds data of another program or of another version of Holdfast`);
+    throw new ConfigError(`${this.folder} holds data of another program or of another version of Holdfast`);
   }
 
   /** Closes the environment when its last user in this thread closes it. */
@@ -189,7 +208,6 @@ export class Environment {
     // lmdb-js reports the cause of a failed commit in a separate promise.
     const { commitError } = error as { commitError?: Promise<never> };
     const cause = commitError === undefined ? error : await commitError.catch((reason: unknown) => reason);
-    const { message, code } = cause as { message?: string; code?: number };
     let outcome: ShardOutcome = 'refused';
     try {
       this.refresh();
@@ -197,15 +215,7 @@ export class Environment {
     } catch {
       outcome = 'unknown';
     }
-    const noSpace = isFull(code, this.folder);
-    if (noSpace) this.#freeBytesWhenFull = freeBytes(this.folder);
-    const detail = `${this.folder} ${noSpace ? 'is full' : 'cannot be written'}: ${message ?? String(cause)}`;
-    return new ShardError(outcome, detail, { noSpace, cause });
-  }
-
-  /** Whether the file system has refused a write and got no space since. */
-  isFull(): boolean {
-    return this.#freeBytesWhenFull >= 0 && freeBytes(this.folder) <= this.#freeBytesWhenFull;
+    return this.disk.failed(cause, outcome);
   }
 
   /** Makes the next read see everything committed so far, by any thread. */
@@ -241,32 +251,20 @@ export class Environment {
   }
 }
 
-/** Flushes the parent folders, without which a new file is not durable. */
+/** The user may pass the folder but not read it, or its file system can't flush folders. */
+const NOT_FLUSHABLE: ReadonlySet<string | undefined> = new Set(['EACCES', 'EPERM', 'EINVAL']);
+
+/** Flushes the parent folders where that is possible, so that a new file is durable. */
 function flushFolders(folder: string): void {
   for (const path of [folder, dirname(folder), dirname(dirname(folder))]) {
-    const handle = openSync(path, 'r');
+    let handle: number | undefined;
     try {
+      handle = openSync(path, 'r');
       fsyncSync(handle);
+    } catch (error) {
+      if (!NOT_FLUSHABLE.has((error as NodeJS.ErrnoException).code)) throw error;
     } finally {
-      closeSync(handle);
+      if (handle !== undefined) closeSync(handle);
     }
   }
-}
-
-const MDB_MAP_FULL = -30792;
-
-/** A short write with less free space than this was caused by a full disk. */
-const FULL_BYTES = 64 * 1024 * 1024;
-
-function isFull(code: number | undefined, folder: string): boolean {
-  if (code === MDB_MAP_FULL || code === constants.errno.ENOSPC || code === constants.errno.EDQUOT)
-    return true;
-  if (code !== constants.errno.EIO) return false;
-  // LMDB reports EIO if only a part of a write succeeded.
-  return freeBytes(folder) < FULL_BYTES;
-}
-
-function freeBytes(folder: string): number {
-  const { bavail, bsize } = statfsSync(folder);
-  return bavail * bsize;
 }

@@ -11,7 +11,7 @@
  * Node cannot call flock. On Linux the program `flock` (util-linux, busybox)
  * locks the descriptor that it inherits. Such a lock belongs to the open file,
  * not to the process that requested it, so it remains when that program ends. On
- * macOS and the BSDs `open` can take the lock.
+ * macOS and the BSDs `open` can take the lock. Windows has neither.
  *
  * Alternatives that do not work: a file with the pid (stale after a kill, wrong
  * after the pid is reused or in another container), an abstract socket
@@ -46,6 +46,10 @@ export class FolderLockError extends Error {
 /** A name with a dot cannot collide with the folder of a shard. */
 const FILE = 'holdfast.lock';
 
+const ON_WINDOWS =
+  'embedded shards need flock, which Windows lacks: run Holdfast in WSL 2 or a Linux container, ' +
+  'or use shards in etcd (--shards)';
+
 /** The flag of macOS and the BSDs. Node passes unknown flags to `open`. */
 const O_EXLOCK = 0x20;
 
@@ -61,6 +65,7 @@ const HELD = 1;
  * failed
  */
 export function lockFolder(folder: string): FolderLock {
+  if (process.platform === 'win32') throw new FolderLockError(ON_WINDOWS);
   const path = join(folder, FILE);
   const descriptor = open(folder, path);
   try {
@@ -104,7 +109,7 @@ function flock(descriptor: number, path: string): boolean {
   if (child.status === HELD && child.stderr.length === 0) return false;
   const missing = (child.error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT';
   const reason = missing
-    ? 'the program flock is not installed (package util-linux)'
+    ? 'the program flock is not installed (package util-linux) or not in PATH; embedded shards need it'
     : child.stderr.toString().trim() ||
       (child.error?.message ?? `flock ended with ${child.status ?? child.signal}`);
   throw new FolderLockError(`${path}: cannot be locked: ${reason}`);
@@ -121,9 +126,13 @@ function canLockAgain(path: string): boolean {
 }
 
 function writeHolder(descriptor: number): void {
-  ftruncateSync(descriptor, 0);
-  writeSync(descriptor, `${JSON.stringify({ pid: process.pid, host: hostname() })}\n`, 0);
-  fsyncSync(descriptor);
+  try {
+    ftruncateSync(descriptor, 0);
+    writeSync(descriptor, `${JSON.stringify({ pid: process.pid, host: hostname() })}\n`, 0);
+    fsyncSync(descriptor);
+  } catch {
+    // The name only improves a message. The lock holds without it, and the stores report a full disk.
+  }
 }
 
 function heldError(folder: string, path: string): FolderLockError {

@@ -14,7 +14,6 @@
  *   (watch.ts)
  */
 import { statSync } from 'node:fs';
-import { join } from 'node:path';
 import type { RangeOptions as LmdbRange } from 'lmdb';
 import type {
   Change,
@@ -31,6 +30,7 @@ import type {
   WatchEvent,
 } from '../store.ts';
 import { ShardError } from '../store.ts';
+import { dataFileOf } from './data-file.ts';
 import { encodeBound, encodeKey, Environment } from './environment.ts';
 import { lmdb } from './lmdb.ts';
 import { EmbeddedWatch } from './watch.ts';
@@ -52,7 +52,8 @@ const CAREFUL_COMMITS = 32;
  * it, but no other process (folder-lock.ts).
  *
  * @param shard.folder the folder of this shard, created if missing
- * @throws Error if the folder cannot be used or contains other data
+ * @throws ConfigError if the folder is damaged or contains other data; ShardError or an error of
+ * `node:fs` if it cannot be used
  */
 export function openEmbeddedStore(shard: { readonly name: string; readonly folder: string }): ShardStore {
   return new EmbeddedStore(shard.name, Environment.open(shard.folder));
@@ -166,6 +167,7 @@ class EmbeddedStore implements ShardStore {
     const gets = (txn.orElseGet ?? []).map((key) => ({ key, bytes: encodeKey(key) }));
     const steps = txn.changes.map(stepOf);
     const deletesOnly = steps.every((step) => 'delete' in step);
+    if (steps.length > 0) this.#checkDisk(deletesOnly);
     const environment = this.#environment;
     for (;;) {
       let complete = true;
@@ -190,6 +192,7 @@ class EmbeddedStore implements ShardStore {
   /** Asynchronous, so that an invalid key rejects like every other error. */
   async commit(commit: Commit): Promise<CommitResult> {
     this.#check();
+    this.#checkDisk(false);
     if (commit.changes.length === 0 && this.#careful === 0 && !this.#isWriting) {
       const done = await this.#commitNext(commit);
       if (done !== undefined) return done;
@@ -330,10 +333,10 @@ class EmbeddedStore implements ShardStore {
     const stats = this.#environment.db.getStats() as TreeStats;
     const pages = stats.treeBranchPageCount + stats.treeLeafPageCount + stats.overflowPages;
     return {
-      bytes: statSync(join(this.#environment.folder, 'data.mdb')).size,
+      bytes: statSync(dataFileOf(this.#environment.folder)).size,
       bytesInUse: pages * stats.pageSize,
       quotaBytes: 0,
-      noSpace: this.#environment.isFull(),
+      noSpace: this.#environment.disk.obstacle()?.noSpace ?? false,
       version: lmdbVersion(),
       revision: this.#environment.revision(),
     };
@@ -348,6 +351,11 @@ class EmbeddedStore implements ShardStore {
 
   #check(): void {
     if (this.#closed) throw new ShardError('refused', `shard ${this.name} is closed`);
+  }
+
+  #checkDisk(onlyDeletes: boolean): void {
+    const obstacle = this.#environment.disk.obstacle(onlyDeletes);
+    if (obstacle !== undefined) throw obstacle;
   }
 
   #refresh(): void {

@@ -1,15 +1,14 @@
 /**
- * Compiles scripts in this folder to JavaScript, for the processes and threads
- * that tests start, because Node cannot run TypeScript. The output is under
- * node_modules, so that imports of packages work.
+ * Bundles scripts in this folder for the processes and threads that tests start, because Node 20
+ * cannot run TypeScript. The output is under node_modules, so that imports of packages work.
  */
-import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { buildSync } from 'esbuild';
 
-const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
-const HERE = 'test/shard/embedded';
+const HERE = fileURLToPath(new URL('.', import.meta.url));
+const CACHE = join(HERE, '../../../node_modules/.cache');
 
 export interface Script {
   /** The path of the JavaScript file. */
@@ -19,24 +18,17 @@ export interface Script {
 
 /** @param name the name of a file in this folder, without `.ts` */
 export function compileScript(name: string): Script {
-  const cache = join(ROOT, 'node_modules/.cache');
-  mkdirSync(cache, { recursive: true });
-  const folder = mkdtempSync(join(cache, 'holdfast-test-'));
-  const project = join(folder, 'tsconfig.json');
-  const compilerOptions = {
-    rootDir: ROOT,
-    outDir: folder,
-    declaration: false,
-    sourceMap: false,
-    typeRoots: [join(ROOT, 'node_modules/@types')],
-  };
-  const files = [join(ROOT, HERE, `${name}.ts`)];
-  const extended = join(ROOT, 'tsconfig.build.json');
-  writeFileSync(project, JSON.stringify({ extends: extended, compilerOptions, include: [], files }));
-  writeFileSync(join(folder, 'package.json'), '{"type":"module"}');
-  execFileSync(process.execPath, [join(ROOT, 'node_modules/typescript/bin/tsc'), '-p', project]);
-  return {
-    path: join(folder, HERE, `${name}.js`),
-    remove: () => rmSync(folder, { recursive: true }),
-  };
+  mkdirSync(CACHE, { recursive: true });
+  const folder = mkdtempSync(join(CACHE, 'holdfast-test-'));
+  const path = join(folder, `${name}.mjs`);
+  buildSync({
+    entryPoints: [join(HERE, `${name}.ts`)],
+    outfile: path,
+    bundle: true,
+    packages: 'external',
+    platform: 'node',
+    format: 'esm',
+    target: 'node20',
+  });
+  return { path, remove: () => rmSync(folder, { recursive: true }) };
 }

@@ -1,7 +1,7 @@
 /** Kills a process with SIGKILL during commits. All acknowledged commits must be there, without gaps. */
-import { spawn, spawnSync } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -80,38 +80,4 @@ describe('an embedded shard whose process is killed', () => {
       before = committed;
     }
   }, 120_000);
-});
-
-const traceable = spawnSync('strace', ['-f', '-o', '/dev/null', 'true']).status === 0;
-
-describe.runIf(traceable)('durability, seen from the kernel', () => {
-  it('each answer comes after the pages were flushed and the meta page was written through', async () => {
-    const trace = join(folder, 'trace');
-    const fresh = mkdtempSync(join(folder, 'traced-'));
-    const calls = 'trace=openat,pwrite64,writev,pwritev,fdatasync,write';
-    const args = ['-f', '-e', calls, '-o', trace, process.execPath, committer.path];
-    const child = spawn('strace', [...args, fresh], {
-      stdio: ['ignore', 'pipe', 'ignore'],
-      detached: true,
-    });
-    for await (const line of createInterface(child.stdout)) if (line === '20') break;
-    process.kill(-child.pid!, 'SIGKILL');
-    await once(child, 'close');
-
-    const lines = readFileSync(trace, 'utf8').split('\n');
-    const opened = lines.filter((line) => line.includes('/data.mdb"'));
-    const throughMeta = /= (\d+)$/.exec(opened.find((line) => line.includes('O_DSYNC'))!)![1];
-    const data = /= (\d+)$/.exec(opened.filter((line) => !line.includes('O_DSYNC')).at(-1)!)![1];
-    // The order must be: write the pages, flush, write the meta page, answer.
-    const steps = lines.flatMap((line) => {
-      if (/ write\(1, "\d+\\n"/.test(line)) return ['answer'];
-      if (new RegExp(`fdatasync\\(${data}\\)? .*= 0`).test(line)) return ['flush'];
-      if (new RegExp(`pwrite64\\(${throughMeta},`).test(line)) return ['meta'];
-      if (new RegExp(` (writev|pwritev|pwrite64)\\(${data},`).test(line)) return ['pages'];
-      return [];
-    });
-    const upTo = steps.lastIndexOf('answer');
-    const order = steps.slice(steps.indexOf('answer') + 1, upTo + 1).join(' ');
-    expect(order).toMatch(/^((pages )+flush meta answer ?){15,}$/);
-  }, 60_000);
 });

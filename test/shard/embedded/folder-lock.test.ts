@@ -1,10 +1,10 @@
-import { spawn, type ChildProcessWithoutNullStreams } from 'node:child_process';
+import { spawn, spawnSync, type ChildProcessWithoutNullStreams } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { FolderLockError, lockFolder } from '../../../src/shard/embedded/folder-lock.ts';
 import { compileScript, type Script } from './compile.ts';
 
@@ -46,7 +46,11 @@ async function start(mode = ''): Promise<Holder> {
   return { child, pid: child.pid!, said: await next(), next };
 }
 
-describe('the lock of a data folder', () => {
+const needsFlock = process.platform === 'linux';
+const isFlockMissing = needsFlock && spawnSync('flock').error !== undefined && process.env['CI'] !== 'true';
+if (isFlockMissing) process.stderr.write('\n!! NO flock: the tests of the folder lock are SKIPPED\n\n');
+
+describe.skipIf(isFlockMissing)('the lock of a data folder', () => {
   it('creates the folder so that no other user can read the locks in it', () => {
     const fresh = join(folder, 'outer', 'data');
     lockFolder(fresh).release();
@@ -130,8 +134,17 @@ describe('the lock of a data folder', () => {
     expect(inFile).toThrow(FolderLockError);
     expect(inFile).toThrow(/the data folder cannot be used: ENOTDIR/);
   });
+});
 
-  it('says which program it lacks', () => {
+describe('a system that cannot lock', () => {
+  it('is named if it is Windows, with what to do instead', () => {
+    const { platform } = process;
+    Object.defineProperty(process, 'platform', { value: 'win32' });
+    onTestFinished(() => void Object.defineProperty(process, 'platform', { value: platform }));
+    expect(() => lockFolder(folder)).toThrow(/Windows.*WSL 2.*etcd/);
+  });
+
+  it.runIf(needsFlock)('says which program it lacks', () => {
     const { PATH } = process.env;
     process.env['PATH'] = folder;
     try {

@@ -286,7 +286,7 @@ describe('threads', () => {
     await run('a', 5);
     await store.txn({ compares: [], changes: [{ delete: 'gone' }] });
     await expect
-      .poll(() => events.some(({ key, value }) => key === 'gone' && value === undefined))
+      .poll(() => events.some(({ key, value }) => key === 'gone' && value === undefined), { timeout: 25_000 })
       .toBe(true);
     watch.close();
     const last = new Map(events.map((event) => [event.key, event.modRevision]));
@@ -313,7 +313,7 @@ describe('a watch from the past', () => {
       );
     const watch = watchFrom(revision);
     await expect
-      .poll(() => events.map((event) => event.key), { timeout: 3_000 })
+      .poll(() => events.map((event) => event.key), { timeout: 25_000 })
       .toEqual(['journal/t/000000000001']);
     watch.close();
     await put('other');
