@@ -38,7 +38,7 @@ import type { CacheChecker } from './checker.ts';
 import { ENTRY_HEAD_BYTES, entryOf, hasState, keyPrefix, NEVER_MS, sinceOf, TAGS } from './entries.ts';
 import { Part, type Reader } from './part.ts';
 import { RecentStates } from './recent-states.ts';
-import type { RedisLink } from './redis-link.ts';
+import { type RedisLink, remedyFor } from './redis-link.ts';
 
 export interface ReadCacheDependencies {
   readonly link: RedisLink;
@@ -51,7 +51,7 @@ export interface ReadCacheDependencies {
   readonly refuse: (connection: number, id: number, code: ErrorCode) => void;
   /** undefined: answers are not checked. */
   readonly checker: CacheChecker | undefined;
-  readonly log: { info(message: string): void; warn(message: string): void };
+  readonly log: { info(message: string): void; warn(message: string): void; error(message: string): void };
 }
 
 /** A read that the owner has been asked to answer. */
@@ -100,11 +100,20 @@ export class RedisReadCache implements Reader {
     const { link, clock, cluster, log } = dependencies;
     this.prefixes = Array.from({ length: TAGS }, (_, tag) => keyPrefix(cluster, tag));
     let wasUp: boolean | undefined;
+    /** Remedies that were logged during this outage. It may have begun with another cause. */
+    const advised = new Set<string>();
     const onChange = (reason: string): void => {
-      if (this.isUp === wasUp) return;
+      const hasChanged = this.isUp !== wasUp;
       wasUp = this.isUp;
-      if (wasUp) log.info('cached reads are kept in Redis');
-      else log.warn(`Redis can't be used, so cached reads go to the owners of the locks: ${reason}`);
+      const remedy = remedyFor(reason);
+      const message = `Redis can't be used, so cached reads go to the owners of the locks: ${reason}`;
+      if (wasUp) {
+        advised.clear();
+        if (hasChanged) log.info('cached reads are kept in Redis');
+      } else if (remedy !== undefined && !advised.has(remedy)) {
+        advised.add(remedy);
+        log.error(`${message}; ${remedy}`);
+      } else if (hasChanged) log.warn(message);
     };
     this.parts = this.prefixes
       .slice(0, link.isCluster ? TAGS : 1)

@@ -71,7 +71,11 @@ class Started {
       },
       refuse: () => {},
       checker: undefined,
-      log: { info: (line) => this.log.push(line), warn: (line) => this.log.push(line) },
+      log: {
+        info: (line) => this.log.push(line),
+        warn: (line) => this.log.push(line),
+        error: (line) => this.log.push(line),
+      },
     });
     this.cache.connection = CLIENT + 1;
   }

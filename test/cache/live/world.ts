@@ -73,7 +73,11 @@ export class World {
       deliver: (_connection, source, at, end) => this.judge(source, at, end),
       refuse: () => {},
       checker: undefined,
-      log: { info: (line) => this.log.push(line), warn: (line) => this.log.push(line) },
+      log: {
+        info: (line) => this.log.push(line),
+        warn: (line) => this.log.push(line),
+        error: (line) => this.log.push(line),
+      },
     });
     cache.connection = 1;
     return cache;

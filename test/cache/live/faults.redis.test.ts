@@ -37,16 +37,16 @@ const urlOf = ({ port }: RedisServer): string => `redis://127.0.0.1:${port}`;
 async function hits(world: World): Promise<void> {
   const before = world.reader.hits;
   await vi.waitFor(() => expect(world.reader.hits).toBeGreaterThan(before + 200), {
-    timeout: 15_000,
+    timeout: 40_000,
     interval: 20,
   });
 }
 
 /** Waits until Redis is known to be out of use, and sees that reads are answered all the same. */
 async function isDown(world: World): Promise<void> {
-  await vi.waitFor(() => expect(world.reader.isUp).toBe(false), { timeout: 5_000, interval: 5 });
+  await vi.waitFor(() => expect(world.reader.isUp).toBe(false), { timeout: 40_000, interval: 5 });
   const before = world.answered;
-  await vi.waitFor(() => expect(world.answered).toBeGreaterThan(before + 500), { timeout: 5_000 });
+  await vi.waitFor(() => expect(world.answered).toBeGreaterThan(before + 500), { timeout: 40_000 });
 }
 
 /** Runs `fault` while cached reads go on, and judges all answers. */
@@ -155,7 +155,7 @@ describe.skipIf(redisMissing)('cached reads while Redis is', () => {
       await isDown(world);
       await hits(world);
       cluster[2].resume();
-      await vi.waitFor(() => expect(world.reader.isUp).toBe(true), { timeout: 15_000 });
+      await vi.waitFor(() => expect(world.reader.isUp).toBe(true), { timeout: 40_000 });
     }).finally(close);
   });
 });

@@ -43,7 +43,7 @@ describe.skipIf(redisMissing)('a state that reaches Redis late', () => {
       },
       refuse: () => {},
       checker: undefined,
-      log: { info: () => {}, warn: () => {} },
+      log: { info: () => {}, warn: () => {}, error: () => {} },
     });
     cache.connection = CACHE;
     await vi.waitFor(() => expect(cache.isUp).toBe(true));
