@@ -259,6 +259,15 @@ export const LIMITS = {
   statusEveryMs: 5_000,
   /** How often a lane deletes what ended terms left in the store. */
   sweepEveryMs: 30_000,
+  /** A background task is reported after this many failures in a row, over this time. An election of etcd is shorter. */
+  taskFailuresMin: 3,
+  taskFailingMs: 5_000,
+  /** Addresses of one host name of etcd that are used: seven members, each with IPv4 and IPv6, fit. */
+  addressesPerNameMax: 16,
+  /** The embedded store stops writing when its disk has less free space: room for a few of the largest commits. */
+  diskReserveBytes: 4 * MiB,
+  /** After a failed write, how often the embedded store tests whether its disk accepts writes again. */
+  diskProbeMs: 1_000,
 
   // ---- audit trail
   /** How often a reader looks for new entries. */

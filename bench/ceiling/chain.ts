@@ -62,7 +62,8 @@ export class Chain {
     const result = await this.#store.txn({ compares: [{ key: this.#key, modRevision: 0 }], changes: [put] });
     this.#revision = result.revision;
     const compactor = new Compactor(this.#store, systemClock, {
-      log: (level, _message, error) => level === 'warn' && this.#arrivals.failed(error),
+      failed: (_task, error) => this.#arrivals.failed(error),
+      succeeded: () => undefined,
     });
     this.#compaction = setInterval(() => void compactor.compact(), LIMITS.compactEveryMs).unref();
   }

@@ -88,6 +88,21 @@ groups:
           summary: etcd of shard {{ $labels.shard }} is led from {{ $labels.region }}, away from the owners of its slots
           description: Each commit takes a second round trip between regions. Holdfast tries to move the leader, and fails.
           runbook: docs/operations.md#holdfastleaderaway
+      - alert: HoldfastBackgroundTaskFailing
+        expr: max by (job, shard, task) (holdfast_background_task_failing) == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The task {{ $labels.task }} keeps failing on shard {{ $labels.shard }}
+          description: Requests are not affected yet. The log has the cause.
+          runbook: docs/operations.md#holdfastbackgroundtaskfailing
+      - alert: HoldfastCommitsTooLarge
+        expr: sum by (job, shard) (increase(holdfast_commits_too_large_total[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Shard {{ $labels.shard }} rejects commits for their size
+          description: etcd and every proxy in front of it must accept requests of 1.5 MiB.
+          runbook: docs/operations.md#holdfastcommitstoolarge
       - alert: HoldfastOutcomeUnknown
         expr: sum by (job) (rate(holdfast_ops_total{code="outcome_unknown"}[5m])) > 0
         for: 5m

@@ -20,6 +20,7 @@ import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import type { RootDatabase } from 'lmdb';
 import { ConfigError } from '../config/error.ts';
 import { LIMITS } from '../limits.ts';
+import { checkDataFile } from '../shard/embedded/data-file.ts';
 import { lmdb } from '../shard/embedded/lmdb.ts';
 import type { ChainedEvent, Head } from './chain.ts';
 import { type AuditEvent, eventText, hashOfEvent } from './event.ts';
@@ -288,6 +289,7 @@ function isFull(folder: string): boolean {
 }
 
 function openFolder(folder: string, readOnly: boolean): RootDatabase<Buffer, Buffer> {
+  checkDataFile(folder);
   return lmdb().open<Buffer, Buffer>({
     path: folder,
     noSubdir: false,

@@ -13,6 +13,7 @@ import { hasByteOrderMark } from '../config/secret.ts';
 import { announceListening, openLog } from '../log.ts';
 import { serve, type Server } from '../main.ts';
 import { FolderLockError } from '../shard/embedded/folder-lock.ts';
+import { ShardError } from '../shard/store.ts';
 import { ClusterMismatch } from '../slots/birth.ts';
 import { CommandError, Exit } from './exit.ts';
 
@@ -90,7 +91,7 @@ function ending(cleanUp: () => Promise<void>): (code: number) => Promise<void> {
 /** Turns errors that the operator can fix into errors that are shown as one line. */
 function startError(error: unknown): unknown {
   if (error instanceof ClusterMismatch) return new ConfigError(error.message);
-  if (error instanceof FolderLockError)
+  if (error instanceof FolderLockError || error instanceof ShardError)
     return new CommandError(Exit.unavailable, error.message, { cause: error });
   if (error instanceof Error && error.message.startsWith('cannot listen')) {
     return new CommandError(Exit.unavailable, error.message, { cause: error });

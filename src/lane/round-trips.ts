@@ -13,7 +13,7 @@
 import { CODES } from '../errors.ts';
 import { LIMITS, type TimeLimits } from '../limits.ts';
 import type { TrailWriter } from '../lock/journal/trail-writer.ts';
-import type { ShardError } from '../shard/store.ts';
+import { CommitTooLarge, type ShardError } from '../shard/store.ts';
 import { trailKey } from '../slots/records.ts';
 import { Round } from './answers/round.ts';
 import type { AttachedClients } from './attached-clients.ts';
@@ -69,6 +69,8 @@ export class RoundTrips {
   /** Since when the shard is in doubt (monotonic ms); 0: it is not. */
   private doubtSince = 0;
   private doubtCause: ShardError | undefined;
+  /** Lowered when the shard rejects a commit for its size. */
+  private commitBytesMax: number = LIMITS.commitBytesMax;
   private termRecordChanged = false;
   private stopping = false;
 
@@ -175,6 +177,10 @@ export class RoundTrips {
   }
 
   beginDoubt(cause: ShardError): void {
+    if (cause instanceof CommitTooLarge) {
+      this.commitBytesMax = Math.min(this.commitBytesMax, cause.bytes / 2);
+      this.shard.report.commitTooLarge(cause);
+    }
     this.doubtCause = cause;
     if (this.doubtSince === 0) this.doubtSince = this.host.clock.now();
   }
@@ -242,7 +248,8 @@ export class RoundTrips {
     this.termRecordChanged = false;
     const seq = ++this.sentSeq;
     const trail = this.trail?.take(this.host.clock.wallMs(), this.inFlightSince);
-    const room = LIMITS.commitBytesMax - bytes - (trail?.length ?? 0);
+    // Checkpoints advance by a chunk even if the limit is used up.
+    const room = Math.max(1, this.commitBytesMax - bytes - (trail?.length ?? 0));
     const arrived: OwnedSlot[] = [];
     const changing = { left: this.inFlightLeaving, arrived };
     const changes = this.checkpoints!.plan(seq, bytes, room, this.inFlightSince, changing);

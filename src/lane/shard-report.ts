@@ -1,18 +1,23 @@
 /** Reports about one lane's work on one shard: whether the shard answers, log lines, and counts for the metrics. */
+import type { Clock } from '../clock.ts';
 import type { LaneCounters } from '../metrics/counters.ts';
 import { type Outage, outageOf } from '../shard/outage.ts';
+import type { CommitTooLarge } from '../shard/store.ts';
 import type { OwnedSlot } from './ownership/owned-slot.ts';
 import type { LaneLog, LaneMessage } from '../threads/messages.ts';
+import { BackgroundTasks } from './upkeep/background-tasks.ts';
 
 interface ReportHost {
   readonly lane: number;
   readonly counters: LaneCounters;
+  readonly clock: Clock;
   emit(message: LaneMessage): void;
 }
 
 export class ShardReport {
   /** True while the process stops: warnings are left out, since terms are meant to end then. */
   stopping = false;
+  readonly tasks: BackgroundTasks;
   private readonly shard: string;
   private readonly index: number;
   private readonly host: ReportHost;
@@ -27,6 +32,11 @@ export class ShardReport {
     this.shard = shard;
     this.index = index;
     this.host = host;
+    this.tasks = new BackgroundTasks({
+      clock: host.clock,
+      log: (...line) => this.log(...line),
+      setFailing: (task, isFailing) => host.counters.setFailing(index, task, isFailing),
+    });
   }
 
   /** The shard answered a commit, or a read of the term key. */
@@ -49,6 +59,14 @@ export class ShardReport {
   commitFailed(error: unknown): void {
     this.commitOutage = outageOf(error);
     this.sendState();
+  }
+
+  commitTooLarge(error: CommitTooLarge): void {
+    this.host.counters.countTooLarge(this.index);
+    const message =
+      `a commit of ${error.bytes} bytes was rejected for its size, so its operations fail and the worker ` +
+      'begins a new term. etcd and every proxy in front of it must accept requests of 1.5 MiB';
+    this.log('error', message, error.message);
   }
 
   /** Counts the claims and waiters of these slots for the metrics. */

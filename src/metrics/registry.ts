@@ -9,6 +9,7 @@ import { CODES, codeOfWire } from '../errors.ts';
 import { KIND_NAMES } from '../op.ts';
 import { addAuditMetrics, type AuditStage } from './audit.ts';
 import {
+  BACKGROUND_TASKS,
   COMMIT_OPS_BOUNDS,
   DURATION_BOUNDS_MS,
   SPAN_BOUNDS_MS,
@@ -212,6 +213,7 @@ export class Metrics {
       () => this.sources.unownedSlots?.() ?? 0,
     );
     this.addLeaders();
+    this.addShardFaults();
     const series = (add: (lane: LaneCounters, shard: number, sum: Float64Array) => void) => (): Series[] =>
       shardNames.flatMap((name, shard) => {
         if (name === '') return [];
@@ -231,6 +233,38 @@ export class Metrics {
       1,
       series((lane, shard, sum) => lane.addCommitOps(shard, sum)),
     );
+  }
+
+  private addShardFaults(): void {
+    const { lanes } = this;
+    const shards = () => [...this.sources.shardNames.entries()].filter(([, name]) => name !== '');
+    const failing = new Gauge({
+      name: 'holdfast_background_task_failing',
+      help: '1 while a background task of this process, such as compaction, keeps failing on the shard.',
+      labelNames: ['shard', 'task'],
+      registers: [this.registry],
+      collect() {
+        this.reset();
+        for (const [number, shard] of shards())
+          for (const task of BACKGROUND_TASKS)
+            this.set({ shard, task }, lanes.some((lane) => lane.isFailing(number, task)) ? 1 : 0);
+      },
+    });
+    const tooLarge = new Counter({
+      name: 'holdfast_commits_too_large_total',
+      help: 'Commits that etcd, or a proxy in front of it, rejected for their size.',
+      labelNames: ['shard'],
+      registers: [this.registry],
+      collect() {
+        this.reset();
+        for (const [number, shard] of shards())
+          this.inc(
+            { shard },
+            total(lanes, (lane) => lane.commitsTooLarge(number)),
+          );
+      },
+    });
+    void [failing, tooLarge];
   }
 
   /** Only one process of the cluster knows the leader of a shard. */

@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { BackgroundTasks } from '../../src/lane/upkeep/background-tasks.ts';
 import { LeaderPlace, regionOfOwners } from '../../src/lane/upkeep/leader-place.ts';
 import { LIMITS } from '../../src/limits.ts';
 import { NEW_SLOT } from '../../src/slots/records.ts';
@@ -18,6 +19,7 @@ it('moves the leader to the region of the owners, and says where it is if that f
   const place = new LeaderPlace({ leader }, ['us', 'eu'], {
     leaderSeen: (...what) => void seen.push(what),
     log: (level) => void levels.push(level),
+    tasks: new BackgroundTasks({ clock: { now: () => 0 }, log: () => {}, setFailing: () => {} }),
   });
   await place.check('us', 0);
   await place.check('us', LIMITS.leaderCheckMs - 1);

@@ -64,9 +64,8 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: 'a commit that timed out is taken for one that never happened',
     file: 'src/lane/ownership/term.ts',
-    find: '        if (!mayHaveArrived) {\n',
-    replace:
-      "        if (mayHaveArrived || fault.outcome !== 'refused') return 'lost';\n        if (!mayHaveArrived) {\n",
+    find: '        } else if (!mayHaveArrived) {\n',
+    replace: "        } else if (!mayHaveArrived) {\n          return 'lost';\n",
     profile: 'store',
     seeds: 20,
   },

@@ -376,23 +376,15 @@ export class TermLoop {
   private async tidy(term: Term): Promise<void> {
     if (this.tidying) return;
     this.tidying = true;
-    try {
-      const isOldest = oldestOf(this.living) === term.id;
-      await this.janitor.tidy(this.living.size, isOldest, this.shard.inheritedLeft === 0);
-    } catch (error) {
-      this.shard.report.log('debug', 'the shard could not be cleaned up', error);
-    }
+    const isOldest = oldestOf(this.living) === term.id;
+    await this.janitor.tidy(this.living.size, isOldest, this.shard.inheritedLeft === 0);
     this.tidying = false;
   }
 
   private async finishMoves(term: Term): Promise<void> {
     if (this.finishing) return;
     this.finishing = true;
-    try {
-      await this.finisher.finish(oldestOf(this.living) === term.id);
-    } catch (error) {
-      this.shard.report.log('debug', 'moves to other shards could not be finished', error);
-    }
+    await this.shard.report.tasks.run('moves', () => this.finisher.finish(oldestOf(this.living) === term.id));
     this.finishing = false;
   }
 

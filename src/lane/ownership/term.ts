@@ -20,7 +20,7 @@ import type { Clock } from '../../clock.ts';
 import { sleep } from '../../clock.ts';
 import { LIMITS } from '../../limits.ts';
 import type { Change, LeaseKeeper, ShardStore } from '../../shard/store.ts';
-import { ShardError } from '../../shard/store.ts';
+import { CommitTooLarge, ShardError } from '../../shard/store.ts';
 import { READABLE_FORMATS } from '../../slots/formats.ts';
 import {
   decodeTermRecord,
@@ -183,11 +183,14 @@ export class Term {
       } catch (error) {
         const fault = asShardError(error);
         this.doubt(fault);
-        if (fault.outcome === 'refused') {
+        if (fault instanceof CommitTooLarge) {
+          if (!mayHaveArrived) firstSentAt = sentAt;
+          mayHaveArrived ||= fault.outcome === 'unknown';
+          await this.resign();
+        } else if (fault.outcome === 'refused') {
           await this.pause(attempt);
           continue;
-        }
-        if (!mayHaveArrived) {
+        } else if (!mayHaveArrived) {
           mayHaveArrived = true;
           firstSentAt = sentAt;
           continue;
@@ -220,6 +223,15 @@ export class Term {
         await this.pause(attempt);
       }
     }
+  }
+
+  /**
+   * Deletes the term key, because the next entry can never be written and its effects are in memory
+   * already. If that fails, the commit is sent and rejected once more.
+   */
+  private async resign(): Promise<void> {
+    const compares = [{ key: this.key, modRevision: this.revision }];
+    await this.store.txn({ compares, changes: [{ delete: this.key }] }).catch(() => this.pause(0));
   }
 
   private advance(revision: number, sentAt: number, wasInDoubt: boolean): void {

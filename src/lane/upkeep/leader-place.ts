@@ -12,7 +12,7 @@ export class LeaderPlace {
   private readonly store: Pick<ShardStore, 'leader'>;
   /** Of the shard's place. */
   private readonly regions: readonly string[];
-  private readonly report: Pick<ShardReport, 'log' | 'leaderSeen'>;
+  private readonly report: Pick<ShardReport, 'log' | 'leaderSeen' | 'tasks'>;
   private checkedAt = -Infinity;
   private isBusy = false;
   private hasWarned = false;
@@ -20,7 +20,7 @@ export class LeaderPlace {
   constructor(
     store: Pick<ShardStore, 'leader'>,
     regions: readonly string[],
-    report: Pick<ShardReport, 'log' | 'leaderSeen'>,
+    report: Pick<ShardReport, 'log' | 'leaderSeen' | 'tasks'>,
   ) {
     this.store = store;
     this.regions = regions;
@@ -31,7 +31,10 @@ export class LeaderPlace {
   async check(owners: string | undefined, now: number): Promise<void> {
     const { leader } = this.store;
     if (leader === undefined) return;
-    if (owners === undefined) return this.report.leaderSeen(0, false);
+    if (owners === undefined) {
+      this.report.tasks.clear('leader_check');
+      return this.report.leaderSeen(0, false);
+    }
     if (this.isBusy || now - this.checkedAt < LIMITS.leaderCheckMs) return;
     this.checkedAt = now;
     this.isBusy = true;
@@ -43,9 +46,10 @@ export class LeaderPlace {
       }
       const isThere = regions.includes(owners);
       this.report.leaderSeen(this.regions.indexOf(isThere ? owners : regions[0]) + 1, !isThere);
+      this.report.tasks.succeeded('leader_check');
     } catch (error) {
       this.report.leaderSeen(0, false);
-      this.report.log('debug', 'the leader of etcd was not found', error);
+      this.report.tasks.failed('leader_check', error);
     }
     this.isBusy = false;
   }

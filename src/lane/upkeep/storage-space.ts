@@ -69,10 +69,15 @@ export class StorageSpace {
   }
 
   /** Warns about settings that would cause an outage later. */
-  private adviseOn({ quotaBytes, version }: ShardStatus, lanes: number): void {
+  private adviseOn({ quotaBytes, version, isDenied }: ShardStatus, lanes: number): void {
     if (this.store.engine !== 'etcd') return;
     const least = 2 * lanes * LIMITS.laneRoomBytesMin;
-    if (quotaBytes === 0)
+    if (isDenied)
+      this.warnOnce(
+        'this etcd tells its size only to users with the role root, so it can fill up without a warning: ' +
+          'upgrade to 3.5.32, 3.6.12 or newer (docs/operations.md, "An etcd user of its own")',
+      );
+    else if (quotaBytes === 0)
       this.warnOnce(
         `etcd ${version} does not report its quota, so it can get full without a warning: set quotaBytes ` +
           `for this shard in the shards file to its --quota-backend-bytes (2147483648 where that is not set)`,

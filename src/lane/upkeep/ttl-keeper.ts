@@ -39,7 +39,7 @@ const TERMS_MAX = 4_096;
 export class TtlKeeper {
   private readonly store: ShardStore;
   private readonly host: TtlKeeperHost;
-  private readonly report: Pick<ShardReport, 'log'>;
+  private readonly report: Pick<ShardReport, 'tasks'>;
   private seen: SeenNote | undefined;
   private readAt = 0;
   /** The time from here on is not in `keptMs` yet. undefined: it is not this lane that counts, or notes may be missing. */
@@ -50,7 +50,7 @@ export class TtlKeeper {
   private hasOlder = false;
   private busy = false;
 
-  constructor(store: ShardStore, host: TtlKeeperHost, report: Pick<ShardReport, 'log'>) {
+  constructor(store: ShardStore, host: TtlKeeperHost, report: Pick<ShardReport, 'tasks'>) {
     this.store = store;
     this.host = host;
     this.report = report;
@@ -99,9 +99,10 @@ export class TtlKeeper {
       if (this.host.ttls.foundAt > this.clearedAt) await this.clear();
       await this.share();
       if (counts) await this.count();
+      this.report.tasks.succeeded('ttl_records');
     } catch (error) {
       this.begin();
-      this.report.log('debug', 'the longest TTLs could not be noted', error);
+      this.report.tasks.failed('ttl_records', error);
     }
     this.busy = false;
   }

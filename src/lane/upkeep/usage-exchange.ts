@@ -15,6 +15,7 @@ import { USAGE_PREFIX, usageKey } from '../../slots/records.ts';
 import type { ProcessIdentity } from '../../threads/messages.ts';
 import type { Term } from '../ownership/term.ts';
 import type { Quotas } from '../quotas.ts';
+import type { BackgroundTasks } from './background-tasks.ts';
 
 export interface UsageExchangeHost {
   readonly clock: Clock;
@@ -22,7 +23,13 @@ export interface UsageExchangeHost {
   readonly process: ProcessIdentity;
   readonly quotas: Quotas | undefined;
   /** A shard on which this lane has a term, the same for all lanes. */
-  readonly exchangeShard: { readonly store: ShardStore; readonly currentTerm: Term | undefined } | undefined;
+  readonly exchangeShard:
+    | {
+        readonly store: ShardStore;
+        readonly currentTerm: Term | undefined;
+        readonly report: { readonly tasks: BackgroundTasks };
+      }
+    | undefined;
   /** Called with what others have. */
   exchanged(elsewhere: Usage): void;
 }
@@ -49,11 +56,17 @@ export class UsageExchange {
   }
 
   private async run(): Promise<void> {
+    let tasks: BackgroundTasks | undefined;
     while (this.isRunning) {
+      const current = this.host.exchangeShard?.report.tasks;
+      if (current !== tasks) tasks?.clear('usage_exchange');
+      tasks = current;
       try {
         await this.exchange();
-      } catch {
-        // The shard does not answer, which its lane reports. The last counts of others stay in use.
+        tasks?.succeeded('usage_exchange');
+      } catch (error) {
+        // The last counts of others stay in use.
+        tasks?.failed('usage_exchange', error);
         this.told = '';
       }
       await sleep(this.host.clock, LIMITS.usageEveryMs);

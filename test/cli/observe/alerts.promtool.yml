@@ -166,6 +166,33 @@ tests:
         eval_time: 6m
         exp_samples: [{ labels: '{alertname="HoldfastSlotsWithoutOwner"}', value: 1 }]
 
+  - name: a background task that fails, and a commit that is too large
+    interval: 1m
+    input_series:
+      - series: 'holdfast_background_task_failing{job="holdfast", instance="p0", shard="s0", task="compaction"}'
+        values: '1x12 0x8'
+      - series: 'holdfast_commits_too_large_total{job="holdfast", instance="p0", shard="s0"}'
+        values: '0 0 1x18'
+    alert_rule_test:
+      - { alertname: HoldfastBackgroundTaskFailing, eval_time: 9m, exp_alerts: [] }
+      - alertname: HoldfastBackgroundTaskFailing
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: { job: holdfast, shard: s0, task: compaction, severity: warning }
+            exp_annotations:
+              summary: The task compaction keeps failing on shard s0
+              description: Requests are not affected yet. The log has the cause.
+              runbook: docs/operations.md#holdfastbackgroundtaskfailing
+      - alertname: HoldfastCommitsTooLarge
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: { job: holdfast, shard: s0, severity: warning }
+            exp_annotations:
+              summary: Shard s0 rejects commits for their size
+              description: etcd and every proxy in front of it must accept requests of 1.5 MiB.
+              runbook: docs/operations.md#holdfastcommitstoolarge
+      - { alertname: HoldfastCommitsTooLarge, eval_time: 19m, exp_alerts: [] }
+
   - name: errors, slow operations and contention
     interval: 10s
     input_series:
