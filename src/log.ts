@@ -1,12 +1,13 @@
 /**
  * The log of a process. `pretty` writes readable lines to standard error, in
  * colour on a terminal, and only the line «listening» to standard output. `json`
- * (`--log json`) and `ecs` write everything as JSON lines to standard output. The log
- * never contains lock tokens, keys or passwords.
+ * (`--log json`) and `ecs` write everything as JSON lines to standard output. Every line
+ * is redacted, because errors of libraries and other servers may quote passwords.
  */
 import { Writable } from 'node:stream';
 import { pino, type Logger } from 'pino';
 import { PinoPretty } from 'pino-pretty';
+import { redact, redactingReplacer } from './config/redact.ts';
 import { ecsOptions } from './ecs.ts';
 
 export type Log = Logger;
@@ -19,10 +20,17 @@ const OPTIONS = {
   formatters: { level: (label: string) => ({ level: label }) },
 };
 
+const hideSecrets = redactingReplacer(redact);
+/** Runs on the finished line, where errors and their causes are plain JSON already. */
+const HOOKS = { streamWrite: (line: string) => `${JSON.stringify(JSON.parse(line), hideSecrets)}\n` };
+
 /** Writes synchronously, so that no line is lost when the process exits. No op that goes well writes a line, so this costs little. */
 export function openLog(format: LogFormat): Log {
   if (format !== 'pretty') {
-    return pino(format === 'ecs' ? ecsOptions() : OPTIONS, pino.destination({ fd: 1, sync: true }));
+    return pino(
+      { ...(format === 'ecs' ? ecsOptions() : OPTIONS), hooks: HOOKS },
+      pino.destination({ fd: 1, sync: true }),
+    );
   }
   const lines = PinoPretty({
     destination: lastingStream(pino.destination({ fd: 2, sync: true })),
@@ -31,7 +39,7 @@ export function openLog(format: LogFormat): Log {
     ignore: 'pid,hostname',
     singleLine: true,
   });
-  return pino({ ...OPTIONS, formatters: {} }, lines);
+  return pino({ ...OPTIONS, formatters: {}, hooks: HOOKS }, lines);
 }
 
 /** If nobody reads `out` any more it drops what is written. PinoPretty would fail if it had `out` itself. */

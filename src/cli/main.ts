@@ -6,6 +6,7 @@
  */
 import { Command, CommanderError } from 'commander';
 import { ConfigError, EXIT_CONFIG } from '../config/error.ts';
+import { redact } from '../config/redact.ts';
 import { UnsupportedSystem } from '../errors.ts';
 import { VERSION } from '../version.ts';
 import { addClientCommands, COMPLETION } from './client/program.ts';
@@ -16,6 +17,7 @@ async function build(word: string | undefined): Promise<Command> {
     .description('a lock service: exclusive locks with fencing tokens over HTTP and WebSocket')
     .version(VERSION)
     .showHelpAfterError('(holdfast help shows what is allowed)')
+    .configureOutput({ writeErr: (message) => void process.stderr.write(redact(message)) })
     .exitOverride();
   addClientCommands(program);
   const isClientCommand =
@@ -43,21 +45,23 @@ function isFileError(error: unknown): error is NodeJS.ErrnoException {
 function exitCodeOf(error: unknown): number {
   if (error instanceof CommanderError) return error.exitCode === 0 ? 0 : Exit.usage;
   if (error instanceof ConfigError || error instanceof CommandError) {
-    process.stderr.write(`holdfast: ${error.message}\n`);
+    report(error.message);
     return error instanceof ConfigError ? EXIT_CONFIG : error.exitCode;
   }
   if (isFileError(error)) {
-    process.stderr.write(`holdfast: ${error.path} can't be used: ${error.message}\n`);
+    report(`${error.path} can't be used: ${error.message}`);
     return Exit.unavailable;
   }
   if (error instanceof UnsupportedSystem) {
-    process.stderr.write(`holdfast: ${error.message}\n`);
+    report(error.message);
     return Exit.unavailable;
   }
-  process.stderr.write(
-    `holdfast: ${error instanceof Error ? (error.stack ?? error.message) : String(error)}\n`,
-  );
+  report(error instanceof Error ? (error.stack ?? error.message) : String(error));
   return 1;
+}
+
+function report(message: string): void {
+  process.stderr.write(`holdfast: ${redact(message)}\n`);
 }
 
 // A reader may stop early (`holdfast journal dump | head`); that is not an error.

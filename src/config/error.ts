@@ -3,22 +3,27 @@
  * and its source, its value, and what is allowed. The process prints it and
  * exits with `EXIT_CONFIG`.
  */
+import { isSecretSetting, looksLikePath, redact, redactingReplacer, redactValue } from './redact.ts';
+
+export { withoutPassword } from './redact.ts';
 
 /** sysexits: configuration error. */
 export const EXIT_CONFIG = 78;
 
 export class ConfigError extends Error {
   constructor(message: string) {
-    super(message.replaceAll(/\s*[\r\n]+\s*/g, ' '));
+    super(redact(message).replaceAll(/\s*[\r\n]+\s*/g, ' '));
     this.name = 'ConfigError';
   }
 }
 
 const SHOWN_CHARACTERS_MAX = 80;
+const PORT_MAX = 65_535;
+const hideSecrets = redactingReplacer(redactValue);
 
 /**
  * Formats a value for a one-line message: quoted, shortened, without control
- * characters, and without the passwords of addresses.
+ * characters, and without secrets.
  */
 export function shown(value: unknown): string {
   let text: string;
@@ -26,9 +31,9 @@ export function shown(value: unknown): string {
   if (typeof value === 'number' || typeof value === 'bigint') text = String(value);
   else {
     try {
-      text = JSON.stringify(value, hidePasswords) ?? String(value);
+      text = JSON.stringify(value, hideSecrets) ?? String(value);
     } catch {
-      text = withoutPassword(String(value));
+      text = `a ${typeof value} that cannot be shown`;
     }
   }
   // JSON does not escape U+007F–U+009F and the line separators, but a terminal acts on them.
@@ -36,17 +41,14 @@ export function shown(value: unknown): string {
   return text.length > SHOWN_CHARACTERS_MAX ? `${text.slice(0, SHOWN_CHARACTERS_MAX)}…` : text;
 }
 
-/** A `JSON.stringify` replacer. Names are checked too: in YAML, `http://u:p@host: 2379` is a mapping. */
-function hidePasswords(_name: string, value: unknown): unknown {
-  if (typeof value === 'string') return withoutPassword(value);
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
-  return Object.fromEntries(Object.entries(value).map(([name, item]) => [withoutPassword(name), item]));
+/** The same for the value of a setting. One that names a file with a secret may have got the secret itself. */
+export function shownSetting(setting: string, value: unknown): string {
+  const isSafe = value === undefined || value === '' || !isSecretSetting(setting) || looksLikePath(value);
+  return isSafe ? shown(value) : 'not shown, since it may be a secret';
 }
 
-/** Replaces `user:password@`, wherever the text has it, with or without `http://` in front. */
-export function withoutPassword(text: string): string {
-  const end = text.lastIndexOf('@');
-  if (end < 0 || !text.slice(0, end).includes(':')) return text;
-  const scheme = /^\w+:\/\//.exec(text)?.[0] ?? '';
-  return `${scheme}***${text.slice(end)}`;
+/** The same for the content of a whole file. A single word or long number may be a file with a password. */
+export function shownContent(content: unknown): string {
+  const isScalar = typeof content === 'string' || (typeof content === 'number' && content > PORT_MAX);
+  return isScalar ? `a ${typeof content}` : shown(content);
 }

@@ -47,8 +47,6 @@ const ID_CHARACTERS = 10;
 const SECRET_BYTES = 32;
 const HASH_BYTES = 32;
 const KEY = /^hf_([a-z0-9]{4,32})_[\w-]{43}$/;
-/** Matches text that begins like a key, including keys that were cut off or pasted into the wrong field. */
-const KEY_LIKE = /hf_[a-z0-9]{1,40}_[\w-]{8,}/g;
 
 const ID = 'an id of 4–32 characters a–z and 0–9';
 const HASH = 'sha256: and 64 hex digits, as holdfast keys create writes it';
@@ -105,12 +103,7 @@ export interface Callers {
  * @throws ConfigError with one line: file, place, value, what is allowed
  */
 export function readKeysFile(path: string): Callers {
-  try {
-    return checkKeysFile(readYaml(path, WHAT), path);
-  } catch (error) {
-    if (!(error instanceof ConfigError)) throw error;
-    throw new ConfigError(withoutKeys(error.message));
-  }
+  return checkKeysFile(readYaml(path, WHAT), path);
 }
 
 /**
@@ -120,9 +113,7 @@ export function readKeysFile(path: string): Callers {
  */
 export function checkKeysFile(content: unknown, path: string): Callers {
   const parsed = fileSchema.safeParse(content);
-  if (!parsed.success) {
-    throw new ConfigError(withoutKeys(configErrorOf(parsed.error, path, withoutHashes(content)).message));
-  }
+  if (!parsed.success) throw configErrorOf(parsed.error, path, withoutHashes(content));
   const ids = new Set<string>();
   const keys = parsed.data.keys.map((key, i) => {
     if (ids.has(key.id)) {
@@ -161,11 +152,6 @@ function withoutHashes(content: unknown): unknown {
     return isObject ? { ...key, hash: '***' } : key;
   });
   return { ...(content as object), keys: hidden };
-}
-
-/** Returns `text` with everything that looks like a key replaced by `hf_***`. */
-export function withoutKeys(text: string): string {
-  return text.replaceAll(KEY_LIKE, 'hf_***');
 }
 
 /** Returns the id in a key, or undefined if the text is not a key. */

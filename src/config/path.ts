@@ -5,7 +5,8 @@
  */
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { ConfigError, shown } from './error.ts';
+import { ConfigError, shownSetting } from './error.ts';
+import { isSecretSetting, looksLikePath } from './redact.ts';
 
 /** Finds variables that other programs would replace: `$VAR`, `${VAR}` and `$(VAR)` of Kubernetes. */
 export function hasVariable(text: string): boolean {
@@ -26,7 +27,13 @@ export function absolutePath(path: string, folder: string, setting: string): str
   const isForShell = path.startsWith('~') || hasVariable(path);
   if (isForShell && !existsSync(absolute)) {
     throw new ConfigError(
-      `${setting} is ${shown(path)}; allowed: a path written out, since ~ and variables are not expanded`,
+      `${setting} is ${shownSetting(setting, path)}; allowed: a path written out, since ~ and variables are not expanded`,
+    );
+  }
+  // Later errors quote the path, which may be the secret that the file should hold.
+  if (isSecretSetting(setting) && !looksLikePath(path) && !existsSync(absolute)) {
+    throw new ConfigError(
+      `${setting} is ${shownSetting(setting, path)}; allowed: the path of a file that exists`,
     );
   }
   return absolute;

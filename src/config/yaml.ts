@@ -5,7 +5,7 @@
 import { accessSync, constants, statSync } from 'node:fs';
 import { type Document, parseDocument } from 'yaml';
 import type { ZodError } from 'zod';
-import { ConfigError, shown } from './error.ts';
+import { ConfigError, shown, shownContent, shownSetting } from './error.ts';
 import { readText } from './text-file.ts';
 
 /**
@@ -35,11 +35,14 @@ export function parseYaml(text: string, path: string, what: string): Document.Pa
         `${path}: ${what} has several documents; allowed: one, without a line --- inside`,
       );
     }
-    throw new ConfigError(
-      `${path}: ${what} is not valid YAML: ${line!.replace(/:$/, '')}${copiedSpace(text)}`,
-    );
+    throw new ConfigError(`${path}: ${what} is not valid YAML: ${withoutSource(line!)}${copiedSpace(text)}`);
   }
   return document;
+}
+
+/** The parser quotes the source after a colon or a tag's `!`. An unquoted password that begins with `*` or `|` ends up there. */
+function withoutSource(message: string): string {
+  return message.replace(/:$/, '').replace(/(?:: | !).*?(?= at line \d+, column \d+$|$)/, '');
 }
 
 /**
@@ -56,7 +59,7 @@ export function plainValue(document: Document, path: string, what: string): unkn
   try {
     return document.toJS({ maxAliasCount: 100 }) as unknown;
   } catch (error) {
-    throw new ConfigError(`${path}: ${what} is not valid YAML: ${(error as Error).message}`);
+    throw new ConfigError(`${path}: ${what} is not valid YAML: ${withoutSource((error as Error).message)}`);
   }
 }
 
@@ -91,10 +94,8 @@ export function configErrorOf(error: ZodError, where: string, value: unknown): C
     // Show the whole text if a list was written as one text: a further step would give one character.
     if (typeof wrong !== 'string') wrong = (wrong as Record<PropertyKey, unknown> | undefined)?.[step];
   }
-  const setting = at === '' ? 'the content' : at;
-  return new ConfigError(
-    `${where}: ${setting} is ${shown(wrong)}; allowed: ${issue.message}${quotes(issue, wrong)}`,
-  );
+  const setting = at === '' ? `the content is ${shownContent(wrong)}` : `${at} is ${shownSetting(at, wrong)}`;
+  return new ConfigError(`${where}: ${setting}; allowed: ${issue.message}${quotes(issue, wrong)}`);
 }
 
 /**
@@ -115,7 +116,7 @@ function pointer(path: readonly PropertyKey[]): string {
     if (typeof step === 'number') text += `[${step}]`;
     else {
       const word = String(step);
-      const plain = /^[\w-]{1,40}$/.test(word) ? word : shown(word);
+      const plain = /^[\w-]{1,31}$/.test(word) ? word : shown(word);
       text += text === '' ? plain : `.${plain}`;
     }
   }

@@ -2,17 +2,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createHash } from 'node:crypto';
-import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { ConfigError } from '../../src/config/error.ts';
-import {
-  hashOfKey,
-  idOfKey,
-  type KeyEntry,
-  makeKey,
-  readKeysFile,
-  withoutKeys,
-} from '../../src/config/keys.ts';
+import { hashOfKey, idOfKey, type KeyEntry, makeKey, readKeysFile } from '../../src/config/keys.ts';
 import { LIMITS } from '../../src/limits.ts';
 
 let folder: string;
@@ -73,16 +65,6 @@ describe('a key', () => {
     ` ${SECRET}`,
     `${SECRET}\n`,
   ])('is not %j', (text) => expect(idOfKey(text)).toBe(undefined));
-
-  it('is taken out of texts, whole or cut off', () => {
-    expect(withoutKeys(`a ${SECRET} b ${SECRET.slice(0, 20)}`)).toBe('a hf_*** b hf_***');
-    fc.assert(
-      fc.property(fc.string(), fc.string(), (before, after) => {
-        const { key } = makeKey();
-        expect(withoutKeys(`${before}${key}${after}`)).not.toContain(key.slice(-43));
-      }),
-    );
-  });
 });
 
 describe('readKeysFile', () => {
