@@ -5,6 +5,8 @@ import type { Grants } from '../identity.ts';
 
 export type Claims = Readonly<Record<string, unknown>>;
 
+const SCOPES = /(?:^|\.)(?:scope|scopes|scp)$/;
+
 /** A text with a claim that it can't be made with. */
 class UnusableClaim extends Error {}
 
@@ -27,22 +29,34 @@ export function grantsOf(issuer: Issuer, claims: Claims): Grants | string {
 
 function fits({ claims: wanted }: TokenRule, claims: Claims): boolean {
   return Object.entries(wanted).every(([name, value]) => {
+    if (SCOPES.test(name) && typeof value === 'string') return hasScopes(claims, name, value);
     const found = claimOf(claims, name);
-    // OAuth writes several scopes as one text.
-    const values = name === 'scope' && typeof found === 'string' ? found.split(' ') : found;
-    return Array.isArray(values) ? values.includes(value) : values === value;
+    return Array.isArray(found) ? found.includes(value) : found === value;
   });
 }
 
-/** The claim of this name; else `a.b` is the member `b` of the claim `a`. */
-function claimOf(claims: Claims, name: string): unknown {
-  if (Object.hasOwn(claims, name)) return claims[name];
-  let value: unknown = claims;
-  for (const step of name.split('.')) {
-    if (typeof value !== 'object' || value === null || !Object.hasOwn(value, step)) return undefined;
-    value = (value as Claims)[step];
+/** Providers write scopes as a list or as one string with spaces, and call the claim `scope` or `scp`. */
+function hasScopes(claims: Claims, name: string, wanted: string): boolean {
+  const found = claimOf(claims, name) ?? (name === 'scope' ? claimOf(claims, 'scp') : undefined);
+  const granted = typeof found === 'string' ? found.split(' ').filter((scope) => scope !== '') : found;
+  if (!Array.isArray(granted)) return false;
+  return granted.includes(wanted) || wanted.split(' ').every((scope) => granted.includes(scope));
+}
+
+/**
+ * Follows a path such as `kubernetes.io.serviceaccount.name`. A dot may separate two steps or belong
+ * to a name, so each reading is tried, the longest name first.
+ */
+function claimOf(value: unknown, path: string): unknown {
+  if (typeof value !== 'object' || value === null) return undefined;
+  const members = value as Claims;
+  if (Object.hasOwn(members, path)) return members[path];
+  for (let dot = path.lastIndexOf('.'); dot > 0; dot = path.lastIndexOf('.', dot - 1)) {
+    const name = path.slice(0, dot);
+    const found = Object.hasOwn(members, name) ? claimOf(members[name], path.slice(dot + 1)) : undefined;
+    if (found !== undefined) return found;
   }
-  return value;
+  return undefined;
 }
 
 /** Replaces each `${claim}`. A claim must be a text or a number, and not empty: `${team}/` would allow all names. */

@@ -50,6 +50,40 @@ describe('grantsOf', () => {
     expect(grants([{ claims: { constructor: 'x' }, rights: ['lock'] }], { sub: 's' })).toMatch(/no rule/);
   });
 
+  test('finds claims whose names have dots, at any depth', () => {
+    const rule: Rule = {
+      claims: { 'kubernetes.io.namespace': 'shop', 'https://example.com/app.roles.eu.west': 'locker' },
+      prefixes: ['${kubernetes.io.serviceaccount.name}/'],
+      rights: ['lock'],
+    };
+    const claims = {
+      sub: 's',
+      kubernetes: { io: {} },
+      'kubernetes.io': { namespace: 'shop', serviceaccount: { name: 'worker' } },
+      'https://example.com/app': { roles: { 'eu.west': ['locker'] } },
+    };
+    expect(grants([rule], claims)).toMatchObject({ prefixes: ['worker/'] });
+    expect(grants([rule], { ...claims, 'kubernetes.io': { namespace: 'other' } })).toMatch(/no rule/);
+  });
+
+  test.each([
+    [{ scope: 'locks' }, { scope: ['openid', 'locks'] }, true],
+    [{ scp: 'locks' }, { scp: 'User.Read locks' }, true],
+    [{ scp: 'locks' }, { scp: ['openid', 'locks'] }, true],
+    [{ scope: 'locks' }, { scp: 'User.Read locks' }, true],
+    [{ 'ext.scopes': 'locks' }, { ext: { scopes: 'a locks' } }, true],
+    [{ scope: 'locks admin' }, { scope: 'admin openid locks' }, true],
+    [{ scope: 'locks admin' }, { scope: 'locks' }, false],
+    [{ scope: 'locks' }, { scope: 'openid', scp: 'locks' }, false],
+    [{ scp: 'locks' }, { scp: 'locks.read' }, false],
+    [{ scope: ' ' }, { scope: 'a  b' }, false],
+    [{ telescope: 'locks' }, { telescope: 'a locks' }, false],
+  ])('scopes: the rule %j and the token %j fit: %s', (wanted, claims, fits) => {
+    expect(typeof grants([{ claims: wanted, rights: ['lock'] }], { sub: 's', ...claims }) !== 'string').toBe(
+      fits,
+    );
+  });
+
   test('puts claims into principal, namespace and prefixes', () => {
     const rule: Rule = { namespace: 't-${tenant}', prefixes: ['${team.name}/', '{${n}}'], rights: ['lock'] };
     expect(grants([rule], { sub: 'a|b', tenant: 'x', team: { name: '${sub}' }, n: 7 }, 'sso:${sub}')).toEqual(
