@@ -44,8 +44,6 @@ export interface JsonRequest {
   readonly sessionId: string;
 }
 
-const PROBLEMS_MAX = 32;
-
 /**
  * Fills one Op, which is reused for each request; `problems` is empty if the request is
  * valid.
@@ -218,7 +216,8 @@ export class OpBuilder {
         this.problem(this.at('fencingToken'), 'give either fencingToken or lockToken, not both');
       }
     } else if (op.isCachedRead && (op.flags & OpFlag.waiters) !== 0) {
-      this.problem(this.at('waiters'), 'a cached read does not know who waits');
+      // A cache does not know who waits, and a strong read is a valid response to a cached one.
+      op.flags &= ~OpFlag.cached;
     } else if ((op.kind === Kind.renew || op.kind === Kind.release) && op.tokenLength === 0) {
       this.problem(this.at('lockToken'), 'missing: the lock token of the claim');
     }
@@ -231,7 +230,7 @@ export class OpBuilder {
   }
 
   problem(pointer: string, detail: string): void {
-    if (this.problems.length < PROBLEMS_MAX) this.problems.push({ pointer, detail });
+    if (this.problems.length < LIMITS.problemsMax) this.problems.push({ pointer, detail });
   }
 
   private scannedFields(scan: JsonScan, i: number): void {

@@ -27,7 +27,10 @@ const PUBLIC_LIMITS = {
   bodyBytesMax: LIMITS.bodyBytesMax,
   batchBytesMax: LIMITS.batchBytesMax,
   batchOpsMax: LIMITS.batchOpsMax,
+  bodyDepthMax: LIMITS.bodyDepthMax,
+  requestLargeStatesBytesMax: LIMITS.requestLargeStatesBytesMax,
   frameBytesMax: LIMITS.frameBytesMax,
+  frameRequestsMax: LIMITS.frameRequestsMax,
   listLimitMax: LIMITS.listLimitMax,
   socketsMax: LIMITS.socketsMax,
   socketRequestsMax: LIMITS.socketRequestsMax,
@@ -61,10 +64,16 @@ const COMPONENTS = {
   LostBody: schemas.lostBody,
   ShardRestored: schemas.shardRestored,
   ShardsStatus: schemas.shardsStatus,
+  Events: schemas.events,
+  Caller: schemas.caller,
+  Report: schemas.report,
   Problem: schemas.problem,
 } as const;
 
 type Component = keyof typeof COMPONENTS;
+
+/** Bodies that may be left out, because `{}` is valid. */
+const OPTIONAL_BODIES: readonly Component[] = ['AcquireBody', 'RenewBody', 'SessionBody', 'ResumeBody'];
 
 /** Errors of calls that need no key. */
 const OPEN_PATH_ERRORS: readonly ErrorCode[] = ['bad_request', 'forbidden', 'internal'];
@@ -74,13 +83,13 @@ const COMMON_ERRORS: readonly ErrorCode[] = [
   'forbidden',
   'rate_limited',
   'internal',
+  'shard_unavailable',
+  'overloaded',
 ];
 const OP_ERRORS: readonly ErrorCode[] = [
   ...COMMON_ERRORS,
   'too_large',
   'unsupported_media_type',
-  'shard_unavailable',
-  'overloaded',
   'moving',
   'draining',
   'outcome_unknown',
@@ -97,7 +106,7 @@ const ACQUIRE_ERRORS: readonly ErrorCode[] = [
   'quota_exceeded',
   'queue_full',
 ];
-const TOP_ERRORS: readonly ErrorCode[] = [...COMMON_ERRORS, 'overloaded', 'draining'];
+const TOP_ERRORS: readonly ErrorCode[] = [...COMMON_ERRORS, 'draining'];
 const HISTORY_ERRORS: readonly ErrorCode[] = [...COMMON_ERRORS, 'not_found'];
 
 let cached: { version: string; text: string } | undefined;
@@ -108,11 +117,9 @@ export function openApiText(version: string): string {
 }
 
 function openApi(version: string): object {
-  const components: Record<string, unknown> = {};
-  for (const [name, schema] of Object.entries(COMPONENTS)) {
-    const { $schema: _, ...rest } = z.toJSONSchema(schema, { io: 'input' });
-    components[name] = rest;
-  }
+  const components = Object.fromEntries(
+    Object.entries(COMPONENTS).map(([name, schema]) => [name, jsonSchema(schema)]),
+  );
   return {
     openapi: OPENAPI_VERSION,
     info: {
@@ -120,7 +127,7 @@ function openApi(version: string): object {
       version,
       description: 'A distributed lock service. Every path with GET also supports HEAD.',
     },
-    paths: { ...lockPaths(), ...sessionPaths(), ...shardPaths(), ...otherPaths() },
+    paths: { ...lockPaths(), ...manyLocksPaths(), ...sessionPaths(), ...shardPaths(), ...otherPaths() },
     components: {
       schemas: components,
       securitySchemes: {
@@ -133,63 +140,95 @@ function openApi(version: string): object {
   };
 }
 
+function jsonSchema(schema: z.ZodType): object {
+  const { $schema: _, ...rest } = z.toJSONSchema(schema, { io: 'input' });
+  return rest;
+}
+
 function lockPaths(): object {
   return {
     '/v1/locks/{name}': {
       parameters: [NAME],
-      post: call('Acquire', { 201: 'Claim', 200: 'Claim' }, ACQUIRE_ERRORS, 'AcquireBody', [IDEMPOTENCY_KEY]),
-      put: call('Renew', { 200: 'Claim' }, [...OP_ERRORS, 'not_held', 'session_bound'], 'RenewBody', [
-        { ...TOKEN, required: true },
+      post: call('acquireLock', 'Acquire', { 201: 'Claim', 200: 'Claim' }, ACQUIRE_ERRORS, 'AcquireBody', [
+        IDEMPOTENCY_KEY,
       ]),
+      put: call(
+        'renewLock',
+        'Renew',
+        { 200: 'Claim' },
+        [...OP_ERRORS, 'not_held', 'session_bound'],
+        'RenewBody',
+        [{ ...TOKEN, required: true }],
+      ),
       delete: call(
+        'releaseLock',
         'Release, or release by force (200)',
         { 204: undefined, 200: 'Released' },
         [...OP_ERRORS, 'not_held'],
         undefined,
-        [TOKEN, ...FORCE],
+        [{ ...TOKEN, description: 'Required without force' }, ...FORCE],
       ),
-      get: call('Look at one lock', { 200: 'LockState' }, OP_ERRORS, undefined, [
+      get: call('getLock', 'Look at one lock', { 200: 'LockState' }, OP_ERRORS, undefined, [
         query('consistency', { type: 'string', enum: ['strong', 'cached'], default: 'strong' }),
         query('waiters', { type: 'string', enum: ['true', 'false'], default: 'false' }),
       ]),
     },
     '/v1/locks/{name}/verify': {
       parameters: [NAME],
-      post: call('Is this token current?', { 200: 'Verdict' }, OP_ERRORS, 'VerifyBody'),
+      post: call('verifyLock', 'Is this token current?', { 200: 'Verdict' }, OP_ERRORS, 'VerifyBody'),
     },
     '/v1/locks/{name}/history': {
       parameters: [NAME],
-      get: call('What happened to one lock', { 200: undefined }, HISTORY_ERRORS, undefined, HISTORY),
+      get: call(
+        'getLockHistory',
+        'What happened to one lock',
+        { 200: 'Events' },
+        HISTORY_ERRORS,
+        undefined,
+        HISTORY,
+      ),
     },
+  };
+}
+
+function manyLocksPaths(): object {
+  return {
     '/v1/locks': {
-      get: call('List locks', { 200: 'LockList' }, [...COMMON_ERRORS, 'shard_unavailable'], undefined, [
-        query('prefix', { type: 'string' }),
-        query('owner', { type: 'string' }),
+      get: call('listLocks', 'List locks', { 200: 'LockList' }, [...TOP_ERRORS, 'moving'], undefined, [
+        PREFIX,
+        query('owner', jsonSchema(schemas.owner)),
         query('limit', {
           type: 'integer',
           minimum: 1,
           maximum: LIMITS.listLimitMax,
           default: LIMITS.listLimitDefault,
         }),
-        query('cursor', { type: 'string' }),
+        query('cursor', { type: 'string', pattern: '^[A-Za-z0-9_-]{3,800}$' }, CURSOR),
       ]),
     },
     '/v1/top': {
-      get: call('The busiest locks', { 200: 'TopLocks' }, TOP_ERRORS, undefined, [
+      get: call('getTopLocks', 'The busiest locks', { 200: 'TopLocks' }, TOP_ERRORS, undefined, [
         query('by', { type: 'string', enum: TOP_ORDERS, default: 'contention' }),
         query('limit', topLimit(LIMITS.topLimitDefault)),
-        query('prefix', { type: 'string' }),
+        PREFIX,
       ]),
     },
     '/v1/top/history': {
-      get: call('The busiest locks by minute', { 200: 'TopHistory' }, TOP_ERRORS, undefined, [
-        query('by', { type: 'string', enum: ['contention', 'rate'], default: 'contention' }),
-        query('limit', topLimit(LIMITS.topHistoryLimitDefault)),
-        query('prefix', { type: 'string' }),
-      ]),
+      get: call(
+        'getTopLocksHistory',
+        'The busiest locks by minute',
+        { 200: 'TopHistory' },
+        TOP_ERRORS,
+        undefined,
+        [
+          query('by', { type: 'string', enum: ['contention', 'rate'], default: 'contention' }),
+          query('limit', topLimit(LIMITS.topHistoryLimitDefault)),
+          PREFIX,
+        ],
+      ),
     },
     '/v1/batch': {
-      post: call('Many ops at once', { 200: 'BatchResults' }, [...OP_ERRORS, 'lock_held'], 'BatchBody'),
+      post: call('runBatch', 'Many ops at once', { 200: 'BatchResults' }, ACQUIRE_ERRORS, 'BatchBody'),
     },
   };
 }
@@ -199,6 +238,7 @@ function sessionPaths(): object {
   return {
     '/v1/sessions': {
       post: call(
+        'openSession',
         'Open a session',
         { 201: 'Session', 200: 'Session' },
         [...errors, 'idempotency_mismatch', 'quota_exceeded'],
@@ -206,70 +246,104 @@ function sessionPaths(): object {
       ),
     },
     '/v1/sessions/{id}': {
-      parameters: [
-        { name: 'id', in: 'path', required: true, schema: { type: 'string' }, description: 'A sessionId' },
-      ],
-      put: call('Keep a session and all its locks alive', { 200: 'Session' }, errors),
-      delete: call('End a session and release all its locks', { 204: undefined }, errors),
-      get: call('Look at a session', { 200: 'Session' }, errors),
+      parameters: [{ name: 'id', in: 'path', required: true, schema: jsonSchema(schemas.sessionId) }],
+      put: call('keepSessionAlive', 'Keep a session and all its locks alive', { 200: 'Session' }, errors),
+      delete: call('endSession', 'End a session and release all its locks', { 204: undefined }, errors),
+      get: call('getSession', 'Look at a session', { 200: 'Session' }, errors),
     },
   };
 }
 
 function shardPaths(): object {
-  const errors: readonly ErrorCode[] = [
-    ...COMMON_ERRORS,
-    'too_large',
-    'unsupported_media_type',
-    'shard_unavailable',
-  ];
+  const errors: readonly ErrorCode[] = [...COMMON_ERRORS, 'too_large', 'unsupported_media_type'];
   const changing: readonly ErrorCode[] = [...errors, 'shards_refused', 'shards_changed'];
   const status = { 200: 'ShardsStatus' } as const;
   return {
     '/v1/shards': {
-      get: call('Where slots are', status, COMMON_ERRORS, undefined, [
+      get: call('getShards', 'Where slots are', status, COMMON_ERRORS, undefined, [
         query('brief', { type: 'string', enum: ['true', 'false'], default: 'false' }),
       ]),
     },
     '/v1/shards/plan': {
-      post: call('What would move', { 200: 'ShardsPlanned' }, [...errors, 'shards_refused'], 'PlanBody'),
+      post: call(
+        'planShards',
+        'What would move',
+        { 200: 'ShardsPlanned' },
+        [...errors, 'shards_refused'],
+        'PlanBody',
+      ),
     },
-    '/v1/shards/apply': { post: call('Change the shards', status, changing, 'ShardsBody') },
-    '/v1/shards/pause': { post: call('Leave slots where they are', status, changing) },
-    '/v1/shards/resume': { post: call('Let slots move on', status, changing, 'ResumeBody') },
-    '/v1/shards/undo': { post: call('Go back to the weights before', status, changing, 'ResumeBody') },
+    '/v1/shards/apply': { post: call('applyShards', 'Change the shards', status, changing, 'ShardsBody') },
+    '/v1/shards/pause': { post: call('pauseShardMoves', 'Leave slots where they are', status, changing) },
+    '/v1/shards/resume': {
+      post: call('resumeShardMoves', 'Let slots move on', status, changing, 'ResumeBody'),
+    },
+    '/v1/shards/undo': {
+      post: call('undoShards', 'Go back to the weights before', status, changing, 'ResumeBody'),
+    },
     '/v1/shards/restored': {
-      post: call('Serve a shard that went back in time', { 200: 'ShardRestored' }, changing, 'RestoredBody'),
+      post: call(
+        'acceptRestoredShard',
+        'Serve a shard that went back in time',
+        { 200: 'ShardRestored' },
+        changing,
+        'RestoredBody',
+      ),
     },
     '/v1/shards/lost': {
-      post: call('Replace a shard that lost everything', { 200: 'ShardRestored' }, changing, 'LostBody'),
+      post: call(
+        'replaceLostShard',
+        'Replace a shard that lost everything',
+        { 200: 'ShardRestored' },
+        changing,
+        'LostBody',
+      ),
     },
   };
 }
 
 function otherPaths(): object {
-  const plain = (summary: string) => ({ get: call(summary, { 200: undefined }, COMMON_ERRORS) });
+  const plain = (id: string, summary: string, body: Component | 'text') => ({
+    get: call(id, summary, { 200: body }, COMMON_ERRORS),
+  });
   return {
     '/v1/audit': {
-      get: call('What a principal did', { 200: undefined }, HISTORY_ERRORS, undefined, [
-        query('principal', { type: 'string' }),
+      get: call('getAuditEvents', 'What a principal did', { 200: 'Events' }, HISTORY_ERRORS, undefined, [
+        { ...query('principal', { type: 'string', minLength: 1 }), required: true },
         ...HISTORY,
       ]),
     },
     '/v1/activity': {
-      get: call('What this process, or each one, has done', { 200: undefined }, COMMON_ERRORS, undefined, [
-        query('scope', { type: 'string', enum: ['process', 'cluster'], default: 'process' }),
-      ]),
+      get: call(
+        'getActivity',
+        'What this process, or each one, has done',
+        { 200: 'Report' },
+        TOP_ERRORS,
+        undefined,
+        [query('scope', { type: 'string', enum: ['process', 'cluster'], default: 'process' })],
+      ),
     },
-    '/v1/caller': plain('Who calls, and what they may do'),
-    '/v1/cluster': plain('Shards, slots and owners'),
+    '/v1/caller': plain('getCaller', 'Who calls, and what they may do', 'Caller'),
+    '/v1/cluster': plain('getCluster', 'Shards, slots and owners', 'Report'),
     '/v1/ws': {
-      get: { ...call('WebSocket', {}, COMMON_ERRORS), description: 'holdfast.v1.json, holdfast.v1.bin' },
+      get: {
+        ...call('openWebSocket', 'WebSocket', { 101: undefined }, [...TOP_ERRORS, 'quota_exceeded']),
+        description:
+          'Only as a WebSocket handshake, with the subprotocol holdfast.v1.json or holdfast.v1.bin',
+      },
     },
-    '/healthz': { get: { ...call('Alive', { 200: undefined }, OPEN_PATH_ERRORS), security: [] } },
-    '/readyz': { get: { ...call('Ready to serve', { 200: undefined, 503: undefined }, []), security: [] } },
-    '/metrics': plain('Prometheus metrics'),
-    '/openapi.json': plain('This document'),
+    '/healthz': { get: { ...call('getHealth', 'Alive', { 200: 'Report' }, OPEN_PATH_ERRORS), security: [] } },
+    '/readyz': {
+      get: {
+        ...call('getReadiness', 'Ready to serve', { 200: 'Report', 503: 'Report' }, [
+          ...OPEN_PATH_ERRORS,
+          'draining',
+        ]),
+        security: [],
+      },
+    },
+    '/metrics': plain('getMetrics', 'Prometheus metrics', 'text'),
+    '/openapi.json': plain('getOpenApi', 'This document', 'Report'),
   };
 }
 
@@ -277,20 +351,33 @@ const NAME = {
   name: 'name',
   in: 'path',
   required: true,
-  schema: { type: 'string' },
+  schema: jsonSchema(schemas.lockName),
   description: 'Percent-encoded',
 };
-const TOKEN = { name: 'Holdfast-Lock-Token', in: 'header', schema: { type: 'string' } };
+const TOKEN = { name: 'Holdfast-Lock-Token', in: 'header', schema: jsonSchema(schemas.lockToken) };
+const PREFIX = query('prefix', jsonSchema(schemas.text(0, LIMITS.nameBytesMax)));
+const CURSOR = 'The nextCursor of the previous page';
 const IDEMPOTENCY_KEY = {
   name: 'Idempotency-Key',
   in: 'header',
-  schema: { type: 'string', pattern: '^".+"$' },
+  schema: {
+    type: 'string',
+    pattern: String.raw`^"(?:[ !#-\[\]-~]|\\["\\]){1,${LIMITS.idempotencyKeyBytesMax}}"$`,
+  },
   description: `A quoted string of at most ${LIMITS.idempotencyKeyBytesMax} characters; instead of lockToken`,
 };
 const FORCE = [
   query('force', { type: 'string', enum: ['true'] }, 'Release whoever holds it: for admins, without a token'),
-  query('reason', { type: 'string' }, `With force: 1–${LIMITS.reasonBytesMax} bytes, kept in the journal`),
-  query('fencingToken', { type: 'integer', minimum: 1 }, 'With force: only this claim'),
+  query(
+    'reason',
+    jsonSchema(schemas.text(1, LIMITS.reasonBytesMax)),
+    'Required with force, and only then. Kept in the journal',
+  ),
+  query(
+    'fencingToken',
+    { type: 'integer', minimum: 1, maximum: Number.MAX_SAFE_INTEGER },
+    'With force: only this claim',
+  ),
 ];
 
 const TIME = { type: 'string', format: 'date-time' };
@@ -303,7 +390,7 @@ const HISTORY = [
     maximum: LIMITS.listLimitMax,
     default: LIMITS.listLimitDefault,
   }),
-  query('cursor', { type: 'string' }),
+  query('cursor', { type: 'string', pattern: '^[0-9]{1,14}-[0-9]{1,9}$' }, CURSOR),
 ];
 
 function topLimit(limit: number): object {
@@ -314,31 +401,40 @@ function query(name: string, schema: object, description?: string): object {
   return { name, in: 'query', schema, ...(description !== undefined && { description }) };
 }
 
+interface Response {
+  readonly description: string;
+  readonly content?: object;
+}
+
+/** @param bodies by status: its body; undefined: it has none */
 function call(
+  operationId: string,
   summary: string,
-  answers: Readonly<Record<number, Component | undefined>>,
+  bodies: Readonly<Record<number, Component | 'text' | undefined>>,
   errors: readonly ErrorCode[],
   body?: Component,
   parameters: readonly object[] = [],
 ): object {
-  const responses: Record<string, object> = {};
-  for (const [status, component] of Object.entries(answers)) {
-    responses[status] =
-      component === undefined ? { description: summary } : { description: component, ...json(component) };
+  const responses: Record<string, Response> = {};
+  for (const [status, component] of Object.entries(bodies)) {
+    responses[status] = { description: summary, ...(component && { content: contentOf(component) }) };
   }
-  for (const code of errors) {
-    const { status } = CODES[code];
-    const codes = errors.filter((other) => CODES[other].status === status);
-    responses[status] = { description: codes.join(', '), ...json('Problem', 'application/problem+json') };
+  for (const status of new Set(errors.map((code) => CODES[code].status))) {
+    const codes = errors.filter((code) => CODES[code].status === status);
+    const content = { ...responses[status]?.content, ...contentOf('Problem') };
+    responses[status] = { description: codes.join(', '), content };
   }
   return {
+    operationId,
     summary,
     ...(parameters.length > 0 && { parameters }),
-    ...(body !== undefined && { requestBody: json(body) }),
+    ...(body && { requestBody: { required: !OPTIONAL_BODIES.includes(body), content: contentOf(body) } }),
     responses,
   };
 }
 
-function json(component: Component, type = 'application/json'): { content: object } {
-  return { content: { [type]: { schema: { $ref: `#/components/schemas/${component}` } } } };
+function contentOf(component: Component | 'text'): object {
+  if (component === 'text') return { 'text/plain': { schema: { type: 'string' } } };
+  const type = component === 'Problem' ? 'application/problem+json' : 'application/json';
+  return { [type]: { schema: { $ref: `#/components/schemas/${component}` } } };
 }

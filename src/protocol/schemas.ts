@@ -2,7 +2,8 @@
  * The schemas of JSON requests and answers, for the OpenAPI document. Requests are
  * checked by hand-written code (json-request.ts); a test compares the two.
  *
- * JSON Schema cannot express lengths in bytes, so the descriptions have them.
+ * The server accepts what the request schemas allow. Rules between fields use `if`, `not` and
+ * `dependentSchemas`, which code generators skip; `oneOf` would split a body into several types.
  */
 import * as z from 'zod';
 import { CODES, type ErrorCode } from '../errors.ts';
@@ -11,30 +12,40 @@ import { MODE_NAMES } from '../op.ts';
 import { TOP_ORDERS } from './top.ts';
 
 const ttlMs = z.int().min(LIMITS.ttlMsMin).max(LIMITS.ttlMsMax);
-const name = z
-  .string()
-  .min(1)
-  .max(LIMITS.nameBytesMax)
-  .describe(`1–${LIMITS.nameBytesMax} bytes of UTF-8 without control characters, not "." or ".."`);
+
+/**
+ * A string without control characters. JSON Schema counts characters, not bytes, so the pattern allows
+ * only as many characters outside ASCII as always fit.
+ */
+export function text(bytesMin: number, bytesMax: number): z.ZodString {
+  const pattern = `^(?:[ -~]*|[^\\x00-\\x1f\\x7f-\\x9f]{1,${Math.floor(bytesMax / 4)}})$`;
+  const description = `${bytesMin}–${bytesMax} bytes of UTF-8 without control characters`;
+  return z.string().min(bytesMin).max(bytesMax).meta({ pattern, description });
+}
+
+/** The name of a lock in a request, and in a response. */
+export const lockName = text(1, LIMITS.nameBytesMax).meta({ not: { enum: ['.', '..'] } });
+const name = z.string().min(1).max(LIMITS.nameBytesMax);
 const TOKEN_TEXT = /^[A-Za-z0-9._~-]{22,64}$/;
-const lockToken = z
+export const lockToken = z
   .string()
   .regex(TOKEN_TEXT)
   .describe('A UUID, or 22–64 characters. Fresh for each claim, with at least 122 random bits');
-const owner = z.string().max(LIMITS.ownerBytesMax).describe(`At most ${LIMITS.ownerBytesMax} bytes of UTF-8`);
+export const owner = text(0, LIMITS.ownerBytesMax);
 const metadata = z
   .record(z.string(), z.unknown())
   .describe(`At most ${LIMITS.metadataBytesMax} bytes of JSON text`);
 const fencingToken = z.int().min(1);
 const durationMs = z.int().min(0);
 
-const sessionId = z
+export const sessionId = z
   .string()
   .regex(TOKEN_TEXT)
   .describe('A UUID, or 22–64 characters; as secret as a lock token');
 
 const acquireFields = {
-  ttlMs: ttlMs.optional().meta({ default: LIMITS.ttlMsDefault }),
+  // No `default`: generated clients would send it with a sessionId, too.
+  ttlMs: ttlMs.optional().describe(`${LIMITS.ttlMsDefault} if left out. Not together with sessionId`),
   mode: z.enum(MODE_NAMES).optional().meta({ default: 'exclusive' }),
   limit: z
     .int()
@@ -57,13 +68,7 @@ const acquireFields = {
   owner: owner.optional(),
   metadata: metadata.optional(),
 };
-const idempotencyKey = z
-  .string()
-  .min(1)
-  .max(LIMITS.idempotencyKeyBytesMax)
-  .describe(
-    `1–${LIMITS.idempotencyKeyBytesMax} bytes of UTF-8 without control characters; instead of lockToken`,
-  );
+const idempotencyKey = text(1, LIMITS.idempotencyKeyBytesMax);
 const renewFields = { ttlMs: ttlMs.optional(), metadata: metadata.optional() };
 const verifyFields = { fencingToken: fencingToken.optional(), lockToken: lockToken.optional() };
 
@@ -76,7 +81,7 @@ interface Acquire {
   readonly idempotencyKey?: string | undefined;
 }
 
-/** Checks which fields can be used together, which JSON Schema cannot express. */
+/** Checks which fields can be used together. `ACQUIRE_RULES` says the same in JSON Schema. */
 function fieldsFitTogether(acquire: Acquire): boolean {
   return (
     (acquire.mode === 'semaphore') === (acquire.limit !== undefined) &&
@@ -85,9 +90,28 @@ function fieldsFitTogether(acquire: Acquire): boolean {
   );
 }
 
-export const acquireBody = z.strictObject(acquireFields).refine(fieldsFitTogether);
+const has = (field: string, value: unknown): object => ({
+  required: [field],
+  properties: { [field]: { const: value } },
+});
+const without = (field: string): object => ({ not: { required: [field] } });
+
+function conditional(condition: object, then: object, otherwise?: object): Record<string, object> {
+  // oxlint-disable-next-line unicorn/no-thenable -- a keyword of JSON Schema
+  return { if: condition, then, ...(otherwise && { else: otherwise }) };
+}
+
+const ACQUIRE_RULES = {
+  ...conditional(has('mode', 'semaphore'), { required: ['limit'] }, without('limit')),
+  dependentSchemas: { sessionId: without('ttlMs'), idempotencyKey: without('lockToken') },
+};
+const VERIFY_RULES = conditional(without('fencingToken'), { required: ['lockToken'] }, without('lockToken'));
+
+export const acquireBody = z.strictObject(acquireFields).refine(fieldsFitTogether).meta(ACQUIRE_RULES);
 export const renewBody = z.strictObject(renewFields);
-export const verifyBody = z.strictObject(verifyFields).describe('Either fencingToken or lockToken');
+export const verifyBody = z
+  .strictObject(verifyFields)
+  .meta({ description: 'Either fencingToken or lockToken', ...VERIFY_RULES });
 export const sessionBody = z.strictObject({
   ttlMs: ttlMs.optional().meta({ default: LIMITS.ttlMsDefault }),
   owner: owner.optional(),
@@ -96,23 +120,27 @@ export const sessionBody = z.strictObject({
 
 const { waitMs: _, ...acquireInBatch } = acquireFields;
 const item = <T extends z.ZodRawShape>(op: string, fields: T) =>
-  z.strictObject({ op: z.literal(op), name, ...fields });
+  z.strictObject({ op: z.literal(op), name: lockName, ...fields }).meta({ title: `${op} op` });
 
 export const batchItem = z.discriminatedUnion('op', [
-  item('acquire', { ...acquireInBatch, idempotencyKey: idempotencyKey.optional() }).refine(fieldsFitTogether),
+  item('acquire', { ...acquireInBatch, idempotencyKey: idempotencyKey.optional() })
+    .refine(fieldsFitTogether)
+    .meta(ACQUIRE_RULES),
   item('renew', { ...renewFields, lockToken }),
   item('release', { lockToken }),
   item('get', { consistency: z.enum(['strong', 'cached']).optional(), waiters: z.boolean().optional() }),
-  item('verify', verifyFields),
+  item('verify', verifyFields).meta(VERIFY_RULES),
 ]);
 
-export const batchBody = z.strictObject({
-  atomic: z
-    .boolean()
-    .optional()
-    .meta({ default: false, description: 'All or none. Only acquires; 409 when one of them was refused' }),
-  ops: z.array(batchItem).max(LIMITS.batchOpsMax),
-});
+export const batchBody = z
+  .strictObject({
+    atomic: z.boolean().optional().meta({
+      default: false,
+      description: 'All or none. Only acquires, each of another lock; 409 when one of them was refused',
+    }),
+    ops: z.array(batchItem).max(LIMITS.batchOpsMax),
+  })
+  .meta(conditional(has('atomic', true), { properties: { ops: { items: has('op', 'acquire') } } }));
 
 const mode = z.enum(MODE_NAMES);
 const holder = z.object({ owner: z.string(), fencingToken, mode, expiresInMs: durationMs });
@@ -201,40 +229,71 @@ export const batchResults = z.object({
 });
 
 const count = z.int().min(0);
-const shardSettings = z.looseObject({
-  name: z.string(),
-  engine: z.enum(['etcd', 'embedded']),
-  endpoints: z
-    .union([z.array(z.string()), z.record(z.string(), z.array(z.string()))])
-    .optional()
-    .describe('With places: by region'),
-  weight: count.optional(),
-  place: z.string().optional(),
-});
+const shortName = z.string().regex(/^[a-z0-9-]{1,32}$/);
+const endpoints = z
+  .array(z.string().regex(/^https?:\/\/[^\s/?#@$]+\/?$/))
+  .min(1)
+  .max(16);
+const path = z.string().min(1).describe('A file on the machines of the service');
+const shardSettings = z
+  .strictObject({
+    name: shortName,
+    engine: z.enum(['etcd', 'embedded']),
+    endpoints: z
+      .union([endpoints, z.record(z.string(), endpoints)])
+      .optional()
+      .describe('With places: by region'),
+    weight: count.max(1_000).optional(),
+    place: shortName.optional(),
+    tls: z.strictObject({ ca: path.optional(), cert: path.optional(), key: path.optional() }).optional(),
+    auth: z.strictObject({ username: z.string().min(1), passwordFile: path }).optional(),
+    quotaBytes: z.int().min(1).optional(),
+  })
+  .meta(
+    conditional(
+      has('engine', 'etcd'),
+      { required: ['endpoints'] },
+      { propertyNames: { enum: ['name', 'engine', 'weight'] } },
+    ),
+  );
 const movesPerSecond = z.int().min(1).max(LIMITS.movesPerSecondMax);
+const shardsFields = {
+  shards: z.array(shardSettings).min(1).max(LIMITS.shardsMax),
+  slots: z.int().min(LIMITS.slots).max(LIMITS.slots).optional(),
+  places: z
+    .array(
+      z.strictObject({
+        name: shortName,
+        regions: z.array(shortName).min(1).max(9).meta({ uniqueItems: true }),
+      }),
+    )
+    .min(1)
+    .max(LIMITS.placesMax)
+    .optional(),
+  version: count.optional(),
+  movesPerSecond: movesPerSecond.optional(),
+};
+
+const eachShard = (rules: object): object => ({ properties: { shards: { items: rules } } });
+const WITH_PLACES = eachShard({ required: ['place'], properties: { endpoints: { type: 'object' } } });
+const WITHOUT_PLACES = eachShard({ ...without('place'), properties: { endpoints: { type: 'array' } } });
+const PLACE_RULES = conditional({ required: ['places'] }, WITH_PLACES, WITHOUT_PLACES);
 
 export const shardsBody = z
-  .object({
-    shards: z.array(shardSettings),
-    slots: z.int().optional(),
-    places: z.array(z.object({ name: z.string(), regions: z.array(z.string()) })).optional(),
-    version: count.optional(),
-    movesPerSecond: movesPerSecond.optional(),
-  })
-  .describe('A shards file as JSON');
-export const planBody = shardsBody
-  .partial({ shards: true })
-  .extend({ balance: z.boolean().optional() })
-  .describe('A shards file as JSON, or only balance: true');
-export const resumeBody = z.object({ movesPerSecond: movesPerSecond.optional() });
+  .strictObject(shardsFields)
+  .meta({ description: 'A shards file as JSON', ...PLACE_RULES });
+export const planBody = z
+  .strictObject({ ...shardsFields, shards: shardsFields.shards.optional(), balance: z.boolean().optional() })
+  .meta({
+    description: 'A shards file as JSON, or only balance: true',
+    ...conditional(has('balance', true), without('shards'), { required: ['shards'], ...PLACE_RULES }),
+  });
+export const resumeBody = z.strictObject({ movesPerSecond: movesPerSecond.optional() });
 
-export const restoredBody = z.object({
-  shard: z.string(),
-  longestTtlMs: ttlMs.optional(),
-  acceptTwoHolders: z.boolean().optional(),
-  unnoticed: z.boolean().optional(),
-});
-export const lostBody = restoredBody.pick({ shard: true, longestTtlMs: true });
+export const lostBody = z.strictObject({ shard: z.string(), longestTtlMs: ttlMs.optional() });
+export const restoredBody = lostBody
+  .extend({ acceptTwoHolders: z.boolean().optional(), unnoticed: z.boolean().optional() })
+  .meta(conditional(has('acceptTwoHolders', true), without('longestTtlMs')));
 export const shardRestored = z.object({
   shard: z.string(),
   slots: count,
@@ -288,6 +347,22 @@ export const shardsStatus = z.object({
   ),
 });
 
+/** A response that docs/api.md describes, and that a client gets as a plain object. */
+export const report = z.looseObject({});
+export const events = z.object({
+  name: name.optional(),
+  events: z.array(z.looseObject({ id: z.string(), time: z.string(), event: z.string() })),
+  nextCursor: z.string().optional(),
+});
+export const caller = z.looseObject({
+  principal: z.string(),
+  namespace: z.string(),
+  prefixes: z.array(z.string()).optional(),
+  rights: z.array(z.string()),
+  expires: z.string().optional(),
+  needsKey: z.boolean(),
+});
+
 /** Error codes that clients can get. */
 const shownCodes = (Object.keys(CODES) as ErrorCode[]).filter((code) => code !== 'not_owner');
 
@@ -308,6 +383,8 @@ export const problem = z
     requestId: z.string(),
     holder: holder.optional(),
     queueLength: z.int().optional(),
+    index: z.int().optional().describe('Of an atomic batch: the op that was rejected'),
+    lockTokens: z.array(lockToken).optional().describe('Of an atomic batch, with outcome_unknown'),
     delayEndsInMs: durationMs.optional(),
     lockToken: lockToken.optional(),
     sessionId: z.string().optional(),

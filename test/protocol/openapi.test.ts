@@ -1,8 +1,10 @@
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../src/limits.ts';
 import { openApiText } from '../../src/protocol/openapi.ts';
+import { type Schema, violation } from '../e2e/api-document.ts';
 
 interface Call {
+  operationId?: string;
   parameters?: { name: string; required?: boolean }[];
   security?: unknown;
   responses?: Record<string, unknown>;
@@ -99,3 +101,32 @@ test('tells the limits and the codes of each status', () => {
     description: 'shard_unavailable, overloaded, moving, draining',
   });
 });
+
+test('every operation has an operationId of its own', () => {
+  const calls = Object.values(document.paths).flatMap((methods) => Object.values(methods));
+  const ids = calls.filter((call) => 'responses' in call).map(({ operationId }) => operationId);
+  expect(ids.filter((id) => !/^[a-z][A-Za-z]+$/.test(id ?? ''))).toEqual([]);
+  expect(new Set(ids).size).toBe(ids.length);
+});
+
+test.each([{ sessionId: 's'.repeat(22) }, { mode: 'semaphore', limit: 2 }, { waitMs: 5 }])(
+  'an acquire with %j stays valid when a generated client adds the defaults',
+  (fields) => {
+    const { AcquireBody, BatchBody } = document.components.schemas as Record<string, Schema>;
+    const defaultsOf = ({ properties }: Schema): object =>
+      Object.fromEntries(
+        Object.entries<Schema>(properties).flatMap(([name, field]) =>
+          'default' in field ? [[name, field.default]] : [],
+        ),
+      );
+    expect(violation(AcquireBody, { ...defaultsOf(AcquireBody), ...fields })).toBe('');
+    if ('waitMs' in fields) return;
+    const item = {
+      ...defaultsOf(BatchBody.properties.ops.items.oneOf[0]),
+      op: 'acquire',
+      name: 'a',
+      ...fields,
+    };
+    expect(violation(BatchBody, { ...defaultsOf(BatchBody), ops: [item] })).toBe('');
+  },
+);
