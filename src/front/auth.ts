@@ -91,6 +91,7 @@ export class Authenticator {
     if (header === '') return this.refuse('no_key');
     const token = this.tokens.tokenIn(header);
     if (token !== undefined) return this.tokens.find(token) ?? UNCHECKED;
+    if (this.whyUnusable(header) !== undefined) return this.refuse('wrong_token');
     if (header.length > HEADER_CHARACTERS_MAX) return this.refuse('wrong_key');
     const key = BEARER.exec(header)?.[1];
     const id = key === undefined ? undefined : idOfKey(key);
@@ -109,9 +110,14 @@ export class Authenticator {
       .filter((entry) => entry.namespace === namespace);
   }
 
-  /** Verifies the access token in a header for which `authenticate` returned UNCHECKED. */
+  /** Verifies the access token in a header for which `authenticate` has returned UNCHECKED, now or earlier. */
   check(header: string): Promise<Identity | TokenRefusal> {
-    return this.tokens.check(this.tokens.tokenIn(header)!);
+    return this.tokens.check(this.tokens.tokenIn(header) ?? '');
+  }
+
+  /** Why the access token in a header is rejected unread; undefined: it is not, or there is none. */
+  whyUnusable(header: string): TokenRefusal | undefined {
+    return this.tokens.whyUnusable(header);
   }
 
   private refuse(cause: Cause): typeof UNAUTHENTICATED {
@@ -121,7 +127,7 @@ export class Authenticator {
 
   /**
    * Replaces all keys and issuers. Identities of those that were removed or changed are
-   * revoked, so their clients must authenticate again.
+   * revoked. Where the secret is still the same, the identity names its successor.
    */
   replace({ keys: entries, issuers, allowances }: Callers): KeyChanges {
     this.tokens.replace(issuers);
@@ -139,10 +145,13 @@ export class Authenticator {
       else if (!isSame) changed++;
     }
     let removed = 0;
-    for (const [id, { identity }] of before ?? []) {
+    for (const [id, { entry, identity }] of before ?? []) {
       const now = known.get(id);
       if (now === undefined) removed++;
-      if (now?.identity !== identity) identity.revoked = true;
+      if (now?.identity === identity) continue;
+      identity.revoked = true;
+      if (now !== undefined && Buffer.compare(now.entry.hash, entry.hash) === 0)
+        identity.successor = now.identity;
     }
     this.known = known;
     return { keys: known.size, added, changed, removed };

@@ -4,6 +4,9 @@
  *
  * A number is not reused until the 32-bit counter wraps around. Answers to a number that
  * no longer exists are dropped.
+ *
+ * An exception in one connection is reported, and does not reach the others or the event loop. Its
+ * open requests end as those do that a worker left without a response: by `sweep`.
  */
 import type { ErrorCode } from '../errors.ts';
 import { LIMITS } from '../limits.ts';
@@ -36,6 +39,11 @@ export interface Connection {
 export class Connections implements Refuser {
   /** Number of open requests. */
   open = 0;
+  /** Bytes of large lock states that open batches hold. */
+  largeStateBytes = 0;
+  onError = (error: unknown): void => {
+    throw error;
+  };
   private next = 1;
   private readonly byNumber = new Map<number, Connection>();
   private unflushed: Connection[] = [];
@@ -43,7 +51,13 @@ export class Connections implements Refuser {
   private readonly flushAll = (): void => {
     const connections = this.unflushed;
     this.unflushed = [];
-    for (const connection of connections) connection.flush();
+    for (const connection of connections) {
+      try {
+        connection.flush();
+      } catch (error) {
+        this.onError(error);
+      }
+    }
   };
 
   /** @param defer runs a callback at the end of the event-loop turn */
@@ -79,17 +93,25 @@ export class Connections implements Refuser {
       const number = source.view.getUint32(at, true);
       const from = at + GROUP_HEAD_BYTES;
       at = from + source.view.getUint32(at + 4, true);
-      this.byNumber.get(number)?.answers(source, from, at);
+      this.deliver(number, source, from, at);
     }
   }
 
-  /** Passes on complete answers of another process, one after another in source[at, end). */
+  /** Passes on complete answers, one after another in source[at, end). */
   deliver(connection: number, source: AnswerBytes, at: number, end: number): void {
-    this.byNumber.get(connection)?.answers(source, at, end);
+    try {
+      this.byNumber.get(connection)?.answers(source, at, end);
+    } catch (error) {
+      this.onError(error);
+    }
   }
 
   refuse(connection: number, id: number, code: ErrorCode): void {
-    this.byNumber.get(connection)?.refuse(id, code);
+    try {
+      this.byNumber.get(connection)?.refuse(id, code);
+    } catch (error) {
+      this.onError(error);
+    }
   }
 
   notOwner(op: Op): void {
@@ -107,7 +129,13 @@ export class Connections implements Refuser {
   }
 
   sweep(now: number, overdue: number): void {
-    for (const connection of this.byNumber.values()) connection.sweep(now, overdue);
+    for (const connection of this.byNumber.values()) {
+      try {
+        connection.sweep(now, overdue);
+      } catch (error) {
+        this.onError(error);
+      }
+    }
   }
 
   /** Closes the clients' sockets without open requests, or all of them when the time has run out. */

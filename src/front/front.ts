@@ -34,6 +34,7 @@ import { createCoordinators } from './multi-step/coordinators.ts';
 import { Http, type HttpSettings } from './http/http.ts';
 import type { ShardOperations } from './http/shards.ts';
 import { type FailureLog, Failures } from './failures.ts';
+import type { HostCheck } from './host-check.ts';
 import { dispatchLaneMessage, type LaneMessageReceivers } from './lane-messages.ts';
 import type { Listener } from './server/listener.ts';
 import { InboundPeers, PeerSocket } from './sockets/peer-socket.ts';
@@ -49,6 +50,8 @@ export interface FrontSettings {
   readonly requestTimeoutMs: number;
   /** Origins that browsers may send requests from; `*` = all. */
   readonly allowOrigins: readonly string[];
+  /** undefined: the Host header is not checked. */
+  readonly hosts?: HostCheck;
 }
 
 export interface FrontLog extends FailureLog {
@@ -142,8 +145,7 @@ export class Front {
   private requestIds = 0;
 
   constructor(dependencies: FrontDependencies) {
-    const { identity, auth, shards, lanes, routing, clock, settings, metrics, log, network } = dependencies;
-    const { outages, overload } = dependencies;
+    const { identity, shards, lanes, routing, clock, settings, log, network, outages } = dependencies;
     this.dependencies = dependencies;
     this.cluster = new ClusterView(
       identity,
@@ -172,12 +174,22 @@ export class Front {
     const { places } = routing;
     if (places !== undefined) checkPlacesWith((bytes, at, length) => places.check(bytes, at, length));
     const { connections } = this;
+    connections.onError = (err) => log.error({ err }, 'unexpected error while responding to a request');
     const { requestTimeoutMs } = settings;
     this.stalls = new Stalls(requestTimeoutMs);
     this.failures = new Failures(log);
     this.coordinators = createCoordinators({ connections, routing, clock, requestTimeoutMs });
-    this.httpSettings = {
-      requestTimeoutMs,
+    this.httpSettings = this.createHttpSettings();
+    this.http = new Http(this.httpSettings);
+    this.webSockets = this.openWebSockets();
+  }
+
+  private createHttpSettings(): HttpSettings {
+    const { dependencies } = this;
+    const { identity, auth, lanes, routing, clock, settings, metrics, log, overload } = dependencies;
+    return {
+      requestTimeoutMs: settings.requestTimeoutMs,
+      hosts: settings.hosts,
       lanes,
       process: identity.id,
       connections: this.connections,
@@ -204,8 +216,11 @@ export class Front {
       logError: (error, requestId) =>
         log.error({ err: error, requestId }, 'unexpected error while handling a request'),
     };
-    this.http = new Http(this.httpSettings);
-    this.webSockets = this.openWebSockets();
+  }
+
+  /** Every method and path that has an HTTP handler. */
+  get routes(): readonly string[] {
+    return this.http.routes;
   }
 
   /** Number of open WebSockets of clients. */
@@ -227,10 +242,10 @@ export class Front {
     while (this.cluster.startingDetail !== undefined) await sleep(this.dependencies.clock, POLL_MS);
   }
 
-  /** Replaces API keys and issuers of tokens, and closes the sockets whose key or issuer was removed or changed. */
+  /** Replaces API keys and issuers of tokens, and applies the change to open sockets. */
   replaceCallers(callers: Callers): KeyChanges {
     const changes = this.dependencies.auth.replace(callers);
-    this.webSockets.closeRevoked();
+    this.webSockets.reauthenticate();
     this.applyQuotas();
     return changes;
   }
@@ -364,7 +379,7 @@ export class Front {
       if (this.sweeps++ % CONNECTION_SWEEP_EVERY === 0) {
         this.connections.sweep(now, now - settings.requestTimeoutMs - WEDGED_MS);
         this.dependencies.outages.remind();
-        this.webSockets.closeRevoked();
+        this.webSockets.reauthenticate();
         const sockets = this.socketQuotas.takeChanges();
         if (sockets !== undefined) this.dependencies.quotaLanes?.setSockets(sockets);
       }

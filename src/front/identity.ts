@@ -2,8 +2,9 @@
  * Who sends a request, and what they may do. Every op, and every item of a batch, is
  * authorized separately.
  *
- *   valid ─► revoked      its key or token has expired, or the keys file grants it no more or
- *                         something else
+ *   valid ─► revoked      its key or token has expired, or its key was removed or changed
+ *
+ * An identity never changes. A key that was edited has a `successor`, which its sockets switch to.
  */
 import { type Ability, ADMIN_BITS, Bit, bitsOf, type Right, rightsFor } from '../config/rights.ts';
 import type { KeyEntry } from '../config/keys.ts';
@@ -41,8 +42,25 @@ for (const [kind, ability] of ABILITY_OF_KIND) {
   HAS_NAME[kind] = SESSION_KINDS.includes(kind) ? 0 : 1;
 }
 
-/** How many of the prefixes of a key an error lists. */
+/** How many of the prefixes of a key an error lists, and how much of each. */
 const PREFIXES_SHOWN_MAX = 3;
+const PREFIX_CHARACTERS_SHOWN_MAX = 64;
+
+/**
+ * Ops that keep or give up a claim are exempt from the rate limit. Otherwise a burst of other work
+ * could cost a principal the locks that it holds.
+ *
+ * @param kind undefined: not a valid op
+ */
+export function countsTowardRate(kind: number | undefined): boolean {
+  return !(
+    kind === Kind.renew ||
+    kind === Kind.release ||
+    kind === Kind.sessionRenew ||
+    kind === Kind.sessionEnd ||
+    kind === Kind.cancel
+  );
+}
 
 /** The entry of the keys file without its secret. */
 export type Grants = Pick<KeyEntry, 'principal' | 'namespace' | 'prefixes' | 'rights'>;
@@ -75,6 +93,8 @@ export class Identity implements Caller {
   readonly prefixes: readonly Buffer[] | undefined;
   /** Requests with this identity are refused. */
   revoked = false;
+  /** What the same key stands for since it was edited. */
+  successor: Identity | undefined;
   /** As written in the keys file; `lock` and `admin` include other rights. */
   readonly rights: readonly Right[];
   private readonly bits: number;
@@ -102,9 +122,13 @@ export class Identity implements Caller {
    * @param now ms since 1970
    */
   isOver(now: number): boolean {
-    const { expiresAt, issuer } = this.credential;
-    if (expiresAt <= now || issuer?.isReplaced) this.revoked = true;
+    if (this.credential.expiresAt <= now) this.revoked = true;
     return this.revoked;
+  }
+
+  /** Whether the issuer of its token was edited, so that the token must be verified again. */
+  get isOutdated(): boolean {
+    return this.credential.issuer?.isReplaced ?? false;
   }
 
   /** Why a socket of a revoked identity is closed. */
@@ -132,14 +156,28 @@ export class Identity implements Caller {
     return this.can(ability) && (this.prefixes === undefined || this.inPrefixes(name, 0, name.length));
   }
 
-  /**
-   * Takes `count` requests from the rate of the principal. Returns how many may be carried out;
-   * the others are refused with `rate_limited`.
-   */
-  admit(count: number, now: number): number {
-    const admitted = this.rate.take(count, now);
-    if (admitted < count) this.refusals.count('rate', count - admitted);
-    return admitted;
+  /** Whether every name with one of these prefixes is allowed; undefined: all names. */
+  covers(prefixes: readonly string[] | undefined): boolean {
+    if (this.prefixes === undefined) return true;
+    return (prefixes ?? ['']).every((one) => this.inPrefixes(Buffer.from(one), 0, Buffer.byteLength(one)));
+  }
+
+  /** Whether a wait or watch that another identity began may go on. */
+  permitsToContinue(kind: number, name: Uint8Array): boolean {
+    if (kind === Kind.watch) return this.canWith('read', name);
+    return kind !== Kind.acquire || this.canWith('lock', name);
+  }
+
+  /** Takes one request from the rate of the principal. False: reject it with `rate_limited`. */
+  admit(now: number): boolean {
+    if (this.rate.take(1, now) === 1) return true;
+    this.refusals.count('rate');
+    return false;
+  }
+
+  /** The same for an op, which may be exempt. */
+  admitOp(kind: number | undefined, now: number): boolean {
+    return !countsTowardRate(kind) || this.admit(now);
   }
 
   /** Counts that `permits` refused the op, and explains it: a right is missing, or the name is not allowed. */
@@ -161,7 +199,7 @@ export class Identity implements Caller {
   private get refusalOfName(): string {
     const shown = (this.prefixes ?? [])
       .slice(0, PREFIXES_SHOWN_MAX)
-      .map((prefix) => `"${prefix.toString()}"`);
+      .map((prefix) => `"${shortened(prefix.toString())}"`);
     const more = (this.prefixes?.length ?? 0) > PREFIXES_SHOWN_MAX ? ' and others' : '';
     const names = `names of the namespace ${this.namespace} that begin with ${shown.join(', ')}${more}`;
     return `This ${this.credential.kind} cannot be used for this name, only for ${names}.`;
@@ -171,6 +209,12 @@ export class Identity implements Caller {
     for (const prefix of this.prefixes!) if (startsWith(bytes, at, length, prefix)) return true;
     return false;
   }
+}
+
+function shortened(prefix: string): string {
+  const characters = [...prefix];
+  if (characters.length <= PREFIX_CHARACTERS_SHOWN_MAX) return prefix;
+  return `${characters.slice(0, PREFIX_CHARACTERS_SHOWN_MAX).join('')}…`;
 }
 
 function startsWith(bytes: Uint8Array, at: number, length: number, prefix: Uint8Array): boolean {

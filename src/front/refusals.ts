@@ -10,6 +10,8 @@ export const CAUSES = [
   'expired_token',
   /** A web page of an origin that is not allowed. */
   'origin',
+  /** A name in the Host header that is not allowed. */
+  'host',
   /** The caller lacks the right for the request. */
   'right',
   /** The caller has the right, but not for this name. */

@@ -9,11 +9,12 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import fc from 'fast-check';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { makeKey } from '../../src/config/keys.ts';
 import type { Right } from '../../src/config/rights.ts';
 import { PROVISION_MS } from '../servers/etcd.ts';
 import { startHoldfast, temporaryFolder, type HoldfastServer } from '../servers/holdfast.ts';
+import { OPERATIONS } from './api-document.ts';
 import { HttpClient, lockPath } from './http.ts';
 import { BinarySocket, JsonSocket } from './sockets.ts';
 
@@ -26,7 +27,7 @@ const PREFIXES: readonly (readonly string[] | undefined)[] = [
   ['{a}'],
   ['é', 'ab'],
 ];
-const RIGHTS: readonly (readonly Right[])[] = [['read'], ['lock'], ['read', 'lock'], ['admin']];
+const RIGHTS: readonly (readonly Right[])[] = [['read'], ['lock'], ['read', 'lock'], ['operate'], ['admin']];
 const FORBIDDEN = 403;
 const TOKEN = '11112222-3333-4444-8555-666677778888';
 
@@ -60,9 +61,12 @@ const locks: readonly Lock[] = NAMESPACES.flatMap((namespace, n) =>
 
 /** What the keys mean, in other words than the service's own. */
 const may = {
-  see: ({ rights }: Caller) => rights.length > 0,
+  see: ({ rights }: Caller) => !rights.includes('operate'),
   take: ({ rights }: Caller) => rights.includes('lock') || rights.includes('admin'),
   force: ({ rights }: Caller) => rights.includes('admin'),
+  inspect: ({ rights }: Caller) => rights.some((right) => right !== 'lock'),
+  operate: ({ rights }: Caller) => rights.includes('operate'),
+  anything: () => true,
 };
 type May = keyof typeof may;
 const hasPrefix = ({ prefixes }: Caller, name: string): boolean =>
@@ -108,7 +112,7 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
     writeFileSync(file, JSON.stringify({ keys }));
     server = await startHoldfast({
       folder: folder.path,
-      args: ['--keys', file],
+      args: ['--keys', file, '--audit', 'audit'],
       apiKey: admins[0].key,
     });
     for (const { namespace, name, mark } of locks) {
@@ -121,6 +125,11 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
       expect(taken.status).toBe(201);
       fencing.set(mark, taken.body.fencingToken);
     }
+    // The lists of busy locks and the audit log must have something to hide.
+    for (const { namespace, name } of locks) await adminOf(namespace).acquire(name);
+    const events = async () =>
+      (await adminOf('nn').call('GET', `/v1/audit?principal=${principalOf('nn')}`)).body.events;
+    await vi.waitFor(async () => expect(await events()).toHaveLength(BEGINNINGS.length), 60_000);
   }, PROVISION_MS);
 
   afterAll(async () => {
@@ -130,6 +139,9 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
 
   const adminOf = (namespace: string): HttpClient =>
     new HttpClient(server.url, admins.find((one) => one.namespace === namespace)!.key);
+
+  const principalOf = (namespace: string): string =>
+    admins.find((one) => one.namespace === namespace)!.entry.principal;
 
   async function http(caller: Caller, method: string, path: string, body?: object): Promise<Outcome> {
     const headers = { 'holdfast-lock-token': TOKEN };
@@ -274,6 +286,97 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
       ),
       { numRuns: 2_000 },
     );
+  });
+
+  /** By route: what the caller must be able to do, and a query or body that changes nothing. */
+  const ROUTES: Readonly<Record<string, readonly [May, (string | object)?]>> = {
+    'POST /v1/locks/{name}': ['take', {}],
+    'PUT /v1/locks/{name}': ['take', {}],
+    'DELETE /v1/locks/{name}': ['force', '?force=true&reason=x&fencingToken=9007199254740991'],
+    'GET /v1/locks/{name}': ['see', '?waiters=true'],
+    'POST /v1/locks/{name}/verify': ['see', { fencingToken: 1 }],
+    'GET /v1/locks/{name}/history': ['see'],
+    'GET /v1/locks': ['see'],
+    'GET /v1/top': ['see', '?by=held'],
+    'GET /v1/top/history': ['see', '?by=rate'],
+    'POST /v1/batch': ['anything', { ops: locks.map(({ name }) => ({ op: 'get', name })) }],
+    'POST /v1/sessions': ['take', {}],
+    'PUT /v1/sessions/{id}': ['take'],
+    'DELETE /v1/sessions/{id}': ['take'],
+    'GET /v1/sessions/{id}': ['take'],
+    'GET /v1/shards': ['inspect', '?brief=true'],
+    // The right is checked before the body.
+    ...Object.fromEntries(
+      ['plan', 'apply', 'pause', 'resume', 'undo', 'restored', 'lost'].map((call) => [
+        `POST /v1/shards/${call}`,
+        ['operate', { unknown: 1 }] as const,
+      ]),
+    ),
+    'GET /v1/audit': ['force', '?principal={principal}'],
+    'GET /v1/activity': ['inspect', '?scope=cluster'],
+    'GET /v1/caller': ['anything'],
+    'GET /v1/cluster': ['inspect'],
+    'GET /v1/ws': ['anything'],
+    'GET /healthz': ['anything'],
+    'GET /readyz': ['anything'],
+    'GET /metrics': ['inspect'],
+    'GET /openapi.json': ['anything'],
+  };
+
+  test.each(OPERATIONS)(
+    '$route needs a key and its right, and tells of no other names',
+    async ({ route, method, path }) => {
+      expect(ROUTES, 'add the new route to ROUTES').toHaveProperty([route]);
+      const [what, more = ''] = ROUTES[route];
+      const targetOf = (namespace: string, name: string): string =>
+        (typeof more === 'string' ? path + more : path)
+          .replace('{name}', encodeURIComponent(name))
+          .replace('{id}', TOKEN)
+          .replace('{principal}', principalOf(namespace));
+      const withoutKey = await new HttpClient(server.url).call(method, targetOf('default', 'a'));
+      expect(withoutKey.status).toBe(['/healthz', '/readyz'].includes(path) ? 200 : 401);
+      const property = fc.asyncProperty(anyone, someNames, async (caller, [name]) => {
+        const body = typeof more === 'string' ? undefined : more;
+        const headers = { 'holdfast-lock-token': TOKEN };
+        const answer = await new HttpClient(server.url, caller.key).call(
+          method,
+          targetOf(caller.namespace, name),
+          { headers, body },
+        );
+        const hasName = path.includes('{name}');
+        expect(answer.status === FORBIDDEN).toBe(
+          !(hasName ? isAllowed(caller, what, name) : may[what](caller)),
+        );
+        expect(leaks(caller, JSON.stringify(answer.body) ?? '', hasName ? [name] : [])).toEqual([]);
+      });
+      await fc.assert(property, { seed: 1, numRuns: 60 });
+    },
+  );
+
+  test('an admin gets the audit events and the keys within its prefixes, and no others', async () => {
+    for (const caller of callers.filter(may.force)) {
+      const client = new HttpClient(server.url, caller.key);
+      const names: string[] = [];
+      for (let cursor = ''; ;) {
+        const { body } = await client.call(
+          'GET',
+          `/v1/audit?principal=${principalOf(caller.namespace)}&limit=2${cursor}`,
+        );
+        names.push(...body.events.map(({ lock }: { lock: string }) => lock));
+        if (body.nextCursor === undefined) break;
+        cursor = `&cursor=${body.nextCursor}`;
+      }
+      const own = locks.filter(
+        ({ namespace, name }) => namespace === caller.namespace && hasPrefix(caller, name),
+      );
+      expect(names.sort()).toEqual(own.map(({ name }) => name).sort());
+      const { keys } = (await client.call('GET', '/v1/caller')).body as { keys: { id: string }[] };
+      const within = [...callers, ...admins].filter(
+        ({ namespace, prefixes = [''] }) =>
+          namespace === caller.namespace && prefixes.every((one) => hasPrefix(caller, one)),
+      );
+      expect(keys.map(({ id }) => id)).toEqual(within.map(({ entry }) => entry.id));
+    }
   });
 
   test('an atomic batch is refused whole if one name is not allowed', async () => {

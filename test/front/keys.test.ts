@@ -343,7 +343,7 @@ describe('sockets', () => {
   });
 
   test.each(['holdfast.v1.json', 'holdfast.v1.bin'])(
-    '%s: of a key that is revoked or changed are closed, the others stay',
+    '%s: of a key that is revoked or gets another secret are closed, the others stay',
     async (protocol) => {
       const [gone, less, same] = await Promise.all([
         open('team', protocol),
@@ -352,13 +352,13 @@ describe('sockets', () => {
       ]);
       const kept = WHO.filter((who) => who !== 'team');
       const changes = rig.front.replaceCallers(
-        entries(kept, { reader: { prefixes: ['a'] }, admin: { comment: 'x' } }),
+        entries(kept, { reader: { hash: makeKey().hash }, admin: { comment: 'x' } }),
       );
       expect(changes).toEqual({ keys: 4, added: 0, changed: 1, removed: 1 });
       const closed = { code: 1008, reason: 'the API key is no longer valid' };
       expect([await gone.end(), await less.end()]).toEqual([closed, closed]);
       expectProblem(await call('team', 'GET', lock('team/a')), 'unauthenticated');
-      expectProblem(await call('reader', 'GET', lock('b')), 'forbidden');
+      expectProblem(await call('reader', 'GET', lock('b')), 'unauthenticated');
       await new Promise((resolve) => same.ws.ping(undefined, undefined, resolve));
       expect(same.closed).toBe(undefined);
       await close(same);
@@ -376,6 +376,66 @@ describe('sockets', () => {
       expect(rig.lane.ops).toBe(0);
     },
   );
+
+  describe.each(['holdfast.v1.json', 'holdfast.v1.bin'])('%s, after an edit of its key', (protocol) => {
+    const isBinary = protocol === 'holdfast.v1.bin';
+    const send = (
+      client: Client,
+      id: number,
+      op: 'acquire' | 'watch' | 'get',
+      name: string,
+      waitMs?: number,
+    ): void =>
+      client.ws.send(
+        isBinary
+          ? frameOf({ id, kind: Kind[op], name, waitMs: waitMs ?? 0 })
+          : JSON.stringify({ id, op, name, waitMs }),
+      );
+
+    /** Id and status of the next response that is not an event. */
+    async function next(client: Client): Promise<[unknown, number]> {
+      for (;;) {
+        const [one] = await (isBinary ? binaryAnswers(client, 1) : jsonAnswers(client, 1));
+        if (one.status > 200) return [one.id, one.status];
+      }
+    }
+
+    test('keeps what is still allowed, and ends the rest with forbidden', async () => {
+      const client = await open('team', protocol);
+      for (const name of ['team/a', '{x}']) await call('admin', 'POST', lock(name), {});
+      send(client, 1, 'acquire', 'team/a', 60_000);
+      send(client, 2, 'acquire', '{x}', 60_000);
+      send(client, 3, 'watch', '{x}');
+      // Two places in a queue, a state, and in JSON the confirmation of the watch.
+      await (isBinary ? binaryAnswers(client, 3) : jsonAnswers(client, 4));
+      rig.front.replaceCallers(
+        entries(WHO, { team: { prefixes: ['team/', '{x}', 'new/'], expires: '2999-01-01' } }),
+      );
+      send(client, 4, 'acquire', 'new/a');
+      expect(await next(client)).toEqual([4, 201]);
+      rig.front.replaceCallers(entries(WHO, { team: { prefixes: ['team/'] } }));
+      const rejected = await (isBinary ? binaryAnswers(client, 2) : jsonAnswers(client, 2));
+      expect(rejected.sort((a, b) => Number(b.id === 2) - Number(a.id === 2))).toMatchObject([
+        { id: 2, status: 403 },
+        { ...(isBinary ? { id: 3 } : { id: null, name: '{x}' }), status: 403 },
+      ]);
+      send(client, 5, 'get', 'new/a');
+      expect(await next(client)).toEqual([5, 403]);
+      await call('admin', 'DELETE', `${lock('team/a')}?force=true&reason=test`);
+      expect(await next(client)).toEqual([1, 201]);
+      await close(client);
+    });
+
+    test.each([
+      [{ principal: 'other' }, 1012],
+      [{ namespace: 'other' }, 1012],
+      [{ expires: '2001-01-01' }, 1008],
+    ])('%j closes it with %i', async (change, code) => {
+      const client = await open('team', protocol);
+      rig.front.replaceCallers(entries(WHO, { team: change }));
+      expect((await client.end()).code).toBe(code);
+    });
+  });
 
   test('of a key whose time is over are closed', async () => {
     const client = await open('brief', 'holdfast.v1.json');

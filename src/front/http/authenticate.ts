@@ -1,9 +1,7 @@
 /**
- * Finds out who sends a request, and whether they send too many, before any work is done
- * for it.
+ * Finds out who sends a request, before any work is done for it.
  *
- *   ─► known ─► admitted ─► go
- *   │     └──────────────► 429 rate_limited, by principal
+ *   ─► known ─► go
  *   ├─► a token that is not known yet ─ verified ─► known
  *   └─► nobody ─► 401, or 429 rate_limited by address
  */
@@ -15,11 +13,10 @@ import type { Exchange } from './exchange.ts';
 export interface AuthenticationContext {
   readonly auth: Authenticator;
   readonly clock: Clock;
-  logError(error: unknown, requestId: string): void;
 }
 
 /**
- * Calls `go` once the caller is known and admitted, or answers with an error.
+ * Calls `go` once the caller is known, or answers with an error.
  *
  * @param authorization the Authorization header; '' = none
  * @returns true: a token must be verified first, so `go` is called later
@@ -33,7 +30,8 @@ export function authenticate(
   const { auth, clock } = context;
   const identity = auth.authenticate(authorization);
   if (identity instanceof Identity) {
-    admit(exchange, identity, clock.now(), go);
+    exchange.identity = identity;
+    go();
     return false;
   }
   // Verifying a token is work, too, so strangers pay for it in advance.
@@ -44,7 +42,9 @@ export function authenticate(
     return false;
   }
   if (identity === UNAUTHENTICATED) {
-    exchange.unauthenticated();
+    const unusable = auth.whyUnusable(authorization);
+    if (unusable === undefined) exchange.unauthenticated();
+    else exchange.refuseToken(unusable);
     return false;
   }
   auth
@@ -53,17 +53,9 @@ export function authenticate(
       if (!exchange.waiting) return;
       if (!(found instanceof Identity)) return exchange.refuseToken(found);
       bucket?.charge(-1);
-      admit(exchange, found, clock.now(), go);
+      exchange.identity = found;
+      go();
     })
-    .catch((error: unknown) => {
-      context.logError(error, exchange.requestId);
-      exchange.fault('internal');
-    });
+    .catch((error: unknown) => exchange.crashed(error));
   return identity === UNCHECKED;
-}
-
-function admit(exchange: Exchange, identity: Identity, now: number, go: () => void): void {
-  exchange.identity = identity;
-  if (identity.admit(1, now) === 0) exchange.rateLimited(identity.rate.waitMs);
-  else go();
 }

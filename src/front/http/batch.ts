@@ -6,6 +6,9 @@
  * Items with the same name take effect in order. Ops reach their lane in order anyway,
  * but an acquire in a session takes several steps. Later items with its name are sent
  * when it is done.
+ *
+ * The results stay in memory until the last one is there, so the states of locks with many
+ * holders have a limit per batch and per process.
  */
 import { CODES, codeOfWire, type ErrorCode } from '../../errors.ts';
 import { LIMITS } from '../../limits.ts';
@@ -19,12 +22,14 @@ import { AtomicExchange } from './atomic-exchange.ts';
 import type { Connection } from '../connections.ts';
 import { FAILURE_STATUS_MIN } from '../failures.ts';
 import { coordinatorOf, type Responder } from '../multi-step/coordination.ts';
+import { countsTowardRate } from '../identity.ts';
 import type { Exchange } from './exchange.ts';
 import type { HttpContext } from './ops.ts';
 import { mayHoldLock } from '../orphans.ts';
 
 const BATCH_FIELDS = ['ops', 'atomic'];
 const ITEM_SKIPPED = ['op'];
+const TOO_LARGE = `The states of locks with many holders may take ${LIMITS.requestLargeStatesBytesMax} bytes of one response. Read this lock in another request.`;
 const builder = new OpBuilder();
 const answer = new Answer();
 
@@ -33,6 +38,12 @@ export function submitBatch(context: HttpContext, exchange: Exchange, fields: Fi
     if (!BATCH_FIELDS.includes(field)) exchange.problem(`/${field.slice(0, 64)}`, 'unknown field');
   }
   const { ops, atomic } = fields;
+  const { identity } = exchange;
+  // Items count toward the rate, and so does a batch without any.
+  const all: readonly unknown[] = Array.isArray(ops) && ops.length > 0 ? ops : [undefined];
+  const counted = all.filter((item) => countsTowardRate(kindOf(item))).length;
+  const isWithinRate = counted === 0 || identity.admit(context.clock.now());
+  if (!isWithinRate && counted === all.length) return exchange.rateLimited(identity.rate.waitMs);
   if (atomic !== undefined && typeof atomic !== 'boolean')
     exchange.problem('/atomic', 'must be true or false');
   if (!Array.isArray(ops)) exchange.problem('/ops', 'must be an array of ops');
@@ -55,11 +66,16 @@ export function submitBatch(context: HttpContext, exchange: Exchange, fields: Fi
   }
   if (builder.problems.length > 0) return exchange.malformed(builder.problems);
   if (items.length === 0) return exchange.json(200, '{"results":[]}');
-  // The first one was paid for when the request came.
-  exchange.identity.rate.charge(items.length - 1);
+  // `admit` has taken the first one.
+  if (isWithinRate && counted > 0) identity.rate.charge(counted - 1);
   if (atomic === true) return submitAtomic(context, exchange, items);
   if (context.connections.full(items.length)) return exchange.fault('overloaded');
-  new Batch(context, exchange, items).submit();
+  new Batch(context, exchange, items, isWithinRate).submit();
+}
+
+function kindOf(item: unknown): number | undefined {
+  const op = (item as Fields | null | undefined)?.op;
+  return typeof op === 'string' ? JSON_OPS.get(op) : undefined;
 }
 
 /** Builds item `i`. Called once to check all items before any is sent, and again to send it. */
@@ -69,7 +85,7 @@ function buildItem(context: HttpContext, item: unknown, i: number, caller: Calle
     return builder.problem(pointer, 'an op must be a JSON object');
   }
   const fields = item as Fields;
-  const kind = typeof fields.op === 'string' ? JSON_OPS.get(fields.op) : undefined;
+  const kind = kindOf(fields);
   if (kind === undefined)
     return builder.problem(`${pointer}/op`, `must be one of ${[...JSON_OPS.keys()].join(', ')}`);
   builder.begin(kind, pointer, caller);
@@ -115,8 +131,15 @@ class Batch implements Connection {
   private readonly inSteps = new Set<number>();
   /** Acquires that got their lock, or may have. */
   private readonly acquires: JsonRequest[] = [];
+  /** False: only renewals and releases are carried out. */
+  private readonly isWithinRate: boolean;
+  /** Size of the large states among the results. */
+  private largeBytes = 0;
+  /** Set when a large state did not fit: what later ones are rejected with, unrendered. */
+  private noRoom: 'too_large' | 'overloaded' | undefined;
 
-  constructor(context: HttpContext, exchange: Exchange, items: readonly unknown[]) {
+  constructor(context: HttpContext, exchange: Exchange, items: readonly unknown[], isWithinRate: boolean) {
+    this.isWithinRate = isWithinRate;
     this.context = context;
     this.exchange = exchange;
     this.items = items;
@@ -140,15 +163,18 @@ class Batch implements Connection {
 
   answers(source: AnswerBytes, from: number, end: number): void {
     for (let at = from; at < end;) {
+      const start = at;
       at = readAnswer(source, at, answer);
-      this.answered(answer.id, source);
+      if (this.isLargeRead(at - start)) this.largeRead(answer.id, source);
+      else this.answered(answer.id, source);
     }
   }
 
   refuse(id: number, code: ErrorCode, detail = detailOf(code)): void {
     if (code === 'outcome_unknown') return this.unknown(id);
     const { status, retryable } = CODES[code];
-    const retryAfterMs = retryable ? LIMITS.retryAfterMs : 0;
+    const waitMs = code === 'rate_limited' ? this.exchange.identity.rate.waitMs : LIMITS.retryAfterMs;
+    const retryAfterMs = retryable ? waitMs : 0;
     this.result(id, status, renderFault({ code, detail, problems: [], retryAfterMs }), code);
   }
 
@@ -171,6 +197,7 @@ class Batch implements Connection {
   private send(i: number): void {
     const { op } = builder;
     const { identity } = this.exchange;
+    if (!this.isWithinRate && countsTowardRate(op.kind)) return this.refuse(i, 'rate_limited');
     if (!identity.permits(op)) return this.refuse(i, 'forbidden', identity.refuse(op));
     op.receivedAt = this.receivedAt;
     op.setAddress(this.address);
@@ -218,6 +245,27 @@ class Batch implements Connection {
     this.behind.delete(name);
   }
 
+  /** Whether the response that was read last is a large state, or a worker's rejection of one more. */
+  private isLargeRead(bytes: number): boolean {
+    if (this.requests[answer.id].kind !== Kind.get) return false;
+    if (answer.code === 0) return bytes > LIMITS.smallStateBytesMax;
+    return this.noRoom !== undefined && answer.code === CODES.overloaded.wire;
+  }
+
+  private largeRead(id: number, source: AnswerBytes): void {
+    if (this.results[id] !== '') return;
+    const { connections } = this.context;
+    const members = this.noRoom === undefined ? renderOutcome(source, answer, this.requests[id]) : '';
+    const bytes = Buffer.byteLength(members);
+    if (this.largeBytes + bytes > LIMITS.requestLargeStatesBytesMax) this.noRoom ??= 'too_large';
+    if (connections.largeStateBytes + bytes > LIMITS.processLargeStatesBytesMax) this.noRoom ??= 'overloaded';
+    if (this.noRoom === 'too_large') return this.refuse(id, this.noRoom, TOO_LARGE);
+    if (this.noRoom === 'overloaded') return this.refuse(id, this.noRoom);
+    this.largeBytes += bytes;
+    connections.largeStateBytes += bytes;
+    this.result(id, answer.status, members);
+  }
+
   private answered(id: number, source: AnswerBytes): void {
     if (this.results[id] !== '') return;
     const { status } = answer;
@@ -246,6 +294,7 @@ class Batch implements Connection {
     this.context.connections.open--;
     if (this.left > 0) return;
     this.context.connections.remove(this.number);
+    this.context.connections.largeStateBytes -= this.largeBytes;
     const { coordinators } = this.context;
     coordinators.orphans.answerOrRelease(this.exchange, this.acquires, () =>
       this.exchange.json(200, `{"results":[${this.results.join(',')}]}`),

@@ -4,10 +4,10 @@ import type { KeyEntry } from '../../config/keys.ts';
 import type { Authenticator } from '../auth.ts';
 import type { Exchange } from './exchange.ts';
 
-/** Returns the body of the answer. Admins also see the keys of their namespace, without any secret. */
+/** Returns the body of the answer. Admins also see the keys within their own reach, without any secret. */
 export function reportCaller(auth: Authenticator, { identity }: Pick<Exchange, 'identity'>): string {
   const { principal, namespace, prefixes, rights, credential, rate } = identity;
-  const keys = auth.keysOf(namespace);
+  const keys = auth.keysOf(namespace)?.filter((key) => identity.covers(key.prefixes));
   return JSON.stringify({
     principal,
     namespace,

@@ -12,7 +12,9 @@ import { CODES, type ErrorCode, type Problem } from '../../errors.ts';
 import { LIMITS } from '../../limits.ts';
 import { detailOf, renderFault, renderProblem } from '../../protocol/json-answer.ts';
 import type { Fields } from '../../protocol/json-fields.ts';
+import { isNestedDeeperThan } from '../../protocol/json-depth.ts';
 import type { JsonRequest } from '../../protocol/json-request.ts';
+import { redact } from '../../config/redact.ts';
 import type { Ability } from '../../config/rights.ts';
 import { KEY_NEEDED } from '../auth.ts';
 import { describeRequest, FAILURE_STATUS_MIN, type Failures } from '../failures.ts';
@@ -46,6 +48,8 @@ export interface ExchangeContext {
   readonly traces?: Traces | undefined;
   newRequestId(): string;
   isDraining(): boolean;
+  /** undefined while the process starts: no handler runs then. */
+  logError?(error: unknown, requestId: string): void;
 }
 
 export class Exchange {
@@ -105,7 +109,7 @@ export class Exchange {
       if (this.span !== undefined && !this.isDone) this.endSpan(0);
       this.isDone = true;
       this.early?.take();
-      this.onAbort?.();
+      if (this.onAbort !== undefined) this.guard(this.onAbort);
       this.over(undefined);
     });
   }
@@ -132,7 +136,22 @@ export class Exchange {
   }
 
   problem(pointer: string, detail: string): void {
-    this.problems.push({ pointer, detail });
+    if (this.problems.length < LIMITS.problemsMax) this.problems.push({ pointer, detail });
+  }
+
+  /** Runs a step of a handler from a later callback, where an exception would end the process. */
+  guard(step: () => void): void {
+    try {
+      step();
+    } catch (error) {
+      this.crashed(error);
+    }
+  }
+
+  /** Logs an exception of a handler, and responds with 500. */
+  crashed(error: unknown): void {
+    this.context.logError?.(error, this.requestId);
+    this.fault('internal');
   }
 
   /** Keeps the body for a later `readBody`: uWS drops what nobody takes when it arrives. */
@@ -187,6 +206,12 @@ export class Exchange {
   /** The fields of a body; undefined: it is not a JSON object, and the error has been sent. */
   fieldsOf(body: Buffer): Fields | undefined {
     if (body.length === 0) return {};
+    if (isNestedDeeperThan(body, LIMITS.bodyDepthMax)) {
+      this.malformed([
+        { pointer: '', detail: `the body must be nested at most ${LIMITS.bodyDepthMax} levels deep` },
+      ]);
+      return undefined;
+    }
     let value: unknown;
     try {
       value = isUtf8(body) ? JSON.parse(body.toString('utf8')) : undefined;
@@ -268,7 +293,9 @@ export class Exchange {
     this.fault('forbidden', why);
   }
 
-  malformed(problems: readonly Problem[] = this.problems): void {
+  malformed(found: readonly Problem[] = this.problems): void {
+    // A pointer quotes the name of an unknown field or parameter, which may be a misplaced key.
+    const problems = found.map(({ pointer, detail }) => ({ pointer: redact(pointer), detail }));
     const detail = `${problems[0].pointer}: ${problems[0].detail}`;
     this.sendProblem(
       'bad_request',
@@ -323,16 +350,20 @@ export class Exchange {
   /** Passes the body on if its headers say that it is JSON. */
   private takeJson(body: Buffer, take: (body: Buffer) => void): void {
     const { contentType, contentEncoding } = this;
-    if (body.length === 0) return take(body);
-    if (contentType !== '' && contentType !== JSON_TYPE && !JSON_CONTENT.test(contentType)) {
+    const hasContent = body.length > 0;
+    if (hasContent && contentType !== '' && contentType !== JSON_TYPE && !JSON_CONTENT.test(contentType)) {
       return this.unsupported(`Send the header "Content-Type: application/json", not ${cut(contentType)}.`);
     }
-    if (contentEncoding !== '' && contentEncoding !== 'identity') {
+    if (hasContent && contentEncoding !== '' && contentEncoding !== 'identity') {
       return this.unsupported(
         `Send the body uncompressed, not with Content-Encoding ${cut(contentEncoding)}.`,
       );
     }
-    take(body);
+    try {
+      take(body);
+    } catch (error) {
+      this.crashed(error);
+    }
   }
 
   private unsupported(detail: string): void {
@@ -381,7 +412,7 @@ export class Exchange {
   private over(body: string | undefined): void {
     const { onOver } = this;
     this.onOver = undefined;
-    onOver?.(body);
+    if (onOver !== undefined) this.guard(() => onOver(body));
   }
 
   /** Returns false if it can't be answered any more. */
@@ -439,7 +470,7 @@ function isTraced(path: string): boolean {
 
 /** Shortens a value of the client for an error text. */
 function cut(header: string): string {
-  return header.slice(0, 64);
+  return redact(header).slice(0, 64);
 }
 
 const STATUS_LINES: Record<number, string> = {};

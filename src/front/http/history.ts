@@ -26,6 +26,8 @@ interface HistoryContext {
 type Range = Pick<Question, 'from' | 'to' | 'limit' | 'cursor'>;
 
 const PARAMETERS = ['from', 'to', 'limit', 'cursor'];
+/** RFC 3339 allows it, and `Date` does not. */
+const LEAP_SECOND = /(?<=:\d\d):60/;
 const NO_LOG = 'This process keeps no audit log. Start it with --audit, as docs/audit.md says.';
 
 export function answerHistory(context: HistoryContext, exchange: Exchange, name: Buffer): void {
@@ -52,7 +54,8 @@ export function answerAudit(context: HistoryContext, exchange: Exchange): void {
   if (exchange.problems.length > 0) return exchange.malformed();
   if (!exchange.allowed('audit')) return;
   const namespace = namespaceOf(exchange.identity.caller.prefix);
-  answer(context, exchange, { about: { principal }, namespace, ...range }, '');
+  const prefixes = exchange.identity.prefixes?.map(String);
+  answer(context, exchange, { about: { principal }, namespace, prefixes, ...range }, '');
 }
 
 /** Events name their namespace only if it is not `default`. */
@@ -96,7 +99,7 @@ function readRange(exchange: Exchange, given: ReadonlyMap<string, string>): Rang
 function readTime(exchange: Exchange, given: ReadonlyMap<string, string>, name: string): string | undefined {
   const text = given.get(name);
   if (text === undefined) return undefined;
-  const time = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text) : NaN;
+  const time = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text.replace(LEAP_SECOND, ':59')) : NaN;
   if (!Number.isNaN(time)) return new Date(time).toISOString();
   exchange.problem(`query/${name}`, 'must be a time such as 2026-12-18T03:12:00Z');
   return undefined;

@@ -10,6 +10,7 @@ import { Kind } from '../../op.ts';
 import { openApiText } from '../../protocol/openapi.ts';
 import { type Restriction, MAYBE_STALE } from '../admission.ts';
 import type { ClusterView } from '../cluster.ts';
+import type { HostCheck } from '../host-check.ts';
 import type { HttpRequest, HttpResponse } from '../server/listener.ts';
 import { type ActivityContext, submitActivity } from './activity.ts';
 import { type AuthenticationContext, authenticate } from './authenticate.ts';
@@ -23,7 +24,7 @@ import { submitListing } from './listing.ts';
 import { submitTop, type TopContext } from './top.ts';
 import { SharedAnswers } from './shared-answers.ts';
 import { ALIVE } from '../starting.ts';
-import { isLiteral, percentDecode, readQuery } from './request-target.ts';
+import { isLiteral, percentDecode, readQuery, routeOf } from './request-target.ts';
 import {
   SHARD_CALLS,
   type ShardCall,
@@ -42,6 +43,9 @@ export interface HttpSettings extends TopContext, ActivityContext, ExchangeConte
   /** Set after SIGTERM: which requests are refused. */
   restriction(now?: number): Restriction | undefined;
   originAllowed(origin: string): boolean;
+  /** undefined: the Host header is not checked. */
+  readonly hosts: HostCheck | undefined;
+  logError(error: unknown, requestId: string): void;
 }
 
 /** The headers of a request. uWS forgets them when its handler returns. */
@@ -54,6 +58,7 @@ type Methods = Readonly<Record<string, Handler>>;
 
 const LOCKS = '/v1/locks/';
 const SESSIONS = '/v1/sessions/';
+const BATCH = '/v1/batch';
 const VERIFY = '/verify';
 const HISTORY = '/history';
 /** Health checks need no key, nor do the files of the console. */
@@ -82,7 +87,7 @@ export class Http {
     this.paths = new Map<string, Methods>([
       ['/v1/locks', { GET: this.shared((exchange) => this.list(exchange)) }],
       ['/v1/sessions', { POST: (exchange) => this.one(exchange, new OneRequest(Kind.sessionOpen)) }],
-      ['/v1/batch', { POST: (exchange) => this.batch(exchange) }],
+      [BATCH, { POST: (exchange) => this.batch(exchange) }],
       ['/v1/top', { GET: this.shared((exchange) => this.top(exchange, false)) }],
       ['/v1/top/history', { GET: this.shared((exchange) => this.top(exchange, true)) }],
       ['/v1/audit', { GET: (exchange) => answerAudit(this.settings, exchange) }],
@@ -117,17 +122,30 @@ export class Http {
     };
   }
 
+  /** Every method and path that has a handler, such as `PUT /v1/locks/{name}`. */
+  get routes(): string[] {
+    const all: [string, Methods][] = [
+      ...this.paths,
+      [`${LOCKS}{name}`, this.lock],
+      [`${LOCKS}{name}${VERIFY}`, this.verify],
+      [`${LOCKS}{name}${HISTORY}`, this.history],
+      [`${SESSIONS}{id}`, this.session],
+    ];
+    return all.flatMap(([path, methods]) => Object.keys(methods).map((method) => `${method} ${path}`));
+  }
+
   handle(res: HttpResponse, request: HttpRequest): void {
     const exchange = new Exchange(this.settings, res, request);
     try {
       this.dispatch(exchange, request);
     } catch (error) {
-      this.failed(exchange, error);
+      exchange.crashed(error);
     }
   }
 
   private dispatch(exchange: Exchange, request: HttpRequest): void {
     const { origin, path, method } = exchange;
+    if (this.settings.hosts?.admits(exchange, request.getHeader('host')) === false) return;
     if (origin !== '') {
       if (!this.settings.originAllowed(origin)) {
         this.settings.auth.refusals.count('origin');
@@ -140,10 +158,27 @@ export class Http {
     if (method === 'OPTIONS' && origin !== '' && methods !== undefined) return preflight(exchange, methods);
     if (OPEN_PATHS.has(path)) return this.answer(exchange, request, methods);
     let headers: RequestHeaders = request;
-    const answer = (): void => this.answer(exchange, headers, methods);
+    const answer = (): void => {
+      if (!this.countsTowardRate(exchange, methods) || this.isWithinRate(exchange))
+        this.answer(exchange, headers, methods);
+    };
     if (!authenticate(this.settings, exchange, request.getHeader('authorization'), answer)) return;
     headers = copyOf(request);
     exchange.keepBody();
+  }
+
+  /** Renewals and releases don't count (identity.ts), and a batch counts its own items. */
+  private countsTowardRate({ method, path, query }: Exchange, methods: Methods | undefined): boolean {
+    if (method === 'POST') return path !== BATCH;
+    if ((method !== 'PUT' && method !== 'DELETE') || query !== '') return true;
+    return methods !== this.lock && methods !== this.session;
+  }
+
+  private isWithinRate(exchange: Exchange): boolean {
+    const { identity } = exchange;
+    if (identity.admit(this.settings.clock.now())) return true;
+    exchange.rateLimited(identity.rate.waitMs);
+    return false;
   }
 
   private answer(exchange: Exchange, request: RequestHeaders, methods: Methods | undefined): void {
@@ -152,7 +187,7 @@ export class Http {
     const handler = Object.hasOwn(methods, method) ? methods[method] : undefined;
     if (handler !== undefined) return handler(exchange, request);
     const allow = allowedMethods(methods);
-    exchange.fault('method_not_allowed', `${path.slice(0, 64)} allows ${allow}.`, { Allow: allow });
+    exchange.fault('method_not_allowed', `${routeOf(path).route} allows ${allow}.`, { Allow: allow });
   }
 
   private methodsOf(path: string): Methods | undefined {
@@ -169,7 +204,7 @@ export class Http {
   private shared(handler: (exchange: Exchange) => void): Handler {
     return (exchange, request) =>
       this.sharedAnswers.answer(exchange, request.getHeader('cache-control'), () =>
-        this.caught(exchange, () => handler(exchange)),
+        exchange.guard(() => handler(exchange)),
       );
   }
 
@@ -251,11 +286,7 @@ export class Http {
   private submit(exchange: Exchange, request: OneRequest, body: Buffer): void {
     const fields = readFields(exchange, request.kind, body);
     if (fields === undefined || !this.isFresh(exchange, request.kind)) return;
-    try {
-      submitOne(this.settings, exchange, request, fields);
-    } catch (error) {
-      this.failed(exchange, error);
-    }
+    submitOne(this.settings, exchange, request, fields);
   }
 
   private batch(exchange: Exchange): void {
@@ -263,13 +294,8 @@ export class Http {
     if (exchange.problems.length > 0) return exchange.malformed();
     if (!this.admitted(exchange, Kind.acquire)) return;
     exchange.readBody(LIMITS.batchBytesMax, (fields) => {
-      this.guarded(exchange, Kind.acquire, () => submitBatch(this.settings, exchange, fields));
+      if (this.isFresh(exchange, Kind.acquire)) submitBatch(this.settings, exchange, fields);
     });
-  }
-
-  /** Runs a handler after the body was read, with its own error handling: it runs in a later callback. */
-  private guarded(exchange: Exchange, kind: number, run: () => void): void {
-    if (this.isFresh(exchange, kind)) this.caught(exchange, run);
   }
 
   /** Refuses a request that may have waited for too long in the buffer of its socket. */
@@ -278,19 +304,6 @@ export class Http {
     if (!stalls.mayHaveWaited(clock.now()) || MAYBE_STALE.allows(kind)) return true;
     exchange.fault(MAYBE_STALE.code, MAYBE_STALE.detail);
     return false;
-  }
-
-  private caught(exchange: Exchange, run: () => void): void {
-    try {
-      run();
-    } catch (error) {
-      this.failed(exchange, error);
-    }
-  }
-
-  private failed(exchange: Exchange, error: unknown): void {
-    this.settings.logError(error, exchange.requestId);
-    exchange.fault('internal');
   }
 
   private admitted(exchange: Exchange, kind: number): boolean {
@@ -324,10 +337,10 @@ export class Http {
 
   private metrics(exchange: Exchange): void {
     if (!exchange.allowed('inspect')) return;
-    this.settings.metrics().then(
-      (text) => exchange.text(200, METRICS_TYPE, text),
-      (error: unknown) => this.failed(exchange, error),
-    );
+    this.settings
+      .metrics()
+      .then((text) => exchange.text(200, METRICS_TYPE, text))
+      .catch((error: unknown) => exchange.crashed(error));
   }
 }
 

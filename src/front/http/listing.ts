@@ -223,7 +223,7 @@ class Listing implements Connection {
     const { bound } = this;
     const sure = bound === undefined ? this.found : this.found.filter((lock) => compare(lock, bound) <= 0);
     sure.sort(compare);
-    const shown = sure.slice(0, this.query.limit);
+    const shown = sure.slice(0, countThatFits(sure, this.query.limit));
     const next = shown.length < sure.length ? shown[shown.length - 1] : bound;
     if (this.hasGap(next)) return this.later('shard_unavailable', GAP);
     this.leave();
@@ -255,7 +255,7 @@ class Listing implements Connection {
     this.found = [];
     this.covered.fill(0);
     this.bound = undefined;
-    this.timer = clock.after(this.delayMs, () => this.ask());
+    this.timer = clock.after(this.delayMs, () => this.exchange.guard(() => this.ask()));
     this.delayMs = Math.min(LIMITS.resumeMsMax, this.delayMs * 2);
   }
 
@@ -270,6 +270,16 @@ class Listing implements Connection {
     this.context.connections.open -= this.left;
     this.left = 0;
   }
+}
+
+/** Each worker bounds only its own page. The first lock always fits, so that the cursor advances. */
+function countThatFits(locks: readonly Found[], limit: number): number {
+  let bytes = 0;
+  for (const [i, { members }] of locks.entries()) {
+    bytes += Buffer.byteLength(members);
+    if (i === limit || (i > 0 && bytes > LIMITS.requestLargeStatesBytesMax)) return i;
+  }
+  return locks.length;
 }
 
 function compare(a: Position, b: Position): number {

@@ -90,8 +90,16 @@ function decodeUtf8(bytes: Buffer | undefined): string | undefined {
  */
 export function routeOf(path: string): { readonly route: string; readonly lock?: string } {
   const [, version, room, id, ...rest] = path.split('/');
-  if (id === undefined || (room !== 'locks' && room !== 'sessions')) return { route: path.slice(0, 64) };
-  const route = [version, room, room === 'locks' ? '{name}' : '{id}', ...rest].join('/').slice(0, 64);
+  if (id === undefined || (room !== 'locks' && room !== 'sessions')) return { route: shownPath(path) };
+  const route = shownPath([version, room, room === 'locks' ? '{name}' : '{id}', ...rest].join('/'));
   if (room === 'sessions') return { route: `/${route}` };
   return { route: `/${route}`, lock: decodeUtf8(percentDecode(id, false)) ?? id };
+}
+
+/** A segment with the form of a token is left out: a mistyped path may have a session id or a key there. */
+function shownPath(path: string): string {
+  return path
+    .slice(0, 256)
+    .replaceAll(/(?<=\/)[\w.~-]{22,}(?=\/|$)/g, (part) => (/\d/.test(part) ? '***' : part))
+    .slice(0, 64);
 }

@@ -61,7 +61,7 @@ export class Survey<Found> implements Connection {
     this.questioning = questioning;
     this.askedAt = context.clock.now();
     this.number = context.connections.add(this);
-    this.timer = context.clock.after(LIMITS.topWaitMs, () => this.finish());
+    this.timer = context.clock.after(LIMITS.topWaitMs, () => exchange.guard(() => this.finish()));
     exchange.onAbort = () => this.leave();
   }
 

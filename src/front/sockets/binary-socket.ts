@@ -65,7 +65,7 @@ const smallFrame = new Uint8Array(8 * 1024);
 export class BinarySocket implements Connection, BinaryRequestHost {
   private readonly context: SocketContext;
   private readonly writer: SocketWriter;
-  private readonly identity: Identity;
+  private identity: Identity;
   private readonly address: Uint8Array;
   /** Id of the handshake. With `.` and its own id it is that of a request. */
   private readonly requestId: string;
@@ -127,21 +127,14 @@ export class BinarySocket implements Connection, BinaryRequestHost {
       );
     this.flushing = true;
     const isFull = this.open + count > LIMITS.socketRequestsMax || this.context.connections.full(count);
-    if (isFull) this.refuseFrom(0, length, view, 'overloaded');
-    else this.admit(bytes, view, length, count);
+    if (isFull) this.refuseAll(length, view);
+    else this.take(bytes, view, count, this.context.clock.now());
     this.flush();
   }
 
-  /** Carries out as many requests as the rate of the principal allows. */
-  private admit(bytes: Uint8Array, view: DataView, length: number, count: number): void {
-    const { identity } = this;
-    const now = this.context.clock.now();
-    const admitted = identity.admit(count, now);
-    if (admitted === count) return this.take(bytes, view, count, now);
-    let end = 0;
-    for (let i = 0; i < admitted; i++) end += view.getUint16(end, true);
-    if (end > 0) this.take(bytes, view, admitted, now);
-    this.refuseFrom(end, length, view, 'rate_limited', identity.rate.waitMs);
+  changeIdentity(identity: Identity): void {
+    this.identity = identity;
+    for (const request of [...this.coordinated.values()]) request.endUnlessPermitted(identity);
   }
 
   answers(source: AnswerBytes, at: number, end: number): void {
@@ -265,7 +258,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     this.flushLater();
   }
 
-  /** Takes the first `count` requests. */
+  /** Takes the `count` requests of a frame. */
   private take(bytes: Uint8Array, view: DataView, count: number, receivedAt: number): void {
     const { connections, routing, coordinators, keyedTokens } = this.context;
     const restriction = this.freshness.mayBeStale(receivedAt)
@@ -279,7 +272,10 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     for (let i = 0, at = 0, next = 0; i < count; i++, at = next) {
       // Read the size first, because parsing may change the bytes of the request.
       next = at + view.getUint16(at, true);
-      if (restriction !== undefined && this.shed(view, at, restriction)) {
+      if (
+        this.isOverRate(view, at, receivedAt) ||
+        (restriction !== undefined && this.shed(view, at, restriction))
+      ) {
         done++;
         continue;
       }
@@ -316,6 +312,14 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     this.countAnswered(done);
   }
 
+  /** Rejects a request that the rate of the principal does not allow, unparsed. Returns whether it did. */
+  private isOverRate(view: DataView, at: number, now: number): boolean {
+    const { identity } = this;
+    if (identity.admitOp(view.getUint8(at + 2), now)) return false;
+    writeRefusal(this.own, readRequestId(view, at), 'rate_limited', NO_TOKEN, '', identity.rate.waitMs);
+    return true;
+  }
+
   /** Under overload the frequent kinds of requests are refused unparsed, to save time. Returns whether it was. */
   private shed(view: DataView, at: number, restriction: Restriction): boolean {
     const kind = view.getUint8(at + 2);
@@ -340,21 +344,12 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     else this.coordinated.set(id, request);
   }
 
-  /**
-   * Refuses the requests of the frame from `start` on. Only cancellations are carried out, because they
-   * have no answer of their own.
-   */
-  private refuseFrom(
-    start: number,
-    end: number,
-    view: DataView,
-    code: ErrorCode,
-    retryAfterMs?: number,
-  ): void {
-    for (let at = start; at < end; at += view.getUint16(at, true)) {
+  /** Rejects all requests of a frame. Only cancellations are carried out, because they have no response. */
+  private refuseAll(end: number, view: DataView): void {
+    for (let at = 0; at < end; at += view.getUint16(at, true)) {
       const id = readRequestId(view, at);
       if (view.getUint8(at + 2) === Kind.cancel) this.coordinated.get(id)?.handle?.cancel();
-      else writeRefusal(this.own, id, code, NO_TOKEN, '', retryAfterMs);
+      else writeRefusal(this.own, id, 'overloaded');
     }
   }
 

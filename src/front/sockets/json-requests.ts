@@ -5,12 +5,13 @@
  *   wait     open ─► answered                 with events in between
  *   watch    open ─► watching ─► ended        answered when it is in place, then events
  */
-import { codeOfWire, type ErrorCode } from '../../errors.ts';
+import { CODES, codeOfWire, type ErrorCode } from '../../errors.ts';
 import { Answer, type AnswerBytes, Event, readAnswer } from '../../protocol/answer.ts';
-import { renderOutcome } from '../../protocol/json-answer.ts';
+import { detailOf, renderFault, renderOutcome } from '../../protocol/json-answer.ts';
 import { renderChanged, renderQueued } from '../../protocol/json-event.ts';
 import type { JsonRequest } from '../../protocol/json-request.ts';
 import { FAILURE_STATUS_MIN } from '../failures.ts';
+import type { Identity } from '../identity.ts';
 import type { OpenRequest, Responder } from '../multi-step/coordination.ts';
 
 export type ClientId = number | string;
@@ -53,6 +54,8 @@ export class CoordinatedRequest implements Responder {
   readonly request: JsonRequest;
   protected readonly host: RequestHost;
   protected readonly inArray: boolean;
+  /** Its key has lost the right to it, so it is being cancelled. */
+  protected isForbidden = false;
 
   constructor(host: RequestHost, clientId: ClientId, request: JsonRequest, inArray: boolean) {
     this.host = host;
@@ -61,13 +64,24 @@ export class CoordinatedRequest implements Responder {
     this.inArray = inArray;
   }
 
+  /** A wait that is granted before the cancellation arrives still gets its claim. */
+  endUnlessPermitted(identity: Identity): void {
+    const { kind, quotedName } = this.request;
+    if (this.isForbidden || quotedName === '') return;
+    if (identity.permitsToContinue(kind, Buffer.from(JSON.parse(quotedName) as string))) return;
+    this.isForbidden = true;
+    this.handle?.cancel();
+  }
+
   interim(source: AnswerBytes, at: number, _end: number): void {
+    if (this.isForbidden) return;
     readAnswer(source, at, answer);
     if (answer.status === Event.queued) this.host.event(renderQueued(answer, quoted(this.clientId)));
   }
 
   final(source: AnswerBytes, at: number): void {
     readAnswer(source, at, answer);
+    if (this.isForbidden && answer.code === CODES.cancelled.wire) return this.refused('cancelled');
     const members = renderFor(this.host, this.clientId, source, answer, this.request);
     this.host.finished(this);
     // HTTP answers 204 when there is no body, so the socket does the same.
@@ -77,7 +91,8 @@ export class CoordinatedRequest implements Responder {
 
   refused(code: ErrorCode): void {
     this.host.finished(this);
-    this.host.fault(this.clientId, code, this.inArray, this.request);
+    const shown = this.isForbidden && code === 'cancelled' ? 'forbidden' : code;
+    this.host.fault(this.clientId, shown, this.inArray, this.request);
   }
 }
 
@@ -85,6 +100,7 @@ export class WatchRequest extends CoordinatedRequest {
   private isInPlace = false;
 
   override interim(source: AnswerBytes, at: number): void {
+    if (this.isForbidden) return;
     if (!this.isInPlace) {
       this.isInPlace = true;
       this.host.finished(this);
@@ -95,6 +111,7 @@ export class WatchRequest extends CoordinatedRequest {
   }
 
   override final(source: AnswerBytes, at: number): void {
+    if (this.isForbidden) return this.refused('cancelled');
     this.host.unwatched(this);
     if (!this.isInPlace) return super.final(source, at);
     readAnswer(source, at, answer);
@@ -109,6 +126,14 @@ export class WatchRequest extends CoordinatedRequest {
   override refused(code: ErrorCode): void {
     this.host.unwatched(this);
     if (!this.isInPlace) super.refused(code);
-    else if (code !== 'cancelled' && code !== 'draining') this.host.fault(null, code, false, this.request);
+    else if (this.isForbidden) {
+      const fault = renderFault({
+        code: 'forbidden',
+        detail: detailOf('forbidden'),
+        problems: [],
+        retryAfterMs: 0,
+      });
+      this.host.answer(null, CODES.forbidden.status, `${fault},"name":${this.request.quotedName}`, false);
+    } else if (code !== 'cancelled' && code !== 'draining') this.host.fault(null, code, false, this.request);
   }
 }

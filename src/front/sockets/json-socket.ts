@@ -51,7 +51,7 @@ const answer = new Answer();
 export class JsonSocket implements Connection, RequestHost {
   private readonly context: SocketContext;
   private readonly writer: SocketWriter;
-  private readonly identity: Identity;
+  private identity: Identity;
   private readonly address: Uint8Array;
   /** Id of the handshake. With `.` and its own id it is that of a request. */
   private readonly requestId: string;
@@ -73,8 +73,6 @@ export class JsonSocket implements Connection, RequestHost {
   /** When the current frame was read. */
   private receivedAt = 0;
   private restriction: Restriction | undefined;
-  /** How many more requests of the current frame the rate of the principal allows. */
-  private admitted = 0;
 
   /** @param address of the client, for the audit trail; empty: it is not recorded */
   constructor(
@@ -104,6 +102,12 @@ export class JsonSocket implements Connection, RequestHost {
       : this.context.restriction(this.receivedAt);
     this.take(message, isBinary);
     this.flush();
+  }
+
+  changeIdentity(identity: Identity): void {
+    this.identity = identity;
+    for (const request of [...this.coordinated.values(), ...this.watches.values()])
+      request.endUnlessPermitted(identity);
   }
 
   answers(source: AnswerBytes, from: number, end: number): void {
@@ -197,17 +201,18 @@ export class JsonSocket implements Connection, RequestHost {
     const isArray = Array.isArray(value);
     const requests = (isArray ? value : [value]) as readonly unknown[];
     if (requests.length === 0) return this.refuseFrame('bad_request', 'the array has no requests');
-    this.admitted = this.identity.admit(requests.length, this.receivedAt);
+    if (requests.length > LIMITS.frameRequestsMax) {
+      return this.refuseFrame('too_large', `a frame must have at most ${LIMITS.frameRequestsMax} requests`);
+    }
     for (const one of requests) this.request(one, isArray);
   }
 
   private takeScanned(frameAt: number): void {
     const { isArray, count } = scan;
     const { caller } = this.identity;
-    this.admitted = this.identity.admit(count, this.receivedAt);
     for (let i = 0; i < count; i++) {
       const clientId = scan.id(i);
-      if (!this.isAdmitted(clientId, isArray)) continue;
+      if (!this.isAdmitted(clientId, scan.kind(i), isArray)) continue;
       builder.scanned(scan, i, caller);
       const request = new KeptRequest(clientId, isArray, this.receivedAt);
       request.keepScanned(scan, i, frameAt, builder);
@@ -226,9 +231,9 @@ export class JsonSocket implements Connection, RequestHost {
       return this.refused(null, CLIENT_ID_ALLOWED, [{ pointer: '/id', detail: CLIENT_ID_ALLOWED }], inArray);
     }
     if (fields.op === 'cancel') return this.coordinated.get(clientId)?.handle?.cancel();
-    if (!this.isAdmitted(clientId, inArray)) return;
-    if (fields.op === 'ping') return this.ping(clientId, fields, inArray);
     const kind = typeof fields.op === 'string' ? SOCKET_OPS.get(fields.op) : undefined;
+    if (!this.isAdmitted(clientId, kind, inArray)) return;
+    if (fields.op === 'ping') return this.ping(clientId, fields, inArray);
     if (kind === undefined) {
       const detail = `must be one of ${[...SOCKET_OPS.keys(), 'ping', 'cancel'].join(', ')}`;
       return this.refused(clientId, 'unknown op', [{ pointer: '/op', detail }], inArray);
@@ -250,13 +255,13 @@ export class JsonSocket implements Connection, RequestHost {
   }
 
   /** Refuses a request whose id is in use, or that is more than the rate allows. */
-  private isAdmitted(clientId: ClientId, inArray: boolean): boolean {
+  private isAdmitted(clientId: ClientId, kind: number | undefined, inArray: boolean): boolean {
     if (this.requests.has(clientId) || (this.coordinated.size > 0 && this.coordinated.has(clientId))) {
       const detail = 'another open request has this id';
       this.refused(null, detail, [{ pointer: '/id', detail }], inArray);
       return false;
     }
-    if (this.admitted-- > 0) return true;
+    if (this.identity.admitOp(kind, this.receivedAt)) return true;
     this.rateLimited(clientId, inArray);
     return false;
   }

@@ -2,7 +2,7 @@
 import { LIMITS } from '../../limits.ts';
 import { authorizationOf } from '../auth.ts';
 import { authenticate } from '../http/authenticate.ts';
-import { FULL_ACCESS, type Identity } from '../identity.ts';
+import { FULL_ACCESS, Identity } from '../identity.ts';
 import { BinarySocket, type SocketContext } from './binary-socket.ts';
 import { Exchange, UNKNOWN_ORIGIN } from '../http/exchange.ts';
 import type { HttpSettings } from '../http/http.ts';
@@ -26,6 +26,8 @@ interface Socket {
   closed(): void;
   /** Only for clients. */
   readonly freshness?: Freshness;
+  /** Only for clients: goes on with other rights of the same principal and namespace. */
+  changeIdentity?(identity: Identity): void;
 }
 
 /** `certificate`: SHA-256 of the certificate that the peer was shown; undefined: no TLS. */
@@ -52,7 +54,9 @@ interface SocketData {
   /** For a client its subprotocol, for a peer its IP address. */
   readonly from: string;
   /** The identity of a client. Not used for peers, which authenticate with their first frames. */
-  readonly identity: Identity;
+  identity: Identity;
+  /** The header with its access token; undefined: it has none, or the token is being verified again. */
+  authorization?: string | undefined;
   /** Id of the handshake; '' for a peer. */
   readonly requestId: string;
   socket: Socket | undefined;
@@ -97,13 +101,14 @@ export class WebSockets {
       // Above this size the listener closes the connection without a reason. Up to it, the socket can send one.
       messageBytesMax: 2 * LIMITS.frameBytesMax,
       idleSeconds: LIMITS.socketIdleSecondsMax,
-      upgrade: (res, request, handshake) => this.upgrade(res, request, handshake),
-      open: (ws) => this.opened(ws),
+      upgrade: (res, request, handshake) =>
+        this.handshake(res, request, (exchange) => this.upgrade(exchange, request, handshake)),
+      open: (ws) => this.guard(ws.getUserData(), () => this.opened(ws)),
       close: (data) => {
         this.clients--;
         this.settings.quotas.count(data.identity, -1);
         this.open.delete(data);
-        data.socket?.closed();
+        this.closed(data);
       },
     });
     const { acceptPeer } = this.settings;
@@ -113,7 +118,8 @@ export class WebSockets {
       messageBytesMax: PEER_FRAME_BYTES_MAX,
       // Peers ping each other several times a second.
       idleSeconds: PEER_IDLE_SECONDS,
-      upgrade: (res, request, handshake) => this.upgradePeer(res, request, handshake),
+      upgrade: (res, request, handshake) =>
+        this.handshake(res, request, (exchange) => this.upgradePeer(exchange, handshake)),
       open: (ws) => {
         const data = ws.getUserData();
         data.writer = new SocketWriter(ws, this.backlog);
@@ -121,7 +127,7 @@ export class WebSockets {
       },
       close: (data) => {
         this.peers--;
-        data.socket?.closed();
+        this.closed(data);
       },
     });
   }
@@ -131,12 +137,41 @@ export class WebSockets {
     return this.clients + this.peers;
   }
 
-  /** Closes sockets whose key or token has ended, so that they get no more events. */
-  closeRevoked(): void {
+  /**
+   * Closes the sockets whose key or token has ended, so that they get no more events. A socket whose
+   * key or token is still valid after an edit of the keys file goes on with its new rights.
+   */
+  reauthenticate(): void {
     const now = this.settings.http.auth.wallNow();
-    for (const { identity, writer } of this.open) {
-      if (identity.isOver(now)) writer?.end(1008, identity.endReason);
+    for (const data of this.open) {
+      const { identity, authorization } = data;
+      if (identity.successor?.isOver(now) === false) this.changeIdentity(data, identity.successor);
+      else if (identity.isOver(now)) data.writer?.end(1008, identity.endReason);
+      else if (identity.isOutdated && authorization !== undefined) {
+        this.verifyAgain(data, authorization).catch((error: unknown) => this.crashed(data, error));
+      }
     }
+  }
+
+  /** The socket keeps its old rights meanwhile, which is at most the time limit for fetching the issuer's keys. */
+  private async verifyAgain(data: SocketData, authorization: string): Promise<void> {
+    data.authorization = undefined;
+    const found = await this.settings.http.auth.check(authorization);
+    data.authorization = authorization;
+    if (!this.open.has(data)) return;
+    if (found instanceof Identity) this.changeIdentity(data, found);
+    else if (found.code === 'unauthenticated') data.writer?.end(1008, data.identity.endReason);
+    else data.writer?.end(1012, 'the access token could not be verified again; reconnect');
+  }
+
+  private changeIdentity(data: SocketData, identity: Identity): void {
+    const { principal, namespace, credential } = data.identity;
+    // Open requests and quotas belong to a principal and a namespace.
+    if (identity.principal !== principal || identity.namespace !== namespace) {
+      return data.writer?.end(1012, `the ${credential.kind} has another principal or namespace; reconnect`);
+    }
+    data.identity = identity;
+    this.guard(data, () => data.socket?.changeIdentity?.(identity));
   }
 
   private commonRoute(): Pick<SocketRoute<SocketData>, 'unsentBytesMax' | 'message' | 'pong' | 'drain'> {
@@ -148,18 +183,27 @@ export class WebSockets {
     };
   }
 
-  private upgrade(res: HttpResponse, request: HttpRequest, handshake: Handshake<SocketData>): void {
+  private handshake(res: HttpResponse, request: HttpRequest, upgrade: (exchange: Exchange) => void): void {
+    const { http } = this.settings;
+    const exchange = new Exchange(http, res, request);
+    exchange.guard(() => {
+      if (http.hosts?.admits(exchange, request.getHeader('host')) !== false) upgrade(exchange);
+    });
+  }
+
+  private upgrade(exchange: Exchange, request: HttpRequest, handshake: Handshake<SocketData>): void {
     const { http } = this.settings;
     const offered = request.getHeader('sec-websocket-protocol');
     const protocols = offered.split(',').map((protocol) => protocol.trim());
     const authorization = authorizationOf(request.getHeader('authorization'), protocols);
     const protocol = offered === '' ? JSON_PROTOCOL : protocols.find((one) => PROTOCOLS.includes(one));
-    const exchange = new Exchange(http, res, request);
     if (exchange.origin !== '' && !http.originAllowed(exchange.origin)) {
       http.auth.refusals.count('origin');
       return exchange.fault('forbidden', UNKNOWN_ORIGIN);
     }
     authenticate(http, exchange, authorization, () => {
+      // A handshake counts toward the rate but is never rejected for it: the client may have locks to renew.
+      exchange.identity.rate.take(1, http.clock.now());
       const refuse = this.refusal(exchange.query, protocol);
       if (refuse !== undefined) return refuse(exchange);
       const overQuota = this.settings.quotas.refusalOf(exchange.identity);
@@ -171,7 +215,8 @@ export class WebSockets {
       this.clients++;
       const from = protocol ?? JSON_PROTOCOL;
       const { identity, requestId } = exchange;
-      const data = { from, identity, requestId, socket: undefined, writer: undefined };
+      const token = identity.credential.issuer && authorization;
+      const data = { from, identity, authorization: token, requestId, socket: undefined, writer: undefined };
       // Answer with the protocol, never with a key that was offered next to it.
       handshake.accept(data, offered === '' ? '' : from, requestId);
     });
@@ -194,15 +239,9 @@ export class WebSockets {
   }
 
   /** Accepts a link from another process. A request with an origin comes from a web page and is refused. */
-  private upgradePeer(res: HttpResponse, request: HttpRequest, handshake: Handshake<PeerData>): void {
-    if (request.getHeader('origin') !== '') {
-      new Exchange(this.settings.http, res, request).fault('forbidden', 'This path is for other processes.');
-      return;
-    }
-    if (!this.settings.acceptsPeers()) {
-      new Exchange(this.settings.http, res, request).fault('not_found');
-      return;
-    }
+  private upgradePeer(exchange: Exchange, handshake: Handshake<PeerData>): void {
+    if (exchange.origin !== '') return exchange.forbidden('This path is for other processes.');
+    if (!this.settings.acceptsPeers()) return exchange.fault('not_found');
     this.peers++;
     const { remoteAddress: from, certificate } = handshake;
     const data = { from, identity: FULL_ACCESS, requestId: '', socket: undefined, writer: undefined };
@@ -220,12 +259,29 @@ export class WebSockets {
   }
 
   private received(ws: WebSocket<SocketData>, message: ArrayBuffer, isBinary: boolean): void {
-    const { socket, writer, requestId } = ws.getUserData();
+    const data = ws.getUserData();
     try {
-      socket?.message(message, isBinary);
+      data.socket?.message(message, isBinary);
     } catch (error) {
-      this.settings.logError(error, requestId);
-      writer?.end(1011, `unexpected error in Holdfast, request ${requestId}`);
+      this.crashed(data, error);
     }
+  }
+
+  private closed(data: SocketData): void {
+    data.writer?.gone();
+    this.guard(data, () => data.socket?.closed());
+  }
+
+  private guard(data: SocketData, step: () => void): void {
+    try {
+      step();
+    } catch (error) {
+      this.crashed(data, error);
+    }
+  }
+
+  private crashed({ writer, requestId }: SocketData, error: unknown): void {
+    this.settings.logError(error, requestId);
+    writer?.end(1011, `unexpected error in Holdfast, request ${requestId}`);
   }
 }

@@ -2,7 +2,8 @@
  * Access tokens (JWT) of identity providers, beside API keys. A token is verified once,
  * which takes a moment; after that it is found by its hash.
  *
- *   unknown ─ check ─► valid ─► revoked     its time is over, or its issuer's rules changed
+ *   unknown ─ check ─► valid ─► revoked     its time is over
+ *                │       └─────► unknown     its issuer's entry changed
  *                └───► refused, with the reason
  */
 import { hash } from 'node:crypto';
@@ -56,6 +57,8 @@ const NO_KEYS: TokenRefusal = {
 };
 
 const TOKEN = /^bearer +([\w-]+\.[\w-]+\.[\w-]+) *$/i;
+/** Every JWT begins with `{"` in base64url. */
+const TOKEN_START = /^bearer +eyJ/i;
 /** Longer than `Bearer ` and the spaces around it. */
 const HEADER_CHARACTERS_MAX = LIMITS.accessTokenBytesMax + 32;
 
@@ -63,7 +66,7 @@ export class AccessTokens {
   private issuers = new Map<string, KnownIssuer>();
   /** By hash of the token, oldest first. */
   private readonly valid = new Map<string, Identity>();
-  private readonly checks = new Map<string, Promise<Identity | TokenRefusal>>();
+  private checks = new Map<string, Promise<Identity | TokenRefusal>>();
   private readonly context: TokenContext;
 
   constructor(context: TokenContext) {
@@ -76,11 +79,21 @@ export class AccessTokens {
     return TOKEN.exec(header)?.[1];
   }
 
+  /** Why a header that `tokenIn` finds nothing in is no use; undefined: it does not look like a token. */
+  whyUnusable(header: string): TokenRefusal | undefined {
+    if (!TOKEN_START.test(header)) return undefined;
+    if (this.issuers.size === 0) return rejection('the keys file lists no issuers');
+    if (header.length <= HEADER_CHARACTERS_MAX) return rejection('it is malformed');
+    const bytes = header.slice('bearer'.length).trim().length;
+    return rejection(`it is too long: it has ${bytes} bytes, and the limit is ${LIMITS.accessTokenBytesMax}`);
+  }
+
   /** The identity of a token that was verified before. */
   find(token: string): Identity | undefined {
     const key = keyOf(token);
     const identity = this.valid.get(key);
-    if (identity === undefined || !identity.isOver(this.context.wallNow())) return identity;
+    if (identity === undefined) return undefined;
+    if (!identity.isOutdated && !identity.isOver(this.context.wallNow())) return identity;
     this.valid.delete(key);
     return undefined;
   }
@@ -88,22 +101,25 @@ export class AccessTokens {
   /** Verifies a token. Requests that come with it meanwhile wait for the same check. */
   check(token: string): Promise<Identity | TokenRefusal> {
     const key = keyOf(token);
-    const open = this.checks.get(key);
+    const { checks } = this;
+    const open = checks.get(key);
     if (open !== undefined) return open;
-    if (this.checks.size >= LIMITS.accessTokenChecksMax) return Promise.resolve(TOO_MANY);
+    if (checks.size >= LIMITS.accessTokenChecksMax) return Promise.resolve(TOO_MANY);
     const check = this.verify(token)
       .then((found) => {
         if (found instanceof Identity) this.remember(key, found);
         return found;
       })
-      .finally(() => this.checks.delete(key));
-    this.checks.set(key, check);
+      .finally(() => checks.delete(key));
+    checks.set(key, check);
     return check;
   }
 
-  /** Replaces all issuers. Tokens of those that were changed or removed are revoked. */
+  /** Replaces all issuers. Tokens of those that were changed or removed must be verified again. */
   replace(issuers: readonly Issuer[]): void {
     const before = this.issuers;
+    // Checks under way use the old entries, so later requests must not join them.
+    this.checks = new Map();
     this.issuers = new Map(
       issuers.map((issuer) => {
         const known = before.get(issuer.issuer);
@@ -166,8 +182,12 @@ export class AccessTokens {
 
   private refuse(cause: 'wrong_token' | 'expired_token', why: string): TokenRefusal {
     this.context.refusals.count(cause);
-    return { code: 'unauthenticated', detail: `This access token is refused: ${why}.` };
+    return rejection(why);
   }
+}
+
+function rejection(why: string): TokenRefusal {
+  return { code: 'unauthenticated', detail: `This access token is refused: ${why}.` };
 }
 
 const REASONS = [

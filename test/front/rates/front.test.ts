@@ -2,12 +2,13 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { checkKeysFile, makeKey } from '../../../src/config/keys.ts';
 import { Authenticator } from '../../../src/front/auth.ts';
-import { call, expectProblem, expectQuiet, fresh } from '../calls.ts';
+import { Kind } from '../../../src/op.ts';
+import { call, expectProblem, expectQuiet, fresh, TOKEN, withToken } from '../calls.ts';
 import { type Rig, startRig } from '../rig.ts';
 import { binaryAnswers, Client, frameOf, jsonAnswers } from '../sockets.ts';
 
 /** So slow that no token comes while a test runs. */
-const SLOW = 1;
+const SLOW = 0.001;
 const BURST = 5;
 
 const [one, sameOne, other, free] = [makeKey(), makeKey(), makeKey(), makeKey()];
@@ -49,8 +50,10 @@ describe('rate limits', () => {
     const before = rig.lane.ops;
     const refused = await acquire(bearer(one));
     expectProblem(refused, 'rate_limited');
-    expect(refused.headers.get('retry-after')).toBe('1');
-    expect(refused.body.retryAfterMs).toBeGreaterThan(500);
+    expect(refused.headers.get('retry-after')).toBe(
+      String(Math.ceil(Number(refused.body.retryAfterMs) / 1_000)),
+    );
+    expect(refused.body.retryAfterMs).toBeGreaterThan(500 / SLOW);
     expectProblem(await call(rig, 'GET', '/v1/locks', undefined, bearer(one)), 'rate_limited');
     expect(rig.lane.ops).toBe(before);
     expect((await acquire(bearer(other))).status).toBe(201);
@@ -65,7 +68,7 @@ describe('rate limits', () => {
     expect(body.results).toHaveLength(ops.length);
     const refused = await acquire(bearer(one));
     expectProblem(refused, 'rate_limited');
-    expect(refused.body.retryAfterMs).toBeGreaterThan((3 * BURST * 1_000) / SLOW - 5_000);
+    expect(refused.body.retryAfterMs).toBeGreaterThan((3 * BURST * 1_000) / SLOW);
   });
 
   test('who has no valid key has the rate of the address, which harms nobody with one', async () => {
@@ -102,6 +105,59 @@ describe('rate limits', () => {
     expect(statuses).toEqual([201, 201, 201, 201, 429, 429]);
     client.ws.close();
     await client.end();
+  });
+
+  describe('a principal that has used up its rate', () => {
+    const claim = { name: 'leader', lockToken: TOKEN };
+    const sessionId = 's'.repeat(22);
+
+    beforeEach(async () => {
+      await call(rig, 'POST', '/v1/locks/leader', { lockToken: TOKEN }, bearer(one));
+      await call(rig, 'POST', '/v1/sessions', { sessionId }, bearer(one));
+      while ((await acquire(bearer(one))).status !== 429);
+    });
+
+    test('HTTP: can still renew, keep alive and release, but not force', async () => {
+      const headers = { ...bearer(one), ...withToken };
+      const statuses = [];
+      for (const method of ['PUT', 'DELETE']) {
+        for (const path of [
+          '/v1/locks/leader?force=true&reason=x',
+          '/v1/locks/leader',
+          `/v1/sessions/${sessionId}`,
+        ])
+          statuses.push((await call(rig, method, path, undefined, headers)).status);
+      }
+      expect(statuses).toEqual([429, 200, 200, 429, 204, 204]);
+    });
+
+    test('a batch carries out only its renewals and releases', async () => {
+      const batch = (...ops: object[]) => call(rig, 'POST', '/v1/batch', { ops }, bearer(one));
+      const get = { op: 'get', name: 'leader' };
+      expectProblem(await batch(get), 'rate_limited');
+      expectProblem(await batch(), 'rate_limited');
+      const { body } = await batch(get, { op: 'renew', ...claim }, { op: 'release', ...claim });
+      expect(body.results).toMatchObject([{ code: 'rate_limited' }, { status: 200 }, { status: 204 }]);
+    });
+
+    test.each(['holdfast.v1.json', 'holdfast.v1.bin'])(
+      '%s: can connect, renew and release',
+      async (protocol) => {
+        const client = await connect(protocol, one);
+        const isBinary = protocol === 'holdfast.v1.bin';
+        const ops = ['acquire', 'renew', 'release'] as const;
+        const token = Buffer.from(TOKEN.replaceAll('-', ''), 'hex');
+        client.ws.send(
+          isBinary
+            ? frameOf(...ops.map((op, id) => ({ id, kind: Kind[op], name: claim.name, token })))
+            : JSON.stringify(ops.map((op, id) => ({ id, op, ...claim }))),
+        );
+        const answers = await (isBinary ? binaryAnswers(client, 3) : jsonAnswers(client, 3));
+        expect(answers.map(({ status }) => status)).toEqual([429, 200, 204]);
+        client.ws.close();
+        await client.end();
+      },
+    );
   });
 
   test('without keys all callers share the rate', async () => {

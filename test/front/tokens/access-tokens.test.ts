@@ -8,7 +8,7 @@ import { LIMITS } from '../../../src/limits.ts';
 import { Authenticator } from '../../../src/front/auth.ts';
 import { call as callRig, expectProblem, expectQuiet } from '../calls.ts';
 import { type Rig, startRig } from '../rig.ts';
-import { Client } from '../sockets.ts';
+import { Client, jsonAnswers } from '../sockets.ts';
 
 const ISSUER = 'https://id.example.com';
 const NOW = Date.UTC(2027, 0, 1);
@@ -196,17 +196,45 @@ describe('access tokens', () => {
     },
   );
 
-  test('end when the rules of their issuer change, and not when others do', async () => {
+  test('that are too long are told so, over HTTP and in a handshake', async () => {
+    const token = await tokenOf({ groups: 'g'.repeat(LIMITS.accessTokenBytesMax) });
+    const reply = await acquire(token);
+    expectProblem(reply, 'unauthenticated');
+    expect(reply.body.detail).toContain(`too long: it has ${token.length} bytes, and the limit is 8192`);
+    await expect(connect([PROTOCOLS[0], `holdfast.bearer.${token}`])).rejects.toThrow('401');
+    expect(auth.refusals.of('wrong_token')).toBe(2);
+  });
+
+  test('keep their sockets under new rules, until no rule fits them', async () => {
     const token = await tokenOf();
-    const open = (): Promise<Client> => connect([PROTOCOLS[0], `holdfast.bearer.${token}`]);
-    const client = await open();
-    rig.front.replaceCallers(callers());
-    expect((await acquire(token)).status).toBe(201);
+    const client = await connect([PROTOCOLS[0], `holdfast.bearer.${token}`]);
+    const statusOf = async (op: string): Promise<number> => {
+      client.ws.send(JSON.stringify({ id: 1, op, name: 'other' }));
+      return (await jsonAnswers(client, 1))[0].status;
+    };
+    expect(await statusOf('get')).toBe(403);
     rig.front.replaceCallers(callers([{ rights: ['read'] }]));
-    expect((await client.end()).code).toBe(1008);
     expectProblem(await acquire(token), 'forbidden');
-    rig.front.replaceCallers({ ...callers(), issuers: [] });
-    expectProblem(await acquire(token), 'unauthenticated');
+    await expect.poll(() => statusOf('get'), { timeout: 15_000 }).toBe(200);
+    expect(await statusOf('acquire')).toBe(403);
+    rig.front.replaceCallers(callers([{ claims: { sub: 'bob' }, rights: ['read'] }]));
+    expect((await client.end()).code).toBe(1008);
+  });
+
+  test.each([
+    ['is removed', 1008, () => ({ ...callers(), issuers: [] })],
+    [
+      'has replaced its signing key',
+      1008,
+      async () => ((answer.body = await jwksOf('b')), callers([{ rights: ['lock'] }])),
+    ],
+    ['cannot be reached after an edit', 1012, () => ((answer.status = 500), callers([{ rights: ['lock'] }]))],
+  ])('lose their sockets when the issuer %s', async (_, code, edit) => {
+    const token = await tokenOf();
+    const client = await connect([PROTOCOLS[0], `holdfast.bearer.${token}`]);
+    rig.front.replaceCallers(await edit());
+    expect((await client.end()).code).toBe(code);
+    expect((await acquire(token)).status).toBe(code === 1008 ? 401 : 503);
   });
 });
 
