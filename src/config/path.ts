@@ -30,8 +30,10 @@ export function absolutePath(path: string, folder: string, setting: string): str
       `${setting} is ${shownSetting(setting, path)}; allowed: a path written out, since ~ and variables are not expanded`,
     );
   }
-  // Later errors quote the path, which may be the secret that the file should hold.
-  if (isSecretSetting(setting) && !looksLikePath(path) && !existsSync(absolute)) {
+  // Later errors quote the path, which may be the secret that the file should hold. The files of a
+  // shard may be on another machine, so `checkReadable` deals with those.
+  const isLocalSecret = isSecretSetting(setting) && !setting.endsWith('.passwordFile');
+  if (isLocalSecret && !looksLikePath(path) && !existsSync(absolute)) {
     throw new ConfigError(
       `${setting} is ${shownSetting(setting, path)}; allowed: the path of a file that exists`,
     );

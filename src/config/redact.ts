@@ -6,6 +6,7 @@
  * setting or field that holds it.
  */
 import { existsSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 
 const HIDDEN = '***';
 
@@ -52,6 +53,7 @@ const SECRET_FIELD =
   /^(?:args|auth|authorization|cookie|pass|sessionId)$|(?:password|passwd|secret|(?:api|access|private|cluster)_?key|(?<!fencing)token)$/i;
 /** Settings that name a file with a secret, and may have been given the secret itself. */
 const SECRET_SETTING = /(?:cluster[-_]key|kafka[-_]login|password[-_]?file|\bauth)$/i;
+const EXTENSION = /\.(?:key|pem|txt|ya?ml|json)$/;
 /** Random bytes in hex or base64, such as a cluster key or the second half of an API key. */
 const RANDOM = /^(?=.*\d)(?:[\w-]{32,}|[A-Za-z\d+/]{22,}==?)$/;
 
@@ -97,7 +99,16 @@ export function looksLikePath(value: unknown): boolean {
   if (typeof value !== 'string') return false;
   const folder = /^\/[^/]+(?=\/)/.exec(value)?.[0] ?? value;
   return (
-    /^~$|^(?:~\w*|\.\.?)\/|(?:^|\/)\$[{(]?[A-Z_]+[})]?(?:\/|$)|\.(?:key|pem|txt|ya?ml|json)$/.test(value) ||
+    /^~$|^(?:~\w*|\.\.?)\/|(?:^|\/)\$[{(]?[A-Z_]+[})]?(?:\/|$)/.test(value) ||
+    EXTENSION.test(value) ||
     existsSync(folder)
   );
+}
+
+/** Hides the part of an absolute path that does not exist, unless it ends like the name of a file. */
+export function redactMissingPath(path: string): string {
+  if (EXTENSION.test(path) || existsSync(path)) return path;
+  let folder = dirname(path);
+  while (!existsSync(folder) && folder !== dirname(folder)) folder = dirname(folder);
+  return join(folder, HIDDEN);
 }

@@ -6,6 +6,7 @@ import { accessSync, constants, statSync } from 'node:fs';
 import { type Document, parseDocument } from 'yaml';
 import type { ZodError } from 'zod';
 import { ConfigError, shown, shownContent, shownSetting } from './error.ts';
+import { isSecretSetting, redactMissingPath } from './redact.ts';
 import { readText } from './text-file.ts';
 
 /**
@@ -78,7 +79,8 @@ export function checkReadable(path: string, setting: string): void {
   } catch (error) {
     reason = `cannot be read: ${(error as NodeJS.ErrnoException).code ?? (error as Error).message}`;
   }
-  throw new ConfigError(`${setting} is ${shown(path)}, which ${reason}; allowed: a readable file`);
+  const safePath = isSecretSetting(setting) ? redactMissingPath(path) : path;
+  throw new ConfigError(`${setting} is ${shown(safePath)}, which ${reason}; allowed: a readable file`);
 }
 
 /** Formats zod's first error like all other messages. The messages of the schemas say what is allowed. */

@@ -123,7 +123,7 @@ describe('errors in settings', () => {
         ['--kafka-login', withFlags({ kafka: '127.0.0.1:1', 'kafka-login': secret })],
         ['passwordFile', errorOf(() => readShardsFile(fileWith(JSON.stringify({ shards }))))],
       ]) {
-        expect(message).toContain(`${setting} is not shown`);
+        expect(message).toContain(`${setting} is `);
         expect(message).not.toContain(MARK);
       }
     },
