@@ -71,6 +71,18 @@ export const LIMITS = {
   bodyBytesMax: 64 * KiB,
   batchBytesMax: 1 * MiB,
   batchOpsMax: 1_000,
+  /** Arrays and objects inside each other in a body. Metadata of 1 KiB in a batch can reach 513 levels. */
+  bodyDepthMax: 520,
+  /** Wrong fields that one error lists. */
+  problemsMax: 32,
+  /** Requests in one JSON frame. At most 50,000 valid ones fit, but ten times as many invalid ones. */
+  frameRequestsMax: 65_536,
+  /** The packed state of a lock with one holder is smaller than this. Larger states count toward the next two limits. */
+  smallStateBytesMax: 2 * KiB,
+  /** Large states in the response to one batch, frame or listing. The largest possible state has 7 MB as JSON. */
+  requestLargeStatesBytesMax: 8 * MiB,
+  /** Large states that all open batches of a process hold together. */
+  processLargeStatesBytesMax: 64 * MiB,
   /** How much of a too large body is read and dropped before the connection is closed. */
   bodyBytesSkippedMax: 8 * MiB,
   /** A WebSocket frame, of the JSON and the binary protocol. */

@@ -32,6 +32,7 @@ import { defaultShards, readShardsFile, type ShardSettings, type ShardsFile } fr
 import { Authenticator } from './front/auth.ts';
 import { SlotDemand } from './front/slot-demand.ts';
 import { Front, type FrontDependencies, type FrontNetwork } from './front/front.ts';
+import { HostCheck } from './front/host-check.ts';
 import { Outages } from './front/outages.ts';
 import { Overload } from './front/overload.ts';
 import { chooseListener } from './front/server/choose-listener.ts';
@@ -96,11 +97,9 @@ export async function serve(
   sizeThreadPool(settings.workers, shardsFile);
   const outages = new Outages(log, systemClock);
   const names = shardsFile.shards.map(({ name }) => name);
-  const { listener, notice } = chooseListener(
-    settings.front,
-    answerWhileStarting(names, outages),
-    certificate,
-  );
+  const hosts = new HostCheck(settings, () => auth.refusals.count('host'));
+  const starting = answerWhileStarting(names, outages, hosts);
+  const { listener, notice } = chooseListener(settings.front, starting, certificate);
   let lock = lockData(settings, shardsFile);
   // The threads load their code while the shards are opened.
   const pool = new Lanes({
@@ -114,7 +113,7 @@ export async function serve(
       lock ??= lockFolder(settings.data);
     });
     if (notice !== undefined) log.info(notice);
-    const early = { listener, port, outages, pool };
+    const early = { listener, hosts, port, outages, pool };
     return await startParts(
       settings,
       new ShardList(plan, settings.region),
@@ -169,6 +168,7 @@ function newIdentity({ tls, region }: Settings): Identity {
 /** The parts that exist before the shards are open. */
 interface EarlyParts {
   readonly listener: Listener;
+  readonly hosts: HostCheck;
   readonly port: number;
   readonly outages: Outages;
   readonly pool: Lanes;
@@ -318,7 +318,7 @@ function createFront(
   settings: Settings,
   list: ShardList,
   cluster: ClusterRecord,
-  { listener, port, outages, pool }: EarlyParts,
+  { listener, hosts, port, outages, pool }: EarlyParts,
   auth: Authenticator,
   { writers, ...reports }: Reports,
   audit: AuditThread | undefined,
@@ -346,7 +346,7 @@ function createFront(
     (...answers) => front.connections.deliver(...answers),
   );
   const front = new Front({
-    settings: { requestTimeoutMs, allowOrigins: allowedOrigins(settings, port) },
+    settings: { requestTimeoutMs, allowOrigins: allowedOrigins(settings, port), hosts },
     listener,
     outages,
     auth,

@@ -21,7 +21,9 @@ function nsPerRequest(frame: number): number {
   const from = process.hrtime.bigint();
   let admitted = 0;
   for (let round = 0; round < ROUNDS; round++) {
-    for (const identity of identities) admitted += identity.admit(frame, round);
+    for (const identity of identities) {
+      for (let i = 0; i < frame; i++) if (identity.admit(round)) admitted++;
+    }
   }
   if (admitted === 0) throw new Error('nobody was admitted');
   return Number(process.hrtime.bigint() - from) / (ROUNDS * PRINCIPALS * frame);

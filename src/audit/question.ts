@@ -6,6 +6,8 @@ export interface Question {
   readonly about: { readonly slot: number; readonly lock: string } | { readonly principal: string };
   /** Events of other namespaces are left out; undefined: `default`. */
   readonly namespace: string | undefined;
+  /** Only events of locks whose names begin with one of these; undefined: all events. */
+  readonly prefixes?: readonly string[] | undefined;
   /** Times as events have them, both inclusive. */
   readonly from?: string;
   readonly to?: string;
@@ -45,10 +47,11 @@ export interface AuditTrail {
 }
 
 /** Whether the answer has this event. Gaps and moves concern every lock of their slot. */
-export function matches({ about, namespace, from, to }: Question, event: AuditEvent): boolean {
+export function matches({ about, namespace, prefixes, from, to }: Question, event: AuditEvent): boolean {
   if ((from !== undefined && event.time < from) || (to !== undefined && event.time > to)) return false;
   if (event.event === 'gap' || event.event === 'moved') return 'lock' in about;
   if (event.namespace !== namespace) return false;
+  if (prefixes?.some((prefix) => event.lock?.startsWith(prefix)) === false) return false;
   if ('lock' in about) return event.lock === about.lock;
   return event.principal === about.principal || event.by === about.principal;
 }

@@ -233,6 +233,8 @@ export class RedisReadCache implements Reader {
   private answerFrom(entry: Buffer, op: Op, ageMs: number): boolean {
     const { out } = this;
     const start = out.length;
+    // One frame can ask for a gigabyte of entries. The owner bounds what it returns for the rest.
+    if (start >= LIMITS.requestLargeStatesBytesMax) return false;
     const view = new DataView(entry.buffer, entry.byteOffset, entry.length);
     const source = { bytes: entry, view, length: entry.length };
     try {

@@ -1,4 +1,5 @@
 /** Exit codes of the commands, as in sysexits(3), and the error that carries one. */
+import { redact } from '../config/redact.ts';
 
 export const Exit = {
   usage: 64,
@@ -19,7 +20,7 @@ export class CommandError extends Error {
   readonly exitCode: number;
 
   constructor(exitCode: number, message: string, options: { cause?: unknown } = {}) {
-    super(message, options);
+    super(redact(message), options);
     this.exitCode = exitCode;
   }
 }

@@ -23,7 +23,7 @@ import {
 } from './address.ts';
 import { rateOf, requests, type UsualRates } from './allowances.ts';
 import type { TlsFiles } from './certificate.ts';
-import { ConfigError, shown } from './error.ts';
+import { ConfigError, shown, shownContent, shownSetting } from './error.ts';
 import { absolutePath } from './path.ts';
 import { parseRedisUrl, REDIS_URLS, type RedisAddress } from './redis-url.ts';
 import {
@@ -58,6 +58,8 @@ export interface Settings extends FoundTraces {
   readonly workers: number;
   /** Normalised origins whose web pages may call the API. */
   readonly allowOrigin: readonly string[];
+  /** Further names that requests may have in their Host header while there are no keys. */
+  readonly allowHost: readonly string[];
   readonly log: 'pretty' | 'json' | 'ecs';
   readonly requestTimeoutMs: number;
   /** HOST:PORT at which other processes reach this one; undefined: where it listens. */
@@ -127,6 +129,13 @@ const origins = z.preprocess(
       ORIGINS,
     )
     .max(ORIGINS_MAX, ORIGINS),
+);
+
+const HOST_NAMES = `at most ${ORIGINS_MAX} host names such as locks.example, without ports, with commas between them`;
+
+const hostNames = z.preprocess(
+  (value) => [value].flat().flatMap((one) => (typeof one === 'string' ? one.trim().split(/\s*,\s*/) : one)),
+  z.array(z.string(HOST_NAMES).refine(isHost, HOST_NAMES), HOST_NAMES).max(ORIGINS_MAX, HOST_NAMES),
 );
 
 function isOrigin(value: string): boolean {
@@ -232,6 +241,14 @@ const TABLE: readonly Setting[] = [
   setting('allow-origin', '<origin>', origins, 'origin whose web pages may call the API', 'none', {
     repeatable: true,
   }),
+  setting(
+    'allow-host',
+    '<name>',
+    hostNames,
+    'without keys: a further name that requests may have in their Host header',
+    'IP addresses and localhost',
+    { repeatable: true },
+  ),
   setting(
     'log',
     '<form>',
@@ -418,7 +435,7 @@ export function readSettings(flags: Flags, environment: Environment = process.en
     const parsed = row.schema.safeParse(given.value);
     if (!parsed.success) {
       throw new ConfigError(
-        `${given.source} is ${shown(given.value)}; allowed: ${parsed.error.issues[0]!.message}`,
+        `${given.source} is ${shownSetting(given.source, given.value)}; allowed: ${parsed.error.issues[0]!.message}`,
       );
     }
     const { folder, source } = given;
@@ -437,6 +454,7 @@ export function readSettings(flags: Flags, environment: Environment = process.en
     keys: value<string | undefined>('keys', undefined),
     workers: value('workers', workersDefault(availableParallelism())),
     allowOrigin: value<readonly string[]>('allow-origin', []),
+    allowHost: value<readonly string[]>('allow-host', []),
     log: value<Settings['log']>('log', 'pretty'),
     requestTimeoutMs: value<number>('request-timeout-ms', LIMITS.requestTimeoutMsDefault),
     advertise: value<string | undefined>('advertise', undefined),
@@ -539,7 +557,7 @@ function readFile(flags: Flags, environment: Environment): File | undefined {
   const path = absolutePath(parsed.data, given.folder, given.source);
   const content = readYaml(path, 'the configuration file') ?? {};
   if (typeof content !== 'object' || Array.isArray(content)) {
-    throw new ConfigError(`${path}: the content is ${shown(content)}; allowed: settings ${NAMES}`);
+    throw new ConfigError(`${path}: the content is ${shownContent(content)}; allowed: settings ${NAMES}`);
   }
   const entries = Object.entries(content);
   const unknown = entries.find(([name]) => !TABLE.some((row) => row.name === name));

@@ -7,6 +7,7 @@ import { randomUUID } from 'node:crypto';
 import type { UnownedGroup } from '../routing/unowned-slots.ts';
 import { Exchange } from './http/exchange.ts';
 import type { RequestHandler } from './server/listener.ts';
+import type { HostCheck } from './host-check.ts';
 import type { Outages } from './outages.ts';
 
 const CONTEXT = { newRequestId: randomUUID, isDraining: () => false };
@@ -14,9 +15,14 @@ const CONTEXT = { newRequestId: randomUUID, isDraining: () => false };
 export const ALIVE = '{"alive":true}';
 
 /** @param shards names of the shards */
-export function answerWhileStarting(shards: readonly string[], outages: Outages): RequestHandler {
+export function answerWhileStarting(
+  shards: readonly string[],
+  outages: Outages,
+  hosts?: HostCheck,
+): RequestHandler {
   return (res, request) => {
     const exchange = new Exchange(CONTEXT, res, request);
+    if (hosts?.admits(exchange, request.getHeader('host')) === false) return;
     if (exchange.path === '/healthz') return exchange.json(200, ALIVE);
     if (exchange.path === '/readyz') {
       const states = shards.map((name) => ({ name, up: false }));

@@ -14,6 +14,7 @@ import { Kind, type Op, OpFlag } from '../op.ts';
 import type { BatchBytes } from '../threads/op-record.ts';
 import { decide, isShed, refuse } from './answers/decide.ts';
 import { writeAgedLock } from './answers/describe.ts';
+import { LargeReads, TOO_MANY_LARGE_READS } from './answers/large-reads.ts';
 import { Round } from './answers/round.ts';
 import type { AttachedClients } from './attached-clients.ts';
 import type { LaneHost } from './lane-host.ts';
@@ -39,6 +40,7 @@ export class OpIntake {
   private readonly attached: AttachedClients;
   private readonly undecided: UndecidedOps;
   private readonly space: StorageSpace;
+  private readonly largeReads = new LargeReads();
 
   constructor(host: LaneHost, { ownedSlots, roundTrips, attached, undecided, space }: IntakeParts) {
     this.host = host;
@@ -113,13 +115,14 @@ export class OpIntake {
 
   /** Answers a cached read without a round trip, if the last one is not too long ago. */
   private answerFromMemory(op: Op, owned: OwnedSlot, now: number): boolean {
-    if (this.host.cacheConnection === 0) return false;
+    if (this.host.cacheConnection === 0 || this.largeReads.isOverLimit(op)) return false;
     // Another process keeps the state for what is left of its time.
     const isKept = (op.flags & OpFlag.forwarded) !== 0;
     const ageMs = this.roundTrips.ageMs(owned, now);
     if (ageMs > (isKept ? LIMITS.cacheFillAgeMsMax : LIMITS.cachedAgeMsMax)) return false;
     const start = writeAgedLock(this.refusals.answers, owned.slot, op, now, ageMs);
     this.refusals.add(op, 0, 0, start);
+    this.largeReads.record(op, this.refusals.answers.length - start);
     this.attached.cachedNames.add(owned.slot, op);
     // For the other process it is a miss.
     if (!isKept) this.host.counters.countMemoryRead();
@@ -136,10 +139,15 @@ export class OpIntake {
     // it would never learn that it holds the lock.
     const isTooLate = op.kind === Kind.acquire && now - op.receivedAt > this.host.requestTimeoutMs;
     const overQuota = this.host.quotas?.refusalOf(owned.slot, op) ?? '';
+    const { round } = this.attached.notifications;
+    const start = round.answers.length;
     if (isTooLate) this.refuse(op, CODES.shard_unavailable.wire);
     else if (overQuota !== '') refuse(this.refusals, op, CODES.quota_exceeded.wire, overQuota);
     else if (this.space.state !== 'enough' && isShed(owned.slot, op)) this.refuse(op, CODES.overloaded.wire);
+    // In the round, so that the rejection follows the responses that used up the limit.
+    else if (this.largeReads.isOverLimit(op)) refuse(round, op, CODES.overloaded.wire, TOO_MANY_LARGE_READS);
     else if (decide(owned.slot, op, now, this.attached.notifications)) this.roundTrips.slotChanged(owned);
+    this.largeReads.record(op, round.answers.length - start);
   }
 
   private keepWaiting(op: Op, now: number): void {

@@ -20,7 +20,7 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   words: [],
   'text-writer': ['words'],
   'stack-traces': [],
-  log: ['ecs'],
+  log: ['config/redact', 'ecs'],
   ecs: ['limits', 'version'],
 
   // Pure: handed `now`, does no I/O.

@@ -169,7 +169,7 @@ function readShard(exchange: Exchange, fields: Fields, others: readonly string[]
     if (name !== 'shard' && !others.includes(name)) exchange.problem(name, 'is unknown');
   const { shard } = fields;
   if (typeof shard !== 'string') exchange.problem('shard', 'must be the name of a shard');
-  return String(shard);
+  return shard as string;
 }
 
 function readNumber(
