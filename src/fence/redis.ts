@@ -2,6 +2,7 @@
  * Refuses late writers in Redis, over any client with `eval(script, keys, …)`:
  * one script compares the tokens and runs the write.
  */
+import { type Command, planOf } from './redis-parts.ts';
 import { checkToken, StaleTokenError, type TokenStore } from './token.ts';
 
 /** As much of `ioredis` as is used. */
@@ -9,13 +10,24 @@ export interface RedisClient {
   eval(script: string, keyCount: number, ...keysAndValues: (string | number)[]): Promise<unknown>;
 }
 
-/** KEYS: the fence, what is written. ARGV: the token, the command, its arguments behind the key. */
+/**
+ * KEYS: the fence, what is written. ARGV: the token, the command, how many values each
+ * call begins with, how many others it gets, the values. Returns the highest token and
+ * the reply of each call.
+ */
 const SCRIPT = `
 local highest = redis.call('GET', KEYS[1])
 if highest and tonumber(highest) > tonumber(ARGV[1]) then return {highest} end
 redis.call('SET', KEYS[1], ARGV[1])
-if not KEYS[2] then return {ARGV[1]} end
-return {ARGV[1], redis.call(ARGV[2], KEYS[2], unpack(ARGV, 3))}`;
+local replies = {ARGV[1]}
+if not KEYS[2] then return replies end
+local from, step = 5 + tonumber(ARGV[3]), tonumber(ARGV[4])
+for first = from, math.max(from, #ARGV), step do
+  local values = {unpack(ARGV, 5, from - 1)}
+  for i = first, math.min(first + step - 1, #ARGV) do values[#values + 1] = ARGV[i] end
+  replies[#replies + 1] = redis.call(ARGV[2], KEYS[2], unpack(values))
+end
+return replies`;
 
 /**
  * Runs a command that writes to one key, such as `['SET', 'order:7', 'paid']`,
@@ -26,14 +38,17 @@ export async function fencedCommand(
   client: RedisClient,
   fence: string,
   fencingToken: number,
-  command: readonly [name: string, key: string, ...values: (string | number)[]],
+  command: Command,
 ): Promise<unknown> {
   checkToken(fencingToken);
-  const [name, key, ...values] = command;
-  const reply = await client.eval(SCRIPT, 2, fence, key, fencingToken, name, ...values);
-  const [highest, result = null] = reply as [string, unknown?];
+  const [name, key, ...rest] = command;
+  // ioredis sends the items of an array as values of their own, so they must be counted.
+  const values = rest.flat();
+  const { headCount, partCount, merge } = planOf(name, values);
+  const reply = await client.eval(SCRIPT, 2, fence, key, fencingToken, name, headCount, partCount, ...values);
+  const [highest, ...replies] = reply as [string, ...unknown[]];
   if (Number(highest) > fencingToken) throw new StaleTokenError(fence, fencingToken, Number(highest));
-  return result;
+  return (replies.length > 1 ? merge(replies) : replies[0]) ?? null;
 }
 
 /** Keeps the highest tokens in Redis, for the HTTP middleware of several processes. */

@@ -22,7 +22,8 @@ export class StaleTokenError extends Error {
 /** Throws a RangeError for anything that no lock was ever granted with, as `undefined` from a forgotten field. */
 export function checkToken(token: number): void {
   if (Number.isSafeInteger(token) && token >= 1) return;
-  throw new RangeError(`a fencing token is a whole number from 1 to 2^53 − 1, not ${String(token)}`);
+  const given = typeof token === 'string' ? `the string ${JSON.stringify(token)}` : String(token);
+  throw new RangeError(`a fencing token is a whole number from 1 to 2^53 − 1, not ${given}`);
 }
 
 /** Keeps the highest token of each resource. */

@@ -1,9 +1,7 @@
 /** A holder that lost its lock writes late to a real PostgreSQL. */
-import { existsSync } from 'node:fs';
 import { Client } from 'pg';
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
-import { POSTGRES } from '../../../bench/peers/adapters/postgres.ts';
-import type { RunningPeer } from '../../../bench/peers/peer.ts';
+import type { PostgresServer } from '../../../src/cli/postgres-server.ts';
 import {
   fencedUpdate,
   fenceTransaction,
@@ -12,25 +10,22 @@ import {
   StaleTokenError,
 } from '../../../src/fence/index.ts';
 import { temporaryFolder } from '../../servers/holdfast.ts';
-import { startIfInstalled } from '../../servers/installed.ts';
+import { postgresMissing } from '../../servers/postgres-missing.ts';
+import { startPostgres } from '../../servers/postgres.ts';
 
 const PROVISION_MS = 10 * 60_000;
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
-let server: RunningPeer | undefined;
+let server: PostgresServer | undefined;
 let late: Client;
 let holder: Client;
 
 beforeAll(async () => {
   folder = await temporaryFolder();
-  server = await startIfInstalled(
-    'POSTGRESQL',
-    () => existsSync('/usr/lib/postgresql'),
-    () => POSTGRES[0].start(folder.path),
-  );
-  if (server === undefined) return;
-  const { port } = server.target as { port: number };
+  if (postgresMissing) return;
+  server = await startPostgres(folder.path);
+  const connectionString = server.url;
   const connect = async (): Promise<Client> => {
-    const client = new Client({ port, host: '127.0.0.1', user: 'postgres', database: 'postgres' });
+    const client = new Client({ connectionString });
     await client.connect();
     return client;
   };
