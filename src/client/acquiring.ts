@@ -11,17 +11,11 @@ import type { Answer } from './answer.ts';
 import { Call, type Terms } from './call.ts';
 import * as Op from './ops.ts';
 import { deadlineOf } from './deadline.ts';
-import {
-  badRequest,
-  errorOf,
-  type HoldfastError,
-  located,
-  UnavailableError,
-  WaitTimeoutError,
-} from './errors.ts';
+import { badRequest, errorOf, HoldfastError, located, UnavailableError, WaitTimeoutError } from './errors.ts';
 import { HeldLock, type HoldTerms } from './held-lock.ts';
 import type { Keeper } from './keeper.ts';
-import { type AcquireOptions, durationOf, termsOf, ttlOf } from './options.ts';
+import { BACKOFF_MS, BACKOFF_MS_MAX } from './limits.ts';
+import { type AcquireOptions, checkAcquireOptions, durationOf, termsOf, ttlOf } from './options.ts';
 import { makeToken } from './tokens.ts';
 
 /** The parameters of locks that set none themselves. */
@@ -47,7 +41,6 @@ class Acquiring extends Call implements HoldTerms {
   readonly #keeper: Keeper;
   readonly #options: AcquireOptions;
   readonly #resolve: (lock: HeldLock | Promise<never>) => void;
-  #isOver = false;
 
   constructor(
     keeper: Keeper,
@@ -56,6 +49,7 @@ class Acquiring extends Call implements HoldTerms {
     options: AcquireOptions,
     resolve: (lock: HeldLock | Promise<never>) => void,
   ) {
+    checkAcquireOptions(options);
     const now = keeper.host.now();
     const waitMs = durationOf('waitMs', options.waitMs, 0);
     super(Op.acquire, keeper.nameOf(name), '', now + waitMs + keeper.timeoutMs);
@@ -82,26 +76,20 @@ class Acquiring extends Call implements HoldTerms {
   override answered(answer: Answer): void {
     const { status, code, receivedAt, retryAfterMs } = answer;
     if (status < 200) return;
-    if (code === '') {
-      if (receivedAt < deadlineOf(this.sentAt, answer.waitedMs, answer.expiresInMs)) {
-        this.#end();
-        return this.#resolve(new HeldLock(this.#keeper, this, answer, this));
-      }
-      // This process was paused for longer than the TTL, so somebody else may hold the lock by now.
-      this.#letGo();
-      if (receivedAt < this.giveUpAt) return this.#ask();
-      return this.#fail(new UnavailableError('No answer came in time'));
+    if (code === '') return this.#granted(answer);
+    // An earlier copy of the request was granted, and that claim has ended before the client heard of it.
+    if (code === 'not_held' && receivedAt < this.giveUpAt) return this.#ask(BACKOFF_MS);
+    // This request, or an earlier copy that is still on its way, may take the lock. So release it.
+    if (this.sends > 1 || status >= 500) this.#letGo();
+    const isHeld = code === 'wait_timeout' || (code === 'lock_held' && this.waitUntil > 0);
+    // The service ends a long wait that was not continued in time. Other rejections may be over after a pause.
+    const pauseMs = isHeld ? BACKOFF_MS : Math.min(retryAfterMs, BACKOFF_MS_MAX);
+    if (pauseMs > 0 && receivedAt + pauseMs < this.waitUntil) {
+      this.rejection = errorOf(answer, this.name);
+      return this.#ask(pauseMs);
     }
-    // An earlier copy of the request may still arrive and take the lock, so release it.
-    if (this.sends > 1) this.#letGo();
-    if (retryAfterMs > 0 && receivedAt + retryAfterMs < this.waitUntil) {
-      // The reason for the refusal may be gone by then.
-      this.#keeper.host.after(retryAfterMs, () => this.#isOver || this.#ask());
-      return;
-    }
-    const isOver = code === 'wait_timeout' || (code === 'lock_held' && this.waitUntil > 0);
     this.#fail(
-      isOver ? new WaitTimeoutError(this.name, answer, this.#options.waitMs!) : errorOf(answer, this.name),
+      isHeld ? new WaitTimeoutError(this.name, answer, this.#options.waitMs!) : errorOf(answer, this.name),
     );
   }
 
@@ -116,10 +104,26 @@ class Acquiring extends Call implements HoldTerms {
     this.#fail(this.#options.signal!.reason);
   }
 
-  #ask(): void {
+  #granted(answer: Answer): void {
+    const { receivedAt, waitedMs, expiresInMs } = answer;
+    // The end of the session may have overtaken this response, and nothing would renew the lock.
+    const hasSessionEnded = this.session?.remainingMs() === 0;
+    if (!hasSessionEnded && receivedAt < deadlineOf(this.sentAt, waitedMs, expiresInMs)) {
+      this.#end();
+      return this.#resolve(new HeldLock(this.#keeper, this, answer, this));
+    }
+    this.#letGo();
+    if (hasSessionEnded) return this.#fail(new HoldfastError('session_ended', 'The session has ended'));
+    // This process was paused for longer than the TTL, so somebody else may hold the lock by now.
+    if (receivedAt < this.giveUpAt) return this.#ask();
+    this.#fail(new UnavailableError('The lock was granted, but its TTL had passed when the response came'));
+  }
+
+  #ask(pauseMs = 0): void {
     this.token = makeToken();
     this.sends = 0;
-    this.#keeper.connection.ask(this);
+    this.waitMs = 0;
+    this.#keeper.connection.ask(this, pauseMs);
   }
 
   #letGo(): void {
@@ -133,7 +137,6 @@ class Acquiring extends Call implements HoldTerms {
   }
 
   #end(): void {
-    this.#isOver = true;
     this.#options.signal?.removeEventListener('abort', this);
   }
 }

@@ -34,7 +34,6 @@ export const PLAIN_TERMS: Terms = {
   reason: '',
 };
 
-/** This class itself is for calls whose result nobody needs. */
 export class Call {
   /** One of ops.ts. */
   readonly op: number;
@@ -59,6 +58,8 @@ export class Call {
   sends = 0;
   /** The `waitMs` that was last sent. */
   waitMs = 0;
+  /** The last response that made the client retry. */
+  rejection: HoldfastError | undefined;
 
   constructor(op: number, name: string, token: string, giveUpAt: number) {
     this.op = op;

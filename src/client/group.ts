@@ -16,7 +16,7 @@ export interface LockGroup extends ReadonlyArray<Lock>, AsyncDisposable {
 export function groupOf(locks: readonly Lock[]): LockGroup {
   return Object.assign([...locks], {
     signal: AbortSignal.any(locks.map((lock) => lock.signal)),
-    remainingMs: () => Math.min(...locks.map((lock) => lock.remainingMs())),
+    remainingMs: () => locks.reduce((least, lock) => Math.min(least, lock.remainingMs()), Infinity),
     assertHeld: () => locks.forEach((lock) => lock.assertHeld()),
     release: () => allSettled(locks.map((lock) => lock.release())),
     [Symbol.asyncDispose]: () => disposeAll(locks),

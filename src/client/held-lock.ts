@@ -9,11 +9,11 @@ import type { Answer } from './answer.ts';
 import { Call, PLAIN_TERMS } from './call.ts';
 import * as Op from './ops.ts';
 import { deadlineOf } from './deadline.ts';
-import { errorOf, type HoldfastError, located, LockLostError, type LossReason } from './errors.ts';
+import { errorOf, type HoldfastError, located, LockLostError, type LossReason, quote } from './errors.ts';
 import type { KeptLock, Keeper } from './keeper.ts';
 import type { LockEvent, RenewOptions } from './lock.ts';
-import { metadataText, ttlOf } from './options.ts';
-import { GRID, JITTER } from './limits.ts';
+import { checkOptions, metadataText, ttlOf, warnOnce } from './options.ts';
+import { GRID, JITTER, TICK_MS } from './limits.ts';
 
 const NO_LOCKS: readonly HeldLock[] = [];
 
@@ -30,11 +30,11 @@ export const FOR_EVER: HoldTerms = { maxHoldMs: Infinity, session: undefined };
 export class HeldLock implements KeptLock {
   /** Empty for a session. */
   readonly name: string;
-  readonly lockToken: string;
   readonly fencingToken: number;
   readonly session: HeldLock | undefined;
   dueAt = 0;
   readonly #keeper: Keeper;
+  readonly #token: string;
   readonly #heldSince: number;
   /** When the lock stops renewing itself, on the client's clock. */
   readonly #renewUntil: number;
@@ -43,6 +43,10 @@ export class HeldLock implements KeptLock {
   #dangerAt = Infinity;
   /** The last renewal that was sent, until it is answered. Answers to earlier ones are ignored, because they may be out of date. */
   #renewal: Call | undefined;
+  /** The open renewal that the lock has sent by itself. */
+  #automatic: Call | undefined;
+  /** Renewals with a new TTL that the service may still apply, even after later renewals. */
+  #ttlChanges: Call[] | undefined;
   #loss: LockLostError | undefined;
   /** Why the last renewal failed. */
   #cause: HoldfastError | undefined;
@@ -53,13 +57,18 @@ export class HeldLock implements KeptLock {
   /** `call` is the acquire that was granted, or the request that opened the session. */
   constructor(keeper: Keeper, call: Call, answer: Answer, { maxHoldMs, session }: HoldTerms) {
     this.name = call.name;
-    this.lockToken = call.token;
+    this.#token = call.token;
     this.fencingToken = answer.fencingToken;
     this.session = session;
     this.#keeper = keeper;
     this.#heldSince = answer.receivedAt;
     this.#renewUntil = call.sentAt + answer.waitedMs + maxHoldMs;
     this.#prolong(answer, call);
+  }
+
+  /** A getter, so that logging or serializing the lock does not show the secret. */
+  get lockToken(): string {
+    return this.#token;
   }
 
   get signal(): AbortSignal {
@@ -83,6 +92,7 @@ export class HeldLock implements KeptLock {
 
   async renew(options: RenewOptions = {}): Promise<void> {
     this.assertHeld();
+    checkOptions('renew', options, ['ttlMs', 'metadata']);
     const ttlMs = ttlOf(options.ttlMs) ?? 0;
     const metadata = metadataText(options.metadata);
     if (ttlMs > 0) {
@@ -113,6 +123,9 @@ export class HeldLock implements KeptLock {
   }
 
   addEventListener(event: LockEvent, listener: () => void): void {
+    if (event !== 'danger' && event !== 'contended') {
+      warnOnce(`A lock has no event ${quote(event)}, only danger and contended. Its signal reports a loss.`);
+    }
     (this.#events ??= new EventTarget()).addEventListener(event, listener);
   }
 
@@ -133,15 +146,22 @@ export class HeldLock implements KeptLock {
 
   renewSoon(): void {
     this.#renewAt = Infinity;
-    if (this.session === undefined && this.#keeper.host.now() < this.#renewUntil) this.#renew(0, '');
+    if (this.session !== undefined || this.#keeper.host.now() >= this.#renewUntil) return;
+    // The connection retries a renewal that is still open.
+    if (this.#automatic && this.#automatic === this.#renewal) return;
+    this.#stopRenewing();
+    this.#automatic = this.#renew(0, '');
   }
 
   lose(reason: LossReason): void {
     if (this.#isOver) return;
     if (this.#dangerAt < Infinity) this.#warn();
     // The program may have released it when it was told.
-    if (this.#release) return;
-    this.#loss = new LockLostError(this.name, reason, this.#cause && { cause: this.#cause });
+    if (this.#isOver) return;
+    const overdue = reason === 'expired' ? this.#renewal : undefined;
+    const cause = this.#cause ?? (overdue && this.#keeper.connection.timeoutOf(overdue));
+    this.#loss = new LockLostError(this.name, reason, cause && { cause });
+    this.#stopRenewing();
     this.#keeper.drop(this);
     this.#aborter?.abort(this.#loss);
     this.#endLocks();
@@ -184,14 +204,26 @@ export class HeldLock implements KeptLock {
   }
 
   #prolong({ waitedMs, expiresInMs, ttlMs }: Answer, { sentAt }: Call): void {
-    this.#deadline = deadlineOf(sentAt, waitedMs, expiresInMs);
+    const shortestMs = this.#shortestTtlMs(sentAt);
+    // The retry of an acquire returns a claim that has less than its TTL left.
+    const leftMs = Math.min(expiresInMs, shortestMs);
+    // A shorter TTL may have begun right after the request was sent.
+    this.#deadline = deadlineOf(sentAt, leftMs < expiresInMs ? 0 : waitedMs, leftMs);
     if (this.session === undefined) {
-      const renewAt = sentAt + waitedMs + (ttlMs / 3) * (1 - JITTER * this.#keeper.host.random());
-      const gridMs = Math.ceil(ttlMs * GRID);
+      const renewAt = sentAt + waitedMs + (leftMs / 3) * (1 - JITTER * this.#keeper.host.random());
+      const fullMs = Math.min(ttlMs, shortestMs);
+      const gridMs = Math.ceil(fullMs * GRID);
       this.#renewAt = Math.floor(renewAt / gridMs) * gridMs;
-      this.#dangerAt = Math.floor(this.#deadline - ttlMs / 3);
+      this.#dangerAt = Math.floor(this.#deadline - fullMs / 3);
     }
     this.#schedule();
+  }
+
+  /** The shortest TTL that a retry or a late copy of a renewal may still set. */
+  #shortestTtlMs(now: number): number {
+    if (!this.#ttlChanges) return Infinity;
+    this.#ttlChanges = this.#ttlChanges.filter(({ giveUpAt }) => now < giveUpAt + this.#keeper.timeoutMs);
+    return this.#ttlChanges.reduce((shortest, { ttlMs }) => Math.min(shortest, ttlMs), Infinity);
   }
 
   /** Call this only while it is held. */
@@ -201,41 +233,67 @@ export class HeldLock implements KeptLock {
   }
 
   /** `done` gets the error, if there is one. */
-  #renew(ttlMs: number, metadata: string, done?: (error?: HoldfastError) => void): void {
+  #renew(ttlMs: number, metadata: string, done?: (error?: HoldfastError) => void): Call {
     const op = this.name === '' ? Op.sessionKeepAlive : Op.renew;
     const failed = (error: HoldfastError): void => {
-      this.#cause = error;
+      if (call === this.#renewal) this.#renewalFailed(error);
       done?.(error);
     };
-    const call = Object.assign(new Call(op, this.name, this.lockToken, this.#deadline), {
+    const call: Call = Object.assign(new Call(op, this.name, this.#token, this.#deadline), {
       ttlMs,
       terms: metadata === '' ? PLAIN_TERMS : { ...PLAIN_TERMS, metadata },
       answered: (answer: Answer) => {
+        // No other copy of this request can arrive.
+        if (call.sends === 1 && answer.status < 500) {
+          this.#ttlChanges = this.#ttlChanges?.filter((one) => one !== call);
+        }
         if (answer.code !== '') {
-          if (isGone(answer.code) && call === this.#renewal) this.lose(answer.code);
+          if (isGone(answer.code)) this.lose(answer.code);
           return failed(errorOf(answer, this.name));
         }
-        if (call === this.#renewal && !this.#isOver) {
-          // Kept until the next one, it would outlive its generation, which costs the garbage collector more.
-          this.#renewal = undefined;
-          this.#cause = undefined;
-          this.#prolong(answer, call);
-          for (const lock of this.#locks()) {
-            // A keep-alive that was sent before a lock was acquired did not renew it.
-            if (call.sentAt >= lock.#heldSince) lock.#prolong(answer, call);
-          }
-        }
+        if (call === this.#renewal && !this.#isOver) this.#renewed(answer, call);
         done?.();
       },
       failed,
     });
+    if (ttlMs > 0) (this.#ttlChanges ??= []).push(call);
     this.#renewal = call;
     this.#keeper.connection.ask(call);
+    return call;
+  }
+
+  #renewed(answer: Answer, call: Call): void {
+    // Kept until the next one, it would outlive its generation, which costs the garbage collector more.
+    this.#renewal = undefined;
+    this.#stopRenewing();
+    this.#cause = undefined;
+    this.#prolong(answer, call);
+    for (const lock of this.#locks()) {
+      // A keep-alive that was sent before a lock was acquired did not renew it.
+      if (call.sentAt >= lock.#heldSince) lock.#prolong(answer, call);
+    }
+  }
+
+  /** The claim may still hold, so the lock tries again until its deadline. */
+  #renewalFailed(error: HoldfastError): void {
+    this.#renewal = undefined;
+    this.#cause = error;
+    if (this.#isOver) return;
+    const now = this.#keeper.host.now();
+    this.#renewAt = Math.min(this.#renewAt, now + Math.max(TICK_MS, Math.floor((this.#deadline - now) / 3)));
+    this.#schedule();
+  }
+
+  /** Without a server an open renewal would keep the process alive until the lock's deadline. */
+  #stopRenewing(): void {
+    if (this.#automatic) this.#keeper.connection.forget(this.#automatic);
+    this.#automatic = undefined;
   }
 
   #giveBack(): Promise<void> {
     const now = this.#check();
     const giveUpAt = now + this.#keeper.timeoutMs;
+    this.#stopRenewing();
     this.#keeper.drop(this);
     this.#endLocks();
     if (this.#loss) {
@@ -253,7 +311,7 @@ export class HeldLock implements KeptLock {
   }
 
   #abandon(giveUpAt: number): void {
-    this.#keeper.connection.abandon(this.#releaseOp, this.name, this.lockToken, giveUpAt);
+    this.#keeper.connection.abandon(this.#releaseOp, this.name, this.#token, giveUpAt);
   }
 
   #endLocks(): void {

@@ -1,11 +1,11 @@
 /** The client: its options, and all calls that do not acquire locks. */
 import type { LockState, Verdict } from './answer.ts';
+import { type ApiKey, apiKeyOf } from './api-key.ts';
 import { ask } from './asking.ts';
 import { PLAIN_TERMS } from './call.ts';
 import * as Op from './ops.ts';
 import { badRequest, quote } from './errors.ts';
 import { FOR_EVER, HeldLock } from './held-lock.ts';
-import { disposeAll } from './group.ts';
 import { type Host, systemHost } from './host.ts';
 import type { HttpServer } from './http.ts';
 import { Keeper } from './keeper.ts';
@@ -13,13 +13,25 @@ import { type OpenLink, type OpenTransport, WebSocketLink } from './link.ts';
 import { list, type ListOptions, type LockPage } from './listing.ts';
 import type { RenewOptions } from './lock.ts';
 import { type LockDefaults, Locks } from './locks.ts';
-import { integerOf, metadataText, ownerOf, textOf, ttlOf } from './options.ts';
+import {
+  checkOptions,
+  checkSignal,
+  integerOf,
+  metadataText,
+  ownerOf,
+  textOf,
+  ttlOf,
+  warnOnce,
+  wrong,
+} from './options.ts';
 import { Session, type SessionOptions } from './session.ts';
 import { makeToken } from './tokens.ts';
 import type { Tracer } from './tracing.ts';
 import { watch } from './watch.ts';
 import {
+  NAME_CHARACTERS_MAX,
   OWNER_CHARACTERS_MAX,
+  PATIENCE_MS,
   TIMEOUT_MS,
   TIMEOUT_MS_MAX,
   TIMEOUT_MS_MIN,
@@ -35,8 +47,8 @@ export interface HoldfastOptions {
    * silent for 2 seconds, and goes back within a minute after it works again.
    */
   readonly url: string | URL | readonly (string | URL)[];
-  /** Needed if the service has API keys. */
-  readonly apiKey?: string | undefined;
+  /** Needed if the service has API keys. Pass a function, sync or async, for access tokens that expire. */
+  readonly apiKey?: ApiKey | undefined;
   /**
    * Default: a WebSocket. If the network allows only plain HTTP requests, use `http`
    * from `holdfast/client/http`.
@@ -75,6 +87,11 @@ export interface ForceOptions {
   readonly fencingToken?: number | undefined;
 }
 
+export interface CloseOptions {
+  /** False: held locks and sessions are not released, and end with their TTL. Default true. */
+  readonly release?: boolean | undefined;
+}
+
 /** The state of a claim after it was renewed by its token. */
 export interface Renewed {
   readonly fencingToken: number;
@@ -91,15 +108,20 @@ export interface Renewed {
 export class Holdfast extends Locks implements AsyncDisposable {
   readonly #keeper: Keeper;
   readonly #defaults: LockDefaults;
-  readonly #servers: readonly HttpServer[];
+  readonly #servers: readonly HttpServer<ApiKey>[];
 
   /** `host` is for tests: it replaces the clock and the network. */
   constructor(options: HoldfastOptions, host: Host = systemHost()) {
+    checkClientOptions(options);
     const urls = urlsOf(options.url);
-    const { apiKey, transport = openWebSocket, place } = options;
+    const apiKey = apiKeyOf(options.apiKey);
+    const transport = options.transport ?? openWebSocket;
+    const place = textOf('place', options.place ?? '', NAME_CHARACTERS_MAX);
     const timeoutMs = integerOf('timeoutMs', options.timeoutMs, TIMEOUT_MS_MIN, TIMEOUT_MS_MAX) ?? TIMEOUT_MS;
-    const openLink: OpenLink = (url, events) => transport(host, url, apiKey, events);
-    const keeper = new Keeper(host, urls, openLink, timeoutMs, place);
+    const open: OpenLink = (url, events) => transport(host, url, apiKey, events);
+    const patienceMs = Math.max(timeoutMs, PATIENCE_MS);
+    const settings = { urls, open, patienceMs, hasKeyFunction: typeof apiKey === 'function' };
+    const keeper = new Keeper(host, settings, timeoutMs, place);
     const owner = ownerOf(options.owner);
     const defaults: LockDefaults = {
       terms: owner === '' ? PLAIN_TERMS : { ...PLAIN_TERMS, owner },
@@ -115,6 +137,7 @@ export class Holdfast extends Locks implements AsyncDisposable {
 
   /** Opens a session. Locks that are acquired through it live and end together. */
   async session(options: SessionOptions = {}): Promise<Session> {
+    checkOptions('session', options, ['ttlMs', 'owner']);
     const { ttlMs, terms } = this.#defaults;
     const owner = ownerOf(options.owner ?? terms.owner);
     const question = {
@@ -143,6 +166,12 @@ export class Holdfast extends Locks implements AsyncDisposable {
    * check the fencing token instead.
    */
   async verify(name: string, token: number | ClaimTokens): Promise<Verdict> {
+    if (typeof token !== 'number' && (typeof token !== 'object' || token === null)) {
+      // A string may be a lock token, so the message does not show it.
+      throw badRequest(
+        `verify needs a fencing token as a number, or { lockToken }, not of type ${typeof token}`,
+      );
+    }
     const { lockToken = '', fencingToken } = typeof token === 'number' ? { fencingToken: token } : token;
     const question = {
       op: Op.verify,
@@ -170,6 +199,8 @@ export class Holdfast extends Locks implements AsyncDisposable {
    * reads it.
    */
   watch(name: string, options: WatchOptions = {}): AsyncGenerator<LockState, void, undefined> {
+    checkOptions('watch', options, ['signal']);
+    checkSignal(options.signal);
     return watch(this.#keeper, this.#keeper.nameOf(name), options.signal);
   }
 
@@ -178,6 +209,7 @@ export class Holdfast extends Locks implements AsyncDisposable {
    * claim does not renew itself after that.
    */
   async renew(name: string, lockToken: string, options: RenewOptions = {}): Promise<Renewed> {
+    checkOptions('renew', options, ['ttlMs', 'metadata']);
     const question = {
       op: Op.renew,
       name,
@@ -198,7 +230,9 @@ export class Holdfast extends Locks implements AsyncDisposable {
   }
 
   /** Ends the claims of others; for admins. Returns how many claims were ended. */
-  async forceRelease(name: string, { reason, fencingToken }: ForceOptions): Promise<number> {
+  async forceRelease(name: string, options: ForceOptions): Promise<number> {
+    checkOptions('forceRelease', options, ['reason', 'fencingToken']);
+    const { reason, fencingToken } = options;
     const question = {
       op: Op.force,
       name,
@@ -209,11 +243,10 @@ export class Holdfast extends Locks implements AsyncDisposable {
   }
 
   /** Releases all held locks and sessions, whose signals abort, and closes the connection. */
-  async close(): Promise<void> {
-    const held = this.#keeper.find(() => true);
-    for (const lock of held) lock.lose('closed');
-    await disposeAll(held);
-    await this.#keeper.connection.finish();
+  close(options?: CloseOptions): Promise<void> {
+    // As a listener this gets the name of a signal, or an event.
+    if (options?.constructor === Object) checkOptions('close', options, ['release']);
+    return this.#keeper.close(options?.release !== false);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -223,6 +256,28 @@ export class Holdfast extends Locks implements AsyncDisposable {
 
 const openWebSocket: OpenTransport = (host, url, apiKey, events) =>
   new WebSocketLink(host, url, apiKey, events);
+
+function checkClientOptions(options: HoldfastOptions): void {
+  // A string would be the URL, which may have a password.
+  if (typeof options === 'string') throw badRequest('the options of Holdfast must be an object: { url }');
+  checkOptions('Holdfast', options, [
+    'url',
+    'apiKey',
+    'transport',
+    'place',
+    'owner',
+    'ttlMs',
+    'timeoutMs',
+    'tracer',
+  ]);
+  const { transport, tracer } = options;
+  if (typeof (transport ?? openWebSocket) !== 'function') {
+    throw wrong('transport', 'the export http of holdfast/client/http', transport);
+  }
+  if (tracer && typeof tracer.startActiveSpan !== 'function') {
+    throw wrong('tracer', 'an OpenTelemetry tracer', tracer);
+  }
+}
 
 function tokenOf(token: string): string {
   return textOf('a lock token', token, TOKEN_CHARACTERS_MAX);
@@ -237,10 +292,15 @@ export function urlsOf(given: HoldfastOptions['url']): string[] {
   const urls = [given].flat().map(String);
   if (urls.length === 0) throw badRequest('url is empty');
   return urls.map((url) => {
-    if (!URL.canParse(url) || !/^(http|ws)s?:/i.test(url)) {
-      throw badRequest(`url must be like http://127.0.0.1:7420, not ${quote(url)}`);
+    if (!URL.canParse(url) || !/^(http|ws)s?:/i.test(url) || new URL(url).host.includes(',')) {
+      const shown = quote(url.replace(/^(\w+:\/\/)?.*@/s, '$1…@'));
+      throw badRequest(`url must be like http://127.0.0.1:7420, or an array of such, not ${shown}`);
     }
-    const { origin, pathname } = new URL(url);
+    const { origin, pathname, username, password, search } = new URL(url);
+    if (username || password) {
+      throw badRequest(`url must not have credentials (user name, password): use ${origin} and apiKey`);
+    }
+    if (search) warnOnce(`The query in the url of ${origin} is ignored.`);
     return (origin + pathname).replace(/^ws/, 'http').replace(/(\/v1\/ws)?\/*$/, '');
   });
 }

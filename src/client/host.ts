@@ -1,10 +1,8 @@
 /** The environment that the client runs in: Node, a browser, or a model of both in tests. */
 import { clockOf } from './deadline.ts';
+import { type SendHttp, sendHttp } from './http.ts';
 import { openSocket, type OpenSocket } from './socket.ts';
-
-export interface Timer {
-  cancel(): void;
-}
+import { type Timer, Timers, TURN_END } from './timers.ts';
 
 export interface Host {
   /** Elapsed milliseconds, including time when the machine slept. */
@@ -16,34 +14,26 @@ export interface Host {
   /** A random number from 0 to less than 1. */
   random(): number;
   readonly openSocket: OpenSocket;
+  readonly sendHttp: SendHttp;
 }
 
 export function systemHost(): Host {
+  const timers = new Timers();
+  const clock = clockOf(
+    () => performance.now(),
+    () => Date.now(),
+  );
   return {
-    now: clockOf(
-      () => performance.now(),
-      () => Date.now(),
-    ),
-    after(delayMs, run) {
-      const timer = setTimeout(run, delayMs);
-      return { cancel: () => clearTimeout(timer) };
+    now() {
+      // Every call reads the clock, even one that starts no timer because one is pending.
+      timers.recover();
+      return clock();
     },
-    atTurnEnd: typeof setImmediate === 'function' ? (run) => void setImmediate(run) : afterMessage,
+    // Node warns about a negative delay.
+    after: (delayMs, run) => timers.start(Math.max(0, delayMs), run),
+    atTurnEnd: (run) => void timers.start(TURN_END, run),
     random: Math.random,
     openSocket,
+    sendHttp,
   };
-}
-
-/** A browser delays timers by up to 4 ms, but not messages. So this uses a message. */
-function afterMessage(run: () => void): void {
-  const { port1, port2 } = new MessageChannel() as unknown as {
-    port1: { addEventListener(event: 'message', listener: () => void): void; start(): void; close(): void };
-    port2: { postMessage(data: number): void };
-  };
-  port1.addEventListener('message', () => {
-    port1.close();
-    run();
-  });
-  port1.start();
-  port2.postMessage(0);
 }

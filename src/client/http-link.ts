@@ -7,26 +7,41 @@
  * @module holdfast/client/http
  */
 import { MODES } from './answer.ts';
+import { type ApiKey, currentKey } from './api-key.ts';
 import type { Call } from './call.ts';
 import * as Op from './ops.ts';
-import { type HoldfastError, UnavailableError } from './errors.ts';
-import { callHttp, answerOf, type HttpServer, type JsonAnswer } from './http.ts';
+import type { HoldfastError } from './errors.ts';
+import { callHttp, answerOf, type JsonAnswer } from './http.ts';
+import { BATCH_OPS_MAX, REQUEST_MS, REQUEST_MS_MAX, TICK_MS, WATCH_MS } from './limits.ts';
 import type { Link, LinkEvents, OpenTransport } from './link.ts';
 import type { Host } from './host.ts';
 import { Silence } from './silence.ts';
-import { jsonOf, refusalOf } from './socket.ts';
+import { isProblem, jsonOf, refusalOf } from './socket.ts';
+import type { Timer } from './timers.ts';
 
 interface HttpRequest {
   readonly method: string;
   readonly path: string;
   readonly body?: unknown;
-  readonly signal?: AbortSignal;
+  /** A field that Holdfast's successful response has, unlike the 200 of a proxy. None: the response is a 204. */
+  readonly field?: keyof JsonAnswer;
 }
 
-/** The service accepts 1,000 ops and 1 MiB per batch. This many ops of the greatest length fit. */
-const BATCH_OPS_MAX = 250;
-const WATCH_MS = 1_000;
+/** Receives Holdfast's response to a request. */
+type Receiver = (status: number, json: JsonAnswer) => void;
+
+/** A request that waits for its response. */
+interface Flight {
+  readonly aborter: AbortController;
+  readonly receive: Receiver;
+  /** Counted down by ticks, so that a pause of this process does not use it up. */
+  leftMs: number;
+}
+
 const JSON_HEADERS = { 'content-type': 'application/json' };
+const PING: HttpRequest = { method: 'GET', path: '/readyz', field: 'ready' };
+const LOST: JsonAnswer = { code: 'outcome_unknown', detail: 'The HTTP request got no response.' };
+const BAD_NAME: JsonAnswer = { code: 'bad_request', detail: 'A name must not be empty, "." or "..".' };
 
 const BATCHED: Readonly<Record<number, string>> = {
   [Op.acquire]: 'acquire',
@@ -38,153 +53,199 @@ const BATCHED: Readonly<Record<number, string>> = {
 
 class HttpLink implements Link {
   readonly url: string;
-  readonly #server: HttpServer;
+  readonly #apiKey: ApiKey | undefined;
+  /** Pings use it again, so that they don't call an `apiKey` function every second. */
+  #lastKey: string | undefined;
   readonly #host: Host;
   readonly #events: LinkEvents;
-  readonly #silence: Silence;
+  readonly #silence = new Silence();
   /**
    * Names in the batches that are being sent. Batches may overtake each other, but calls
    * on the same lock must not.
    */
   readonly #busy = new Set<string>();
-  #delayed: Call[] = [];
-  /** For waits and watches. */
-  readonly #aborters = new Map<Call, AbortController>();
+  readonly #delayed = new Set<Call>();
+  readonly #flights = new Set<Flight>();
+  /** The latest request of each call that is not in a batch. */
+  readonly #alone = new Map<Call, Flight>();
+  /** Watches between two reads. */
+  readonly #pauses = new Map<Call, Timer>();
   #isClosed = false;
 
-  constructor(host: Host, url: string, apiKey: string | undefined, events: LinkEvents) {
+  constructor(host: Host, url: string, apiKey: ApiKey | undefined, events: LinkEvents) {
     this.url = url;
     this.#host = host;
-    this.#server = { url, apiKey };
+    this.#apiKey = apiKey;
     this.#events = events;
-    this.#silence = new Silence(host);
-    void this.#ping(() => events.opened(this));
+    this.#request(PING, Infinity, (status, json) => {
+      if (status === 200) events.opened(this);
+      else this.#fail(refusalOf(url, status, JSON.stringify(json)));
+    });
   }
 
   send(calls: readonly Call[]): void {
-    const batch: Call[] = [];
     for (const call of calls) {
-      if (!(call.op in BATCHED) || call.waitMs > 0) void this.#alone(call);
-      else if (this.#busy.has(call.name) || batch.length === BATCH_OPS_MAX) this.#delayed.push(call);
-      else batch.push(call);
-    }
-    if (batch.length > 0) void this.#batch(batch);
-    if (batch.length === BATCH_OPS_MAX) this.#sendDelayed();
-  }
-
-  forget(call: Call): void {
-    this.#aborters.get(call)?.abort();
-    this.#aborters.delete(call);
-  }
-
-  check(isExpecting: boolean): void {
-    this.#silence.check(
-      isExpecting,
-      () => void this.#ping(() => {}),
-      (cause) => this.#fail(new UnavailableError(`No answer from ${this.url}`, cause)),
-    );
-  }
-
-  keepProcess(): void {}
-
-  close(): void {
-    this.#isClosed = true;
-    for (const aborter of this.#aborters.values()) aborter.abort();
-    this.#aborters.clear();
-  }
-
-  async #ping(then: () => void): Promise<void> {
-    const answer = await this.#call({ method: 'GET', path: '/readyz' });
-    if (answer !== undefined) then();
-  }
-
-  async #batch(calls: readonly Call[]): Promise<void> {
-    for (const { name } of calls) this.#busy.add(name);
-    const body = { ops: calls.map((call) => ({ op: BATCHED[call.op], ...fieldsOf(call) })) };
-    const answer = await this.#call({ method: 'POST', path: '/v1/batch', body });
-    for (const { name } of calls) this.#busy.delete(name);
-    if (answer === undefined) return;
-    const { status, json } = answer;
-    const wrong = new Map(json.errors?.map(({ pointer, detail }) => [Number(pointer.split('/')[2]), detail]));
-    for (const [i, call] of calls.entries()) {
-      if (json.results) this.#answer(call, json.results[i].status ?? 0, json.results[i]);
-      // If one op is wrong, the service refuses the whole batch. The other ops are sent again.
-      else if (wrong.size === 0) this.#answer(call, status, json);
-      else if (wrong.has(i)) this.#answer(call, status, { ...json, detail: wrong.get(i)! });
-      else this.#delayed.push(call);
+      if (call.op in BATCHED && call.waitMs === 0) this.#delayed.add(call);
+      else this.#sendAlone(call);
     }
     this.#sendDelayed();
   }
 
-  #sendDelayed(): void {
-    const calls = this.#delayed;
-    this.#delayed = [];
-    if (calls.length > 0 && !this.#isClosed) this.send(calls);
+  /** A batch is not aborted: the release that follows an abandoned acquire must not overtake it. */
+  forget(call: Call): void {
+    this.#delayed.delete(call);
+    this.#pauses.get(call)?.cancel();
+    this.#pauses.delete(call);
+    const flight = this.#alone.get(call);
+    this.#alone.delete(call);
+    if (flight) this.#abort(flight);
   }
 
-  async #alone(call: Call): Promise<void> {
-    const aborter = new AbortController();
-    this.#aborters.set(call, aborter);
-    if (call.op === Op.watch) return this.#watch(call, aborter.signal);
-    const answer = await this.#call({ ...requestOf(call), signal: aborter.signal });
-    if (aborter.signal.aborted || answer === undefined) return;
-    this.#aborters.delete(call);
-    this.#answer(call, answer.status, answer.json);
-  }
-
-  async #watch(call: Call, signal: AbortSignal): Promise<void> {
-    let revision = -1;
-    while (!signal.aborted) {
-      const path = `/v1/locks/${encodeURIComponent(call.name)}`;
-      const answer = await this.#call({ method: 'GET', path, signal });
-      if (answer === undefined || signal.aborted) return;
-      const read = answerOf(answer.status, answer.json);
-      if (read.code !== '') return this.#events.answered(call.id, read);
-      if (read.state!.revision !== revision) {
-        ({ revision } = read.state!);
-        read.status = 101;
-        this.#events.answered(call.id, read);
-      }
-      await new Promise<void>((resolve) => this.#host.after(WATCH_MS, resolve));
+  check(isExpecting: boolean): boolean {
+    for (const flight of [...this.#flights]) {
+      flight.leftMs -= TICK_MS;
+      if (flight.leftMs <= 0 && this.#abort(flight)) flight.receive(504, LOST);
     }
+    return this.#silence.check(isExpecting, () => this.#request(PING, REQUEST_MS, () => {}));
   }
 
-  #answer(call: Call, status: number, json: JsonAnswer): void {
+  /** A request always keeps the process alive, and an idle client needs none of its responses. */
+  keepProcess(isWanted: boolean): void {
+    if (isWanted) return;
+    for (const flight of this.#flights) this.#abort(flight);
+    for (const timer of this.#pauses.values()) timer.cancel();
+    for (const calls of [this.#busy, this.#delayed, this.#alone, this.#pauses]) calls.clear();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.keepProcess(false);
+  }
+
+  #sendDelayed(): void {
+    const ready = [...this.#delayed].filter(({ name }) => !this.#busy.has(name));
+    const batch = ready.slice(0, BATCH_OPS_MAX);
+    if (batch.length === 0) return;
+    for (const call of batch) {
+      this.#delayed.delete(call);
+      this.#busy.add(call.name);
+    }
+    const body = { ops: batch.map((call) => ({ op: BATCHED[call.op], ...fieldsOf(call) })) };
+    const request: HttpRequest = { method: 'POST', path: '/v1/batch', body, field: 'results' };
+    this.#request(request, limitMsOf(batch[0]), (status, json) => this.#batchAnswered(batch, status, json));
+    if (ready.length > batch.length) this.#sendDelayed();
+  }
+
+  #batchAnswered(batch: readonly Call[], status: number, json: JsonAnswer): void {
+    const wrong = new Map(json.errors?.map(({ pointer, detail }) => [Number(pointer.split('/')[2]), detail]));
+    const isItemWrong = batch.some((_, i) => wrong.has(i));
+    const later = [...this.#delayed];
+    // If one op is wrong, the service rejects the whole batch. The other ops are sent again, before later calls.
+    if (isItemWrong) this.#delayed.clear();
+    for (const [i, call] of batch.entries()) if (isItemWrong && !wrong.has(i)) this.#delayed.add(call);
+    for (const call of later) this.#delayed.add(call);
+    for (const [i, { id }] of batch.entries()) {
+      const result = json.results?.[i];
+      if (result) this.#answer(id, result.status ?? 0, result);
+      else if (wrong.has(i)) this.#answer(id, status, { ...json, detail: wrong.get(i)! });
+      else if (!isItemWrong) this.#answer(id, json.results ? 504 : status, json.results ? LOST : json);
+    }
+    for (const { name } of batch) this.#busy.delete(name);
+    this.#sendDelayed();
+  }
+
+  #sendAlone(call: Call): void {
+    // A long wait gets a new id when it is continued. The response to its earlier request is then ignored.
+    const { id, op, name } = call;
+    if (op < Op.sessionOpen && /^\.{0,2}$/.test(name)) {
+      // In a path these would name another resource.
+      return this.#host.atTurnEnd(() => this.#answer(id, 400, BAD_NAME));
+    }
+    if (op === Op.watch) return this.#watch(call, -1);
+    // The earlier request keeps the position in the queue until this one has arrived.
+    const earlier = this.#alone.get(call);
+    if (earlier) earlier.leftMs = REQUEST_MS;
+    const flight = this.#request(requestOf(call), limitMsOf(call), (status, json) => {
+      if (this.#alone.get(call) === flight) this.#alone.delete(call);
+      this.#answer(id, status, json);
+    });
+    this.#alone.set(call, flight);
+  }
+
+  /** Reads the lock, and reports its state unless it still has the revision that was reported last. */
+  #watch(call: Call, reported: number): void {
+    const request: HttpRequest = { method: 'GET', path: lockPath(call), field: 'holders' };
+    const flight = this.#request(request, limitMsOf(call), (status, json) => {
+      const { code, revision = -1 } = json;
+      this.forget(call);
+      if (code) return this.#answer(call.id, status, json);
+      const timer = this.#host.after(WATCH_MS, () => this.#watch(call, revision));
+      this.#pauses.set(call, timer);
+      if (revision !== reported) this.#answer(call.id, 101, json);
+    });
+    this.#alone.set(call, flight);
+  }
+
+  #answer(id: number, status: number, json: JsonAnswer): void {
     if (this.#isClosed) return;
     const answer = answerOf(status, json);
     answer.receivedAt = this.#host.now();
     if (status < 500) answer.requestId = '';
-    this.#events.answered(call.id, answer);
+    this.#events.answered(id, answer);
   }
 
-  /**
-   * Returns undefined if the service did not answer. Then the link is closed, or nobody
-   * needs the answer any more.
-   */
-  async #call({
-    path,
-    body,
-    ...request
-  }: HttpRequest): Promise<{ status: number; json: JsonAnswer } | undefined> {
+  /** `receive` is not called if the request is aborted, or if it fails and so closes the link. */
+  #request(request: HttpRequest, limitMs: number, receive: Receiver): Flight {
+    const flight = { aborter: new AbortController(), receive, leftMs: limitMs };
+    this.#flights.add(flight);
+    this.#fetch(request, flight.aborter.signal).then(
+      ([status, json]) => this.#flights.delete(flight) && receive(status, json),
+      (error: HoldfastError) => this.#flights.delete(flight) && this.#fail(error),
+    );
+    return flight;
+  }
+
+  /** Rejects unless Holdfast itself responds and accepts the key. */
+  async #fetch(request: HttpRequest, signal: AbortSignal): Promise<[number, JsonAnswer]> {
+    const { url } = this;
+    const { method, path, body, field } = request;
+    if (request !== PING || !this.#lastKey) this.#lastKey = await currentKey(this.#apiKey);
     const content = body === undefined ? {} : { headers: JSON_HEADERS, body: JSON.stringify(body) };
-    try {
-      const { status, text } = await callHttp(this.#server, path, { ...request, ...content });
-      this.#silence.heard();
-      const json = jsonOf(text);
-      const isOurs = status < 400 || json?.code !== undefined;
-      if (json !== undefined && isOurs && status !== 401) return { status, json };
-      this.#fail(refusalOf(this.url, status, text));
-    } catch (error) {
-      if (!request.signal?.aborted) this.#fail(error as HoldfastError);
-    }
-    return undefined;
+    const server = { url, apiKey: this.#lastKey };
+    const { status, text } = await callHttp(
+      server,
+      path,
+      { method, signal, ...content },
+      this.#host.sendHttp,
+    );
+    const json = jsonOf(text);
+    const isSuccess = status < 300 && (field ? json?.[field] !== undefined : status === 204);
+    if (!json || !(isSuccess || (isProblem(json) && status !== 401))) throw refusalOf(url, status, text);
+    this.#silence.heard();
+    return [status, json];
+  }
+
+  /** Returns whether the request was still open. */
+  #abort(flight: Flight): boolean {
+    const wasOpen = this.#flights.delete(flight);
+    if (wasOpen) flight.aborter.abort();
+    return wasOpen;
   }
 
   #fail(error: HoldfastError): void {
-    if (this.#isClosed) return;
     this.close();
     this.#events.closed(this, error);
   }
+}
+
+/** How long the request of this call may take. */
+function limitMsOf({ waitMs, sends, rejection }: Call): number {
+  return waitMs + Math.min(REQUEST_MS_MAX, (rejection?.code === LOST.code ? sends : 1) * REQUEST_MS);
+}
+
+/** A lone surrogate has no UTF-8. It becomes the replacement character, as on a WebSocket. */
+function lockPath({ name }: Call): string {
+  return `/v1/locks/${encodeURIComponent(name.replace(/\p{Cs}/gu, '\ufffd'))}`;
 }
 
 /** The fields of a call for JSON, which omits undefined values. */
@@ -207,26 +268,26 @@ function fieldsOf({ op, name, token, ttlMs, waitMs, terms }: Call): Record<strin
 /** Builds the request for a call that has its own path. */
 function requestOf(call: Call): HttpRequest {
   const { op, token, ttlMs, terms } = call;
-  const lock = `/v1/locks/${encodeURIComponent(call.name)}`;
+  const lock = lockPath(call);
   const session = `/v1/sessions/${encodeURIComponent(token)}`;
   switch (op) {
     case Op.force: {
       const { reason, fencingToken } = terms;
       const query = new URLSearchParams({ force: 'true', reason });
       if (fencingToken > 0) query.set('fencingToken', String(fencingToken));
-      return { method: 'DELETE', path: `${lock}?${query}` };
+      return { method: 'DELETE', path: `${lock}?${query}`, field: 'released' };
     }
     case Op.sessionOpen: {
       const body = { sessionId: token, ttlMs: ttlMs || undefined, owner: terms.owner || undefined };
-      return { method: 'POST', path: '/v1/sessions', body };
+      return { method: 'POST', path: '/v1/sessions', body, field: 'expiresInMs' };
     }
     case Op.sessionKeepAlive:
-      return { method: 'PUT', path: session, body: {} };
+      return { method: 'PUT', path: session, body: {}, field: 'expiresInMs' };
     case Op.sessionEnd:
       return { method: 'DELETE', path: session };
     default: {
       const { name: _, ...body } = fieldsOf(call);
-      return { method: 'POST', path: lock, body };
+      return { method: 'POST', path: lock, body, field: 'expiresInMs' };
     }
   }
 }

@@ -1,11 +1,12 @@
 /** Sends one HTTP request and reads its JSON answer. */
 import { Answer, type Holder, type LockState, type Verdict } from './answer.ts';
+import { type ApiKey, currentKey } from './api-key.ts';
 import { UnavailableError } from './errors.ts';
 
-export interface HttpServer {
+export interface HttpServer<Key extends ApiKey = string> {
   /** Without a slash at the end. */
   readonly url: string;
-  readonly apiKey: string | undefined;
+  readonly apiKey: Key | undefined;
 }
 
 export interface HttpAnswer {
@@ -13,23 +14,33 @@ export interface HttpAnswer {
   readonly text: string;
 }
 
-/** Rejects with an `UnavailableError` if there is no answer. `path` begins with `/`. */
+export type SendHttp = (url: string, request: RequestInit) => Promise<HttpAnswer>;
+
+export const sendHttp: SendHttp = async (url, request) => {
+  const response = await fetch(url, request);
+  return { status: response.status, text: await response.text() };
+};
+
+/** Rejects with an `UnavailableError` if there is no response. `path` begins with `/`. */
 export async function callHttp(
-  { url, apiKey }: HttpServer,
+  { url, apiKey }: HttpServer<ApiKey>,
   path: string,
   { headers, ...request }: RequestInit,
+  send: SendHttp = sendHttp,
 ): Promise<HttpAnswer> {
-  const authorization = apiKey === undefined ? {} : { authorization: `Bearer ${apiKey}` };
+  const key = await currentKey(apiKey);
+  const authorization = key === undefined ? {} : { authorization: `Bearer ${key}` };
   try {
-    const response = await fetch(url + path, { ...request, headers: { ...headers, ...authorization } });
-    return { status: response.status, text: await response.text() };
+    return await send(url + path, { ...request, headers: { ...headers, ...authorization } });
   } catch (error) {
-    throw new UnavailableError(`No answer from ${url}`, (error as Error).cause ?? error);
+    throw new UnavailableError(`No response from ${url}`, (error as Error).cause ?? error);
   }
 }
 
 /** The fields that a JSON answer can have. */
 export interface JsonAnswer extends Partial<Verdict>, Partial<LockState> {
+  readonly type?: string;
+  readonly ready?: boolean;
   readonly status?: number;
   readonly code?: string;
   readonly detail?: string;

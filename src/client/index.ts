@@ -7,12 +7,14 @@
  */
 export {
   type ClaimTokens,
+  type CloseOptions,
   type ForceOptions,
   Holdfast,
   type HoldfastOptions,
   type Renewed,
   type WatchOptions,
 } from './holdfast.ts';
+export type { ApiKey } from './api-key.ts';
 export type { AcquireOptions } from './options.ts';
 export type { Lock, LockEvent, RenewOptions } from './lock.ts';
 export type { LockGroup } from './group.ts';

@@ -4,13 +4,13 @@
  * before anything is due, and looking at thousands takes microseconds.
  */
 import type { Answer } from './answer.ts';
-import { Connection, type ConnectionEvents } from './connection.ts';
+import { Connection, type ConnectionEvents, type ConnectionSettings } from './connection.ts';
 import type { LossReason } from './errors.ts';
-import type { Host, Timer } from './host.ts';
-import type { OpenLink } from './link.ts';
+import type { Host } from './host.ts';
 import type { Lock, LockEvent } from './lock.ts';
 import { LOOK_MS, NAME_CHARACTERS_MAX } from './limits.ts';
 import { textOf } from './options.ts';
+import type { Timer } from './timers.ts';
 import { CONTENDED, EXPIRED } from './wire.ts';
 
 /** A lock that the keeper manages. */
@@ -41,9 +41,9 @@ export class Keeper implements ConnectionEvents {
   #timer: Timer | undefined;
   #timerAt = Infinity;
 
-  constructor(host: Host, urls: readonly string[], openLink: OpenLink, timeoutMs: number, place = '') {
+  constructor(host: Host, settings: ConnectionSettings, timeoutMs: number, place: string) {
     this.host = host;
-    this.connection = new Connection(host, urls, openLink, this);
+    this.connection = new Connection(host, settings, this);
     this.timeoutMs = timeoutMs;
     this.#prefix = place && `@${place}:`;
   }
@@ -88,6 +88,17 @@ export class Keeper implements ConnectionEvents {
     const [lock] = this.find((lock) => lock.lockToken === token);
     // This event arrives for each lock of a session. The first one ends the session and all its locks.
     if (reason && lock) (lock.session ?? lock).lose(reason);
+  }
+
+  /** Ends all locks, and then the connection. */
+  close(releasesLocks: boolean): Promise<void> {
+    // First, so that no lock is granted from now on.
+    const closed = this.connection.close();
+    const held = this.find(() => true);
+    for (const lock of held) lock.lose('closed');
+    if (releasesLocks) for (const lock of held) void lock[Symbol.asyncDispose]();
+    this.#arm();
+    return closed;
   }
 
   /** A new array, which doesn't change when locks come and go. */

@@ -25,6 +25,9 @@ export const TIMEOUT_MS = 10_000;
 export const TIMEOUT_MS_MIN = 100;
 export const TIMEOUT_MS_MAX = 86_400_000;
 
+/** Different warnings that one process gets. Unknown options may come from data. */
+export const WARNINGS_MAX = 100;
+
 // ---- how long a lock is trusted
 
 /** Allows for a timer that fires late, and for a clock jump that is too small to be detected. */
@@ -56,10 +59,14 @@ export const REFUSAL_CHARACTERS_MAX = 10_000;
 
 /** How often the connection checks for calls that took too long and for a silent server. */
 export const TICK_MS = 250;
-/** After this much silence the client sends a ping. */
-export const PING_AFTER_MS = 900;
-/** A server that was silent for this long, even after a ping, counts as gone. */
+/** After this many ticks of silence the client sends a ping. */
+export const PING_AFTER_TICKS = 4;
+/** After this much silence, of a link or of an attempt to open one, the client tries another link as well. */
 export const SILENCE_MS = 2_000;
+/** A silent link or attempt is closed after this time, or after `timeoutMs` if that is longer. */
+export const PATIENCE_MS = 10_000;
+/** Open attempts to connect to one URL. */
+export const ATTEMPTS_MAX = 4;
 /** The first pause before a client connects again. It doubles up to the longest. */
 export const BACKOFF_MS = 100;
 export const BACKOFF_MS_MAX = 5_000;
@@ -73,9 +80,32 @@ export const AVOID_MS = 1_000;
 export const CONTINUE_AFTER_MS = 240_000;
 /** How long a closing client tries to send its last releases. */
 export const FINISH_MS = 500;
+/** How long releases that nobody waits for keep the process alive: the first time, and after each rest. */
+export const LINGER_MS = 1_000;
+export const LINGER_AGAIN_MS = 3_000;
+/** The pause between these times, in which the process may exit. */
+export const REST_MS = 2_000;
+/** How long an `apiKey` function has to replace a token that the service no longer accepts. */
+export const NEW_KEY_MS = 5_000;
+/** A rejection of the key this long after an earlier one concerns another token. */
+export const KEY_MEMORY_MS = 60_000;
 /** So many calls are sent at once, without the rest of the turn: the server works on them meanwhile. */
 export const FRAME_CALLS = 128;
 /** A large frame costs less than many small ones, but the server gets its first call later. */
 export const FRAME_BYTES = 16_384;
 /** A frame is sent when it is longer than FRAME_BYTES, and the longest request has less than 8 KiB. */
 export const BUFFER_BYTES = 24_576;
+
+// ---- plain HTTP
+
+/** The service accepts 1,000 ops and 1 MiB per batch. This many ops of the greatest length fit. */
+export const BATCH_OPS_MAX = 250;
+/** How often a watch reads the lock. */
+export const WATCH_MS = 1_000;
+/**
+ * A request without a response is sent again after this time and its `waitMs`: its
+ * connection may be dead while others work. By default the service responds within 8 s.
+ * Each retry gets that much more time, up to the longest timeout of the service.
+ */
+export const REQUEST_MS = 10_000;
+export const REQUEST_MS_MAX = 70_000;

@@ -1,5 +1,6 @@
 /** A link sends calls to one server and receives the answers. A closed link is never opened again. */
 import { Answer } from './answer.ts';
+import { type ApiKey, currentKey } from './api-key.ts';
 import { Writer } from './bytes.ts';
 import { Call } from './call.ts';
 import * as Op from './ops.ts';
@@ -25,8 +26,8 @@ export interface Link {
   send(calls: readonly Call[]): void;
   /** Called when nobody needs the answer any more. */
   forget(call: Call): void;
-  /** Called regularly, to detect that the server is gone. `isExpecting`: the client waits for an answer. */
-  check(isExpecting: boolean): void;
+  /** Called once per tick. Returns true if the server seems gone. `isExpecting`: the client waits for a response. */
+  check(isExpecting: boolean): boolean | void;
   /** Whether the link alone must keep the process alive. */
   keepProcess(isWanted: boolean): void;
   /** Closes the link. It reports no more events. */
@@ -36,30 +37,32 @@ export interface Link {
 export type OpenLink = (url: string, events: LinkEvents) => Link;
 
 /** Opens a link that uses something other than a WebSocket. */
-export type OpenTransport = (host: Host, url: string, apiKey: string | undefined, events: LinkEvents) => Link;
+export type OpenTransport = (host: Host, url: string, apiKey: ApiKey | undefined, events: LinkEvents) => Link;
 
 export class WebSocketLink implements Link {
   readonly url: string;
+  readonly #host: Host;
   readonly #events: LinkEvents;
-  readonly #socket: Socket;
+  /** Undefined until the API key is known. */
+  #socket: Socket | undefined;
   readonly #answer = new Answer();
   readonly #out = new Writer();
-  readonly #silence: Silence;
+  readonly #silence = new Silence();
   #isOpen = false;
+  #isClosed = false;
   #requestId: string | undefined;
 
-  constructor(host: Host, url: string, apiKey: string | undefined, events: LinkEvents) {
+  constructor(host: Host, url: string, apiKey: ApiKey | undefined, events: LinkEvents) {
     this.url = url;
+    this.#host = host;
     this.#events = events;
-    this.#silence = new Silence(host);
-    this.#socket = host.openSocket(socketUrl(url), apiKey, {
-      opened: (requestId) => {
-        this.#requestId = requestId;
-        this.#ping();
-      },
-      received: (frame) => this.#received(frame),
-      closed: (error) => events.closed(this, error),
-    });
+    if (typeof apiKey !== 'function') this.#connect(apiKey);
+    else {
+      currentKey(apiKey).then(
+        (key) => this.#connect(key),
+        (error: HoldfastError) => this.#fail(error),
+      );
+    }
   }
 
   send(calls: readonly Call[]): void {
@@ -76,20 +79,29 @@ export class WebSocketLink implements Link {
     if (call.op === Op.watch && call.sends > 0) this.#ask(Op.cancel, call.id);
   }
 
-  check(isExpecting: boolean): void {
-    this.#silence.check(
-      isExpecting,
-      () => this.#isOpen && this.#ping(),
-      (cause) => this.#fail(new UnavailableError(`No answer from ${this.url}`, cause)),
-    );
+  check(isExpecting: boolean): boolean {
+    return this.#silence.check(isExpecting, () => this.#ping());
   }
 
   keepProcess(isWanted: boolean): void {
-    this.#socket.keepProcess(isWanted);
+    this.#socket?.keepProcess(isWanted);
   }
 
   close(): void {
-    this.#socket.close();
+    this.#isClosed = true;
+    this.#socket?.close();
+  }
+
+  #connect(apiKey: string | undefined): void {
+    if (this.#isClosed) return;
+    this.#socket = this.#host.openSocket(socketUrl(this.url), apiKey, {
+      opened: (requestId) => {
+        this.#requestId = requestId;
+        this.#ping();
+      },
+      received: (frame) => this.#received(frame),
+      closed: (error) => this.#fail(error),
+    });
   }
 
   /** A ping uses the highest id that a request may have. The ids of calls count up from 0. */
@@ -104,29 +116,33 @@ export class WebSocketLink implements Link {
   }
 
   #flush(): void {
-    this.#socket.send(this.#out.bytes.subarray(0, this.#out.length));
+    this.#socket?.send(this.#out.bytes.subarray(0, this.#out.length));
     this.#out.length = 0;
   }
 
   #received(frame: Uint8Array): void {
-    this.#answer.receivedAt = this.#silence.heard();
+    this.#silence.heard();
+    this.#answer.receivedAt = this.#host.now();
     if (!this.#isOpen) {
       this.#isOpen = true;
       this.#events.opened(this);
     }
     try {
       readAnswers(frame, this.#answer, (id) => {
+        // An earlier response of this frame may have closed the link.
+        if (this.#isClosed) return;
         const isLogged = this.#requestId && this.#answer.status >= 500;
         this.#answer.requestId = isLogged ? `${this.#requestId}.${id}` : '';
         this.#events.answered(id, this.#answer);
       });
     } catch (error) {
-      if (!(error instanceof RangeError)) throw error;
+      if (!(error instanceof RangeError || error instanceof SyntaxError)) throw error;
       this.#fail(new UnavailableError(`${this.url} does not speak this protocol`, error));
     }
   }
 
   #fail(error: HoldfastError): void {
+    if (this.#isClosed) return;
     this.close();
     this.#events.closed(this, error);
   }

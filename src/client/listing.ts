@@ -1,7 +1,9 @@
 /** Lists locks. The service offers this only over HTTP. */
 import type { LockState } from './answer.ts';
+import type { ApiKey } from './api-key.ts';
 import type { HttpServer } from './http.ts';
 import type { Keeper } from './keeper.ts';
+import { checkOptions } from './options.ts';
 import { alsoIterable } from './pages.ts';
 import { queryOf, readJson } from './reading.ts';
 
@@ -25,12 +27,14 @@ export interface LockPage {
 
 export function list(
   keeper: Keeper,
-  servers: readonly HttpServer[],
+  servers: readonly HttpServer<ApiKey>[],
   options: ListOptions,
 ): Promise<LockPage> & AsyncIterable<LockState> {
+  checkOptions('list', options, ['prefix', 'owner', 'limit', 'cursor']);
+  const { owner, limit } = options;
   const prefix = options.prefix && keeper.nameOf(options.prefix);
   const page = (cursor: string | undefined): Promise<LockPage> =>
-    readJson(servers, `/v1/locks?${queryOf({ ...options, prefix, cursor })}`, keeper.timeoutMs);
+    readJson(servers, `/v1/locks?${queryOf({ prefix, owner, limit, cursor })}`, keeper.timeoutMs);
   return alsoIterable(page(options.cursor), async function* (first) {
     for (let { locks, nextCursor } = await first; ; { locks, nextCursor } = await page(nextCursor)) {
       yield* locks;

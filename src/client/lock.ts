@@ -23,7 +23,7 @@ export type LockEvent = 'danger' | 'contended';
  */
 export interface Lock extends AsyncDisposable {
   readonly name: string;
-  /** The secret that renews and releases this claim: 22–64 characters. Don't log it. */
+  /** The secret that renews and releases this claim: 22–64 characters. Logging the lock does not show it. */
   readonly lockToken: string;
   /**
    * Greater than the fencing token of every earlier exclusive holder of this lock. Pass

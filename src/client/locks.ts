@@ -4,7 +4,7 @@ import { badRequest, LockHeldError, LockLostError } from './errors.ts';
 import { allSettled, disposeAll, groupOf, type LockGroup } from './group.ts';
 import type { Keeper } from './keeper.ts';
 import type { Lock } from './lock.ts';
-import { type AcquireOptions, durationOf } from './options.ts';
+import { type AcquireOptions, checkAcquireOptions, durationOf, wrong } from './options.ts';
 import { alsoIterable } from './pages.ts';
 import { type Tracer, traced, tracerOf } from './tracing.ts';
 
@@ -67,6 +67,7 @@ export class Locks {
    * `lock.signal`.
    */
   async using<T>(name: string, options: AcquireOptions, work: Work<T>): Promise<T> {
+    if (typeof work !== 'function') throw wrong('the third argument of using', 'a function', work);
     const run = async () => useLock(await this.acquire(name, options), work);
     const tracer = tracerOf(this.#defaults.tracer);
     return !tracer ? run() : traced(tracer, 'holdfast.using', name, run);
@@ -78,6 +79,8 @@ export class Locks {
    * limit for all of them together. The result is in the order of `names`.
    */
   async acquireAll(names: readonly string[], options: AcquireOptions = {}): Promise<LockGroup> {
+    if (!Array.isArray(names)) throw wrong('the names of acquireAll', 'an array', names);
+    checkAcquireOptions(options);
     if (new Set(names).size < names.length) throw badRequest('a lock was named twice');
     const { now } = this.#keeper.host;
     const waitUntil = now() + durationOf('waitMs', options.waitMs, 0);
@@ -94,6 +97,8 @@ export class Locks {
           names.toSorted().map(async (name) => locks.set(name, await this.acquire(name, options))),
         );
       }
+      // One lock may have been lost while the client waited for another.
+      for (const lock of locks.values()) lock.assertHeld();
     } catch (error) {
       await disposeAll([...locks.values()]);
       throw error;
@@ -106,13 +111,14 @@ export class Locks {
    * clients must use the same limit.
    */
   semaphore(name: string, limit: number): Semaphore {
-    const place = (options: AcquireOptions = {}) => ({ ...options, mode: 'semaphore' as const, limit });
+    const permit = (options: AcquireOptions = {}): AcquireOptions =>
+      extended(options, { mode: 'semaphore', limit });
     return {
       name,
       limit,
-      acquire: (options) => this.acquire(name, place(options)),
-      tryAcquire: (options) => this.tryAcquire(name, place(options)),
-      using: (options, work) => this.using(name, place(options), work),
+      acquire: (options) => this.acquire(name, permit(options)),
+      tryAcquire: (options) => this.tryAcquire(name, permit(options)),
+      using: (options, work) => this.using(name, permit(options), work),
     };
   }
 
@@ -128,7 +134,7 @@ export class Locks {
    *     for await (const term of holdfast.elect('scheduler')) await lead(term.signal);
    */
   elect(name: string, options: AcquireOptions = {}): Promise<Lock> & AsyncIterable<Lock> {
-    const stand = () => this.acquire(name, { waitMs: Infinity, ...options });
+    const stand = () => this.acquire(name, extended(options, { waitMs: options?.waitMs ?? Infinity }));
     return alsoIterable(stand(), async function* (first) {
       for (let term = await first; ; term = await stand()) {
         try {
@@ -139,6 +145,11 @@ export class Locks {
       }
     });
   }
+}
+
+/** Passes on what is not an object, so that `acquire` rejects it. */
+function extended(options: AcquireOptions, more: AcquireOptions): AcquireOptions {
+  return typeof options === 'object' ? { ...options, ...more } : options;
 }
 
 async function useLock<T>(lock: Lock, work: Work<T>): Promise<T> {

@@ -1,11 +1,12 @@
 /**
  * The options that callers can set. Numbers are checked here, because the binary
- * protocol would change an invalid number to another one. The service checks the texts.
+ * protocol would change an invalid number to another one. Of strings only type and length are
+ * checked here, and the service checks the rest.
  */
 import type { LockMode } from './answer.ts';
 import { MODES } from './answer.ts';
 import { PLAIN_TERMS, type Terms } from './call.ts';
-import { badRequest, type HoldfastError } from './errors.ts';
+import { badRequest, type HoldfastError, quote } from './errors.ts';
 import {
   LOCK_DELAY_MS_MAX,
   METADATA_CHARACTERS_MAX,
@@ -13,6 +14,7 @@ import {
   SEMAPHORE_LIMIT_MAX,
   TTL_MS_MAX,
   TTL_MS_MIN,
+  WARNINGS_MAX,
 } from './limits.ts';
 
 export interface AcquireOptions {
@@ -46,8 +48,66 @@ export interface AcquireOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-function wrong(field: string, allowed: string, value: unknown): HoldfastError {
-  return badRequest(`${field} must be ${allowed}, not ${String(value)}`);
+const ACQUIRE_OPTIONS: readonly (keyof AcquireOptions)[] = [
+  'ttlMs',
+  'waitMs',
+  'mode',
+  'limit',
+  'owner',
+  'metadata',
+  'lockDelayMs',
+  'maxHoldMs',
+  'signal',
+];
+
+const warned = new Set<string>();
+
+/** Tells the developer of a mistake that does not stop the program, once per process. */
+export function warnOnce(message: string): void {
+  if (warned.has(message) || warned.size >= WARNINGS_MAX) return;
+  warned.add(message);
+  if (typeof globalThis.process?.emitWarning === 'function') process.emitWarning(message, 'HoldfastWarning');
+  // oxlint-disable-next-line no-console
+  else console.warn(`Holdfast: ${message}`);
+}
+
+export function wrong(field: string, allowed: string, value: unknown): HoldfastError {
+  return badRequest(`${field} must be ${allowed}, not ${describe(value)}`);
+}
+
+/** Shows the type where the value alone would look right, as "30000" from an environment variable does. */
+function describe(value: unknown): string {
+  if (typeof value === 'string') return `the string ${quote(value.slice(0, 40))}`;
+  if (typeof value === 'bigint') return `the bigint ${value}`;
+  if (typeof value === 'function') return 'a function';
+  if (typeof value !== 'object' || value === null) return String(value);
+  return `an object of type ${value.constructor?.name ?? 'Object'}`;
+}
+
+/** Throws unless `options` is an object. An unknown option only warns, because programs with one have always run. */
+export function checkOptions<Options extends object>(
+  call: string,
+  options: Options,
+  known: readonly (keyof Options & string)[],
+): void {
+  if (typeof options !== 'object' || options === null)
+    throw wrong(`the options of ${call}`, 'an object', options);
+  for (const key in options) {
+    if (known.includes(key) || options[key] === undefined) continue;
+    const meant = known.find((name) => name.toLowerCase().startsWith(key.toLowerCase()));
+    const hint = meant ? `Did you mean ${meant}?` : `Its options are ${known.join(', ')}.`;
+    warnOnce(`${call} ignores the unknown option ${quote(key)}. ${hint}`);
+  }
+}
+
+export function checkAcquireOptions(options: AcquireOptions): void {
+  checkOptions('acquire', options, ACQUIRE_OPTIONS);
+  checkSignal(options.signal);
+}
+
+export function checkSignal(signal: AbortSignal | undefined): void {
+  if (signal && typeof signal.addEventListener !== 'function')
+    throw wrong('signal', 'an AbortSignal', signal);
 }
 
 /** Returns the value if it is an integer in the range, or undefined if none was given. */
@@ -58,7 +118,7 @@ export function integerOf(
   max: number,
 ): number | undefined {
   if (value === undefined || (Number.isInteger(value) && value >= min && value <= max)) return value;
-  throw wrong(field, `an integer from ${min} to ${max}`, value);
+  throw wrong(field, typeof value === 'number' ? `an integer from ${min} to ${max}` : 'a number', value);
 }
 
 export function ttlOf(ttlMs: number | undefined): number | undefined {
@@ -67,15 +127,16 @@ export function ttlOf(ttlMs: number | undefined): number | undefined {
 
 /** Checks a number of milliseconds, or `Infinity`. */
 export function durationOf(field: string, value: number | undefined, otherwise: number): number {
-  if (value === undefined) return otherwise;
-  if (value >= 0) return value;
+  if (value === undefined || value === null) return otherwise;
+  if (typeof value === 'number' && value >= 0) return value;
   throw wrong(field, 'a number of milliseconds', value);
 }
 
 /** Checks only that the text can be sent. The service checks the rest. */
 export function textOf(field: string, value: string, charactersMax: number): string {
-  if (typeof value === 'string' && value.length <= charactersMax) return value;
-  throw wrong(field, `a text of at most ${charactersMax} bytes`, typeof value);
+  if (typeof value !== 'string') throw wrong(field, 'a string', value);
+  if (value.length <= charactersMax) return value;
+  throw badRequest(`${field} must have at most ${charactersMax} bytes, but has ${value.length} characters`);
 }
 
 export function ownerOf(owner: string | undefined): string {
@@ -87,7 +148,13 @@ export function ownerOf(owner: string | undefined): string {
  * JSON that is not an object.
  */
 export function metadataText(metadata: Readonly<Record<string, unknown>> | undefined): string {
-  return textOf('metadata as JSON', JSON.stringify(metadata) ?? '', METADATA_CHARACTERS_MAX);
+  let json: string | undefined;
+  try {
+    json = JSON.stringify(metadata);
+  } catch (error) {
+    throw badRequest(`metadata can't be written as JSON: ${(error as Error).message}`);
+  }
+  return textOf('metadata as JSON', json ?? '', METADATA_CHARACTERS_MAX);
 }
 
 /** The parameters in these options, except the TTL and the wait. */

@@ -1,26 +1,38 @@
 /** Reads JSON over HTTP from the first of several servers that answers. */
-import type { HoldfastError } from './errors.ts';
+import type { ApiKey } from './api-key.ts';
+import { type HoldfastError, UnavailableError } from './errors.ts';
 import { callHttp, type HttpServer } from './http.ts';
-import { refusalOf } from './socket.ts';
+import { jsonOf, refusalOf } from './socket.ts';
 
 /** @param path with its query; begins with `/v1` */
 export async function readJson<T>(
-  servers: readonly HttpServer[],
+  servers: readonly HttpServer<ApiKey>[],
   path: string,
   timeoutMs: number,
 ): Promise<T> {
-  const signal = AbortSignal.timeout(timeoutMs);
+  const aborter = new AbortController();
+  const { signal } = aborter;
+  // Aborting the request is not enough: an `apiKey` function may hang too.
+  const timedOut = new Promise<never>((_, reject) =>
+    signal.addEventListener('abort', () => reject(signal.reason)),
+  );
+  let url = '';
+  const timer = setTimeout(() => aborter.abort(new UnavailableError(`No response from ${url}`)), timeoutMs);
   let failure: unknown;
   for (const server of servers) {
+    ({ url } = server);
     try {
-      const { status, text } = await callHttp(server, path, { signal });
-      if (status === 200) return JSON.parse(text) as T;
-      throw refusalOf(server.url, status, text);
+      const { status, text } = await Promise.race([timedOut, callHttp(server, path, { signal })]);
+      const json = status === 200 && text !== '' && jsonOf(text);
+      if (!json) throw refusalOf(url, status, text);
+      clearTimeout(timer);
+      return json as T;
     } catch (error) {
       failure = error;
-      if (!(error as HoldfastError).retryable) break;
+      if (signal.aborted || !(error as HoldfastError).retryable) break;
     }
   }
+  clearTimeout(timer);
   throw failure;
 }
 

@@ -1,35 +1,21 @@
 /**
- * Detects a server that is gone although the connection is still open: the client sends
- * a ping and gets no answer.
+ * Detects a server that may be gone although the connection is still open: the client
+ * sends a ping and gets no response. It counts the connection's ticks instead of reading
+ * the clock, because a pause of this process says nothing about the server.
  */
-import type { Host } from './host.ts';
-import { PING_AFTER_MS, SILENCE_MS } from './limits.ts';
+import { PING_AFTER_TICKS, SILENCE_MS, TICK_MS } from './limits.ts';
 
 export class Silence {
-  readonly #host: Host;
-  #heardAt: number;
-  #hasAsked = false;
+  #ticks = 0;
 
-  constructor(host: Host) {
-    this.#host = host;
-    this.#heardAt = host.now();
+  heard(): void {
+    this.#ticks = 0;
   }
 
-  /** Returns the current time. */
-  heard(): number {
-    this.#hasAsked = false;
-    return (this.#heardAt = this.#host.now());
-  }
-
-  /** Called regularly. Time does not count if no answer was expected or if this process was paused. */
-  check(isExpecting: boolean, ping: () => void, gone: (cause: Error) => void): void {
-    if (!isExpecting) return void this.heard();
-    const silentMs = this.#host.now() - this.#heardAt;
-    if (silentMs >= SILENCE_MS) {
-      gone(new Error(`silent for ${silentMs} ms`));
-    } else if (silentMs >= PING_AFTER_MS && !this.#hasAsked) {
-      this.#hasAsked = true;
-      ping();
-    }
+  /** Called once per tick. Returns whether the server has been silent for too long. */
+  check(isExpecting: boolean, ping: () => void): boolean {
+    this.#ticks = isExpecting ? this.#ticks + 1 : 0;
+    if (this.#ticks === PING_AFTER_TICKS) ping();
+    return this.#ticks * TICK_MS >= SILENCE_MS;
   }
 }

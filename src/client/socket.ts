@@ -2,11 +2,9 @@
 import { openAnySocket } from './any-socket.ts';
 import type { AnySocket } from './web-socket.ts';
 import type { JsonAnswer } from './http.ts';
-import { HoldfastError, isRetryable, UnavailableError } from './errors.ts';
+import { badRequest, HoldfastError, isRetryable, UnavailableError } from './errors.ts';
 
 const PROTOCOL = 'holdfast.v1.bin';
-/** The service closes the socket with this code when the API key is no longer valid. */
-const KEY_ENDED = 1008;
 
 export interface SocketEvents {
   /** `requestId`: that of the handshake, if it is known. Browsers hide it. */
@@ -42,7 +40,13 @@ class HostSocket implements Socket {
   constructor(url: string, apiKey: string | undefined, events: SocketEvents) {
     this.#url = url;
     this.#events = events;
-    this.#open(apiKey).catch((error: unknown) => this.#end(this.#unavailable(error)));
+    this.#open(apiKey).catch((error: Error) => {
+      // A browser rejects a key that can't be a protocol name, with a message that shows the key.
+      const isBadKey = apiKey !== undefined && error.name === 'SyntaxError';
+      this.#end(
+        isBadKey ? badRequest("apiKey has a character that a browser can't send") : this.#unavailable(error),
+      );
+    });
   }
 
   send(frame: Uint8Array): void {
@@ -66,18 +70,20 @@ class HostSocket implements Socket {
       this.#end(refusalOf(this.#url, status, text));
       this.close();
     });
-    if (!this.#events) return socket.close();
     this.#socket = socket;
     socket.binaryType = 'arraybuffer';
     socket.addEventListener('open', () => this.#events?.opened(socket.requestId));
     socket.addEventListener('message', ({ data }) => {
-      this.#events?.received(new Uint8Array(data as ArrayBuffer));
+      // The service sends no text frames.
+      if (typeof data !== 'string') this.#events?.received(new Uint8Array(data as ArrayBuffer));
     });
     socket.addEventListener('error', ({ error, message }) => (this.#cause = error ?? message));
+    // Even the code for a key that has ended is not final: the key may only have changed. The next handshake tells.
     socket.addEventListener('close', ({ code, reason }) => {
-      if (code === KEY_ENDED) this.#end(new HoldfastError('unauthenticated', reason));
-      else this.#end(this.#unavailable(this.#cause ?? new Error(`closed with ${code} ${reason}`)));
+      this.#end(this.#unavailable(this.#cause ?? new Error(`closed with ${code} ${reason}`)));
     });
+    // Closing a socket that is still connecting is an `error` event, which ends the process unless it has a listener.
+    if (!this.#events) this.close();
   }
 
   #unavailable(cause: unknown): HoldfastError {
@@ -92,14 +98,24 @@ class HostSocket implements Socket {
 }
 
 /**
- * Converts an HTTP answer that is not about a lock to an error. The text is a problem
- * document, or something that a proxy wrote.
+ * Converts an HTTP response that is not about a lock to an error. Only Holdfast itself
+ * can give a final response. Whatever a proxy says may change when the service is back.
  */
 export function refusalOf(url: string, status: number, text: string): HoldfastError {
-  const { code, detail = '' } = jsonOf(text) ?? {};
-  const retryable = code ? isRetryable(code, status) : status >= 500 || status === 429 || status === 408;
-  const message = `${url} refused with status ${status} ${code ?? ''} ${detail}`;
-  return new HoldfastError(code ?? `status_${status}`, message.trim(), { retryable });
+  const json = jsonOf(text);
+  const message = `${url} responded with status ${status}`;
+  if (!isProblem(json)) {
+    const what = json?.ready === false ? 'the service is not ready' : "that is not Holdfast's response";
+    return new HoldfastError(`status_${status}`, `${message}: ${what}`, { retryable: true });
+  }
+  const { code, detail = '' } = json;
+  const retryable = isRetryable(code, status);
+  return new HoldfastError(code, `${message} ${code} ${detail}`.trim(), { retryable });
+}
+
+/** Whether this is a problem document of Holdfast. The JSON errors of gateways may have a `code` too. */
+export function isProblem(json: JsonAnswer | undefined): json is JsonAnswer & { code: string } {
+  return json?.type === `urn:holdfast:error:${json?.code}`;
 }
 
 /** Returns undefined if the text is not a JSON object, for example when a proxy wrote it. */

@@ -34,7 +34,11 @@ export async function* watch(
     },
     failed,
   });
-  const aborted = (): void => wake();
+  const aborted = (): void => {
+    // The reader may never come back for the next state.
+    connection.forget(call);
+    wake();
+  };
   signal?.addEventListener('abort', aborted);
   try {
     connection.ask(call);

@@ -1,8 +1,10 @@
 /** What users of other lock clients report, each tried with this one in a model of network and service. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { Holdfast, type Lock, LockLostError, WaitTimeoutError } from '../../src/client/index.ts';
-import { ModelServer, ModelService } from './model-service.ts';
-import { Machine, settled, World } from './model-world.ts';
+import { ModelServer } from './model-server.ts';
+import { ModelService } from './model-service.ts';
+import { Machine } from './model-machine.ts';
+import { settled, World } from './model-world.ts';
 
 const TTL_MS = 3_000;
 
@@ -121,7 +123,7 @@ describe('users of other clients report', () => {
     await world.until(world.now + 2 * TTL_MS);
     expect(lock.signal.aborted).toBe(false);
     expect(service.holderOf('lock')).toBeUndefined();
-  }, 5_000);
+  });
 
   test('contention reported as a connection error', async () => {
     await held();

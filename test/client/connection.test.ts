@@ -10,7 +10,13 @@ import {
 } from '../../src/client/index.ts';
 import type { Link, LinkEvents } from '../../src/client/link.ts';
 import * as Op from '../../src/client/ops.ts';
-import { Machine, settled, World } from './model-world.ts';
+import { Machine } from './model-machine.ts';
+import { settled, World } from './model-world.ts';
+
+function connect(url: string | string[], transport: OpenTransport): { world: World; holdfast: Holdfast } {
+  const world = new World(1);
+  return { world, holdfast: new Holdfast({ url, transport }, new Machine(world, new Map()).host()) };
+}
 
 /** Refuses everything but releases with `moving`, which the client tries again. */
 function movingService(sent: Call[]): OpenTransport {
@@ -24,29 +30,28 @@ function movingService(sent: Call[]): OpenTransport {
       url,
       send(calls: readonly Call[]) {
         sent.push(...calls);
-        for (const call of calls) setImmediate(() => answer(call));
+        for (const call of calls) host.after(1, () => answer(call));
       },
       forget() {},
       check() {},
       keepProcess() {},
       close() {},
     };
-    setImmediate(() => events.opened(link));
+    host.after(1, () => events.opened(link));
     return link;
   };
 }
 
 test('an acquire that is aborted between two tries is not sent again', async () => {
   const sent: Call[] = [];
-  await using holdfast = new Holdfast({ url: 'http://a', transport: movingService(sent) });
+  const { world, holdfast } = connect('http://a', movingService(sent));
   const aborter = new AbortController();
   const acquiring = holdfast.acquire('lock', { signal: aborter.signal });
-  await expect.poll(() => sent.length, { interval: 1 }).toBe(1);
-  await new Promise((resolve) => setImmediate(resolve));
+  // It has been rejected, and the pause before the next try is at least 10 ms.
+  await world.until(5);
   aborter.abort(new Error('no more'));
   await expect(acquiring).rejects.toThrow('no more');
-  // Longer than the pause before the next try.
-  await new Promise((resolve) => setTimeout(resolve, 300));
+  await world.until(10_000);
   expect(sent.map(({ op }) => op)).toEqual([Op.acquire, Op.release]);
 });
 
@@ -90,27 +95,25 @@ test('of several servers the fastest is used, and kept until it fails', async ()
   const delays = { 'http://far': 150, 'http://near': 1, 'http://middle': 50 };
   const used: string[] = [];
   const { open, breakLink } = distantServers(delays, used);
-  await using holdfast = new Holdfast({ url: Object.keys(delays), transport: open });
-  for (let i = 0; i < 3; i++) await holdfast.get('lock');
+  const { world, holdfast } = connect(Object.keys(delays), open);
+  for (let i = 0; i < 3; i++) await settled(world, holdfast.get('lock'));
   delays['http://near'] = 200;
-  await holdfast.get('lock');
+  await settled(world, holdfast.get('lock'));
   expect(new Set(used.splice(0))).toEqual(new Set(['http://near']));
 
   breakLink('http://near');
-  await holdfast.get('lock');
+  await settled(world, holdfast.get('lock'));
   delays['http://near'] = 1;
-  for (let i = 0; i < 3; i++) await holdfast.get('lock');
+  for (let i = 0; i < 3; i++) await settled(world, holdfast.get('lock'));
   expect(new Set(used)).toEqual(new Set(['http://middle']));
 });
 
 test('it goes back to the nearest server when that works again', async () => {
-  const world = new World(1);
-  const machine = new Machine(world, new Map());
   const delays: Record<string, number> = { 'http://near': 1, 'http://far': 75, 'http://next': 77 };
   const used: string[] = [];
   const cutOff = ['http://near'];
   const { open, breakLink } = distantServers(delays, used, cutOff);
-  const holdfast = new Holdfast({ url: Object.keys(delays), transport: open }, machine.host());
+  const { world, holdfast } = connect(Object.keys(delays), open);
   const usedFor = async (ms: number): Promise<string[]> => {
     used.length = 0;
     for (const end = world.now + ms; world.now < end; await world.until(world.now + 500)) {
@@ -139,13 +142,12 @@ test('a place is put in front of the names that have none', async () => {
 
 test('a call without an answer ends at once when the client is closed', async () => {
   const delays = { 'http://a': 1 };
-  const holdfast = new Holdfast({ url: 'http://a', transport: distantServers(delays, []).open });
-  await holdfast.get('lock');
+  const { world, holdfast } = connect('http://a', distantServers(delays, []).open);
+  await settled(world, holdfast.get('lock'));
   delays['http://a'] = 2_000;
   const reading = holdfast.get('lock').catch((error: HoldfastError) => error.code);
-  await new Promise((resolve) => setImmediate(resolve));
-  const start = performance.now();
+  await world.until(world.now + 1);
+  // No time passes in this world meanwhile.
   await holdfast.close();
   expect(await reading).toBe('closed');
-  expect(performance.now() - start).toBeLessThan(400);
 });

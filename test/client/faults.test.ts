@@ -5,8 +5,10 @@
  */
 import { expect, test } from 'vitest';
 import { Holdfast, HoldfastError, type Lock } from '../../src/client/index.ts';
-import { ModelServer, ModelService } from './model-service.ts';
-import { Machine, settled, World } from './model-world.ts';
+import { ModelServer } from './model-server.ts';
+import { ModelService } from './model-service.ts';
+import { Machine } from './model-machine.ts';
+import { settled, World } from './model-world.ts';
 
 const SEEDS = 100;
 const FAULTS = 10;
@@ -58,10 +60,6 @@ class Scene {
     return new Holdfast({ url: URLS, timeoutMs: 3_000 }, machine.host());
   }
 
-  pause(ms: number): Promise<void> {
-    return new Promise((resolve) => this.world.after(ms, resolve));
-  }
-
   /** Takes locks, holds each for a while or until it is lost, gives them back. */
   async work(holdfast: Holdfast, machine: Machine): Promise<void> {
     const { world } = this;
@@ -78,7 +76,7 @@ class Scene {
         if (!(error instanceof HoldfastError) || error.code === 'bad_request') throw error;
         this.say(error.code);
       }
-      await this.pause(world.between(0, 300));
+      await this.world.pause(world.between(0, 300));
     }
   }
 
@@ -91,7 +89,7 @@ class Scene {
         resolve();
       }),
     );
-    await Promise.race([lost, this.pause(this.world.between(0, 5_000))]);
+    await Promise.race([lost, this.world.pause(this.world.between(0, 5_000))]);
     this.held.delete(lock.lockToken);
     await lock.release();
   }

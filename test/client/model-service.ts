@@ -1,48 +1,68 @@
 /**
- * A model of the service, as docs/protocol.md describes it, for exclusive locks:
- * a table of claims, a queue a lock, any number of servers in front of them.
+ * A model of the service, as docs/protocol.md describes it, for exclusive locks: claims,
+ * a queue per lock, sessions and watches. It knows no transport.
  */
-import { CODES, type ErrorCode } from '../../src/errors.ts';
+import type { ErrorCode } from '../../src/errors.ts';
 import { ttlPadMs } from '../../src/limits.ts';
-import { Kind, Op, PING } from '../../src/op.ts';
-import { Answer, AnswerBytes, Section, writeAnswer } from '../../src/protocol/answer.ts';
-import { ANONYMOUS } from '../../src/protocol/caller.ts';
-import { countRequests, parseRequest } from '../../src/protocol/request.ts';
-import type { Listener, Peer, World } from './model-world.ts';
+import { Kind } from '../../src/op.ts';
+import type { World } from './model-world.ts';
+
+export interface ModelRequest {
+  readonly kind: number;
+  readonly name: string;
+  /** The lock token, or the id of a session. */
+  readonly token: string;
+  readonly ttlMs: number;
+  readonly waitMs: number;
+  readonly sessionId: string;
+}
+
+export type ModelResponse =
+  | { readonly code: ErrorCode }
+  | {
+      readonly status: number;
+      readonly claim?: { fencingToken: number; ttlMs: number; waitedMs: number; expiresInMs: number };
+      readonly state?: { queueLength: number; revision: number };
+    };
+
+export type Respond = (response: ModelResponse) => void;
+
+/** The time of a claim, or of a session and all its claims. */
+interface Lease {
+  ttlMs: number;
+  /** What clients are told. It ends a moment later. */
+  promisedUntil: number;
+  readonly end: () => void;
+}
 
 interface Claim {
-  readonly name: string;
-  readonly token: string;
+  readonly request: ModelRequest;
   readonly fencingToken: number;
-  ttlMs: number;
-  /** What clients are told, and when it is freed. */
-  promisedUntil: number;
+  readonly lease: Lease;
 }
 
 interface Waiter {
-  readonly name: string;
-  readonly token: string;
-  readonly ttlMs: number;
-  readonly until: number;
-  line: Line;
-  id: number;
-  receivedAt: number;
+  readonly request: ModelRequest;
+  readonly receivedAt: number;
+  readonly respond: Respond;
 }
 
-/** A connection as the service sees it. */
-interface Line {
-  isOpen: boolean;
-  send(frame: Uint8Array): void;
+interface ModelLock {
+  claim: Claim | undefined;
+  readonly queue: Waiter[];
+  readonly watchers: Set<Respond>;
+  revision: number;
 }
-
-type Fields = Partial<Answer>;
 
 export class ModelService {
-  /** Called when a claim ends without its holder's release. */
+  /** Called when a claim ends, before anybody else can get the lock. */
   onFreed: (token: string) => void = () => {};
+  onRequest: (request: ModelRequest) => void = () => {};
+  /** While it is set, every request is rejected with this code. */
+  rejection: ErrorCode | undefined;
   readonly #world: World;
-  readonly #held = new Map<string, Claim>();
-  readonly #queues = new Map<string, Waiter[]>();
+  readonly #locks = new Map<string, ModelLock>();
+  readonly #sessions = new Map<string, Lease>();
   readonly #ended = new Set<string>();
   #fencingToken = 0;
 
@@ -51,147 +71,156 @@ export class ModelService {
   }
 
   holderOf(name: string): string | undefined {
-    return this.#held.get(name)?.token;
+    return this.#lock(name).claim?.request.token;
   }
 
-  answer(line: Line, op: Op): void {
-    const text = (at: number, length: number) => Buffer.from(op.bytes.slice(at, at + length)).toString();
-    const [name, token] = [text(op.keyAt, op.keyLength), text(op.tokenAt, op.tokenLength)];
-    const { id } = op;
-    if (op.kind === PING) return this.#tell(line, id, 200);
-    if (op.kind === Kind.acquire) {
-      const receivedAt = this.#world.now;
-      const until = receivedAt + op.waitMs;
-      return this.#acquire({ name, token, ttlMs: op.ttlMs, until, line, id, receivedAt }, op.waitMs > 0);
+  waitersOf(name: string): string[] {
+    return this.#lock(name).queue.map(({ request }) => request.token);
+  }
+
+  revisionOf(name: string): number {
+    return this.#lock(name).revision;
+  }
+
+  /** Returns a function that withdraws the request, if it is a wait or a watch. */
+  handle(request: ModelRequest, respond: Respond): (() => void) | void {
+    this.onRequest(request);
+    if (this.rejection) return respond({ code: this.rejection });
+    if (request.kind >= Kind.sessionOpen) return respond(this.#ofSession(request));
+    const lock = this.#lock(request.name);
+    if (request.kind === Kind.get) return respond(stateOf(lock, 200));
+    if (request.kind === Kind.watch) {
+      lock.watchers.add(respond);
+      respond(stateOf(lock, 101));
+      return () => lock.watchers.delete(respond);
     }
-    const claim = this.#held.get(name);
-    if (claim?.token !== token) {
-      if (op.kind === Kind.release) this.#withdraw(name, token);
-      return this.#refuse(line, id, 'not_held');
+    if (request.kind !== Kind.acquire) return respond(this.#ofClaim(lock, request));
+    const waiter = { request, respond, receivedAt: this.#world.now };
+    this.#acquire(lock, waiter);
+    if (lock.queue.includes(waiter)) return () => this.#withdraw(lock, waiter, 'cancelled');
+  }
+
+  #lock(name: string): ModelLock {
+    const lock = this.#locks.get(name) ?? { claim: undefined, queue: [], watchers: new Set(), revision: 0 };
+    this.#locks.set(name, lock);
+    return lock;
+  }
+
+  #ofSession({ kind, token, ttlMs }: ModelRequest): ModelResponse {
+    if (kind === Kind.sessionOpen && !this.#sessions.has(token) && !this.#ended.has(token)) {
+      const created = this.#lease(ttlMs, () => this.#endSession(token));
+      this.#sessions.set(token, created);
     }
-    if (op.kind === Kind.release) {
-      this.#end(claim);
-      return this.#tell(line, id, 204);
+    const lease = this.#sessions.get(token);
+    if (!lease) return { code: 'session_ended' };
+    if (kind === Kind.sessionEnd) {
+      lease.end();
+      return { status: 204 };
     }
-    if (op.ttlMs > 0) claim.ttlMs = op.ttlMs;
-    this.#arm(claim);
-    this.#grant(line, id, claim, 200, this.#world.now);
+    if (kind === Kind.sessionRenew) this.#arm(lease);
+    return this.#grantOf(200, { fencingToken: 0, lease });
   }
 
-  #acquire(waiter: Waiter, mayWait: boolean): void {
-    const { name, token, line, id } = waiter;
-    const claim = this.#held.get(name);
-    if (claim?.token === token) return this.#grant(line, id, claim, 200, this.#world.now);
-    if (this.#ended.has(token)) return this.#refuse(line, id, 'not_held');
-    const queue = this.#queues.get(name) ?? [];
-    this.#queues.set(name, queue);
-    const same = queue.find((one) => one.token === token);
-    if (same !== undefined) {
-      const { line, id, receivedAt } = waiter;
-      Object.assign(same, { line, id, receivedAt });
-      return;
+  #ofClaim(lock: ModelLock, { kind, token, ttlMs }: ModelRequest): ModelResponse {
+    const { claim } = lock;
+    if (claim?.request.token !== token) {
+      const waiter = lock.queue.find(({ request }) => request.token === token);
+      if (waiter && kind === Kind.release) this.#withdraw(lock, waiter, 'cancelled');
+      return { code: 'not_held' };
     }
-    if (claim === undefined && queue.length === 0) return this.#give(waiter);
-    if (!mayWait) return this.#refuse(line, id, 'lock_held');
-    queue.push(waiter);
-    this.#world.after(waiter.until - this.#world.now, () => {
-      if (this.#withdraw(name, token)) this.#refuse(waiter.line, waiter.id, 'wait_timeout');
-    });
+    if (kind === Kind.release) {
+      this.#free(lock, claim);
+      return { status: 204 };
+    }
+    if (ttlMs > 0) claim.lease.ttlMs = ttlMs;
+    this.#arm(claim.lease);
+    return this.#grantOf(200, claim);
   }
 
-  #give(waiter: Waiter): void {
-    const { name, token, ttlMs, line, id, receivedAt } = waiter;
-    const claim = { name, token, ttlMs, fencingToken: ++this.#fencingToken, promisedUntil: 0 };
-    this.#held.set(name, claim);
-    this.#arm(claim);
-    this.#grant(line, id, claim, 201, receivedAt);
+  #acquire(lock: ModelLock, waiter: Waiter): void {
+    const { token, sessionId, waitMs } = waiter.request;
+    const { claim, queue } = lock;
+    if (claim?.request.token === token) return waiter.respond(this.#grantOf(200, claim));
+    if (this.#ended.has(token)) return waiter.respond({ code: 'not_held' });
+    if (sessionId && !this.#sessions.has(sessionId)) return waiter.respond({ code: 'session_ended' });
+    if (!claim) return this.#grant(lock, waiter);
+    if (waitMs === 0) return waiter.respond({ code: 'lock_held' });
+    const position = queue.findIndex(({ request }) => request.token === token);
+    if (position < 0) queue.push(waiter);
+    else queue.splice(position, 1, waiter)[0].respond({ code: 'cancelled' });
+    this.#changed(lock);
+    this.#world.after(waitMs, () => this.#withdraw(lock, waiter, 'wait_timeout'));
   }
 
-  #arm(claim: Claim): void {
-    const until = (claim.promisedUntil = this.#world.now + claim.ttlMs);
-    this.#world.after(claim.ttlMs + ttlPadMs(claim.ttlMs), () => {
-      if (claim.promisedUntil !== until || this.#held.get(claim.name) !== claim) return;
-      this.onFreed(claim.token);
-      this.#end(claim);
-    });
+  #grant(lock: ModelLock, { request, respond, receivedAt }: Waiter): void {
+    const lease =
+      this.#sessions.get(request.sessionId) ?? this.#lease(request.ttlMs, () => this.#free(lock, claim));
+    const claim: Claim = { request, lease, fencingToken: ++this.#fencingToken };
+    lock.claim = claim;
+    this.#changed(lock);
+    respond(this.#grantOf(201, claim, receivedAt));
   }
 
-  #end({ name, token }: Claim): void {
-    this.#held.delete(name);
-    this.#ended.add(token);
-    const next = this.#queues.get(name)?.shift();
-    if (next !== undefined) this.#give(next);
+  #lease(ttlMs: number, end: () => void): Lease {
+    const lease = { ttlMs, promisedUntil: 0, end };
+    this.#arm(lease);
+    return lease;
   }
 
-  #withdraw(name: string, token: string): boolean {
-    const queue = this.#queues.get(name) ?? [];
-    const at = queue.findIndex((one) => one.token === token);
-    if (at >= 0) queue.splice(at, 1);
-    return at >= 0;
+  #arm(lease: Lease): void {
+    const until = (lease.promisedUntil = this.#world.now + lease.ttlMs);
+    this.#world.after(
+      lease.ttlMs + ttlPadMs(lease.ttlMs),
+      () => lease.promisedUntil === until && lease.end(),
+    );
   }
 
-  #grant(line: Line, id: number, claim: Claim, status: number, receivedAt: number): void {
+  #endSession(id: string): void {
+    this.#sessions.delete(id);
+    this.#ended.add(id);
+    for (const lock of this.#locks.values()) {
+      const waiters = lock.queue.filter(({ request }) => request.sessionId === id);
+      for (const waiter of waiters) this.#withdraw(lock, waiter, 'session_ended');
+      if (lock.claim?.request.sessionId === id) this.#free(lock, lock.claim);
+    }
+  }
+
+  #free(lock: ModelLock, claim: Claim): void {
+    if (lock.claim !== claim) return;
+    this.onFreed(claim.request.token);
+    this.#ended.add(claim.request.token);
+    lock.claim = undefined;
+    const next = lock.queue.shift();
+    if (next) this.#grant(lock, next);
+    else this.#changed(lock);
+  }
+
+  #withdraw(lock: ModelLock, waiter: Waiter, code: ErrorCode): void {
+    if (!lock.queue.includes(waiter)) return;
+    lock.queue.splice(lock.queue.indexOf(waiter), 1);
+    this.#changed(lock);
+    waiter.respond({ code });
+  }
+
+  #changed(lock: ModelLock): void {
+    lock.revision++;
+    for (const respond of lock.watchers) respond(stateOf(lock, 101));
+  }
+
+  #grantOf(
+    status: number,
+    { fencingToken, lease }: Omit<Claim, 'request'>,
+    since = this.#world.now,
+  ): ModelResponse {
     const { now } = this.#world;
-    this.#tell(line, id, status, {
-      sections: Section.claim,
-      fencingToken: claim.fencingToken,
-      ttlMs: claim.ttlMs,
-      waitedMs: Math.floor(now - receivedAt),
-      expiresInMs: Math.floor(claim.promisedUntil - now),
-    });
-  }
-
-  #refuse(line: Line, id: number, code: ErrorCode): void {
-    const { wire, status, retryable } = CODES[code];
-    this.#tell(line, id, status, {
-      code: wire,
-      ...(retryable && { sections: Section.queue, retryAfterMs: 250 }),
-    });
-  }
-
-  #tell(line: Line, id: number, status: number, fields: Fields = {}): void {
-    if (!line.isOpen) return;
-    const out = new AnswerBytes();
-    writeAnswer(out, Object.assign(new Answer(), { id, status, sections: 0 }, fields));
-    line.send(out.bytes.slice(0, out.length));
+    const expiresInMs = Math.max(0, Math.floor(lease.promisedUntil - now));
+    return {
+      status,
+      claim: { fencingToken, ttlMs: lease.ttlMs, waitedMs: Math.floor(now - since), expiresInMs },
+    };
   }
 }
 
-/** One server process in front of the service: it can be killed and started again. */
-export class ModelServer implements Listener {
-  isUp = true;
-  readonly #service: ModelService;
-  readonly #closers = new Set<() => void>();
-
-  constructor(service: ModelService) {
-    this.#service = service;
-  }
-
-  accept(send: (frame: Uint8Array) => void, close: () => void): Peer {
-    this.#closers.add(close);
-    const line = { isOpen: true, send };
-    return {
-      received: (frame) => {
-        if (!this.isUp || !line.isOpen) return;
-        const bytes = Uint8Array.from(frame);
-        const view = new DataView(bytes.buffer);
-        if (countRequests(view, bytes.length) < 1) throw new Error('not a frame of requests');
-        for (let at = 0; at < bytes.length; at += view.getUint16(at, true)) {
-          const op = new Op();
-          const wrong = parseRequest(bytes, view, at, op, ANONYMOUS);
-          if (wrong !== '') throw new Error(wrong);
-          this.#service.answer(line, op);
-        }
-      },
-      closed: () => {
-        line.isOpen = false;
-        this.#closers.delete(close);
-      },
-    };
-  }
-
-  kill(): void {
-    this.isUp = false;
-    for (const close of [...this.#closers]) close();
-  }
+function stateOf({ queue, revision }: ModelLock, status: number): ModelResponse {
+  return { status, state: { queueLength: queue.length, revision } };
 }

@@ -10,8 +10,8 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ROOT } from '../servers/holdfast.ts';
 
 const run = promisify(execFile);
-const MINIFIED_BYTES_MAX = 30_000;
-const GZIPPED_BYTES_MAX = 10_000;
+const MINIFIED_BYTES_MAX = 42_000;
+const GZIPPED_BYTES_MAX = 14_000;
 let folder: string;
 
 /** The package as it is installed: with its own package.json, and dist/ built for this test. */

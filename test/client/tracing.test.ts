@@ -1,8 +1,10 @@
 import { trace } from '@opentelemetry/api';
 import { afterEach, expect, test } from 'vitest';
 import { Holdfast, type Span, type Tracer } from '../../src/client/index.ts';
-import { ModelServer, ModelService } from './model-service.ts';
-import { Machine, settled, World } from './model-world.ts';
+import { ModelServer } from './model-server.ts';
+import { ModelService } from './model-service.ts';
+import { Machine } from './model-machine.ts';
+import { settled, World } from './model-world.ts';
 
 interface Seen {
   readonly name: string;

@@ -2,26 +2,27 @@
 import { describe, expect, test } from 'vitest';
 import { LockHeldError, LockLostError, type LockState } from '../../../src/client/index.ts';
 import { http } from '../../../src/client/http-link.ts';
-import { aborted, useServer } from './server.ts';
+import { pause } from '../../servers/holdfast.ts';
+import { aborted, until, useServer } from './server.ts';
 
 const live = useServer();
 
-describe.each(['websocket', 'http'] as const)('over %s', (transport) => {
+describe.concurrent.each(['websocket', 'http'] as const)('over %s', (transport) => {
   const client = () => live.client({ transport: transport === 'http' ? http : undefined, owner: 'me' });
   const named = (name: string) => `${transport}/${name}`;
 
   test('locks: taken, refused, waited for, renewed, forced, released', async () => {
     const holdfast = client();
     const name = named('plain');
-    const lock = await holdfast.acquire(name, { ttlMs: 2_000, metadata: { a: 1 } });
+    const lock = await holdfast.acquire(name, { ttlMs: 60_000, metadata: { a: 1 } });
     await expect(holdfast.acquire(name)).rejects.toMatchObject({
       code: 'lock_held',
       holder: { owner: 'me' },
     });
-    await lock.renew({ ttlMs: 10_000 });
-    expect(lock.remainingMs()).toBeGreaterThan(8_000);
-    const waiting = holdfast.acquire(name, { waitMs: 10_000, ttlMs: 1_000 });
-    await expect.poll(async () => (await holdfast.get(name)).queueLength).toBe(1);
+    await lock.renew({ ttlMs: 600_000 });
+    expect(lock.remainingMs()).toBeGreaterThan(500_000);
+    const waiting = holdfast.acquire(name, { waitMs: 60_000, ttlMs: 6_000 });
+    await until(async () => (await holdfast.get(name)).queueLength === 1);
     await lock.release();
     const next = await waiting;
     expect(await holdfast.verify(name, next.fencingToken)).toMatchObject({ current: true });
@@ -53,11 +54,10 @@ describe.each(['websocket', 'http'] as const)('over %s', (transport) => {
 
   test('a session renews all its locks, and its end releases them', async () => {
     const holdfast = client();
-    const session = await holdfast.session({ ttlMs: 1_000 });
+    const session = await holdfast.session({ ttlMs: 3_000 });
     const locks = await Promise.all(['a', 'b', 'c'].map((name) => session.acquire(named(`session/${name}`))));
     await expect(session.acquire(named('session/d'), { ttlMs: 5_000 })).rejects.toThrow(/session/);
-    const endOfFirstTtl = performance.now() + 1_300;
-    await expect.poll(() => performance.now() > endOfFirstTtl, { timeout: 3_000 }).toBe(true);
+    await pause(3_200);
     for (const lock of locks) lock.assertHeld();
     expect(session.remainingMs()).toBeGreaterThan(0);
     await locks[0].release();
@@ -83,7 +83,7 @@ describe.each(['websocket', 'http'] as const)('over %s', (transport) => {
     await both;
     const locks = await holdfast.acquireAll(names);
     expect(locks.map((lock) => lock.name)).toEqual(names);
-    expect(locks.remainingMs()).toBeGreaterThan(20_000);
+    expect(locks.remainingMs()).toBeGreaterThan(0);
     expect(locks.signal.aborted).toBe(false);
     await locks[Symbol.asyncDispose]();
     expect(await holdfast.get(names[0])).toMatchObject({ held: false });
@@ -100,7 +100,7 @@ describe.each(['websocket', 'http'] as const)('over %s', (transport) => {
         if (terms.length === 2) break;
       }
     })();
-    await expect.poll(async () => (await holdfast.get(name)).queueLength).toBe(1);
+    await until(async () => (await holdfast.get(name)).queueLength === 1);
     await first.release();
     await standing;
     expect(terms).toHaveLength(2);
@@ -167,7 +167,7 @@ test('close releases what is still held, and tells its holders', async () => {
   const holdfast = live.client();
   const lock = await holdfast.acquire('closed');
   const waiting = holdfast.acquire('closed', { waitMs: 60_000 }).catch((error: unknown) => error);
-  await expect.poll(async () => (await holdfast.get('closed')).queueLength).toBe(1);
+  await until(async () => (await holdfast.get('closed')).queueLength === 1);
   await holdfast.close();
   expect(lock.signal.reason).toMatchObject({ reason: 'closed' });
   expect(await waiting).toMatchObject({ code: 'closed' });

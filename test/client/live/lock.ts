@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { freePorts } from '../../../src/cli/etcd-server.ts';
 import {
   HoldfastError,
   type Lock,
@@ -8,18 +9,19 @@ import {
   WaitTimeoutError,
 } from '../../../src/client/index.ts';
 import { pause } from '../../servers/holdfast.ts';
-import { aborted, useServer } from './server.ts';
+import { aborted, until, useServer } from './server.ts';
 
 const live = useServer();
 
-describe('a lock', () => {
+describe.concurrent('a lock', () => {
   test('is held, looked at, renewed and released', async () => {
     const holdfast = live.client({ owner: 'me' });
-    const lock = await holdfast.acquire('life/größe', { ttlMs: 10_000, metadata: { for: 'ü' } });
+    const askedAt = performance.now();
+    const lock = await holdfast.acquire('life/größe', { ttlMs: 100_000, metadata: { for: 'ü' } });
     expect(lock).toMatchObject({ name: 'life/größe' });
     expect(lock.lockToken).toMatch(/^[\w-]{22}$/);
-    expect(lock.remainingMs()).toBeGreaterThan(8_000);
-    expect(lock.remainingMs()).toBeLessThan(10_000);
+    expect(lock.remainingMs() + performance.now() - askedAt).toBeGreaterThan(99_000);
+    expect(lock.remainingMs()).toBeLessThan(100_000);
     expect(lock.signal.aborted).toBe(false);
     lock.assertHeld();
     expect(await holdfast.get('life/größe')).toMatchObject({
@@ -30,10 +32,10 @@ describe('a lock', () => {
     });
     expect(await holdfast.verify('life/größe', lock)).toMatchObject({ current: true });
     expect(await holdfast.verify('life/größe', lock.fencingToken + 1)).toEqual({ current: false });
-    await lock.renew({ ttlMs: 60_000 });
-    expect(lock.remainingMs()).toBeGreaterThan(50_000);
-    await lock.renew({ ttlMs: 5_000 });
-    expect(lock.remainingMs()).toBeLessThan(5_000);
+    await lock.renew({ ttlMs: 600_000 });
+    expect(lock.remainingMs()).toBeGreaterThan(500_000);
+    await lock.renew({ ttlMs: 50_000 });
+    expect(lock.remainingMs()).toBeLessThan(50_000);
     await lock.release();
     expect(lock.remainingMs()).toBe(0);
     expect(() => lock.assertHeld()).toThrow(LockLostError);
@@ -66,9 +68,9 @@ describe('a lock', () => {
 
   test('is waited for in turn, and renews itself while it is held', async () => {
     const holdfast = live.client();
-    const first = await holdfast.acquire('turns', { ttlMs: 1_000 });
-    const waiting = holdfast.acquire('turns', { waitMs: 10_000 });
-    await pause(1_500);
+    const first = await holdfast.acquire('turns', { ttlMs: 3_000 });
+    const waiting = holdfast.acquire('turns', { waitMs: 60_000 });
+    await pause(3_200);
     first.assertHeld();
     const released = first.release();
     const second = await waiting;
@@ -81,10 +83,11 @@ describe('a lock', () => {
     const holdfast = live.client();
     const lock = await holdfast.acquire('short', { ttlMs: 1_000, maxHoldMs: 0 });
     const order: string[] = [];
-    lock.on('danger', () => order.push(`danger ${Math.round(lock.remainingMs() / 100)}`));
     const { signal } = lock;
+    lock.on('danger', () => order.push('danger'));
+    signal.addEventListener('abort', () => order.push('abort'));
     expect(await aborted(signal)).toMatchObject({ name: 'LockLostError', reason: 'expired', lock: 'short' });
-    expect(order).toEqual(['danger 3']);
+    expect(order).toEqual(['danger', 'abort']);
     await expect(lock.release()).rejects.toThrow(LockLostError);
     await lock[Symbol.asyncDispose]();
   });
@@ -94,7 +97,7 @@ describe('a lock', () => {
     const first = await holdfast.acquire('aborted');
     const aborter = new AbortController();
     const waiting = holdfast.acquire('aborted', { waitMs: 60_000, signal: aborter.signal });
-    await expect.poll(async () => (await holdfast.get('aborted')).queueLength).toBe(1);
+    await until(async () => (await holdfast.get('aborted')).queueLength === 1);
     aborter.abort(new Error('no more'));
     await expect(waiting).rejects.toThrow('no more');
     await first.release();
@@ -103,7 +106,7 @@ describe('a lock', () => {
   });
 });
 
-describe('using', () => {
+describe.concurrent('using', () => {
   test('gives what the work gave, and releases', async () => {
     const holdfast = live.client();
     expect(await holdfast.using('work', {}, async (lock) => lock.fencingToken)).toBeGreaterThan(0);
@@ -160,9 +163,10 @@ describe('wrong calls', () => {
   });
 
   test('a server that is not there is told as such, in time', async () => {
-    const holdfast = live.client({ url: 'http://127.0.0.1:1', timeoutMs: 300 });
+    const [port] = await freePorts(1);
+    const holdfast = live.client({ url: `http://127.0.0.1:${port}`, timeoutMs: 300 });
     const refusal = await holdfast.acquire('nobody').catch((error: unknown) => error);
     expect(refusal).toBeInstanceOf(UnavailableError);
-    expect((refusal as Error).message).toContain('127.0.0.1:1');
+    expect((refusal as Error).message).toContain(`127.0.0.1:${port}`);
   });
 });

@@ -5,9 +5,17 @@ export class Relay {
   readonly #server: Server;
   readonly #sockets = new Set<Socket>();
   isCut = false;
+  /** While it is set, new connections get this HTTP response, as from a proxy without a route. */
+  ownResponse: string | undefined;
+  ownResponses = 0;
 
   private constructor(toPort: number) {
     this.#server = createServer((near) => {
+      const { ownResponse } = this;
+      if (ownResponse !== undefined) {
+        this.ownResponses++;
+        return void near.on('error', () => undefined).once('data', () => near.end(ownResponse));
+      }
       const far = connect(toPort, '127.0.0.1');
       this.#hand(near, far);
       this.#hand(far, near);

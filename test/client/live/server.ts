@@ -1,5 +1,5 @@
 /** One real server with its embedded store for all tests of a file and of those that it imports, and clients of it. */
-import { afterAll, beforeAll } from 'vitest';
+import { afterAll, beforeAll, vi } from 'vitest';
 import { Holdfast, type HoldfastOptions } from '../../../src/client/index.ts';
 import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
 
@@ -46,4 +46,9 @@ export function useServer(): LiveServer {
 export function aborted(signal: AbortSignal): Promise<unknown> {
   if (signal.aborted) return Promise.resolve(signal.reason);
   return new Promise((resolve) => signal.addEventListener('abort', () => resolve(signal.reason)));
+}
+
+/** Waits for a condition. Unlike `expect.poll`, it also works in tests that run concurrently. */
+export async function until(condition: () => boolean | Promise<boolean>): Promise<void> {
+  await vi.waitUntil(condition, { timeout: 60_000, interval: 20 });
 }

@@ -1,0 +1,37 @@
+/** Two programs that contend for one lock. Both tell on one clock what they believed. */
+import { expect, vi } from 'vitest';
+import { Contender, overlapsOf } from './contenders.ts';
+
+export const TTL_MS = 1_000;
+export const WAIT = { timeout: 60_000, interval: 10 };
+const TIMES = { ttlMs: TTL_MS, holdMs: 1.5 * TTL_MS };
+
+export class Pair {
+  readonly first: Contender;
+  readonly second: Contender;
+  readonly both: readonly Contender[];
+
+  /** @param firstHoldMs for how long the first program keeps its first grant */
+  constructor(lock: string, urls: readonly [string, string], firstHoldMs = TIMES.holdMs) {
+    this.first = new Contender('program 0', urls[0], lock, { ...TIMES, firstHoldMs });
+    this.second = new Contender('program 1', urls[1], lock, TIMES);
+    this.both = [this.first, this.second];
+  }
+
+  /** The second program got the lock after the first one's last grant. */
+  async passesOn(): Promise<void> {
+    await vi.waitUntil(() => this.second.fencingToken > this.first.fencingToken, WAIT);
+  }
+
+  /** Each got the lock twice more, and never both had it. */
+  async expectWell(): Promise<void> {
+    const before = this.both.map(({ beliefs }) => beliefs.length);
+    await vi.waitUntil(() => this.both.every(({ beliefs }, i) => beliefs.length >= before[i] + 2), WAIT);
+    expect(overlapsOf(this.both)).toEqual([]);
+    expect(this.both.every(({ isRunning }) => isRunning)).toBe(true);
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.both.map((one) => one.stop()));
+  }
+}

@@ -1,0 +1,182 @@
+/** One server process in front of the model service. It speaks the binary protocol and HTTP, and can be killed. */
+import type { HttpAnswer } from '../../src/client/http.ts';
+import { CODES, type ErrorCode } from '../../src/errors.ts';
+import { LIMITS } from '../../src/limits.ts';
+import { Kind, Op, PING } from '../../src/op.ts';
+import { Answer, AnswerBytes, Section, writeAnswer } from '../../src/protocol/answer.ts';
+import { ANONYMOUS } from '../../src/protocol/caller.ts';
+import { countRequests, parseRequest } from '../../src/protocol/request.ts';
+import type { ModelRequest, ModelResponse, ModelService } from './model-service.ts';
+
+/** The server's end of a WebSocket. */
+export interface Peer {
+  received(frame: Uint8Array): void;
+  /** The client has closed it, or it broke where both ends could see it. */
+  closed(): void;
+}
+
+const NO_FIELDS: ModelRequest = { kind: 0, name: '', token: '', ttlMs: 0, waitMs: 0, sessionId: '' };
+const SESSION_KINDS: Readonly<Record<string, number>> = {
+  POST: Kind.sessionOpen,
+  PUT: Kind.sessionRenew,
+  DELETE: Kind.sessionEnd,
+};
+
+interface JsonFields extends Partial<ModelRequest> {
+  readonly op?: keyof typeof Kind;
+  readonly lockToken?: string;
+  readonly ops?: readonly JsonFields[];
+}
+
+export class ModelServer {
+  isUp = true;
+  /** While it is set, a proxy in front of the server responds with this to everything. */
+  proxyResponse: HttpAnswer | undefined;
+  accepts: (apiKey: string | undefined) => boolean = () => true;
+  readonly #service: ModelService;
+  /** Breaks a connection. The value says whether it is a WebSocket. */
+  readonly #connections = new Map<() => void, boolean>();
+
+  constructor(service: ModelService) {
+    this.#service = service;
+  }
+
+  kill(): void {
+    this.isUp = false;
+    this.breakConnections();
+  }
+
+  breakConnections(): void {
+    for (const close of [...this.#connections.keys()]) close();
+  }
+
+  /** As when their key has changed or expired. */
+  closeWebSockets(): void {
+    for (const [close, isWebSocket] of [...this.#connections]) if (isWebSocket) close();
+  }
+
+  /** The response to a handshake or request that does not get through. */
+  rejectionOf(apiKey: string | undefined): HttpAnswer | undefined {
+    return (
+      this.proxyResponse ?? (this.accepts(apiKey) ? undefined : httpAnswerOf({ code: 'unauthenticated' }))
+    );
+  }
+
+  accept(send: (frame: Uint8Array) => void, close: () => void): Peer {
+    this.#connections.set(close, true);
+    const withdrawals = new Map<number, () => void>();
+    const receive = (op: Op): void => {
+      const { id, kind } = op;
+      if (kind === PING) return send(frameOf(id, { status: 200 }));
+      if (kind === Kind.cancel) return withdrawals.get(id)?.();
+      const withdraw = this.#service.handle(requestOf(op), (response) => {
+        if (this.#connections.has(close)) send(frameOf(id, response));
+      });
+      if (withdraw) withdrawals.set(id, withdraw);
+    };
+    return {
+      received: (frame) => {
+        if (this.#connections.has(close)) forEachOp(frame, receive);
+      },
+      closed: () => {
+        this.#connections.delete(close);
+        for (const withdraw of withdrawals.values()) withdraw();
+      },
+    };
+  }
+
+  /** Serves one HTTP request. Returns the function to call when its connection ends. */
+  serve(path: string, init: RequestInit, send: (answer: HttpAnswer) => void, close: () => void): () => void {
+    this.#connections.set(close, false);
+    const withdraw = this.#route(path, init, (answer) => this.#connections.delete(close) && send(answer));
+    return () => {
+      this.#connections.delete(close);
+      withdraw?.();
+    };
+  }
+
+  #route(path: string, init: RequestInit, send: (answer: HttpAnswer) => void): (() => void) | void {
+    if (path === '/readyz') return send(this.proxyResponse ?? { status: 200, text: '{"ready":true}' });
+    const { authorization } = init.headers as Record<string, string | undefined>;
+    const rejection = this.rejectionOf(authorization?.slice('Bearer '.length));
+    if (rejection) return send(rejection);
+    const fields = JSON.parse((init.body as string | undefined) ?? '{}') as JsonFields;
+    const respond = (response: ModelResponse): void => send(httpAnswerOf(response));
+    const [, , collection, item] = path.split('/').map(decodeURIComponent);
+    if (collection === 'batch') {
+      const results: object[] = [];
+      for (const op of fields.ops!) {
+        const request = { ...NO_FIELDS, ...op, kind: Kind[op.op!], token: op.lockToken ?? '' };
+        this.#service.handle(request, (response) => results.push(jsonOf(response)));
+      }
+      return send({ status: 200, text: JSON.stringify({ results }) });
+    }
+    const request =
+      collection === 'sessions'
+        ? { kind: SESSION_KINDS[init.method!], token: item ?? fields.sessionId }
+        : {
+            kind: init.method === 'GET' ? Kind.get : Kind.acquire,
+            name: item,
+            token: fields.lockToken ?? '',
+          };
+    return this.#service.handle({ ...NO_FIELDS, ...fields, ...request }, respond);
+  }
+}
+
+/** The parser uses its memory again for the next op. */
+function forEachOp(frame: Uint8Array, receive: (op: Op) => void): void {
+  const bytes = Uint8Array.from(frame);
+  const view = new DataView(bytes.buffer);
+  if (countRequests(view, bytes.length) < 1) throw new Error('not a frame of requests');
+  for (let at = 0; at < bytes.length; at += view.getUint16(at, true)) {
+    const op = new Op();
+    const wrong = parseRequest(bytes, view, at, op, ANONYMOUS);
+    if (wrong !== '') throw new Error(wrong);
+    receive(op);
+  }
+}
+
+function requestOf(op: Op): ModelRequest {
+  const text = (at: number, length: number): string =>
+    Buffer.from(op.bytes.slice(at, at + length)).toString();
+  const { kind, ttlMs, waitMs } = op;
+  const name = text(op.keyAt, op.keyLength);
+  // The key of a session is one byte and its id.
+  const token = kind >= Kind.sessionOpen ? name.slice(1) : text(op.tokenAt, op.tokenLength);
+  return { kind, name, token, ttlMs, waitMs, sessionId: text(op.sessionAt, op.sessionLength) };
+}
+
+function retryAfterMsOf(code: ErrorCode): number {
+  return CODES[code].retryable ? LIMITS.retryAfterMs : 0;
+}
+
+function frameOf(id: number, response: ModelResponse): Uint8Array {
+  const answer = Object.assign(new Answer(), { id });
+  if ('code' in response) {
+    const { wire, status } = CODES[response.code];
+    const retryAfterMs = retryAfterMsOf(response.code);
+    Object.assign(answer, { status, code: wire, retryAfterMs, sections: retryAfterMs && Section.queue });
+  } else {
+    const { status, claim, state } = response;
+    const sections = claim ? Section.claim : state ? Section.state : 0;
+    Object.assign(answer, { status, sections }, claim, state);
+  }
+  const out = new AnswerBytes(new ArrayBuffer(256));
+  writeAnswer(out, answer);
+  return out.bytes.slice(0, out.length);
+}
+
+function jsonOf(response: ModelResponse): { status: number } & Record<string, unknown> {
+  if (!('code' in response)) {
+    const { status, claim, state } = response;
+    return { status, ...claim, ...(state && { ...state, held: false, holders: [] }) };
+  }
+  const { code } = response;
+  const type = `urn:holdfast:error:${code}`;
+  return { type, code, status: CODES[code].status, retryAfterMs: retryAfterMsOf(code) };
+}
+
+function httpAnswerOf(response: ModelResponse): HttpAnswer {
+  const json = jsonOf(response);
+  return { status: json.status, text: json.status === 204 ? '' : JSON.stringify(json) };
+}

@@ -1,0 +1,276 @@
+/** Single kinds of trouble on a virtual clock, each with the exact result that the client promises. */
+import { describe, expect, test } from 'vitest';
+import { Holdfast, type HoldfastError, type HoldfastOptions, type Lock } from '../../src/client/index.ts';
+import { Kind } from '../../src/op.ts';
+import { Machine } from './model-machine.ts';
+import { ModelServer } from './model-server.ts';
+import { type ModelRequest, ModelService } from './model-service.ts';
+import { settled, World } from './model-world.ts';
+import { TRANSPORTS } from './simulation/program.ts';
+
+const HOUR_MS = 3_600_000;
+
+class Stage {
+  readonly world: World;
+  readonly service: ModelService;
+  readonly server: ModelServer;
+  readonly machine: Machine;
+  readonly holdfast: Holdfast;
+  readonly requests: ModelRequest[] = [];
+
+  constructor(options: Partial<HoldfastOptions>, seed = 1) {
+    this.world = new World(seed);
+    this.service = new ModelService(this.world);
+    this.service.onRequest = (request) => this.requests.push(request);
+    this.server = new ModelServer(this.service);
+    this.machine = new Machine(this.world, new Map([['a', this.server]]));
+    this.machine.lossRate = 0;
+    this.holdfast = new Holdfast({ url: 'http://a', ...options }, this.machine.host());
+  }
+
+  pass(ms: number): Promise<void> {
+    return this.world.until(this.world.now + ms);
+  }
+
+  acquire(ttlMs: number, name = 'lock'): Promise<Lock> {
+    return settled(this.world, this.holdfast.acquire(name, { ttlMs }));
+  }
+
+  errorOf(call: Promise<unknown>): Promise<HoldfastError> {
+    return settled(
+      this.world,
+      call.then(
+        () => expect.unreachable(),
+        (error: HoldfastError) => error,
+      ),
+    );
+  }
+
+  /** Waits for the lock forever. The result shows how the wait has ended so far. */
+  wait(): { lock?: Lock; error?: HoldfastError } {
+    const result: ReturnType<Stage['wait']> = {};
+    this.holdfast.elect('lock').then(
+      (lock) => (result.lock = lock),
+      (error: HoldfastError) => (result.error = error),
+    );
+    return result;
+  }
+}
+
+describe.each(Object.entries(TRANSPORTS))('over %s', (_, transport) => {
+  const stageOf = (options: Partial<HoldfastOptions> = {}, seed = 1): Stage =>
+    new Stage({ transport, ...options }, seed);
+
+  test('a wait of an hour keeps its position, with one request every four minutes', async () => {
+    const stage = stageOf();
+    const lock = await stage.acquire(HOUR_MS);
+    const first = stage.wait();
+    await stage.pass(100_000);
+    const second = stage.wait();
+    await stage.pass(HOUR_MS - 100_000);
+    const [token] = stage.service.waitersOf('lock');
+    expect(stage.requests.filter((request) => request.token === token)).toHaveLength(15);
+    await settled(stage.world, lock.release());
+    await stage.pass(1_000);
+    expect([first.lock?.lockToken, second]).toEqual([token, {}]);
+  });
+
+  test.each(['the service is away', 'the process is blocked'])(
+    'a wait goes on if %s when it turns 240 s old',
+    async (what) => {
+      const stage = stageOf();
+      const lock = await stage.acquire(HOUR_MS);
+      const waiting = stage.wait();
+      await stage.pass(235_000);
+      if (what === 'the service is away') stage.server.kill();
+      else stage.machine.block(100_000);
+      await stage.pass(100_000);
+      stage.server.isUp = true;
+      await stage.pass(6_000);
+      expect(stage.service.waitersOf('lock')).toHaveLength(1);
+      await settled(stage.world, lock.release());
+      await stage.pass(1_000);
+      expect(waiting.lock?.remainingMs()).toBeGreaterThan(0);
+    },
+  );
+
+  test.each([
+    [2_500, 3_500],
+    [12_000, 15_000],
+  ])('a connection that takes %d ms is used if timeoutMs is %d', async (connectMs, timeoutMs) => {
+    const stage = stageOf({ timeoutMs });
+    stage.machine.connectMs = connectMs;
+    const lock = await stage.acquire(HOUR_MS);
+    const waiting = stage.wait();
+    await stage.pass(60_000);
+    await settled(stage.world, lock.release());
+    await stage.pass(1_000);
+    expect(waiting.lock).toBeDefined();
+  });
+
+  test.each([
+    { status: 404, text: 'no route' },
+    { status: 403, text: '{"code":"forbidden"}' },
+    { status: 200, text: '{}' },
+  ])(
+    'a lock and a wait outlast a proxy that responds %j until a second before the deadline',
+    async (response) => {
+      for (let seed = 1; seed <= 5; seed++) {
+        const stage = stageOf({}, seed);
+        const lock = await stage.acquire(30_000);
+        const waiting = stage.wait();
+        await stage.pass(1_000);
+        stage.server.proxyResponse = response;
+        stage.server.breakConnections();
+        await stage.pass(lock.remainingMs() - 1_000);
+        stage.server.proxyResponse = undefined;
+        await stage.pass(60_000);
+        expect([lock.signal.aborted, waiting]).toEqual([false, {}]);
+      }
+    },
+  );
+
+  test.each(['moving', 'internal'] as const)('a lock outlasts renewals that get %s', async (code) => {
+    const stage = stageOf();
+    const lock = await stage.acquire(30_000);
+    stage.service.rejection = code;
+    await stage.pass(lock.remainingMs() - 1_000);
+    stage.service.rejection = undefined;
+    await stage.pass(60_000);
+    expect(lock.signal.aborted).toBe(false);
+  });
+
+  test('an error after a timeout has the last response', async () => {
+    const stage = stageOf();
+    const lock = await stage.acquire(15_000);
+    stage.service.rejection = 'moving';
+    const reading = stage.errorOf(stage.holdfast.get('lock'));
+    stage.world.after(1_000, () => stage.machine.cut(HOUR_MS));
+    expect(await reading).toMatchObject({ code: 'unavailable', message: expect.stringContaining('moving') });
+    await stage.pass(15_000);
+    expect(lock.signal.reason).toMatchObject({ reason: 'expired', cause: { code: 'unavailable' } });
+
+    const proxied = stageOf();
+    proxied.server.proxyResponse = { status: 404, text: '' };
+    expect((await proxied.errorOf(proxied.holdfast.get('lock'))).message).toContain('status 404');
+  });
+
+  test('a key that Holdfast rejects is final', async () => {
+    const stage = stageOf({ apiKey: 'key' });
+    await stage.acquire(HOUR_MS);
+    const waiting = stage.wait();
+    await stage.pass(1_000);
+    stage.server.accepts = () => false;
+    stage.server.breakConnections();
+    await stage.pass(1_000);
+    expect(waiting.error).toMatchObject({ code: 'unauthenticated' });
+  });
+
+  test('an apiKey function may fail or be late with the next token, but not forever', async () => {
+    let token: string | Error = 'first';
+    const stage = stageOf({ apiKey: () => (token instanceof Error ? Promise.reject(token) : token) });
+    const lock = await stage.acquire(30_000);
+    const waiting = stage.wait();
+    await stage.pass(9_000);
+    stage.server.accepts = (key) => key === 'second';
+    stage.server.closeWebSockets();
+    await stage.pass(3_000);
+    token = new Error('the identity provider is down');
+    await stage.pass(10_000);
+    token = 'second';
+    await stage.pass(60_000);
+    expect([lock.signal.aborted, waiting]).toEqual([false, {}]);
+    stage.server.accepts = () => false;
+    stage.server.breakConnections();
+    await stage.pass(15_000);
+    expect(waiting.error).toMatchObject({ code: 'unauthenticated' });
+  });
+
+  test('a first token that is rejected gets one successor', async () => {
+    for (const [accepted, code] of [
+      ['2', undefined],
+      ['3', 'unauthenticated'],
+    ]) {
+      let tokens = 0;
+      const stage = stageOf({ apiKey: () => String(++tokens) });
+      // Over HTTP each link calls the function twice: for its ping, and for the request.
+      const perLink = transport === TRANSPORTS.http ? 2 : 1;
+      stage.server.accepts = (key) => Number(key) === Number(accepted) * perLink;
+      const waiting = stage.wait();
+      await stage.pass(1_000);
+      expect([waiting.lock === undefined, waiting.error?.code]).toEqual([code !== undefined, code]);
+    }
+  });
+
+  test('danger comes when a third of the TTL is left', async () => {
+    const stage = stageOf();
+    const lock = await stage.acquire(30_000);
+    const left: number[] = [];
+    lock.on('danger', () => left.push(Math.round(lock.remainingMs() / 100)));
+    stage.server.kill();
+    await stage.pass(60_000);
+    expect(left).toEqual([100]);
+  });
+
+  test('a grant whose response was lost is renewed before the rest of its TTL ends', async () => {
+    const stage = stageOf({ timeoutMs: 60_000 });
+    stage.service.onRequest = () => {
+      stage.service.onRequest = () => {};
+      stage.machine.cut(22_000);
+    };
+    const lock = await stage.acquire(30_000);
+    await stage.pass(60_000);
+    expect([lock.fencingToken, lock.signal.aborted]).toEqual([1, false]);
+  });
+
+  test('a shorter TTL that is retried after a later renewal still limits the trust', async () => {
+    const stage = stageOf();
+    const lock = await stage.acquire(60_000);
+    stage.service.rejection = 'moving';
+    const shortening = lock.renew({ ttlMs: 2_000 });
+    await stage.pass(50);
+    stage.service.rejection = undefined;
+    await settled(stage.world, Promise.all([shortening, lock.renew({ ttlMs: 60_000 })]));
+    expect(stage.requests.at(-1)).toMatchObject({ ttlMs: 2_000 });
+    expect(lock.remainingMs()).toBeLessThan(2_000);
+  });
+
+  test('no lock is returned after its session has ended', async () => {
+    const stage = stageOf();
+    const session = await settled(stage.world, stage.holdfast.session());
+    const acquiring = session.acquire('lock');
+    void session.end();
+    expect(await stage.errorOf(acquiring)).toMatchObject({ code: 'session_ended' });
+  });
+
+  test('a release that failed lets the process exit, and is retried if the process lives on', async () => {
+    const stage = stageOf();
+    const lock = await stage.acquire(HOUR_MS);
+    stage.server.kill();
+    await stage.pass(HOUR_MS / 2);
+    expect(await stage.errorOf(lock.release())).toMatchObject({ code: 'unavailable' });
+    await stage.pass(1_500);
+    expect(stage.machine.wouldExit).toBe(true);
+    stage.server.isUp = true;
+    await stage.pass(6_000);
+    expect(stage.service.holderOf('lock')).toBeUndefined();
+  });
+
+  test('a watch that is aborted lets the process exit, even if nobody reads it any more', async () => {
+    const stage = stageOf();
+    const aborter = new AbortController();
+    await settled(stage.world, stage.holdfast.watch('lock', { signal: aborter.signal }).next());
+    aborter.abort();
+    await stage.pass(1_000);
+    expect(stage.machine.wouldExit).toBe(true);
+  });
+
+  test('close() completes a release that has just begun, and grants nothing new', async () => {
+    const stage = stageOf();
+    const lock = await stage.acquire(HOUR_MS);
+    const closing = Promise.all([lock.release(), stage.holdfast.close()]);
+    expect(await stage.errorOf(stage.holdfast.acquire('late'))).toMatchObject({ code: 'closed' });
+    await settled(stage.world, closing);
+    expect(stage.requests.map(({ kind }) => kind)).toEqual([Kind.acquire, Kind.release]);
+  });
+});
