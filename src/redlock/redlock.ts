@@ -5,21 +5,15 @@
  * @module holdfast/redlock
  */
 import { EventEmitter } from 'node:events';
-import { type Holdfast, type LockGroup, LockHeldError, LockLostError } from '../client/index.ts';
+import { inspect } from 'node:util';
+import { deadlineOf } from '../client/deadline.ts';
+import { allSettled, groupOf } from '../client/group.ts';
+import { type Holdfast, type LockGroup, LockHeldError } from '../client/index.ts';
+import { TTL_MS_MIN } from '../client/limits.ts';
+import { acquireAllOrNone } from './all-or-none.ts';
+import { type Settings, settingsOf, waitMsOf } from './settings.ts';
 
-/** What a program may have set for redlock. Durations are in milliseconds. */
-export interface Settings {
-  /** Without effect: the client keeps a margin of its own. */
-  readonly driftFactor: number;
-  /** An acquire waits in the queue for `retryCount * retryDelay`. -1: for ever. Default 10. */
-  readonly retryCount: number;
-  /** Default 200. */
-  readonly retryDelay: number;
-  /** Without effect: nobody tries again. */
-  readonly retryJitter: number;
-  /** `using` refuses durations that are not 100 ms longer. It renews every third of the duration. Default 500. */
-  readonly automaticExtensionThreshold: number;
-}
+export type { Settings };
 
 /** How an operation went, in redlock's terms: one client, one vote. */
 export interface ExecutionStats {
@@ -39,17 +33,11 @@ export type RedlockAbortSignal = AbortSignal & { readonly error?: Error };
 /** The second argument is not in redlock: it has the fencing tokens. */
 export type Routine<T> = (signal: RedlockAbortSignal, locks: LockGroup) => Promise<T>;
 
-const DEFAULTS: Settings = {
-  driftFactor: 0.01,
-  retryCount: 10,
-  retryDelay: 200,
-  retryJitter: 100,
-  automaticExtensionThreshold: 500,
-};
 const EXTENSION_MARGIN_MS = 100;
-
-/** Locks whose time passed before they were released: a release has to say so. */
-const expired = new WeakSet<LockGroup>();
+/** Redlock adds this to the drift, for the precision of Redis. */
+const DRIFT_MS = 2;
+/** Between the lock tokens in a value. No token has this character. */
+const SEPARATOR = '.';
 
 /** Somebody else holds one of the resources. It is emitted, and stands in an `ExecutionError`'s attempts. */
 export class ResourceLockedError extends Error {
@@ -71,37 +59,36 @@ export class Lock {
   readonly redlock: Redlock;
   readonly resources: string[];
   readonly attempts: readonly Promise<ExecutionStats>[];
-  /** Not in redlock: the locks themselves, with their fencing tokens. */
-  readonly locks: LockGroup;
   /** On the wall clock; 0 once it was released or extended. */
   expiration: number;
-  readonly #timer: NodeJS.Timeout;
+  readonly #value: string;
+  readonly #locks: LockGroup;
 
+  /** A program that got `value` and `resources` from another one can build the lock, to extend or release it. */
   constructor(
     redlock: Redlock,
     resources: string[],
-    duration: number,
-    { attempts }: ExecutionResult,
-    locks: LockGroup,
+    value: string,
+    attempts: readonly Promise<ExecutionStats>[],
+    expiration: number,
+    locks: LockGroup = groupOf([]),
   ) {
     this.redlock = redlock;
     this.resources = resources;
     this.attempts = attempts;
-    this.locks = locks;
-    // Of no resources at all the remaining time is infinite.
-    const remainingMs = Math.min(duration, locks.remainingMs());
-    this.expiration = Date.now() + remainingMs;
-    // Locks that were waited for together renew themselves, and must end all the same.
-    this.#timer = setTimeout(() => {
-      expired.add(locks);
-      void locks[Symbol.asyncDispose]();
-    }, remainingMs).unref();
+    this.expiration = expiration;
+    this.#value = value;
+    this.#locks = locks;
   }
 
-  /** It was released, or another one has taken its place. */
-  invalidate(): void {
-    this.expiration = 0;
-    clearTimeout(this.#timer);
+  /** The secret that extends and releases the lock. A getter, so that logging the lock does not show it. */
+  get value(): string {
+    return this.#value;
+  }
+
+  /** Not in redlock: the locks themselves, with their fencing tokens. Empty in a lock that was built from a value. */
+  get locks(): LockGroup {
+    return this.#locks;
   }
 
   release(): Promise<ExecutionResult> {
@@ -115,49 +102,69 @@ export class Lock {
 }
 
 export default class Redlock extends EventEmitter {
+  readonly clients: Set<Holdfast>;
   readonly settings: Settings;
   readonly #holdfast: Holdfast;
 
-  constructor(holdfast: Holdfast, settings: Partial<Settings> = {}) {
+  /** Takes one client, alone or in a list: the service needs no quorum of clients. */
+  constructor(holdfast: Holdfast | Iterable<Holdfast>, settings: Partial<Settings> = {}) {
     super();
-    this.#holdfast = holdfast;
-    this.settings = { ...DEFAULTS, ...settings };
+    this.clients = new Set(
+      Symbol.iterator in Object(holdfast) ? (holdfast as Holdfast[]) : [holdfast as Holdfast],
+    );
+    [this.#holdfast] = this.clients;
+    if (this.clients.size !== 1 || typeof this.#holdfast?.acquireAll !== 'function') {
+      throw new TypeError('Redlock needs exactly one client of holdfast/client, instead of Redis clients');
+    }
+    this.settings = settingsOf(settings);
     // Without a listener Node would throw what is emitted.
     this.on('error', () => {});
   }
 
-  /** Closes the client. */
+  /** Closes the client. Locks stay held until their durations end. */
   quit(): Promise<void> {
-    return this.#holdfast.close();
+    return this.#holdfast.close({ release: false });
   }
 
-  /** Takes all resources or none, for `duration`: 1,000–86,400,000 ms. */
-  async acquire(resources: string[], duration: number, settings: Partial<Settings> = {}): Promise<Lock> {
-    // The first of several must last while the others are waited for.
-    const maxHoldMs = resources.length > 1 ? Infinity : 0;
-    const [locks, result] = await this.#take(resources, duration, settings, maxHoldMs);
-    return new Lock(this, resources, duration, result, locks);
+  /** Takes all resources or none, for `duration`: at most 86,400,000 ms. */
+  async acquire(resources: string[], duration: number, settings?: Partial<Settings>): Promise<Lock> {
+    checkDuration(duration);
+    const [locks, { attempts }] = await this.#take(resources, duration, settings, 0);
+    const tokens = new Map(namesOf(resources).map((name, i) => [name, locks[i].lockToken]));
+    const value = [...tokens.keys()]
+      .sort()
+      .map((name) => tokens.get(name))
+      .join(SEPARATOR);
+    const expiration = this.#expirationOf(duration, locks.remainingMs(), settings);
+    return new Lock(this, resources, value, attempts, expiration, locks);
   }
 
-  async release(lock: Lock): Promise<ExecutionResult> {
-    lock.invalidate();
+  async release(lock: Lock, _settings?: Partial<Settings>): Promise<ExecutionResult> {
+    lock.expiration = 0;
     const [, result] = await this.#execute(async () => {
-      if (expired.has(lock.locks)) throw new LockLostError(lock.resources.join(', '), 'expired');
-      await lock.locks.release();
+      if (isHeldHere(lock)) return lock.locks.release();
+      await allSettled(claimsOf(lock).map(([name, token]) => this.#holdfast.release(name, token)));
     });
     return result;
   }
 
   /** From now on it is held for `duration`. */
-  async extend(existing: Lock, duration: number): Promise<Lock> {
+  async extend(existing: Lock, duration: number, settings?: Partial<Settings>): Promise<Lock> {
+    checkDuration(duration);
     if (existing.expiration < Date.now()) {
       throw new ExecutionError('Cannot extend an already-expired lock.', []);
     }
-    const { locks, resources } = existing;
-    const renewAll = () => Promise.all(locks.map((lock) => lock.renew({ ttlMs: duration })));
-    const [, result] = await this.#execute(renewAll);
-    existing.invalidate();
-    return new Lock(this, resources, duration, result, locks);
+    const { locks, resources, value } = existing;
+    const [remainingMs, { attempts }] = await this.#execute(() => this.#renew(existing, ttlOf(duration)));
+    existing.expiration = 0;
+    return new Lock(
+      this,
+      resources,
+      value,
+      attempts,
+      this.#expirationOf(duration, remainingMs, settings),
+      locks,
+    );
   }
 
   /** Runs `routine` while the resources are held, for as long as it takes. */
@@ -174,10 +181,11 @@ export default class Redlock extends EventEmitter {
     settingsOrRoutine: Partial<Settings> | Routine<T>,
     lastRoutine?: Routine<T>,
   ): Promise<T> {
+    checkDuration(duration);
     const isPlain = typeof settingsOrRoutine === 'function';
     const settings = isPlain ? {} : settingsOrRoutine;
     const routine = isPlain ? settingsOrRoutine : lastRoutine;
-    if (routine === undefined) throw new TypeError('using needs a routine');
+    if (typeof routine !== 'function') throw new TypeError('using needs a routine');
     const { automaticExtensionThreshold } = { ...this.settings, ...settings };
     if (duration < automaticExtensionThreshold + EXTENSION_MARGIN_MS) {
       throw new RangeError(
@@ -197,14 +205,32 @@ export default class Redlock extends EventEmitter {
   #take(
     resources: string[],
     duration: number,
-    settings: Partial<Settings>,
+    settings: Partial<Settings> | undefined,
     maxHoldMs: number,
   ): Promise<[LockGroup, ExecutionResult]> {
-    const { retryCount, retryDelay } = { ...this.settings, ...settings };
-    const waitMs = retryCount === -1 ? Infinity : retryCount * retryDelay;
-    // redlock allows a resource to be named twice.
-    const names = [...new Set(resources)];
-    return this.#execute(() => this.#holdfast.acquireAll(names, { ttlMs: duration, waitMs, maxHoldMs }));
+    const waitMs = waitMsOf({ ...this.settings, ...settings });
+    const options = { ttlMs: ttlOf(duration), maxHoldMs };
+    return this.#execute(() => acquireAllOrNone(this.#holdfast, namesOf(resources), options, waitMs));
+  }
+
+  /** Returns for how many milliseconds the lock can be trusted now. */
+  async #renew(lock: Lock, ttlMs: number): Promise<number> {
+    if (isHeldHere(lock)) {
+      await allSettled(lock.locks.map((one) => one.renew({ ttlMs })));
+      return lock.locks.remainingMs();
+    }
+    const sentAt = performance.now();
+    const renewals = claimsOf(lock).map(([name, token]) => this.#holdfast.renew(name, token, { ttlMs }));
+    const shortestMs = Math.min(
+      ttlMs,
+      ...(await Promise.all(renewals)).map(({ expiresInMs }) => expiresInMs),
+    );
+    return deadlineOf(sentAt, 0, shortestMs) - performance.now();
+  }
+
+  #expirationOf(duration: number, remainingMs: number, settings: Partial<Settings> | undefined): number {
+    const driftMs = Math.round((settings?.driftFactor ?? this.settings.driftFactor) * duration) + DRIFT_MS;
+    return Date.now() + Math.floor(Math.min(duration - driftMs, remainingMs));
   }
 
   async #execute<T>(operation: () => Promise<T>): Promise<[T, ExecutionResult]> {
@@ -224,4 +250,34 @@ export default class Redlock extends EventEmitter {
       throw new ExecutionError(`The operation failed: ${message}`, attempts, { cause });
     }
   }
+}
+
+function checkDuration(duration: number): void {
+  if (Number.isInteger(duration)) return;
+  throw new TypeError(`duration must be an integer number of milliseconds, not ${inspect(duration)}`);
+}
+
+/** A short lock is free later than with redlock, never earlier. The client rejects what is not positive. */
+function ttlOf(duration: number): number {
+  return duration > 0 ? Math.max(duration, TTL_MS_MIN) : duration;
+}
+
+/** Redlock allows a resource to be named twice, and Redis makes a string of a number. */
+function namesOf(resources: readonly string[]): string[] {
+  return [...new Set(Array.from(resources, String))];
+}
+
+/** If not, another program may have taken or extended the lock, and only the service knows whether it holds. */
+function isHeldHere({ locks }: Lock): boolean {
+  return locks !== undefined && locks.length > 0 && locks.remainingMs() > 0;
+}
+
+/** The name and the lock token of each resource. */
+function claimsOf({ resources, value }: Lock): [name: string, token: string][] {
+  const names = namesOf(resources).sort();
+  const tokens = value ? value.split(SEPARATOR) : [];
+  if (tokens.length !== names.length) {
+    throw new Error(`the value is that of a lock with ${tokens.length} resources, not ${names.length}`);
+  }
+  return names.map((name, i) => [name, tokens[i]]);
 }

@@ -1,10 +1,17 @@
 /** Programs written for redlock, with its own documented examples, on a real Holdfast. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { inspect } from 'node:util';
 import { expect, test } from 'vitest';
-import Redlock, { ExecutionError, ResourceLockedError, type Settings } from '../../src/redlock/redlock.ts';
-import { useServer } from '../client/live/server.ts';
+import Redlock, {
+  ExecutionError,
+  Lock,
+  ResourceLockedError,
+  type Settings,
+} from '../../src/redlock/redlock.ts';
+import { aborted, until, useServer } from '../client/live/server.ts';
 import { ROOT } from '../servers/holdfast.ts';
+import { describeScenarios } from './scenarios.ts';
 
 const live = useServer();
 const redlockOf = (settings?: Partial<Settings>) => new Redlock(live.client(), settings);
@@ -50,56 +57,47 @@ test("redlock's example of acquire, extend and release, and of its error event",
   expect(logged).toEqual([]);
 });
 
-test('a refusal says that the resource is locked, and leaves nothing held', async () => {
-  const redlock = redlockOf({ retryCount: 0 });
-  const lock = await redlock.acquire(['taken'], 5_000);
-  const error = await redlock.acquire(['free', 'taken'], 5_000).catch((reason: unknown) => reason);
-  expect(error).toBeInstanceOf(ExecutionError);
-  const [{ votesAgainst }] = await Promise.all((error as ExecutionError).attempts);
-  expect([...votesAgainst.values()]).toEqual([expect.any(ResourceLockedError)]);
-  expect((await live.client().get('free')).held).toBe(false);
-  await lock.release();
+describeScenarios('holdfast/redlock', {
+  module: { Lock, ExecutionError, ResourceLockedError },
+  create: redlockOf,
+  takeAway: (resource) => live.client().forceRelease(resource, { reason: 'a test' }),
 });
 
 test('whoever may try again waits for the lock', async () => {
   const redlock = redlockOf({ retryCount: -1 });
-  const first = await redlock.acquire(['queue'], 5_000);
-  const second = redlock.acquire(['queue'], 5_000);
-  await expect.poll(async () => (await live.client().get('queue')).queueLength).toBe(1);
+  const first = await redlock.acquire(['queue'], 60_000);
+  const second = redlock.acquire(['queue'], 60_000);
+  await until(async () => (await live.client().get('queue')).queueLength === 1);
   await first.release();
   const lock = await second;
   expect(lock.locks[0].fencingToken).toBeGreaterThan(first.locks[0].fencingToken);
   await lock.release();
 });
 
-test('acquired locks end with their duration, one or several, and can be extended before', async () => {
+test('using has the fencing tokens in the order of the resources, and the reason of a loss', async () => {
   const client = live.client();
-  const redlock = redlockOf();
-  const one = await redlock.acquire(['one'], 1_000);
-  const several = await redlock.acquire(['two', 'three', 'two'], 1_000);
-  const extended = await (await redlock.acquire(['four', 'five'], 1_000)).extend(20_000);
-  for (const name of ['one', 'two', 'three']) {
-    await expect.poll(async () => (await client.get(name)).held, { timeout: 10_000 }).toBe(false);
-  }
-  expect((await client.get('four')).held).toBe(true);
-  await extended.release();
-  for (const lock of [one, several]) {
-    await expect(lock.extend(1_000)).rejects.toThrow('Cannot extend an already-expired lock.');
-    await expect(lock.release()).rejects.toBeInstanceOf(ExecutionError);
-  }
-});
-
-test('using renews for as long as its routine takes, and tells it of a loss', async () => {
-  const client = live.client();
-  const work = redlockOf().using(['long'], 1_000, { retryCount: 0 }, async (signal, [lock]) => {
-    const from = Date.now();
-    await expect.poll(() => Date.now() - from, { timeout: 5_000 }).toBeGreaterThan(1_500);
-    expect(await client.verify('long', lock.fencingToken)).toMatchObject({ current: true });
-    expect(signal.error).toBeUndefined();
-    await client.forceRelease('long', { reason: 'a test' });
-    await expect.poll(() => signal.aborted).toBe(true);
-    expect(signal.error).toMatchObject({ code: 'lock_lost', reason: 'forced' });
+  let isChecked = false;
+  const work = redlockOf().using(['token-2', 'token-1', 'token-2'], 60_000, async (signal, locks) => {
+    expect(locks.map(({ name }) => name)).toEqual(['token-2', 'token-1']);
+    expect(await client.verify('token-2', locks[0].fencingToken)).toMatchObject({ current: true });
+    await client.forceRelease('token-2', { reason: 'a test' });
+    expect(await aborted(signal)).toMatchObject({ code: 'lock_lost', reason: 'forced' });
+    expect(signal.error).toBe(signal.reason);
+    isChecked = true;
   });
   await expect(work).rejects.toBeInstanceOf(ExecutionError);
-  await expect(redlockOf().using(['long'], 500, async () => {})).rejects.toThrow(RangeError);
+  expect(isChecked).toBe(true);
+});
+
+test('logging a lock does not show its value', async () => {
+  const lock = await redlockOf().acquire(['logged'], 60_000);
+  expect(inspect(lock, { depth: Infinity }) + JSON.stringify(lock)).not.toContain(lock.value);
+});
+
+test('the constructor takes one client, alone or in a list', () => {
+  const client = live.client();
+  expect([...new Redlock([client]).clients]).toEqual([client]);
+  for (const clients of [[], [client, live.client()], [{ evalsha() {} }], undefined]) {
+    expect(() => new Redlock(clients as never)).toThrow('exactly one client of holdfast/client');
+  }
 });

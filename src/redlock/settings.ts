@@ -1,0 +1,46 @@
+/** The settings of redlock, read as redlock reads them. */
+
+/** What a program may have set for redlock. Durations are in milliseconds. */
+export interface Settings {
+  /** The share of the duration by which `lock.expiration` is early, at least. Default 0.01. */
+  readonly driftFactor: number;
+  /** An acquire waits in the queue for as long as this many retries would take. -1: forever. Default 10. */
+  readonly retryCount: number;
+  /** Default 200. */
+  readonly retryDelay: number;
+  /** Lengthens the wait only if it is greater than `retryDelay`. Default 100. */
+  readonly retryJitter: number;
+  /** `using` rejects durations that are not 100 ms longer. It renews every third of the duration. Default 500. */
+  readonly automaticExtensionThreshold: number;
+}
+
+const DEFAULTS: Settings = {
+  driftFactor: 0.01,
+  retryCount: 10,
+  retryDelay: 200,
+  retryJitter: 100,
+  automaticExtensionThreshold: 500,
+};
+
+/** In the constructor, whatever is not a number leaves the default in place. */
+export function settingsOf(given: Partial<Settings>): Settings {
+  const settings = { ...DEFAULTS };
+  for (const name of Object.keys(DEFAULTS) as (keyof Settings)[]) {
+    const value = given[name];
+    if (typeof value === 'number') settings[name] = value;
+  }
+  return settings;
+}
+
+/**
+ * How long redlock would go on retrying, on average. The settings of a single call are
+ * not checked: an undefined `retryCount` means no retry, and an undefined delay no pause.
+ */
+export function waitMsOf({ retryCount, retryDelay, retryJitter }: Settings): number {
+  const retries = retryCount === -1 ? Infinity : Math.ceil(retryCount);
+  if (!(retries > 0)) return 0;
+  const longestMs = Math.max(0, Number(retryDelay) + Number(retryJitter));
+  // The jitter goes both ways, but no pause is negative.
+  const meanMs = retryJitter > retryDelay ? longestMs ** 2 / (4 * retryJitter) : Number(retryDelay);
+  return retries * (meanMs > 1 ? meanMs : 1);
+}
