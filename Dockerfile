@@ -6,7 +6,7 @@ WORKDIR /holdfast
 COPY . .
 RUN npm ci --ignore-scripts && npm run build && npm prune --omit=dev --ignore-scripts
 # uWebSockets.js brings 370 MB of binaries for all platforms. Only the one that this Node loads is kept.
-RUN rm -r node_modules/uwebsockets-node20 \
+RUN rm -rf node_modules/uwebsockets-node20 \
     && find node_modules/uWebSockets.js -name 'uws_*.node' \
     ! -name "uws_$(node -p 'process.platform + "_" + process.arch + "_" + process.versions.modules').node" -delete
 
@@ -21,6 +21,8 @@ COPY --from=build /holdfast/package.json /holdfast/package.json
 COPY --from=build /holdfast/deploy/container /holdfast/deploy/container
 COPY --from=build /holdfast/node_modules /holdfast/node_modules
 COPY --from=build /holdfast/dist /holdfast/dist
+# Without its binary Holdfast would start all the same, on the slower front end. So the build fails instead.
+RUN node -e "require('/holdfast/node_modules/uWebSockets.js')"
 # The only folder that Holdfast writes to. Everything else can be read-only.
 RUN install -d -o 10001 -g 10001 -m 700 /data
 VOLUME /data

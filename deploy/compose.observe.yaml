@@ -36,7 +36,8 @@ services:
     image: grafana/grafana:11.6.0
     environment:
       GF_AUTH_ANONYMOUS_ENABLED: 'true'
-      GF_PLUGINS_PREINSTALL: yesoreyeram-infinity-datasource
+      # Later versions of the plugin may need a later Grafana. This one needs 10.4.8.
+      GF_PLUGINS_PREINSTALL: yesoreyeram-infinity-datasource@3.7.1
     volumes:
       - ./grafana/provisioning:/etc/grafana/provisioning:ro
       - ./grafana/dashboards:/etc/grafana/dashboards/holdfast:ro

@@ -17,10 +17,11 @@ x-etcd: &etcd
   <<: *service
   image: gcr.io/etcd-development/etcd:v3.6.16
 
+# Only p0 builds the image: builds that write the same tag at the same time fail.
 x-holdfast: &holdfast
   <<: *service
   image: holdfast
-  build: ..
+  pull_policy: never
   read_only: true
   cap_drop: [ALL]
   security_opt: ['no-new-privileges:true']
@@ -80,14 +81,18 @@ services:
   # Three processes behind HAProxy. `docker compose -f deploy/compose.yaml kill p1` shows how the others take over.
   p0:
     <<: *process
+    build: ..
+    pull_policy: build
     environment: { <<: *settings, HOLDFAST_PORT: 7421 }
     volumes: ['p0:/data', '../shards.yaml:/etc/holdfast/shards.yaml:ro']
   p1:
     <<: *process
+    depends_on: [p0]
     environment: { <<: *settings, HOLDFAST_PORT: 7422 }
     volumes: ['p1:/data', '../shards.yaml:/etc/holdfast/shards.yaml:ro']
   p2:
     <<: *process
+    depends_on: [p0]
     environment: { <<: *settings, HOLDFAST_PORT: 7423 }
     volumes: ['p2:/data', '../shards.yaml:/etc/holdfast/shards.yaml:ro']
   haproxy:
@@ -99,7 +104,9 @@ services:
       - -c
       - sed 's/bind 127.0.0.1:/bind :/' /haproxy.cfg > haproxy.cfg && exec haproxy -W -db -f haproxy.cfg
     working_dir: /run/haproxy
-    tmpfs: [/run/haproxy]
+    # The user of the image. Docker would give the folder to root, with mode 755.
+    user: '99:99'
+    tmpfs: ['/run/haproxy:uid=99,gid=99']
     volumes: ['./haproxy/haproxy.cfg:/haproxy.cfg:ro']
     depends_on:
       p0: { condition: service_healthy }
@@ -145,6 +152,7 @@ services:
     volumes: ['s3:/buckets/audit']
   sink:
     <<: *holdfast
+    depends_on: [p0]
     command: [audit, sink]
     environment:
       HOLDFAST_KAFKA: 127.0.0.1:9092

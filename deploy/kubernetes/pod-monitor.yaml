@@ -1,11 +1,16 @@
 # Lets the Prometheus of prometheus-operator scrape the processes. It needs an API key with the right `read`:
 #   kubectl --namespace holdfast create secret generic holdfast-metrics --from-literal key=hf_…
+# The network policy admits Prometheus only from a namespace with this label:
+#   kubectl label namespace monitoring holdfast-clients=true
+# With the component tls, add `scheme: https` and a `tlsConfig` to the endpoint.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: holdfast
   namespace: holdfast
 spec:
+  # The alerts select job="holdfast". Without this the job would be holdfast/holdfast.
+  jobLabel: app.kubernetes.io/name
   selector:
     matchLabels: { app.kubernetes.io/name: holdfast }
   podMetricsEndpoints:

@@ -1,4 +1,4 @@
-# The metric that the autoscaler uses, as values for the Helm chart of prometheus-adapter:
+# The metric that the component scale-by-rate uses, as values for the Helm chart of prometheus-adapter:
 #   helm upgrade --install prometheus-adapter prometheus-community/prometheus-adapter --values prometheus-adapter.yaml
 # Prometheus must give what it scrapes the labels `namespace` and `pod`, as its operator does.
 rules:

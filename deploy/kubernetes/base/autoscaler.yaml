@@ -1,5 +1,4 @@
-# As many processes as the rate needs. The metric comes from prometheus-adapter (../prometheus-adapter.yaml).
-# Without it there are three processes, and the autoscaler reports that it can't get the metric.
+# As many processes as the CPU load needs, which metrics-server reports. ../scale-by-rate adds the rate of operations.
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:
@@ -9,11 +8,6 @@ spec:
   minReplicas: 3
   maxReplicas: 12
   metrics:
-    - type: Pods
-      pods:
-        metric: { name: holdfast_ops_per_second }
-        target: { type: AverageValue, averageValue: 50k }
-    # Single HTTP requests cost more than ops that come together in WebSocket frames.
     - type: Resource
       resource:
         name: cpu

@@ -49,7 +49,7 @@ spec:
             - { name: HOLDFAST_SHARDS, value: /etc/holdfast/shards/shards.yaml }
             - { name: HOLDFAST_KEYS, value: /etc/holdfast/secrets/keys.yaml }
             - { name: HOLDFAST_CLUSTER_KEY, value: /etc/holdfast/secrets/cluster-key }
-            # One lane serves more than the autoscaler lets one process have.
+            # The autoscaler adds a process before one worker is fully loaded.
             - { name: HOLDFAST_WORKERS, value: '1' }
             - { name: HOLDFAST_LOG, value: json }
           # Alive is a process that answers at all. It is not restarted because etcd is away.

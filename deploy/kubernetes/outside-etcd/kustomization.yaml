@@ -8,4 +8,4 @@ configMapGenerator:
     files: [shards.yaml]
 images:
   - { name: holdfast, newName: registry.example/holdfast, newTag: 0.1.0 }
-# components: [../aws, ../tls]
+# components: [../aws, ../tls, ../scale-by-rate]

@@ -9,4 +9,4 @@ configMapGenerator:
 images:
   - { name: holdfast, newName: registry.example/holdfast, newTag: 0.1.0 }
   - { name: gcr.io/etcd-development/etcd, newTag: v3.6.16 }
-# components: [../aws, ../tls]
+# components: [../aws, ../tls, ../scale-by-rate]

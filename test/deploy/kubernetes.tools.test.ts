@@ -1,7 +1,8 @@
 /** Builds every variant of deploy/kubernetes and checks that its parts fit each other and Holdfast. */
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { parse } from 'yaml';
 import { readSettings } from '../../src/config/settings.ts';
 import { readShardsFile } from '../../src/config/shards.ts';
 import { ROOT, temporaryFolder } from '../servers/holdfast.ts';
@@ -12,6 +13,8 @@ import { provideSchemas, type Validate } from './schemas.ts';
 const SECRETS = ['holdfast', 'holdfast-tls'];
 /** A request that is open when a process stops, its slots, and its audit thread. */
 const DRAIN_SECONDS = 15;
+
+const deployed = (path: string): string => readFileSync(join(ROOT, 'deploy', path), 'utf8');
 
 let build: Kustomize;
 let validate: Validate | undefined;
@@ -57,7 +60,7 @@ function environmentOf(container: any, pod: Record<string, string>): Record<stri
 describe.each([
   ['with-etcd', []],
   ['outside-etcd', []],
-  ['with-etcd', ['aws', 'tls']],
+  ['with-etcd', ['aws', 'tls', 'scale-by-rate']],
 ] as const)('deploy/kubernetes/%s with %j', (base, components) => {
   let manifests: any[];
   beforeAll(async () => {
@@ -112,6 +115,27 @@ describe.each([
     const mounted = container.volumeMounts.map(({ mountPath }: any) => `${mountPath}/`);
     const files = Object.values(environment).filter((text) => text.startsWith('/'));
     for (const file of files) expect(mounted.some((path: string) => file.startsWith(path))).toBe(true);
+  });
+
+  it('scales by a metric of prometheus-adapter only when asked to', () => {
+    const { metrics } = find(manifests, 'HorizontalPodAutoscaler', 'holdfast').spec;
+    const custom = metrics
+      .filter(({ type }: any) => type !== 'Resource')
+      .map(({ pods }: any) => pods.metric.name);
+    const offered = parse(deployed('kubernetes/prometheus-adapter.yaml')).rules.custom.map(
+      ({ name }: any) => name.as,
+    );
+    expect(custom).toEqual(components.some((one) => one === 'scale-by-rate') ? offered : []);
+  });
+
+  it('is scraped as the job that HoldfastDown selects', () => {
+    const { labels } = find(manifests, 'Deployment', 'holdfast').spec.template.metadata;
+    const { selector, jobLabel } = parse(deployed('kubernetes/pod-monitor.yaml')).spec;
+    expect(matches(selector.matchLabels, labels)).toBe(true);
+    const rules = parse(deployed('prometheus/alerts.yml')).groups.flatMap((group: any) => group.rules);
+    expect(rules.find(({ alert }: any) => alert === 'HoldfastDown').expr).toContain(
+      `job="${labels[jobLabel]}"`,
+    );
   });
 
   it('stops a process only after it has drained', () => {

@@ -1,0 +1,14 @@
+# Lets the number of processes follow the rate of operations, too. Install prometheus-adapter first
+# (../prometheus-adapter.yaml): an autoscaler that can't read one of its metrics never scales down.
+apiVersion: kustomize.config.k8s.io/v1alpha1
+kind: Component
+patches:
+  - target: { kind: HorizontalPodAutoscaler, name: holdfast }
+    patch: |
+      - op: add
+        path: /spec/metrics/-
+        value:
+          type: Pods
+          pods:
+            metric: { name: holdfast_ops_per_second }
+            target: { type: AverageValue, averageValue: 50k }
