@@ -1,4 +1,4 @@
-/** A command that runs, and how commands end: with the exit codes that shells give. */
+/** How commands end, with the exit codes that shells give. */
 import { constants } from 'node:os';
 
 const NOT_EXECUTABLE = 126;
@@ -7,22 +7,19 @@ const SIGNALLED = 128;
 
 export interface Ending {
   readonly exitCode: number;
+  /** The number of the signal that killed it. */
+  readonly signal?: number;
   /** Why it could not be started. */
   readonly problem?: string;
 }
 
-export interface RunningCommand {
-  /** Undefined when it could not be started. */
-  readonly group: number | undefined;
-  readonly ended: Promise<Ending>;
+export function killedBy(signal: NodeJS.Signals | number): Ending {
+  const number = typeof signal === 'number' ? signal : constants.signals[signal];
+  return { exitCode: SIGNALLED + number, signal: number };
 }
 
-export function exitCodeOf(signal: NodeJS.Signals): number {
-  return SIGNALLED + constants.signals[signal];
-}
-
-export function notStarted(error: NodeJS.ErrnoException): Ending {
-  const isMissing = error.code === 'ENOENT';
-  const problem = isMissing ? 'not found' : `cannot be run: ${error.code ?? error.message}`;
-  return { exitCode: isMissing ? NOT_FOUND : NOT_EXECUTABLE, problem };
+/** @param code such as `ENOENT` */
+export function notStarted(code: string): Ending {
+  if (code === 'ENOENT') return { exitCode: NOT_FOUND, problem: 'not found' };
+  return { exitCode: NOT_EXECUTABLE, problem: `cannot be run: ${code}` };
 }

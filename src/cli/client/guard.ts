@@ -1,36 +1,39 @@
 /**
- * A process beside `holdfast run` that ends the command in time when `holdfast
- * run` can't: because it was killed, stopped, or gets no processor time. It
- * reads limits from its standard input, one JSON object a line; the last one
- * counts, also after the input has ended. It ends with the command.
+ * A process beside `holdfast run` that ends the command in time when `holdfast run` can't, because it was
+ * killed, is stopped, or gets no CPU time. It reads orders from its standard input, one JSON object per line.
+ * The last order counts, also after the input has ended. It exits when the input and the command have ended.
  */
 import { constants, setPriority } from 'node:os';
 import { createInterface } from 'node:readline';
-import { isGroupAlive } from './process-group.ts';
-import { type Limit, TimeLimit } from './time-limit.ts';
+import { Descendants } from './descendants.ts';
+import type { GuardOrder } from './guarding.ts';
+import { TimeLimit } from './time-limit.ts';
 
-const LOOK_MS = 250;
+const POLL_MS = 250;
 
-const timeLimit = new TimeLimit();
-let group = 0;
+const descendants = new Descendants();
+const timeLimit = new TimeLimit(descendants);
+let isMarked = false;
+let isAlone = false;
 
 try {
-  // On a busy machine it must not be late. Only some may do this.
+  // On a busy machine it must not be late.
   setPriority(constants.priority.PRIORITY_HIGH);
 } catch {
-  // Then it is one among others.
+  // Only privileged users may raise a priority.
 }
 
 const lines = createInterface({ input: process.stdin });
 lines.on('line', (line) => {
-  const limit = JSON.parse(line) as Limit;
-  ({ group } = limit);
+  const { lineage, limit } = JSON.parse(line) as GuardOrder;
+  isMarked = lineage.mark !== undefined;
+  descendants.add(lineage);
   timeLimit.set(limit);
 });
-lines.on('close', () => {
-  const look = (): void => {
-    if (group === 0 || !isGroupAlive(group)) process.exit();
-  };
-  look();
-  setInterval(look, LOOK_MS);
-});
+lines.on('close', () => (isAlone = true));
+
+setInterval(() => {
+  // Without a mark, an orphan is found only if it was seen while its parent lived.
+  if (isMarked && !isAlone) return;
+  if (descendants.list().length === 0 && isAlone) process.exit();
+}, POLL_MS);

@@ -1,95 +1,116 @@
 /** The side of `holdfast run` that tells its guard (guard.ts) until when the command may run. */
-import { type ChildProcess, spawn } from 'node:child_process';
 import { extname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Lock } from '../../client/lock.ts';
+import { Assistant } from './assistant.ts';
+import { Descendants, type Lineage } from './descendants.ts';
 import { momentIn, msUntil } from './moment.ts';
 import { type Limit, TimeLimit } from './time-limit.ts';
 
+export interface GuardOrder {
+  readonly lineage: Lineage;
+  readonly limit: Limit;
+}
+
+export interface GuardTerms {
+  readonly ttlMs: number;
+  readonly graceMs: number;
+  /** The caller's file descriptors. */
+  readonly descriptors: readonly number[];
+}
+
 const GUARD = fileURLToPath(new URL(`./guard${extname(import.meta.url)}`, import.meta.url));
-/** How often it looks whether the lock was renewed: this part of the TTL, at most every second. */
-const LOOKS_PER_TTL = 20;
-const LOOK_MS_MAX = 1_000;
-/** Of the TTL, and at most so long: what a killed command may need until it is gone. */
+/** How often it checks whether the lock was renewed: this often per TTL, and at least every second. */
+const CHECKS_PER_TTL = 20;
+const CHECK_MS_MAX = 1_000;
+/** The time that a killed command may need until it is gone: this part of the TTL, up to a maximum. */
 const KILL_EARLY = 0.05;
 const KILL_EARLY_MS_MAX = 500;
-/** So shortly before the command is told to end it may have been told already. */
+/** This shortly before `termAt`, a new limit may reach the guard too late. */
 const TOO_LATE_MS = 30;
 
 export class Guarding {
+  readonly descendants = new Descendants();
   readonly #lock: Lock;
-  readonly #group: number;
   readonly #graceMs: number;
   readonly #killEarlyMs: number;
-  readonly #guard: ChildProcess;
+  readonly #guard: Assistant;
   readonly #timer: NodeJS.Timeout;
-  /** Does the guard's work when there is none any more. */
+  /** Does the work of a guard that has died. */
   #own: TimeLimit | undefined;
+  #lineage: Lineage = {};
   #limit: Limit;
   #isOver = false;
+  #isStopped = false;
 
-  constructor(lock: Lock, group: number, ttlMs: number, graceMs: number) {
+  constructor(lock: Lock, { ttlMs, graceMs, descriptors }: GuardTerms) {
     this.#lock = lock;
-    this.#group = group;
     this.#graceMs = graceMs;
     this.#killEarlyMs = Math.min(KILL_EARLY_MS_MAX, ttlMs * KILL_EARLY);
-    this.#guard = spawn(process.execPath, [GUARD], {
-      // Out of reach of Ctrl-C, and of what the user sets for Node or starts it in.
-      detached: true,
-      cwd: '/',
-      env: {},
-      stdio: ['pipe', 'ignore', 'ignore'],
-    });
-    this.#guard.once('error', this.#stepIn);
-    this.#guard.once('exit', this.#stepIn);
-    this.#guard.stdin!.on('error', () => {});
     this.#limit = this.#next();
-    this.#tell();
-    this.#timer = setInterval(() => this.#look(), Math.min(LOOK_MS_MAX, ttlMs / LOOKS_PER_TTL));
+    this.#guard = new Assistant(process.execPath, [GUARD], { detached: true, descriptors });
+    void this.#guard.exited.then(() => this.#replaceGuard());
+    this.#timer = setInterval(() => this.#check(), Math.min(CHECK_MS_MAX, ttlMs / CHECKS_PER_TTL));
   }
 
-  /** Whether the command was told to end because its lock could not be kept. */
+  /** Sets the processes to end. */
+  follow(lineage: Lineage): void {
+    this.#lineage = lineage;
+    this.descendants.add(lineage);
+    this.#send();
+  }
+
+  /** Whether the command got SIGTERM because its lock could not be renewed. */
   get isOver(): boolean {
     this.#isOver ||= msUntil(this.#limit.termAt) <= 0;
     return this.#isOver;
   }
 
-  stop(): void {
+  /** Whether the time for SIGKILL has come. */
+  get isGraceOver(): boolean {
+    return msUntil(this.#limit.killAt) <= 0;
+  }
+
+  stop(): Promise<void> {
+    this.#isStopped = true;
     clearInterval(this.#timer);
-    this.#guard.off('exit', this.#stepIn);
-    this.#guard.kill('SIGKILL');
     this.#own?.stop();
+    return this.#guard.stop();
   }
 
   #next(): Limit {
     const leftMs = this.#lock.remainingMs();
     return {
-      group: this.#group,
       termAt: momentIn(leftMs - Math.max(this.#graceMs, this.#killEarlyMs)),
       killAt: momentIn(leftMs - this.#killEarlyMs),
     };
   }
 
-  #look(): void {
+  #check(): void {
     if (this.#isOver) return;
     if (msUntil(this.#limit.termAt) < TOO_LATE_MS) {
       this.#isOver = true;
       return;
     }
     const next = this.#next();
-    // Else it is the same but for rounding.
-    if (next.termAt.monotonicMs - this.#limit.termAt.monotonicMs < TOO_LATE_MS) return;
-    this.#limit = next;
-    this.#tell();
+    // A smaller difference comes from rounding, not from a renewal.
+    if (next.termAt.monotonicMs - this.#limit.termAt.monotonicMs >= TOO_LATE_MS) {
+      this.#limit = next;
+      this.#send();
+    }
+    // Without a mark, an orphan is found only if it was seen while its parent lived.
+    if (this.#lineage.mark === undefined) this.descendants.list();
   }
 
-  #tell(): void {
-    if (this.#own === undefined) this.#guard.stdin!.write(`${JSON.stringify(this.#limit)}\n`);
+  #send(): void {
+    const order: GuardOrder = { lineage: this.#lineage, limit: this.#limit };
+    if (this.#own === undefined) this.#guard.writeLine(JSON.stringify(order));
     else this.#own.set(this.#limit);
   }
 
-  readonly #stepIn = (): void => {
-    this.#own ??= new TimeLimit();
+  #replaceGuard(): void {
+    if (this.#isStopped) return;
+    this.#own = new TimeLimit(this.descendants);
     this.#own.set(this.#limit);
-  };
+  }
 }

@@ -3,6 +3,7 @@
  * the same cells with tabs between them, or JSON.
  */
 import { styleText } from 'node:util';
+import { fitted, type Layout } from './fitting.ts';
 import { aligned, printable } from './text.ts';
 
 export type Row = readonly string[];
@@ -10,10 +11,17 @@ export type Row = readonly string[];
 export interface Table {
   readonly header: Row;
   readonly rows: readonly Row[];
+  /** Without one, cells are never shortened, and a terminal wraps long lines. */
+  readonly layout?: Layout;
 }
 
 export function isForPeople(): boolean {
   return process.stdout.isTTY;
+}
+
+/** A terminal that does not know its size reports 0. */
+export function terminalWidth(): number {
+  return process.stdout.columns || 80;
 }
 
 export function writeJson(value: unknown): void {
@@ -29,9 +37,10 @@ export function writeTable(table: Table): void {
   process.stdout.write(textOf(table));
 }
 
-export function textOf({ header, rows }: Table): string {
+export function textOf({ header, rows, layout }: Table): string {
   if (!isForPeople()) return rows.map((row) => `${row.map(printable).join('\t')}\n`).join('');
-  const lines = aligned([header, ...rows].map((row) => row.map(printable)));
+  const cells = [header, ...rows].map((row) => row.map(printable));
+  const lines = layout === undefined ? aligned(cells) : fitted(cells, layout, terminalWidth());
   // It knows NO_COLOR, and what the terminal can do.
   const hasColors = process.stdout.hasColors();
   return lines.map((line, i) => `${i === 0 && hasColors ? styleText('bold', line) : line}\n`).join('');
@@ -39,6 +48,10 @@ export function textOf({ header, rows }: Table): string {
 
 /** Ends the process once everything has been written. */
 export async function exitWith(code: number): Promise<never> {
+  // A reader that has closed the pipe must not turn a failure into a success.
+  process.stdout.prependListener('error', ({ code: cause }: NodeJS.ErrnoException) => {
+    if (cause === 'EPIPE') process.exit(code);
+  });
   await new Promise<void>((resolve) => process.stdout.write('', () => resolve()));
   process.exit(code);
 }

@@ -63,6 +63,8 @@ function oneLine(text: string): string {
     text
       .trim()
       .replace(/^error: /, '')
+      // The value of a mistyped flag may be an API key.
+      .replace(/^(unknown option '[^=]*)=.*'/s, "$1'")
       .replaceAll('\n', ' '),
   );
 }
@@ -94,8 +96,10 @@ function addAcquire(program: Command): void {
     'acquire <lock>',
     'take a lock and leave it held; prints the lock token, which renews and releases it',
     `
-export HOLDFAST_LOCK_TOKEN=$(holdfast acquire deploy --ttl 10m --wait 1m)
-./deploy.sh; holdfast release deploy`,
+HOLDFAST_LOCK_TOKEN=$(holdfast acquire deploy --ttl 10m --wait 1m) || exit
+export HOLDFAST_LOCK_TOKEN
+./deploy.sh
+holdfast release deploy`,
   )
     .addOption(ttlOption(TTL_TEXT))
     .addOption(
@@ -114,7 +118,7 @@ function addRenewAndRelease(program: Command): void {
     program,
     'renew <lock>',
     `begin the TTL of a lock anew, ${token}`,
-    'holdfast renew deploy --ttl 5m',
+    'holdfast renew deploy --ttl 5m || exit',
   )
     .option('--ttl <duration>', 'from now on (default: as before)', duration(TTL_MS_MIN, TTL_MS_MAX))
     .action((name: string, flags: RenewFlags) =>
@@ -171,9 +175,9 @@ function addWatchAndVerify(program: Command): void {
     'verify [lock]',
     'exit with 0 if the token still holds the lock, else with 1',
     `
-holdfast verify || exit                  # in a command of holdfast run
-holdfast verify deploy                   # the token is HOLDFAST_LOCK_TOKEN
-holdfast verify deploy --fencing-token 7`,
+holdfast verify || exit           # in a command of holdfast run
+holdfast verify deploy || exit    # the token is HOLDFAST_LOCK_TOKEN
+holdfast verify deploy --fencing-token 7 || exit`,
   )
     .option('--fencing-token <n>', 'this one', integer(1, Number.MAX_SAFE_INTEGER))
     .action((name: string | undefined, flags: VerifyFlags) =>
@@ -193,7 +197,7 @@ holdfast top --json --prefix order-      # once`,
     .addOption(new Option('--sort <by>', 'the order').choices(['waiters', 'held', 'rate']).default('waiters'))
     .option('--prefix <prefix>', 'only names that begin so')
     .addOption(
-      new Option('--interval <duration>', 'between two looks').argParser(duration(100)).default(2_000, '2s'),
+      new Option('--interval <duration>', 'refresh interval').argParser(duration(100)).default(2_000, '2s'),
     )
     .action((flags: TopFlags) => answer(flags, async () => (await import('./top.ts')).top(flags)));
 }
@@ -346,9 +350,9 @@ function addRun(program: Command): void {
     'run a command while holding a lock; wait for the lock if somebody else has it',
     `
 holdfast run deploy -- ./deploy.sh
-holdfast run --wait 0 reindex -- node reindex.js    # or leave it, with exit code 75
-holdfast run nightly --keep 10m -- backup.sh        # once, also when the clocks of machines differ
-holdfast run mail-api --limit 3 -- send-mails       # at most three at a time`,
+holdfast run --wait 0 reindex -- node reindex.js    # exit code 75 if the lock is held
+holdfast run nightly --keep 10m -- ./backup.sh      # once, also when the clocks of machines differ
+holdfast run mail-api --limit 3 -- ./send-mails.sh  # at most three at a time`,
   )
     .addOption(ttlOption(TTL_TEXT))
     .option(
@@ -369,16 +373,16 @@ holdfast run mail-api --limit 3 -- send-mails       # at most three at a time`,
       'after success leave the lock held for so long',
       duration(TTL_MS_MIN, TTL_MS_MAX),
     )
-    .option('-E, --conflict-exit-code <code>', 'when the lock was not got', integer(0, 255), Exit.notGot)
     .option(
-      '--lost-exit-code <code>',
-      'when the lock was lost and the command ended for it',
+      '-E, --conflict-exit-code <code>',
+      'exit code if the lock was not acquired',
       integer(0, 255),
-      Exit.lost,
-    );
+      Exit.notGot,
+    )
+    .option('--lost-exit-code <code>', 'exit code if the lock was lost', integer(0, 255), Exit.lost);
   withMode(command).action((name: string, words: string[], flags: RunFlags) =>
     answer(flags, async () => {
-      // Behind a first -- that makes a name of «-x», the second one is still there.
+      // Behind a first -- that makes a name of "-x", the second one is still there.
       const own = words[0] === '--' ? words.slice(1) : words;
       if (own.length === 0) {
         throw new CommandError(Exit.usage, 'there is no command to run: holdfast run <lock> -- <command…>');

@@ -1,18 +1,21 @@
 /**
- * `holdfast run`: a command that runs while a lock is held.
+ * `holdfast run`: runs a command while a lock is held.
  *
- *   waiting ─ got ─► running ─ the command ends ─► what it left behind is ended ─► released, or kept
- *      │                └─ the lock can't be kept ─► told to end ─► killed ─► exit 76
- *      └─ not got: exit 75; a signal: exit 128+n
+ *   waiting ─ acquired ─► running ─ the command ends ─► its leftovers are ended ─► released, or kept
+ *      │                     └─ the lock can't be renewed ─► SIGTERM ─► SIGKILL ─► exit 76
+ *      └─ not acquired: exit 75; a signal: exit 128+n
  *
- * The process group of the command is gone before the lock is released or runs out.
+ * The command and its descendants are gone before the lock expires.
  */
+import { closeSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { type Holdfast, type Lock, LockLostError, UnavailableError } from '../../client/index.ts';
-import { startCommand } from './command.ts';
-import { exitCodeOf, type RunningCommand } from './ending.ts';
+import { Command } from './command.ts';
+import type { Selection } from './descendants.ts';
+import type { Ending } from './ending.ts';
 import { Guarding } from './guarding.ts';
-import { endGroup, isGroupAlive, killGroup, signalGroup } from './process-group.ts';
+import { type Inheritance, readInheritance } from './inheritance.ts';
+import { findProcess } from './process-table.ts';
 import { defaultOwner, explained, modeOf, openClient, type ServiceFlags } from './service.ts';
 import { Signals } from './signals.ts';
 import { printable, quoted, showDuration } from './text.ts';
@@ -30,33 +33,65 @@ export interface RunFlags extends ServiceFlags {
   readonly lostExitCode: number;
 }
 
-/** After a loss nobody gets the lock for so long: the command may have to be killed first. */
+/** After a loss nobody gets the lock for this long: the command may have to be killed first. */
 const LOCK_DELAY_MS = 500;
-/** A lock that can't be released in this time is left to end by itself. */
+/** A lock that can't be released in this time is left to expire. */
 const RELEASE_MS = 5_000;
+/** The same for a lock that could not be renewed. The service is probably away, and the lock expires soon. */
+const RELEASE_AFTER_LOSS_MS = 100;
 
 type Say = (message: string) => void;
 
-export async function run(name: string, words: readonly string[], flags: RunFlags): Promise<number> {
-  const client = openClient(flags);
-  const signals = new Signals();
-  const say: Say = (message) => void process.stderr.write(noticeOf(message, flags.json));
-  try {
-    const lock = await obtain(client, name, flags, signals.withdrawn, say);
-    // It came with the grant.
-    signals.withdrawn.throwIfAborted();
-    return await new Holding(lock, flags, say).run(words, signals);
-  } catch (error) {
-    if (signals.withdrawn.aborted && signals.last !== undefined) {
-      await client.close();
-      return exitCodeOf(signals.last);
-    }
-    throw explained(error, flags.conflictExitCode);
-  }
+interface Job {
+  readonly inheritance: Inheritance;
+  readonly command: Command;
+  readonly signals: Signals;
+  /** The session of this process. */
+  readonly session: number | undefined;
 }
 
-function noticeOf(message: string, asJson = false): string {
-  return asJson ? `${JSON.stringify({ notice: message })}\n` : `holdfast: ${message}\n`;
+/** Ends the process itself, unless it throws. */
+export async function run(name: string, words: readonly string[], flags: RunFlags): Promise<never> {
+  const inheritance = readInheritance(words);
+  const session = findProcess(process.pid)?.session;
+  const client = openClient(flags);
+  const say = openNotices(flags.json);
+  const command = new Command(inheritance);
+  const signals = new Signals(inheritance);
+  let ending: Ending;
+  try {
+    const lock = await obtain(client, name, flags, signals.withdrawn, say);
+    await Promise.all([signals.ready(), command.ready]);
+    // The signal may have arrived together with the grant.
+    signals.withdrawn.throwIfAborted();
+    ending = await new Holding(lock, { inheritance, command, signals, session }, flags, say).run();
+    // A Ctrl-C between the end of the command and now was meant for the caller's script.
+    const late = await signals.withdrawal;
+    if (late?.signal !== undefined) ending = late;
+  } catch (error) {
+    if (signals.withdrawal === undefined) {
+      await signals.stop();
+      throw explained(error, flags.conflictExitCode);
+    }
+    await Promise.race([client.close(), pause(RELEASE_MS)]);
+    ending = await signals.withdrawal;
+  }
+  await signals.stop();
+  signals.raise(ending);
+  // At its exit Node would reset the terminal and the pipes to the modes that they had at its start,
+  // and so undo what the command, or a pager behind it, has set.
+  for (const fd of [0, 1, 2]) closeSync(fd);
+  process.exit(ending.exitCode);
+}
+
+/** Standard error is shared with the command and the caller. */
+function openNotices(asJson = false): Say {
+  const stream = process.stderr as typeof process.stderr & { _handle?: { setBlocking?(is: boolean): void } };
+  // Node makes a pipe non-blocking, for all processes that write to it. Their writes would fail when it is full.
+  stream['_handle']?.setBlocking?.(true);
+  // A closed pipe or terminal must not end the process that renews the lock.
+  stream.on('error', () => {});
+  return (notice) => void stream.write(asJson ? `${JSON.stringify({ notice })}\n` : `holdfast: ${notice}\n`);
 }
 
 async function obtain(
@@ -93,78 +128,103 @@ async function obtain(
 
 class Holding {
   readonly #lock: Lock;
+  readonly #job: Job;
   readonly #flags: RunFlags;
   readonly #say: Say;
+  readonly #graceMs: number;
+  readonly #guarding: Guarding;
 
-  constructor(lock: Lock, flags: RunFlags, say: Say) {
+  constructor(lock: Lock, job: Job, flags: RunFlags, say: Say) {
     this.#lock = lock;
+    this.#job = job;
     this.#flags = flags;
     this.#say = say;
+    this.#graceMs = Math.min(flags.grace, flags.ttl / 3);
+    const { descriptors } = job.inheritance;
+    this.#guarding = new Guarding(lock, { ttlMs: flags.ttl, graceMs: this.#graceMs, descriptors });
   }
 
-  /** Returns the exit code once the command and all that it started have ended, and the lock is given back. */
-  async run(words: readonly string[], signals: Signals): Promise<number> {
-    const { name, fencingToken } = this.#lock;
-    const env = { ...process.env, HOLDFAST_LOCK: name, HOLDFAST_FENCING_TOKEN: String(fencingToken) };
-    const command = await startCommand(words, env);
-    const isKept = command.group === undefined || (await this.#watch(command.group, command, signals));
-    const { exitCode, problem } = await command.ended;
-    if (problem !== undefined) this.#say(`${printable(words[0])} ${problem}`);
-    if (!isKept) {
-      const { reason } = this.#lock.signal;
-      this.#say(
-        `${reason instanceof Error ? printable(reason.message) : `the lock ${quoted(name)} could not be renewed`}; the command was ended`,
-      );
+  get #isLost(): boolean {
+    return this.#lock.signal.aborted || this.#guarding.isOver;
+  }
+
+  /** Resolves once the command and what it started have ended, and the lock is released or kept. */
+  async run(): Promise<Ending> {
+    const { signals, inheritance } = this.#job;
+    const { keep, lostExitCode } = this.#flags;
+    const { ending, survivors } = await this.#runCommand();
+    const isLost = this.#isLost;
+    await this.#guarding.stop();
+    if (ending?.problem) this.#say(`${printable(String(inheritance.words[0]))} ${ending.problem}`);
+    const unkillable = survivors.length > 0 && `these processes could not be killed: ${survivors.join(' ')}`;
+    if (isLost || ending === undefined) {
+      this.#say(`${this.#loss()}; ${unkillable || `the command was ${ending ? 'ended' : 'not started'}`}`);
+      await Promise.race([this.#lock[Symbol.asyncDispose](), pause(RELEASE_AFTER_LOSS_MS)]);
+      return { exitCode: lostExitCode };
     }
-    const isGivenBack = await (isKept && exitCode === 0 && this.#flags.keep !== undefined
-      ? this.#keep(this.#flags.keep)
-      : this.#release());
-    return isKept && isGivenBack ? exitCode : this.#flags.lostExitCode;
+    if (unkillable) this.#say(unkillable);
+    const wasHeld = await (ending.exitCode === 0 && keep !== undefined
+      ? this.#finish(() => this.#lock.renew({ ttlMs: keep }), `kept for ${showDuration(keep)}`)
+      : this.#finish(() => this.#lock.release(), 'released'));
+    return wasHeld ? signals.endingAfter(ending) : { exitCode: lostExitCode };
   }
 
-  /** Until the whole group is gone. Returns whether the lock was kept for so long. */
-  async #watch(group: number, command: RunningCommand, signals: Signals): Promise<boolean> {
-    const { ttl, grace } = this.#flags;
-    const graceMs = Math.min(grace, ttl / 3);
-    const guarding = new Guarding(this.#lock, group, ttl, graceMs);
-    const { signal } = this.#lock;
-    const kill = (): void => void signalGroup(group, 'SIGKILL');
+  #loss(): string {
+    const { name, signal } = this.#lock;
+    if (signal.reason instanceof Error) return printable(signal.reason.message);
+    return `the lock ${quoted(name)} could not be renewed`;
+  }
+
+  /** There is no ending if the lock was lost before the start. */
+  async #runCommand(): Promise<{ ending?: Ending; survivors: number[] }> {
+    if (this.#isLost) return { survivors: [] };
+    const { command, signals } = this.#job;
+    const { name, fencingToken, signal } = this.#lock;
+    const variables = { HOLDFAST_LOCK: name, HOLDFAST_FENCING_TOKEN: String(fencingToken) };
+    signals.keepForCommand();
+    const { pid, ended } = await command.start(variables, (lineage) => this.#guarding.follow(lineage));
+    if (pid === undefined) return { ending: await ended, survivors: [] };
+    signals.passTo(pid);
+    const kill = (): void => this.#guarding.descendants.kill();
     signal.addEventListener('abort', kill);
-    signals.passTo(group);
     if (signal.aborted) kill();
-    await command.ended;
-    if (isGroupAlive(group)) {
-      if (!signal.aborted && !guarding.isOver)
-        this.#say('the command has ended; so do the processes that it left');
-      await (signal.aborted ? killGroup(group) : endGroup(group, graceMs));
-    }
+    const ending = await ended;
     signals.passTo(undefined);
-    const isOver = guarding.isOver;
-    guarding.stop();
-    return !isOver && !this.#lock.signal.aborted;
+    return { ending, survivors: await this.#endLeftovers(pid) };
   }
 
-  /** Leaves it held. Returns false when it was lost before. */
-  async #keep(keepMs: number): Promise<boolean> {
-    return this.#last(this.#lock.renew({ ttlMs: keepMs }), `kept for ${showDuration(keepMs)}`);
+  /** Ends what the command has left running. Returns the pids of processes that can't be killed. */
+  async #endLeftovers(command: number): Promise<number[]> {
+    const { descendants } = this.#guarding;
+    let survivors: number[] = [];
+    if (!this.#isLost) {
+      // A daemon has started a session of its own in order to outlive the command.
+      const isLeftover: Selection = ({ session }) => session === this.#job.session || session === command;
+      if (!descendants.terminate(isLeftover)) return [];
+      this.#say('the command has ended; ending the processes that it left');
+      const killAt = performance.now() + this.#graceMs;
+      await descendants.wait(() => performance.now() >= killAt, isLeftover);
+      survivors = await descendants.killAndWait(isLeftover);
+    }
+    if (!this.#isLost) return survivors;
+    await descendants.wait(() => this.#lock.signal.aborted || this.#guarding.isGraceOver);
+    return descendants.killAndWait();
   }
 
-  async #release(): Promise<boolean> {
-    return this.#last(this.#lock.release(), 'released');
-  }
-
-  async #last(call: Promise<void>, what: string): Promise<boolean> {
+  /** Makes the last call for the lock. Returns false if the lock turns out to have been lost. */
+  async #finish(call: () => Promise<void>, what: string): Promise<boolean> {
     const leftMs = this.#lock.remainingMs();
-    const tooLate = pause(RELEASE_MS, 'no answer', { ref: false });
+    const waitMs = Math.min(RELEASE_MS, leftMs);
     try {
-      const failure = await Promise.race([call, tooLate]);
-      if (failure === undefined) return true;
-      this.#say(`the lock could not be ${what} (${failure}): it ends in ${showDuration(leftMs)}`);
+      if (await Promise.race([call(), pause(waitMs, true)])) {
+        this.#say(
+          `the lock could not be ${what} (no response): it expires in ${showDuration(leftMs - waitMs)}`,
+        );
+      }
       return true;
     } catch (error) {
-      if (error instanceof LockLostError) return false;
       this.#say(`the lock could not be ${what} (${printable((error as Error).message)})`);
-      return true;
+      return !(error instanceof LockLostError);
     }
   }
 }

@@ -2,7 +2,6 @@
 import { userInfo, hostname } from 'node:os';
 import { Holdfast, HoldfastError, LockHeldError, type LockMode } from '../../client/index.ts';
 import { urlsOf } from '../../client/holdfast.ts';
-import type { HttpServer } from '../../client/http.ts';
 import { ConfigError } from '../../config/error.ts';
 import { CommandError, Exit } from '../exit.ts';
 import { printable, quoted, showDuration } from './text.ts';
@@ -13,37 +12,61 @@ export interface ServiceFlags {
   readonly json?: boolean;
 }
 
-const URL_DEFAULT = 'http://127.0.0.1:7420';
-
-/** The first address over HTTP, for calls that the client has not. */
-export function serviceOf({ url, apiKey }: ServiceFlags): { url: string; apiKey: string | undefined } {
-  const { HOLDFAST_URL, HOLDFAST_API_KEY } = process.env;
-  const [first] = (url ?? (HOLDFAST_URL || URL_DEFAULT)).split(',');
-  return {
-    url: first.trim().replace(/^ws/, 'http').replace(/\/+$/, ''),
-    apiKey: apiKey ?? (HOLDFAST_API_KEY || undefined),
-  };
+export interface Service {
+  readonly url: string;
+  readonly apiKey: string | undefined;
 }
 
-/** @throws ConfigError: the address is none */
+const URL_DEFAULT = 'http://127.0.0.1:7420';
+
+/** The first address, for calls that the client does not have. @throws ConfigError */
+export function serviceOf(flags: ServiceFlags): Service {
+  return serversOf(flags)[0];
+}
+
+/** @throws ConfigError: the address or the API key can't be used */
 export function openClient(flags: ServiceFlags): Holdfast {
   const servers = serversOf(flags);
   return new Holdfast({ url: servers.map(({ url }) => url), apiKey: servers[0].apiKey });
 }
 
-/** For what only HTTP offers. @throws ConfigError: the address is none */
-export function serversOf(flags: ServiceFlags): HttpServer[] {
-  const { HOLDFAST_URL, HOLDFAST_API_KEY } = process.env;
-  const url = flags.url ?? (HOLDFAST_URL || URL_DEFAULT);
-  const apiKey = flags.apiKey ?? (HOLDFAST_API_KEY || undefined);
+/** For what only HTTP offers. @throws ConfigError: the address or the API key can't be used */
+export function serversOf(flags: ServiceFlags): Service[] {
+  const apiKey = apiKeyOf(flags);
+  return addressesOf(flags).map((url) => ({ url, apiKey }));
+}
+
+function addressesOf(flags: ServiceFlags): string[] {
+  const setting = flags.url === undefined ? 'HOLDFAST_URL' : '--url';
+  const text = flags.url ?? (process.env['HOLDFAST_URL'] || URL_DEFAULT);
+  const addresses = text.split(',').map((one) => one.trim());
+  if (addresses.some(hasCredentials)) {
+    throw new ConfigError(`${setting} contains a user name or password; put the API key in HOLDFAST_API_KEY`);
+  }
   try {
-    return urlsOf(url.split(',').map((one) => one.trim())).map((one) => ({ url: one, apiKey }));
+    return urlsOf(addresses);
   } catch {
-    const setting = flags.url === undefined ? 'HOLDFAST_URL' : '--url';
+    const shown = text.includes('hf_') ? 'an API key' : quoted(text);
     throw new ConfigError(
-      `${setting} is ${quoted(url)}; allowed: an address such as ${URL_DEFAULT}, or several with commas between`,
+      `${setting} is ${shown}; allowed: an address such as ${URL_DEFAULT}, or several with commas between`,
     );
   }
+}
+
+function hasCredentials(address: string): boolean {
+  // A password may contain characters that make the URL invalid.
+  if (!URL.canParse(address) || !address.includes('://')) return address.includes('@');
+  const { username, password } = new URL(address);
+  return username + password !== '';
+}
+
+function apiKeyOf(flags: ServiceFlags): string | undefined {
+  const setting = flags.apiKey === undefined ? 'HOLDFAST_API_KEY' : '--api-key';
+  // A key that was read from a file often ends with a line break.
+  const key = (flags.apiKey ?? process.env['HOLDFAST_API_KEY'])?.trim() || undefined;
+  const wrongAt = key?.search(/[^ -~]/) ?? -1;
+  if (wrongAt < 0) return key;
+  throw new ConfigError(`${setting} is not an API key: character ${wrongAt + 1} is not printable ASCII`);
 }
 
 export function modeOf({ shared, limit }: { shared?: boolean; limit?: number }): LockMode {
@@ -97,7 +120,7 @@ function messageOf(error: HoldfastError): string {
   if (!(error instanceof LockHeldError)) {
     if (error.code === 'not_held') return 'this lock token does not hold the lock (any more)';
     const { cause } = error;
-    const why = cause instanceof Error && cause.message !== '' ? ` (${cause.message})` : '';
+    const why = cause instanceof Error && !error.message.includes(cause.message) ? ` (${cause.message})` : '';
     return printable(error.message + why);
   }
   const { lock, holder, queueLength, delayEndsInMs } = error;

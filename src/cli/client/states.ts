@@ -1,7 +1,8 @@
 /** `holdfast get`, `ls`, `watch`, `verify`, `force-release`: how locks stand, and what admins do about it. */
 import type { LockState } from '../../client/index.ts';
 import { CommandError, Exit } from '../exit.ts';
-import { isForPeople, type Row, writeJson, writeTable } from './output.ts';
+import type { Layout } from './fitting.ts';
+import { isForPeople, type Row, terminalWidth, writeJson, writeTable } from './output.ts';
 import { openClient, type ServiceFlags } from './service.ts';
 import { quoted, showDuration } from './text.ts';
 
@@ -19,6 +20,11 @@ export interface VerifyFlags extends ServiceFlags {
 }
 
 const HEADER: Row = ['NAME', 'MODE', 'OWNER', 'FENCING TOKEN', 'EXPIRES IN', 'WAITING'];
+const LAYOUT: Layout = { text: ['NAME', 'OWNER'], optional: ['FENCING TOKEN', 'MODE', 'EXPIRES IN'] };
+/** The user has named the lock. */
+const WATCH_LAYOUT: Layout = { ...LAYOUT, optional: ['NAME', ...LAYOUT.optional] };
+/** A terminal of this width has space for the date, too. */
+const WIDTH_WITH_DATE = 120;
 const PAGE = 1_000;
 
 /** One for each holder, one for a free lock. */
@@ -36,7 +42,7 @@ export function rowsOf({ name, mode, limit, holders, queueLength, delayEndsInMs 
 export async function get(name: string, flags: ServiceFlags): Promise<void> {
   const state = await openClient(flags).get(name);
   if (flags.json) writeJson(state);
-  else writeTable({ header: HEADER, rows: rowsOf(state) });
+  else writeTable({ header: HEADER, rows: rowsOf(state), layout: LAYOUT });
 }
 
 export async function ls(prefix: string | undefined, flags: ListFlags): Promise<void> {
@@ -51,7 +57,7 @@ export async function ls(prefix: string | undefined, flags: ListFlags): Promise<
     else writeTable({ header: HEADER, rows: rowsOf(state) });
   }
   if (flags.json) process.stdout.write(']}\n');
-  else if (isForPeople()) writeTable({ header: HEADER, rows });
+  else if (isForPeople()) writeTable({ header: HEADER, rows, layout: LAYOUT });
 }
 
 /** Until it is interrupted. */
@@ -59,8 +65,10 @@ export async function watch(name: string, flags: ServiceFlags): Promise<void> {
   for await (const state of openClient(flags).watch(name)) {
     if (flags.json) writeJson(state);
     else {
-      const time = new Date().toISOString();
-      writeTable({ header: ['TIME', ...HEADER], rows: rowsOf(state).map((row) => [time, ...row]) });
+      const now = new Date().toISOString();
+      const time = isForPeople() && terminalWidth() < WIDTH_WITH_DATE ? now.slice(now.indexOf('T') + 1) : now;
+      const rows = rowsOf(state).map((row) => [time, ...row]);
+      writeTable({ header: ['TIME', ...HEADER], rows, layout: WATCH_LAYOUT });
     }
   }
 }
@@ -71,7 +79,7 @@ export async function verify(given: string | undefined, flags: VerifyFlags): Pro
   const name = given ?? HOLDFAST_LOCK;
   if (!name) throw new CommandError(Exit.usage, 'there is no lock to verify: name it');
   const isOurs = name === HOLDFAST_LOCK && HOLDFAST_FENCING_TOKEN !== undefined;
-  const fencingToken = flags.fencingToken ?? (isOurs ? Number(HOLDFAST_FENCING_TOKEN) : undefined);
+  const fencingToken = flags.fencingToken ?? (isOurs ? fencingTokenIn(HOLDFAST_FENCING_TOKEN) : undefined);
   const lockToken = fencingToken === undefined ? HOLDFAST_LOCK_TOKEN?.trim() : undefined;
   if (fencingToken === undefined && !lockToken) {
     throw new CommandError(
@@ -87,6 +95,12 @@ export async function verify(given: string | undefined, flags: VerifyFlags): Pro
     );
   }
   return verdict.current;
+}
+
+function fencingTokenIn(variable: string): number {
+  if (/^[1-9]\d*$/.test(variable)) return Number(variable);
+  // Without the value: it may be a lock token in the wrong variable.
+  throw new CommandError(Exit.usage, 'HOLDFAST_FENCING_TOKEN must be a positive integer');
 }
 
 export async function forceRelease(name: string, flags: ForceFlags): Promise<void> {

@@ -1,31 +1,35 @@
 /**
- * Ends a process group in time: SIGTERM when its lock is about to end, SIGKILL
- * when it ends.
+ * Ends a command and its descendants in time: SIGTERM when its lock is about to expire, SIGKILL
+ * just before it does.
  *
- *   running ─ termAt ─► told to end ─ killAt ─► killed
+ *   running ─ termAt ─► terminating ─ killAt ─► killed
  *
- * A later limit is only taken while it runs: who was told to end, ends.
+ * A later limit is accepted only in the first state: after SIGTERM the command must end.
  */
+import type { Descendants } from './descendants.ts';
 import { type Moment, msUntil } from './moment.ts';
-import { signalGroup } from './process-group.ts';
 
 export interface Limit {
-  readonly group: number;
   readonly termAt: Moment;
   readonly killAt: Moment;
 }
 
-/** A timer may stand still while the machine sleeps: so the clocks are looked at so often. */
-const LOOK_MS = 250;
+/** Timers may pause while the machine sleeps, so the clocks are checked at least this often. */
+const CHECK_MS = 250;
 
 export class TimeLimit {
+  readonly #descendants: Descendants;
   #limit: Limit | undefined;
-  #wasTold = false;
+  #isTerminating = false;
   #timer: NodeJS.Timeout | undefined;
 
+  constructor(descendants: Descendants) {
+    this.#descendants = descendants;
+  }
+
   set(limit: Limit): void {
-    if (!this.#wasTold) this.#limit = limit;
-    this.#look();
+    if (!this.#isTerminating) this.#limit = limit;
+    this.#check();
   }
 
   stop(): void {
@@ -33,21 +37,21 @@ export class TimeLimit {
     this.#limit = undefined;
   }
 
-  #look(): void {
+  #check(): void {
     clearTimeout(this.#timer);
     if (this.#limit === undefined) return;
-    const { group, termAt, killAt } = this.#limit;
-    const killInMs = msUntil(killAt);
-    if (killInMs <= 0) {
-      this.#wasTold = true;
-      signalGroup(group, 'SIGKILL');
-    } else if (!this.#wasTold && msUntil(termAt) <= 0) {
-      this.#wasTold = true;
-      signalGroup(group, 'SIGTERM');
-      // Who is stopped could not hear it.
-      signalGroup(group, 'SIGCONT');
+    const { termAt, killAt } = this.#limit;
+    let nextInMs = CHECK_MS;
+    if (msUntil(killAt) <= 0) {
+      this.#isTerminating = true;
+      this.#descendants.kill();
+    } else {
+      if (!this.#isTerminating && msUntil(termAt) <= 0) {
+        this.#isTerminating = true;
+        this.#descendants.terminate();
+      }
+      nextInMs = msUntil(this.#isTerminating ? killAt : termAt);
     }
-    const nextInMs = this.#wasTold ? killInMs : msUntil(termAt);
-    this.#timer = setTimeout(() => this.#look(), Math.min(LOOK_MS, Math.max(1, nextInMs)));
+    this.#timer = setTimeout(() => this.#check(), Math.min(CHECK_MS, Math.max(1, nextInMs)));
   }
 }

@@ -2,8 +2,9 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { HoldfastError, Holder } from '../../client/index.ts';
 import { queryOf, readJson } from '../../client/reading.ts';
+import { clipped, type Layout } from './fitting.ts';
 import { type Activity, type FollowFlags, followLists } from './listed-activity.ts';
-import { isForPeople, type Row, textOf, writeJson, writeTable } from './output.ts';
+import { isForPeople, type Row, terminalWidth, textOf, writeJson, writeTable } from './output.ts';
 import { serversOf } from './service.ts';
 import { showDuration } from './text.ts';
 
@@ -49,6 +50,9 @@ const HEADER: Row = [
   'WAITED 5M',
   'TAKEN 5M',
 ];
+/** The least important first. The column that the locks are sorted by always stays. */
+const OPTIONAL = ['TAKEN 5M', 'HOLDERS', 'MODE', 'CHANGES/S', 'WAITED 5M', 'OWNER', 'HELD FOR', 'WAITING'];
+const SORTED_BY = { waiters: 'WAITING', held: 'HELD FOR', rate: 'CHANGES/S' } as const;
 const TO_TOP = '\u001b[H';
 const CLEAR_BELOW = '\u001b[J';
 const CLEAR = '\u001b[2J';
@@ -86,7 +90,7 @@ async function busiest(flags: TopFlags): Promise<{ locks: Shown[]; note: string 
     for (const lock of some) if (!locks.has(lock.name)) locks.set(lock.name, shownOf(lock, windowMs));
   }
   const missing = new Set(answers.flatMap((answer) => answer.missing));
-  const note = missing.size === 0 ? '' : `; without ${missing.size} processes that did not answer`;
+  const note = missing.size === 0 ? '' : `without ${missing.size} processes that did not respond`;
   return { locks: [...locks.values()], note };
 }
 
@@ -97,16 +101,16 @@ function shownOf(lock: BusyLock, windowMs: number): Shown {
 }
 
 function screenOf(all: readonly Shown[], note: string, { sort }: TopFlags): string {
-  const { rows, columns } = process.stdout;
+  const { rows } = process.stdout;
   const waiting = all.reduce((sum, { queueLength }) => sum + queueLength, 0);
-  const title = `${all.length} locks, ${waiting} waiting; by ${sort} (--sort ${Object.keys(BY).join('|')}); Ctrl-C ends it${note}`;
+  const title = `${all.length} locks, ${waiting} waiting; by ${sort} (--sort ${Object.keys(BY).join('|')}); Ctrl-C ends it`;
   const shown = all.slice(0, Math.max(1, (rows || 24) - 4)).map(rowOf);
-  const nameMax = Math.max(20, (columns || 80) - 80);
-  const short = shown.map(([name, ...rest]) => [
-    name.length > nameMax ? `${name.slice(0, nameMax - 1)}…` : name,
-    ...rest,
-  ]);
-  return `${TO_TOP}${CLEAR_BELOW}${title}\n\n${textOf({ header: HEADER, rows: short })}`;
+  const layout: Layout = {
+    text: ['NAME', 'OWNER'],
+    optional: OPTIONAL.filter((name) => name !== SORTED_BY[sort]),
+  };
+  const heading = [title, note].map((line) => `${clipped(line, terminalWidth())}\n`).join('');
+  return `${TO_TOP}${CLEAR_BELOW}${heading}${textOf({ header: HEADER, rows: shown, layout })}`;
 }
 
 function rowOf({ name, queueLength, heldMs, changesPerSecond, mode = 'free', ...lock }: Shown): Row {

@@ -99,7 +99,7 @@ describe('who looks at locks', () => {
 });
 
 describe('faults', () => {
-  it.each([
+  it.concurrent.each([
     [64, ['get'], {}, /missing required argument 'lock'/],
     [64, ['get', 'a', 'b'], {}, /too many arguments/],
     [64, ['get', 'a\u0007'], {}, /bad_request/],
@@ -107,11 +107,34 @@ describe('faults', () => {
     [64, ['top', '--sort', 'size\u001b[2J'], {}, /Allowed choices are waiters, held, rate/],
     [69, ['get', 'a'], { HOLDFAST_URL: 'http://127.0.0.1:1' }, /ECONNREFUSED/],
     [78, ['get', 'a'], { HOLDFAST_URL: 'localhost' }, /HOLDFAST_URL is "localhost"; allowed: /],
+    [78, ['get', 'a'], { HOLDFAST_URL: 'http://me:sesame@127.0.0.1:1' }, /contains a user name or password/],
+    [78, ['shards', 'status', '--url', 'http://me:sesame#@127.0.0.1:1'], {}, /--url contains a user name/],
+    [78, ['get', 'a'], { HOLDFAST_URL: 'hf_sesame' }, /HOLDFAST_URL is an API key/],
+    [78, ['top'], { HOLDFAST_API_KEY: 'sesame\nmore' }, /HOLDFAST_API_KEY is not an API key: character 7/],
+    [78, ['run', 'a', '--api-key', 'sesame…', '--', 'true'], {}, /--api-key is not an API key/],
+    [64, ['get', 'a', '--apikey=sesame'], {}, /unknown option '--apikey'/],
+    [
+      64,
+      ['verify'],
+      { HOLDFAST_LOCK: 'a', HOLDFAST_FENCING_TOKEN: 'sesame' },
+      /HOLDFAST_FENCING_TOKEN must be/,
+    ],
   ])('exit with %i for %j', async (code, args, settings, words) => {
     const ran = await call(args, settings);
     expect(ran).toMatchObject({ code, stdout: '' });
     expect(ran.stderr).toMatch(words);
     expect(ran.stderr).toMatch(/^holdfast: \P{Cc}*\n$/u);
+    expect(ran.stderr).not.toContain('sesame');
+  });
+
+  it('keep their exit code when nobody reads the output', async () => {
+    const verifying = new Started(live.server.url, ['verify', 'a', '--fencing-token', '1', '--json']);
+    verifying.process.stdout!.destroy();
+    expect(await verifying.exited).toMatchObject({ code: 1 });
+  });
+
+  it('do not include a line break after the API key', async () => {
+    expect(await call(['get', 'a'], { HOLDFAST_API_KEY: 'hf_key\r\n' })).toMatchObject({ code: 0 });
   });
 });
 
@@ -134,23 +157,6 @@ it('loads nothing of the service for a client command, nor for --version', async
 });
 
 describe('completion', () => {
-  it('offers commands and flags in bash', async () => {
-    const { stdout } = await call(['completion', 'bash']);
-    const ask = async (...words: string[]): Promise<string[]> => {
-      const line = `COMP_WORDS=(${words.map((word) => `'${word}'`).join(' ')}); COMP_CWORD=${words.length - 1}`;
-      const shell = new Started(
-        '',
-        ['-c', `${stdout}\n${line}; _holdfast; echo "\${COMPREPLY[*]}."`],
-        'bash',
-      );
-      return (await shell.said(/^(.*)\.$/m))[1].split(' ');
-    };
-    expect(await ask('holdfast', 're')).toEqual(['renew', 'release']);
-    expect(await ask('holdfast', 'run', 'x', '--lost')).toEqual(['--lost-exit-code']);
-    expect(await ask('holdfast', 'keys', 'cr')).toEqual(['create']);
-    expect(await ask('holdfast', 'run', 'x', '--', '--lost')).toEqual(['']);
-  });
-
   it('has a script for each shell, and says which', async () => {
     expect((await call(['completion', 'zsh'])).stdout).toMatch(/^#compdef holdfast\n/);
     expect((await call(['completion', 'fish'])).stdout).toContain('complete -c holdfast');

@@ -1,12 +1,13 @@
 /** Runs what docs/recipes.md shows, as it stands there. */
 import { execFile } from 'node:child_process';
-import { chmodSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { useServer } from '../../client/live/server.ts';
-import { pause, ROOT, temporaryFolder } from '../../servers/holdfast.ts';
+import { ROOT, temporaryFolder } from '../../servers/holdfast.ts';
 import { MAIN, Started } from './started.ts';
+import { until } from './workspace.ts';
 
 const LINES_MAX = 10;
 const live = useServer();
@@ -26,8 +27,9 @@ function recipe(heading: string): string {
 /** What the programs import: each writes down what it does. */
 const OWN = {
   'log.ts': `import { appendFileSync } from 'node:fs';
+import { setTimeout } from 'node:timers/promises';
 export const log = (line: string): void => appendFileSync('log', line + '\\n');
-export const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));`,
+export const pause = (ms: number, signal?: AbortSignal): Promise<void> => setTimeout(ms, undefined, { signal });`,
   'jobs.ts': `import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { log, pause } from './log.js';
 export const openJobs = async (): Promise<string[]> => readdirSync('jobs');
@@ -35,13 +37,13 @@ export const isOpen = async (job: string): Promise<boolean> => existsSync('jobs/
 export async function work(job: string, signal: AbortSignal): Promise<void> {
   signal.throwIfAborted();
   log('begin ' + job);
-  await pause(50);
+  await pause(job.startsWith('slow') ? 600_000 : 50, signal);
   rmSync('jobs/' + job);
 }`,
-  'lead.ts': `import { log } from './log.js';
+  'lead.ts': `import { log, pause } from './log.js';
 export function lead(signal: AbortSignal): Promise<void> {
   log('leader ' + process.pid);
-  return new Promise((resolve) => signal.addEventListener('abort', () => resolve()));
+  return pause(600_000, signal);
 }`,
   'post.ts': `import { log, pause } from './log.js';
 export async function post(mail: string, signal: AbortSignal): Promise<void> {
@@ -113,17 +115,30 @@ it('a queue worker', async () => {
   expect(linesOf('log').sort()).toEqual(jobs.map((job) => `begin ${job}`).sort());
 });
 
+it('a queue worker that loses a lock goes on with the next job', async () => {
+  writeFileSync(file('log'), '');
+  for (const job of ['slow', 'then']) writeFileSync(file(`jobs/${job}`), '');
+  const worker = program('worker.js');
+  await until(() => linesOf('log').includes('begin slow'));
+  await live.client().forceRelease('job/slow', { reason: 'test' });
+  expect(await worker.exited).toMatchObject({ code: 0 });
+  expect(readdirSync(file('jobs'))).toEqual(['slow']);
+});
+
 it('leader election', async () => {
   writeFileSync(file('log'), '');
   const candidates = [program('election.js'), program('election.js')];
   const leaders = async (count: number): Promise<number[]> => {
-    while (linesOf('log').filter(Boolean).length < count) await pause(20);
+    await until(() => linesOf('log').filter(Boolean).length >= count);
     return linesOf('log').map((line) => Number(line.split(' ')[1]));
   };
   const [first] = await leaders(1);
   candidates.find(({ process }) => process.pid === first)!.signal('SIGKILL');
   const [, second] = await leaders(2);
   expect(second).toBe(candidates.find(({ process }) => process.pid !== first)!.process.pid);
+  // A leader that loses its term stands again.
+  await live.client().forceRelease('scheduler', { reason: 'test' });
+  expect((await leaders(3))[2]).toBe(second);
   for (const candidate of candidates) candidate.signal('SIGKILL');
 });
 

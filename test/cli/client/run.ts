@@ -1,15 +1,17 @@
-import { execFile } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { findProcess, HAS_PROC, listProcesses } from '../../../src/cli/client/process-table.ts';
 import { useServer } from '../../client/live/server.ts';
 import { pause, temporaryFolder } from '../../servers/holdfast.ts';
 import { holdfast, type Ran } from '../command.ts';
+import { testScenarios } from './scenarios.ts';
 import { Started } from './started.ts';
+import { until, useWorkspaces } from './workspace.ts';
 
 const live = useServer();
+const newWorkspace = useWorkspaces(live);
 
 const run = (...args: string[]): Promise<Ran> =>
   holdfast(['run', ...args], tmpdir(), { HOLDFAST_URL: live.server.url });
@@ -29,7 +31,7 @@ afterAll(() => folder.remove());
 /** A command that can be seen to live. */
 async function beating(name: string, ...flags: string[]): Promise<Started> {
   const started = start(name, ...flags, '--', process.execPath, '-e', BEAT, join(folder.path, name));
-  while (!existsSync(join(folder.path, name))) await pause(10);
+  await until(() => existsSync(join(folder.path, name)));
   return started;
 }
 
@@ -43,6 +45,26 @@ async function expectGoneBeforeNextGrant(name: string): Promise<void> {
   expect(Number(beats.at(-1))).toBeLessThan(grantedAt);
 }
 
+const isRunning = (pid: number): boolean => (findProcess(pid)?.state ?? 'exited') !== 'exited';
+
+/** Starts a daemon that ignores SIGTERM: an orphan in a new session, with an empty environment. */
+const DAEMON = `node -e '
+const { spawn } = require("node:child_process");
+const options = { detached: true, stdio: "ignore", env: {} };
+spawn("/bin/sh", ["-c", "trap \\"\\" TERM; echo $$ >daemon; while [ -d bin ]; do sleep 1; done"], options).unref();'
+await daemon .`;
+
+/** Runs a script under the lock. Resolves once it has started a daemon, with the pid of the daemon. */
+async function withDaemon(flags: string[]): Promise<[Started, number]> {
+  const workspace = newWorkspace();
+  workspace.script('job', `${DAEMON}; echo ready; read -r line`);
+  const started = workspace.start('holdfast', ['run', ...flags, '--', './job']);
+  await started.said(/ready/);
+  return [started, Number(workspace.read('daemon'))];
+}
+
+testScenarios(newWorkspace, (workspace, variables) => workspace.start('./scenario', [], variables));
+
 describe('holdfast run', () => {
   it('runs the command with the lock and its fencing token, and releases the lock', async () => {
     const ran = await run('plain', '--', 'sh', '-c', 'echo "$HOLDFAST_LOCK $HOLDFAST_FENCING_TOKEN"; exit 3');
@@ -50,12 +72,15 @@ describe('holdfast run', () => {
     expect(await live.client().get('plain')).toMatchObject({ held: false });
   });
 
-  it.each([
+  it.concurrent.each([
     [0, ['--ttl', '5', 'a-1', '--', 'true']],
     [143, ['a-2', '--', 'sh', '-c', 'kill -TERM $$']],
     [127, ['a-3', '--', 'no-such-command']],
     [126, ['a-4', '--', '/etc/passwd']],
     [0, ['--', '-name', '--', 'sh', '-c', '[ "$HOLDFAST_LOCK" = -name ]']],
+    [127, ['a-10', '--', '']],
+    [126, ['a-11', '--', '/']],
+    [127, ['a-12', '--', 'a=b', 'true']],
     [64, ['a-5']],
     [64, ['a-6', '--ttl', '1x', '--', 'true']],
     [64, ['a-7', '--ttl', '999ms', '--', 'true']],
@@ -97,14 +122,14 @@ describe('holdfast run', () => {
 
   it('keeps the lock after a success, and only then', async () => {
     expect(await run('once-a-day', '--keep', '1m', '--', 'false')).toMatchObject({ code: 1 });
-    expect(await run('once-a-day', '--keep', '1m', '--', 'echo', 'done')).toMatchObject({ stdout: 'done\n' });
+    expect(await run('once-a-day', '--keep', '1h', '--', 'echo', 'done')).toMatchObject({ stdout: 'done\n' });
     expect(await run('once-a-day', '--keep', '1m', '--', 'echo', 'again')).toMatchObject({
       code: 75,
       stdout: '',
     });
     const [holder] = (await live.client().get('once-a-day')).holders;
-    expect(holder.expiresInMs).toBeGreaterThan(45_000);
-    expect(holder.expiresInMs).toBeLessThanOrEqual(60_000);
+    expect(holder.expiresInMs).toBeGreaterThan(3_000_000);
+    expect(holder.expiresInMs).toBeLessThanOrEqual(3_600_000);
   });
 
   it('passes signals on, and withdraws its wait on one', async () => {
@@ -123,6 +148,8 @@ describe('holdfast run', () => {
     const script = `"$@" & while ! [ -e "$4" ]; do sleep 0.05; done`;
     const started = start(
       'left',
+      '--grace',
+      '300ms',
       '--',
       'sh',
       '-c',
@@ -136,6 +163,91 @@ describe('holdfast run', () => {
     await started.said(/^holdfast: .*processes that it left/m);
     await expectGoneBeforeNextGrant('left');
     expect(await started.exited).toEqual({ code: 0, signal: null });
+  });
+
+  it('leaves a daemon running when the command ends', async () => {
+    const [started, daemon] = await withDaemon(['daemon-stays']);
+    started.process.stdin!.end('done\n');
+    expect(await started.exited).toEqual({ code: 0, signal: null });
+    expect([isRunning(daemon), started.stderr]).toEqual([true, '']);
+    process.kill(daemon, 'SIGKILL');
+  });
+
+  it('dies of the SIGTERM that has killed its command, after it has released the lock', async () => {
+    const started = start('terminated', '--', 'sh', '-c', 'echo ready; exec cat');
+    await started.said(/ready/);
+    started.signal('SIGTERM');
+    expect(await started.exited).toEqual({ code: null, signal: 'SIGTERM' });
+    expect(await live.client().get('terminated')).toMatchObject({ held: false });
+  });
+
+  it('dies of a Ctrl-C that comes after the end of its command', async () => {
+    const workspace = newWorkspace();
+    const script = `(trap '' INT TERM; echo up >left; await left stop) & await left up`;
+    const started = workspace.start('holdfast', [
+      'run',
+      'late',
+      '--ttl',
+      '1h',
+      '--grace',
+      '10m',
+      '--',
+      'sh',
+      '-c',
+      script,
+    ]);
+    await started.said(/processes that it left/);
+    process.kill(-started.process.pid!, 'SIGINT');
+    workspace.script('left', 'stop');
+    expect(await started.exited).toEqual({ code: null, signal: 'SIGINT' });
+  });
+
+  it('keeps the exit code of its command when its messages have no reader', async () => {
+    const started = start('unread', '--', 'sh', '-c', 'sleep 600 & exit 3');
+    started.process.stderr!.destroy();
+    expect(await started.exited).toEqual({ code: 3, signal: null });
+    expect(await live.client().get('unread')).toMatchObject({ held: false });
+  });
+
+  it('finds orphans by their process group when it starts the command without a shell', async () => {
+    const workspace = newWorkspace();
+    workspace.script('a=b', '(sleep 600 & echo $! >orphan)');
+    expect(await workspace.start('holdfast', ['run', 'plain-start', '--', './a=b']).exited).toMatchObject({
+      code: 0,
+    });
+    expect(Number(workspace.read('orphan'))).toBeGreaterThan(0);
+    expect(isRunning(Number(workspace.read('orphan')))).toBe(false);
+  });
+});
+
+describe.skipIf(!HAS_PROC)('when the lock of a command with a daemon is lost', () => {
+  it.concurrent('kills it, and not the daemon of another command', async ({ expect }) => {
+    const [[started, daemon], [other, otherDaemon]] = await Promise.all([
+      withDaemon(['mine']),
+      withDaemon(['other']),
+    ]);
+    await live.client().forceRelease('mine', { reason: 'test' });
+    expect(await started.exited).toEqual({ code: 76, signal: null });
+    expect([isRunning(daemon), isRunning(otherDaemon)]).toEqual([false, true]);
+    await live.client().forceRelease('other', { reason: 'test' });
+    await other.exited;
+  });
+
+  it.concurrent.for(['outer', 'inner'])(
+    'kills it in a nested run that loses its %s lock',
+    async (lost, { expect }) => {
+      const [started, daemon] = await withDaemon([`outer-${lost}`, '--', 'holdfast', 'run', `inner-${lost}`]);
+      await live.client().forceRelease(`${lost}-${lost}`, { reason: 'test' });
+      expect(await started.exited).toEqual({ code: 76, signal: null });
+      expect(isRunning(daemon)).toBe(false);
+    },
+  );
+
+  it.concurrent('kills it though the whole process group of holdfast run was killed', async ({ expect }) => {
+    const [started, daemon] = await withDaemon(['group-killed', '--ttl', '3s']);
+    process.kill(-started.process.pid!, 'SIGKILL');
+    await using _ = await live.client().acquire('group-killed', { waitMs: 60_000 });
+    expect(isRunning(daemon)).toBe(false);
   });
 });
 
@@ -164,6 +276,18 @@ describe('when the lock is lost', () => {
   });
 });
 
+describe('when the server is silent', () => {
+  it('exits without waiting for the release of a lock that it could not renew', async () => {
+    const started = start('silent', '--ttl', '3s', '--', 'sh', '-c', 'echo ready; exec cat');
+    await started.said(/ready/);
+    live.server.signal('SIGSTOP');
+    const exited = await started.exited;
+    live.server.signal('SIGCONT');
+    expect(exited).toEqual({ code: 76, signal: null });
+    expect(started.stderr).toMatch(/^holdfast: .*"silent".*; the command was ended\n$/);
+  });
+});
+
 describe('when the server is killed', () => {
   it('goes on if the server comes back in time, else the command gets SIGTERM first', async () => {
     const long = start('long', '--ttl', '60s', '--', 'sh', '-c', 'echo ready; read line; echo $line');
@@ -179,13 +303,10 @@ describe('when the server is killed', () => {
     const stubborn = await beating('stubborn', '--ttl', '3s');
     await Promise.all([long.said(/ready/), short.said(/ready/)]);
     // This one has to do without its guard.
-    const { stdout } = await promisify(execFile)('pgrep', [
-      '-P',
-      String(stubborn.process.pid),
-      '-f',
-      'guard',
-    ]);
-    process.kill(Number(stdout), 'SIGKILL');
+    const guards = listProcesses().filter(
+      ({ pid, parent, group }) => parent === stubborn.process.pid && group === pid,
+    );
+    process.kill(guards[0].pid, 'SIGKILL');
     await live.server.kill();
     await short.said(/told/);
     expect(await short.exited).toEqual({ code: 76, signal: null });

@@ -1,5 +1,5 @@
 /** Client commands that are looked at while they run. */
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, spawn, type SpawnOptions } from 'node:child_process';
 import { join } from 'node:path';
 import { ROOT } from '../../servers/holdfast.ts';
 
@@ -22,11 +22,11 @@ export class Started {
   stderr = '';
   #heard: () => void = () => {};
 
-  constructor(url: string, args: readonly string[], program = process.execPath) {
+  constructor(url: string, args: readonly string[], program = process.execPath, options: SpawnOptions = {}) {
     const own = Object.entries(process.env).filter(([name]) => !name.startsWith('HOLDFAST_'));
-    const env = { ...Object.fromEntries(own), HOLDFAST_URL: url };
+    const env = { ...Object.fromEntries(own), HOLDFAST_URL: url, ...options.env };
     const words = program === process.execPath ? [MAIN, ...args] : args;
-    this.process = spawn(program, words, { env, stdio: 'pipe' });
+    this.process = spawn(program, words, { ...options, env, stdio: 'pipe' });
     this.process.stdin!.on('error', () => {});
     this.process.stdout!.setEncoding('utf8').on('data', (text: string) => {
       this.stdout += text;

@@ -1,0 +1,63 @@
+/**
+ * Tells whether a signal was sent to the whole process group (Ctrl-C, a hangup, `kill %1`) or to `holdfast run`
+ * alone. The command has received the first kind already, and must not get it twice. Node does not say who sent
+ * a signal, so a shell waits in the same group and reports the signals that reach it.
+ */
+import { createInterface } from 'node:readline';
+import { Assistant } from './assistant.ts';
+
+/** Two equal signals may merge in one process and not in the other. A report without a partner expires. */
+const REPORT_MS = 1_000;
+
+/** Prints the name of each signal, and an empty line for each line that it reads. A signal interrupts `read`. */
+const SCRIPT = `
+for name; do trap "echo SIG$name; interrupted=1" $name; done
+while :; do
+  interrupted=
+  if read -r line; then echo; elif [ -z "$interrupted" ]; then exit; fi
+done`;
+
+export class Witness {
+  readonly #shell: Assistant;
+  #reports: { readonly signal: string; readonly at: number }[] = [];
+  /** One for each line that the shell has not echoed yet. */
+  readonly #waiting: (() => void)[] = [];
+
+  constructor(signals: readonly NodeJS.Signals[], descriptors: readonly number[]) {
+    const names = signals.map((signal) => signal.slice('SIG'.length));
+    this.#shell = new Assistant('/bin/sh', ['-c', SCRIPT, 'sh', ...names], { detached: false, descriptors });
+    createInterface({ input: this.#shell.output }).on('line', (line) => {
+      if (line === '') return this.#waiting.shift()?.();
+      this.#dropReportsBefore(performance.now() - REPORT_MS);
+      this.#reports.push({ signal: line, at: performance.now() });
+    });
+  }
+
+  /** Call this once for each signal that this process receives. */
+  async hasReceived(signal: NodeJS.Signals): Promise<boolean> {
+    this.#dropReportsBefore(performance.now() - REPORT_MS);
+    await this.synchronize();
+    const index = this.#reports.findIndex((report) => report.signal === signal);
+    if (index >= 0) this.#reports.splice(index, 1);
+    return index >= 0;
+  }
+
+  /** Resolves when the shell has reported all signals so far. It runs its traps before it echoes a line. */
+  synchronize(): Promise<void> {
+    const echoed = new Promise<void>((resolve) => this.#waiting.push(resolve));
+    this.#shell.writeLine('');
+    return Promise.race([echoed, this.#shell.exited]);
+  }
+
+  resume(): void {
+    this.#shell.resume();
+  }
+
+  stop(): Promise<void> {
+    return this.#shell.stop();
+  }
+
+  #dropReportsBefore(time: number): void {
+    this.#reports = this.#reports.filter(({ at }) => at >= time);
+  }
+}

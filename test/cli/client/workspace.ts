@@ -1,0 +1,62 @@
+/** A temporary folder in which shell scripts find `holdfast`, as after an installation. */
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { afterAll, beforeAll } from 'vitest';
+import type { LiveServer } from '../../client/live/server.ts';
+import { pause, temporaryFolder } from '../../servers/holdfast.ts';
+import { MAIN, Started } from './started.ts';
+
+const WAIT_MS = 100_000;
+
+/** Waits until the condition holds. */
+export async function until(condition: () => unknown): Promise<void> {
+  const giveUpAt = Date.now() + WAIT_MS;
+  while (!(await condition())) {
+    if (Date.now() > giveUpAt) throw new Error(`never true: ${condition}`);
+    await pause(20);
+  }
+}
+
+export class Workspace {
+  readonly path: string;
+  readonly #url: string;
+
+  constructor(parent: string, url: string) {
+    this.path = mkdtempSync(join(parent, 'workspace-'));
+    this.#url = url;
+    mkdirSync(join(this.path, 'bin'));
+    symlinkSync(MAIN, join(this.path, 'bin/holdfast'));
+    // Waits until a file has a line with this text. It gives up when the folder is removed.
+    this.script('bin/await', 'until grep -qs "$2" "$1"; do [ -d bin ] || exit; sleep 0.02; done');
+  }
+
+  script(name: string, text: string): void {
+    writeFileSync(join(this.path, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
+  }
+
+  /** Returns the bytes of a file as Latin-1, or nothing if it is not there. */
+  read(name: string): string {
+    const path = join(this.path, name);
+    return existsSync(path) ? readFileSync(path, 'latin1') : '';
+  }
+
+  /** Starts a program in a session of its own, so that its signals to its process group stay there. */
+  start(program: string, args: readonly string[], variables: Record<string, string> = {}): Started {
+    const PATH = [join(this.path, 'bin'), dirname(process.execPath), process.env['PATH']].join(':');
+    return new Started(this.#url, args, program, {
+      cwd: this.path,
+      detached: true,
+      env: { PATH, ...variables },
+    });
+  }
+}
+
+/** Returns a function that makes workspaces. They are removed after the tests. */
+export function useWorkspaces(live: LiveServer): () => Workspace {
+  let folder: Awaited<ReturnType<typeof temporaryFolder>>;
+  beforeAll(async () => {
+    folder = await temporaryFolder();
+  });
+  afterAll(() => folder.remove());
+  return () => new Workspace(folder.path, live.server.url);
+}
