@@ -58,6 +58,7 @@ await Promise.all(Array.from({ length: 8 }, (_, i) => send('mail ' + i)));`,
 
 beforeAll(async () => {
   folder = await temporaryFolder();
+  mkdirSync(file('jobs'));
   mkdirSync(file('node_modules'));
   symlinkSync(ROOT, file('node_modules/holdfast'));
   symlinkSync(join(ROOT, 'node_modules/@types'), file('node_modules/@types'));
@@ -107,7 +108,6 @@ it('a job that runs once', async () => {
 });
 
 it('a queue worker', async () => {
-  mkdirSync(file('jobs'));
   const jobs = Array.from({ length: 12 }, (_, i) => `job-${i}`);
   for (const job of jobs) writeFileSync(file(`jobs/${job}`), '');
   const workers = [program('worker.js'), program('worker.js'), program('worker.js')];
