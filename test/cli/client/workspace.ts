@@ -2,6 +2,7 @@
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll } from 'vitest';
+import { sendSignal } from '../../../src/cli/client/process-table.ts';
 import type { LiveServer } from '../../client/live/server.ts';
 import { pause, temporaryFolder } from '../../servers/holdfast.ts';
 import { MAIN, Started } from './started.ts';
@@ -20,6 +21,7 @@ export async function until(condition: () => unknown): Promise<void> {
 export class Workspace {
   readonly path: string;
   readonly #url: string;
+  readonly #started: Started[] = [];
 
   constructor(parent: string, url: string) {
     this.path = mkdtempSync(join(parent, 'workspace-'));
@@ -43,11 +45,20 @@ export class Workspace {
   /** Starts a program in a session of its own, so that its signals to its process group stay there. */
   start(program: string, args: readonly string[], variables: Record<string, string> = {}): Started {
     const PATH = [join(this.path, 'bin'), dirname(process.execPath), process.env['PATH']].join(':');
-    return new Started(this.#url, args, program, {
+    const started = new Started(this.#url, args, program, {
       cwd: this.path,
       detached: true,
       env: { PATH, ...variables },
     });
+    this.#started.push(started);
+    return started;
+  }
+
+  /** Kills what a failed test has left running. */
+  stop(): void {
+    for (const { process: child } of this.#started) {
+      if (child.exitCode === null && child.signalCode === null) sendSignal(-child.pid!, 'SIGKILL');
+    }
   }
 }
 
@@ -57,6 +68,14 @@ export function useWorkspaces(live: LiveServer): () => Workspace {
   beforeAll(async () => {
     folder = await temporaryFolder();
   });
-  afterAll(() => folder.remove());
-  return () => new Workspace(folder.path, live.server.url);
+  const workspaces: Workspace[] = [];
+  afterAll(async () => {
+    for (const workspace of workspaces) workspace.stop();
+    await folder.remove();
+  });
+  return () => {
+    const workspace = new Workspace(folder.path, live.server.url);
+    workspaces.push(workspace);
+    return workspace;
+  };
 }
