@@ -10,9 +10,14 @@ import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join, posix, relative, sep } from 'node:path';
 import { licensesOf } from './licenses.js';
 
+/** The shell runs these lines and replaces itself with Node, to which each is a string and a comment. */
+const LAUNCHER = readFileSync(new URL('../src/cli/launcher.sh', import.meta.url), 'utf8')
+  .replaceAll(/^ *#.*\n/gm, '')
+  .replaceAll(/^(?=.)/gm, "':' //; ");
+
 /** Where threads begin, and what stands there instead. */
 const ENTRIES = {
-  'cli/main.js': (bundled) => `#!/usr/bin/env node\nimport '${bundled}';\n`,
+  'cli/main.js': (bundled) => `#!/bin/sh\n${LAUNCHER}import '${bundled}';\n`,
   'lane/worker.js': (bundled) => `export { default } from '${bundled}';\n`,
   'shard/etcd/keeper-thread.js': (bundled) => `import '${bundled}';\n`,
   'audit/thread.js': (bundled) => `import '${bundled}';\n`,

@@ -65,9 +65,12 @@ function report(message: string): void {
 }
 
 // A reader may stop early (`holdfast journal dump | head`); that is not an error.
-process.stdout.on('error', (error: NodeJS.ErrnoException) => {
-  if (error.code === 'EPIPE') process.exit(0);
-});
+// `run` leaves standard output to its command: Node changes the mode of a pipe when it opens the stream.
+if (process.argv[2] !== 'run') {
+  process.stdout.on('error', (error: NodeJS.ErrnoException) => {
+    if (error.code === 'EPIPE') process.exit(0);
+  });
+}
 
 try {
   const program = await build(process.argv[2]);
