@@ -1,19 +1,19 @@
 /**
- * The groups of tests. `npm test` runs those that need only Node: `parts`, `embedded` and
- * `node-front`. A file that needs more says so in its name, such as `takeover.etcd.test.ts`.
+ * The groups of tests. `npm test` runs those that need only Node: `parts` and `embedded`.
+ * Every other file has its group in its name, such as `takeover.etcd.test.ts`.
  */
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
-const OUTSIDE = ['etcd', 'redis', 'audit', 'tools', 'bench'];
+const NAMED_GROUPS = ['long', 'etcd', 'redis', 'audit', 'tools', 'bench'];
 const NODE_VERSIONS = 'test/node-versions/*.test.ts';
-const NEEDS_MORE = [`test/**/*.{${OUTSIDE.join(',')}}.test.ts`, NODE_VERSIONS];
+const NOT_IN_NPM_TEST = [`test/**/*.{${NAMED_GROUPS.join(',')}}.test.ts`, NODE_VERSIONS];
 /** They start the program from dist/, as users do. */
 const PROGRAM = ['test/{e2e,cli,deploy}/**/*.test.ts', 'test/*/live/**/*.test.ts'];
 /** They use the listener, so they run once more with `--front node`. */
 const API = [
-  'test/front/{http,http-*,*-http,*-socket,keys,life,listing,orphans,processes,processes-waits}.test.ts',
-  'test/front/{stalls,starting,tls,umlauts,waiting,watching,server/*}.test.ts',
+  'test/front/{http,http-*,*-http,*-socket,exceptions,host-check,keys,life,listing,orphans,processes,processes-waits}.test.ts',
+  'test/front/{routes,stalls,starting,tls,umlauts,waiting,watching,server/*}.test.ts',
   'test/peers/wire.test.ts',
   'test/e2e/{api,tls}.test.ts',
 ];
@@ -26,9 +26,8 @@ const LONG =
 class LongFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const isLong = ({ moduleId }: TestSpecification): number => Number(LONG.test(moduleId));
-    const order = ({ project }: TestSpecification): number => project.config.sequence.groupOrder;
     const sorted = await super.sort(files);
-    return sorted.sort((a, b) => order(a) - order(b) || isLong(b) - isLong(a));
+    return sorted.sort((a, b) => isLong(b) - isLong(a));
   }
 }
 
@@ -51,17 +50,14 @@ const SETUP = { globalSetup: 'test/servers/setup.ts' };
 export default defineConfig({
   test: {
     projects: [
-      group('parts', { include: ['test/**/*.test.ts'], exclude: [...PROGRAM, ...NEEDS_MORE] }),
-      group('embedded', { ...SETUP, include: PROGRAM, exclude: NEEDS_MORE }),
+      group('parts', { include: ['test/**/*.test.ts'], exclude: [...PROGRAM, ...NOT_IN_NPM_TEST] }),
+      group('embedded', { ...SETUP, include: PROGRAM, exclude: NOT_IN_NPM_TEST }),
       group('node-front', { ...SETUP, include: API, env: { HOLDFAST_TEST_FRONT: 'node' } }),
-      ...OUTSIDE.map((name) =>
-        group(name, { ...SETUP, include: [`test/**/*.${name}.test.ts`], sequence: { groupOrder: 1 } }),
-      ),
+      ...NAMED_GROUPS.map((name) => group(name, { ...SETUP, include: [`test/**/*.${name}.test.ts`] })),
       group('nodes', {
         ...SETUP,
         include: [NODE_VERSIONS],
         testTimeout: 900_000,
-        sequence: { groupOrder: 2 },
       }),
     ],
     // Tests with servers spend most of their time waiting for TTLs and leases.

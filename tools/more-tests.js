@@ -1,8 +1,9 @@
 /** Printed after `npm test`: what it left out, and how to run that. */
 console.log(`npm test needs only Node. npm run test:all adds these groups, and fetches or builds their servers once:
+  npm run test:long    more simulation seeds, fuzzing and longer faults; these need only Node, too
   npm run test:etcd    etcd shards, several processes, failover, HAProxy, upgrades from earlier releases
   npm run test:redis   cached reads
   npm run test:audit   the audit trail in Kafka, PostgreSQL and S3
   npm run test:tools   Chromium, Prometheus, deployment files, the installed package
   npm run test:bench   short runs of the benchmarks
-  npm run test:nodes   the API on Node 22, 24 and 26`);
+  npm run test:nodes   the API with --front node, and on Node 22, 24 and 26`);

@@ -70,6 +70,7 @@ const GOOD: readonly [
     ['http://a:1, http://b', ['http://a:1', 'http://b']],
   ],
   ['allow-host', 'allowHost', ['locks.example', ['locks.example']], ['a, b', ['a', 'b']]],
+  ['front', 'front', ['node', 'node'], ['uws', 'uws']],
   ['log', 'log', ['json', 'json'], ['ecs', 'ecs']],
   ['request-timeout-ms', 'requestTimeoutMs', ['100', 100], ['60000', 60_000]],
   ['audit', 'audit', ['/var/audit', '/var/audit'], ['/x y', '/x y']],
@@ -96,6 +97,7 @@ describe('readSettings', () => {
     expect(rest).toEqual({
       port: 7420,
       host: '127.0.0.1',
+      front: 'auto',
       shards: undefined,
       region: undefined,
       data: resolve('data'),
@@ -423,7 +425,7 @@ describe('readSettings', () => {
   });
 
   it.each([
-    ['prot: 1', '"prot" is not a setting; allowed: port, host, shards,'],
+    ['prot: 1', '"prot" is not a setting; allowed: port, host, front, shards,'],
     ['config: other.yaml', '"config" is not a setting'],
     ['requestTimeoutMs: 5', '"requestTimeoutMs" is not a setting'],
     ['__proto__: {port: 1}', '"__proto__" is not a setting'],

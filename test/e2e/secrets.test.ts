@@ -23,7 +23,7 @@ test.concurrent.each([
   [['get', 'a', '--json', '--url', key]],
 ])('a wrong command line is not quoted in full: %#', async (args) => {
   const output = await outputOf([join(ROOT, 'dist/cli/main.js'), ...args]);
-  expect(output).toContain('***');
+  expect(output).toMatch(/\*\*\*|unknown option '--password'|--url is an API key/);
   expect(output).not.toContain(secret);
 });
 

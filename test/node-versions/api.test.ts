@@ -7,7 +7,7 @@ import { provideNode } from '../servers/node.ts';
 
 const VITEST = [join(ROOT, 'node_modules/vitest/vitest.mjs'), 'run', '--maxWorkers=1'];
 
-test.concurrent.for([22, 24, 26])('the API suites pass on Node %i', async (major, { expect, skip }) => {
+test.for([22, 24, 26])('the API suites pass on Node %i', async (major, { expect, skip }) => {
   const node = await provideNode(major).catch((error: Error) => {
     if (process.env['CI'] === 'true') throw error;
     return skip(error.message);

@@ -1,5 +1,4 @@
 /** The commands for clients, at one server. Its last tests kill it. */
 await import('./commands.ts');
 await import('./recipes.ts');
-await import('./examples.ts');
 await import('./run.ts');

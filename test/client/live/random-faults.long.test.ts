@@ -5,7 +5,7 @@
  *
  * HOLDFAST_FAULTS and HOLDFAST_SEED choose how many faults, and which:
  *
- *   HOLDFAST_FAULTS=1000 HOLDFAST_SEED=7 npx vitest run test/client/live/random-faults.test.ts
+ *   HOLDFAST_FAULTS=1000 HOLDFAST_SEED=7 npx vitest run test/client/live/random-faults.long.test.ts
  */
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { pause } from '../../servers/holdfast.ts';

@@ -1,0 +1,44 @@
+/** Runs a range of seeds as a test. If a seed fails, it prints how to run it again and the end of its trace. */
+import { expect } from 'vitest';
+import type { ProfileName } from './profiles.ts';
+import { run, type RunResult } from './run.ts';
+
+const TAIL_LINES = 80;
+
+function failureText({ seed, profile: name, violations, tail }: RunResult, isWhole: boolean): string {
+  const lines = violations.slice(0, 10).map(({ rule, text }) => `  ${rule}: ${text}`);
+  const more = violations.length > lines.length ? [`  … ${violations.length} in all`] : [];
+  return [
+    `seed ${seed} (${name}) broke the contract:`,
+    ...lines,
+    ...more,
+    'the end of its trace:',
+    ...tail.slice(isWhole ? 0 : -TAIL_LINES).map((line) => `  ${line}`),
+    `again: HOLDFAST_SIM_SEED=${seed} HOLDFAST_SIM_PROFILE=${name} npx vitest run test/sim/sim.test.ts`,
+  ].join('\n');
+}
+
+export async function expectSeedsPass(from: number, count: number, profile?: ProfileName): Promise<void> {
+  const failures: string[] = [];
+  const grants = { granted: 0, waited: 0, inSessions: 0, shared: 0, forced: 0 };
+  const sum = { ...grants, unknown: 0, terms: 0, handOvers: 0, moves: 0, forwards: 0 };
+  for (let seed = from; seed < from + count; seed++) {
+    const result = await run(seed, profile);
+    if (result.violations.length > 0) failures.push(failureText(result, count === 1));
+    for (const key of Object.keys(sum) as (keyof typeof sum)[]) sum[key] += result[key];
+    if (failures.length >= 3) break;
+  }
+  expect(failures.join('\n\n'), failures.join('\n\n')).toBe('');
+  // A simulation without enough grants proves nothing.
+  expect(sum.granted).toBeGreaterThan(count * 50);
+  if (count === 1 || profile !== undefined) return;
+  expect(sum.waited).toBeGreaterThan(count * 20);
+  expect(sum.inSessions).toBeGreaterThan(count * 3);
+  expect(sum.shared).toBeGreaterThan(count * 5);
+  expect(sum.forced).toBeGreaterThan(count / 2);
+  expect(sum.unknown).toBeGreaterThan(count);
+  expect(sum.terms).toBeGreaterThan(count * 8);
+  expect(sum.handOvers).toBeGreaterThan(count * 10);
+  expect(sum.moves).toBeGreaterThan(count);
+  expect(sum.forwards).toBeGreaterThan(count * 50);
+}
