@@ -15,9 +15,12 @@ const LAUNCHER = readFileSync(new URL('../src/cli/launcher.sh', import.meta.url)
   .replaceAll(/^ *#.*\n/gm, '')
   .replaceAll(/^(?=.)/gm, "':' //; ");
 
+/** npm's command shim on Windows runs the program that the first line names, and there is no sh. */
+const FIRST_LINES = process.platform === 'win32' ? '#!/usr/bin/env node\n' : `#!/bin/sh\n${LAUNCHER}`;
+
 /** Where threads begin, and what stands there instead. */
 const ENTRIES = {
-  'cli/main.js': (bundled) => `#!/bin/sh\n${LAUNCHER}import '${bundled}';\n`,
+  'cli/main.js': (bundled) => `${FIRST_LINES}import '${bundled}';\n`,
   'lane/worker.js': (bundled) => `export { default } from '${bundled}';\n`,
   'shard/etcd/keeper-thread.js': (bundled) => `import '${bundled}';\n`,
   'audit/thread.js': (bundled) => `import '${bundled}';\n`,
