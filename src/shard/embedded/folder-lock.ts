@@ -53,6 +53,9 @@ const ON_WINDOWS =
 /** The flag of macOS and the BSDs. Node passes unknown flags to `open`. */
 const O_EXLOCK = 0x20;
 
+/** Where `flock` is installed. A service or a test may run with a PATH that has only Node. */
+const SYSTEM_PATH = '/usr/bin:/bin';
+
 /** Exit code of `flock -n` if another process holds the lock. */
 const HELD = 1;
 
@@ -104,7 +107,8 @@ function open(folder: string, path: string): number {
 
 /** Returns false if another process holds the lock. */
 function flock(descriptor: number, path: string): boolean {
-  const child = spawnSync('flock', ['-n', '3'], { stdio: ['ignore', 'ignore', 'pipe', descriptor] });
+  const env = { ...process.env, PATH: [process.env['PATH'], SYSTEM_PATH].filter(Boolean).join(':') };
+  const child = spawnSync('flock', ['-n', '3'], { env, stdio: ['ignore', 'ignore', 'pipe', descriptor] });
   if (child.status === 0) return true;
   if (child.status === HELD && child.stderr.length === 0) return false;
   const missing = (child.error as NodeJS.ErrnoException | undefined)?.code === 'ENOENT';

@@ -4,9 +4,11 @@ import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node
 import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { FolderLockError, lockFolder } from '../../../src/shard/embedded/folder-lock.ts';
 import { compileScript, type Script } from './compile.ts';
+
+vi.mock('node:child_process', { spy: true });
 
 let holder: Script;
 let folder: string;
@@ -144,13 +146,14 @@ describe('a system that cannot lock', () => {
     expect(() => lockFolder(folder)).toThrow(/Windows.*WSL 2.*etcd/);
   });
 
+  it.runIf(needsFlock)('finds flock outside PATH', () => {
+    vi.stubEnv('PATH', folder);
+    onTestFinished(() => void vi.unstubAllEnvs());
+    expect(() => lockFolder(folder).release()).not.toThrow();
+  });
+
   it.runIf(needsFlock)('says which program it lacks', () => {
-    const { PATH } = process.env;
-    process.env['PATH'] = folder;
-    try {
-      expect(() => lockFolder(folder)).toThrow('the program flock is not installed (package util-linux)');
-    } finally {
-      process.env['PATH'] = PATH;
-    }
+    vi.mocked(spawnSync).mockReturnValueOnce(spawnSync('no-such-program'));
+    expect(() => lockFolder(folder)).toThrow('the program flock is not installed (package util-linux)');
   });
 });
