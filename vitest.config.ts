@@ -1,5 +1,5 @@
 /**
- * The groups of tests. `npm test` runs those that need only Node: `parts` and `embedded`.
+ * The groups of tests. `npm test` runs those that need only Node: `logic`, `parts` and `embedded`.
  * Every other file has its group in its name, such as `takeover.etcd.test.ts`.
  */
 import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config';
@@ -8,6 +8,9 @@ import { BaseSequencer, type TestSpecification } from 'vitest/node';
 const NAMED_GROUPS = ['long', 'etcd', 'redis', 'audit', 'tools', 'bench'];
 const NODE_VERSIONS = 'test/node-versions/*.test.ts';
 const NOT_IN_NPM_TEST = [`test/**/*.{${NAMED_GROUPS.join(',')}}.test.ts`, NODE_VERSIONS];
+/** They only compute. They share processes, because starting one takes longer than most of them. */
+const LOGIC =
+  'test/{capacity,config,console,lane,loadtest,lock,metrics,operate,protocol,routing,sim,slots}/**/*.test.ts';
 /** They start the program from dist/, as users do. */
 const PROGRAM = ['test/{e2e,cli,deploy}/**/*.test.ts', 'test/*/live/**/*.test.ts'];
 /** They use the listener, so they run once more with `--front node`. */
@@ -50,7 +53,13 @@ const SETUP = { globalSetup: 'test/servers/setup.ts' };
 export default defineConfig({
   test: {
     projects: [
-      group('parts', { include: ['test/**/*.test.ts'], exclude: [...PROGRAM, ...NOT_IN_NPM_TEST] }),
+      group('logic', {
+        include: [LOGIC],
+        exclude: NOT_IN_NPM_TEST,
+        isolate: false,
+        setupFiles: ['test/patience.ts', 'test/fresh-modules.ts'],
+      }),
+      group('parts', { include: ['test/**/*.test.ts'], exclude: [LOGIC, ...PROGRAM, ...NOT_IN_NPM_TEST] }),
       group('embedded', { ...SETUP, include: PROGRAM, exclude: NOT_IN_NPM_TEST }),
       group('node-front', { ...SETUP, include: API, env: { HOLDFAST_TEST_FRONT: 'node' } }),
       ...NAMED_GROUPS.map((name) => group(name, { ...SETUP, include: [`test/**/*.${name}.test.ts`] })),

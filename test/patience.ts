@@ -14,6 +14,8 @@ export async function until(done: () => boolean): Promise<void> {
 // Vitest has no setting for the time limit of these two, and its default is one second.
 for (const name of ['waitFor', 'waitUntil'] as const) {
   const wait = vi[name];
-  vi[name] = ((check: () => never, options = {}) =>
-    wait(check, typeof options === 'number' ? options : { timeout: PATIENCE_MS, ...options })) as never;
+  const patiently = (check: () => never, options = {}) =>
+    wait(check, typeof options === 'number' ? options : { timeout: PATIENCE_MS, ...options });
+  // Files that share a process load this file again.
+  if (wait.name !== patiently.name) vi[name] = patiently as never;
 }

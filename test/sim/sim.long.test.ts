@@ -1,5 +1,6 @@
-import { it } from 'vitest';
-import { PROFILE_NAMES } from './run.ts';
+import { expect, it } from 'vitest';
+import type { ProfileName } from './profiles.ts';
+import { PROFILE_NAMES, run } from './run.ts';
 import { expectSeedsPass } from './seeds.ts';
 
 const profiles = PROFILE_NAMES.length;
@@ -9,3 +10,16 @@ it(
   () => expectSeedsPass(profiles, 2 * profiles),
   900_000,
 );
+
+it('the simulation runs a seed the same way every time', async () => {
+  const hashes = new Set<number>();
+  for (const name of ['everything', 'waits'] satisfies ProfileName[]) {
+    const first = await run(7, name);
+    const second = await run(7, name);
+    expect(second.hash).toBe(first.hash);
+    expect(second.events).toBe(first.events);
+    hashes.add(first.hash);
+  }
+  hashes.add((await run(8, 'waits')).hash);
+  expect(hashes.size).toBe(3);
+});

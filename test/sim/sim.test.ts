@@ -9,7 +9,7 @@
  */
 import { env } from 'node:process';
 import { describe, expect, it } from 'vitest';
-import { PROFILE_NAMES, run } from './run.ts';
+import { PROFILE_NAMES } from './run.ts';
 import type { ProfileName } from './profiles.ts';
 import { expectSeedsPass } from './seeds.ts';
 
@@ -21,23 +21,6 @@ const ALL_MS = 180_000 + count * 20_000;
 
 describe('simulation', () => {
   it('keeps the contract whatever fails', () => expectSeedsPass(from, count, profile), ALL_MS);
-
-  it(
-    'runs a seed the same way every time',
-    async () => {
-      const hashes = new Set<number>();
-      for (const name of ['everything', 'waits'] satisfies ProfileName[]) {
-        const first = await run(7, name);
-        const second = await run(7, name);
-        expect(second.hash).toBe(first.hash);
-        expect(second.events).toBe(first.events);
-        hashes.add(first.hash);
-      }
-      hashes.add((await run(8, 'waits')).hash);
-      expect(hashes.size).toBe(3);
-    },
-    ALL_MS,
-  );
 
   it('has a profile for every kind of fault', () => {
     expect(PROFILE_NAMES).toEqual(

@@ -1,0 +1,6 @@
+/** For files that share a process: each one loads the project's modules anew, so none sees another's state. */
+import { vi } from 'vitest';
+
+vi.useRealTimers();
+vi.restoreAllMocks();
+vi.resetModules();
