@@ -5,7 +5,7 @@
 if [ "$1" = run ] && [ -r /proc/$$/environ ]; then
   holdfast_part=0
   # In parts, because one variable holds at most 128 KiB. The last part says that none is missing.
-  for holdfast_text in $(base64 -w 65536 2>/dev/null </proc/$$/environ && echo end); do
+  for holdfast_text in $(PATH=$PATH:/usr/bin:/bin base64 -w 65536 2>/dev/null </proc/$$/environ && echo end); do
     export "HOLDFAST_CALLER_ENV_$holdfast_part=$holdfast_text"
     holdfast_part=$((holdfast_part + 1))
   done

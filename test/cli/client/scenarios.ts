@@ -63,13 +63,13 @@ const SCENARIOS: readonly Scenario[] = [
   ],
   [
     'a reader that stops early',
-    `{ $RUN sh -c 'await reader gone; exit 3' 2>&1; echo $? >>codes; $RUN yes; echo $? >>codes; } |
+    `{ $RUN sh -c 'await reader gone; exit 3' 2>&1; echo $? >>codes; $RUN cat /dev/zero; echo $? >>codes; } |
       { exec <&-; echo gone >reader; }; cat codes`,
     /^3\n141\n$/,
   ],
   [
     'a command that closes its pipes',
-    `{ yes; echo writer >>ends; } | $RUN sh -c 'exec <&- >&-; await ends writer; await ends reader' |
+    `{ cat /dev/zero; echo writer >>ends; } | $RUN sh -c 'exec <&- >&-; await ends writer; await ends reader' |
       { cat; echo reader >>ends; }; sort ends`,
     /^reader\nwriter\n$/,
   ],

@@ -49,10 +49,8 @@ async function start(mode = ''): Promise<Holder> {
 }
 
 const needsFlock = process.platform === 'linux';
-const isFlockMissing = needsFlock && spawnSync('flock').error !== undefined && process.env['CI'] !== 'true';
-if (isFlockMissing) process.stderr.write('\n!! NO flock: the tests of the folder lock are SKIPPED\n\n');
 
-describe.skipIf(isFlockMissing)('the lock of a data folder', () => {
+describe('the lock of a data folder', () => {
   it('creates the folder so that no other user can read the locks in it', () => {
     const fresh = join(folder, 'outer', 'data');
     lockFolder(fresh).release();
