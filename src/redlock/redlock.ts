@@ -91,6 +91,11 @@ export class Lock {
     return this.#locks;
   }
 
+  /** Not in redlock: marks the lock as released, or as replaced by an extended one. */
+  invalidate(): void {
+    this.expiration = 0;
+  }
+
   release(): Promise<ExecutionResult> {
     return this.redlock.release(this);
   }
@@ -140,7 +145,7 @@ export default class Redlock extends EventEmitter {
   }
 
   async release(lock: Lock, _settings?: Partial<Settings>): Promise<ExecutionResult> {
-    lock.expiration = 0;
+    lock.invalidate();
     const [, result] = await this.#execute(async () => {
       if (isHeldHere(lock)) return lock.locks.release();
       await allSettled(claimsOf(lock).map(([name, token]) => this.#holdfast.release(name, token)));
@@ -156,7 +161,7 @@ export default class Redlock extends EventEmitter {
     }
     const { locks, resources, value } = existing;
     const [remainingMs, { attempts }] = await this.#execute(() => this.#renew(existing, ttlOf(duration)));
-    existing.expiration = 0;
+    existing.invalidate();
     return new Lock(
       this,
       resources,
