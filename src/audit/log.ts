@@ -14,13 +14,14 @@
  */
 import { Buffer } from 'node:buffer';
 import { randomUUID } from 'node:crypto';
-import { existsSync, mkdirSync, statfsSync } from 'node:fs';
+import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import type { RootDatabase } from 'lmdb';
 import { ConfigError } from '../config/error.ts';
 import { LIMITS } from '../limits.ts';
 import { checkDataFile } from '../shard/embedded/data-file.ts';
+import { diskSpaceOf } from '../shard/embedded/disk-space.ts';
 import { lmdb } from '../shard/embedded/lmdb.ts';
 import type { ChainedEvent, Head } from './chain.ts';
 import { type AuditEvent, eventText, hashOfEvent } from './event.ts';
@@ -282,10 +283,7 @@ export class AuditLog {
 }
 
 function isFull(folder: string): boolean {
-  const { blocks, bfree, bavail, bsize } = statfsSync(folder);
-  const free = process.getuid?.() === 0 ? bfree : bavail;
-  // Some file systems report no sizes.
-  return blocks > 0 && free * bsize < LIMITS.auditFreeBytesMin;
+  return (diskSpaceOf(folder)?.free ?? Infinity) < LIMITS.auditFreeBytesMin;
 }
 
 function openFolder(folder: string, readOnly: boolean): RootDatabase<Buffer, Buffer> {

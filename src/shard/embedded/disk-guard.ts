@@ -7,13 +7,14 @@
  *       └── a write failed anyway (a quota, an I/O error) ──► failed ── a test write succeeds ──► writable
  */
 import { Buffer } from 'node:buffer';
-import { closeSync, openSync, rmSync, statfsSync, statSync, writeSync } from 'node:fs';
+import { closeSync, openSync, rmSync, statSync, writeSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
 import { threadId } from 'node:worker_threads';
 import { LIMITS } from '../../limits.ts';
 import { ShardError, type ShardOutcome } from '../store.ts';
 import { dataFileOf } from './data-file.ts';
+import { type DiskSpace, diskSpaceOf } from './disk-space.ts';
 
 /** No disk fills this many bytes in that time, so the free space needn't be read before each write. */
 const PLENTY_BYTES = 1024 ** 3;
@@ -95,11 +96,9 @@ export class DiskGuard {
   }
 
   /** In bytes. Infinity if the file system doesn't tell: then only a failed write can. */
-  #space(): { readonly free: number; readonly size: number } {
+  #space(): DiskSpace {
     try {
-      const { blocks, bfree, bavail, bsize } = statfsSync(this.#folder);
-      if (blocks === 0) return UNKNOWN_SPACE;
-      return { free: (process.geteuid?.() === 0 ? bfree : bavail) * bsize, size: blocks * bsize };
+      return diskSpaceOf(this.#folder) ?? UNKNOWN_SPACE;
     } catch {
       return UNKNOWN_SPACE;
     }

@@ -1,0 +1,15 @@
+/** The space on the file system of a folder, as far as this process may use it. */
+import { statfsSync } from 'node:fs';
+
+/** In bytes. */
+export interface DiskSpace {
+  readonly free: number;
+  readonly size: number;
+}
+
+/** Returns undefined if the file system reports no sizes. Root may also use the reserved blocks. */
+export function diskSpaceOf(folder: string): DiskSpace | undefined {
+  const { blocks, bfree, bavail, bsize } = statfsSync(folder);
+  if (blocks === 0) return undefined;
+  return { free: (process.geteuid?.() === 0 ? bfree : bavail) * bsize, size: blocks * bsize };
+}
