@@ -1,5 +1,5 @@
 # Holdfast as a container image. `docker build -t holdfast .` and `podman build -t holdfast .` make it;
-# docs/deploy.md starts it.
+# docs/operating/deploy.md starts it.
 
 FROM node:24-trixie-slim AS build
 WORKDIR /holdfast

@@ -9,16 +9,20 @@ const NAMED_GROUPS = ['long', 'etcd', 'redis', 'audit', 'tools', 'bench'];
 const NODE_VERSIONS = 'test/node-versions/*.test.ts';
 const NOT_IN_NPM_TEST = [`test/**/*.{${NAMED_GROUPS.join(',')}}.test.ts`, NODE_VERSIONS];
 /** They only compute. They share processes, because starting one takes longer than most of them. */
-const LOGIC =
-  'test/{capacity,config,console,lane,loadtest,lock,metrics,operate,protocol,routing,sim,slots}/**/*.test.ts';
+const LOGIC = [
+  'test/{console,loadtest,lock,protocol,sim}/**/*.test.ts',
+  'test/{cli/capacity,cluster/{admin,longest-ttl,routing},platform/{config,metrics},storage/slots}/*.test.ts',
+  'test/worker/*.test.ts',
+  'test/worker/{activity,handover,maintenance,ownership,takeover}/*.test.ts',
+];
 /** They start the program from dist/, as users do. */
-const PROGRAM = ['test/{e2e,cli,deploy}/**/*.test.ts', 'test/*/live/**/*.test.ts'];
+const PROGRAM = ['test/{e2e,cli,deploy}/**/*.test.ts', 'test/**/live/**/*.test.ts'];
 /** They use the listener, so they run once more with `--front node`. */
 const API = [
-  'test/front/{http,http-*,*-http,*-socket,exceptions,host-check,keys,life,listing,orphans,processes,processes-waits}.test.ts',
-  'test/front/{routes,stalls,starting,tls,umlauts,waiting,watching,server/*}.test.ts',
-  'test/peers/wire.test.ts',
-  'test/e2e/{api,tls}.test.ts',
+  'test/api/**/{http,http-*,*-http,*-socket,exceptions,host-check,keys,lifecycle,listing,orphans,processes}.test.ts',
+  'test/api/**/{processes-waits,routes,stalls,starting,tls,umlauts,waiting,watching,listener}.test.ts',
+  'test/cluster/peers/wire.test.ts',
+  'test/e2e/{api,access/tls}.test.ts',
 ];
 
 /** Each takes about a minute or more. Started last, one of them would run alone. */
@@ -54,13 +58,13 @@ export default defineConfig({
   test: {
     projects: [
       group('logic', {
-        include: [LOGIC],
+        include: LOGIC,
         exclude: NOT_IN_NPM_TEST,
         isolate: false,
         setupFiles: ['test/patience.ts', 'test/fresh-modules.ts'],
       }),
-      group('parts', { include: ['test/**/*.test.ts'], exclude: [LOGIC, ...PROGRAM, ...NOT_IN_NPM_TEST] }),
-      group('embedded', { ...SETUP, include: PROGRAM, exclude: NOT_IN_NPM_TEST }),
+      group('parts', { include: ['test/**/*.test.ts'], exclude: [...LOGIC, ...PROGRAM, ...NOT_IN_NPM_TEST] }),
+      group('embedded', { ...SETUP, include: PROGRAM, exclude: [...LOGIC, ...NOT_IN_NPM_TEST] }),
       group('node-front', { ...SETUP, include: API, env: { HOLDFAST_TEST_FRONT: 'node' } }),
       ...NAMED_GROUPS.map((name) => group(name, { ...SETUP, include: [`test/**/*.${name}.test.ts`] })),
       group('nodes', {

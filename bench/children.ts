@@ -7,9 +7,9 @@ import { spawn } from 'node:child_process';
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { killAtExit } from '../src/cli/children.ts';
+import { killAtExit } from '../src/cli/dev/servers/children.ts';
 import type { ProfileName } from '../loadtest/profile.ts';
-import type { LoadResult, Protocol } from '../loadtest/result.ts';
+import type { LoadResult, Protocol } from '../loadtest/results/result.ts';
 import type { CeilingResult, CeilingSettings } from './ceiling/main.ts';
 import { CpuSampler, type ProcessCpu } from '../loadtest/cpu.ts';
 

@@ -1,14 +1,14 @@
 /**
  * `npm run bench`: compares Holdfast with the ceiling, a program that does
- * nothing but commit the same bytes to the same etcd (ceiling/main.ts), and
+ * nothing but commit the same bytes to the same etcd (bench/ceiling/main.ts), and
  * measures it on the embedded store. The load arrives by the clock (open model)
  * over binary WebSockets; etcd runs with fsync; everything shares this machine.
  */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Command } from 'commander';
-import { failuresOf, type Latency } from '../loadtest/result.ts';
-import { sayOnStderr as say } from '../src/cli/provide.ts';
+import { failuresOf, type Latency } from '../loadtest/results/result.ts';
+import { sayOnStderr as say } from '../src/cli/dev/programs/provide.ts';
 import { runWithCluster, type Cluster } from '../test/servers/cluster.ts';
 import type { HoldfastServer } from '../test/servers/holdfast.ts';
 import { folderBytes, runCeilingProgram, runLoadDriver } from './children.ts';

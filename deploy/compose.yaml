@@ -7,7 +7,7 @@
 #
 # All containers share the network of `machine`, so each finds the others on 127.0.0.1, as if they ran beside
 # each other: shards.yaml and deploy/haproxy fit, and Holdfast needs no keys. A shard has one etcd member here,
-# because three would only write everything to the same disk three times. For production: docs/deploy.md.
+# because three would only write everything to the same disk three times. For production: docs/operating/deploy.md.
 
 x-service: &service
   network_mode: service:machine

@@ -3,7 +3,7 @@
  * arrival that finds no free client waits for one, and its latency counts from
  * the time at which it was due.
  */
-import type { Recorder } from './recorder.ts';
+import type { Recorder } from './results/recorder.ts';
 import { Arrivals, type Stretch } from './rate.ts';
 import { opsOfArrival, type LoadSettings } from './settings.ts';
 

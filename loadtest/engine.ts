@@ -2,10 +2,10 @@
 import { ClientsEngine } from './clients/engine.ts';
 import type { EngineHooks } from './clock.ts';
 import { FramesEngine } from './frames/engine.ts';
-import type { LoadResult } from './result.ts';
+import type { LoadResult } from './results/result.ts';
 import type { ClaimObserver } from './safety.ts';
 import { isForFrames, type LoadSettings } from './settings.ts';
-import type { Second } from './timeline.ts';
+import type { Second } from './results/timeline.ts';
 
 /** A second of one process as it ends. */
 export type OnSecond = (second: Second, open: number, errors: number) => void;

@@ -3,9 +3,9 @@
  * acquire or release: what HTTP and such frames can do at most on this machine. Its only argument is the port.
  */
 import type { WebSocket } from 'uWebSockets.js';
-import { loadUws } from '../src/front/server/load-uws.ts';
-import { Kind } from '../src/op.ts';
-import { Answer, AnswerBytes, Section, writeAnswer } from '../src/protocol/answer.ts';
+import { loadUws } from '../src/api/server/load-uws.ts';
+import { Kind } from '../src/platform/op.ts';
+import { Answer, AnswerBytes, Section, writeAnswer } from '../src/protocol/binary/response.ts';
 
 const KIND_AT = 2;
 const ID_AT = 4;

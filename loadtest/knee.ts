@@ -2,9 +2,9 @@
  * Watches a run whose rate rises in steps, and ends it when the server can't hold
  * a step. The first second of a step is not judged, because the rate changes in it.
  */
-import { addUp, millisecondsAt } from './latency.ts';
+import { addUp, millisecondsAt } from './results/latency.ts';
 import { opsUntil, type Stretch } from './rate.ts';
-import type { Second } from './timeline.ts';
+import type { Second } from './results/timeline.ts';
 
 export interface StepLimits {
   readonly p95Ms: number;

@@ -1,13 +1,13 @@
 /** The load driver: `npm run load`. */
 import { writeFileSync } from 'node:fs';
-import { ConfigError, EXIT_CONFIG } from '../src/config/error.ts';
+import { ConfigError, EXIT_CONFIG } from '../src/platform/config/error.ts';
 import { Knee } from './knee.ts';
 import { readOptions, type Options } from './options.ts';
-import { kneeOf, reportOf } from './report.ts';
-import { isSafe } from './result.ts';
+import { kneeOf, reportOf } from './results/summary.ts';
+import { isSafe } from './results/result.ts';
 import { CHILD, runAsChild, startRun } from './run.ts';
 import type { LoadSettings } from './settings.ts';
-import { progressLine } from './timeline.ts';
+import { progressLine } from './results/timeline.ts';
 
 async function main({ settings, processes, json, limits }: Options): Promise<void> {
   const knee = settings.profile === 'step' ? new Knee(settings.stretches, limits) : undefined;

@@ -1,6 +1,6 @@
 /** The names of a run's locks. */
-import { ConfigError } from '../src/config/error.ts';
-import { readText } from '../src/config/text-file.ts';
+import { ConfigError } from '../src/platform/config/error.ts';
+import { readText } from '../src/platform/config/text-file.ts';
 import type { LoadSettings } from './settings.ts';
 
 export interface Names {

@@ -1,10 +1,10 @@
 /** The load driver's command line. */
 import { Command, Option } from 'commander';
-import { ConfigError } from '../src/config/error.ts';
+import { ConfigError } from '../src/platform/config/error.ts';
 import type { StepLimits } from './knee.ts';
 import { PROFILES, stretchesOf, type ProfileName } from './profile.ts';
 import { secondsOf } from './rate.ts';
-import type { Protocol } from './result.ts';
+import type { Protocol } from './results/result.ts';
 import { isForFrames, newRunName, type LoadSettings } from './settings.ts';
 import { readWorkload, workloadNames, type Step, type Workload } from './workload.ts';
 
@@ -63,7 +63,7 @@ Examples:
   npm run load -- --workload mine.yaml --protocol http --pipelining 8
   npm run load -- --profile step --from 50000 --to 1000000 --steps 20 --p95 25
 
-It ends with 1 when a lock had two holders or a fencing token fell. docs/load.md
+It ends with 1 when a lock had two holders or a fencing token fell. docs/reference/load.md
 explains the workload files, the profiles and the figures.`;
 
 function newProgram(): Command {

@@ -10,11 +10,11 @@ import { fork, type ChildProcess } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { newEngine } from './engine.ts';
 import { namesOf } from './names.ts';
-import { mergeResults, mergeSafety, type LoadResult } from './result.ts';
+import { mergeResults, mergeSafety, type LoadResult } from './results/result.ts';
 import { SafetyChecker } from './safety.ts';
 import { ClaimEventMerge, ClaimEventWriter, sharedClockOffset, type ClaimEvents } from './safety-stream.ts';
 import { share, type LoadSettings } from './settings.ts';
-import { mergeSideBySide, numberOf, type Second } from './timeline.ts';
+import { mergeSideBySide, numberOf, type Second } from './results/timeline.ts';
 
 export const CHILD = 'HOLDFAST_LOAD_CHILD';
 /** From the moment at which all are ready until their clocks start. */

@@ -11,9 +11,9 @@
  *   asked ─► granted ─ renewed … ─► ended
  *     └─ refused, unanswered ─► ended
  */
-import type { Safety } from './result.ts';
+import type { Safety } from './results/result.ts';
 
-/** As in src/op.ts. */
+/** As in src/platform/op.ts. */
 export const SafetyMode = { exclusive: 0, shared: 1, semaphore: 2 } as const;
 
 /** Times are ms of one monotonic clock; a claim's number is its own among all processes. */

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import type { ProfileName } from './profile.ts';
 import type { Stretch } from './rate.ts';
-import type { Protocol } from './result.ts';
+import type { Protocol } from './results/result.ts';
 import { opsOf, type Step, type Workload } from './workload.ts';
 
 export interface LoadSettings {

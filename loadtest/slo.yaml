@@ -1,6 +1,6 @@
 # What Holdfast promises on a machine of two cores that runs everything: etcd (with fsync), Holdfast with every
 # feature on, and the load itself. `npm run slo` measures each profile and fails when one of its targets is missed;
-# docs/slo.md explains this file.
+# docs/reference/slo.md explains this file.
 #
 # Of the targets, those marked [asked] are what the service was asked to reach. The others were chosen with them:
 # P99 is the prototype's with a third on top, as the tail belongs to etcd and the scheduler more than to Holdfast.
@@ -12,7 +12,7 @@ warmupSeconds: 3
 runs: 5
 
 # Profiles with `workers: 2` run two lanes in place of the one that Holdfast starts with on two cores: about half as
-# fast again at the most, and slower at the rate of `steady`. An operator chooses by what is to come (docs/performance.md).
+# fast again at the most, and slower at the rate of `steady`. An operator chooses by what is to come (docs/reference/performance.md).
 
 # For every profile that does not say otherwise.
 targets:

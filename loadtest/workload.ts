@@ -1,6 +1,6 @@
 /**
  * A workload file: what the clients of a run do. Its grammar is on the user's
- * page, docs/load.md; the files that come with the driver are in workloads/.
+ * page, docs/reference/load.md; the files that come with the driver are in workloads/.
  *
  * A client walks its part's cycle, again and again:
  *
@@ -12,10 +12,10 @@ import { existsSync, readdirSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { z } from 'zod';
-import { ConfigError } from '../src/config/error.ts';
-import { strict } from '../src/config/schema.ts';
-import { configErrorOf, readYaml } from '../src/config/yaml.ts';
-import { LIMITS } from '../src/limits.ts';
+import { ConfigError } from '../src/platform/config/error.ts';
+import { strict } from '../src/platform/config/schema.ts';
+import { configErrorOf, readYaml } from '../src/platform/config/yaml.ts';
+import { LIMITS } from '../src/platform/limits.ts';
 import { PROFILES } from './profile.ts';
 
 const CALLS = [

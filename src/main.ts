@@ -14,54 +14,59 @@ import { randomBytes, randomFillSync, randomUUID } from 'node:crypto';
 import { extname } from 'node:path';
 import { MessageChannel } from 'node:worker_threads';
 import type { Logger } from 'pino';
-import type { RedisReadCache } from './cache/read-cache.ts';
-import { Collector } from './batch/collector.ts';
-import { Lanes, type LaneSetup } from './batch/lanes.ts';
-import { Routing } from './routing/routing.ts';
+import type { RedisReadCache } from './api/cache/read-cache.ts';
+import { Collector } from './worker/pool/collector.ts';
+import { Lanes, type LaneSetup } from './worker/pool/pool.ts';
+import { Routing } from './cluster/routing/routing.ts';
 import { AuditThread } from './audit/audit.ts';
-import { sleep, systemClock } from './clock.ts';
-import { isWildcard } from './config/address.ts';
-import { readCertificate } from './config/certificate.ts';
-import { ConfigError } from './config/error.ts';
-import type { Settings } from './config/settings.ts';
-import { CODES } from './errors.ts';
-import { readKeysFile } from './config/keys.ts';
-import { checkRegion } from './config/places.ts';
-import { ownOrigins } from './config/own-origins.ts';
-import { defaultShards, readShardsFile, type ShardSettings, type ShardsFile } from './config/shards.ts';
-import { Authenticator } from './front/auth.ts';
-import { SlotDemand } from './front/slot-demand.ts';
-import { Front, type FrontDependencies, type FrontNetwork } from './front/front.ts';
-import { HostCheck } from './front/host-check.ts';
-import { Outages } from './front/outages.ts';
-import { Overload } from './front/overload.ts';
-import { chooseListener } from './front/server/choose-listener.ts';
-import type { Listener } from './front/server/listener.ts';
-import { answerWhileStarting } from './front/starting.ts';
-import type { LaneLog, LaneMessage, ProcessIdentity } from './threads/messages.ts';
-import { LIMITS } from './limits.ts';
-import { activityOf } from './metrics/activity.ts';
-import { LaneCounters } from './metrics/counters.ts';
-import { measureEventLoop } from './metrics/event-loop.ts';
-import { Metrics } from './metrics/registry.ts';
-import type { PeerIdentity } from './peers/handshake.ts';
-import { Peers } from './peers/peers.ts';
-import { openReadCache } from './open-read-cache.ts';
-import { openShards } from './open-shards.ts';
-import { ShardList, type ShardListHost } from './operate/shard-list.ts';
-import { ShardOperator } from './operate/shard-operator.ts';
-import type { Deliver } from './peers/answer-groups.ts';
-import { openWebSocket } from './peers/wire.ts';
+import { sleep, systemClock } from './platform/clock.ts';
+import { isWildcard } from './platform/config/urls/address.ts';
+import { readCertificate } from './platform/config/certificate.ts';
+import { ConfigError } from './platform/config/error.ts';
+import type { Settings } from './platform/config/settings.ts';
+import { CODES } from './platform/errors.ts';
+import { readKeysFile } from './platform/config/access/keys.ts';
+import { checkRegion } from './platform/config/places.ts';
+import { ownOrigins } from './platform/config/access/own-origins.ts';
+import {
+  defaultShards,
+  readShardsFile,
+  type ShardSettings,
+  type ShardsFile,
+} from './platform/config/shards.ts';
+import { Authenticator } from './api/auth/auth.ts';
+import { SlotDemand } from './api/slot-demand.ts';
+import { Front, type FrontDependencies, type FrontNetwork } from './api/front.ts';
+import { HostCheck } from './api/auth/host-check.ts';
+import { Outages } from './api/health/outages.ts';
+import { Overload } from './api/admission/overload.ts';
+import { chooseListener } from './api/server/choose-listener.ts';
+import type { Listener } from './api/server/listener.ts';
+import { answerWhileStarting } from './api/health/starting.ts';
+import type { LaneLog, LaneMessage, ProcessIdentity } from './worker/channel/messages.ts';
+import { LIMITS } from './platform/limits.ts';
+import { activityOf } from './platform/metrics/activity.ts';
+import { LaneCounters } from './platform/metrics/counters.ts';
+import { measureEventLoop } from './platform/metrics/event-loop.ts';
+import { Metrics } from './platform/metrics/registry.ts';
+import type { PeerIdentity } from './cluster/peers/handshake.ts';
+import { Peers } from './cluster/peers/peers.ts';
+import { openReadCache } from './api/cache/open.ts';
+import { openShards } from './cluster/admin/open-shards.ts';
+import { ShardList, type ShardListHost } from './cluster/admin/shard-list.ts';
+import { ShardOperator } from './cluster/admin/shard-operator.ts';
+import type { Deliver } from './cluster/peers/response-groups.ts';
+import { openWebSocket } from './cluster/peers/wire.ts';
 import { KeyedTokens } from './protocol/keyed-token.ts';
-import { lockFolder, type FolderLock } from './shard/embedded/folder-lock.ts';
-import { readAccess } from './shard/etcd/credentials.ts';
-import type { KeeperThread } from './shard/etcd/keeper.ts';
-import { parseHashKey } from './slots/hash.ts';
-import { Places } from './slots/places.ts';
-import type { ClusterRecord } from './slots/records.ts';
-import { startKeeper } from './start-keeper.ts';
-import { Traces } from './traces/traces.ts';
-import { VERSION } from './version.ts';
+import { lockFolder, type FolderLock } from './storage/embedded/folder-lock.ts';
+import { readAccess } from './storage/etcd/grpc/credentials.ts';
+import type { KeeperThread } from './storage/etcd/keeper/keeper.ts';
+import { parseHashKey } from './storage/slots/hash.ts';
+import { Places } from './storage/slots/places.ts';
+import type { ClusterRecord } from './storage/slots/records.ts';
+import { startKeeper } from './storage/etcd/keeper/start.ts';
+import { Traces } from './platform/traces/traces.ts';
+import { VERSION } from './platform/version.ts';
 
 export interface Server {
   readonly url: string;
@@ -104,7 +109,7 @@ export async function serve(
   // The threads load their code while the shards are opened.
   const pool = new Lanes({
     lanes: settings.workers,
-    worker: new URL(`./lane/worker${extname(import.meta.url)}`, import.meta.url).href,
+    worker: new URL(`./worker/thread${extname(import.meta.url)}`, import.meta.url).href,
     onFailure: failed,
   });
   try {

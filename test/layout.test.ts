@@ -3,6 +3,7 @@ import { basename, dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import {
   ENTRIES,
+  FOLDER_FILES_MAX,
   FORBIDDEN_FOLDERS,
   FORBIDDEN_TEXT,
   FUNCTION_LINES_MAX,
@@ -26,7 +27,7 @@ const PAGES = FILES.filter((path) => path.endsWith('.md'));
 const OURS = [...SOURCES.values()].filter((source) => source.path.startsWith('src/'));
 const PROGRAMS = [...SOURCES.values()].filter((source) => /^(bench|loadtest)\//.test(source.path));
 
-/** `src/lane/a/b.ts` → the rows that could name it: `lane/a/b`, `lane/a`, `lane`. */
+/** `src/worker/a/b.ts` → the rows that could name it: `worker/a/b`, `worker/a`, `worker`. */
 function rowsOf(path: string): string[] {
   const parts = path
     .replace(/^src\//, '')
@@ -35,17 +36,17 @@ function rowsOf(path: string): string[] {
   return parts.map((_, i) => parts.slice(0, parts.length - i).join('/'));
 }
 
-function roomOf(path: string): string {
-  return rowsOf(path).at(-1)!;
+function moduleOf(path: string): string | undefined {
+  return rowsOf(path).find((name) => name in MAY_IMPORT);
 }
 
 /** Imports that the table does not allow, as «file → file». */
 function wrongImports(sources: readonly Source[]): string[] {
   return sources.flatMap(({ path, imports }) => {
-    const row = rowsOf(path).find((name) => name in MAY_IMPORT);
+    const row = moduleOf(path);
     const allowed = row === undefined ? [] : MAY_IMPORT[row];
     return imports
-      .filter((to) => roomOf(to) !== roomOf(path) && !rowsOf(to).some((name) => allowed.includes(name)))
+      .filter((to) => moduleOf(to) !== row && !rowsOf(to).some((name) => allowed.includes(name)))
       .map((to) => `${path} → ${to}`);
   });
 }
@@ -152,7 +153,7 @@ function deadLinks(
   });
 }
 
-/** `lane/term.ts` and the like, named in a text from the root of the tree, from src/ or from the file's own folder. */
+/** `worker/term.ts` and the like, named in a text from the root of the tree, from src/ or from the file's own folder. */
 function missingFiles(path: string, text: string, files: readonly string[]): string[] {
   const named = [...text.matchAll(/(?<![\w./-])((?:[a-z][\w-]*\/)+[\w-]+\.ts)\b/g)].map(([, name]) => name);
   const places = ['', 'src', dirname(path)];
@@ -162,9 +163,14 @@ function missingFiles(path: string, text: string, files: readonly string[]): str
 }
 
 describe('the tree', () => {
-  it('has a row for every room of src/', () => {
-    const rooms = new Set(OURS.map((source) => roomOf(source.path)));
-    expect([...rooms].filter((room) => !(room in MAY_IMPORT))).toEqual([]);
+  it('has a module for every file of src/', () => {
+    expect(OURS.map(({ path }) => path).filter((path) => moduleOf(path) === undefined)).toEqual([]);
+  });
+
+  it(`has no folder with more than ${FOLDER_FILES_MAX} source files`, () => {
+    const folders = [...SOURCES.keys()].map(dirname);
+    const isCrowded = (folder: string) => folders.filter((one) => one === folder).length > FOLDER_FILES_MAX;
+    expect([...new Set(folders)].filter(isCrowded)).toEqual([]);
   });
 
   it('imports in one direction', () => {
@@ -196,7 +202,7 @@ describe('the tree', () => {
   });
 
   it('keeps lock/ pure: no package, no I/O of Node', () => {
-    const pure = OURS.filter((source) => /^src\/(lock|op|errors|limits)\b/.test(source.path));
+    const pure = OURS.filter((source) => /^src\/(lock|platform\/(op|errors|limits))\b/.test(source.path));
     const taken = pure.flatMap((source) => source.packages.map((name) => [source.path, name] as const));
     expect(taken.filter(([, name]) => !PURE_MODULES.includes(name))).toEqual([]);
   });
@@ -229,7 +235,7 @@ describe('the tree', () => {
     const folders = new Set(FILES.flatMap((path) => dirname(path).split('/')));
     expect(FORBIDDEN_FOLDERS.filter((name) => folders.has(name))).toEqual([]);
     const barrels = [...SOURCES.keys()].filter((path) => basename(path, '.ts') === 'index');
-    expect(barrels).toEqual(PUBLIC_ENTRIES);
+    expect(barrels).toEqual([...PUBLIC_ENTRIES].sort());
   });
 });
 
@@ -239,29 +245,29 @@ describe('its rules can fail', () => {
   it.each([
     [
       'src/lock/slot.ts',
-      "import { readFileSync } from 'node:fs'; import { Lane } from '../lane/lane.ts';",
+      "import { readFileSync } from 'node:fs'; import { WorkerLoop } from '../worker/loop.ts';",
       1,
     ],
-    ['src/lane/lane.ts', "import type { Front } from '../front/front.ts';", 1],
-    ['src/lane/lane.ts', "import { openStore } from '../shard/open.ts';", 1],
-    ['src/lane/worker.ts', "import { openStore } from '../shard/open.ts';", 0],
-    ['src/front/http.ts', "export { Lane } from '../lane/lane.ts';", 1],
-    ['src/front/http.ts', "import { Op } from '../op.ts'; import { x } from './x.ts';", 0],
-    ['src/front/http.ts', "const lane = await import('../lane/lane.ts');", 1],
-    ['src/op.ts', "import { LIMITS } from './limits.ts';", 1],
-    ['src/newroom/file.ts', "import { LIMITS } from '../limits.ts';", 1],
+    ['src/worker/loop.ts', "import type { Front } from '../api/front.ts';", 1],
+    ['src/worker/loop.ts', "import { openStore } from '../storage/open.ts';", 1],
+    ['src/worker/thread.ts', "import { openStore } from '../storage/open.ts';", 0],
+    ['src/api/front.ts', "export { WorkerLoop } from '../worker/loop.ts';", 1],
+    ['src/api/front.ts', "import { Op } from '../platform/op.ts'; import { x } from './x.ts';", 0],
+    ['src/api/front.ts', "const loop = await import('../worker/loop.ts');", 1],
+    ['src/platform/op.ts', "import { LIMITS } from './limits.ts';", 1],
+    ['src/unlisted/file.ts', "import { LIMITS } from '../platform/limits.ts';", 1],
   ])('direction: %s %s', (path, text, wrong) => {
     expect(wrongImports([source(path, text)])).toHaveLength(wrong);
   });
 
   it('cycles', () => {
     const sources = [
-      source('src/lane/a.ts', "import { b } from './b.ts';"),
-      source('src/lane/b.ts', "import type { C } from './c.ts';"),
-      source('src/lane/c.ts', "export * from './a.ts';"),
+      source('src/worker/a.ts', "import { b } from './b.ts';"),
+      source('src/worker/b.ts', "import type { C } from './c.ts';"),
+      source('src/worker/c.ts', "export * from './a.ts';"),
     ];
     const cycle = findCycle(new Map(sources.map((one) => [one.path, one])));
-    expect(cycle).toEqual(['src/lane/a.ts', 'src/lane/b.ts', 'src/lane/c.ts', 'src/lane/a.ts']);
+    expect(cycle).toEqual(['src/worker/a.ts', 'src/worker/b.ts', 'src/worker/c.ts', 'src/worker/a.ts']);
   });
 
   it('dead links, and files that are named and not there', () => {
@@ -272,21 +278,28 @@ describe('its rules can fail', () => {
       'docs/a.md ](b.md#gone)',
       'docs/a.md ](d.md)',
     ]);
-    const comment = '// lane/term.ts, src/lane/term.ts and lane/reign.ts';
-    expect(missingFiles('src/a.ts', comment, ['src/lane/term.ts'])).toEqual(['src/a.ts names lane/reign.ts']);
+    const comment = '// worker/term.ts, src/worker/term.ts and worker/gone.ts';
+    expect(missingFiles('src/a.ts', comment, ['src/worker/term.ts'])).toEqual([
+      'src/a.ts names worker/gone.ts',
+    ]);
   });
 
   it('dead files, with threads alive', () => {
     const sources = [
-      source('src/main.ts', "const worker = new URL('./lane/worker.ts', import.meta.url); import './x.ts';"),
+      source(
+        'src/main.ts',
+        "const worker = new URL('./worker/worker.ts', import.meta.url); import './x.ts';",
+      ),
       source('src/x.ts', 'new Worker(new URL(`./keeper${extname(import.meta.url)}`, import.meta.url));'),
-      source('src/lane/worker.ts', "import { a } from './a.ts';"),
-      source('src/lane/a.ts', ''),
-      source('src/lane/dead.ts', "import { a } from './a.ts';"),
+      source('src/worker/worker.ts', "import { a } from './a.ts';"),
+      source('src/worker/a.ts', ''),
+      source('src/worker/dead.ts', "import { a } from './a.ts';"),
     ];
     const reached = reachable(new Map(sources.map((one) => [one.path, one])), ['src/main.ts']);
     expect(reached.has('src/keeper.ts')).toBe(true);
-    expect(sources.map((one) => one.path).filter((path) => !reached.has(path))).toEqual(['src/lane/dead.ts']);
+    expect(sources.map((one) => one.path).filter((path) => !reached.has(path))).toEqual([
+      'src/worker/dead.ts',
+    ]);
   });
 
   it('direction between benchmarks and the load driver', () => {

@@ -21,8 +21,8 @@ const FIRST_LINES = process.platform === 'win32' ? '#!/usr/bin/env node\n' : `#!
 /** Where threads begin, and what stands there instead. */
 const ENTRIES = {
   'cli/main.js': (bundled) => `${FIRST_LINES}import '${bundled}';\n`,
-  'lane/worker.js': (bundled) => `export { default } from '${bundled}';\n`,
-  'shard/etcd/keeper-thread.js': (bundled) => `import '${bundled}';\n`,
+  'worker/thread.js': (bundled) => `export { default } from '${bundled}';\n`,
+  'storage/etcd/keeper/thread.js': (bundled) => `import '${bundled}';\n`,
   'audit/thread.js': (bundled) => `import '${bundled}';\n`,
 };
 
@@ -106,7 +106,7 @@ export async function bundleProgram(root, dist) {
       target: 'node20',
       external: [...Object.keys(packages).filter((one) => !BUNDLED.includes(one)), ...OPTIONAL],
       // It comes first in each thread.
-      inject: [join(dist, 'stack-traces.js')],
+      inject: [join(dist, 'platform', 'stack-traces.js')],
       // Less to read at each start. Names stay, for stack traces.
       minifyWhitespace: true,
       minifySyntax: true,

@@ -1,7 +1,7 @@
 /** What happens to a Redis, one after the other, while cached reads go on. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { freePorts } from '../../src/cli/etcd-server.ts';
-import type { RedisServer } from '../../src/cli/redis-server.ts';
+import { freePorts } from '../../src/cli/dev/servers/etcd.ts';
+import type { RedisServer } from '../../src/cli/dev/servers/redis.ts';
 import {
   joinRedisCluster,
   onRedis,

@@ -6,10 +6,10 @@
  *                         └─ an error ─► failed
  */
 import { randomBytes } from 'node:crypto';
-import { systemClock } from '../../src/clock.ts';
-import { Compactor } from '../../src/lane/upkeep/compactor.ts';
-import { LIMITS } from '../../src/limits.ts';
-import { COMMIT_HEADROOM, prefixEnd, type Change, type ShardStore } from '../../src/shard/store.ts';
+import { systemClock } from '../../src/platform/clock.ts';
+import { Compactor } from '../../src/worker/maintenance/compactor.ts';
+import { LIMITS } from '../../src/platform/limits.ts';
+import { COMMIT_HEADROOM, prefixEnd, type Change, type ShardStore } from '../../src/storage/store.ts';
 import { entryTemplate } from './entry.ts';
 
 const PREFIX = 'ceiling/';

@@ -5,9 +5,9 @@
 import { randomBytes } from 'node:crypto';
 import { EffectWriter } from '../../src/lock/journal/effects.ts';
 import { apply, Outcome } from '../../src/lock/machine.ts';
-import { DEAF } from '../parts/machine.ts';
+import { DEAF } from '../worker/machine.ts';
 import { Slot } from '../../src/lock/slot.ts';
-import { Kind, Op } from '../../src/op.ts';
+import { Kind, Op } from '../../src/platform/op.ts';
 
 const LOCKS = 1_024;
 const CAPACITY_BYTES = 1024 * 1024;

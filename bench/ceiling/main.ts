@@ -10,8 +10,8 @@
  * It prints its result as one line of JSON.
  */
 import type { Histogram } from 'hdr-histogram-js';
-import { latencyOf, newHistogram, type Latency } from '../../loadtest/latency.ts';
-import { openEtcdStore } from '../../src/shard/etcd/store.ts';
+import { latencyOf, newHistogram, type Latency } from '../../loadtest/results/latency.ts';
+import { openEtcdStore } from '../../src/storage/etcd/store.ts';
 import { Chain, type Arrivals } from './chain.ts';
 
 export interface CeilingSettings {

@@ -1,4 +1,4 @@
-/** Regions and servers are lost and come back: the targets of docs/regions.md that have seconds of slack. */
+/** Regions and servers are lost and come back: the targets of docs/operating/regions.md that have seconds of slack. */
 import { checkClaims } from '../../test/chaos/checker.ts';
 import { pause } from '../../test/servers/holdfast.ts';
 import { Offered } from './offered.ts';

@@ -1,6 +1,6 @@
 /**
  * `npm run bench:regions`: one lock service in three regions of this machine, with the
- * delays of real ones. Measures the targets of docs/regions.md: first latencies, with nothing else
+ * delays of real ones. Measures the targets of docs/operating/regions.md: first latencies, with nothing else
  * running, then several services side by side while regions are cut off, killed and
  * brought back. Needs root and Linux, see network.ts.
  */

@@ -12,10 +12,10 @@ import { execFile, execFileSync } from 'node:child_process';
 import { closeSync, existsSync, openSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import { Child } from '../../src/cli/children.ts';
-import { unpackPackage } from '../../src/cli/debian-package.ts';
-import { cacheFolder, sayOnStderr } from '../../src/cli/provide.ts';
-import { Namespace } from '../scale/namespace.ts';
+import { Child } from '../../src/cli/dev/servers/children.ts';
+import { unpackPackage } from '../../src/cli/dev/programs/debian-package.ts';
+import { cacheFolder, sayOnStderr } from '../../src/cli/dev/programs/provide.ts';
+import { Namespace } from '../scale/measure/namespace.ts';
 
 export const REGIONS = ['us-east', 'us-west', 'eu-west'] as const;
 export type Region = (typeof REGIONS)[number];

@@ -1,4 +1,4 @@
-/** Latencies, and what else needs few seconds: the targets of docs/regions.md while little is wrong. */
+/** Latencies, and what else needs few seconds: the targets of docs/operating/regions.md while little is wrong. */
 import { LockHeldError } from '../../src/client/index.ts';
 import { pause } from '../../test/servers/holdfast.ts';
 import { acquireTimes, percentile, Steady } from './measure.ts';

@@ -8,14 +8,14 @@ import { execFileSync } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { Child } from '../../src/cli/children.ts';
-import { provideEtcd, type EtcdBinary } from '../../src/cli/etcd-binary.ts';
+import { Child } from '../../src/cli/dev/servers/children.ts';
+import { provideEtcd, type EtcdBinary } from '../../src/cli/dev/programs/etcd-binary.ts';
 import { Holdfast, type HoldfastOptions } from '../../src/client/index.ts';
 import { pause, ROOT } from '../../test/servers/holdfast.ts';
 import { addressOf, Network, REGIONS, type Region } from './network.ts';
 
 export const HOME: Region = 'us-east';
-/** Of the global place; `src/slots` gives a place of several regions so many. */
+/** Of the global place; `src/storage/slots` gives a place of several regions so many. */
 const GLOBAL_SLOTS = 512;
 const GLOBAL_PORT = 2379;
 const REGIONAL_PORT = 2479;

@@ -10,7 +10,7 @@ import {
   type Cores,
   type Prediction,
   type Setting,
-} from '../../src/capacity/model.ts';
+} from '../../src/cli/capacity/model.ts';
 
 /** What was measured at a setting. */
 export interface Observation {

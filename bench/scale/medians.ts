@@ -1,5 +1,5 @@
 /** Several runs of a point as one: the median of each figure. Pure. */
-import { median } from '../../loadtest/median.ts';
+import { median } from '../../loadtest/results/median.ts';
 import type { CoresByPart, LoadSample, Memory, QueueSample, Sample, IdleSample } from './point.ts';
 
 /** One sample for each point, in the order in which the points came first. Failures add up. */

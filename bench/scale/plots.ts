@@ -1,7 +1,7 @@
 /** What a dimension's figures look like: latency, and processor time of an op, over its axis. */
 import { lineChart, type Series } from '../../loadtest/report/charts.ts';
 import type { Checked } from './fit.ts';
-import type { ModelPoint } from './observe.ts';
+import type { ModelPoint } from './measure/observe.ts';
 import { isIdleSample, isLoadSample, isQueueSample, type Dimension, type Sample } from './point.ts';
 
 export interface Plot {

@@ -1,5 +1,5 @@
 /** What a dimension lists, and what measuring one of its points gives. */
-import type { ThreadUse } from './threads.ts';
+import type { ThreadUse } from './measure/threads.ts';
 
 /** How the system is built. Points of one dimension with the same system share one start. */
 export interface System {

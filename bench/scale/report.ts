@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { figure, page, pairs, paragraphs, table } from '../../loadtest/report/page.ts';
 import { check, fit, type Checked } from './fit.ts';
 import { medians } from './medians.ts';
-import { modelPoints, type ModelPoint } from './observe.ts';
-import { DEFAULT_LIMITS, planFor, type Plan } from '../../src/capacity/plan.ts';
+import { modelPoints, type ModelPoint } from './measure/observe.ts';
+import { DEFAULT_LIMITS, planFor, type Plan } from '../../src/cli/capacity/plan.ts';
 import { modelPlots, plotsOf, type Plot } from './plots.ts';
 import type { Dimension, Sample } from './point.ts';
 import type { Failure } from './runner.ts';
@@ -20,7 +20,7 @@ import {
   type Table,
 } from './tables.ts';
 
-/** What docs/performance.md gives examples for. */
+/** What docs/reference/performance.md gives examples for. */
 export const EXAMPLES = [66_667, 600_000, 1_000_000, 10_000_000];
 /** Fewer can't tell the costs apart. */
 const MODEL_POINTS_MIN = 4;

@@ -1,10 +1,10 @@
 /** Measures the points of dimensions, one after another, and starts a system only when the next point wants another one. */
 import type { Cluster } from '../../test/servers/cluster.ts';
-import { fill, measureLoad } from './measure-load.ts';
-import { measureIdle } from './measure-idle.ts';
-import { measureQueue } from './measure-queue.ts';
+import { fill, measureLoad } from './measure/load.ts';
+import { measureIdle } from './measure/idle.ts';
+import { measureQueue } from './measure/queue.ts';
 import type { Dimension, Point, Sample, Settings } from './point.ts';
-import { RunningSystem } from './system.ts';
+import { RunningSystem } from './measure/system.ts';
 
 export interface Failure {
   readonly dimension: string;

@@ -1,10 +1,10 @@
 /** The figures of a run as tables, the same ones for the terminal, Markdown and HTML. Pure. */
 import { aligned, markdownRow } from '../../loadtest/report/text.ts';
 import { errorsOf, productCores, type Checked } from './fit.ts';
-import { utilizationOf, type Coefficients } from '../../src/capacity/model.ts';
-import type { ModelPoint } from './observe.ts';
-import type { Plan, PlanLimits } from '../../src/capacity/plan.ts';
-import { coresOf as planCores } from '../../src/capacity/plan.ts';
+import { utilizationOf, type Coefficients } from '../../src/cli/capacity/model.ts';
+import type { ModelPoint } from './measure/observe.ts';
+import type { Plan, PlanLimits } from '../../src/cli/capacity/plan.ts';
+import { coresOf as planCores } from '../../src/cli/capacity/plan.ts';
 import {
   isIdleSample,
   isLoadSample,

@@ -5,7 +5,7 @@
  *   UnlockRequest { key=1 }
  */
 import type { Etcd3 } from 'etcd3';
-import { fieldBytes, varintBytes, WireReader } from '../../src/shard/etcd/wire.ts';
+import { fieldBytes, varintBytes, WireReader } from '../../src/storage/etcd/grpc/wire.ts';
 import { framed, type GrpcConnection } from './grpc.ts';
 
 const encoder = new TextEncoder();

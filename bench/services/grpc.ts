@@ -4,7 +4,7 @@
  * the program that uses them is ended instead.
  */
 import { connect, constants, type ClientHttp2Session } from 'node:http2';
-import { WireWriter } from '../../src/shard/etcd/wire.ts';
+import { WireWriter } from '../../src/storage/etcd/grpc/wire.ts';
 
 const PREFIX_BYTES = 5;
 

@@ -5,9 +5,9 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { Redis } from 'ioredis';
-import { freePorts } from '../../src/cli/etcd-server.ts';
-import { killAtExit } from '../../src/cli/children.ts';
-import { command, sayOnStderr, works } from '../../src/cli/provide.ts';
+import { freePorts } from '../../src/cli/dev/servers/etcd.ts';
+import { killAtExit } from '../../src/cli/dev/servers/children.ts';
+import { command, sayOnStderr, works } from '../../src/cli/dev/programs/provide.ts';
 
 const PROGRAM = 'redis-server';
 

@@ -1,9 +1,9 @@
-/** Reads loadtest/slo.yaml: the profiles and their targets. docs/slo.md describes the file. */
+/** Reads loadtest/slo.yaml: the profiles and their targets. docs/reference/slo.md describes the file. */
 import { z } from 'zod';
-import { ConfigError } from '../../src/config/error.ts';
-import { strict } from '../../src/config/schema.ts';
-import { configErrorOf, readYaml } from '../../src/config/yaml.ts';
-import { LIMITS } from '../../src/limits.ts';
+import { ConfigError } from '../../src/platform/config/error.ts';
+import { strict } from '../../src/platform/config/schema.ts';
+import { configErrorOf, readYaml } from '../../src/platform/config/yaml.ts';
+import { LIMITS } from '../../src/platform/limits.ts';
 
 const COUNT = 'a whole number above 0';
 const POSITIVE = 'a number above 0';

@@ -10,8 +10,8 @@ import {
   type Series,
 } from '../../loadtest/report/charts.ts';
 import { JsHistogram } from 'hdr-histogram-js';
-import { addUp, type Latency } from '../../loadtest/latency.ts';
-import type { LoadResult } from '../../loadtest/result.ts';
+import { addUp, type Latency } from '../../loadtest/results/latency.ts';
+import type { LoadResult } from '../../loadtest/results/result.ts';
 import { median, middleRun } from './judge.ts';
 import {
   isMeasured,

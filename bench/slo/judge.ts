@@ -3,10 +3,10 @@
  * judged by their medians over the runs, and errors by all runs together. A run
  * that died or broke a promise of the locks fails the profile in any case.
  */
-import { errorsOf, mergeLatencies, type LoadResult } from '../../loadtest/result.ts';
+import { errorsOf, mergeLatencies, type LoadResult } from '../../loadtest/results/result.ts';
 import type { TargetName, Targets } from './config.ts';
 import { isMeasured, type Measurement, type ProfileRuns } from './records.ts';
-import { median as medianOf } from '../../loadtest/median.ts';
+import { median as medianOf } from '../../loadtest/results/median.ts';
 
 /** Of a profile or of a ceiling: medians over its runs. */
 export interface Figures {

@@ -5,8 +5,8 @@
  * interrupted, with a report of the runs before that.
  */
 import { mkdir } from 'node:fs/promises';
-import { ConfigError, EXIT_CONFIG } from '../../src/config/error.ts';
-import { sayOnStderr as say } from '../../src/cli/provide.ts';
+import { ConfigError, EXIT_CONFIG } from '../../src/platform/config/error.ts';
+import { sayOnStderr as say } from '../../src/cli/dev/programs/provide.ts';
 import { Cluster, exitCodeOf, interruption } from '../../test/servers/cluster.ts';
 import { ROOT } from '../../test/servers/holdfast.ts';
 import { machine } from '../../loadtest/report/machine.ts';

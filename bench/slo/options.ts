@@ -1,7 +1,7 @@
 /** The gate's command line and slo.yaml, as the plan of one run. */
 import { relative, resolve } from 'node:path';
 import { Command, CommanderError } from 'commander';
-import { ConfigError } from '../../src/config/error.ts';
+import { ConfigError } from '../../src/platform/config/error.ts';
 import { readSloConfig, type Profile, type QuickSettings } from './config.ts';
 
 export interface Plan {
@@ -38,7 +38,7 @@ Examples:
   npm run slo -- --quick
 
 It ends with 0 when every target was met, with 1 when one was missed, a run died
-or was not safe, and with 78 when its settings are wrong. docs/slo.md explains
+or was not safe, and with 78 when its settings are wrong. docs/reference/slo.md explains
 slo.yaml and the report.`;
 
 function newProgram(root: string): Command {

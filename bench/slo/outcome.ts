@@ -1,6 +1,6 @@
 /** Everything that a run of the gate found: what slo.json holds, and what the report is drawn from. */
 import { readFile } from 'node:fs/promises';
-import { ConfigError } from '../../src/config/error.ts';
+import { ConfigError } from '../../src/platform/config/error.ts';
 import type { Versions } from './facts.ts';
 import { judge, type Verdict } from './judge.ts';
 import type { ProfileRuns } from './records.ts';

@@ -1,7 +1,7 @@
 /** What a run of the gate keeps of each thing it ran; all of it goes into slo.json. */
 import type { CeilingResult } from '../ceiling/main.ts';
 import type { ProcessCpu } from '../../loadtest/cpu.ts';
-import type { LoadResult } from '../../loadtest/result.ts';
+import type { LoadResult } from '../../loadtest/results/result.ts';
 import type { Profile } from './config.ts';
 
 /** Bytes of etcd's data folder, and of memory. */

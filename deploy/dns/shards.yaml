@@ -1,4 +1,4 @@
-# One place over three regions, and one in the last of them: see docs/regions.md.
+# One place over three regions, and one in the last of them: see docs/operating/regions.md.
 places:
   - { name: global, regions: [us-east, us-west, eu-west] }
   - { name: eu-west, regions: [eu-west] }

@@ -11,7 +11,7 @@ groups:
         annotations:
           summary: Holdfast at {{ $labels.instance }} does not answer
           description: Another process on the same shards takes over within about 5 s. Without one, every request fails.
-          runbook: docs/operations.md#holdfastdown
+          runbook: docs/operating/alerts.md#holdfastdown
       - alert: HoldfastShardDown
         expr: holdfast_shard_up == 0
         # Begins before, and ends after, what follows from it and looks at five minutes: so this is the one page.
@@ -21,7 +21,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot reach shard {{ $labels.shard }}'
           description: Requests for locks of this shard fail with shard_unavailable or outcome_unknown until it is back. The other shards keep working.
-          runbook: docs/operations.md#holdfastsharddown
+          runbook: docs/operating/alerts.md#holdfastsharddown
       - alert: HoldfastShardWithoutOwner
         expr: >-
           sum by (job, shard) (holdfast_slots_owned) == 0
@@ -32,7 +32,7 @@ groups:
         annotations:
           summary: No process owns the slots of shard {{ $labels.shard }}
           description: Requests for its locks wait until their time-out, then fail with moving.
-          runbook: docs/operations.md#holdfastshardwithoutowner
+          runbook: docs/operating/alerts.md#holdfastshardwithoutowner
       - alert: HoldfastSlotsWithoutOwner
         # The processes report it themselves; the sum also finds slots of an owner that can't be scraped.
         expr: >-
@@ -43,7 +43,7 @@ groups:
         annotations:
           summary: '{{ $value }} slots have no owner'
           description: Requests for their locks wait until their time-out, then fail with moving.
-          runbook: docs/operations.md#holdfastslotswithoutowner
+          runbook: docs/operating/alerts.md#holdfastslotswithoutowner
       - alert: HoldfastErrors
         # The second condition keeps a single fault in a quiet hour from waking somebody.
         expr: job:holdfast_faults:ratio_rate5m > 0.01 and job:holdfast_faults:rate5m > 1 / 60
@@ -52,7 +52,7 @@ groups:
         annotations:
           summary: '{{ $value | humanizePercentage }} of the requests fail'
           description: Clients get internal, shard_unavailable, overloaded, moving or outcome_unknown.
-          runbook: docs/operations.md#holdfasterrors
+          runbook: docs/operating/alerts.md#holdfasterrors
       - alert: HoldfastSlow
         expr: job:holdfast_op_duration_seconds:p95_5m > 0.05
         for: 1m
@@ -60,7 +60,7 @@ groups:
         annotations:
           summary: 1 in 20 operations takes longer than {{ $value | humanizeDuration }}
           description: This is about operations that wait for nobody's lock. They wait for a commit, or for a processor.
-          runbook: docs/operations.md#holdfastslow
+          runbook: docs/operating/alerts.md#holdfastslow
       - alert: EtcdMemberDown
         expr: up{job="etcd"} == 0
         for: 30s
@@ -68,7 +68,7 @@ groups:
         annotations:
           summary: etcd {{ $labels.instance }} of shard {{ $labels.shard }} does not answer
           description: A shard of three members works with two. If one more fails, it stops.
-          runbook: docs/operations.md#etcdmemberdown
+          runbook: docs/operating/alerts.md#etcdmemberdown
 
   - name: holdfast-warning
     rules:
@@ -79,7 +79,7 @@ groups:
         annotations:
           summary: 1 in 100 commits to shard {{ $labels.shard }} takes longer than {{ $value | humanizeDuration }}
           description: Every answer waits for a commit. Check the disk (fsync) and the CPU of the shard.
-          runbook: docs/operations.md#holdfastcommitsslow
+          runbook: docs/operating/alerts.md#holdfastcommitsslow
       - alert: HoldfastLeaderAway
         expr: max by (job, shard, region) (holdfast_shard_leader_away) == 1
         for: 2m
@@ -87,7 +87,7 @@ groups:
         annotations:
           summary: etcd of shard {{ $labels.shard }} is led from {{ $labels.region }}, away from the owners of its slots
           description: Each commit takes a second round trip between regions. Holdfast tries to move the leader, and fails.
-          runbook: docs/operations.md#holdfastleaderaway
+          runbook: docs/operating/alerts.md#holdfastleaderaway
       - alert: HoldfastBackgroundTaskFailing
         expr: max by (job, shard, task) (holdfast_background_task_failing) == 1
         for: 10m
@@ -95,14 +95,14 @@ groups:
         annotations:
           summary: The task {{ $labels.task }} keeps failing on shard {{ $labels.shard }}
           description: Requests are not affected yet. The log has the cause.
-          runbook: docs/operations.md#holdfastbackgroundtaskfailing
+          runbook: docs/operating/alerts.md#holdfastbackgroundtaskfailing
       - alert: HoldfastCommitsTooLarge
         expr: sum by (job, shard) (increase(holdfast_commits_too_large_total[15m])) > 0
         labels: { severity: warning }
         annotations:
           summary: Shard {{ $labels.shard }} rejects commits for their size
           description: etcd and every proxy in front of it must accept requests of 1.5 MiB.
-          runbook: docs/operations.md#holdfastcommitstoolarge
+          runbook: docs/operating/alerts.md#holdfastcommitstoolarge
       - alert: HoldfastOutcomeUnknown
         expr: sum by (job) (rate(holdfast_ops_total{code="outcome_unknown"}[5m])) > 0
         for: 5m
@@ -110,7 +110,7 @@ groups:
         annotations:
           summary: Requests end with outcome_unknown
           description: A shard did not answer in time. Clients must repeat the request with the lock token in the answer.
-          runbook: docs/operations.md#holdfastoutcomeunknown
+          runbook: docs/operating/alerts.md#holdfastoutcomeunknown
       - alert: HoldfastOverloaded
         expr: sum by (job) (rate(holdfast_ops_total{code="overloaded"}[5m])) > 0
         for: 5m
@@ -118,7 +118,7 @@ groups:
         annotations:
           summary: Operations are refused because of overload
           description: Clients send more operations than the shards can commit. A refused operation has no effect.
-          runbook: docs/operations.md#holdfastoverloaded
+          runbook: docs/operating/alerts.md#holdfastoverloaded
       - alert: HoldfastContention
         expr: job:holdfast_contended:ratio_rate5m > 0.5 and job:holdfast_contended:rate5m > 0.1
         for: 30s
@@ -126,7 +126,7 @@ groups:
         annotations:
           summary: '{{ $value | humanizePercentage }} of the acquires find their lock held'
           description: Clients compete for few locks. They wait, or try again and again.
-          runbook: docs/operations.md#holdfastcontention
+          runbook: docs/operating/alerts.md#holdfastcontention
       - alert: HoldfastCacheDown
         expr: holdfast_cache_up == 0
         for: 5m
@@ -134,14 +134,14 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} cannot use its Redis'
           description: Cached reads go to the owners of the locks, as strong reads do. Nothing else is affected.
-          runbook: docs/operations.md#holdfastcachedown
+          runbook: docs/operating/alerts.md#holdfastcachedown
       - alert: HoldfastCacheWrong
         expr: sum by (job) (increase(holdfast_cache_checks_total{result=~"different|old"}[5m])) > 0
         labels: { severity: warning }
         annotations:
           summary: Cached reads got wrong answers
           description: The log has the slot and the revisions. Until this is understood, run without redis; cached reads are then strong ones.
-          runbook: docs/operations.md#holdfastcachewrong
+          runbook: docs/operating/alerts.md#holdfastcachewrong
       - alert: HoldfastAuditStuck
         # Refusals are sent only when there are some, so their last attempt can be long ago.
         expr: holdfast_audit_stuck_seconds{stage!="refusals"} > 0
@@ -150,7 +150,7 @@ groups:
         annotations:
           summary: The audit trail of {{ $labels.instance }} is stuck in the stage {{ $labels.stage }}
           description: Its log says why. Locks are not affected, but the shards keep only so many events.
-          runbook: docs/operations.md#holdfastauditstuck
+          runbook: docs/operating/alerts.md#holdfastauditstuck
       - alert: HoldfastSinkBehind
         # A busy sink always has some thousands on their way, but not more and more.
         expr: job:holdfast_sink_lag:sum > 1000 and deriv(job:holdfast_sink_lag:sum[5m]) > 0
@@ -159,7 +159,7 @@ groups:
         annotations:
           summary: '{{ $value }} events of the audit trail wait in Kafka, and more and more do'
           description: Nothing is lost as long as Kafka keeps them, but questions get old answers.
-          runbook: docs/operations.md#holdfastsinkbehind
+          runbook: docs/operating/alerts.md#holdfastsinkbehind
       - alert: HoldfastSinkFailing
         expr: up{job="sink"} == 0 or holdfast_sink_stuck_seconds > 0 or changes(holdfast_sink_last_error_timestamp_seconds[2m]) > 0
         for: 5m
@@ -167,7 +167,7 @@ groups:
         annotations:
           summary: The audit sink {{ $labels.instance }} does not answer, or tries the same again and again
           description: Its log says why. Locks are not affected.
-          runbook: docs/operations.md#holdfastsinkfailing
+          runbook: docs/operating/alerts.md#holdfastsinkfailing
       - alert: HoldfastSinkLostMessages
         # A sink finds out right after its start, so the counter may never have been seen at 0.
         expr: holdfast_sink_lost_messages_total > 0 unless holdfast_sink_lost_messages_total == holdfast_sink_lost_messages_total offset 1h
@@ -175,7 +175,7 @@ groups:
         annotations:
           summary: Kafka deleted {{ $value }} messages of {{ $labels.topic }} before the audit sink had read them
           description: The archive lacks them. Raise the retention of the topic.
-          runbook: docs/operations.md#holdfastsinklostmessages
+          runbook: docs/operating/alerts.md#holdfastsinklostmessages
       - alert: HoldfastArchiveOverdue
         expr: max by (job) (holdfast_sink_overdue_days) > 0
         for: 6h
@@ -183,7 +183,7 @@ groups:
         annotations:
           summary: '{{ $value }} days of the audit trail should have left PostgreSQL'
           description: Nothing is lost, but the database grows. The log of the sink says why.
-          runbook: docs/operations.md#holdfastarchiveoverdue
+          runbook: docs/operating/alerts.md#holdfastarchiveoverdue
       - alert: EtcdDatabaseLarge
         expr: etcd_mvcc_db_total_size_in_use_in_bytes / etcd_server_quota_backend_bytes > 0.4
         for: 5m
@@ -191,7 +191,7 @@ groups:
         annotations:
           summary: etcd {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its quota
           description: Above half of it Holdfast refuses acquires with overloaded.
-          runbook: docs/operations.md#etcddatabaselarge
+          runbook: docs/operating/alerts.md#etcddatabaselarge
       - alert: DiskFull
         expr: 1 - node_filesystem_avail_bytes{fstype!~"tmpfs|ramfs|squashfs"} / node_filesystem_size_bytes > 0.8
         for: 5m
@@ -199,7 +199,7 @@ groups:
         annotations:
           summary: '{{ $labels.mountpoint }} of {{ $labels.instance }} is {{ $value | humanizePercentage }} full'
           description: An etcd without disk space stops, and with it the shard.
-          runbook: docs/operations.md#diskfull
+          runbook: docs/operating/alerts.md#diskfull
       - alert: MemoryFull
         expr: 1 - node_memory_MemAvailable_bytes / node_memory_MemTotal_bytes > 0.85
         for: 5m
@@ -207,4 +207,4 @@ groups:
         annotations:
           summary: '{{ $value | humanizePercentage }} of the memory of {{ $labels.instance }} is in use'
           description: If none is left, the kernel ends a process.
-          runbook: docs/operations.md#memoryfull
+          runbook: docs/operating/alerts.md#memoryfull

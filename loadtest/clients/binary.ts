@@ -1,6 +1,6 @@
 /** Calls in holdfast.v1.bin. */
-import { codeOfWire } from '../../src/errors.ts';
-import { Kind, Op, OpFlag, SESSION_KEY } from '../../src/op.ts';
+import { codeOfWire } from '../../src/platform/errors.ts';
+import { Kind, Op, OpFlag, SESSION_KEY } from '../../src/platform/op.ts';
 import {
   ANSWER_HEAD_BYTES,
   ANSWER_ID_AT,
@@ -10,10 +10,10 @@ import {
   Event,
   FINAL_STATUS_MIN,
   Section,
-} from '../../src/protocol/answer.ts';
+} from '../../src/protocol/binary/response.ts';
 import { type GrowingBytes, readU64 } from '../../src/protocol/bytes.ts';
-import { writeRequest } from '../../src/protocol/request.ts';
-import { BINARY } from '../masked.ts';
+import { writeRequest } from '../../src/protocol/binary/request.ts';
+import { BINARY } from '../transport/masked.ts';
 import type { Call as CallKind } from '../workload.ts';
 import type { Call } from './call.ts';
 import type { Codec, OnDone } from './web-socket.ts';

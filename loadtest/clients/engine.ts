@@ -12,14 +12,14 @@
  * An acquire that may have taken effect though its answer is an error, or never
  * came, is followed by a release, so that the next client finds the lock free.
  */
-import { MODE_NAMES } from '../../src/op.ts';
+import { MODE_NAMES } from '../../src/platform/op.ts';
 import { Clock, type EngineHooks } from '../clock.ts';
 import { namesOf, ownersOf, type Names } from '../names.ts';
-import { Recorder } from '../recorder.ts';
-import type { LoadResult, Safety } from '../result.ts';
+import { Recorder } from '../results/recorder.ts';
+import type { LoadResult, Safety } from '../results/result.ts';
 import { SafetyChecker, type ClaimObserver } from '../safety.ts';
 import { Mix, type LoadSettings } from '../settings.ts';
-import type { Second } from '../timeline.ts';
+import type { Second } from '../results/timeline.ts';
 import type { CallStep, Part } from '../workload.ts';
 import { BinaryCodec } from './binary.ts';
 import { newToken, type Call, type Transport } from './call.ts';

@@ -1,5 +1,5 @@
 /** Times from the release of a lock that somebody waits for to the next grant. */
-import type { Recorder } from '../recorder.ts';
+import type { Recorder } from '../results/recorder.ts';
 
 export class HandOffs {
   readonly #recorder: Recorder;

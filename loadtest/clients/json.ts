@@ -1,7 +1,7 @@
 /** Calls in holdfast.v1.json. */
-import { MODE_NAMES } from '../../src/op.ts';
+import { MODE_NAMES } from '../../src/platform/op.ts';
 import type { GrowingBytes } from '../../src/protocol/bytes.ts';
-import { TEXT } from '../masked.ts';
+import { TEXT } from '../transport/masked.ts';
 import { tokenText, type Call } from './call.ts';
 import type { Codec, OnDone } from './web-socket.ts';
 

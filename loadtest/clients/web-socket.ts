@@ -3,9 +3,9 @@
  * out as one frame, up to a number of ops.
  */
 import { GrowingBytes } from '../../src/protocol/bytes.ts';
-import type { Subprotocol } from '../connection.ts';
-import { maskedHeaderBytes, writeMaskedHeader } from '../masked.ts';
-import { Sockets } from '../sockets.ts';
+import type { Subprotocol } from '../transport/connection.ts';
+import { maskedHeaderBytes, writeMaskedHeader } from '../transport/masked.ts';
+import { Sockets } from '../transport/sockets.ts';
 import type { Call, OnAnswer, Transport } from './call.ts';
 
 /** One of the two subprotocols. */

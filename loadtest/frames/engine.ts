@@ -16,16 +16,16 @@
  */
 import { randomBytes } from 'node:crypto';
 import { Clock, type EngineHooks } from '../clock.ts';
-import { codeOfWire } from '../../src/errors.ts';
-import { Kind } from '../../src/op.ts';
-import { ANSWER_HEAD_BYTES } from '../../src/protocol/answer.ts';
+import { codeOfWire } from '../../src/platform/errors.ts';
+import { Kind } from '../../src/platform/op.ts';
+import { ANSWER_HEAD_BYTES } from '../../src/protocol/binary/response.ts';
 import { readU64 } from '../../src/protocol/bytes.ts';
 import { namesOf } from '../names.ts';
-import { Recorder } from '../recorder.ts';
-import type { LoadResult, Safety } from '../result.ts';
+import { Recorder } from '../results/recorder.ts';
+import type { LoadResult, Safety } from '../results/result.ts';
 import { Mix, type LoadSettings } from '../settings.ts';
-import { Sockets } from '../sockets.ts';
-import type { Second } from '../timeline.ts';
+import { Sockets } from '../transport/sockets.ts';
+import type { Second } from '../results/timeline.ts';
 import type { CallStep, Part } from '../workload.ts';
 import { Frames, type FrameKind } from './frames.ts';
 import { Ring } from './ring.ts';

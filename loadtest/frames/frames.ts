@@ -4,10 +4,10 @@
  * it change. All names of a run have one length, so a token's place is
  * arithmetic.
  */
-import { Kind, Op, OpFlag } from '../../src/op.ts';
+import { Kind, Op, OpFlag } from '../../src/platform/op.ts';
 import { GrowingBytes } from '../../src/protocol/bytes.ts';
-import { writeRequest } from '../../src/protocol/request.ts';
-import { BINARY, maskedHeaderBytes, writeMaskedHeader } from '../masked.ts';
+import { writeRequest } from '../../src/protocol/binary/request.ts';
+import { BINARY, maskedHeaderBytes, writeMaskedHeader } from '../transport/masked.ts';
 import type { Names } from '../names.ts';
 
 const TOKEN_BYTES = 16;

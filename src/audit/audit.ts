@@ -1,18 +1,12 @@
 /** Starts the audit thread, starts it again if it dies, and asks it questions. */
 import { extname } from 'node:path';
 import { Worker } from 'node:worker_threads';
-import type { ShardSettings } from '../config/shards.ts';
-import { LIMITS } from '../limits.ts';
-import type { RefusedRequests } from '../threads/refused.ts';
-import { AuditLog } from './log.ts';
-import {
-  type AuditAnswers,
-  type AuditTrail,
-  AuditUnavailable,
-  type Found,
-  type Question,
-} from './question.ts';
-import type { RefusalCode } from './refusals.ts';
+import type { ShardSettings } from '../platform/config/shards.ts';
+import { LIMITS } from '../platform/limits.ts';
+import type { RefusedRequests } from '../worker/channel/rejected.ts';
+import { AuditLog } from './log/log.ts';
+import { type AuditAnswers, type AuditTrail, AuditUnavailable, type Found, type Question } from './query.ts';
+import type { RefusalCode } from './kafka/rejections.ts';
 import type { StageName, StageUpdate } from './stage.ts';
 import type { AuditReport, AuditTask, AuditThreadData } from './thread.ts';
 

@@ -10,10 +10,10 @@
 import { Buffer } from 'node:buffer';
 import { createHmac } from 'node:crypto';
 import { readTrail, TrailKind, type TrailRecord, TrailWhy } from '../lock/journal/trail.ts';
-import { Mode, MODE_NAMES } from '../op.ts';
+import { Mode, MODE_NAMES } from '../platform/op.ts';
 import { addressText } from './address.ts';
 import { EVENT_VERSION, type EventKind, hashOfEvent, PREVIOUS } from './event.ts';
-import { Phrase, TextWriter } from '../text-writer.ts';
+import { Phrase, TextWriter } from '../platform/text-writer.ts';
 
 /** Where the chain of a slot ends. */
 export interface Head {

@@ -1,6 +1,6 @@
 /**
  * The events of the audit trail: one JSON object for each thing that happened to a
- * lock or a session. docs/audit.md has the schema for readers, and a test compares
+ * lock or a session. docs/operating/audit.md has the schema for readers, and a test compares
  * the two.
  *
  * The text of an event is part of the format, because events are chained by the
@@ -75,7 +75,7 @@ const schema = z
     why: z
       .string()
       .optional()
-      .describe('forced: the reason that was given. For other events a word, see docs/audit.md'),
+      .describe('forced: the reason that was given. For other events a word, see docs/operating/audit.md'),
     heldMs: z
       .int()
       .min(0)

@@ -13,9 +13,9 @@
  * they may stand in another shard that was read too early: so all others are read once
  * more before a gap is told.
  */
-import { type Clock, sleep } from '../clock.ts';
-import { LIMITS } from '../limits.ts';
-import { type KeyValue, ShardError, type ShardStore } from '../shard/store.ts';
+import { type Clock, sleep } from '../platform/clock.ts';
+import { LIMITS } from '../platform/limits.ts';
+import { type KeyValue, ShardError, type ShardStore } from '../storage/store.ts';
 import { JournalError } from '../lock/journal/codec.ts';
 import { Chain, type ChainedEvent, type ChainIdentity, type Head } from './chain.ts';
 import { Outbox } from './outbox.ts';

@@ -1,15 +1,15 @@
 /**
  * Reads the trail entries of one shard in the order in which they were committed. Each
- * term writes its own (docs/journal.md, "Entries of the audit trail").
+ * term writes its own (docs/internals/journal.md, "Entries of the audit trail").
  *
  *   terms ─► a page of each ─► merged by revision, up to where all of them were read
  *
  * Readers of different processes share the entries. Each notes how far it got; entries
  * are deleted when all have passed them, or when there are too many.
  */
-import { LIMITS } from '../limits.ts';
-import { type Change, eachEntry, type KeyValue, prefixEnd, type ShardStore } from '../shard/store.ts';
-import { TRAIL_PREFIX, trailReaderKey, TRAIL_READER_PREFIX } from '../slots/records.ts';
+import { LIMITS } from '../platform/limits.ts';
+import { type Change, eachEntry, type KeyValue, prefixEnd, type ShardStore } from '../storage/store.ts';
+import { TRAIL_PREFIX, trailReaderKey, TRAIL_READER_PREFIX } from '../storage/slots/records.ts';
 
 /** Below the half at which a shard refuses acquires. */
 const TIGHT_SHARE = 0.45;

@@ -5,20 +5,20 @@
 import { randomUUID } from 'node:crypto';
 import { parentPort, workerData } from 'node:worker_threads';
 import type { MessagePort } from 'node:worker_threads';
-import { systemClock } from '../clock.ts';
-import type { KafkaSettings } from '../config/kafka.ts';
-import type { ShardSettings } from '../config/shards.ts';
-import { LIMITS } from '../limits.ts';
-import type { RefusedRequests } from '../threads/refused.ts';
-import { openStore } from '../shard/open.ts';
-import type { ShardStore } from '../shard/store.ts';
+import { systemClock } from '../platform/clock.ts';
+import type { KafkaSettings } from '../platform/config/kafka.ts';
+import type { ShardSettings } from '../platform/config/shards.ts';
+import { LIMITS } from '../platform/limits.ts';
+import type { RefusedRequests } from '../worker/channel/rejected.ts';
+import { openStore } from '../storage/open.ts';
+import type { ShardStore } from '../storage/store.ts';
 import type { ChainIdentity } from './chain.ts';
-import { History } from './history.ts';
-import { AuditLog, type Retention } from './log.ts';
+import { History } from './log/history.ts';
+import { AuditLog, type Retention } from './log/log.ts';
 import { yieldToOtherThreads } from './priority.ts';
-import { type EventProducer, Publisher } from './publisher.ts';
-import { type RefusalCode, Refusals, REFUSALS_TOPIC } from './refusals.ts';
-import { AuditUnavailable, type Found, type Question } from './question.ts';
+import { type EventProducer, Publisher } from './kafka/publisher.ts';
+import { type RefusalCode, Refusals, REFUSALS_TOPIC } from './kafka/rejections.ts';
+import { AuditUnavailable, type Found, type Question } from './query.ts';
 import { type Report, Stage, type StageName, type StageUpdate } from './stage.ts';
 
 export interface AuditThreadData {
@@ -116,7 +116,7 @@ async function openKafka(
   stageOf: (name: StageName) => Stage,
 ): Promise<{ publisher: Publisher; refusals: Refusals; lossy: EventProducer }> {
   // Only processes that publish load the library of Kafka.
-  const { KafkaProducer } = await import('./kafka-producer.ts');
+  const { KafkaProducer } = await import('./kafka/producer.ts');
   const stages = { events: stageOf('kafka'), heads: stageOf('heads') };
   const producer = new KafkaProducer(settings, LIMITS.kafkaSendMs, stages.events.report);
   const publisher = new Publisher(stores, identity, randomUUID(), producer, systemClock, stages);

@@ -1,5 +1,5 @@
 /** Exit codes of the commands, as in sysexits(3), and the error that carries one. */
-import { redact } from '../config/redact.ts';
+import { redact } from '../platform/config/redact.ts';
 
 export const Exit = {
   usage: 64,

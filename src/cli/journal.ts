@@ -1,6 +1,6 @@
 /**
  * `holdfast journal dump` prints the shards' journals and checkpoints, in the
- * terms of docs/journal.md, for investigating what happened. It only reads.
+ * terms of docs/internals/journal.md, for investigating what happened. It only reads.
  *
  * An embedded shard can only be read while no Holdfast uses its folder. etcd can
  * be read at any time, but a running cluster deletes old journal entries
@@ -9,7 +9,7 @@
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { defaultShards, readShardsFile, type ShardSettings } from '../config/shards.ts';
+import { defaultShards, readShardsFile, type ShardSettings } from '../platform/config/shards.ts';
 import { JournalError } from '../lock/journal/codec.ts';
 import {
   describeCheckpoint,
@@ -17,10 +17,15 @@ import {
   type CheckpointDescription,
   type EffectDescription,
 } from '../lock/journal/dump.ts';
-import { FolderLockError, lockFolder } from '../shard/embedded/folder-lock.ts';
-import { openStore } from '../shard/open.ts';
-import { prefixEnd, ShardError, type KeyValue, type ShardStore } from '../shard/store.ts';
-import { CHECKPOINT_PREFIX, checkpointsOfSlot, JOURNAL_PREFIX, seqOfJournalKey } from '../slots/records.ts';
+import { FolderLockError, lockFolder } from '../storage/embedded/folder-lock.ts';
+import { openStore } from '../storage/open.ts';
+import { prefixEnd, ShardError, type KeyValue, type ShardStore } from '../storage/store.ts';
+import {
+  CHECKPOINT_PREFIX,
+  checkpointsOfSlot,
+  JOURNAL_PREFIX,
+  seqOfJournalKey,
+} from '../storage/slots/records.ts';
 import { CommandError, Exit } from './exit.ts';
 
 export interface DumpOptions {

@@ -1,7 +1,7 @@
 # The first lines of the program `holdfast` (tools/bundle.js). Node resets ignored signals and raises the
 # limit of open files before any JavaScript runs, but the command of `holdfast run` must inherit both. So a
 # shell records them first, together with the exact environment, which the shell itself changes.
-# cli/client/inheritance.ts reads the record.
+# cli/client/run/inheritance.ts reads the record.
 if [ "$1" = run ] && [ -r /proc/$$/environ ]; then
   holdfast_part=0
   # In parts, because one variable holds at most 128 KiB. The last part says that none is missing.

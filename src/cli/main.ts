@@ -5,10 +5,10 @@
  * code of the service, which takes long to load.
  */
 import { Command, CommanderError } from 'commander';
-import { ConfigError, EXIT_CONFIG } from '../config/error.ts';
-import { redact } from '../config/redact.ts';
-import { UnsupportedSystem } from '../errors.ts';
-import { VERSION } from '../version.ts';
+import { ConfigError, EXIT_CONFIG } from '../platform/config/error.ts';
+import { redact } from '../platform/config/redact.ts';
+import { UnsupportedSystem } from '../platform/errors.ts';
+import { VERSION } from '../platform/version.ts';
 import { addClientCommands, COMPLETION } from './client/program.ts';
 import { CommandError, Exit } from './exit.ts';
 

@@ -7,14 +7,14 @@
  *      └─► exit 69, 78 └─► exit 1                  └─► exit 1
  */
 import { constants } from 'node:os';
-import type { Settings } from '../config/settings.ts';
-import { ConfigError } from '../config/error.ts';
-import { hasByteOrderMark } from '../config/secret.ts';
-import { announceListening, openLog } from '../log.ts';
+import type { Settings } from '../platform/config/settings.ts';
+import { ConfigError } from '../platform/config/error.ts';
+import { hasByteOrderMark } from '../platform/config/secret.ts';
+import { announceListening, openLog } from '../platform/log.ts';
 import { serve, type Server } from '../main.ts';
-import { FolderLockError } from '../shard/embedded/folder-lock.ts';
-import { ShardError } from '../shard/store.ts';
-import { ClusterMismatch } from '../slots/birth.ts';
+import { FolderLockError } from '../storage/embedded/folder-lock.ts';
+import { ShardError } from '../storage/store.ts';
+import { ClusterMismatch } from '../storage/slots/bootstrap.ts';
 import { CommandError, Exit } from './exit.ts';
 
 /** A part of the service failed. The process supervisor should start it again. */

@@ -4,16 +4,16 @@
  * libraries that the other commands do not.
  */
 import { Option, type Command } from 'commander';
-import { absolutePath } from '../config/path.ts';
-import { environmentName, readSettings, SETTINGS, type Flags } from '../config/settings.ts';
-import { LIMITS } from '../limits.ts';
-import { addAudit } from './audit-flags.ts';
-import type { CapacityOptions } from './capacity.ts';
+import { absolutePath } from '../platform/config/path.ts';
+import { environmentName, readSettings, SETTINGS, type Flags } from '../platform/config/settings.ts';
+import { LIMITS } from '../platform/limits.ts';
+import { addAudit } from './audit/flags.ts';
+import type { CapacityOptions } from './capacity/command.ts';
 import { integer, quantity } from './flag-values.ts';
-import { addKeys } from './key-flags.ts';
+import { addKeys } from './keys/flags.ts';
 import type { DnsOptions } from './dns/dns.ts';
 import type { DumpOptions } from './journal.ts';
-import type { UpOptions } from './up.ts';
+import type { UpOptions } from './dev/up.ts';
 
 const UP_DATA = './data/up';
 const PROCESSES_MAX = 9;
@@ -71,7 +71,7 @@ function addCapacity(program: Command): void {
     .option('--json', 'print JSON')
     .allowExcessArguments(false)
     .action(async (options: CapacityOptions) => {
-      const { runCapacity } = await import('./capacity.ts');
+      const { runCapacity } = await import('./capacity/command.ts');
       runCapacity(options);
     });
 }
@@ -127,7 +127,7 @@ function addUp(program: Command): void {
     .option('--tls', 'use TLS, with a certificate authority made for this folder')
     .allowExcessArguments(false)
     .action(async (options: UpOptions) => {
-      const { runUp } = await import('./up.ts');
+      const { runUp } = await import('./dev/up.ts');
       await runUp(options);
     });
 }

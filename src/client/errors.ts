@@ -2,7 +2,7 @@
  * The errors that calls of the client reject with. Each is a `HoldfastError` with a
  * `code`. Errors that programs often handle separately have their own class.
  */
-import type { Answer, Holder } from './answer.ts';
+import type { Answer, Holder } from './protocol/response.ts';
 
 /** Codes of the service, in the order of their numbers in the binary protocol. No code has the number 0. */
 const CODES = (

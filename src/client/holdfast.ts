@@ -1,18 +1,18 @@
 /** The client: its options, and all calls that do not acquire locks. */
-import type { LockState, Verdict } from './answer.ts';
-import { type ApiKey, apiKeyOf } from './api-key.ts';
-import { ask } from './asking.ts';
-import { PLAIN_TERMS } from './call.ts';
-import * as Op from './ops.ts';
+import type { LockState, Verdict } from './protocol/response.ts';
+import { type ApiKey, apiKeyOf } from './transport/api-key.ts';
+import { ask } from './transport/single-call.ts';
+import { PLAIN_TERMS } from './transport/call.ts';
+import * as Op from './protocol/ops.ts';
 import { badRequest, quote } from './errors.ts';
-import { FOR_EVER, HeldLock } from './held-lock.ts';
+import { FOR_EVER, HeldLock } from './locks/held-lock.ts';
 import { type Host, systemHost } from './host.ts';
-import type { HttpServer } from './http.ts';
-import { Keeper } from './keeper.ts';
-import { type OpenLink, type OpenTransport, WebSocketLink } from './link.ts';
+import type { HttpServer } from './transport/http.ts';
+import { Keeper } from './locks/keeper.ts';
+import { type OpenLink, type OpenTransport, WebSocketLink } from './transport/link.ts';
 import { list, type ListOptions, type LockPage } from './listing.ts';
-import type { RenewOptions } from './lock.ts';
-import { type LockDefaults, Locks } from './locks.ts';
+import type { RenewOptions } from './locks/lock.ts';
+import { type LockDefaults, Locks } from './locks/locks.ts';
 import {
   checkOptions,
   checkSignal,
@@ -24,8 +24,8 @@ import {
   warnOnce,
   wrong,
 } from './options.ts';
-import { Session, type SessionOptions } from './session.ts';
-import { makeToken } from './tokens.ts';
+import { Session, type SessionOptions } from './locks/session.ts';
+import { makeToken } from './locks/tokens.ts';
 import type { Tracer } from './tracing.ts';
 import { watch } from './watch.ts';
 import {

@@ -1,7 +1,7 @@
 /** The environment that the client runs in: Node, a browser, or a model of both in tests. */
-import { clockOf } from './deadline.ts';
-import { type SendHttp, sendHttp } from './http.ts';
-import { openSocket, type OpenSocket } from './socket.ts';
+import { clockOf } from './locks/deadline.ts';
+import { type SendHttp, sendHttp } from './transport/http.ts';
+import { openSocket, type OpenSocket } from './transport/socket.ts';
 import { type Timer, Timers, TURN_END } from './timers.ts';
 
 export interface Host {

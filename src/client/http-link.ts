@@ -6,17 +6,17 @@
  *
  * @module holdfast/client/http
  */
-import { MODES } from './answer.ts';
-import { type ApiKey, currentKey } from './api-key.ts';
-import type { Call } from './call.ts';
-import * as Op from './ops.ts';
+import { MODES } from './protocol/response.ts';
+import { type ApiKey, currentKey } from './transport/api-key.ts';
+import type { Call } from './transport/call.ts';
+import * as Op from './protocol/ops.ts';
 import type { HoldfastError } from './errors.ts';
-import { callHttp, answerOf, type JsonAnswer } from './http.ts';
+import { callHttp, answerOf, type JsonAnswer } from './transport/http.ts';
 import { BATCH_OPS_MAX, REQUEST_MS, REQUEST_MS_MAX, TICK_MS, WATCH_MS } from './limits.ts';
-import type { Link, LinkEvents, OpenTransport } from './link.ts';
+import type { Link, LinkEvents, OpenTransport } from './transport/link.ts';
 import type { Host } from './host.ts';
-import { Silence } from './silence.ts';
-import { isProblem, jsonOf, refusalOf } from './socket.ts';
+import { Silence } from './transport/silence.ts';
+import { isProblem, jsonOf, refusalOf } from './transport/socket.ts';
 import type { Timer } from './timers.ts';
 
 interface HttpRequest {

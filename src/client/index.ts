@@ -14,15 +14,15 @@ export {
   type Renewed,
   type WatchOptions,
 } from './holdfast.ts';
-export type { ApiKey } from './api-key.ts';
+export type { ApiKey } from './transport/api-key.ts';
 export type { AcquireOptions } from './options.ts';
-export type { Lock, LockEvent, RenewOptions } from './lock.ts';
-export type { LockGroup } from './group.ts';
-export type { Semaphore } from './locks.ts';
-export type { Session, SessionOptions } from './session.ts';
+export type { Lock, LockEvent, RenewOptions } from './locks/lock.ts';
+export type { LockGroup } from './locks/group.ts';
+export type { Semaphore } from './locks/locks.ts';
+export type { Session, SessionOptions } from './locks/session.ts';
 export type { ListOptions, LockPage } from './listing.ts';
-export type { Holder, LockMode, LockState, Verdict } from './answer.ts';
-export type { OpenTransport } from './link.ts';
+export type { Holder, LockMode, LockState, Verdict } from './protocol/response.ts';
+export type { OpenTransport } from './transport/link.ts';
 export type { Span, Tracer } from './tracing.ts';
 export {
   HoldfastError,

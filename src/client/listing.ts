@@ -1,11 +1,11 @@
 /** Lists locks. The service offers this only over HTTP. */
-import type { LockState } from './answer.ts';
-import type { ApiKey } from './api-key.ts';
-import type { HttpServer } from './http.ts';
-import type { Keeper } from './keeper.ts';
+import type { LockState } from './protocol/response.ts';
+import type { ApiKey } from './transport/api-key.ts';
+import type { HttpServer } from './transport/http.ts';
+import type { Keeper } from './locks/keeper.ts';
 import { checkOptions } from './options.ts';
 import { alsoIterable } from './pages.ts';
-import { queryOf, readJson } from './reading.ts';
+import { queryOf, readJson } from './transport/reading.ts';
 
 export interface ListOptions {
   /** Only locks whose name begins with this. */

@@ -3,9 +3,9 @@
  * protocol would change an invalid number to another one. Of strings only type and length are
  * checked here, and the service checks the rest.
  */
-import type { LockMode } from './answer.ts';
-import { MODES } from './answer.ts';
-import { PLAIN_TERMS, type Terms } from './call.ts';
+import type { LockMode } from './protocol/response.ts';
+import { MODES } from './protocol/response.ts';
+import { PLAIN_TERMS, type Terms } from './transport/call.ts';
 import { badRequest, type HoldfastError, quote } from './errors.ts';
 import {
   LOCK_DELAY_MS_MAX,

@@ -1,9 +1,9 @@
 /** Reports the changes of a lock as they happen. */
-import type { Answer, LockState } from './answer.ts';
-import { Call } from './call.ts';
-import * as Op from './ops.ts';
+import type { Answer, LockState } from './protocol/response.ts';
+import { Call } from './transport/call.ts';
+import * as Op from './protocol/ops.ts';
 import { errorOf } from './errors.ts';
-import type { Keeper } from './keeper.ts';
+import type { Keeper } from './locks/keeper.ts';
 
 /**
  * Gives the current state at once, and then the state after each change. A reader that

@@ -1,16 +1,16 @@
-/** The lock console: a page that asks the service as any other client does (docs/console.md). */
+/** The lock console: a page that asks the service as any other client does (docs/guides/console.md). */
 import { render } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { AccessPage } from './access.tsx';
-import type { Caller } from './answers.ts';
-import { ContentionPage } from './contention.tsx';
-import { useLive } from './live.ts';
-import { LockPage } from './lock.tsx';
-import { LocksPage } from './locks.tsx';
-import { OverviewPage } from './overview.tsx';
+import { AccessPage } from './pages/access.tsx';
+import type { Caller } from './state/responses.ts';
+import { ContentionPage } from './pages/contention.tsx';
+import { useLive } from './state/live.ts';
+import { LockPage } from './pages/lock.tsx';
+import { LocksPage } from './pages/locks.tsx';
+import { OverviewPage } from './pages/overview.tsx';
 import { type Route, useRoute } from './route.ts';
-import { ask, useKey } from './service.ts';
-import { SignIn } from './sign-in.tsx';
+import { ask, useKey } from './state/service.ts';
+import { SignIn } from './pages/sign-in.tsx';
 
 const CALLER_EVERY_MS = 60_000;
 const PAGES = [

@@ -1,8 +1,8 @@
 /** Small things that several pages show. */
 import type { ComponentChildren } from 'preact';
-import type { Holder } from './answers.ts';
-import type { Refusal } from './service.ts';
-import { counted, duration } from './words.ts';
+import type { Holder } from './state/responses.ts';
+import type { Refusal } from './state/service.ts';
+import { counted, duration } from './format.ts';
 
 /** Says that what is shown is old, or why there is nothing. */
 export function Refused({ refusal }: { readonly refusal: Refusal | undefined }) {

@@ -6,8 +6,8 @@
  * An ended token is refused. 4. A lock that is in use with another mode or limit is
  * refused. 5. Otherwise grant, queue or refuse.
  */
-import { LIMITS } from '../limits.ts';
-import { type Op, OpFlag, STUB_KEY } from '../op.ts';
+import { LIMITS } from '../platform/limits.ts';
+import { type Op, OpFlag, STUB_KEY } from '../platform/op.ts';
 
 import { findBindings, createBindings, canBind, stubKey } from './session-binding.ts';
 import { delayLeftMs, oldestHolder } from './lock-view.ts';

@@ -2,7 +2,7 @@
  * Ops on existing claims, in all their forms: renew, release, get, verify, cancel
  * and force. A token is valid only together with its principal.
  */
-import type { Op } from '../op.ts';
+import type { Op } from '../platform/op.ts';
 import { reportLock } from './acquire.ts';
 import { endOneClaim, endExpiredClaim, applyClaimEnd } from './endings.ts';
 import { countHolders, holdersOf } from './lock-view.ts';

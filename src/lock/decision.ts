@@ -3,7 +3,7 @@
  * notifications go. One object is reused; `begin` prepares it for the next
  * decision.
  */
-import { OpFlag } from '../op.ts';
+import { OpFlag } from '../platform/op.ts';
 import type { EffectWriter } from './journal/effects.ts';
 import { latin1 } from './table/latin1.ts';
 import { RowFlag } from './table/row-kinds.ts';

@@ -1,5 +1,5 @@
 /** Before an op on a lock is decided: end expired claims, then grant the lock to the next waiters. */
-import type { Op } from '../op.ts';
+import type { Op } from '../platform/op.ts';
 import { OWN_BYTES_MAX, SHORT_EFFECT_BYTES_MAX } from './journal/effects.ts';
 import { endExpiredClaim } from './endings.ts';
 import { finishDelay, grantWaiting } from './queue.ts';

@@ -3,7 +3,7 @@
  * the sender of the op. The calls are synchronous and in the order of the
  * decisions. They must not call the machine.
  */
-import type { ErrorCode } from '../errors.ts';
+import type { ErrorCode } from '../platform/errors.ts';
 import type { Slot } from './slot.ts';
 import type { Listener, Waiter } from './waiter.ts';
 

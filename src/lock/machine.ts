@@ -19,8 +19,8 @@
  * Nearly all ops concern a lock with one exclusive holder and no other feature.
  * This file decides them on a fast path, without the code that other locks need.
  */
-import { LIMITS } from '../limits.ts';
-import { Kind, type Op, OpFlag } from '../op.ts';
+import { LIMITS } from '../platform/limits.ts';
+import { Kind, type Op, OpFlag } from '../platform/op.ts';
 import { acquire } from './acquire.ts';
 import { EFFECT_BYTES_MAX, type EffectWriter } from './journal/effects.ts';
 import { closeWithClaims, endOneClaim } from './endings.ts';

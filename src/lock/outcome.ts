@@ -1,5 +1,5 @@
 /** The result of an op. One object is reused for all ops. */
-import { CODES, type ErrorCode } from '../errors.ts';
+import { CODES, type ErrorCode } from '../platform/errors.ts';
 import type { ClaimTable } from './table/claim-table.ts';
 
 /** What a session knows of a slot: `pending` before its first lock there, then `active`. */

@@ -11,9 +11,9 @@
  * it has places for both. A detached waiter keeps its place. Later waiters pass it
  * only if they do not conflict with it.
  */
-import type { ErrorCode } from '../errors.ts';
-import { LIMITS } from '../limits.ts';
-import { Mode, type Op } from '../op.ts';
+import type { ErrorCode } from '../platform/errors.ts';
+import { LIMITS } from '../platform/limits.ts';
+import { Mode, type Op } from '../platform/op.ts';
 import type { ContendedLock } from './table/contended-lock.ts';
 import { SHORT_EFFECT_BYTES_MAX } from './journal/effects.ts';
 import { closeWithClaims } from './endings.ts';

@@ -3,8 +3,8 @@
  * represents the session or batch. The slot creates the stub with the first claim
  * or waiter that is bound to it.
  */
-import { LIMITS } from '../limits.ts';
-import { BATCH_KEY, type Op, OpFlag, STUB_KEY } from '../op.ts';
+import { LIMITS } from '../platform/limits.ts';
+import { BATCH_KEY, type Op, OpFlag, STUB_KEY } from '../platform/op.ts';
 import { closeWithClaims } from './endings.ts';
 import type { Outcome } from './outcome.ts';
 import { KEY_BYTES_MAX } from './journal/records.ts';

@@ -10,8 +10,8 @@
  * Ops on stubs are sent between processes. Their sender has asked the session
  * first.
  */
-import { LIMITS } from '../limits.ts';
-import { Kind, type Op } from '../op.ts';
+import { LIMITS } from '../platform/limits.ts';
+import { Kind, type Op } from '../platform/op.ts';
 import { closeWithClaims } from './endings.ts';
 import { renewRow } from './claim-ops.ts';
 import { type Outcome, SessionSlot } from './outcome.ts';

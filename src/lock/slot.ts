@@ -4,10 +4,10 @@
  * of its effect, so tokens rise as long as the counter is kept.
  *
  * An op on a plain lock touches little memory besides the row itself, because the
- * objects of thousands of slots do not fit into the CPU cache (docs/decisions.md).
+ * objects of thousands of slots do not fit into the CPU cache (docs/internals/decisions.md).
  */
-import { LIMITS } from '../limits.ts';
-import { viewOf } from '../words.ts';
+import { LIMITS } from '../platform/limits.ts';
+import { viewOf } from '../platform/byte-ranges.ts';
 import type { Arena } from './table/arena.ts';
 import { ClaimTable } from './table/claim-table.ts';
 import type { ContendedLock } from './table/contended-lock.ts';

@@ -3,7 +3,7 @@
  * them after a decision, and replay calls them for each effect that it reads. So a
  * replayed slot has the same state as the original. Only the machine sets times.
  */
-import { BATCH_KEY, Mode, SESSION_KEY, STUB_KEY } from '../op.ts';
+import { BATCH_KEY, Mode, SESSION_KEY, STUB_KEY } from '../platform/op.ts';
 import type { ClaimSource } from './table/claim-table.ts';
 import { ContendedLock } from './table/contended-lock.ts';
 import { latin1 } from './table/latin1.ts';

@@ -1,12 +1,12 @@
 /**
- * Checks names, lock tokens, owners, metadata and other fields as bytes (docs/api.md).
+ * Checks names, lock tokens, owners, metadata and other fields as bytes (docs/reference/api.md).
  * All protocols use these checks. A check returns '' or an error text that says what is
  * allowed.
  */
 import { isUtf8 } from 'node:buffer';
-import { LIMITS } from '../limits.ts';
-import { Kind, Mode } from '../op.ts';
-import { copyWords, unprintableBytes, viewOf } from '../words.ts';
+import { LIMITS } from '../platform/limits.ts';
+import { Kind, Mode } from '../platform/op.ts';
+import { copyWords, unprintableBytes, viewOf } from '../platform/byte-ranges.ts';
 
 const NAME_LENGTH = `a lock name must have 1–${LIMITS.nameBytesMax} bytes`;
 const NAME_DOTS = 'a lock name must not be "." or ".."';

@@ -1,6 +1,6 @@
 /** A reused buffer in which the texts of an op are put together when they do not arrive in one piece. */
-import { LIMITS } from '../limits.ts';
-import { copyWords } from '../words.ts';
+import { LIMITS } from '../platform/limits.ts';
+import { copyWords } from '../platform/byte-ranges.ts';
 import { copyBytes } from './bytes.ts';
 import { packToken, UUID_BYTES } from './field-checks.ts';
 

@@ -4,7 +4,7 @@ import { Chain, type Head } from '../../src/audit/chain.ts';
 import { type AuditEvent, parseEvent } from '../../src/audit/event.ts';
 import { verifySlot } from '../../src/audit/verify.ts';
 import { heldLocks, holdersOf } from '../../src/lock/lock-view.ts';
-import { richHistory } from '../lock/histories.ts';
+import { richHistory } from '../lock/reference/histories.ts';
 import { SLOT } from '../lock/op-words.ts';
 import { eventOf, textOf } from '../servers/audit-events.ts';
 import { Entries } from './entries.ts';

@@ -1,8 +1,8 @@
 /** Makes trail entries of one slot from ops, as a lane would. */
 import { readTrail } from '../../src/lock/journal/trail.ts';
 import { TrailWriter } from '../../src/lock/journal/trail-writer.ts';
-import type { Step } from '../lock/histories.ts';
-import { runStep } from '../lock/histories.ts';
+import type { Step } from '../lock/reference/histories.ts';
+import { runStep } from '../lock/reference/histories.ts';
 import type { OpWords } from '../lock/op-words.ts';
 import { SlotRig } from '../lock/slot-rig.ts';
 

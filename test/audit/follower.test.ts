@@ -8,11 +8,11 @@ import { Follower, type Positions } from '../../src/audit/follower.ts';
 import { Outbox } from '../../src/audit/outbox.ts';
 import { Stage } from '../../src/audit/stage.ts';
 import { verifySlot } from '../../src/audit/verify.ts';
-import { systemClock } from '../../src/clock.ts';
-import { LIMITS } from '../../src/limits.ts';
-import { openEmbeddedStore } from '../../src/shard/embedded/store.ts';
-import { eachEntry, ShardError, type ShardStore } from '../../src/shard/store.ts';
-import { TRAIL_PREFIX, trailKey } from '../../src/slots/records.ts';
+import { systemClock } from '../../src/platform/clock.ts';
+import { LIMITS } from '../../src/platform/limits.ts';
+import { openEmbeddedStore } from '../../src/storage/embedded/store.ts';
+import { eachEntry, ShardError, type ShardStore } from '../../src/storage/store.ts';
+import { TRAIL_PREFIX, trailKey } from '../../src/storage/slots/records.ts';
 import { eventOf, textOf } from '../servers/audit-events.ts';
 import { Entries, numbersIn } from './entries.ts';
 

@@ -1,6 +1,6 @@
 import { crc32c, Reader, readRecordsBatch } from '@platformatic/kafka';
 import { expect, it } from 'vitest';
-import { RecordBatch } from '../../src/audit/record-batch.ts';
+import { RecordBatch } from '../../src/audit/kafka/record-batch.ts';
 import { chained, textOf } from '../servers/audit-events.ts';
 
 it.each(['none', 'gzip', 'snappy', 'lz4'] as const)(

@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { LoadResult } from '../../loadtest/result.ts';
+import type { LoadResult } from '../../loadtest/results/result.ts';
 import { ROOT, startHoldfast, temporaryFolder, type HoldfastServer } from '../servers/holdfast.ts';
 
 const run = promisify(execFile);

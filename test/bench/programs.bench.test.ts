@@ -4,10 +4,10 @@ import { mkdir, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { openChromium } from '../servers/chromium.ts';
+import { openChromium } from '../servers/programs/chromium.ts';
 import { ROOT, temporaryFolder } from '../servers/holdfast.ts';
-import { etcdMissing } from '../servers/etcd-missing.ts';
-import { redisMissing } from '../servers/redis-missing.ts';
+import { etcdMissing } from '../servers/missing/etcd.ts';
+import { redisMissing } from '../servers/missing/redis.ts';
 
 const run = promisify(execFile);
 /** Each test has servers of its own, and no figure counts. */
@@ -74,7 +74,7 @@ test.skipIf(etcdMissing)(
   async () => {
     const TMPDIR = join(folder.path, 'interrupted');
     await mkdir(TMPDIR);
-    const held = join(ROOT, 'build/bench/held.js');
+    const held = join(ROOT, 'build/bench/worker/held.js');
     const child = spawn(process.execPath, [held, '--shards', '1'], {
       env: { ...process.env, TMPDIR },
       stdio: ['ignore', 'pipe', 'ignore'],
@@ -116,7 +116,7 @@ test.skipIf(etcdMissing)('Holdfast beside a nested Txn per batch', SIDE_BY_SIDE,
   const out = join(folder.path, 'peers');
   const times = ['--seconds', '2', '--sweep-seconds', '0', '--rate-seconds', '1', '--warmup-seconds', '0.1'];
   const args = ['--runs', '1', '--only', 'holdfast,nested-txn', '--out', out, '--markdown', ...times];
-  const { stdout } = await program('bench/peers/main.js', args);
+  const { stdout } = await program('bench/alternatives/main.js', args);
   const { rows } = JSON.parse(await readFile(join(out, 'peers.json'), 'utf8'));
   expect(rows.map((row: { key: string }) => row.key)).toEqual(['holdfast', 'nested-txn']);
   for (const row of rows) {
@@ -162,7 +162,7 @@ test.skipIf(etcdMissing || redisMissing)(
 );
 
 test('a lane alone, without sockets and journal', SIDE_BY_SIDE, async () => {
-  const { stdout } = await program('bench/parts/lane.js', ['renew', '1']);
+  const { stdout } = await program('bench/worker/loop.js', ['renew', '1']);
   expect(Number(/(\d+) ops\/s/.exec(stdout)?.[1])).toBeGreaterThan(0);
 });
 

@@ -4,8 +4,8 @@ import { existsSync, readdirSync } from 'node:fs';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { EXIT_CONFIG } from '../../src/config/error.ts';
-import { etcdMissing } from '../servers/etcd-missing.ts';
+import { EXIT_CONFIG } from '../../src/platform/config/error.ts';
+import { etcdMissing } from '../servers/missing/etcd.ts';
 import { ROOT, temporaryFolder } from '../servers/holdfast.ts';
 
 const GATE = join(ROOT, 'build', 'bench', 'slo', 'main.js');

@@ -5,7 +5,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { CODES } from '../../src/errors.ts';
+import { CODES } from '../../src/platform/errors.ts';
 import { BinarySocket, type BinaryAnswer } from '../e2e/sockets.ts';
 import { Stage } from '../e2e/stores.ts';
 import { until } from '../patience.ts';
@@ -13,7 +13,7 @@ import { pause } from '../servers/holdfast.ts';
 import { PROVISION_MS } from '../servers/etcd.ts';
 import { checkClaims } from './checker.ts';
 import { Contenders } from './contenders.ts';
-import { etcdMissing } from '../servers/etcd-missing.ts';
+import { etcdMissing } from '../servers/missing/etcd.ts';
 
 const REQUEST_TIMEOUT_MS = 2_000;
 const OUTAGE_MS = 6_000;

@@ -6,7 +6,7 @@
  *
  *   for each event: calm ─► fault ─► healed ─► all own their slots again ─► calm
  */
-import { LIMITS } from '../../src/limits.ts';
+import { LIMITS } from '../../src/platform/limits.ts';
 import { leaderOf, type EtcdCluster } from '../servers/etcd.ts';
 import { pause } from '../servers/holdfast.ts';
 import type { Place, Processes } from '../servers/processes.ts';

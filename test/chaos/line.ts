@@ -6,7 +6,7 @@
  *                               └─ left (the server drains): answers still come, new requests go elsewhere
  */
 import { BinarySocket, type BinaryAnswer, type BinaryRequest } from '../e2e/sockets.ts';
-import { CODES } from '../../src/errors.ts';
+import { CODES } from '../../src/platform/errors.ts';
 import { pause } from '../servers/holdfast.ts';
 
 const RECONNECT_MS = 50;

@@ -2,12 +2,12 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { startEtcd } from '../../src/cli/etcd-server.ts';
-import { LIMITS } from '../../src/limits.ts';
+import { startEtcd } from '../../src/cli/dev/servers/etcd.ts';
+import { LIMITS } from '../../src/platform/limits.ts';
 import { holdfast, type Ran } from '../cli/command.ts';
 import { HttpClient } from '../e2e/http.ts';
 import { PROVISION_MS, type EtcdCluster } from '../servers/etcd.ts';
-import { etcdMissing } from '../servers/etcd-missing.ts';
+import { etcdMissing } from '../servers/missing/etcd.ts';
 import { temporaryFolder } from '../servers/holdfast.ts';
 import { Processes } from '../servers/processes.ts';
 

@@ -2,12 +2,12 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { startEtcd } from '../../src/cli/etcd-server.ts';
-import { LOST_KEY } from '../../src/slots/records.ts';
+import { startEtcd } from '../../src/cli/dev/servers/etcd.ts';
+import { LOST_KEY } from '../../src/storage/slots/records.ts';
 import { holdfast, type Ran } from '../cli/command.ts';
 import { HttpClient } from '../e2e/http.ts';
 import { PROVISION_MS, type EtcdCluster } from '../servers/etcd.ts';
-import { etcdMissing } from '../servers/etcd-missing.ts';
+import { etcdMissing } from '../servers/missing/etcd.ts';
 import { pause, temporaryFolder } from '../servers/holdfast.ts';
 import { Processes } from '../servers/processes.ts';
 import { checkClaims } from './checker.ts';

@@ -2,11 +2,11 @@
 import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { startEtcd } from '../../src/cli/etcd-server.ts';
+import { startEtcd } from '../../src/cli/dev/servers/etcd.ts';
 import { holdfast, type Ran } from '../cli/command.ts';
 import { HttpClient } from '../e2e/http.ts';
 import { PROVISION_MS, type EtcdCluster } from '../servers/etcd.ts';
-import { etcdMissing } from '../servers/etcd-missing.ts';
+import { etcdMissing } from '../servers/missing/etcd.ts';
 import { pause, temporaryFolder } from '../servers/holdfast.ts';
 import { Processes } from '../servers/processes.ts';
 

@@ -4,7 +4,7 @@
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { PROVISION_MS, startTestShards, type EtcdCluster } from '../servers/etcd.ts';
-import { etcdMissing } from '../servers/etcd-missing.ts';
+import { etcdMissing } from '../servers/missing/etcd.ts';
 import { temporaryFolder } from '../servers/holdfast.ts';
 import { Processes } from '../servers/processes.ts';
 import { Faults, faultTable, type EventReport } from './faults.ts';

@@ -9,7 +9,7 @@
  *      └─ 504, cut: outcome unknown, sent again with the same token (200 and 410 are then fine)
  */
 import { randomBytes } from 'node:crypto';
-import { codeOfWire } from '../../src/errors.ts';
+import { codeOfWire } from '../../src/platform/errors.ts';
 import { CutError, type BinaryRequest } from '../e2e/sockets.ts';
 import { pause } from '../servers/holdfast.ts';
 import { Line } from './line.ts';

@@ -4,7 +4,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { LIMITS } from '../../src/limits.ts';
+import { LIMITS } from '../../src/platform/limits.ts';
 import { BinarySocket } from '../e2e/sockets.ts';
 import { HttpClient } from '../e2e/http.ts';
 import { Stage } from '../e2e/stores.ts';
@@ -12,10 +12,10 @@ import { until } from '../patience.ts';
 import { pause, type HoldfastServer } from '../servers/holdfast.ts';
 import { checkClaims } from './checker.ts';
 import { Contenders } from './contenders.ts';
-import { etcdMissing } from '../servers/etcd-missing.ts';
+import { etcdMissing } from '../servers/missing/etcd.ts';
 
 /**
- * No request times out, however slow the machine is. test/lane/takeover-time.test.ts checks
+ * No request times out, however slow the machine is. test/worker/takeover/takeover-time.test.ts checks
  * on a virtual clock how long a takeover takes, and `npm run bench:faults` measures it.
  */
 const PATIENT = { args: ['--request-timeout-ms', String(LIMITS.requestTimeoutMsMax)] };

@@ -35,7 +35,7 @@ it('loads few files in each thread of the service', async () => {
 });
 
 it('names the sources in stack traces of a thread', async () => {
-  const worker = pathToFileURL(join(ROOT, 'dist/lane/worker.js'));
+  const worker = pathToFileURL(join(ROOT, 'dist/worker/thread.js'));
   const program = `const { default: run } = await import('${worker}'); run({ kind: 'start' });`;
   const child = spawn(process.execPath, ['--input-type=module', '--eval', program]);
   let output = '';

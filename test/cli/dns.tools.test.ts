@@ -6,11 +6,11 @@ import { createServer, type Server } from 'node:http';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { Child } from '../../src/cli/children.ts';
-import { freePorts } from '../../src/cli/etcd-server.ts';
-import { dig, provideDns, startGdnsd, stopGdnsd, type DnsPrograms } from '../servers/gdnsd.ts';
+import type { Child } from '../../src/cli/dev/servers/children.ts';
+import { freePorts } from '../../src/cli/dev/servers/etcd.ts';
+import { dig, provideDns, startGdnsd, stopGdnsd, type DnsPrograms } from '../servers/programs/gdnsd.ts';
 import { ROOT, temporaryFolder } from '../servers/holdfast.ts';
-import { providePython } from '../servers/python.ts';
+import { providePython } from '../servers/programs/python.ts';
 import { holdfast } from './command.ts';
 
 const EXAMPLE = join(ROOT, 'deploy/dns');

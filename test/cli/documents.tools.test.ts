@@ -42,9 +42,9 @@ function expression(line: string): RegExp {
   return new RegExp(`^HTTP/1\\.1 ${status} [^]*\r\n\r\n${parts.join('[^]*')}$`);
 }
 
-it('does what the first ten minutes and docs/locks.md say', async () => {
+it('does what the first ten minutes and docs/guides/locks.md say', async () => {
   const readme = readFileSync(join(ROOT, 'README.md'), 'utf8');
-  const locks = readFileSync(join(ROOT, 'docs/locks.md'), 'utf8');
+  const locks = readFileSync(join(ROOT, 'docs/guides/locks.md'), 'utf8');
   const commands = commandsOf(section(readme, 'The first ten minutes')) + commandsOf(locks);
   const said = commands.match(/^# \d{3}.*$/gm)!;
   expect(said).toHaveLength(commands.match(/^curl /gm)!.length);

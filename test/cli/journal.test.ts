@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { openEmbeddedStore } from '../../src/shard/embedded/store.ts';
-import { checkpointKey, journalKey } from '../../src/slots/records.ts';
+import { openEmbeddedStore } from '../../src/storage/embedded/store.ts';
+import { checkpointKey, journalKey } from '../../src/storage/slots/records.ts';
 import { startHoldfast, temporaryFolder, type HoldfastServer } from '../servers/holdfast.ts';
 import { holdfast } from './command.ts';
 

@@ -11,7 +11,7 @@ import {
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { readKeysFile } from '../../src/config/keys.ts';
+import { readKeysFile } from '../../src/platform/config/access/keys.ts';
 import { temporaryFolder } from '../servers/holdfast.ts';
 import { holdfast, type Ran } from './command.ts';
 

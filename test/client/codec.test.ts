@@ -1,10 +1,10 @@
 /** The client has a codec of its own: here it talks to the server's. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { Answer } from '../../src/client/answer.ts';
-import { Writer } from '../../src/client/bytes.ts';
-import { Call, PLAIN_TERMS } from '../../src/client/call.ts';
-import { readAnswers, writeCall } from '../../src/client/codec.ts';
+import { Answer } from '../../src/client/protocol/response.ts';
+import { Writer } from '../../src/client/protocol/bytes.ts';
+import { Call, PLAIN_TERMS } from '../../src/client/transport/call.ts';
+import { readAnswers, writeCall } from '../../src/client/protocol/codec.ts';
 import { codeOf, isRetryable } from '../../src/client/errors.ts';
 import {
   BUFFER_BYTES,
@@ -14,12 +14,17 @@ import {
   OWNER_CHARACTERS_MAX,
   TOKEN_CHARACTERS_MAX,
 } from '../../src/client/limits.ts';
-import * as Op from '../../src/client/ops.ts';
-import { CODES, type ErrorCode } from '../../src/errors.ts';
-import { Op as ServerOp, OpFlag, SESSION_KEY } from '../../src/op.ts';
-import { Answer as ServerAnswer, AnswerBytes, Section, writeAnswer } from '../../src/protocol/answer.ts';
+import * as Op from '../../src/client/protocol/ops.ts';
+import { CODES, type ErrorCode } from '../../src/platform/errors.ts';
+import { Op as ServerOp, OpFlag, SESSION_KEY } from '../../src/platform/op.ts';
+import {
+  Answer as ServerAnswer,
+  AnswerBytes,
+  Section,
+  writeAnswer,
+} from '../../src/protocol/binary/response.ts';
 import { ANONYMOUS } from '../../src/protocol/caller.ts';
-import { countRequests, parseRequest } from '../../src/protocol/request.ts';
+import { countRequests, parseRequest } from '../../src/protocol/binary/request.ts';
 
 const name = fc.string({ unit: fc.constantFrom('a', '/', 'ß', '鎖', '🔒'), minLength: 1, maxLength: 90 });
 const token = fc.string({ unit: fc.constantFrom('A', 'b', '9', '-', '_'), minLength: 22, maxLength: 35 });

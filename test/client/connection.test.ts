@@ -1,15 +1,15 @@
 /** Which server the client uses, and what it sends again, on links that the test answers. */
 import { expect, test } from 'vitest';
-import { Answer } from '../../src/client/answer.ts';
-import type { Call } from '../../src/client/call.ts';
+import { Answer } from '../../src/client/protocol/response.ts';
+import type { Call } from '../../src/client/transport/call.ts';
 import {
   Holdfast,
   type HoldfastError,
   type OpenTransport,
   UnavailableError,
 } from '../../src/client/index.ts';
-import type { Link, LinkEvents } from '../../src/client/link.ts';
-import * as Op from '../../src/client/ops.ts';
+import type { Link, LinkEvents } from '../../src/client/transport/link.ts';
+import * as Op from '../../src/client/protocol/ops.ts';
 import { Machine } from './model-machine.ts';
 import { settled, World } from './model-world.ts';
 

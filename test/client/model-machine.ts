@@ -2,11 +2,11 @@
  * A machine on which a client runs, with its network. It can be blocked, put to sleep and
  * cut off, and it knows which timers, sockets and requests the client has open.
  */
-import { clockOf } from '../../src/client/deadline.ts';
+import { clockOf } from '../../src/client/locks/deadline.ts';
 import { UnavailableError } from '../../src/client/errors.ts';
 import type { Host } from '../../src/client/host.ts';
-import type { HttpAnswer } from '../../src/client/http.ts';
-import { refusalOf, type Socket, type SocketEvents } from '../../src/client/socket.ts';
+import type { HttpAnswer } from '../../src/client/transport/http.ts';
+import { refusalOf, type Socket, type SocketEvents } from '../../src/client/transport/socket.ts';
 import type { Timer } from '../../src/client/timers.ts';
 import type { ModelServer, Peer } from './model-server.ts';
 import type { World } from './model-world.ts';

@@ -1,11 +1,11 @@
 /** One server process in front of the model service. It speaks the binary protocol and HTTP, and can be killed. */
-import type { HttpAnswer } from '../../src/client/http.ts';
-import { CODES, type ErrorCode } from '../../src/errors.ts';
-import { LIMITS } from '../../src/limits.ts';
-import { Kind, Op, PING } from '../../src/op.ts';
-import { Answer, AnswerBytes, Section, writeAnswer } from '../../src/protocol/answer.ts';
+import type { HttpAnswer } from '../../src/client/transport/http.ts';
+import { CODES, type ErrorCode } from '../../src/platform/errors.ts';
+import { LIMITS } from '../../src/platform/limits.ts';
+import { Kind, Op, PING } from '../../src/platform/op.ts';
+import { Answer, AnswerBytes, Section, writeAnswer } from '../../src/protocol/binary/response.ts';
 import { ANONYMOUS } from '../../src/protocol/caller.ts';
-import { countRequests, parseRequest } from '../../src/protocol/request.ts';
+import { countRequests, parseRequest } from '../../src/protocol/binary/request.ts';
 import type { ModelRequest, ModelResponse, ModelService } from './model-service.ts';
 
 /** The server's end of a WebSocket. */

@@ -1,10 +1,10 @@
 /**
- * A model of the service, as docs/protocol.md describes it, for exclusive locks: claims,
+ * A model of the service, as docs/reference/protocol.md describes it, for exclusive locks: claims,
  * a queue per lock, sessions and watches. It knows no transport.
  */
-import type { ErrorCode } from '../../src/errors.ts';
-import { ttlPadMs } from '../../src/limits.ts';
-import { Kind } from '../../src/op.ts';
+import type { ErrorCode } from '../../src/platform/errors.ts';
+import { ttlPadMs } from '../../src/platform/limits.ts';
+import { Kind } from '../../src/platform/op.ts';
 import type { World } from './model-world.ts';
 
 export interface ModelRequest {

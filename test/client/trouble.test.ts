@@ -1,7 +1,7 @@
 /** Single kinds of trouble on a virtual clock, each with the exact result that the client promises. */
 import { describe, expect, test } from 'vitest';
 import { Holdfast, type HoldfastError, type HoldfastOptions, type Lock } from '../../src/client/index.ts';
-import { Kind } from '../../src/op.ts';
+import { Kind } from '../../src/platform/op.ts';
 import { Machine } from './model-machine.ts';
 import { ModelServer } from './model-server.ts';
 import { type ModelRequest, ModelService } from './model-service.ts';

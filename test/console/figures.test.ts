@@ -1,10 +1,10 @@
 /** What the console calculates from the answers of the service. */
 import { expect, test } from 'vitest';
-import type { Activity, Cluster } from '../../src/console/answers.ts';
-import { groupsOf, levelOf } from '../../src/console/heat.ts';
-import { problemsOf } from '../../src/console/problems.ts';
-import { percentile, ratesBetween } from '../../src/console/rates.ts';
-import { duration, latency } from '../../src/console/words.ts';
+import type { Activity, Cluster } from '../../src/console/state/responses.ts';
+import { groupsOf, levelOf } from '../../src/console/state/heat.ts';
+import { problemsOf } from '../../src/console/state/problems.ts';
+import { percentile, ratesBetween } from '../../src/console/state/rates.ts';
+import { duration, latency } from '../../src/console/format.ts';
 
 const BEFORE: Activity = {
   process: 'p1',

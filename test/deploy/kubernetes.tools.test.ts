@@ -3,13 +3,13 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { readSettings } from '../../src/config/settings.ts';
-import { readShardsFile } from '../../src/config/shards.ts';
+import { readSettings } from '../../src/platform/config/settings.ts';
+import { readShardsFile } from '../../src/platform/config/shards.ts';
 import { ROOT, temporaryFolder } from '../servers/holdfast.ts';
 import { type Kustomize, provideKustomize } from './kustomize.ts';
 import { provideSchemas, type Validate } from './schemas.ts';
 
-/** What users create themselves: docs/deploy.md. */
+/** What users create themselves: docs/operating/deploy.md. */
 const SECRETS = ['holdfast', 'holdfast-tls'];
 /** A request that is open when a process stops, its slots, and its audit thread. */
 const DRAIN_SECONDS = 15;

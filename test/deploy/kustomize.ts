@@ -3,8 +3,8 @@ import { execFile } from 'node:child_process';
 import { resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { parseAllDocuments } from 'yaml';
-import { provideGoProgram } from '../../src/cli/go-program.ts';
-import { works } from '../../src/cli/provide.ts';
+import { provideGoProgram } from '../../src/cli/dev/programs/go-program.ts';
+import { works } from '../../src/cli/dev/programs/provide.ts';
 import { ROOT } from '../servers/holdfast.ts';
 
 const run = promisify(execFile);

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { readSettings } from '../../src/config/settings.ts';
+import { readSettings } from '../../src/platform/config/settings.ts';
 import { ROOT } from '../servers/holdfast.ts';
 
 const textOf = (path: string): string => readFileSync(join(ROOT, path), 'utf8');

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { works } from '../../src/cli/provide.ts';
-import { haproxyMissing } from '../servers/haproxy-missing.ts';
+import { works } from '../../src/cli/dev/programs/provide.ts';
+import { haproxyMissing } from '../servers/missing/haproxy.ts';
 import { ROOT, temporaryFolder } from '../servers/holdfast.ts';
 
 const run = promisify(execFile);

@@ -1,7 +1,7 @@
 /** Checks manifests with the JSON schemas of Kubernetes, which the Python package kubernetes-validate has. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { providePython } from '../servers/python.ts';
+import { providePython } from '../servers/programs/python.ts';
 
 export type Validate = (files: readonly string[]) => Promise<void>;
 

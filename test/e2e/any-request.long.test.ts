@@ -2,7 +2,7 @@
 import { request } from 'node:http';
 import fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { LIMITS } from '../../src/limits.ts';
+import { LIMITS } from '../../src/platform/limits.ts';
 import { type HoldfastServer, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
 import { type Operation, OPERATIONS, violation } from './api-document.ts';
 import { type Call, callsOf, encode, type Encoded } from './arbitrary-calls.ts';
@@ -73,7 +73,7 @@ function isAllowedByDocument(operation: Operation, { parameters, body }: Call): 
   return fits && violation(operation.body!, body) === '';
 }
 
-/** The rules that docs/api.md lists as beyond what OpenAPI can say. */
+/** The rules that docs/reference/api.md lists as beyond what OpenAPI can say. */
 function breaksUnwrittenRule({ route }: Operation, { parameters, body }: Call): boolean {
   const has = (name: string): boolean => name in parameters;
   const { lockToken, atomic, ops, shards } = (body ?? {}) as Record<string, any>;

@@ -1,6 +1,6 @@
 /** The OpenAPI document for tests: its operations, and a validator for its schemas. */
 import { Ajv2020 } from 'ajv/dist/2020.js';
-import { openApiText } from '../../src/protocol/openapi.ts';
+import { openApiText } from '../../src/protocol/openapi/document.ts';
 
 export type Schema = Readonly<Record<string, any>>;
 

@@ -1,14 +1,14 @@
 /** Cached reads over two processes and a real Redis, as clients see them. */
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { freePorts } from '../../src/cli/etcd-server.ts';
-import { localTls } from '../../src/cli/local-authority.ts';
-import type { RedisServer } from '../../src/cli/redis-server.ts';
-import { etcdMissing } from '../servers/etcd-missing.ts';
+import { freePorts } from '../../src/cli/dev/servers/etcd.ts';
+import { localTls } from '../../src/cli/dev/local-authority.ts';
+import type { RedisServer } from '../../src/cli/dev/servers/redis.ts';
+import { etcdMissing } from '../servers/missing/etcd.ts';
 import { PROVISION_MS, startTestShards, type EtcdCluster } from '../servers/etcd.ts';
 import { startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
 import { Processes } from '../servers/processes.ts';
-import { redisMissing } from '../servers/redis-missing.ts';
+import { redisMissing } from '../servers/missing/redis.ts';
 import { onRedis, startRedis } from '../servers/redis.ts';
 import { HttpClient, lockPath, type HttpAnswer } from './http.ts';
 import { JsonSocket } from './sockets.ts';

@@ -4,7 +4,7 @@ import * as https from 'node:https';
 import { join } from 'node:path';
 import type { TLSSocket } from 'node:tls';
 import { afterAll, beforeAll } from 'vitest';
-import { type Authority, createAuthority } from '../../src/cli/local-authority.ts';
+import { type Authority, createAuthority } from '../../src/cli/dev/local-authority.ts';
 import { temporaryFolder, type HoldfastServer } from '../servers/holdfast.ts';
 
 export let folder: Awaited<ReturnType<typeof temporaryFolder>>;

@@ -6,8 +6,8 @@ import { exportJWK, generateKeyPair, SignJWT } from 'jose';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { Holdfast, type Lock } from '../../src/client/index.ts';
-import { makeKey } from '../../src/config/keys.ts';
-import { openChromium } from '../servers/chromium.ts';
+import { makeKey } from '../../src/platform/config/access/keys.ts';
+import { openChromium } from '../servers/programs/chromium.ts';
 import { type HoldfastServer, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
 
 const PROVISION_MS = 10 * 60_000;

@@ -8,9 +8,9 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
-import { killAtExit } from '../../src/cli/children.ts';
+import { killAtExit } from '../../src/cli/dev/servers/children.ts';
 import { ROOT, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
-import { provideRsyslog, type Rsyslog, startRsyslog } from '../servers/rsyslog.ts';
+import { provideRsyslog, type Rsyslog, startRsyslog } from '../servers/programs/rsyslog.ts';
 
 const SOON = { timeout: 60_000, interval: 20 };
 

@@ -6,9 +6,9 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { LIMITS } from '../../src/limits.ts';
+import { LIMITS } from '../../src/platform/limits.ts';
 import { leaderOf, PROVISION_MS, startTestShards, type EtcdCluster } from '../servers/etcd.ts';
-import { etcdMissing } from '../servers/etcd-missing.ts';
+import { etcdMissing } from '../servers/missing/etcd.ts';
 import { spawnHoldfast, startHoldfast, temporaryFolder, type HoldfastServer } from '../servers/holdfast.ts';
 import { HttpClient } from './http.ts';
 

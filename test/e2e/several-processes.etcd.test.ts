@@ -1,6 +1,6 @@
 /** Four processes that serve together: first all of them, then without one that is stopped, then without another one that is killed. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { etcdMissing } from '../servers/etcd-missing.ts';
+import { etcdMissing } from '../servers/missing/etcd.ts';
 import { PROVISION_MS } from '../servers/etcd.ts';
 import { anyProcess } from './several/any.ts';
 import { goneProcesses } from './several/gone.ts';

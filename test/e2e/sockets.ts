@@ -1,9 +1,9 @@
 /** Simple WebSocket clients for both protocols, for tests. */
 import { WebSocket } from 'ws';
-import { Kind, Op } from '../../src/op.ts';
-import { Answer, readAnswer, Section } from '../../src/protocol/answer.ts';
+import { Kind, Op } from '../../src/platform/op.ts';
+import { Answer, readAnswer, Section } from '../../src/protocol/binary/response.ts';
 import { GrowingBytes } from '../../src/protocol/bytes.ts';
-import { writeRequest } from '../../src/protocol/request.ts';
+import { writeRequest } from '../../src/protocol/binary/request.ts';
 
 const ANSWER_MS = 20_000;
 /** Time limit for connecting: the kernel accepts connections even for a frozen process. */

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe } from 'vitest';
 import { PROVISION_MS, startTestShards, type EtcdCluster } from '../servers/etcd.ts';
 import { startHoldfast, spawnHoldfast, temporaryFolder, type HoldfastServer } from '../servers/holdfast.ts';
 import { HttpClient } from './http.ts';
-import { etcdMissing } from '../servers/etcd-missing.ts';
+import { etcdMissing } from '../servers/missing/etcd.ts';
 
 export type StoreName = 'embedded' | 'etcd';
 /** Number of members of each etcd shard. */

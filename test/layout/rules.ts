@@ -1,212 +1,119 @@
 /**
  * The rules of the tree that test/layout.test.ts checks. To break one is a
- * decision: change it here, and say why in docs/decisions.md.
+ * decision: change it here, and say why in docs/internals/decisions.md.
  */
+
+/** They do no I/O and read no clock, so that pure code may import them. */
+const PURE_PLATFORM = ['platform/byte-ranges', 'platform/errors', 'platform/limits', 'platform/op'];
 
 /**
- * What each room of src/ may import, besides its own files. A room is a folder
- * or a file directly in src/; `room/file` is one file of it. The first row
- * that names the importing file, its folder or its room counts.
+ * What each module of src/ may import besides its own files. A module is a folder or a file that
+ * has a row here, and a file belongs to the most specific module that contains it.
  *
- * front → routing → batch → threads ← lane → lock and shard; the leaves import
- * nothing. Everything else is connected by main.ts and by the threads' entries.
+ * api → cluster → worker/pool → worker/channel ← worker → lock and storage.
+ * Everything else is connected by main.ts and by the entry points of the threads.
  */
 export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
-  errors: [],
-  limits: [],
-  clock: [],
-  op: [],
-  version: [],
-  words: [],
-  'text-writer': ['words'],
-  'stack-traces': [],
-  log: ['config/redact', 'ecs'],
-  ecs: ['limits', 'version'],
+  platform: PURE_PLATFORM,
+  'platform/errors': [],
+  'platform/limits': [],
+  'platform/op': [],
 
-  // Pure: handed `now`, does no I/O.
-  lock: ['errors', 'limits', 'op', 'words'],
-  protocol: ['errors', 'limits', 'op', 'text-writer', 'words'],
-  config: ['errors', 'limits'],
-  metrics: ['errors', 'limits', 'op'],
-  traces: ['clock', 'config/traces', 'limits'],
-  // A side room: reads what was committed, and never delays a grant.
-  audit: [
-    'clock',
-    'config',
-    'limits',
-    'lock/journal/codec',
-    'lock/journal/trail',
-    'op',
-    'shard',
-    'slots',
-    'text-writer',
-    'threads/refused',
-    'words',
-  ],
+  // Pure: the caller passes the time, and there is no I/O.
+  lock: PURE_PLATFORM,
+  protocol: [...PURE_PLATFORM, 'platform/text-writer'],
 
-  // The one interface; the engines behind it; what opens the one that is set.
-  'shard/store': [],
-  shard: ['clock', 'config', 'errors', 'limits', 'slots/positions', 'threads/messages'],
-  slots: ['clock', 'config', 'errors', 'limits', 'shard/store', 'words'],
+  // The interface, the key schema that is built on it, and the engines behind it.
+  'storage/store': [],
+  'storage/slots': ['cluster/longest-ttl/records', 'platform', 'storage/store'],
+  storage: ['platform', 'storage/slots/positions', 'storage/store', 'worker/channel/messages'],
 
-  // The thread's entry wires what the lane itself only knows by interface.
-  'lane/worker': ['clock', 'config', 'limits', 'metrics', 'shard', 'slots/places', 'threads'],
-  lane: [
-    'clock',
-    'errors',
-    'limits',
+  // A worker knows storage only by its interface. The thread's entry point opens the engines.
+  'worker/thread': ['platform', 'storage', 'worker'],
+  worker: [
+    'cluster/longest-ttl',
     'lock',
-    'metrics/counters',
-    'op',
+    'platform',
     'protocol',
-    'shard/outage',
-    'shard/store',
-    'slots',
-    'threads',
+    'storage/outage',
+    'storage/slots',
+    'storage/store',
+    'worker/channel',
+  ],
+  // What crosses between threads, and the main thread's side of it.
+  'worker/channel': ['platform', 'protocol', 'storage/outage', 'storage/slots'],
+  'worker/pool': ['platform', 'worker/channel'],
+
+  'cluster/routing': [
+    'cluster/longest-ttl/gate',
+    'platform',
+    'storage/slots',
+    'worker/channel',
+    'worker/pool',
+  ],
+  'cluster/peers': ['cluster/routing/forwarding/forwarder', 'platform', 'protocol', 'worker/channel'],
+  'cluster/longest-ttl': [
+    'platform',
+    'storage/slots',
+    'storage/store',
+    'worker/channel',
+    'worker/shard-report',
+  ],
+  'cluster/admin': [
+    'api/health/outages',
+    'cluster',
+    'platform',
+    'storage',
+    'worker/channel',
+    // A restored shard has no workers that could rewrite its slots.
+    'lock/journal/checkpoint',
+    'worker/takeover/recovery',
   ],
 
-  // What crosses between threads.
-  threads: [
-    'config',
-    'limits',
-    'op',
-    'protocol/bytes',
-    'protocol/op-more',
-    'shard/outage',
-    'slots/home-plan',
-    'slots/records',
-    'slots/shards-plan',
-    'words',
-  ],
-
-  // Answers cached reads. It knows the owners of locks only by what main.ts hands it.
-  cache: [
-    'clock',
-    'config/redis-url',
-    'errors',
-    'limits',
-    'op',
-    'peers/answer-groups',
+  api: [
+    'audit/query',
+    'cluster/peers',
+    'cluster/routing',
+    'platform',
     'protocol',
-    'threads/op-record',
+    'storage/slots',
+    'worker/channel',
   ],
+  // The cache knows the owners of locks only through what open.ts passes to it.
+  'api/cache': ['cluster/peers/response-groups', 'platform', 'protocol', 'worker/channel/op-record'],
+  'api/cache/open': ['api', 'cluster/peers/response-groups', 'cluster/routing', 'platform', 'storage/slots'],
 
-  batch: ['errors', 'limits', 'op', 'threads'],
-  routing: ['batch', 'clock', 'errors', 'limits', 'op', 'slots', 'threads'],
-  // The way to other processes: what routing hands over leaves by a link.
-  peers: ['clock', 'config/address', 'errors', 'limits', 'op', 'protocol', 'routing/forwarder', 'threads'],
-  front: [
-    'audit/question',
-    'batch',
-    'clock',
-    'config',
-    'errors',
-    'limits',
-    'metrics',
-    'op',
-    'peers',
-    'protocol',
-    'routing',
-    'slots',
-    'text-writer',
-    'threads',
-    'traces',
-    'words',
-  ],
+  // Reads what was committed, and never delays a grant.
+  audit: ['lock/journal/codec', 'lock/journal/trail', 'platform', 'storage', 'worker/channel/rejected'],
 
-  // What others import: knows nothing of the server, whose code it must not carry along.
+  // What users import must not bring the server's code along.
   client: [],
-  fence: [],
-  redlock: ['client'],
-  // Runs in browsers, and asks the service as any other client does.
+  'client/fence': [],
+  'client/redlock': ['client'],
+  // Runs in browsers, and calls the service as any other client does.
   console: [],
 
-  // Says what a load costs. Benchmarks use its model, too.
-  capacity: ['config'],
+  // Client commands start quickly, so they load nothing of the server.
+  'cli/client': ['cli/client', 'cli/exit', 'cli/flag-values', 'client', 'platform/config/error'],
+  'cli/client/seen-plans': ['cli/client', 'platform/limits'],
+  // Loaded only for `holdfast shards`, which must read a shards file as the server does.
+  'cli/client/shards': ['cli', 'client', 'platform/config/error', 'platform/config/shards'],
+  cli: ['audit', 'cli', 'client', 'lock/journal/codec', 'lock/journal/dump', 'main', 'platform', 'storage'],
 
-  // Starts the service, or reads a shard's bytes; never a part of serving.
-  'cli/etcd-server': [],
-  'cli/etcd-binary': [],
-  // Loaded only for `holdfast shards`, which must read a file as the server does.
-  'cli/client/shards': ['client', 'config/error', 'config/shards'],
-  'cli/client/seen-plans': ['limits'],
-  // Client commands start quickly: they load nothing of the service.
-  'cli/client': ['client', 'config/error'],
-  cli: [
-    'audit',
-    'capacity',
-    'client',
-    'config',
-    'errors',
-    'limits',
-    'lock/journal/codec',
-    'lock/journal/dump',
-    'log',
-    'main',
-    'shard',
-    'slots/birth',
-    'slots/records',
-    'version',
-  ],
-
-  // What operators do with the shards, on the main thread.
-  operate: [
-    'clock',
-    'config',
-    'errors',
-    // A restored shard has no lanes that could write its slots anew.
-    'lane/ownership/recovery',
-    'limits',
-    'lock/journal/checkpoint',
-    'routing',
-    'shard',
-    'slots',
-    'threads',
-  ],
-
-  // The first step of the start.
-  'open-shards': ['clock', 'config', 'front/outages', 'operate', 'shard', 'slots'],
-
-  'start-keeper': ['config/shards', 'shard/etcd/keeper'],
-
-  // Connects the cache with those who give and get answers.
-  'open-read-cache': [
-    'cache',
-    'clock',
-    'config/settings',
-    'errors',
-    'front/connections',
-    'op',
-    'peers/answer-groups',
-    'routing/routing',
-    'slots/records',
-  ],
-
-  // The only place that wires everything.
   main: [
+    'api',
     'audit',
-    'batch',
-    'cache/read-cache',
-    'clock',
-    'config',
-    'errors',
-    'front',
-    'limits',
-    'metrics',
-    'open-read-cache',
-    'open-shards',
-    'operate',
-    'peers',
+    'cluster',
+    'platform',
     'protocol/keyed-token',
-    'routing',
-    'shard',
-    'slots',
-    'start-keeper',
-    'threads',
-    'traces',
-    'version',
+    'storage',
+    'worker/channel',
+    'worker/pool',
   ],
 };
+
+/** More than this, and a folder needs subfolders. Data files are not counted. */
+export const FOLDER_FILES_MAX = 18;
 
 /**
  * What the folders of measuring programs may import, besides their own files
@@ -217,7 +124,7 @@ export const PROGRAMS_MAY_IMPORT: Readonly<Record<string, readonly string[]>> = 
   bench: ['loadtest', 'test/servers', 'test/chaos'],
 };
 
-/** What pure rooms may take from Node: functions of their arguments alone. */
+/** What pure modules may take from Node: functions of their arguments alone. */
 export const PURE_MODULES: readonly string[] = ['node:buffer', 'node:zlib'];
 
 /**
@@ -229,18 +136,18 @@ export const ENTRIES: readonly string[] = [
   'src/cli/main.ts',
   'src/client/index.ts',
   'src/client/http-link.ts',
-  'src/fence/index.ts',
-  'src/redlock/redlock.ts',
+  'src/client/fence/index.ts',
+  'src/client/redlock/redlock.ts',
   'src/console/main.tsx',
   // tools/bundle.js puts it before each of the program's own.
-  'src/stack-traces.ts',
+  'src/platform/stack-traces.ts',
 ];
 
 /** How npm scripts, the README and docs/ start a program of bench/ or loadtest/. */
 export const PROGRAM_COMMAND = /\b(?:node|k6 run) (?:build\/)?((?:bench|loadtest)\/[\w/-]+)\.js\b/g;
 
 /** The only files that just hand on: what `import 'holdfast/client'` and `'holdfast/fence'` give. */
-export const PUBLIC_ENTRIES: readonly string[] = ['src/client/index.ts', 'src/fence/index.ts'];
+export const PUBLIC_ENTRIES: readonly string[] = ['src/client/index.ts', 'src/client/fence/index.ts'];
 
 export const FUNCTION_LINES_MAX = 70;
 

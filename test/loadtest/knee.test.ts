@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { Knee } from '../../loadtest/knee.ts';
 import type { Stretch } from '../../loadtest/rate.ts';
-import { RunningSecond, type Second } from '../../loadtest/timeline.ts';
+import { RunningSecond, type Second } from '../../loadtest/results/timeline.ts';
 
 const LIMITS = { p95Ms: 25, achieved: 0.99, isRefusable: false };
 const STEPS: Stretch[] = [100, 200, 300].map((rate) => ({ seconds: 3, from: rate, to: rate }));

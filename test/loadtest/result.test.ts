@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { Recorder } from '../../loadtest/recorder.ts';
-import { latencyOf, mergeLatencies, mergeResults, newHistogram } from '../../loadtest/result.ts';
-import type { Second } from '../../loadtest/timeline.ts';
+import { Recorder } from '../../loadtest/results/recorder.ts';
+import { latencyOf, mergeLatencies, mergeResults, newHistogram } from '../../loadtest/results/result.ts';
+import type { Second } from '../../loadtest/results/timeline.ts';
 
 const SAFE = { twoHolders: 0, fallingFences: 0, examples: [] };
 

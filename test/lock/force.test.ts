@@ -1,6 +1,6 @@
 /** Forced releases, lock delays, tokens from an Idempotency-Key, principals and listeners. */
 import { beforeEach, describe, expect, it } from 'vitest';
-import { LIMITS } from '../../src/limits.ts';
+import { LIMITS } from '../../src/platform/limits.ts';
 import { describeEntry } from '../../src/lock/journal/dump.ts';
 import type { OpWords } from './op-words.ts';
 import { ENDED_KEEP_MS, type Said, SlotRig } from './slot-rig.ts';

@@ -6,7 +6,7 @@ import { beforeEach, expect, it } from 'vitest';
 import { CHUNK_BYTES_MIN, encodeCheckpoint } from '../../src/lock/journal/checkpoint.ts';
 import { rearm, replayEntry } from '../../src/lock/journal/replay.ts';
 import { Slot } from '../../src/lock/slot.ts';
-import { load } from './checkpoint-rig.ts';
+import { load } from './journal/checkpoint-rig.ts';
 import type { OpWords } from './op-words.ts';
 import { ENDED_KEEP_MS, type Said, SLOT, SlotRig } from './slot-rig.ts';
 

@@ -1,11 +1,11 @@
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { LIMITS } from '../../src/limits.ts';
+import { LIMITS } from '../../src/platform/limits.ts';
 import { EFFECT_BYTES_MAX, EffectKind, EffectWriter, readEffects } from '../../src/lock/journal/effects.ts';
 import { EndReason } from '../../src/lock/table/row-kinds.ts';
 import { apply, expire, Outcome } from '../../src/lock/machine.ts';
 import { Slot } from '../../src/lock/slot.ts';
-import { drive, history } from './histories.ts';
+import { drive, history } from './reference/histories.ts';
 import { ENDED_KEEP_MS, opOf, type OpWords, SlotRig } from './slot-rig.ts';
 import { claimsOf } from './slot-state.ts';
 

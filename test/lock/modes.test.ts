@@ -1,6 +1,6 @@
 /** Shared claims and semaphores, and modes that conflict. */
 import { beforeEach, describe, expect, it } from 'vitest';
-import { LIMITS } from '../../src/limits.ts';
+import { LIMITS } from '../../src/platform/limits.ts';
 import type { OpWords } from './op-words.ts';
 import { type Said, SlotRig } from './slot-rig.ts';
 import { rowsOf } from './slot-state.ts';

@@ -1,5 +1,14 @@
 /** Builds ops from plain objects, in the form that they have in a batch. */
-import { BATCH_KEY, Kind, Mode, type MODE_NAMES, Op, OpFlag, SESSION_KEY, STUB_KEY } from '../../src/op.ts';
+import {
+  BATCH_KEY,
+  Kind,
+  Mode,
+  type MODE_NAMES,
+  Op,
+  OpFlag,
+  SESSION_KEY,
+  STUB_KEY,
+} from '../../src/platform/op.ts';
 
 export const SLOT = 7;
 const encoder = new TextEncoder();

@@ -1,6 +1,6 @@
 /** Sessions, their stubs, and atomic batches. */
 import { beforeEach, describe, expect, it } from 'vitest';
-import { LIMITS, ttlPadMs } from '../../src/limits.ts';
+import { LIMITS, ttlPadMs } from '../../src/platform/limits.ts';
 import type { OpWords } from './op-words.ts';
 import { ENDED_KEEP_MS, type Said, SlotRig } from './slot-rig.ts';
 import { rowsOf } from './slot-state.ts';

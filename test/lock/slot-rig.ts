@@ -2,8 +2,8 @@
  * Runs ops on one slot in the same way as a lane: rounds return in order and then
  * arm their claims, rows have timers, and entries are kept.
  */
-import { codeOfWire } from '../../src/errors.ts';
-import { ttlPadMs } from '../../src/limits.ts';
+import { codeOfWire } from '../../src/platform/errors.ts';
+import { ttlPadMs } from '../../src/platform/limits.ts';
 import { CHUNK_BYTES_MIN, encodeCheckpoint, loadCheckpoint } from '../../src/lock/journal/checkpoint.ts';
 import { EFFECT_BYTES_MAX, EffectWriter } from '../../src/lock/journal/effects.ts';
 import { apply, detach, expire, Outcome, grantBacklog } from '../../src/lock/machine.ts';
@@ -12,7 +12,7 @@ import { RowKind } from '../../src/lock/table/row-kinds.ts';
 import type { TrailWriter } from '../../src/lock/journal/trail-writer.ts';
 import { Slot } from '../../src/lock/slot.ts';
 import type { MachineObserver } from '../../src/lock/machine-observer.ts';
-import { MODE_NAMES } from '../../src/op.ts';
+import { MODE_NAMES } from '../../src/platform/op.ts';
 import { hashOf, opOf, type OpWords, SLOT, tokenBytes } from './op-words.ts';
 
 export { hashOf, opOf, type OpWords, SLOT, tokenBytes };

@@ -2,7 +2,7 @@
 import type { EndedTokens } from '../../src/lock/table/ended-tokens.ts';
 import { RowKind } from '../../src/lock/table/row-kinds.ts';
 import type { Slot } from '../../src/lock/slot.ts';
-import { MODE_NAMES } from '../../src/op.ts';
+import { MODE_NAMES } from '../../src/platform/op.ts';
 
 const decoder = new TextDecoder();
 

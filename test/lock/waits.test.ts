@@ -1,6 +1,6 @@
 /** Waits: who gets the lock, in which order, and who leaves the queue. */
 import { beforeEach, describe, expect, it } from 'vitest';
-import { LIMITS } from '../../src/limits.ts';
+import { LIMITS } from '../../src/platform/limits.ts';
 import { EFFECT_BYTES_MAX, EffectWriter, SHORT_EFFECT_BYTES_MAX } from '../../src/lock/journal/effects.ts';
 import { apply, Outcome, grantBacklog } from '../../src/lock/machine.ts';
 import { opOf, type OpWords } from './op-words.ts';

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'vitest';
 import { ROOT } from '../servers/holdfast.ts';
-import { provideNode } from '../servers/node.ts';
+import { provideNode } from '../servers/programs/node.ts';
 
 const VITEST = [join(ROOT, 'node_modules/vitest/vitest.mjs'), 'run', '--maxWorkers=1'];
 

@@ -1,8 +1,8 @@
-/** Compares docs/api.md with /openapi.json: finds calls, fields and codes that are missing in one of them. */
+/** Compares docs/reference/api.md with /openapi.json: finds calls, fields and codes that are missing in one of them. */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { CODES } from '../../src/errors.ts';
-import { openApiText } from '../../src/protocol/openapi.ts';
+import { CODES } from '../../src/platform/errors.ts';
+import { openApiText } from '../../src/protocol/openapi/document.ts';
 
 interface Schema {
   readonly $ref?: string;
@@ -22,7 +22,7 @@ interface OpenApi {
 }
 
 const openApi = JSON.parse(openApiText('0.0.0')) as OpenApi;
-const page = readFileSync(new URL('../../docs/api.md', import.meta.url), 'utf8');
+const page = readFileSync(new URL('../../docs/reference/api.md', import.meta.url), 'utf8');
 
 /** By call, such as «GET /v1/locks»: its text on the page. */
 const sections = new Map(

@@ -1,10 +1,10 @@
 /** Binary requests for tests: arbitrary valid ones, and others. */
 import fc from 'fast-check';
-import { Kind, Mode, Op, OpFlag, SESSION_KEY } from '../../src/op.ts';
+import { Kind, Mode, Op, OpFlag, SESSION_KEY } from '../../src/platform/op.ts';
 import { type CallerBytes, ANONYMOUS } from '../../src/protocol/caller.ts';
 import { GrowingBytes } from '../../src/protocol/bytes.ts';
 import { KeyedTokens } from '../../src/protocol/keyed-token.ts';
-import { parseRequest, writeRequest } from '../../src/protocol/request.ts';
+import { parseRequest, writeRequest } from '../../src/protocol/binary/request.ts';
 
 export interface RequestFields {
   kind: number;

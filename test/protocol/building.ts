@@ -1,7 +1,7 @@
 /** Builds JSON requests as the front does. */
 import { ANONYMOUS, CallerBytes } from '../../src/protocol/caller.ts';
-import { type Fields, Place } from '../../src/protocol/json-fields.ts';
-import { OpBuilder } from '../../src/protocol/json-request.ts';
+import { type Fields, Place } from '../../src/protocol/json/fields.ts';
+import { OpBuilder } from '../../src/protocol/json/request.ts';
 import { KeyedTokens } from '../../src/protocol/keyed-token.ts';
 
 export const TOKEN = '00112233-4455-4677-8899-aabbccddeeff';

@@ -1,9 +1,9 @@
 /** JSON requests with callers, sessions and Idempotency-Keys, and forced releases. */
 import { describe, expect, test } from 'vitest';
-import { Kind, OpFlag } from '../../src/op.ts';
+import { Kind, OpFlag } from '../../src/platform/op.ts';
 import { ANONYMOUS } from '../../src/protocol/caller.ts';
-import { type Fields, Place } from '../../src/protocol/json-fields.ts';
-import { OpBuilder } from '../../src/protocol/json-request.ts';
+import { type Fields, Place } from '../../src/protocol/json/fields.ts';
+import { OpBuilder } from '../../src/protocol/json/request.ts';
 import { build, KEYED_TOKENS, PACKED, pointers, SOMEBODY, textOf, TOKEN } from './building.ts';
 
 test('keys of locks and sessions begin with the namespace, and ops carry the principal', () => {

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { LIMITS } from '../../src/limits.ts';
-import { openApiText } from '../../src/protocol/openapi.ts';
+import { LIMITS } from '../../src/platform/limits.ts';
+import { openApiText } from '../../src/protocol/openapi/document.ts';
 import { type Schema, violation } from '../e2e/api-document.ts';
 
 interface Call {

@@ -10,7 +10,7 @@ import { rmSync } from 'node:fs';
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { constants, tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { startEtcd, type EtcdCluster, type EtcdOptions } from '../../src/cli/etcd-server.ts';
+import { startEtcd, type EtcdCluster, type EtcdOptions } from '../../src/cli/dev/servers/etcd.ts';
 import { startHoldfast, type HoldfastServer, type ServerOptions } from './holdfast.ts';
 import { Processes, type ProcessesOptions } from './processes.ts';
 

@@ -5,12 +5,12 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { ShardSettings } from '../../src/config/shards.ts';
-import { Child } from '../../src/cli/children.ts';
-import { freePorts, startEtcd } from '../../src/cli/etcd-server.ts';
-import type { EtcdCluster, EtcdMember, EtcdOptions } from '../../src/cli/etcd-server.ts';
+import type { ShardSettings } from '../../src/platform/config/shards.ts';
+import { Child } from '../../src/cli/dev/servers/children.ts';
+import { freePorts, startEtcd } from '../../src/cli/dev/servers/etcd.ts';
+import type { EtcdCluster, EtcdMember, EtcdOptions } from '../../src/cli/dev/servers/etcd.ts';
 
-export type { EtcdCluster, EtcdMember } from '../../src/cli/etcd-server.ts';
+export type { EtcdCluster, EtcdMember } from '../../src/cli/dev/servers/etcd.ts';
 
 /** Enough time to build etcd once on a new machine. */
 export const PROVISION_MS = 15 * 60_000;

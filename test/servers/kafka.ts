@@ -9,9 +9,9 @@ import {
   ResourcePatternTypes,
   ResourceTypes,
 } from '@platformatic/kafka';
-import { freePorts } from '../../src/cli/etcd-server.ts';
-import { provideKafka } from '../../src/cli/kafka-binary.ts';
-import { KafkaServer } from '../../src/cli/kafka-server.ts';
+import { freePorts } from '../../src/cli/dev/servers/etcd.ts';
+import { provideKafka } from '../../src/cli/dev/programs/kafka-binary.ts';
+import { KafkaServer } from '../../src/cli/dev/servers/kafka.ts';
 
 export interface KafkaOptions {
   /** Opens a second listener, with TLS and the login mechanisms PLAIN and OAUTHBEARER, and a third for client certificates. */

@@ -2,7 +2,7 @@
  * Finds the owner of a name, from the records in etcd and not from a process.
  * For tests and benchmarks that choose names by owner.
  */
-import { hashBytes, parseHashKey, slotHash, slotOf, type HashKey } from '../../src/slots/hash.ts';
+import { hashBytes, parseHashKey, slotHash, slotOf, type HashKey } from '../../src/storage/slots/hash.ts';
 import {
   CLUSTER_KEY,
   decodeClusterRecord,
@@ -10,9 +10,9 @@ import {
   decodeTermRecord,
   SLOT_PREFIX,
   TERM_PREFIX,
-} from '../../src/slots/records.ts';
-import { openEtcdStore } from '../../src/shard/etcd/store.ts';
-import { eachEntry, type ShardStore } from '../../src/shard/store.ts';
+} from '../../src/storage/slots/records.ts';
+import { openEtcdStore } from '../../src/storage/etcd/store.ts';
+import { eachEntry, type ShardStore } from '../../src/storage/store.ts';
 
 export class Owners {
   readonly #hashKey: HashKey;

@@ -1,9 +1,9 @@
 /** A real PostgreSQL for tests, on a free port and with data in a temporary folder. */
 import { chmod } from 'node:fs/promises';
 import { join } from 'node:path';
-import { freePorts } from '../../src/cli/etcd-server.ts';
-import { providePostgres } from '../../src/cli/postgres-binary.ts';
-import { PostgresServer } from '../../src/cli/postgres-server.ts';
+import { freePorts } from '../../src/cli/dev/servers/etcd.ts';
+import { providePostgres } from '../../src/cli/dev/programs/postgres-binary.ts';
+import { PostgresServer } from '../../src/cli/dev/servers/postgres.ts';
 
 /** @param folder directly in the system's temporary folder: PostgreSQL runs as another user than root */
 export async function startPostgres(

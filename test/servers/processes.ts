@@ -7,8 +7,8 @@
  */
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { freePorts } from '../../src/cli/etcd-server.ts';
-import { LIMITS } from '../../src/limits.ts';
+import { freePorts } from '../../src/cli/dev/servers/etcd.ts';
+import { LIMITS } from '../../src/platform/limits.ts';
 import { pause, spawnHoldfast, type Ended, type HoldfastServer, type ServerOptions } from './holdfast.ts';
 
 const ALL_OWN_MS = 90_000;

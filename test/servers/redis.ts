@@ -2,9 +2,9 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
-import { freePorts } from '../../src/cli/etcd-server.ts';
-import { provideRedis } from '../../src/cli/redis-binary.ts';
-import { RedisServer } from '../../src/cli/redis-server.ts';
+import { freePorts } from '../../src/cli/dev/servers/etcd.ts';
+import { provideRedis } from '../../src/cli/dev/programs/redis-binary.ts';
+import { RedisServer } from '../../src/cli/dev/servers/redis.ts';
 import { pause } from './holdfast.ts';
 
 /** @param settings such as `--maxmemory 2mb`, one word each */

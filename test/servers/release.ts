@@ -10,7 +10,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { cacheFolder, command, oneAtATime, sayOnStderr } from '../../src/cli/provide.ts';
+import { cacheFolder, command, oneAtATime, sayOnStderr } from '../../src/cli/dev/programs/provide.ts';
 import { ROOT } from './holdfast.ts';
 
 /** The released commits, oldest first. */

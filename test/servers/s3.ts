@@ -1,6 +1,6 @@
 /** A real S3 server for tests, on a free port. */
-import { freePorts } from '../../src/cli/etcd-server.ts';
-import { provideS3, type S3Access, S3Server as Server } from '../../src/cli/s3-server.ts';
+import { freePorts } from '../../src/cli/dev/servers/etcd.ts';
+import { provideS3, type S3Access, S3Server as Server } from '../../src/cli/dev/servers/s3.ts';
 
 const CREDENTIALS = { accessKeyId: 'holdfast', secretAccessKey: 'holdfast-tests' };
 

@@ -1,18 +1,18 @@
 /**
  * Runs once before each group of tests in vitest.config.ts. It builds dist/, and provides the
  * programs that the group needs. If one of them is missing, the tests that need it are skipped
- * and counted (etcd-missing.ts, haproxy-missing.ts, …). In CI that is a failure.
+ * and counted (test/servers/missing/etcd.ts, test/servers/missing/haproxy.ts, …). In CI that is a failure.
  */
 import { spawnSync } from 'node:child_process';
 import type { TestProject } from 'vitest/node';
-import { provideEtcd } from '../../src/cli/etcd-binary.ts';
-import { provideHaproxy } from '../../src/cli/haproxy-binary.ts';
-import { provideKafka } from '../../src/cli/kafka-binary.ts';
-import { provideProgram } from '../../src/cli/observe/programs.ts';
-import { providePostgres } from '../../src/cli/postgres-binary.ts';
-import { provideRedis } from '../../src/cli/redis-binary.ts';
-import { provideS3 } from '../../src/cli/s3-server.ts';
-import { provideAlertmanager } from './alertmanager.ts';
+import { provideEtcd } from '../../src/cli/dev/programs/etcd-binary.ts';
+import { provideHaproxy } from '../../src/cli/dev/programs/haproxy-binary.ts';
+import { provideKafka } from '../../src/cli/dev/programs/kafka-binary.ts';
+import { provideProgram } from '../../src/cli/dev/observe/programs.ts';
+import { providePostgres } from '../../src/cli/dev/programs/postgres-binary.ts';
+import { provideRedis } from '../../src/cli/dev/programs/redis-binary.ts';
+import { provideS3 } from '../../src/cli/dev/servers/s3.ts';
+import { provideAlertmanager } from './programs/alertmanager.ts';
 import { ROOT } from './holdfast.ts';
 import { provideRelease, RELEASES } from './release.ts';
 

@@ -2,24 +2,24 @@
  * A whole cluster in one thread: model stores, machines that run processes, and the
  * network between processes and clients.
  */
-import { LIMITS } from '../../src/limits.ts';
-import { openCluster } from '../../src/slots/birth.ts';
-import { parseHashKey, type HashKey } from '../../src/slots/hash.ts';
-import type { HomeWishes } from '../../src/slots/home-plan.ts';
-import type { PlaceRegions } from '../../src/slots/places.ts';
-import type { ClusterRecord } from '../../src/slots/records.ts';
-import { shardOf } from '../../src/slots/rendezvous.ts';
-import type { SentFrame, Transport, Way } from './client.ts';
-import type { ClientConnection, Frame } from './client-connection.ts';
-import type { Rule, Violation } from './history.ts';
-import { CALM, ModelConnection, type NetworkFaults } from './model-connection.ts';
-import { ModelStore } from './model-store.ts';
-import { CALM_PEERS, type PeerFaults, PeerNetwork } from './peer-network.ts';
+import { LIMITS } from '../../src/platform/limits.ts';
+import { openCluster } from '../../src/storage/slots/bootstrap.ts';
+import { parseHashKey, type HashKey } from '../../src/storage/slots/hash.ts';
+import type { HomeWishes } from '../../src/storage/slots/home-plan.ts';
+import type { PlaceRegions } from '../../src/storage/slots/places.ts';
+import type { ClusterRecord } from '../../src/storage/slots/records.ts';
+import { shardOf } from '../../src/storage/slots/rendezvous.ts';
+import type { SentFrame, Transport, Way } from './actors/client.ts';
+import type { ClientConnection, Frame } from './actors/client-connection.ts';
+import type { Rule, Violation } from './checks/history.ts';
+import { CALM, ModelConnection, type NetworkFaults } from './world/model-connection.ts';
+import { ModelStore } from './world/model-store.ts';
+import { CALM_PEERS, type PeerFaults, PeerNetwork } from './world/peer-network.ts';
 import { SimProcess } from './process.ts';
-import type { Random } from './random.ts';
-import { refusal, type Reply } from './request.ts';
-import { Domain, Scheduler } from './scheduler.ts';
-import { SimClock } from './sim-clock.ts';
+import type { Random } from './world/random.ts';
+import { refusal, type Reply } from './actors/request.ts';
+import { Domain, Scheduler } from './world/scheduler.ts';
+import { SimClock } from './world/sim-clock.ts';
 
 /** The network between clients and processes. Probabilities are per frame. */
 export interface ClientNetwork {

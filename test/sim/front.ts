@@ -1,30 +1,30 @@
 /**
  * The front of a simulated process. It uses the real routing, collector,
- * connections, links and reachability, connected as in src/front/front.ts. The model
+ * connections, links and reachability, connected as in src/api/front.ts. The model
  * network replaces the sockets of uWebSockets.
  */
-import { Collector } from '../../src/batch/collector.ts';
-import { Routing } from '../../src/routing/routing.ts';
-import type { Clock, Timer } from '../../src/clock.ts';
-import { type Restriction, CLOSING, DRAINING } from '../../src/front/admission.ts';
-import { Connections } from '../../src/front/connections.ts';
-import { createCoordinators } from '../../src/front/multi-step/coordinators.ts';
-import { SlotDemand } from '../../src/front/slot-demand.ts';
-import { InboundPeers, type PeerContext, PeerSocket } from '../../src/front/sockets/peer-socket.ts';
-import { dispatchLaneMessage, type LaneMessageReceivers } from '../../src/front/lane-messages.ts';
-import { type OtherProcess, otherProcesses, ReachabilityByPlace } from '../../src/front/reachability.ts';
-import { Buffers } from '../../src/threads/buffers.ts';
-import type { LaneMessage } from '../../src/threads/messages.ts';
-import { LIMITS } from '../../src/limits.ts';
-import { SilentProcesses } from '../../src/front/silent-processes.ts';
-import { Peers } from '../../src/peers/peers.ts';
-import type { OpenWire } from '../../src/peers/wire.ts';
-import type { HashKey } from '../../src/slots/hash.ts';
-import type { PlaceRegions } from '../../src/slots/places.ts';
-import { ClientConnection, type ConnectionHost } from './client-connection.ts';
-import { ForwardAudit } from './forward-audit.ts';
-import type { Called, CalledWire } from './peer-network.ts';
-import type { Random } from './random.ts';
+import { Collector } from '../../src/worker/pool/collector.ts';
+import { Routing } from '../../src/cluster/routing/routing.ts';
+import type { Clock, Timer } from '../../src/platform/clock.ts';
+import { type Restriction, CLOSING, DRAINING } from '../../src/api/admission/admission.ts';
+import { Connections } from '../../src/api/connections.ts';
+import { createCoordinators } from '../../src/api/multi-step/coordinators.ts';
+import { SlotDemand } from '../../src/api/slot-demand.ts';
+import { InboundPeers, type PeerContext, PeerSocket } from '../../src/api/sockets/peer-socket.ts';
+import { dispatchLaneMessage, type LaneMessageReceivers } from '../../src/api/worker-messages.ts';
+import { type OtherProcess, otherProcesses, ReachabilityByPlace } from '../../src/api/health/reachability.ts';
+import { Buffers } from '../../src/worker/channel/buffers.ts';
+import type { LaneMessage } from '../../src/worker/channel/messages.ts';
+import { LIMITS } from '../../src/platform/limits.ts';
+import { SilentProcesses } from '../../src/api/health/silent-processes.ts';
+import { Peers } from '../../src/cluster/peers/peers.ts';
+import type { OpenWire } from '../../src/cluster/peers/wire.ts';
+import type { HashKey } from '../../src/storage/slots/hash.ts';
+import type { PlaceRegions } from '../../src/storage/slots/places.ts';
+import { ClientConnection, type ConnectionHost } from './actors/client-connection.ts';
+import { ForwardAudit } from './checks/forward-audit.ts';
+import type { Called, CalledWire } from './world/peer-network.ts';
+import type { Random } from './world/random.ts';
 
 export interface FrontSettings {
   /** Id of the process. */
@@ -66,7 +66,7 @@ export interface FrontHost {
 
 type Coordinated = ReturnType<typeof createCoordinators>;
 
-/** Same values as in src/front/front.ts. */
+/** Same values as in src/api/front.ts. */
 const WEDGED_MS = 1_000;
 const SWEEP_MS = 100;
 const CONNECTION_SWEEP_EVERY = 5;

@@ -1,12 +1,12 @@
 /** Starts random faults of its profile at random times. Every lasting fault has its own end. */
 import { Buffer } from 'node:buffer';
-import { LIMITS } from '../../src/limits.ts';
-import type { WatchEvent } from '../../src/shard/store.ts';
+import { LIMITS } from '../../src/platform/limits.ts';
+import type { WatchEvent } from '../../src/storage/store.ts';
 import { type Cluster, regionOf } from './cluster.ts';
-import type { ModelStore } from './model-store.ts';
-import { declareStoreLost } from './operator.ts';
+import type { ModelStore } from './world/model-store.ts';
+import { declareStoreLost } from './actors/operator.ts';
 import { type Faults, type Profile, STORM } from './profiles.ts';
-import type { Random } from './random.ts';
+import type { Random } from './world/random.ts';
 
 /**
  * Time from the cut until a process has no slots, in addition to `isolatedAfterMs`.

@@ -3,22 +3,28 @@
  * and a lease keeper in another thread. It can start, drain, be killed, or be paused
  * and resumed, as a whole or one thread at a time.
  */
-import { Lane } from '../../src/lane/lane.ts';
-import type { LaneMessage } from '../../src/threads/messages.ts';
-import { LIMITS } from '../../src/limits.ts';
-import { LaneCounters } from '../../src/metrics/counters.ts';
-import type { LeaseKeeper } from '../../src/shard/store.ts';
-import type { HashKey } from '../../src/slots/hash.ts';
-import type { HomeWishes } from '../../src/slots/home-plan.ts';
-import type { PlaceRegions } from '../../src/slots/places.ts';
-import type { ClientConnection } from './client-connection.ts';
+import { Lane } from '../../src/worker/loop.ts';
+import type { LaneMessage } from '../../src/worker/channel/messages.ts';
+import { LIMITS } from '../../src/platform/limits.ts';
+import { LaneCounters } from '../../src/platform/metrics/counters.ts';
+import type { LeaseKeeper } from '../../src/storage/store.ts';
+import type { HashKey } from '../../src/storage/slots/hash.ts';
+import type { HomeWishes } from '../../src/storage/slots/home-plan.ts';
+import type { PlaceRegions } from '../../src/storage/slots/places.ts';
+import type { ClientConnection } from './actors/client-connection.ts';
 import { Front } from './front.ts';
-import { ModelConnection, type NetworkFaults } from './model-connection.ts';
-import type { ModelStore } from './model-store.ts';
-import { addressOf, type Called, type CalledWire, type PeerNetwork, type Station } from './peer-network.ts';
-import type { Random } from './random.ts';
-import { Domain, type Scheduler } from './scheduler.ts';
-import { SimClock } from './sim-clock.ts';
+import { ModelConnection, type NetworkFaults } from './world/model-connection.ts';
+import type { ModelStore } from './world/model-store.ts';
+import {
+  addressOf,
+  type Called,
+  type CalledWire,
+  type PeerNetwork,
+  type Station,
+} from './world/peer-network.ts';
+import type { Random } from './world/random.ts';
+import { Domain, type Scheduler } from './world/scheduler.ts';
+import { SimClock } from './world/sim-clock.ts';
 
 export interface ProcessOptions {
   readonly id: string;
@@ -50,7 +56,7 @@ const SLOW_HOP_MS_MAX = 40;
 const TURN_MS_MAX = 0.4;
 /** After this number of beats without progress of a lane or the front, its leases are no longer renewed. */
 const STILL_BEATS_MAX = 2;
-/** Same value as in src/batch/lanes.ts. */
+/** Same value as in src/worker/pool/pool.ts. */
 const TASK_SLACK_MS = 7_000;
 
 interface SimLane {

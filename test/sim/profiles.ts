@@ -1,9 +1,9 @@
 /** The possible faults, and the workload profiles, each of which is a mix of faults. */
-import { COPY_SHARE_MAX } from './client.ts';
+import { COPY_SHARE_MAX } from './actors/client.ts';
 import { CALM_CLIENTS, type ClientNetwork } from './cluster.ts';
-import type { PlaceRegions } from '../../src/slots/places.ts';
-import { CALM, type NetworkFaults } from './model-connection.ts';
-import { CALM_PEERS, type PeerFaults } from './peer-network.ts';
+import type { PlaceRegions } from '../../src/storage/slots/places.ts';
+import { CALM, type NetworkFaults } from './world/model-connection.ts';
+import { CALM_PEERS, type PeerFaults } from './world/peer-network.ts';
 
 /** Weights: how often each fault is chosen. */
 export interface Faults {

@@ -5,25 +5,34 @@
  *     ─► every process is killed, one new one reads all back ─► judged
  */
 import { Buffer } from 'node:buffer';
-import { LIMITS } from '../../src/limits.ts';
-import { CLUSTER_KEY, HALTED_KEY } from '../../src/slots/records.ts';
-import { Actor } from './actor.ts';
-import { checkHistory, describe } from './checker.ts';
-import { Client } from './client.ts';
+import { LIMITS } from '../../src/platform/limits.ts';
+import { CLUSTER_KEY, HALTED_KEY } from '../../src/storage/slots/records.ts';
+import { Actor } from './actors/actor.ts';
+import { checkHistory, describe } from './checks/checker.ts';
+import { Client } from './actors/client.ts';
 import { Cluster } from './cluster.ts';
-import { force } from './forcer.ts';
-import { History, type OpRecord, type Violation } from './history.ts';
-import { LOSS } from './model-store.ts';
+import { force } from './actors/forcer.ts';
+import { History, type OpRecord, type Violation } from './checks/history.ts';
+import { LOSS } from './world/model-store.ts';
 import { Nemesis } from './nemesis.ts';
-import { pipe, PIPED_TTL_MS_MAX } from './piper.ts';
-import { checkAtRest } from './placement-check.ts';
+import { pipe, PIPED_TTL_MS_MAX } from './actors/piper.ts';
+import { checkAtRest } from './checks/placement-check.ts';
 import { type Faults, PROFILES, type Profile, type ProfileName } from './profiles.ts';
-import { Random } from './random.ts';
-import { read } from './reader.ts';
-import { Scheduler } from './scheduler.ts';
-import { checkStores } from './store-audit.ts';
-import { SessionActor } from './session-actor.ts';
-import { COOL, CROWDS, FORCED, HOT, NAMES, OF_SESSIONS, WAIT_MS_MAX, wishesFor } from './wishes.ts';
+import { Random } from './world/random.ts';
+import { read } from './actors/reader.ts';
+import { Scheduler } from './world/scheduler.ts';
+import { checkStores } from './checks/store-audit.ts';
+import { SessionActor } from './actors/session-actor.ts';
+import {
+  COOL,
+  CROWDS,
+  FORCED,
+  HOT,
+  NAMES,
+  OF_SESSIONS,
+  WAIT_MS_MAX,
+  wishesFor,
+} from './actors/desired-state.ts';
 
 export interface RunResult {
   readonly seed: number;

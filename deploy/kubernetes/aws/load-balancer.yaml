@@ -1,5 +1,5 @@
 # A Network Load Balancer, not an Application Load Balancer: that one would send requests into connections that
-# Holdfast is closing, because it keeps them for longer than 10 s (docs/deploy.md).
+# Holdfast is closing, because it keeps them for longer than 10 s (docs/operating/deploy.md).
 apiVersion: v1
 kind: Service
 metadata:

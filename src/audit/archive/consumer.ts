@@ -14,11 +14,11 @@ import {
   MessagesStreamFallbackModes,
   MessagesStreamModes,
 } from '@platformatic/kafka';
-import type { KafkaSettings } from '../../config/kafka.ts';
-import { LIMITS } from '../../limits.ts';
+import type { KafkaSettings } from '../../platform/config/kafka.ts';
+import { LIMITS } from '../../platform/limits.ts';
 import { withDeadline } from '../deadline.ts';
-import { closeClient, findBroker } from '../kafka-connection.ts';
-import { errorsIn, explained } from '../kafka-errors.ts';
+import { closeClient, findBroker } from '../kafka/connection.ts';
+import { errorsIn, explained } from '../kafka/errors.ts';
 import { supportFramedSnappy } from './framed-snappy.ts';
 import { type SinkRun, type SinkStage, untilDone } from './retries.ts';
 

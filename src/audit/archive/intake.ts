@@ -7,13 +7,13 @@
  *      └─ PostgreSQL fails: the same events again, until it has them
  */
 import type { GenericError, Message } from '@platformatic/kafka';
-import type { KafkaSettings } from '../../config/kafka.ts';
-import { LIMITS } from '../../limits.ts';
-import { AUDIT_TOPIC } from '../kafka-producer.ts';
+import type { KafkaSettings } from '../../platform/config/kafka.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { AUDIT_TOPIC } from '../kafka/producer.ts';
 import { BatchConsumer, type Texts } from './batches.ts';
 import { ANY_EPOCH, type Reading, readTopic } from './consumer.ts';
-import { type Database, isBadValue } from './database.ts';
-import { type ArchivedEvent, readArchived } from './rows.ts';
+import { type Database, isBadValue } from './postgres/database.ts';
+import { type ArchivedEvent, readArchived } from './postgres/rows.ts';
 import { reasonOf, type SinkRun, untilDone } from './retries.ts';
 
 /** The events of a batch, and the offset of the last one. */

@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { setTimeout as pause } from 'node:timers/promises';
 import { collectDefaultMetrics, Counter, Gauge, Registry } from 'prom-client';
-import type { HostAndPort } from '../../config/address.ts';
-import { LIMITS } from '../../limits.ts';
+import type { HostAndPort } from '../../platform/config/urls/address.ts';
+import { LIMITS } from '../../platform/limits.ts';
 import type { Intake } from './intake.ts';
 import { SINK_STAGES, type SinkHealth } from './retries.ts';
 

@@ -1,7 +1,7 @@
 /** Servers come back: what failed is tried again until it succeeds, or until the program stops. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { ConfigError } from '../../config/error.ts';
-import { LIMITS } from '../../limits.ts';
+import { ConfigError } from '../../platform/config/error.ts';
+import { LIMITS } from '../../platform/limits.ts';
 import type { Report } from '../stage.ts';
 
 export const SINK_STAGES = ['Kafka', 'PostgreSQL', 'archiving old days', 'archiving signed heads'] as const;

@@ -1,19 +1,19 @@
 /** What `holdfast audit sink` runs until it is stopped. */
 import { once, setMaxListeners } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { HostAndPort } from '../../config/address.ts';
-import type { KafkaSettings } from '../../config/kafka.ts';
-import type { S3Place } from '../../config/s3-url.ts';
-import { LIMITS } from '../../limits.ts';
+import type { HostAndPort } from '../../platform/config/urls/address.ts';
+import type { KafkaSettings } from '../../platform/config/kafka.ts';
+import type { S3Place } from '../../platform/config/urls/s3-url.ts';
+import { LIMITS } from '../../platform/limits.ts';
 import type { Report } from '../stage.ts';
-import { Database } from './database.ts';
-import { DAY_MS, dayOf } from './days.ts';
-import { archiveHeads } from './heads.ts';
+import { Database } from './postgres/database.ts';
+import { DAY_MS, dayOf } from './postgres/days.ts';
+import { archiveHeads } from './s3/heads.ts';
 import { Intake } from './intake.ts';
-import type { Objects } from './objects.ts';
-import { OldDays } from './old-days.ts';
+import type { Objects } from './s3/objects.ts';
+import { OldDays } from './s3/old-days.ts';
 import { serveMetrics } from './metrics.ts';
-import { recordProgress } from './progress.ts';
+import { recordProgress } from './postgres/progress.ts';
 import { SinkHealth, type SinkRun, untilDone } from './retries.ts';
 
 export interface SinkSettings {
@@ -44,7 +44,7 @@ export async function runSink(settings: SinkSettings, report: Report, signal: Ab
   try {
     if (settings.metrics !== undefined) metrics = await serveMetrics(settings.metrics, intake, run.health);
     // Its library takes long to load.
-    const objects = settings.s3 && new (await import('./objects.ts')).Objects(settings.s3, run);
+    const objects = settings.s3 && new (await import('./s3/objects.ts')).Objects(settings.s3, run);
     parts.push(intake.start(), createComingDays(database, run), archiveOldDays(database, objects, run));
     parts.push(recordProgress(database, intake, run));
     if (objects !== undefined) parts.push(archiveHeads(settings.kafka, objects, run));

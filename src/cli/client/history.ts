@@ -1,6 +1,6 @@
 /** `holdfast audit history` and `who`: questions to the audit log of a service. */
-import type { LockState } from '../../client/answer.ts';
-import { queryOf, readJson } from '../../client/reading.ts';
+import type { LockState } from '../../client/protocol/response.ts';
+import { queryOf, readJson } from '../../client/transport/reading.ts';
 import { CommandError, Exit } from '../exit.ts';
 import { type HeldClaim, holdersAt, type ShownEvent, type Trail } from './holders-at.ts';
 import { isForPeople, type Row, writeJson, writeTable } from './output.ts';

@@ -16,7 +16,7 @@ export interface Claim {
   readonly principal?: string | undefined;
 }
 
-/** The members of an event that are used (docs/audit.md). */
+/** The members of an event that are used (docs/operating/audit.md). */
 export interface ShownEvent extends Claim {
   readonly time: string;
   readonly event: string;

@@ -7,7 +7,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import { CommandError, Exit } from '../exit.ts';
 import { integer } from '../flag-values.ts';
 import type { AcquireFlags, RenewFlags } from './claims.ts';
-import type { RunFlags } from './run.ts';
+import type { RunFlags } from './run/run.ts';
 import type { ServiceFlags } from './service.ts';
 import type { RestoredFlags, ShardsFlags } from './shards.ts';
 import type { ForceFlags, ListFlags, VerifyFlags } from './states.ts';
@@ -387,7 +387,7 @@ holdfast run mail-api --limit 3 -- ./send-mails.sh  # at most three at a time`,
       if (own.length === 0) {
         throw new CommandError(Exit.usage, 'there is no command to run: holdfast run <lock> -- <command…>');
       }
-      return (await import('./run.ts')).run(name, own, flags);
+      return (await import('./run/run.ts')).run(name, own, flags);
     }),
   );
 }

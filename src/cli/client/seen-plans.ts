@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto';
 import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { isAbsolute, join, resolve } from 'node:path';
-import { LIMITS } from '../../limits.ts';
+import { LIMITS } from '../../platform/limits.ts';
 
 /** The shards of the cluster at one moment. */
 export interface ShardsSeen {

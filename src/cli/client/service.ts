@@ -2,7 +2,7 @@
 import { userInfo, hostname } from 'node:os';
 import { Holdfast, HoldfastError, LockHeldError, type LockMode } from '../../client/index.ts';
 import { urlsOf } from '../../client/holdfast.ts';
-import { ConfigError } from '../../config/error.ts';
+import { ConfigError } from '../../platform/config/error.ts';
 import { CommandError, Exit } from '../exit.ts';
 import { printable, quoted, showDuration } from './text.ts';
 

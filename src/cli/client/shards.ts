@@ -4,7 +4,7 @@
  */
 import { createInterface } from 'node:readline/promises';
 import { setTimeout as pause } from 'node:timers/promises';
-import { readShardsRequest } from '../../config/shards.ts';
+import { readShardsRequest } from '../../platform/config/shards.ts';
 import { CommandError, Exit } from '../exit.ts';
 import { isForPeople, type Row, sayToPeople, writeJson, writeTable } from './output.ts';
 import { SeenPlan } from './seen-plans.ts';

@@ -1,7 +1,7 @@
 /** `holdfast top`: the locks that are most waited for, held longest, or taken most. */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { HoldfastError, Holder } from '../../client/index.ts';
-import { queryOf, readJson } from '../../client/reading.ts';
+import { queryOf, readJson } from '../../client/transport/reading.ts';
 import { clipped, type Layout } from './fitting.ts';
 import { type Activity, type FollowFlags, followLists } from './listed-activity.ts';
 import { isForPeople, type Row, terminalWidth, textOf, writeJson, writeTable } from './output.ts';

@@ -1,8 +1,8 @@
 /** `holdfast dns`: what DNS servers need to send clients to the nearest region. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { ConfigError } from '../../config/error.ts';
-import { readShardsFile } from '../../config/shards.ts';
+import { ConfigError } from '../../platform/config/error.ts';
+import { readShardsFile } from '../../platform/config/shards.ts';
 import { gdnsdConfig, gdnsdZone } from './gdnsd.ts';
 import { readRegionsFile } from './regions-file.ts';
 import { route53Batch } from './route53.ts';

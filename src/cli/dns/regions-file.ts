@@ -4,10 +4,10 @@
  */
 import { isIPv4 } from 'node:net';
 import * as z from 'zod';
-import { ConfigError, shown } from '../../config/error.ts';
-import { integer, strict } from '../../config/schema.ts';
-import type { ShardsFile } from '../../config/shards.ts';
-import { configErrorOf, readYaml } from '../../config/yaml.ts';
+import { ConfigError, shown } from '../../platform/config/error.ts';
+import { integer, strict } from '../../platform/config/schema.ts';
+import type { ShardsFile } from '../../platform/config/shards.ts';
+import { configErrorOf, readYaml } from '../../platform/config/yaml.ts';
 
 export interface RegionAddresses {
   /** Of the first place that names it in the shards file; clients use it as `--region` has it. */

@@ -2,7 +2,7 @@
  * A change batch for Route 53: latency records, so that clients get the region that AWS
  * measures as the nearest. A region whose health check fails leaves the answers.
  */
-import { ConfigError } from '../../config/error.ts';
+import { ConfigError } from '../../platform/config/error.ts';
 import type { RegionsFile } from './regions-file.ts';
 
 /** @throws ConfigError if a region has no `aws` */

@@ -1,5 +1,5 @@
 /**
- * Reads the chunks of a checkpoint, record by record. docs/journal.md has the full
+ * Reads the chunks of a checkpoint, record by record. docs/internals/journal.md has the full
  * grammar. In short:
  *
  *   checkpoint := chunk+
@@ -17,7 +17,7 @@
  * The reader detects a missing, damaged, repeated or foreign chunk.
  */
 import { crc32 } from 'node:zlib';
-import { LIMITS } from '../../limits.ts';
+import { LIMITS } from '../../platform/limits.ts';
 import { ByteReader, JournalError } from './codec.ts';
 import { SLOT_MAX } from './effects.ts';
 import { SessionSlot } from '../outcome.ts';

@@ -1,13 +1,13 @@
 /**
  * Writes the whole state of a slot at one moment, in chunks that fit into a commit.
- * docs/journal.md has the grammar, checkpoint-reader.ts a short form.
+ * docs/internals/journal.md has the grammar, checkpoint-reader.ts a short form.
  *
  * Sessions and stubs come before the rows that are bound to them. Every chunk names
  * its state and its index, and no record spans two chunks. So the reader detects a
  * missing, damaged, repeated or foreign chunk.
  */
 import { crc32 } from 'node:zlib';
-import { ttlPadMs } from '../../limits.ts';
+import { ttlPadMs } from '../../platform/limits.ts';
 import {
   CHECKPOINT_VERSION,
   type CheckpointVisitor,

@@ -1,11 +1,11 @@
 /**
- * The basic values of entries and checkpoints (docs/journal.md): integers of fixed width
+ * The basic values of entries and checkpoints (docs/internals/journal.md): integers of fixed width
  * (little-endian) and varints. records.ts builds claims and other records from them.
  *
  * A reader trusts no input. For any bytes it either returns values within the bounds of
  * the format or throws a JournalError.
  */
-import { copyWords } from '../../words.ts';
+import { copyWords } from '../../platform/byte-ranges.ts';
 
 /** A varint has 7 bits per byte, so 2^53 − 1 takes 8 bytes. */
 const VARINT_BYTES_MAX = 8;

@@ -6,7 +6,7 @@
  * fingerprint. Ended tokens are stored as fingerprints anyway. Session ids are
  * secret as well.
  */
-import { MODE_NAMES, Mode } from '../../op.ts';
+import { MODE_NAMES, Mode } from '../../platform/op.ts';
 import { readCheckpoint } from './checkpoint-reader.ts';
 import { ClearedFlag, type Effect, EffectKind, readEffects } from './effects.ts';
 import { fingerprintText } from '../table/ended-tokens.ts';

@@ -1,5 +1,5 @@
 /** Effects that were copied out of journal entries. They form entries again, so they are replayed as any others. */
-import { copyWords, viewOf } from '../../words.ts';
+import { copyWords, viewOf } from '../../platform/byte-ranges.ts';
 import { type Effect, ENTRY_VERSION } from './effects.ts';
 
 /** Each entry has twice the room of the one before, so a short list stays small. */

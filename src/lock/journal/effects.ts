@@ -1,5 +1,5 @@
 /**
- * Writes the machine's decisions as bytes: the entries of the journal. docs/journal.md
+ * Writes the machine's decisions as bytes: the entries of the journal. docs/internals/journal.md
  * has the full grammar. In short:
  *
  *   entry     := version:u8 effect*
@@ -21,8 +21,8 @@
  * the rules of locks. `back` is the effect's number minus the number of the row that it
  * changes. For the many short claims it takes only one or two bytes.
  */
-import { LIMITS } from '../../limits.ts';
-import type { Op } from '../../op.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import type { Op } from '../../platform/op.ts';
 import { ByteReader, ByteWriter, JournalError } from './codec.ts';
 import type { SessionSlot } from '../outcome.ts';
 import {

@@ -1,6 +1,6 @@
 /**
  * Reads and writes claims, sessions and stubs in entries and checkpoints
- * (docs/journal.md).
+ * (docs/internals/journal.md).
  *
  *   claim := [more:u8] hash:u32 ttlMs:varint keyLength:varint [tokenLength:u8] [ownerLength:varint]
  *            [metadataLength:varint] [limit:varint] [lockDelayMs:varint] [principalLength:varint]
@@ -11,8 +11,8 @@
  * In a claim, `stub` and `batch` are the claim's number minus the number of the stub
  * that it is bound to.
  */
-import { LIMITS } from '../../limits.ts';
-import { Mode } from '../../op.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { Mode } from '../../platform/op.ts';
 import type { ByteReader, ByteWriter } from './codec.ts';
 import { lockDelayMs, type RowSource, stubKindOf } from '../transitions.ts';
 import { MODE_UNIT, RowFlag } from '../table/row-kinds.ts';

@@ -3,8 +3,8 @@
  * without gaps. So each is applied exactly once, even if entries are replayed several
  * times or from an older position.
  */
-import { LIMITS, ttlPadMs } from '../../limits.ts';
-import { Mode } from '../../op.ts';
+import { LIMITS, ttlPadMs } from '../../platform/limits.ts';
+import { Mode } from '../../platform/op.ts';
 import { JournalError } from './codec.ts';
 import { ClearedFlag, type Effect, EffectKind, readEffects } from './effects.ts';
 import { holdersOf } from '../lock-view.ts';

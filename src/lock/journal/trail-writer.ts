@@ -2,8 +2,8 @@
  * Writes the entries of the audit trail (trail.ts). Only a service with an audit trail
  * has a writer.
  */
-import { LIMITS } from '../../limits.ts';
-import { Mode, type Op } from '../../op.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { Mode, type Op } from '../../platform/op.ts';
 import { ByteWriter } from './codec.ts';
 import { holdersOf } from '../lock-view.ts';
 import type { Slot } from '../slot.ts';

@@ -2,7 +2,7 @@
  * Reads the entries of the audit trail. An effect in the journal doesn't tell who had
  * the lock that it ends: that stood in the state, which has changed since. So each
  * commit also carries records that tell everything, under a key of their own
- * (docs/journal.md, "Entries of the audit trail").
+ * (docs/internals/journal.md, "Entries of the audit trail").
  *
  *   entry  := version:u8 time:u32 timeHigh:u32 clock:u32 record*
  *   record := head:u8 slot:varint number:varint [body]        head = kind | flags; no body for `none`
@@ -13,8 +13,8 @@
  * Every effect has a record, if only one of kind `none`. So it is noticed when some are
  * missing.
  */
-import { LIMITS } from '../../limits.ts';
-import { Mode } from '../../op.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { Mode } from '../../platform/op.ts';
 import { ByteReader, JournalError } from './codec.ts';
 
 export const TRAIL_VERSION = 1;

@@ -8,7 +8,7 @@
  * stubs, are found by their numbers. A timer that was set for an earlier row of a block
  * serves the next row (`timerAt`).
  */
-import { copyWords, equalWords, viewOf } from '../../words.ts';
+import { copyWords, equalWords, viewOf } from '../../platform/byte-ranges.ts';
 import { Arena, LENGTHS } from './arena.ts';
 import { BLOCK_CLASSES } from './block-classes.ts';
 import {

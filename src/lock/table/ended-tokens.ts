@@ -17,8 +17,8 @@
  * An entry counts for `keepMs`, or until LIMITS.endedTokensMax newer ones of its
  * table have come. Expired entries are removed when the table needs room.
  */
-import { LIMITS } from '../../limits.ts';
-import { partialWord, viewOf } from '../../words.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { partialWord, viewOf } from '../../platform/byte-ranges.ts';
 import { addTo, emptyFilter, mayHave, NO_FILTER, roomOf } from './bloom-filter.ts';
 
 // Words of an entry. A recent entry also has its table.
@@ -324,7 +324,7 @@ let high = 0;
  * Computes a 64-bit fingerprint of (key hash, token). Lock tokens are random and secret,
  * so the fingerprint only has to spread them evenly. It uses two lanes of multiply and
  * shift with different constants. Each step is reversible, and then the lanes are mixed.
- * The fingerprint is part of the checkpoint's format (docs/journal.md): it must never
+ * The fingerprint is part of the checkpoint's format (docs/internals/journal.md): it must never
  * change.
  */
 function fingerprint(hash: number, view: DataView, at: number, length: number): void {

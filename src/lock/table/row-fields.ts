@@ -24,7 +24,7 @@
  * timer that was set for an earlier row of the block serves the next row (`timerAt`).
  * This layout exists only in memory; it is not a stored format.
  */
-import { Mode } from '../../op.ts';
+import { Mode } from '../../platform/op.ts';
 import { Arena, KEY_LENGTH_MASK, LENGTHS } from './arena.ts';
 import { MODE_UNIT, RowFlag, RowKind } from './row-kinds.ts';
 

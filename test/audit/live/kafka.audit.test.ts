@@ -9,18 +9,18 @@ import { Consumer, MessagesStreamModes, stringDeserializers } from '@platformati
 import { generate } from 'selfsigned';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { type AuditEvent, parseEvent } from '../../../src/audit/event.ts';
-import { AUDIT_TOPIC, KafkaProducer } from '../../../src/audit/kafka-producer.ts';
-import { REFUSALS_TOPIC } from '../../../src/audit/refusals.ts';
+import { AUDIT_TOPIC, KafkaProducer } from '../../../src/audit/kafka/producer.ts';
+import { REFUSALS_TOPIC } from '../../../src/audit/kafka/rejections.ts';
 import { HEADS_TOPIC, readSignedHeads } from '../../../src/audit/signed-heads.ts';
 import { verifySlot } from '../../../src/audit/verify.ts';
 import { holdfast } from '../../cli/command.ts';
-import { type Authority, createAuthority } from '../../../src/cli/local-authority.ts';
-import { type KafkaSettings, readKafka } from '../../../src/config/kafka.ts';
+import { type Authority, createAuthority } from '../../../src/cli/dev/local-authority.ts';
+import { type KafkaSettings, readKafka } from '../../../src/platform/config/kafka.ts';
 import { HttpClient } from '../../e2e/http.ts';
-import { etcdMissing } from '../../servers/etcd-missing.ts';
+import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { type EtcdCluster, startTestEtcd } from '../../servers/etcd.ts';
 import { temporaryFolder } from '../../servers/holdfast.ts';
-import { kafkaMissing } from '../../servers/kafka-missing.ts';
+import { kafkaMissing } from '../../servers/missing/kafka.ts';
 import { TestKafka, WITH_ACLS } from '../../servers/kafka.ts';
 import { Processes } from '../../servers/processes.ts';
 

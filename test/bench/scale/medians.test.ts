@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
-import { BASE_LOAD, BASE_SYSTEM } from '../../../bench/scale/base.ts';
-import { DIMENSIONS } from '../../../bench/scale/dimensions.ts';
+import { BASE_LOAD, BASE_SYSTEM } from '../../../bench/scale/dimensions/base.ts';
+import { DIMENSIONS } from '../../../bench/scale/dimensions/all.ts';
 import { medians } from '../../../bench/scale/medians.ts';
-import { modelPoints, settingOf } from '../../../bench/scale/observe.ts';
+import { modelPoints, settingOf } from '../../../bench/scale/measure/observe.ts';
 import type { LoadPoint, LoadSample } from '../../../bench/scale/point.ts';
 import { markdown, tableOf, text } from '../../../bench/scale/tables.ts';
-import { median } from '../../../loadtest/median.ts';
+import { median } from '../../../loadtest/results/median.ts';
 
 const POINT: LoadPoint = { kind: 'load', x: 1, series: 'a', system: BASE_SYSTEM, load: BASE_LOAD };
 

@@ -7,8 +7,8 @@ import {
   predict,
   type Coefficients,
   type Setting,
-} from '../../../src/capacity/model.ts';
-import { coresOf, DEFAULT_LIMITS, planFor, planOneCell } from '../../../src/capacity/plan.ts';
+} from '../../../src/cli/capacity/model.ts';
+import { coresOf, DEFAULT_LIMITS, planFor, planOneCell } from '../../../src/cli/capacity/plan.ts';
 
 const COSTS: Coefficients = {
   front: { op: 0.25, frame: 6, round: 40, forward: 1.2, second: 4_000 },

@@ -1,6 +1,6 @@
 /** What a run of the gate would have found, made up for tests of judging and reporting. */
 import type { CeilingResult } from '../../../bench/ceiling/main.ts';
-import { latencyOf, newHistogram, type Latency, type LoadResult } from '../../../loadtest/result.ts';
+import { latencyOf, newHistogram, type Latency, type LoadResult } from '../../../loadtest/results/result.ts';
 import type { Profile } from '../../../bench/slo/config.ts';
 import type { CeilingMeasurement, Measurement, ProfileRuns } from '../../../bench/slo/records.ts';
 

@@ -38,7 +38,7 @@ function helpBlocks(): string[] {
 }
 
 function pageBlocks(page: string): string[] {
-  const text = readFileSync(join(ROOT, 'docs', page), 'utf8');
+  const text = readFileSync(join(ROOT, 'docs', 'guides', page), 'utf8');
   return [...text.matchAll(/^```sh\n(.*?)^```$/gms)].map(([, block]) => block);
 }
 

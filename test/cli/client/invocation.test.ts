@@ -2,9 +2,9 @@ import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { Descendants } from '../../../src/cli/client/descendants.ts';
-import { canUseShell, throughShell } from '../../../src/cli/client/invocation.ts';
-import { findProcess, listWithPs } from '../../../src/cli/client/process-table.ts';
+import { Descendants } from '../../../src/cli/client/run/descendants.ts';
+import { canUseShell, throughShell } from '../../../src/cli/client/run/invocation.ts';
+import { findProcess, listWithPs } from '../../../src/cli/client/run/process-table.ts';
 
 const NUL = Buffer.of(0);
 const joined = (entries: readonly Buffer[]): Buffer =>

@@ -1,4 +1,4 @@
-/** Runs what docs/recipes.md shows, as it stands there. */
+/** Runs what docs/guides/recipes.md shows, as it stands there. */
 import { execFile } from 'node:child_process';
 import { chmodSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,7 +11,7 @@ import { until } from './workspace.ts';
 
 const LINES_MAX = 10;
 const live = useServer();
-const page = readFileSync(join(ROOT, 'docs', 'recipes.md'), 'utf8');
+const page = readFileSync(join(ROOT, 'docs', 'guides', 'recipes.md'), 'utf8');
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 
 const file = (name: string): string => join(folder.path, name);

@@ -2,7 +2,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { findProcess, HAS_PROC, listProcesses } from '../../../src/cli/client/process-table.ts';
+import { findProcess, HAS_PROC, listProcesses } from '../../../src/cli/client/run/process-table.ts';
 import { useServer } from '../../client/live/server.ts';
 import { pause, temporaryFolder } from '../../servers/holdfast.ts';
 import { holdfast, type Ran } from '../command.ts';

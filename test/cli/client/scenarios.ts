@@ -1,6 +1,6 @@
 /** Scripts that must give the same output whether `$RUN` is empty or `holdfast run … --`. */
 import { describe, it } from 'vitest';
-import { HAS_PROC } from '../../../src/cli/client/process-table.ts';
+import { HAS_PROC } from '../../../src/cli/client/run/process-table.ts';
 import type { Started } from './started.ts';
 import type { Workspace } from './workspace.ts';
 

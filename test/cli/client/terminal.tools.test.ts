@@ -1,7 +1,7 @@
 /** The commands in a terminal. Needs bash, script(1) of util-linux and timeout(1). */
 import { describe, it } from 'vitest';
 import { widthOf } from '../../../src/cli/client/fitting.ts';
-import { works } from '../../../src/cli/provide.ts';
+import { works } from '../../../src/cli/dev/programs/provide.ts';
 import { useServer } from '../../client/live/server.ts';
 import { startIfInstalled } from '../../servers/installed.ts';
 import { testScenarios } from './scenarios.ts';

@@ -2,7 +2,7 @@
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll } from 'vitest';
-import { sendSignal } from '../../../src/cli/client/process-table.ts';
+import { sendSignal } from '../../../src/cli/client/run/process-table.ts';
 import type { LiveServer } from '../../client/live/server.ts';
 import { pause, temporaryFolder } from '../../servers/holdfast.ts';
 import { MAIN, Started } from './started.ts';

@@ -1,11 +1,11 @@
 /** Two programs contend for one lock through a load balancer while its servers restart. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { provideHaproxy } from '../../../src/cli/haproxy-binary.ts';
-import { Haproxy } from '../../../src/cli/haproxy.ts';
-import { freePorts } from '../../../src/cli/etcd-server.ts';
-import { etcdMissing } from '../../servers/etcd-missing.ts';
+import { provideHaproxy } from '../../../src/cli/dev/programs/haproxy-binary.ts';
+import { Haproxy } from '../../../src/cli/dev/servers/haproxy.ts';
+import { freePorts } from '../../../src/cli/dev/servers/etcd.ts';
+import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { PROVISION_MS, startTestEtcd, type EtcdCluster } from '../../servers/etcd.ts';
-import { haproxyMissing } from '../../servers/haproxy-missing.ts';
+import { haproxyMissing } from '../../servers/missing/haproxy.ts';
 import { temporaryFolder } from '../../servers/holdfast.ts';
 import { Processes } from '../../servers/processes.ts';
 import { Pair } from './pair.ts';

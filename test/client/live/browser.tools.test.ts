@@ -7,8 +7,8 @@ import { build } from 'esbuild';
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type * as Client from '../../../src/client/index.ts';
-import { makeKey } from '../../../src/config/keys.ts';
-import { openChromium } from '../../servers/chromium.ts';
+import { makeKey } from '../../../src/platform/config/access/keys.ts';
+import { openChromium } from '../../servers/programs/chromium.ts';
 import { ROOT, startHoldfast, temporaryFolder, type HoldfastServer } from '../../servers/holdfast.ts';
 
 const PROVISION_MS = 10 * 60_000;

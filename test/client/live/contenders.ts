@@ -1,5 +1,5 @@
 /** Programs that contend for one lock, and what each believed when, on one clock. */
-import { killAtExit } from '../../../src/cli/children.ts';
+import { killAtExit } from '../../../src/cli/dev/servers/children.ts';
 import { fork, type ChildProcess } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 

@@ -5,7 +5,7 @@ import { exportJWK, generateKeyPair, SignJWT } from 'jose';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { http } from '../../../src/client/http-link.ts';
 import { Holdfast } from '../../../src/client/index.ts';
-import { makeKey } from '../../../src/config/keys.ts';
+import { makeKey } from '../../../src/platform/config/access/keys.ts';
 import { type HoldfastServer, pause, startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
 
 const ISSUER = { issuer: 'https://issuer.example', audience: 'holdfast' };

@@ -4,4 +4,4 @@ await import('./lock.ts');
 await import('./proxies.ts');
 await import('./processes.ts');
 await import('./readme.ts');
-await import('../../redlock/redlock.ts');
+await import('../redlock/redlock.ts');

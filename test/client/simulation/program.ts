@@ -9,8 +9,8 @@ import {
   type Session,
 } from '../../../src/client/index.ts';
 import { FINISH_MS, LINGER_AGAIN_MS, REST_MS, TICK_MS } from '../../../src/client/limits.ts';
-import { WebSocketLink } from '../../../src/client/link.ts';
-import * as Op from '../../../src/client/ops.ts';
+import { WebSocketLink } from '../../../src/client/transport/link.ts';
+import * as Op from '../../../src/client/protocol/ops.ts';
 import type { Machine } from '../model-machine.ts';
 import { HOSTS, type Scene } from './scene.ts';
 

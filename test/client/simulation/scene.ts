@@ -1,8 +1,8 @@
 /** The stage of one seed: a service with two servers, the faults that hit it, and the checks that watch it. */
-import type { HttpAnswer } from '../../../src/client/http.ts';
+import type { HttpAnswer } from '../../../src/client/transport/http.ts';
 import type { Lock } from '../../../src/client/index.ts';
 import { CONTINUE_AFTER_MS, REQUEST_MS } from '../../../src/client/limits.ts';
-import { Kind } from '../../../src/op.ts';
+import { Kind } from '../../../src/platform/op.ts';
 import { Machine } from '../model-machine.ts';
 import { ModelServer } from '../model-server.ts';
 import { type ModelRequest, ModelService } from '../model-service.ts';

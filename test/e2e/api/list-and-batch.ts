@@ -1,5 +1,5 @@
 import { describe, expect, test, vi } from 'vitest';
-import { topHistory, topLocks } from '../../../src/protocol/schemas.ts';
+import { topHistory, topLocks } from '../../../src/protocol/openapi/schemas.ts';
 import type { Suite } from '../stores.ts';
 
 export const listAndBatch: Suite = (stage) => {

@@ -1,6 +1,6 @@
 /** Tests what a process tells of itself, and what it does after it was frozen. */
 import { expect, test, vi } from 'vitest';
-import { LIMITS } from '../../../src/limits.ts';
+import { LIMITS } from '../../../src/platform/limits.ts';
 import { pause } from '../../servers/holdfast.ts';
 import { lockPath } from '../http.ts';
 import { BinarySocket, JsonSocket } from '../sockets.ts';

@@ -1,6 +1,6 @@
 import { randomBytes, randomUUID } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
-import { CODES } from '../../../src/errors.ts';
+import { CODES } from '../../../src/platform/errors.ts';
 import { BinarySocket, JsonSocket } from '../sockets.ts';
 import type { Suite } from '../stores.ts';
 

@@ -7,7 +7,7 @@ import { HandOffs } from '../../../loadtest/clients/hand-offs.ts';
 import { Labels } from '../../../loadtest/clients/labels.ts';
 import { Picker } from '../../../loadtest/clients/picker.ts';
 import { Zipf } from '../../../loadtest/clients/popularity.ts';
-import { Recorder } from '../../../loadtest/recorder.ts';
+import { Recorder } from '../../../loadtest/results/recorder.ts';
 import { readWorkload } from '../../../loadtest/workload.ts';
 
 test('what is due comes out by its time', () => {

@@ -1,0 +1,41 @@
+/** A bare uWebSockets.js server that stores nothing: the most that HTTP and frames of one op can do on this machine. */
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
+import { fileURLToPath } from 'node:url';
+import { freePorts } from '../../../src/cli/dev/servers/etcd.ts';
+import type { Peer, RunningPeer } from '../alternative.ts';
+
+export const HELLO: Peer = {
+  key: 'hello',
+  name: 'bare uWebSockets.js, HTTP',
+  how: 'no lock service: says hello',
+  durable: 'nothing is stored',
+  fencing: 'no',
+  nodeLoss: 'no',
+  expiry: 'nothing',
+  client: 'holdfast-http',
+  locksPerBlock: 1,
+  concurrencies: [8, 64, 256, 1_024],
+  start,
+};
+
+export const HELLO_FRAMES: Peer = {
+  ...HELLO,
+  key: 'hello-1',
+  name: 'bare uWebSockets.js, one op a frame',
+  how: 'no lock service: says yes',
+  client: 'holdfast-binary',
+  concurrencies: [64, 512, 2_048],
+};
+
+async function start(): Promise<RunningPeer> {
+  const [port] = await freePorts(1);
+  const path = fileURLToPath(new URL('../../../loadtest/hello.js', import.meta.url));
+  const child = fork(path, [String(port)], { stdio: ['ignore', 'pipe', 'inherit', 'ipc'] });
+  await once(child.stdout!, 'data');
+  return {
+    pids: new Map([['hello', child.pid!]]),
+    target: { url: `http://127.0.0.1:${port}`, wsUrl: `ws://127.0.0.1:${port}/v1/ws`, status: '200' },
+    stop: async () => void child.kill('SIGKILL'),
+  };
+}

@@ -1,0 +1,102 @@
+/**
+ * What a program within its rate notices of 1,000 principals that send too much: the
+ * latency of its acquires and releases beside them, and alone, in turns.
+ *
+ *   npx tsc -p tsconfig.bench.json && node build/bench/api/neighbours.js [turns]
+ */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { WebSocket } from 'ws';
+import { makeKey } from '../../src/platform/config/access/keys.ts';
+import { runWithCluster } from '../../test/servers/cluster.ts';
+import { pause } from '../../test/servers/holdfast.ts';
+import { latencyOf, newHistogram } from '../../loadtest/results/latency.ts';
+
+const NEIGHBOURS = 999;
+const PER_SECOND = 5;
+const FRAME = 5;
+const FRAME_EVERY_MS = 500;
+const TURN_MS = 10_000;
+const ASK_EVERY_MS = 5;
+
+const turns = Number(process.argv[2] ?? 3);
+const keys = Array.from({ length: NEIGHBOURS + 1 }, makeKey);
+const [own, ...others] = keys;
+
+interface Answer {
+  readonly status: number;
+  readonly lockToken?: string;
+}
+
+/** A socket with one frame of requests under way at a time. */
+class Caller {
+  readonly #socket: WebSocket;
+  #answers: Answer[] = [];
+  #arrived: () => void = () => {};
+
+  private constructor(socket: WebSocket) {
+    this.#socket = socket;
+    socket.on('message', (data) => {
+      this.#answers.push(...([JSON.parse(String(data))] as (Answer | Answer[])[]).flat());
+      this.#arrived();
+    });
+  }
+
+  static async open(url: string, { key }: { key: string }): Promise<Caller> {
+    const socket = new WebSocket(url, { headers: { authorization: `Bearer ${key}` } });
+    await new Promise((resolve, reject) => socket.once('open', resolve).once('error', reject));
+    return new Caller(socket);
+  }
+
+  async ask(...requests: readonly object[]): Promise<readonly Answer[]> {
+    this.#answers = [];
+    this.#socket.send(JSON.stringify(requests.map((request, id) => ({ id, ...request }))));
+    while (this.#answers.length < requests.length) {
+      await new Promise<void>((resolve) => (this.#arrived = resolve));
+    }
+    return this.#answers;
+  }
+}
+
+await runWithCluster('neighbours', async (cluster) => {
+  const file = join(cluster.folder, 'keys.yaml');
+  const entries = keys.map(({ id, hash }) => ({ id, hash, principal: id, rights: ['lock'] }));
+  const limits = [{ principal: own.id, requestsPerSecond: 10_000 }];
+  writeFileSync(file, JSON.stringify({ keys: entries, limits }));
+  const args = ['--keys', file, '--rate-limit', String(PER_SECOND)];
+  const server = await cluster.startHoldfast({ args, apiKey: own.key });
+  const sockets = [];
+  for (const other of others) sockets.push(await Caller.open(server.wsUrl, other));
+  const mine = await Caller.open(server.wsUrl, own);
+  let [asked, refused] = [0, 0];
+  const flood = async (until: number, socket: Caller, i: number): Promise<void> => {
+    await pause((i * FRAME_EVERY_MS) / NEIGHBOURS);
+    while (performance.now() < until) {
+      const frame = Array.from({ length: FRAME }, () => ({ op: 'get', name: `n${i}` }));
+      const answers = await socket.ask(...frame);
+      asked += FRAME;
+      refused += answers.filter(({ status }) => status === 429).length;
+      await pause(FRAME_EVERY_MS);
+    }
+  };
+  const measured = { alone: newHistogram(), beside: newHistogram() };
+  for (let turn = 0; turn < 2 * turns; turn++) {
+    const kind = turn % 2 === 0 ? 'alone' : 'beside';
+    const until = performance.now() + TURN_MS;
+    const floods = kind === 'alone' ? [] : sockets.map((socket, i) => flood(until, socket, i));
+    while (performance.now() < until) {
+      const from = performance.now();
+      const [{ status, lockToken }] = await mine.ask({ op: 'acquire', name: 'mine' });
+      measured[kind].recordValue(Math.round((performance.now() - from) * 1_000));
+      if (status !== 201) throw new Error(`answered with ${status}`);
+      await mine.ask({ op: 'release', name: 'mine', lockToken });
+      await pause(ASK_EVERY_MS);
+    }
+    await Promise.all(floods);
+  }
+  console.log(`the others: ${asked} requests, ${refused} refused`);
+  for (const [kind, histogram] of Object.entries(measured)) {
+    const { p50Ms, p95Ms, p99Ms } = latencyOf(histogram);
+    console.log(`${kind}: P50 ${p50Ms.toFixed(2)}  P95 ${p95Ms.toFixed(2)}  P99 ${p99Ms.toFixed(2)} ms`);
+  }
+});

@@ -1,0 +1,35 @@
+/**
+ * What the rate limit of a principal costs for each request: alone, and in frames of 64.
+ *
+ *   node build/bench/api/rates.js
+ */
+import { Identity } from '../../src/api/auth/identity.ts';
+import { TokenBucket } from '../../src/api/admission/token-bucket.ts';
+
+const PRINCIPALS = 1_000;
+const ROUNDS = 20_000;
+const RUNS = 5;
+
+const grants = { namespace: 'default', prefixes: undefined, rights: ['lock'] } as const;
+const identities = Array.from({ length: PRINCIPALS }, (_, i) => {
+  // Every second principal is at its limit.
+  const rate = new TokenBucket({ perSecond: i % 2 ? 1 : 1_000_000_000, burst: 1_000 });
+  return new Identity({ ...grants, principal: `p${i}` }, { rate });
+});
+
+function nsPerRequest(frame: number): number {
+  const from = process.hrtime.bigint();
+  let admitted = 0;
+  for (let round = 0; round < ROUNDS; round++) {
+    for (const identity of identities) {
+      for (let i = 0; i < frame; i++) if (identity.admit(round)) admitted++;
+    }
+  }
+  if (admitted === 0) throw new Error('nobody was admitted');
+  return Number(process.hrtime.bigint() - from) / (ROUNDS * PRINCIPALS * frame);
+}
+
+for (const frame of [1, 64]) {
+  const runs = Array.from({ length: RUNS }, () => nsPerRequest(frame)).sort((a, b) => a - b);
+  console.log(`${frame} requests a frame: ${runs[RUNS >> 1].toFixed(2)} ns a request`);
+}

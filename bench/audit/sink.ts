@@ -1,0 +1,129 @@
+/**
+ * `npm run bench:sink`: how many events a second `holdfast audit sink` moves from Kafka to PostgreSQL.
+ *
+ *   npm run bench:sink -- [events] [seconds]             all of them are in Kafka before it starts: how many can it do?
+ *   npm run bench:sink -- 0 [seconds] [events a second]  they come while it runs: does it keep up?
+ */
+import { spawn } from 'node:child_process';
+import { hash } from 'node:crypto';
+import { once } from 'node:events';
+import { chmod, mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { Client } from 'pg';
+import type { ChainedEvent } from '../../src/audit/chain.ts';
+import type { AuditEvent } from '../../src/audit/event.ts';
+import { KafkaProducer } from '../../src/audit/kafka/producer.ts';
+import { killAtExit } from '../../src/cli/dev/servers/children.ts';
+import { freePorts } from '../../src/cli/dev/servers/etcd.ts';
+import { ROOT } from '../../test/servers/holdfast.ts';
+import { chained } from '../../test/servers/audit-events.ts';
+import { TestKafka } from '../../test/servers/kafka.ts';
+import { startPostgres } from '../../test/servers/postgres.ts';
+import { CoresSampler } from '../alternatives/cores.ts';
+
+const [events = '2000000', seconds = '25', rate = '0'] = process.argv.slice(2);
+const WARMUP_MS = 5_000;
+const CHUNK = 20_000;
+const SLOTS = 4_096;
+
+/** Every second event ends the claim of the one before it. */
+function eventOf(i: number): ChainedEvent {
+  const claim = i >> 1;
+  const isEnd = i % 2 === 1;
+  const slot = (claim * 2_654_435_761) % SLOTS;
+  const event: AuditEvent = {
+    version: 1,
+    id: `0123456789abcdef/${slot}/${i + 1}/0`,
+    time: new Date().toISOString(),
+    event: isEnd ? 'released' : 'granted',
+    slot,
+    number: i + 1,
+    place: 0,
+    lock: `order-${claim % 1_000_003}`,
+    fencingToken: claim + 1,
+    ...(!isEnd && { ttlMs: 30_000 }),
+    principal: `service-${claim % 50}`,
+    owner: `worker-${claim % 1_000}`,
+    address: '10.1.2.3',
+    ...(isEnd && { heldMs: 12 }),
+    previous: hash('md5', String(i), 'base64url'),
+  };
+  return chained(event);
+}
+
+const folder = await mkdtemp(join(tmpdir(), 'holdfast-bench-sink-'));
+await chmod(folder, 0o711);
+const settings = ['shared_buffers=1GB', 'max_wal_size=8GB', 'synchronous_commit=on'];
+const [kafka, postgres] = await Promise.all([TestKafka.start(), startPostgres(folder, settings)]);
+const producer = new KafkaProducer({ brokers: [kafka.address], ca: undefined, login: undefined });
+let sent = 0;
+async function send(upTo: number): Promise<void> {
+  while (sent < upTo) {
+    const count = Math.min(CHUNK, upTo - sent);
+    const from = sent;
+    await producer.send(Array.from({ length: count }, (_, i) => eventOf(from + i)));
+    sent += count;
+  }
+}
+await send(Number(events));
+
+const metrics = `127.0.0.1:${(await freePorts(1))[0]}`;
+const args = ['audit', 'sink', '--kafka', kafka.address, '--postgres', postgres.url, '--metrics', metrics];
+const sink = spawn(process.execPath, [join(ROOT, 'dist', 'cli', 'main.js'), ...args], { stdio: 'inherit' });
+killAtExit(sink);
+
+/** How many events PostgreSQL has got. */
+async function moved(): Promise<number> {
+  const text = await fetch(`http://${metrics}/metrics`).then((answer) => answer.text(), String);
+  return Number(/^holdfast_sink_events_total (\d+)/m.exec(text)?.[1] ?? 0);
+}
+
+const feeding = new AbortController();
+async function feed(): Promise<void> {
+  const from = Date.now();
+  const before = sent;
+  while (!feeding.signal.aborted) {
+    await send(before + Math.floor(((Date.now() - from) / 1_000) * Number(rate)));
+    await pause(20);
+  }
+}
+const fed = Number(rate) > 0 ? feed() : undefined;
+while ((await moved()) === 0) await pause(100);
+await pause(WARMUP_MS);
+
+const pids = new Map([
+  ['sink', sink.pid!],
+  ['Kafka', kafka.pid!],
+  ['PostgreSQL', postgres.pid!],
+]);
+const cores = new CoresSampler(pids);
+const [started, before] = [Date.now(), await moved()];
+const lagBefore = sent - before;
+await pause(Number(seconds) * 1_000);
+const [ended, after] = [Date.now(), await moved()];
+const lag = sent - after;
+cores.stop();
+const perSecond = (after - before) / ((ended - started) / 1_000);
+const shares = Object.entries(cores.between(started, ended));
+const used = shares.map(
+  ([name, share]) => `${name} ${share.toFixed(2)} (${((share * 1e6) / perSecond).toFixed(1)} µs an event)`,
+);
+process.stdout.write(`${Math.round(perSecond)} events/s for ${seconds} s  cores: ${used.join(', ')}\n`);
+if (fed !== undefined) process.stdout.write(`events that waited: ${lagBefore} at first, ${lag} at the end\n`);
+else if (lag === 0) process.stdout.write('all events were moved before the end: ask for more\n');
+
+feeding.abort();
+await fed;
+await producer.close();
+while ((await moved()) < sent) await pause(100);
+const client = new Client({ connectionString: postgres.url });
+await client.connect();
+const { rows } = await client.query<{ n: string }>('SELECT count(*) AS n FROM holdfast_audit.events');
+process.stdout.write(`PostgreSQL has ${rows[0].n} of ${sent} events\n`);
+await client.end();
+sink.kill('SIGTERM');
+await once(sink, 'exit');
+await Promise.all([kafka.stop(), postgres.stop()]);
+await rm(folder, { recursive: true, force: true });

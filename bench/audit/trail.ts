@@ -1,0 +1,110 @@
+/**
+ * What an event costs in the audit thread, for the log and for Kafka, without reading from the shards and sending.
+ *
+ *   node build/bench/audit/trail.js [seconds]
+ */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Chain, type ChainedEvent } from '../../src/audit/chain.ts';
+import { AuditLog } from '../../src/audit/log/log.ts';
+import { RecordBatch } from '../../src/audit/kafka/record-batch.ts';
+import { ByteWriter } from '../../src/lock/journal/codec.ts';
+import { TRAIL_VERSION, TrailKind, TrailMore } from '../../src/lock/journal/trail.ts';
+
+const [rounds = '12'] = process.argv.slice(2);
+const SLOTS = 4_096;
+const NAMES = 65_536;
+const EVENTS_A_SECOND = 66_667;
+const EVENTS_AN_ENTRY = 96;
+const ENTRIES_AT_ONCE = 64;
+const SECONDS_A_GROUP = 3;
+const IDENTITY = { cluster: '0123456789abcdef', secret: '00ff' };
+
+const numbers = new Float64Array(SLOTS);
+const fences = new Float64Array(NAMES);
+let count = 0;
+
+/** Acquires of 48 locks, and their releases, as a lane writes them. */
+function nextEntry(): Uint8Array {
+  const out = new ByteWriter(new Uint8Array(8_192), 0);
+  const now = Date.now();
+  out.u8(TRAIL_VERSION);
+  out.u32(now);
+  out.u32(now / 2 ** 32);
+  out.u32(5_000);
+  for (let i = 0; i < EVENTS_AN_ENTRY; i++, count++) {
+    const half = EVENTS_AN_ENTRY / 2;
+    const name = (Math.floor(count / EVENTS_AN_ENTRY) * half + (i % half)) % NAMES;
+    const slot = (name * 2_654_435_761) % SLOTS;
+    const number = ++numbers[slot];
+    const isEnd = i >= half;
+    if (!isEnd) fences[name] = number;
+    out.u8(isEnd ? TrailKind.released : TrailKind.granted);
+    out.varint(slot);
+    out.varint(number);
+    out.u8(TrailMore.address);
+    out.varint(number - fences[name]);
+    out.varint(isEnd ? 4_998 : 30_000);
+    const key = Buffer.from(`order-${String(name).padStart(8, '0')}`);
+    out.varint(key.length);
+    out.u8(4);
+    out.copy(key, 0, key.length);
+    out.copy(Uint8Array.of(127, 0, 0, 1), 0, 4);
+  }
+  return out.bytes.slice(0, out.at);
+}
+
+type Deliver = (chained: readonly ChainedEvent[], chain: Chain, round: number) => void;
+
+/** Returns the processor time of an event, in µs. `end` is called after each second's events. */
+async function measure(deliver: Deliver, end: (round: number) => Promise<void>): Promise<number> {
+  const chain = new Chain(IDENTITY, new Map());
+  numbers.fill(0);
+  count = 0;
+  let us = 0;
+  let events = 0;
+  for (let round = 1; round <= Number(rounds); round++) {
+    const entries = Array.from({ length: Math.ceil(EVENTS_A_SECOND / EVENTS_AN_ENTRY) }, nextEntry);
+    const from = process.cpuUsage();
+    for (let at = 0; at < entries.length; at += ENTRIES_AT_ONCE) {
+      const some = entries.slice(at, at + ENTRIES_AT_ONCE);
+      deliver(
+        some.flatMap((entry) => chain.add('s0', entry)),
+        chain,
+        round,
+      );
+    }
+    await end(round);
+    const { user, system } = process.cpuUsage(from);
+    // The first rounds run in the interpreter.
+    if (round <= SECONDS_A_GROUP) continue;
+    us += user + system;
+    events += entries.length * EVENTS_AN_ENTRY;
+  }
+  return us / events;
+}
+
+const folder = await mkdtemp(join(tmpdir(), 'holdfast-bench-trail-'));
+const log = AuditLog.open(folder, IDENTITY.cluster, { days: 30, bytesMax: 2 ** 30 });
+const ofLog = await measure(
+  (events, chain, round) => log.take(events, chain.takeChanged(), { s0: round }),
+  async (round) => {
+    if (round % SECONDS_A_GROUP === 0) await log.write(Date.now());
+  },
+);
+await log.close();
+await rm(folder, { recursive: true });
+
+const ofKafka = await measure(
+  (events, chain) => {
+    chain.takeChanged();
+    const batch = new RecordBatch(2 ** 20);
+    for (const event of events) batch.add(event);
+    batch.end(Date.now(), { producerId: 1n, producerEpoch: 0, sequence: 0 });
+  },
+  async () => {},
+);
+console.log(
+  `processor time for each event: ${ofLog.toFixed(2)} µs for the log, ${ofKafka.toFixed(2)} µs for Kafka`,
+);

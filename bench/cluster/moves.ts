@@ -1,0 +1,99 @@
+/**
+ * `npm run bench:moves`: measures how long slots stand still while they move to another shard,
+ * how long commits take at the same time, and what clients notice. A third shard gets its share of the slots, which take the load all
+ * the time, and gives it back. Servers and load share this machine.
+ */
+import { Command } from 'commander';
+import { processors } from '../../loadtest/report/machine.ts';
+import { aligned } from '../../loadtest/report/text.ts';
+import { failuresOf } from '../../loadtest/results/result.ts';
+import { sayOnStderr as say } from '../../src/cli/dev/programs/provide.ts';
+import { type Cluster, runWithCluster } from '../../test/servers/cluster.ts';
+import { pause } from '../../test/servers/holdfast.ts';
+import { runLoadDriver } from '../children.ts';
+
+interface Options {
+  readonly rates: readonly number[];
+  readonly speed: number;
+  readonly seconds: number;
+}
+
+const STILL = /^holdfast_slot_move_seconds_bucket\{le="(.*?)"\} (\d+)$/gm;
+/** Of all shards. */
+const COMMITS = /^holdfast_commit_duration_seconds_bucket\{.*?le="(.*?)".*?\} (\d+)$/gm;
+const WARMUP_SECONDS = 2;
+
+/** By upper bound in ms: how many slots stood still, or commits took, no longer. */
+type Times = ReadonlyMap<number, number>;
+
+async function timesOf(url: string): Promise<{ still: Times; commits: Times }> {
+  const text = await (await fetch(`${url}/metrics`)).text();
+  const read = (histogram: RegExp): Times => {
+    const times = new Map<number, number>();
+    for (const [, le, count] of text.matchAll(histogram)) {
+      const ms = le === '+Inf' ? Infinity : Number(le) * 1_000;
+      times.set(ms, (times.get(ms) ?? 0) + Number(count));
+    }
+    return times;
+  };
+  return { still: read(STILL), commits: read(COMMITS) };
+}
+
+/** The lowest bounds that half of them kept to, 90 % and 99 %. */
+function boundsOf(before: Times, after: Times): string {
+  const all = after.get(Infinity)! - before.get(Infinity)!;
+  const boundOf = (part: number): number => {
+    for (const [ms, count] of after) if (count - before.get(ms)! >= part * all) return ms;
+    return Infinity;
+  };
+  return [0.5, 0.9, 0.99].map(boundOf).join(' / ');
+}
+
+async function call(url: string, path: string, body?: object): Promise<{ slotsToMove: number }> {
+  const answer = await fetch(`${url}/v1/shards${path}`, {
+    method: body === undefined ? 'GET' : 'POST',
+    ...(body !== undefined && {
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify(body),
+    }),
+  });
+  if (!answer.ok) throw new Error(await answer.text());
+  return (await answer.json()) as { slotsToMove: number };
+}
+
+async function run({ rates, speed, seconds }: Options, cluster: Cluster): Promise<void> {
+  await cluster.startShards(3);
+  const { url } = await cluster.startHoldfast({ etcd: cluster.endpoints.slice(0, 2) });
+  const rows: string[][] = [
+    ['ops/s', 'slots', 'still P50 / P90 / P99 ≤ ms', 'commits ≤ ms', 'answers P50', 'P99 ms', 'failed'],
+  ];
+  for (const [i, rate] of rates.entries()) {
+    say(`${rate} ops/s, ${speed} slots a second`);
+    const load = { url, workload: 'acquire-release', rate, seconds, warmupSeconds: WARMUP_SECONDS };
+    const loaded = runLoadDriver(load, new Map());
+    await pause(WARMUP_SECONDS * 1_000);
+    const before = await timesOf(url);
+    const shards = cluster.endpoints.map((endpoints, shard) => {
+      return { name: `s${shard}`, engine: 'etcd', endpoints, weight: shard === 2 && i % 2 === 1 ? 0 : 1 };
+    });
+    await call(url, '/apply', { shards, movesPerSecond: speed });
+    const { result } = await loaded;
+    const { p50Ms, p99Ms } = result.latency;
+    while ((await call(url, '?brief=true')).slotsToMove > 0) await pause(100);
+    const after = await timesOf(url);
+    const times = [boundsOf(before.still, after.still), boundsOf(before.commits, after.commits)];
+    const slots = String(after.still.get(Infinity)! - before.still.get(Infinity)!);
+    const answers = [p50Ms.toFixed(1), p99Ms.toFixed(1), String(failuresOf(result))];
+    rows.push([String(rate), slots, ...times, ...answers]);
+  }
+  process.stdout.write(`${aligned(rows)}\n${processors()}\n`);
+}
+
+const numbers = (text: string): number[] => text.split(',').map(Number);
+const options = new Command('moves')
+  .option('--rates <ops/s,…>', 'load; the slots move once for each', numbers, [1_000, 10_000, 50_000])
+  .option('--speed <n>', 'slots a second that may move', Number, 200)
+  .option('--seconds <s>', 'time of each load', Number, 8)
+  .parse()
+  .opts<Options>();
+await runWithCluster('moves', (cluster) => run(options, cluster));

@@ -1,0 +1,31 @@
+/** Everything that can be measured, in the order in which it is. */
+import { batch } from './batch.ts';
+import { clients } from './clients.ts';
+import { contention } from './contention.ts';
+import { distance } from './distance.ts';
+import { etcdSettings } from './etcd-settings.ts';
+import { held } from './held.ts';
+import { hotNames } from './hot-names.ts';
+import { idle } from './idle.ts';
+import { lanes } from './workers.ts';
+import { processes } from './processes.ts';
+import { rate } from './rate.ts';
+import { shards } from './shards.ts';
+import type { Dimension } from '../point.ts';
+
+export const DIMENSIONS: readonly Dimension[] = [
+  ...[
+    idle,
+    rate,
+    batch,
+    clients,
+    shards,
+    lanes,
+    processes,
+    contention,
+    hotNames,
+    distance,
+    etcdSettings,
+    held,
+  ],
+];

@@ -1,0 +1,127 @@
+/**
+ * `npm run bench:held`: measures what a million held locks cost: the memory of
+ * Holdfast and of each etcd, and the time until another process has taken over
+ * the locks after a `kill -9`. With --release it measures the released version.
+ */
+import { Command } from 'commander';
+import { mebibytes } from '../../loadtest/report/text.ts';
+import { runWithCluster, type Cluster } from '../../test/servers/cluster.ts';
+import { pause, spawnHoldfast, type HoldfastServer } from '../../test/servers/holdfast.ts';
+import { provideRelease } from '../../test/servers/release.ts';
+import { folderBytes, runLoadDriver } from '../children.ts';
+import { residentBytes } from '../../loadtest/cpu.ts';
+import { scrapeSum } from '../scrape.ts';
+
+interface Options {
+  readonly locks: number;
+  readonly shards: number;
+  readonly readSeconds: number;
+  readonly release: boolean;
+}
+
+const SLOTS = 4_096;
+const POLL_MS = 100;
+const TAKE_OVER_MS_MAX = 180_000;
+
+function say(line: string): void {
+  process.stdout.write(`${line}\n`);
+}
+
+async function run({ locks, shards, readSeconds, release }: Options, cluster: Cluster): Promise<void> {
+  await cluster.startShards(shards);
+  const version = release ? { program: (await provideRelease()).path } : {};
+  const first = await cluster.startHoldfast(version);
+  say(`empty: Holdfast ${mebibytes(residentBytes(first.pid))}, etcd ${etcdMemory(cluster)}`);
+  const startedAt = performance.now();
+  const settings = {
+    url: first.wsUrl,
+    workload: 'hold',
+    rate: 100_000,
+    seconds: readSeconds,
+    warmupSeconds: 0,
+  } as const;
+  const { result } = await runLoadDriver({ ...settings, names: locks }, new Map());
+  const seconds = (performance.now() - startedAt) / 1000 - readSeconds;
+  say(`${locks} locks taken in about ${seconds.toFixed(1)} s, errors ${JSON.stringify(result.errors)}`);
+  const heldNow = await scrapeSum(first.url, 'holdfast_held');
+  say(
+    `held: ${heldNow} by holdfast_held; Holdfast ${mebibytes(residentBytes(first.pid))}, etcd ${etcdMemory(cluster)}`,
+  );
+  for (const [i] of cluster.shards.entries())
+    say(`etcd s${i} on disk: ${mebibytes(folderBytes(cluster.dataFolder(i)))}`);
+  const { folder, endpoints } = cluster;
+  const standby = cluster.stopLater(await spawnHoldfast({ ...version, folder, etcd: endpoints }));
+  await standby.listening();
+  const killedAt = performance.now();
+  first.signal('SIGKILL');
+  const { askedMs, halfMs, allMs } = await served(standby, killedAt);
+  // A lane counts its claims when the take-over is over, and after its pause.
+  await reaches(standby, 'holdfast_held', heldNow, killedAt);
+  const kept = await scrapeSum(standby.url, 'holdfast_held');
+  say(`after kill -9 the standby served a lock that was asked for after ${askedMs} ms,`);
+  say(`half of the slots after ${halfMs} ms, and all after ${allMs} ms`);
+  say(`${kept} locks held, ${mebibytes(residentBytes(standby.pid))}`);
+  say(takeovers(standby));
+  await standby.kill();
+  const againAt = performance.now();
+  const again = await cluster.startHoldfast(version);
+  say(
+    `killed again, and a new process started: all slots served after ${await owns(again, SLOTS, againAt)} ms`,
+  );
+  say(takeovers(again));
+}
+
+/** How long after `since` the server serves what. */
+async function served(
+  server: HoldfastServer,
+  since: number,
+): Promise<Record<'askedMs' | 'halfMs' | 'allMs', number>> {
+  const asked = async (): Promise<number> => {
+    while (!(await fetch(`${server.url}/v1/locks/asked`)).ok) await pause(POLL_MS);
+    return Math.round(performance.now() - since);
+  };
+  const [askedMs, halfMs, allMs] = await Promise.all([
+    asked(),
+    owns(server, SLOTS / 2, since),
+    owns(server, SLOTS, since),
+  ]);
+  return { askedMs, halfMs, allMs };
+}
+
+function owns(server: HoldfastServer, slots: number, since: number): Promise<number> {
+  return reaches(server, 'holdfast_slots_owned', slots, since);
+}
+
+/** Returns how long after `since` the metric has reached `value`. */
+async function reaches(
+  server: HoldfastServer,
+  metric: string,
+  value: number,
+  since: number,
+): Promise<number> {
+  while ((await scrapeSum(server.url, metric)) < value) {
+    if (performance.now() - since > TAKE_OVER_MS_MAX)
+      throw new Error(`${metric} stays below ${value}: ${server.output}`);
+    await pause(POLL_MS);
+  }
+  return Math.round(performance.now() - since);
+}
+
+/** What the server itself says about it. */
+function takeovers(server: HoldfastServer): string {
+  const lines = server.output.split('\n').filter((line) => line.includes('taken over'));
+  return lines.map((line) => `  ${line}`).join('\n');
+}
+
+function etcdMemory({ etcdPids }: Cluster): string {
+  return etcdPids.map(([, pid]) => mebibytes(residentBytes(pid))).join(' + ');
+}
+
+const options = new Command('held')
+  .option('--locks <n>', 'held locks', Number, 1_000_000)
+  .option('--shards <n>', 'etcd shards', Number, 2)
+  .option('--release', 'measure the released version', false)
+  .option('--read-seconds <s>', 'reads of them before the kill', Number, 3)
+  .parse()
+  .opts<Options>();
+await runWithCluster('held', (cluster) => run(options, cluster));

@@ -1,0 +1,42 @@
+/** Counts the callers and requests that were refused, by cause, for `holdfast_refusals_total`. */
+import { Refused } from '../../worker/channel/rejected.ts';
+
+export const CAUSES = [
+  /** Neither an API key nor a token was sent. */
+  'no_key',
+  'wrong_key',
+  'expired_key',
+  'wrong_token',
+  'expired_token',
+  /** A web page of an origin that is not allowed. */
+  'origin',
+  /** A name in the Host header that is not allowed. */
+  'host',
+  /** The caller lacks the right for the request. */
+  'right',
+  /** The caller has the right, but not for this name. */
+  'name',
+  /** The caller sent too many requests. */
+  'rate',
+  /** The caller has too many sockets. Other quotas are in `holdfast_ops_total`. */
+  'quota',
+] as const;
+export type Cause = (typeof CAUSES)[number];
+
+export class Refusals {
+  /** Ops that callers had no right to. */
+  readonly requests = new Refused();
+  private readonly counts = new Map<Cause, number>(CAUSES.map((cause) => [cause, 0]));
+
+  count(cause: Cause, refused = 1): void {
+    this.counts.set(cause, this.counts.get(cause)! + refused);
+  }
+
+  of(cause: Cause): number {
+    return this.counts.get(cause)!;
+  }
+
+  entries(): Iterable<readonly [Cause, number]> {
+    return this.counts.entries();
+  }
+}

@@ -1,0 +1,72 @@
+/**
+ * Limits how many WebSockets principals and namespaces have open. Those of this process are
+ * counted exactly, those of others are known from their last report.
+ */
+import type { Quota } from '../../platform/config/access/allowances.ts';
+import type { SocketCounts } from '../../worker/channel/messages.ts';
+import type { Identity } from '../auth/identity.ts';
+
+const SCOPES = ['principals', 'namespaces'] as const;
+/** Stands for everybody without a quota of their own. */
+const ANYONE = '*';
+
+export class SocketQuotas {
+  private readonly open = { principals: new Map<string, number>(), namespaces: new Map<string, number>() };
+  private elsewhere: SocketCounts = { principals: new Map(), namespaces: new Map() };
+  private quotas: ReadonlyMap<string, number> = new Map();
+  private hasChanged = false;
+
+  setQuotas(quotas: readonly Quota[]): void {
+    const limited = quotas.filter(({ sockets }) => sockets !== undefined);
+    this.quotas = new Map(limited.map(({ scope, name, sockets }) => [scope + name, sockets!]));
+    // The lanes count anew.
+    this.hasChanged = true;
+  }
+
+  /** What other processes reported last. */
+  setElsewhere(sockets: SocketCounts): void {
+    this.elsewhere = sockets;
+  }
+
+  /** Says which quota does not allow one more socket; '': all do. */
+  refusalOf(identity: Identity): string {
+    if (this.quotas.size === 0) return '';
+    for (const scope of SCOPES) {
+      const name = nameIn(scope, identity);
+      const quota = this.quotas.get(scope + name) ?? this.quotas.get(scope + ANYONE);
+      const key = keyOf(scope, identity);
+      const used = (this.open[scope].get(key) ?? 0) + (this.elsewhere[scope].get(key) ?? 0);
+      if (quota !== undefined && used >= quota)
+        return `The ${scope.slice(0, -1)} ${name} has used up its quota of sockets (${quota}).`;
+    }
+    return '';
+  }
+
+  /** A socket was opened (1) or closed (−1). */
+  count(identity: Identity, by: 1 | -1): void {
+    this.hasChanged = true;
+    for (const scope of SCOPES) {
+      const key = keyOf(scope, identity);
+      const count = (this.open[scope].get(key) ?? 0) + by;
+      if (count === 0) this.open[scope].delete(key);
+      else this.open[scope].set(key, count);
+    }
+  }
+
+  /** The counts for other processes, if they have changed since the last call. */
+  takeChanges(): SocketCounts | undefined {
+    if (!this.hasChanged || this.quotas.size === 0) return undefined;
+    this.hasChanged = false;
+    return this.open;
+  }
+}
+
+function nameIn(scope: (typeof SCOPES)[number], { principal, namespace }: Identity): string {
+  return scope === 'principals' ? principal : namespace;
+}
+
+/** The name as lanes have it (lock/table/usage.ts). */
+function keyOf(scope: (typeof SCOPES)[number], { caller }: Identity): string {
+  const bytes = scope === 'principals' ? caller.principal : caller.prefix.subarray(0, -1);
+  return Buffer.from(bytes).toString('latin1');
+}

@@ -1,0 +1,103 @@
+/**
+ * Detects requests that may have waited in a socket's buffer while this process was
+ * stalled: stopped, on a paused machine, or with a blocked event loop. Their client may
+ * have given up and gone to another process. Such a request is refused and nothing is
+ * done, because nobody would know about a lock that it acquired now.
+ *
+ *   running ─ no turn of the event loop for too long ─► a stall has ended: `count` grows
+ *
+ * The age of a request is not visible. So the server pings each WebSocket after a stall:
+ * what arrives before the pong may be old, what arrives after it is not. HTTP has no
+ * ping; there, everything read in the first turns after a stall may be old.
+ */
+import { LIMITS } from '../../platform/limits.ts';
+
+/** After this many turns every socket with data has been read. */
+const TURNS = 3;
+
+export class Stalls {
+  /** Number of stalls so far. */
+  count = 0;
+  /** Called when a stall has ended, before any request is accepted that arrived during it. */
+  onEnd: () => void = () => {};
+  private readonly requestTimeoutMs: number;
+  private readonly shortestMs: number;
+  /** When the last turn was; Infinity: the front does not serve yet. */
+  private turnedAt = Infinity;
+  private endedAt = -Infinity;
+  private turns = TURNS;
+
+  constructor(requestTimeoutMs: number) {
+    this.requestTimeoutMs = requestTimeoutMs;
+    // Other processes give up a silent one after this time, and clients rarely do so sooner.
+    this.shortestMs = Math.min(LIMITS.peerSilenceMs, requestTimeoutMs);
+  }
+
+  /** Text of the ping that clients get after the latest stall. */
+  get pingText(): string {
+    return String(this.count);
+  }
+
+  /** Notes a turn of the event loop; must be called several times within `shortestMs`. */
+  noteTurn(now: number): void {
+    this.check(now);
+    this.turnedAt = now;
+    this.turns++;
+  }
+
+  /**
+   * Detects a stall that has just ended; must be called before anything read from a socket
+   * is accepted. Returns `count`.
+   */
+  check(now: number): number {
+    if (now - this.turnedAt <= this.shortestMs) return this.count;
+    this.turnedAt = now;
+    this.endedAt = now;
+    this.turns = 0;
+    this.count++;
+    this.onEnd();
+    return this.count;
+  }
+
+  /**
+   * Whether a request that is read now, over a connection without pings, may have arrived
+   * during the latest stall.
+   */
+  mayHaveWaited(now: number): boolean {
+    this.check(now);
+    return this.turns < TURNS;
+  }
+
+  /**
+   * Whether the latest stall is so long ago that even a client without pongs has no
+   * request left from then.
+   */
+  isLongAgo(now: number): boolean {
+    return now - this.endedAt > this.requestTimeoutMs;
+  }
+}
+
+/** Tracks whether the frames of one WebSocket may have arrived during a stall. */
+export class Freshness {
+  private readonly stalls: Stalls;
+  /** The latest stall that is known to be older than everything the socket still delivers. */
+  private provenFor: number;
+
+  constructor(stalls: Stalls) {
+    this.stalls = stalls;
+    this.provenFor = stalls.count;
+  }
+
+  /** Handles a pong, which repeats the text of its ping. */
+  pong(text: ArrayBuffer): void {
+    const { count, pingText: latest } = this.stalls;
+    if (Buffer.from(text).toString('latin1') === latest) this.provenFor = count;
+  }
+
+  mayBeStale(now: number): boolean {
+    if (this.stalls.check(now) === this.provenFor) return false;
+    if (!this.stalls.isLongAgo(now)) return true;
+    this.provenFor = this.stalls.count;
+    return false;
+  }
+}

@@ -1,0 +1,205 @@
+/**
+ * Access tokens (JWT) of identity providers, beside API keys. A token is verified once,
+ * which takes a moment; after that it is found by its hash.
+ *
+ *   unknown ─ check ─► valid ─► revoked     its time is over
+ *                │       └─────► unknown     its issuer's entry changed
+ *                └───► refused, with the reason
+ */
+import { hash } from 'node:crypto';
+import { decodeJwt, errors, jwtVerify } from 'jose';
+import type { Issuer } from '../../platform/config/access/issuers.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { type Credential, type Grants, Identity } from './identity.ts';
+import type { Refusals } from '../admission/rejections.ts';
+import { type Claims, grantsOf } from './claims.ts';
+import { type IssuerKeys, openIssuerKeys } from './issuer-keys.ts';
+
+export interface TokenLog {
+  warn(fields: Readonly<Record<string, unknown>>, message: string): void;
+}
+
+export interface TokenContext {
+  readonly refusals: Refusals;
+  /** Ms since 1970. */
+  readonly wallNow: () => number;
+  readonly log: TokenLog;
+  readonly identityOf: (grants: Grants, credential: Credential) => Identity;
+}
+
+export interface TokenRefusal {
+  /** overloaded: the token could not be checked; try again. */
+  readonly code: 'unauthenticated' | 'overloaded';
+  readonly detail: string;
+}
+
+class KnownIssuer {
+  readonly issuer: Issuer;
+  readonly keys: IssuerKeys;
+  /** Its tokens have to be verified again, by its successor. */
+  isReplaced = false;
+
+  constructor(issuer: Issuer, log: TokenLog) {
+    this.issuer = issuer;
+    this.keys = openIssuerKeys(issuer, (why) =>
+      log.warn({ issuer: issuer.issuer, why }, 'cannot fetch the keys of an issuer of access tokens'),
+    );
+  }
+}
+
+const TOO_MANY: TokenRefusal = {
+  code: 'overloaded',
+  detail: 'Too many access tokens are being checked. Nothing was done; send the request again.',
+};
+const NO_KEYS: TokenRefusal = {
+  code: 'overloaded',
+  detail: 'The keys of the issuer of this access token cannot be fetched. Nothing was done; send it again.',
+};
+
+const TOKEN = /^bearer +([\w-]+\.[\w-]+\.[\w-]+) *$/i;
+/** Every JWT begins with `{"` in base64url. */
+const TOKEN_START = /^bearer +eyJ/i;
+/** Longer than `Bearer ` and the spaces around it. */
+const HEADER_CHARACTERS_MAX = LIMITS.accessTokenBytesMax + 32;
+
+export class AccessTokens {
+  private issuers = new Map<string, KnownIssuer>();
+  /** By hash of the token, oldest first. */
+  private readonly valid = new Map<string, Identity>();
+  private checks = new Map<string, Promise<Identity | TokenRefusal>>();
+  private readonly context: TokenContext;
+
+  constructor(context: TokenContext) {
+    this.context = context;
+  }
+
+  /** The token in an Authorization header; undefined: there is none, or no issuer is known. */
+  tokenIn(header: string): string | undefined {
+    if (this.issuers.size === 0 || header.length > HEADER_CHARACTERS_MAX) return undefined;
+    return TOKEN.exec(header)?.[1];
+  }
+
+  /** Why a header that `tokenIn` finds nothing in is no use; undefined: it does not look like a token. */
+  whyUnusable(header: string): TokenRefusal | undefined {
+    if (!TOKEN_START.test(header)) return undefined;
+    if (this.issuers.size === 0) return rejection('the keys file lists no issuers');
+    if (header.length <= HEADER_CHARACTERS_MAX) return rejection('it is malformed');
+    const bytes = header.slice('bearer'.length).trim().length;
+    return rejection(`it is too long: it has ${bytes} bytes, and the limit is ${LIMITS.accessTokenBytesMax}`);
+  }
+
+  /** The identity of a token that was verified before. */
+  find(token: string): Identity | undefined {
+    const key = keyOf(token);
+    const identity = this.valid.get(key);
+    if (identity === undefined) return undefined;
+    if (!identity.isOutdated && !identity.isOver(this.context.wallNow())) return identity;
+    this.valid.delete(key);
+    return undefined;
+  }
+
+  /** Verifies a token. Requests that come with it meanwhile wait for the same check. */
+  check(token: string): Promise<Identity | TokenRefusal> {
+    const key = keyOf(token);
+    const { checks } = this;
+    const open = checks.get(key);
+    if (open !== undefined) return open;
+    if (checks.size >= LIMITS.accessTokenChecksMax) return Promise.resolve(TOO_MANY);
+    const check = this.verify(token)
+      .then((found) => {
+        if (found instanceof Identity) this.remember(key, found);
+        return found;
+      })
+      .finally(() => checks.delete(key));
+    checks.set(key, check);
+    return check;
+  }
+
+  /** Replaces all issuers. Tokens of those that were changed or removed must be verified again. */
+  replace(issuers: readonly Issuer[]): void {
+    const before = this.issuers;
+    // Checks under way use the old entries, so later requests must not join them.
+    this.checks = new Map();
+    this.issuers = new Map(
+      issuers.map((issuer) => {
+        const known = before.get(issuer.issuer);
+        const isSame = known !== undefined && JSON.stringify(known.issuer) === JSON.stringify(issuer);
+        return [issuer.issuer, isSame ? known : new KnownIssuer(issuer, this.context.log)];
+      }),
+    );
+    for (const [name, known] of before) {
+      if (this.issuers.get(name) === known) continue;
+      known.isReplaced = true;
+      known.keys.close();
+    }
+  }
+
+  private remember(key: string, identity: Identity): void {
+    if (this.valid.size >= LIMITS.accessTokensMax) this.valid.delete(this.valid.keys().next().value!);
+    this.valid.set(key, identity);
+  }
+
+  private async verify(token: string): Promise<Identity | TokenRefusal> {
+    const known = this.issuerOf(token);
+    if (known === undefined) return this.refuse('wrong_token', 'its issuer is not in the keys file');
+    const { issuer, keys } = known;
+    let claims: Claims & { readonly exp?: number };
+    try {
+      ({ payload: claims } = await jwtVerify(token, keys.get, {
+        issuer: issuer.issuer,
+        audience: [...issuer.audience],
+        algorithms: [...issuer.algorithms],
+        clockTolerance: issuer.leewayMs / 1_000,
+        currentDate: new Date(this.context.wallNow()),
+        requiredClaims: ['exp'],
+      }));
+    } catch (error) {
+      return this.refusalOf(error);
+    }
+    const grants = grantsOf(issuer, claims);
+    if (typeof grants === 'string') return this.refuse('wrong_token', grants);
+    const expiresAt = claims.exp! * 1_000 + issuer.leewayMs;
+    return this.context.identityOf(grants, { kind: 'access token', expiresAt, issuer: known });
+  }
+
+  private issuerOf(token: string): KnownIssuer | undefined {
+    try {
+      return this.issuers.get(decodeJwt(token).iss ?? '');
+    } catch {
+      return undefined;
+    }
+  }
+
+  private refusalOf(error: unknown): TokenRefusal {
+    if (error instanceof errors.JWTExpired) return this.refuse('expired_token', 'it has expired');
+    if (error instanceof errors.JWTClaimValidationFailed) {
+      return this.refuse('wrong_token', `its claim ${error.claim} is missing or wrong`);
+    }
+    const reason = REASONS.find(([kind]) => error instanceof kind);
+    // Everything else went wrong while the keys were fetched, not with the token.
+    return reason === undefined ? NO_KEYS : this.refuse('wrong_token', reason[1]);
+  }
+
+  private refuse(cause: 'wrong_token' | 'expired_token', why: string): TokenRefusal {
+    this.context.refusals.count(cause);
+    return rejection(why);
+  }
+}
+
+function rejection(why: string): TokenRefusal {
+  return { code: 'unauthenticated', detail: `This access token is refused: ${why}.` };
+}
+
+const REASONS = [
+  [errors.JOSEAlgNotAllowed, 'its algorithm is not allowed'],
+  [errors.JWSSignatureVerificationFailed, 'its signature is wrong'],
+  [errors.JWKSNoMatchingKey, 'its issuer has no such key'],
+  [errors.JWKSMultipleMatchingKeys, 'it does not name one of the keys of its issuer'],
+  [errors.JWSInvalid, 'it is malformed'],
+  [errors.JWTInvalid, 'it is malformed'],
+  [errors.JOSENotSupported, 'it needs something that is not supported'],
+] as const;
+
+function keyOf(token: string): string {
+  return hash('sha256', token, 'base64');
+}

@@ -1,0 +1,185 @@
+/**
+ * Finds out who sends a request. Without a keys file everybody may do everything in the
+ * namespace `default`. With one, each HTTP request carries an API key or an access token
+ * (access-tokens.ts), and a WebSocket carries it once, in its handshake. A socket
+ * keeps its identity (identity.ts), so each frame costs only a check of `revoked`.
+ */
+import { timingSafeEqual } from 'node:crypto';
+import type { Quota, UsualRates } from '../../platform/config/access/allowances.ts';
+import {
+  type Callers,
+  hashOfKey,
+  idOfKey,
+  type KeyEntry,
+  NO_HASH,
+} from '../../platform/config/access/keys.ts';
+import { ALL_GRANTS, type Credential, FULL_ACCESS, type Grants, Identity } from './identity.ts';
+import { AddressRates, PrincipalRates } from '../admission/rates.ts';
+import { type Cause, Refusals } from '../admission/rejections.ts';
+import { AccessTokens, type TokenLog, type TokenRefusal } from './access-tokens.ts';
+
+export const UNAUTHENTICATED = 'unauthenticated';
+/** The header has an access token that must be verified first: see `Authenticator.check`. */
+export const UNCHECKED = 'unchecked';
+
+export const KEY_NEEDED = 'Send a valid API key in the header: Authorization: Bearer <key>.';
+
+const BEARER = /^bearer +([!-~]{1,128}) *$/i;
+/** Browsers send the API key as a subprotocol with this prefix, because they cannot set headers on a WebSocket. */
+const KEY_PROTOCOL = 'holdfast.bearer.';
+/** Longer headers are refused unread, if they have no access token. */
+const HEADER_CHARACTERS_MAX = 256;
+
+/** What a reload of the keys file changed, in numbers of keys. */
+export interface KeyChanges {
+  readonly keys: number;
+  readonly added: number;
+  readonly changed: number;
+  readonly removed: number;
+}
+
+const NO_LOG: TokenLog = { warn() {} };
+const UNLIMITED: UsualRates = { principal: undefined, address: undefined };
+
+interface KnownKey {
+  readonly entry: KeyEntry;
+  readonly identity: Identity;
+}
+
+/**
+ * The Authorization header to use for the handshake of a WebSocket. A key in the header
+ * comes before a key among the subprotocols. A header that is not a bearer key is
+ * ignored if there is such a subprotocol, because browsers add proxy passwords on their
+ * own.
+ */
+export function authorizationOf(header: string, protocols: readonly string[]): string {
+  if (/^bearer /i.test(header)) return header;
+  const offered = protocols.find((protocol) => protocol.startsWith(KEY_PROTOCOL));
+  return offered === undefined ? header : `Bearer ${offered.slice(KEY_PROTOCOL.length)}`;
+}
+
+export class Authenticator {
+  readonly refusals = new Refusals();
+  /** Ms since 1970: keys expire at a date. */
+  readonly wallNow: () => number;
+  /** What principals and namespaces may have. */
+  quotas: readonly Quota[] = [];
+  /** By id of the key; undefined: the service has no keys. */
+  private known: ReadonlyMap<string, KnownKey> | undefined;
+  private readonly tokens: AccessTokens;
+  private readonly rates: PrincipalRates;
+  /** The rates of callers without a valid key. */
+  readonly strangers: AddressRates;
+  /** The identity of all callers when there are no keys. */
+  private readonly anyone: Identity;
+
+  /** @param callers undefined: everybody may do everything */
+  constructor(
+    callers: Callers | undefined,
+    wallNow: () => number = Date.now,
+    log: TokenLog = NO_LOG,
+    usual: UsualRates = UNLIMITED,
+  ) {
+    this.wallNow = wallNow;
+    this.rates = new PrincipalRates(usual.principal);
+    this.strangers = new AddressRates(usual.address);
+    const { rates, refusals } = this;
+    this.anyone = usual.principal ? new Identity(ALL_GRANTS, { refusals, rate: rates.of('') }) : FULL_ACCESS;
+    const identityOf = (grants: Grants, credential: Credential): Identity =>
+      this.identityOf(grants, credential);
+    this.tokens = new AccessTokens({ refusals, wallNow, log, identityOf });
+    if (callers !== undefined) this.replace(callers);
+  }
+
+  /** `header`: the Authorization header, '' = none. Costs a hash and a comparison, about 2 µs. */
+  authenticate(header: string): Identity | typeof UNAUTHENTICATED | typeof UNCHECKED {
+    if (this.known === undefined) return this.anyone;
+    if (header === '') return this.refuse('no_key');
+    const token = this.tokens.tokenIn(header);
+    if (token !== undefined) return this.tokens.find(token) ?? UNCHECKED;
+    if (this.whyUnusable(header) !== undefined) return this.refuse('wrong_token');
+    if (header.length > HEADER_CHARACTERS_MAX) return this.refuse('wrong_key');
+    const key = BEARER.exec(header)?.[1];
+    const id = key === undefined ? undefined : idOfKey(key);
+    if (key === undefined || id === undefined) return this.refuse('wrong_key');
+    const known = this.known.get(id);
+    const isRight = timingSafeEqual(hashOfKey(key), known?.entry.hash ?? NO_HASH);
+    if (known === undefined || !isRight) return this.refuse('wrong_key');
+    return known.identity.isOver(this.wallNow()) ? this.refuse('expired_key') : known.identity;
+  }
+
+  /** The API keys of a namespace; undefined: the service has no keys. */
+  keysOf(namespace: string): readonly KeyEntry[] | undefined {
+    if (this.known === undefined) return undefined;
+    return [...this.known.values()]
+      .map(({ entry }) => entry)
+      .filter((entry) => entry.namespace === namespace);
+  }
+
+  /** Verifies the access token in a header for which `authenticate` has returned UNCHECKED, now or earlier. */
+  check(header: string): Promise<Identity | TokenRefusal> {
+    return this.tokens.check(this.tokens.tokenIn(header) ?? '');
+  }
+
+  /** Why the access token in a header is rejected unread; undefined: it is not, or there is none. */
+  whyUnusable(header: string): TokenRefusal | undefined {
+    return this.tokens.whyUnusable(header);
+  }
+
+  private refuse(cause: Cause): typeof UNAUTHENTICATED {
+    this.refusals.count(cause);
+    return UNAUTHENTICATED;
+  }
+
+  /**
+   * Replaces all keys and issuers. Identities of those that were removed or changed are
+   * revoked. Where the secret is still the same, the identity names its successor.
+   */
+  replace({ keys: entries, issuers, allowances }: Callers): KeyChanges {
+    this.tokens.replace(issuers);
+    this.rates.replace(allowances.rates);
+    this.quotas = allowances.quotas;
+    const before = this.known;
+    const known = new Map<string, KnownKey>();
+    let added = 0;
+    let changed = 0;
+    for (const entry of entries) {
+      const earlier = before?.get(entry.id);
+      const isSame = earlier !== undefined && sameGrants(earlier.entry, entry);
+      known.set(entry.id, isSame ? { ...earlier, entry } : { entry, identity: this.identityOfKey(entry) });
+      if (earlier === undefined) added++;
+      else if (!isSame) changed++;
+    }
+    let removed = 0;
+    for (const [id, { entry, identity }] of before ?? []) {
+      const now = known.get(id);
+      if (now === undefined) removed++;
+      if (now?.identity === identity) continue;
+      identity.revoked = true;
+      if (now !== undefined && Buffer.compare(now.entry.hash, entry.hash) === 0)
+        identity.successor = now.identity;
+    }
+    this.known = known;
+    return { keys: known.size, added, changed, removed };
+  }
+
+  close(): void {
+    this.tokens.replace([]);
+  }
+
+  private identityOfKey(entry: KeyEntry): Identity {
+    return this.identityOf(entry, { kind: 'API key', expiresAt: entry.expiresAt });
+  }
+
+  private identityOf(grants: Grants, credential: Credential): Identity {
+    const { refusals } = this;
+    return new Identity(grants, { credential, refusals, rate: this.rates.of(grants.principal) });
+  }
+}
+
+/** Whether only the notes for people differ. */
+function sameGrants(a: KeyEntry, b: KeyEntry): boolean {
+  const grants = ({ hash, principal, namespace, prefixes, rights, expiresAt }: KeyEntry): string =>
+    JSON.stringify([Buffer.from(hash).toString('hex'), principal, namespace, prefixes, rights, expiresAt]);
+  return grants(a) === grants(b);
+}

@@ -1,0 +1,250 @@
+/**
+ * Who sends a request, and what they may do. Every op, and every item of a batch, is
+ * authorized separately.
+ *
+ *   valid ─► revoked      its key or token has expired, or its key was removed or changed
+ *
+ * An identity never changes. A key that was edited has a `successor`, which its sockets switch to.
+ */
+import {
+  type Ability,
+  ADMIN_BITS,
+  Bit,
+  bitsOf,
+  type Right,
+  rightsFor,
+} from '../../platform/config/access/rights.ts';
+import type { KeyEntry } from '../../platform/config/access/keys.ts';
+import { Kind, KIND_MAX, type Op } from '../../platform/op.ts';
+import { type Caller, CallerBytes, DEFAULT_NAMESPACE } from '../../protocol/caller.ts';
+import { TokenBucket } from '../admission/token-bucket.ts';
+import { Refusals } from '../admission/rejections.ts';
+
+/** What a client needs to be able to do for an op. Clients cannot send the other kinds. */
+const ABILITY_OF_KIND = new Map<number, Ability>([
+  [Kind.acquire, 'lock'],
+  [Kind.renew, 'lock'],
+  [Kind.release, 'lock'],
+  [Kind.get, 'read'],
+  [Kind.verify, 'read'],
+  [Kind.watch, 'read'],
+  [Kind.force, 'force'],
+  [Kind.sessionOpen, 'lock'],
+  [Kind.sessionRenew, 'lock'],
+  [Kind.sessionEnd, 'lock'],
+  [Kind.sessionGet, 'lock'],
+]);
+const SESSION_KINDS: readonly number[] = [
+  Kind.sessionOpen,
+  Kind.sessionRenew,
+  Kind.sessionEnd,
+  Kind.sessionGet,
+];
+/** By kind: the bit of that ability; 0 = clients cannot send it. */
+const BIT_OF_KIND = new Uint8Array(KIND_MAX + 1);
+/** By kind: 1 when the op names a lock, so that the name must be allowed as well. */
+const HAS_NAME = new Uint8Array(KIND_MAX + 1);
+for (const [kind, ability] of ABILITY_OF_KIND) {
+  BIT_OF_KIND[kind] = Bit[ability];
+  HAS_NAME[kind] = SESSION_KINDS.includes(kind) ? 0 : 1;
+}
+
+/** How many of the prefixes of a key an error lists, and how much of each. */
+const PREFIXES_SHOWN_MAX = 3;
+const PREFIX_CHARACTERS_SHOWN_MAX = 64;
+
+/**
+ * Ops that keep or give up a claim are exempt from the rate limit. Otherwise a burst of other work
+ * could cost a principal the locks that it holds.
+ *
+ * @param kind undefined: not a valid op
+ */
+export function countsTowardRate(kind: number | undefined): boolean {
+  return !(
+    kind === Kind.renew ||
+    kind === Kind.release ||
+    kind === Kind.sessionRenew ||
+    kind === Kind.sessionEnd ||
+    kind === Kind.cancel
+  );
+}
+
+/** The entry of the keys file without its secret. */
+export type Grants = Pick<KeyEntry, 'principal' | 'namespace' | 'prefixes' | 'rights'>;
+
+/** What an identity comes from. */
+export interface Credential {
+  readonly kind: 'API key' | 'access token';
+  /** Ms since 1970. */
+  readonly expiresAt: number;
+  /** The issuer of a token. */
+  readonly issuer?: { readonly isReplaced: boolean };
+}
+
+/** What identities share with others. */
+export interface IdentityParts {
+  readonly credential: Credential;
+  readonly refusals: Refusals;
+  /** Of all keys and tokens of the principal. */
+  readonly rate: TokenBucket;
+}
+
+const ENDLESS: Credential = { kind: 'API key', expiresAt: Infinity };
+
+export class Identity implements Caller {
+  readonly principal: string;
+  readonly namespace: string;
+  /** Namespace and principal as ops carry them. */
+  readonly caller: CallerBytes;
+  /** Lock names must begin with one of these; undefined: all names are allowed. */
+  readonly prefixes: readonly Buffer[] | undefined;
+  /** Requests with this identity are refused. */
+  revoked = false;
+  /** What the same key stands for since it was edited. */
+  successor: Identity | undefined;
+  /** As written in the keys file; `lock` and `admin` include other rights. */
+  readonly rights: readonly Right[];
+  private readonly bits: number;
+  private readonly isUnlimited: boolean;
+  readonly rate: TokenBucket;
+  private readonly refusals: Refusals;
+  readonly credential: Credential;
+
+  constructor({ principal, namespace, prefixes, rights }: Grants, parts: Partial<IdentityParts> = {}) {
+    this.principal = principal;
+    this.namespace = namespace;
+    this.caller = new CallerBytes({ namespace, principal });
+    this.prefixes = prefixes?.map((prefix) => Buffer.from(prefix));
+    this.rights = rights;
+    this.bits = bitsOf(rights);
+    this.isUnlimited = (this.bits & ADMIN_BITS) === ADMIN_BITS && prefixes === undefined;
+    this.rate = parts.rate ?? new TokenBucket(undefined);
+    this.refusals = parts.refusals ?? new Refusals();
+    this.credential = parts.credential ?? ENDLESS;
+  }
+
+  /**
+   * Whether the identity is revoked; revokes it when its time is over.
+   *
+   * @param now ms since 1970
+   */
+  isOver(now: number): boolean {
+    if (this.credential.expiresAt <= now) this.revoked = true;
+    return this.revoked;
+  }
+
+  /** Whether the issuer of its token was edited, so that the token must be verified again. */
+  get isOutdated(): boolean {
+    return this.credential.issuer?.isReplaced ?? false;
+  }
+
+  /** Why a socket of a revoked identity is closed. */
+  get endReason(): string {
+    return `the ${this.credential.kind} is no longer valid`;
+  }
+
+  /** Whether the client may send this op. Runs for every op. */
+  permits(op: Op): boolean {
+    if (this.isUnlimited) return true;
+    const { kind, namespaceLength } = op;
+    if (kind === Kind.cancel) return true;
+    if ((BIT_OF_KIND[kind] & this.bits) === 0) return false;
+    if (HAS_NAME[kind] === 0 || this.prefixes === undefined) return true;
+    return this.inPrefixes(op.bytes, op.keyAt + namespaceLength, op.keyLength - namespaceLength);
+  }
+
+  /** Whether the caller can do this, for some names at least. */
+  can(ability: Ability): boolean {
+    return (this.bits & Bit[ability]) !== 0;
+  }
+
+  /** Whether the caller can do this with the lock of this name. */
+  canWith(ability: Ability, name: Uint8Array): boolean {
+    return this.can(ability) && (this.prefixes === undefined || this.inPrefixes(name, 0, name.length));
+  }
+
+  /** Whether every name with one of these prefixes is allowed; undefined: all names. */
+  covers(prefixes: readonly string[] | undefined): boolean {
+    if (this.prefixes === undefined) return true;
+    return (prefixes ?? ['']).every((one) => this.inPrefixes(Buffer.from(one), 0, Buffer.byteLength(one)));
+  }
+
+  /** Whether a wait or watch that another identity began may go on. */
+  permitsToContinue(kind: number, name: Uint8Array): boolean {
+    if (kind === Kind.watch) return this.canWith('read', name);
+    return kind !== Kind.acquire || this.canWith('lock', name);
+  }
+
+  /** Takes one request from the rate of the principal. False: reject it with `rate_limited`. */
+  admit(now: number): boolean {
+    if (this.rate.take(1, now) === 1) return true;
+    this.refusals.count('rate');
+    return false;
+  }
+
+  /** The same for an op, which may be exempt. */
+  admitOp(kind: number | undefined, now: number): boolean {
+    return !countsTowardRate(kind) || this.admit(now);
+  }
+
+  /** Counts that `permits` refused the op, and explains it: a right is missing, or the name is not allowed. */
+  refuse(op: Op): string {
+    this.refusals.requests.see(op);
+    return this.refuseTo(ABILITY_OF_KIND.get(op.kind) ?? 'force');
+  }
+
+  /** The same for something that is no op. */
+  refuseTo(ability: Ability): string {
+    if (this.can(ability)) {
+      this.refusals.count('name');
+      return this.refusalOfName;
+    }
+    this.refusals.count('right');
+    return `This ${this.credential.kind} lacks the right ${rightsFor(ability)[0]}; it has ${this.rights.join(', ') || 'none'}.`;
+  }
+
+  private get refusalOfName(): string {
+    const shown = (this.prefixes ?? [])
+      .slice(0, PREFIXES_SHOWN_MAX)
+      .map((prefix) => `"${shortened(prefix.toString())}"`);
+    const more = (this.prefixes?.length ?? 0) > PREFIXES_SHOWN_MAX ? ' and others' : '';
+    const names = `names of the namespace ${this.namespace} that begin with ${shown.join(', ')}${more}`;
+    return `This ${this.credential.kind} cannot be used for this name, only for ${names}.`;
+  }
+
+  private inPrefixes(bytes: Uint8Array, at: number, length: number): boolean {
+    for (const prefix of this.prefixes!) if (startsWith(bytes, at, length, prefix)) return true;
+    return false;
+  }
+}
+
+function shortened(prefix: string): string {
+  const characters = [...prefix];
+  if (characters.length <= PREFIX_CHARACTERS_SHOWN_MAX) return prefix;
+  return `${characters.slice(0, PREFIX_CHARACTERS_SHOWN_MAX).join('')}…`;
+}
+
+function startsWith(bytes: Uint8Array, at: number, length: number, prefix: Uint8Array): boolean {
+  if (length < prefix.length) return false;
+  for (let i = 0; i < prefix.length; i++) if (bytes[at + i] !== prefix[i]) return false;
+  return true;
+}
+
+/** What every client of a service without keys may do. */
+export const ALL_GRANTS: Grants = {
+  principal: '',
+  namespace: DEFAULT_NAMESPACE,
+  prefixes: undefined,
+  rights: ['admin', 'operate'],
+};
+
+/** The identity of every client of a service without keys and limits. */
+export const FULL_ACCESS = new Identity(ALL_GRANTS);
+
+/** The identity of a request before its key is checked. */
+export const NO_ACCESS = new Identity({
+  principal: '',
+  namespace: DEFAULT_NAMESPACE,
+  prefixes: [],
+  rights: [],
+});

@@ -1,0 +1,40 @@
+/** Starts the cache of reads, if a Redis is set. */
+import type { Logger } from 'pino';
+import { CacheChecker } from './checker.ts';
+import { RedisReadCache } from './read-cache.ts';
+import { connectRedis } from './redis-link.ts';
+import { systemClock } from '../../platform/clock.ts';
+import type { Settings } from '../../platform/config/settings.ts';
+import type { ErrorCode } from '../../platform/errors.ts';
+import type { Connections } from '../connections.ts';
+import type { Op } from '../../platform/op.ts';
+import type { Deliver } from '../../cluster/peers/response-groups.ts';
+import type { Routing } from '../../cluster/routing/routing.ts';
+import type { ClusterRecord } from '../../storage/slots/records.ts';
+
+/** Returns undefined without a Redis: cached reads are then answered as strong ones. */
+export function openReadCache(
+  { redis, cacheCheck }: Settings,
+  { id, slots }: ClusterRecord,
+  routing: Routing,
+  connections: Connections,
+  log: Logger,
+): RedisReadCache | undefined {
+  if (redis === undefined) return undefined;
+  const way = {
+    clock: systemClock,
+    askOwner: (op: Op): void => routing.submitMissed(op),
+    deliver: (...answers: Parameters<Deliver>): void => connections.deliver(...answers),
+    refuse: (...refusal: [number, number, ErrorCode]): void => connections.refuse(...refusal),
+    log,
+  };
+  const checker =
+    cacheCheck === 0
+      ? undefined
+      : new CacheChecker({ ...way, share: cacheCheck, slots, random: Math.random });
+  const cache = new RedisReadCache({ ...way, link: connectRedis(redis), cluster: id, checker });
+  cache.connection = connections.add(cache);
+  if (checker !== undefined) checker.connection = connections.add(checker);
+  routing.readFrom(cache, checker);
+  return cache;
+}

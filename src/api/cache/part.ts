@@ -1,0 +1,212 @@
+/**
+ * Reads and writes the entries that are on one server: all of them, or in a Redis
+ * cluster those of one tag. What one event-loop turn reads becomes one call. A write leaves
+ * at the end of its turn, or with all others LIMITS.cacheWriteMs after the last ones.
+ *
+ *   down ──a probe succeeded──► up ──a call failed or took too long──► down
+ *
+ * While it is down nothing is sent but a probe now and then, so cached reads go to the
+ * owners at once. Changes that are not written meanwhile do no harm (entries.ts).
+ */
+import type { Clock } from '../../platform/clock.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { Op } from '../../platform/op.ts';
+import { BatchBytes, readRecord, recordBytes, writeRecord } from '../../worker/channel/op-record.ts';
+import type { RedisLink } from './redis-link.ts';
+
+export interface Reader {
+  /**
+   * Redis has answered for `op`, which is only valid during the call.
+   *
+   * @param entry null: there is none
+   * @param fromMs the time of Redis now is not before this
+   * @param toMs and not after this
+   */
+  found(op: Op, key: string, entry: Buffer | null, fromMs: number, toMs: number): void;
+  /** Redis did not answer for `op`. */
+  failed(op: Op): void;
+  /** All ops of a call have been handled. */
+  done(): void;
+}
+
+const RECORDS_BYTES = 64 * 1024;
+/** Redis tells whole milliseconds, and its clock may run faster than that of this process. */
+const CLOCK_ERROR_MS = 2;
+
+export class Part {
+  isUp = false;
+  /** Calls that failed or took too long. */
+  failedReads = 0;
+  failedWrites = 0;
+  private readonly link: RedisLink;
+  private readonly clock: Clock;
+  private readonly reader: Reader;
+  private readonly probeKey: string;
+  private readonly onChange: (reason: string) => void;
+  private isProbing = false;
+  private calls = 0;
+  private readonly op = new Op();
+  /** The ops that read, in the order of `readKeys`. */
+  private records = new BatchBytes(new ArrayBuffer(RECORDS_BYTES));
+  private readonly spare: BatchBytes[] = [];
+  private readKeys: string[] = [];
+  private writtenKeys: string[] = [];
+  private entries: Buffer[] = [];
+  private areReadsDue = false;
+  private areWritesDue = false;
+  private writtenAt = -Infinity;
+  /** What Redis told last about its time, and when it was asked and had answered. */
+  private time = { redisMs: 0, askedAt: -Infinity, toldAt: -Infinity };
+  private readonly flushReads = (): void => {
+    this.areReadsDue = false;
+    this.sendReads();
+  };
+  private readonly flushWrites = (): void => {
+    this.areWritesDue = false;
+    this.sendWrites();
+  };
+
+  /** @param onChange called when a probe has succeeded, with '', and after failures, with the reason */
+  constructor(
+    link: RedisLink,
+    clock: Clock,
+    probeKey: string,
+    reader: Reader,
+    onChange: (reason: string) => void,
+  ) {
+    this.link = link;
+    this.clock = clock;
+    this.probeKey = probeKey;
+    this.reader = reader;
+    this.onChange = onChange;
+  }
+
+  /** Reads an entry for `op`. False: Redis is down or has too much to do. */
+  read(key: string, op: Op): boolean {
+    if (!this.isUp || this.calls >= LIMITS.cacheCallsMax) return false;
+    if (this.records.length + recordBytes(op) > RECORDS_BYTES) this.sendReads();
+    writeRecord(this.records, op);
+    this.readKeys.push(key);
+    if (this.readKeys.length >= LIMITS.cacheCallNamesMax) this.sendReads();
+    else if (!this.areReadsDue) {
+      this.areReadsDue = true;
+      setImmediate(this.flushReads);
+    }
+    return true;
+  }
+
+  /** Writes an entry, unless Redis is down or has too much to do. */
+  write(key: string, entry: Buffer): void {
+    if (!this.isUp || this.calls >= LIMITS.cacheCallsMax) return;
+    this.writtenKeys.push(key);
+    this.entries.push(entry);
+    if (this.writtenKeys.length >= LIMITS.cacheCallNamesMax) this.sendWrites();
+    else if (!this.areWritesDue) {
+      this.areWritesDue = true;
+      const waitMs = this.writtenAt + LIMITS.cacheWriteMs - this.clock.now();
+      if (waitMs > 0) this.clock.after(waitMs, this.flushWrites);
+      else setImmediate(this.flushWrites);
+    }
+  }
+
+  /** To be called every LIMITS.cacheProbeMs. */
+  probe(): void {
+    if (this.isUp || this.isProbing) return;
+    this.isProbing = true;
+    this.link.probe(this.probeKey).then(
+      () => {
+        this.isProbing = false;
+        this.isUp = true;
+        this.onChange('');
+      },
+      (error: Error) => {
+        this.isProbing = false;
+        this.onChange(this.link.reasonOf(error));
+      },
+    );
+  }
+
+  private sendReads(): void {
+    const { records, readKeys, reader } = this;
+    if (readKeys.length === 0) return;
+    this.records = this.spare.pop() ?? new BatchBytes(new ArrayBuffer(RECORDS_BYTES));
+    this.readKeys = [];
+    const sentAt = this.clock.now();
+    const handleAll = (handle: (op: Op, i: number) => void): void => {
+      for (let at = 0, i = 0; at < records.length; i++) {
+        at = readRecord(records, at, this.op);
+        handle(this.op, i);
+      }
+      records.length = 0;
+      this.spare.push(records);
+      reader.done();
+    };
+    const found = (entries: readonly (Buffer | null)[]): void => {
+      const { redisMs, askedAt, toldAt } = this.time;
+      const now = this.clock.now();
+      const fromMs = redisMs + Math.floor(now - toldAt);
+      const toMs = redisMs + now - askedAt + CLOCK_ERROR_MS;
+      handleAll((op, i) => reader.found(op, readKeys[i], entries[i], fromMs, toMs));
+    };
+    const failed = (): void => {
+      this.failedReads++;
+      handleAll((op) => reader.failed(op));
+    };
+    if (sentAt - this.time.askedAt < LIMITS.cacheClockMs) this.call(this.link.read(readKeys), found, failed);
+    else this.call(this.readWithTime(readKeys, sentAt), found, failed);
+  }
+
+  private async readWithTime(keys: readonly string[], askedAt: number): Promise<(Buffer | null)[]> {
+    const [redisMs, ...entries] = await this.link.readWithTime(keys);
+    this.time = { redisMs, askedAt, toldAt: this.clock.now() };
+    return entries;
+  }
+
+  private sendWrites(): void {
+    const { writtenKeys, entries } = this;
+    if (writtenKeys.length === 0) return;
+    this.writtenKeys = [];
+    this.entries = [];
+    this.writtenAt = this.clock.now();
+    this.call(
+      this.link.write(writtenKeys, entries),
+      () => {},
+      () => this.failedWrites++,
+    );
+  }
+
+  /** Calls `succeeded` or `failed` once, at the latest after LIMITS.cacheCallMsMax. */
+  private call<Reply>(reply: Promise<Reply>, succeeded: (reply: Reply) => void, failed: () => void): void {
+    let isOpen = true;
+    const fail = (reason: string): void => {
+      if (!isOpen) return;
+      isOpen = false;
+      this.fall(reason);
+      failed();
+    };
+    const late = (): void => fail(`no answer in ${LIMITS.cacheCallMsMax} ms`);
+    const timer = this.clock.after(LIMITS.cacheCallMsMax, late);
+    this.calls++;
+    const end = (): void => {
+      this.calls--;
+      timer.cancel();
+    };
+    reply.then(
+      (value) => {
+        end();
+        if (isOpen) succeeded(value);
+        isOpen = false;
+      },
+      (error: Error) => {
+        end();
+        fail(this.link.reasonOf(error));
+      },
+    );
+  }
+
+  private fall(reason: string): void {
+    if (!this.isUp) return;
+    this.isUp = false;
+    this.onChange(reason);
+  }
+}

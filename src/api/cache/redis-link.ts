@@ -1,0 +1,160 @@
+/** The connection to Redis: one server, a Redis cluster, or the master that sentinels name. */
+import { createRequire } from 'node:module';
+import type * as Library from 'ioredis';
+import type { Cluster, Redis } from 'ioredis';
+import type { RedisAddress } from '../../platform/config/urls/redis-url.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { entryOf, NEVER_MS, READ_SCRIPT, WRITE_SCRIPT } from './entries.ts';
+import { tlsSettings } from './redis-tls.ts';
+
+/**
+ * All calls reject when Redis can't be reached; none waits for a connection. Keys are
+ * texts: ioredis writes a command without Buffers faster.
+ */
+export interface RedisLink {
+  /** Entries can only be read and written together if their keys have the same tag. */
+  readonly isCluster: boolean;
+  /** Resolves to the entry of each key. */
+  read(keys: readonly string[]): Promise<readonly (Buffer | null)[]>;
+  /** Resolves to the time of Redis in ms, and the entry of each key. Costs half as much again as `read`. */
+  readWithTime(keys: readonly string[]): Promise<readonly [number, ...(Buffer | null)[]]>;
+  write(keys: readonly string[], entries: readonly Buffer[]): Promise<unknown>;
+  /** Makes every kind of call with this key, and fails if one of them does. Waits for the first attempt to connect. */
+  probe(key: string): Promise<unknown>;
+  /** Why a call failed, in a few words without passwords. */
+  reasonOf(error: Error): string;
+  close(): void;
+}
+
+interface Scripts {
+  readEntriesBuffer(count: number, keys: readonly string[]): Promise<readonly [number, ...(Buffer | null)[]]>;
+  writeEntries(count: number, keys: readonly string[], entries: readonly Buffer[]): Promise<unknown>;
+}
+
+const require = createRequire(import.meta.url);
+
+/** A connection on which nothing has come for this long after a call is replaced. */
+const SILENCE_MS = 2_000;
+/** More than LIMITS.cacheClockMs: no time that one server told is used with the entries of the next. */
+const RECONNECT_MS = 250;
+
+const PROBE_ENTRY = entryOf(0, NEVER_MS, new Uint8Array(0), 0, 0);
+
+/** Failures that last until an operator changes something, and what to change. */
+const REMEDIES: readonly (readonly [RegExp, string])[] = [
+  [
+    /NOPERM|can't (run this command|access at least one)|unknown (Redis )?command|ACL failure/i,
+    'the user must be allowed to run scripts (EVAL, EVALSHA) and GETRANGE, MGET, SET, DEL and TIME on the keys holdfast1:*',
+  ],
+  [/WRONGPASS|NOAUTH/, 'correct the user and the password in the URL'],
+  [
+    /certificate/i,
+    'the certificate must name a host of the URL, and Node must trust its CA (NODE_EXTRA_CA_CERTS)',
+  ],
+];
+
+/** Returns what an operator must do about a failure, or undefined if it may pass by itself. */
+export function remedyFor(reason: string): string | undefined {
+  return REMEDIES.find(([pattern]) => pattern.test(reason))?.[1];
+}
+
+export function connectRedis(address: RedisAddress): RedisLink {
+  let connectionError = '';
+  /** Of a single connection. For a cluster or sentinels, the client's own error only says that no server was reached. */
+  let nodeError = '';
+  const keepNodeError = (error: Error): void => void (nodeError = messageOf(error));
+  const client = open(address, keepNodeError);
+  client.on('error', (error: Error) => (connectionError = messageOf(error)));
+  client.on('+node', (node: Redis) => {
+    node.on('error', keepNodeError);
+    node.on('ready', () => (nodeError = ''));
+  });
+  client.on('node error', (error: Error) => {
+    if (isReply(error)) nodeError = error.message;
+  });
+  client.on('ready', () => (connectionError = nodeError = ''));
+  const firstAttempt = new Promise((resolve) => {
+    for (const event of ['ready', 'error', 'close', 'end']) client.once(event, resolve);
+  });
+  client.defineCommand('readEntries', { lua: READ_SCRIPT, readOnly: true });
+  client.defineCommand('writeEntries', { lua: WRITE_SCRIPT });
+  const scripts = client as unknown as Scripts;
+  return {
+    isCluster: address.kind === 'cluster',
+    read: (keys) => client.mgetBuffer([...keys]),
+    readWithTime: (keys) => scripts.readEntriesBuffer(keys.length, keys),
+    write: (keys, entries) => scripts.writeEntries(keys.length, keys, entries),
+    probe: async (key) => {
+      await firstAttempt;
+      // The script writes only over an older entry, and the empty string is the oldest.
+      await client.set(key, '', 'PX', LIMITS.cachedAgeMsMax);
+      await client.mgetBuffer([key]);
+      // On each connection a script runs with EVAL first, and with EVALSHA from then on.
+      await scripts.readEntriesBuffer(1, [key]);
+      await scripts.readEntriesBuffer(1, [key]);
+      return scripts.writeEntries(1, [key], [PROBE_ENTRY]);
+    },
+    reasonOf: (error) => (isReply(error) ? error.message : nodeError || connectionError || error.message),
+    close: () => client.disconnect(),
+  };
+}
+
+/** Redis itself has rejected the command. */
+function isReply(error: Error): boolean {
+  return error.name === 'ReplyError';
+}
+
+/** The error for a host name with several addresses has no message of its own. */
+function messageOf(error: Error): string {
+  if (!(error instanceof AggregateError)) return error.message;
+  return (error.errors as Error[]).map(({ message }) => message).join(', ');
+}
+
+function open(address: RedisAddress, onTlsError: (error: Error) => void): Redis | Cluster {
+  const { kind, hosts, tls, username, password, database, master } = address;
+  // A process without a cache doesn't need it, and starts faster.
+  const library = require('ioredis') as typeof Library;
+  const [{ host, port }] = hosts;
+  const options = {
+    ...(username !== '' && { username }),
+    ...(password !== '' && { password }),
+    ...(tls && tlsSettings(library, address, onTlsError)),
+    // The check needs INFO, and ioredis prints to the console if the user may not run it. Only
+    // with sentinels does it find out more than a probe: whether the server is still the master.
+    enableReadyCheck: kind === 'sentinel',
+    protocol: 2 as const,
+    disableClientInfo: true,
+    connectTimeout: SILENCE_MS,
+    socketTimeout: SILENCE_MS,
+    commandTimeout: SILENCE_MS,
+    maxRetriesPerRequest: 0,
+    autoResendUnfulfilledCommands: false,
+  };
+  if (kind === 'cluster') {
+    return new library.Cluster([...hosts], {
+      redisOptions: options,
+      enableOfflineQueue: false,
+      clusterRetryStrategy: () => RECONNECT_MS,
+      slotsRefreshInterval: SILENCE_MS,
+      maxRedirections: 3,
+    });
+  }
+  const single = {
+    ...options,
+    db: database,
+    enableOfflineQueue: false,
+    maintNotifications: 'disabled' as const,
+    retryStrategy: () => RECONNECT_MS,
+    // The server has become a replica: the name or the sentinels may lead to the new master.
+    reconnectOnError: (error: Error) => error.message.includes('READONLY'),
+  };
+  if (kind === 'server') return new library.Redis({ ...single, host, port });
+  return new library.Redis({
+    ...single,
+    sentinels: [...hosts],
+    name: master,
+    sentinelRetryStrategy: () => RECONNECT_MS,
+    failoverDetector: true,
+    sentinelCommandTimeout: SILENCE_MS,
+  });
+}

@@ -1,0 +1,149 @@
+/**
+ * Everything that waits for answers: client sockets, links from other processes and HTTP
+ * requests. Each has a number, which its ops carry to the lanes and back.
+ *
+ * A number is not reused until the 32-bit counter wraps around. Answers to a number that
+ * no longer exists are dropped.
+ *
+ * An exception in one connection is reported, and does not reach the others or the event loop. Its
+ * open requests end as those do that a worker left without a response: by `sweep`.
+ */
+import type { ErrorCode } from '../platform/errors.ts';
+import { LIMITS } from '../platform/limits.ts';
+import type { Op } from '../platform/op.ts';
+import { AnswerBytes } from '../protocol/binary/response.ts';
+import type { Refuser } from '../cluster/routing/rejecter.ts';
+import { GROUP_HEAD_BYTES } from '../worker/channel/messages.ts';
+
+export interface Connection {
+  /** Receives complete answers, one after another in source[at, end). */
+  answers(source: AnswerBytes, at: number, end: number): void;
+  /** Answers an op that never reached a lane. The answer is buffered until `flush`. */
+  refuse(id: number, code: ErrorCode): void;
+  flush(): void;
+  /** Only for links from other processes: see Refuser.notOwner. */
+  notOwner?(op: Op): void;
+  /** Only for the connection of waits and watches: see Refuser.isCancelled. */
+  isCancelled?(id: number): boolean;
+  /** Finds requests that a lane left unanswered: those received before `overdue` are late. */
+  sweep(now: number, overdue: number): void;
+  /**
+   * Only for clients' sockets: closes the socket if no request is open, or if the time for
+   * that has run out.
+   */
+  closeWhenIdle?(isTimeUp: boolean): void;
+  /** The process is shutting down: answers what is open and closes. */
+  shutDown(): void;
+}
+
+export class Connections implements Refuser {
+  /** Number of open requests. */
+  open = 0;
+  /** Bytes of large lock states that open batches hold. */
+  largeStateBytes = 0;
+  onError = (error: unknown): void => {
+    throw error;
+  };
+  private next = 1;
+  private readonly byNumber = new Map<number, Connection>();
+  private unflushed: Connection[] = [];
+  private readonly defer: (run: () => void) => void;
+  private readonly flushAll = (): void => {
+    const connections = this.unflushed;
+    this.unflushed = [];
+    for (const connection of connections) {
+      try {
+        connection.flush();
+      } catch (error) {
+        this.onError(error);
+      }
+    }
+  };
+
+  /** @param defer runs a callback at the end of the event-loop turn */
+  constructor(defer: (run: () => void) => void = setImmediate) {
+    this.defer = defer;
+  }
+
+  get size(): number {
+    return this.byNumber.size;
+  }
+
+  add(connection: Connection): number {
+    do {
+      this.next = (this.next + 1) >>> 0;
+    } while (this.byNumber.has(this.next));
+    this.byNumber.set(this.next, connection);
+    return this.next;
+  }
+
+  remove(number: number): void {
+    this.byNumber.delete(number);
+  }
+
+  /** Whether `more` requests would exceed the limit of the process. */
+  full(more: number): boolean {
+    return this.open + more > LIMITS.processRequestsMax;
+  }
+
+  /** Passes on the answers of a lane, which are grouped by connection (worker/channel/messages.ts, LaneAnswers). */
+  answers(buffer: ArrayBuffer, length: number): void {
+    const source = new AnswerBytes(buffer, length);
+    for (let at = 0; at < length;) {
+      const number = source.view.getUint32(at, true);
+      const from = at + GROUP_HEAD_BYTES;
+      at = from + source.view.getUint32(at + 4, true);
+      this.deliver(number, source, from, at);
+    }
+  }
+
+  /** Passes on complete answers, one after another in source[at, end). */
+  deliver(connection: number, source: AnswerBytes, at: number, end: number): void {
+    try {
+      this.byNumber.get(connection)?.answers(source, at, end);
+    } catch (error) {
+      this.onError(error);
+    }
+  }
+
+  refuse(connection: number, id: number, code: ErrorCode): void {
+    try {
+      this.byNumber.get(connection)?.refuse(id, code);
+    } catch (error) {
+      this.onError(error);
+    }
+  }
+
+  notOwner(op: Op): void {
+    this.byNumber.get(op.connection)?.notOwner?.(op);
+  }
+
+  isCancelled(connection: number, id: number): boolean {
+    return this.byNumber.get(connection)?.isCancelled?.(id) ?? false;
+  }
+
+  /** Calls `flush` at the end of the turn, so that many refusals leave as one message. */
+  flushLater(connection: Connection): void {
+    if (this.unflushed.length === 0) this.defer(this.flushAll);
+    this.unflushed.push(connection);
+  }
+
+  sweep(now: number, overdue: number): void {
+    for (const connection of this.byNumber.values()) {
+      try {
+        connection.sweep(now, overdue);
+      } catch (error) {
+        this.onError(error);
+      }
+    }
+  }
+
+  /** Closes the clients' sockets without open requests, or all of them when the time has run out. */
+  closeWhenIdle(isTimeUp: boolean): void {
+    for (const connection of [...this.byNumber.values()]) connection.closeWhenIdle?.(isTimeUp);
+  }
+
+  shutDown(): void {
+    for (const connection of [...this.byNumber.values()]) connection.shutDown();
+  }
+}

@@ -1,0 +1,179 @@
+/** What this process knows about its cluster: the bodies of `/v1/cluster` and `/readyz`. */
+import type { Routing } from '../../cluster/routing/routing.ts';
+import type { OwnerShare } from '../../cluster/routing/owner-shares.ts';
+import type { Clock } from '../../platform/clock.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import type { ShardSettings } from '../../platform/config/shards.ts';
+import type { PeerReport } from '../../cluster/peers/peers.ts';
+import type { LaneShardState, ProcessIdentity } from '../../worker/channel/messages.ts';
+import type { Outages } from './outages.ts';
+import { readinessBody, startingDetail } from './starting.ts';
+
+interface OwnerReport {
+  readonly process: string | undefined;
+  readonly address: string | undefined;
+  readonly lane: number;
+  readonly state: string;
+  readonly slots: number;
+}
+
+export class ClusterView {
+  private readonly identity: ProcessIdentity;
+  /** It may grow; one without a name was removed. */
+  private readonly shards: readonly ShardSettings[];
+  private readonly lanes: number;
+  private readonly routing: Routing;
+  private readonly outages: Outages;
+  private readonly clock: Clock;
+  private readonly links: () => readonly PeerReport[];
+  /** The last report of each lane about each shard. */
+  private readonly states = new Map<string, (LaneShardState | undefined)[]>();
+  /** Whether the process has been ready at some time. */
+  private wasReady = false;
+  /** When a shard answered for the first time. */
+  private answeredAt: number | undefined;
+  /** When the state of every shard was known for the first time. */
+  private heardAt: number | undefined;
+
+  constructor(
+    identity: ProcessIdentity,
+    shards: readonly ShardSettings[],
+    lanes: number,
+    routing: Routing,
+    outages: Outages,
+    clock: Clock,
+    links: () => readonly PeerReport[],
+  ) {
+    this.identity = identity;
+    this.shards = shards;
+    this.lanes = lanes;
+    this.routing = routing;
+    this.outages = outages;
+    this.clock = clock;
+    this.links = links;
+  }
+
+  shardState(lane: number, state: LaneShardState): void {
+    if (!this.shards.some(({ name }) => name === state.shard)) return;
+    const states = this.states.get(state.shard) ?? new Array<LaneShardState | undefined>(this.lanes);
+    this.states.set(state.shard, states);
+    states[lane] = state;
+    if (!state.up) this.routing.unowned.shardFailed(state, this.clock.now());
+    this.routing.shardDown(state.shard, this.stateOf(state.shard) === 'down');
+    const outage = states.find((one) => one?.up === false);
+    if (outage === undefined) this.outages.back(state.shard);
+    else this.outages.lost(state.shard, outage);
+  }
+
+  /**
+   * Whether every slot has an owner, so that no request has to wait for one. Called while
+   * at least one shard answers. The start does not wait for others: for shards that are
+   * down, or for processes that are slow to take over their slots.
+   */
+  private isMapLoaded(): boolean {
+    if (this.wasReady) return true;
+    const now = this.clock.now();
+    this.answeredAt ??= now;
+    const states = this.names.map((name) => this.stateOf(name));
+    if (states.includes('unknown') && now - this.answeredAt < LIMITS.openingReadMs) return false;
+    this.heardAt ??= now;
+    const isLate = now - this.heardAt >= LIMITS.awaitOwnersMs;
+    this.wasReady = isLate || states.some((state) => state !== 'up') || !this.routing.lacksOwner();
+    return this.wasReady;
+  }
+
+  /**
+   * What the start is waiting for. undefined once the process has been ready: it then
+   * stays in service while shards come and go.
+   */
+  get startingDetail(): string | undefined {
+    this.readiness();
+    return this.wasReady ? undefined : startingDetail(this.names, this.outages);
+  }
+
+  /**
+   * After the start, one shard that answers and one slot with an owner are enough to be ready. All
+   * processes lack the same slots, so a load balancer that dropped them would stop the other slots, too.
+   */
+  readiness(): { ready: boolean; body: string } {
+    const shards = this.names.map((name) => ({ name, up: this.stateOf(name) === 'up' }));
+    const { unowned } = this.routing;
+    const ready = shards.some((shard) => shard.up) && this.isMapLoaded() && !unowned.areAll;
+    return { ready, body: readinessBody(ready, shards, this.outages, unowned.groups) };
+  }
+
+  report(): string {
+    const shares = this.routing.shares();
+    const shards = this.shards.flatMap(({ name, engine, weight }, i) => {
+      if (name === '') return [];
+      const owners = shares.filter(({ shard }) => shard === i).map((share) => this.ownerOf(share));
+      return {
+        name,
+        engine,
+        weight,
+        state: this.stateOf(name),
+        detail: this.detailOf(name),
+        slots: owners.reduce((sum, { slots }) => sum + slots, 0),
+        owners,
+      };
+    });
+    const { id, address, version } = this.identity;
+    return JSON.stringify({
+      process: { id, address, version, lanes: this.lanes },
+      processes: this.processes(),
+      slots: this.routing.slots,
+      shards,
+      unowned: this.routing.unowned.groups,
+    });
+  }
+
+  private get names(): string[] {
+    return this.shards.map(({ name }) => name).filter((name) => name !== '');
+  }
+
+  private ownerOf({ here, term, lane, slots }: OwnerShare): OwnerReport {
+    const { id, address } = this.identity;
+    return {
+      process: here ? id : term?.process,
+      address: here ? address : term?.address,
+      lane,
+      state: term?.state ?? 'serving',
+      slots,
+    };
+  }
+
+  /** All processes with a living term. This process is always included, and comes first. */
+  private processes(): object[] {
+    const { id, address, version } = this.identity;
+    const links = this.links();
+    const processes = new Map<string, object>([[id, { id, address, version, self: true }]]);
+    for (const { info } of this.routing.map.living()) {
+      if (processes.has(info.process)) continue;
+      const link = links.find(({ process }) => process === info.process);
+      processes.set(info.process, {
+        id: info.process,
+        address: info.address,
+        version: info.version,
+        self: false,
+        link: link?.state ?? 'none',
+        linkDetail: link === undefined || link.detail === '' ? undefined : link.detail,
+      });
+    }
+    return [...processes.values()];
+  }
+
+  /**
+   * up: all lanes that use the shard reach it; degraded: some do; down: none does;
+   * unknown: no lane has reported yet.
+   */
+  private stateOf(shard: string): 'up' | 'degraded' | 'down' | 'unknown' {
+    const states = (this.states.get(shard) ?? []).filter((state) => state !== undefined);
+    const up = states.filter((state) => state.up).length;
+    if (states.length === 0) return 'unknown';
+    return up === states.length ? 'up' : up > 0 ? 'degraded' : 'down';
+  }
+
+  private detailOf(shard: string): string | undefined {
+    return this.states.get(shard)?.find((state) => state !== undefined && !state.up)?.detail;
+  }
+}

@@ -1,0 +1,65 @@
+/**
+ * Explains to operators why a shard cannot be used. The log gets a message when an
+ * outage begins, when its reason changes, and every minute while it lasts; `/readyz`
+ * shows the current reason.
+ *
+ *   up ─ lost ─► down ─ back ─► up
+ */
+import type { Clock } from '../../platform/clock.ts';
+import type { LaneShardState } from '../../worker/channel/messages.ts';
+import { LIMITS } from '../../platform/limits.ts';
+
+export type Outage = Pick<LaneShardState, 'reason' | 'detail'>;
+
+export interface OutageLog {
+  info(fields: Readonly<Record<string, unknown>>, message: string): void;
+  warn(fields: Readonly<Record<string, unknown>>, message: string): void;
+}
+
+export class Outages {
+  private readonly log: OutageLog;
+  private readonly clock: Clock;
+  private readonly current = new Map<string, Outage>();
+  /**
+   * When each message was logged last. The members of an etcd cluster may fail for
+   * different reasons in turn; that is not logged each time.
+   */
+  private readonly loggedAt = new Map<string, number>();
+  /** Shards whose outage was logged. */
+  private readonly logged = new Set<string>();
+
+  constructor(log: OutageLog, clock: Clock) {
+    this.log = log;
+    this.clock = clock;
+  }
+
+  of(shard: string): Outage | undefined {
+    return this.current.get(shard);
+  }
+
+  lost(shard: string, outage: Outage): void {
+    this.current.set(shard, outage);
+    this.report(shard, outage);
+  }
+
+  back(shard: string): void {
+    this.current.delete(shard);
+    if (this.logged.delete(shard)) this.log.info({ shard }, `shard ${shard} answers`);
+  }
+
+  /** Logs outages again that still last; called periodically. */
+  remind(): void {
+    for (const [shard, outage] of this.current) this.report(shard, outage);
+  }
+
+  private report(shard: string, { detail }: Outage): void {
+    const now = this.clock.now();
+    for (const [message, at] of this.loggedAt)
+      if (now - at >= LIMITS.outageLogIntervalMs) this.loggedAt.delete(message);
+    const message = `shard ${shard} can't be used: ${detail}`;
+    if (this.loggedAt.has(message)) return;
+    this.loggedAt.set(message, now);
+    this.logged.add(shard);
+    this.log.warn({ shard }, message);
+  }
+}

@@ -1,0 +1,104 @@
+/**
+ * Detects whether the other processes can reach this one. If a process reaches its store
+ * but its peers cannot reach the process, it would keep its slots and serve none of the
+ * other processes' clients. So after a while its lanes are told to hand over.
+ *
+ *   reachable ─ fewer than half of the others have a live link here ─► doubtful
+ *      ▲ └─────────── half of them or more again ◄─────────────────────┘ │ isolatedAfterMs
+ *      └──────────────── half of them or more ─────────── isolated ◄─────┘
+ */
+import { LIMITS } from '../../platform/limits.ts';
+import type { Routing } from '../../cluster/routing/routing.ts';
+
+/**
+ * The most that the time between two updates counts. A stalled process receives nothing,
+ * which says nothing about the others.
+ */
+const STEP_MS_MAX = 250;
+
+export class Reachability {
+  private readonly onChange: (reachable: boolean) => void;
+  private doubtfulMs = 0;
+  private updatedAt = -Infinity;
+  private reported = true;
+
+  constructor(onChange: (reachable: boolean) => void) {
+    this.onChange = onChange;
+  }
+
+  /** `others`: number of other living processes; `linked`: how many of them have a live link to this one. */
+  update(others: number, linked: number, now: number): void {
+    const passedMs = Math.min(now - this.updatedAt, STEP_MS_MAX);
+    this.updatedAt = now;
+    if (linked * 2 >= others) {
+      this.doubtfulMs = 0;
+      return this.report(true);
+    }
+    this.doubtfulMs += passedMs;
+    if (this.doubtfulMs >= LIMITS.isolatedAfterMs) this.report(false);
+  }
+
+  private report(reachable: boolean): void {
+    if (reachable === this.reported) return;
+    this.reported = reachable;
+    this.onChange(reachable);
+  }
+}
+
+/**
+ * The same for each place, since processes of a region that is cut off can serve its own ones.
+ * Without places there is one entry.
+ */
+export class ReachabilityByPlace {
+  private readonly all = new Map<string | undefined, Reachability>();
+
+  /** @param places those in which this process takes part */
+  constructor(
+    places: Iterable<string | undefined>,
+    onChange: (reachable: boolean, place: string | undefined) => void,
+  ) {
+    for (const place of new Set(places))
+      this.all.set(place, new Reachability((reachable) => onChange(reachable, place)));
+  }
+
+  /**
+   * @param placeOf returns the place of the shard with this number
+   * @param heard the processes that have a live link here
+   */
+  update(
+    map: Pick<Routing['map'], 'living'>,
+    ownId: string,
+    placeOf: (shard: number) => string | undefined,
+    heard: readonly string[],
+    now: number,
+  ): void {
+    for (const [place, reachability] of this.all) {
+      const others = otherProcesses(map, ownId, (shard) => placeOf(shard) === place);
+      reachability.update(others.length, others.filter(({ id }) => heard.includes(id)).length, now);
+    }
+  }
+}
+
+export interface OtherProcess {
+  readonly id: string;
+  readonly address: string;
+  readonly tls?: boolean;
+}
+
+/**
+ * The other living processes of the cluster.
+ * @param counts whether those of the shard with this number count
+ */
+export function otherProcesses(
+  map: Pick<Routing['map'], 'living'>,
+  ownId: string,
+  counts: (shard: number) => boolean = () => true,
+): OtherProcess[] {
+  const others = new Map<string, OtherProcess>();
+  for (const { info, shard } of map.living()) {
+    if (!counts(shard)) continue;
+    const { process: id, address, tls } = info;
+    if (id !== ownId) others.set(id, { id, address, ...(tls && { tls }) });
+  }
+  return [...others.values()];
+}

@@ -1,0 +1,34 @@
+/**
+ * Finds processes that seem to have died before their leases say so: they have terms, but no link
+ * to or from this process. It is only a hint, on which lanes prepare a take-over.
+ */
+import { LIMITS } from '../../platform/limits.ts';
+import type { PeerReport } from '../../cluster/peers/peers.ts';
+
+export class SilentProcesses {
+  private readonly onChange: (processes: readonly string[]) => void;
+  /** By process without a link: since when. */
+  private since = new Map<string, number>();
+  private reported = '';
+
+  constructor(onChange: (processes: readonly string[]) => void) {
+    this.onChange = onChange;
+  }
+
+  /**
+   * @param links those to all other living processes
+   * @param heard the processes that have a live link here
+   */
+  update(
+    links: readonly Pick<PeerReport, 'process' | 'state'>[],
+    heard: readonly string[],
+    now: number,
+  ): void {
+    const unlinked = links.filter(({ process, state }) => state !== 'up' && !heard.includes(process));
+    this.since = new Map(unlinked.map(({ process }) => [process, this.since.get(process) ?? now]));
+    const silent = [...this.since].filter(([, at]) => now - at >= LIMITS.silentAfterMs).map(([id]) => id);
+    if (silent.join() === this.reported) return;
+    this.reported = silent.join();
+    this.onChange(silent);
+  }
+}

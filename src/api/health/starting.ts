@@ -1,0 +1,59 @@
+/**
+ * Answers requests while the process is starting and does not know its cluster yet.
+ * `/healthz` says that it is alive, `/readyz` says why it is not ready, and everything
+ * else is refused with nothing done.
+ */
+import { randomUUID } from 'node:crypto';
+import type { UnownedGroup } from '../../cluster/routing/unowned-slots.ts';
+import { Exchange } from '../http/exchange.ts';
+import type { RequestHandler } from '../server/listener.ts';
+import type { HostCheck } from '../auth/host-check.ts';
+import type { Outages } from './outages.ts';
+
+const CONTEXT = { newRequestId: randomUUID, isDraining: () => false };
+
+export const ALIVE = '{"alive":true}';
+
+/** @param shards names of the shards */
+export function answerWhileStarting(
+  shards: readonly string[],
+  outages: Outages,
+  hosts?: HostCheck,
+): RequestHandler {
+  return (res, request) => {
+    const exchange = new Exchange(CONTEXT, res, request);
+    if (hosts?.admits(exchange, request.getHeader('host')) === false) return;
+    if (exchange.path === '/healthz') return exchange.json(200, ALIVE);
+    if (exchange.path === '/readyz') {
+      const states = shards.map((name) => ({ name, up: false }));
+      return exchange.json(503, readinessBody(false, states, outages));
+    }
+    exchange.fault('shard_unavailable', startingDetail(shards, outages));
+  };
+}
+
+/** The body of `/readyz`. It needs no key, so it has reasons but no details. */
+export function readinessBody(
+  ready: boolean,
+  shards: readonly { readonly name: string; readonly up: boolean }[],
+  outages: Outages,
+  unowned: readonly UnownedGroup[] = [],
+): string {
+  const told = shards.map(({ name, up }) => ({
+    name,
+    up,
+    reason: up ? undefined : outages.of(name)?.reason,
+  }));
+  const groups = unowned.map(({ shard, slots, forMs, reason }) => ({ shard, slots, forMs, reason }));
+  return JSON.stringify({ ready, shards: told, ...(groups.length > 0 && { unowned: groups }) });
+}
+
+/** The detail of errors while the process is starting. */
+export function startingDetail(shards: readonly string[], outages: Outages): string {
+  const reasons = shards.flatMap((name) => {
+    const outage = outages.of(name);
+    return outage === undefined ? [] : [`shard ${name}: ${outage.reason}`];
+  });
+  const waits = reasons.length === 0 ? 'its shards to answer' : reasons.join('; ');
+  return `The service is starting and waits for ${waits}.`;
+}

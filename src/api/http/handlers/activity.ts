@@ -1,0 +1,26 @@
+/** `GET /v1/activity`: what this process has done since its start, or what each process of the cluster has. */
+import { activityQuestion, readActivity } from '../../../protocol/binary/activity.ts';
+import type { Exchange } from '../exchange.ts';
+import type { HttpContext } from './ops.ts';
+import { readQuery } from '../request-target.ts';
+import { type Asked, lanesOfOthers, Survey } from '../survey.ts';
+
+export interface ActivityContext extends HttpContext {
+  /** Id of this process. */
+  readonly process: string;
+  /** What it has done, as JSON. */
+  readonly activity: () => string;
+}
+
+export function submitActivity(context: ActivityContext, exchange: Exchange): void {
+  const scope = readQuery(exchange.query, ['scope'], exchange.problems).get('scope') ?? 'process';
+  if (!['process', 'cluster'].includes(scope)) exchange.problem('query/scope', 'must be process or cluster');
+  if (exchange.problems.length > 0) return exchange.malformed();
+  if (scope === 'process') return exchange.json(200, context.activity());
+  const own = JSON.parse(context.activity()) as object;
+  // Any lane of a process leads to it.
+  const others = new Map(lanesOfOthers(context, context.process).map((lane) => [lane.process, lane]));
+  const asked: Asked[] = [...others.values()];
+  const result = (found: readonly object[]): object => ({ processes: [own, ...found] });
+  new Survey(context, exchange, { asked, read: readActivity, result }).ask(activityQuestion());
+}

@@ -1,0 +1,303 @@
+/**
+ * `POST /v1/batch`: many ops in one request. Each batch is one connection, and its items
+ * have the ids 0 … n − 1. Atomic batches are passed to their coordinator. A batch
+ * continues when its client disconnects, to find out which claims are orphans.
+ *
+ * Items with the same name take effect in order. Ops reach their lane in order anyway,
+ * but an acquire in a session takes several steps. Later items with its name are sent
+ * when it is done.
+ *
+ * The results stay in memory until the last one is there, so the states of locks with many
+ * holders have a limit per batch and per process.
+ */
+import { CODES, codeOfWire, type ErrorCode } from '../../../platform/errors.ts';
+import { LIMITS } from '../../../platform/limits.ts';
+import { Kind, type Op } from '../../../platform/op.ts';
+import { Answer, type AnswerBytes, readAnswer } from '../../../protocol/binary/response.ts';
+import type { CallerBytes } from '../../../protocol/caller.ts';
+import { detailOf, renderFault, renderOutcome, renderUnknown } from '../../../protocol/json/response.ts';
+import { type Fields, JSON_OPS, Place } from '../../../protocol/json/fields.ts';
+import { type JsonRequest, OpBuilder } from '../../../protocol/json/request.ts';
+import { AtomicExchange } from './atomic-exchange.ts';
+import type { Connection } from '../../connections.ts';
+import { FAILURE_STATUS_MIN } from '../../failures.ts';
+import { coordinatorOf, type Responder } from '../../multi-step/coordination.ts';
+import { countsTowardRate } from '../../auth/identity.ts';
+import type { Exchange } from '../exchange.ts';
+import type { HttpContext } from './ops.ts';
+import { mayHoldLock } from '../../orphans.ts';
+
+const BATCH_FIELDS = ['ops', 'atomic'];
+const ITEM_SKIPPED = ['op'];
+const TOO_LARGE = `The states of locks with many holders may take ${LIMITS.requestLargeStatesBytesMax} bytes of one response. Read this lock in another request.`;
+const builder = new OpBuilder();
+const answer = new Answer();
+
+export function submitBatch(context: HttpContext, exchange: Exchange, fields: Fields): void {
+  for (const field of Object.keys(fields)) {
+    if (!BATCH_FIELDS.includes(field)) exchange.problem(`/${field.slice(0, 64)}`, 'unknown field');
+  }
+  const { ops, atomic } = fields;
+  const { identity } = exchange;
+  // Items count toward the rate, and so does a batch without any.
+  const all: readonly unknown[] = Array.isArray(ops) && ops.length > 0 ? ops : [undefined];
+  const counted = all.filter((item) => countsTowardRate(kindOf(item))).length;
+  const isWithinRate = counted === 0 || identity.admit(context.clock.now());
+  if (!isWithinRate && counted === all.length) return exchange.rateLimited(identity.rate.waitMs);
+  if (atomic !== undefined && typeof atomic !== 'boolean')
+    exchange.problem('/atomic', 'must be true or false');
+  if (!Array.isArray(ops)) exchange.problem('/ops', 'must be an array of ops');
+  else if (ops.length > LIMITS.batchOpsMax)
+    exchange.problem('/ops', `must have at most ${LIMITS.batchOpsMax} ops`);
+  if (exchange.problems.length > 0) return exchange.malformed();
+  const items = ops as readonly unknown[];
+  builder.clear();
+  const names = new Set<string>();
+  for (const [i, item] of items.entries()) {
+    buildItem(context, item, i, exchange.identity.caller);
+    if (atomic !== true) continue;
+    if (builder.op.kind !== Kind.acquire) {
+      builder.problem(`/ops/${i}/op`, 'an atomic batch can only contain acquires');
+    }
+    if (builder.quotedName !== '' && names.has(builder.quotedName)) {
+      builder.problem(`/ops/${i}/name`, 'an earlier op of this atomic batch has the same name');
+    }
+    names.add(builder.quotedName);
+  }
+  if (builder.problems.length > 0) return exchange.malformed(builder.problems);
+  if (items.length === 0) return exchange.json(200, '{"results":[]}');
+  // `admit` has taken the first one.
+  if (isWithinRate && counted > 0) identity.rate.charge(counted - 1);
+  if (atomic === true) return submitAtomic(context, exchange, items);
+  if (context.connections.full(items.length)) return exchange.fault('overloaded');
+  new Batch(context, exchange, items, isWithinRate).submit();
+}
+
+function kindOf(item: unknown): number | undefined {
+  const op = (item as Fields | null | undefined)?.op;
+  return typeof op === 'string' ? JSON_OPS.get(op) : undefined;
+}
+
+/** Builds item `i`. Called once to check all items before any is sent, and again to send it. */
+function buildItem(context: HttpContext, item: unknown, i: number, caller: CallerBytes): void {
+  const pointer = `/ops/${i}`;
+  if (typeof item !== 'object' || item === null || Array.isArray(item)) {
+    return builder.problem(pointer, 'an op must be a JSON object');
+  }
+  const fields = item as Fields;
+  const kind = kindOf(fields);
+  if (kind === undefined)
+    return builder.problem(`${pointer}/op`, `must be one of ${[...JSON_OPS.keys()].join(', ')}`);
+  builder.begin(kind, pointer, caller);
+  builder.fields(fields, Place.item, ITEM_SKIPPED);
+  builder.end(context.keyedTokens);
+}
+
+function submitAtomic(context: HttpContext, exchange: Exchange, items: readonly unknown[]): void {
+  const { identity } = exchange;
+  const receivedAt = context.clock.now();
+  const responder = new AtomicExchange(exchange, context.coordinators.orphans);
+  const batch = context.coordinators.atomic.begin(responder);
+  if (batch === undefined) return exchange.fault('overloaded');
+  for (const [i, item] of items.entries()) {
+    buildItem(context, item, i, identity.caller);
+    const { op } = builder;
+    if (!identity.permits(op)) {
+      batch.leave();
+      return exchange.forbidden(identity.refuse(op));
+    }
+    op.receivedAt = receivedAt;
+    responder.requests.push(builder.request());
+    batch.add(op);
+  }
+  // Claims with generated tokens must be released when the client is gone, so wait for the answers.
+  if (!responder.requests.some(({ madeToken }) => madeToken)) exchange.onAbort = () => batch.leave();
+  batch.submit();
+}
+
+class Batch implements Connection {
+  private readonly context: HttpContext;
+  private readonly exchange: Exchange;
+  private readonly items: readonly unknown[];
+  private readonly number: number;
+  private readonly address: Uint8Array;
+  private readonly receivedAt: number;
+  private readonly requests: JsonRequest[] = [];
+  private readonly results: string[];
+  private left: number;
+  /** By name: items that wait for an earlier item with this name, which is in progress. */
+  private readonly behind = new Map<string, number[]>();
+  /** Items in progress that take several steps. */
+  private readonly inSteps = new Set<number>();
+  /** Acquires that got their lock, or may have. */
+  private readonly acquires: JsonRequest[] = [];
+  /** False: only renewals and releases are carried out. */
+  private readonly isWithinRate: boolean;
+  /** Size of the large states among the results. */
+  private largeBytes = 0;
+  /** Set when a large state did not fit: what later ones are rejected with, unrendered. */
+  private noRoom: 'too_large' | 'overloaded' | undefined;
+
+  constructor(context: HttpContext, exchange: Exchange, items: readonly unknown[], isWithinRate: boolean) {
+    this.isWithinRate = isWithinRate;
+    this.context = context;
+    this.exchange = exchange;
+    this.items = items;
+    this.left = items.length;
+    this.results = new Array<string>(items.length).fill('');
+    this.address = exchange.recordedAddress;
+    this.number = context.connections.add(this);
+    this.receivedAt = context.clock.now();
+    context.connections.open += items.length;
+  }
+
+  submit(): void {
+    for (let i = 0; i < this.items.length; i++) {
+      this.build(i);
+      this.requests.push(builder.request());
+      const before = this.behind.get(builder.quotedName);
+      if (before === undefined) this.send(i);
+      else before.push(i);
+    }
+  }
+
+  answers(source: AnswerBytes, from: number, end: number): void {
+    for (let at = from; at < end;) {
+      const start = at;
+      at = readAnswer(source, at, answer);
+      if (this.isLargeRead(at - start)) this.largeRead(answer.id, source);
+      else this.answered(answer.id, source);
+    }
+  }
+
+  refuse(id: number, code: ErrorCode, detail = detailOf(code)): void {
+    if (code === 'outcome_unknown') return this.unknown(id);
+    const { status, retryable } = CODES[code];
+    const waitMs = code === 'rate_limited' ? this.exchange.identity.rate.waitMs : LIMITS.retryAfterMs;
+    const retryAfterMs = retryable ? waitMs : 0;
+    this.result(id, status, renderFault({ code, detail, problems: [], retryAfterMs }), code);
+  }
+
+  flush(): void {}
+
+  sweep(_now: number, overdue: number): void {
+    if (this.receivedAt < overdue) this.giveUp();
+  }
+
+  shutDown(): void {
+    this.giveUp();
+  }
+
+  private build(i: number): void {
+    builder.clear();
+    buildItem(this.context, this.items[i], i, this.exchange.identity.caller);
+  }
+
+  /** Sends the item that was built last. */
+  private send(i: number): void {
+    const { op } = builder;
+    const { identity } = this.exchange;
+    if (!this.isWithinRate && countsTowardRate(op.kind)) return this.refuse(i, 'rate_limited');
+    if (!identity.permits(op)) return this.refuse(i, 'forbidden', identity.refuse(op));
+    op.receivedAt = this.receivedAt;
+    op.setAddress(this.address);
+    if (coordinatorOf(op, this.context.coordinators) !== undefined) return this.sendInSteps(i, op);
+    op.id = i;
+    op.connection = this.number;
+    this.context.routing.submit(op);
+  }
+
+  private sendInSteps(i: number, op: Op): void {
+    const name = builder.quotedName;
+    const handle = coordinatorOf(op, this.context.coordinators)!.submit(op, this.responderFor(i, name));
+    if (handle === undefined) return this.refuse(i, 'overloaded');
+    this.inSteps.add(i);
+    if (!this.behind.has(name)) this.behind.set(name, []);
+  }
+
+  private responderFor(i: number, name: string): Responder {
+    return {
+      interim: () => {},
+      final: (source, at) => {
+        readAnswer(source, at, answer);
+        this.answered(i, source);
+        this.goOn(i, name);
+      },
+      refused: (code) => {
+        this.refuse(i, code);
+        this.goOn(i, name);
+      },
+    };
+  }
+
+  /** Item `i` is done: sends the items that waited for it, up to the next one that takes several steps. */
+  private goOn(i: number, name: string): void {
+    this.inSteps.delete(i);
+    const behind = this.behind.get(name) ?? [];
+    for (let next = behind.shift(); next !== undefined; next = behind.shift()) {
+      if (this.results[next] !== '') continue;
+      this.build(next);
+      // The front generates a new token each time the item is built.
+      this.requests[next] = builder.request();
+      this.send(next);
+      if (this.inSteps.has(next)) return;
+    }
+    this.behind.delete(name);
+  }
+
+  /** Whether the response that was read last is a large state, or a worker's rejection of one more. */
+  private isLargeRead(bytes: number): boolean {
+    if (this.requests[answer.id].kind !== Kind.get) return false;
+    if (answer.code === 0) return bytes > LIMITS.smallStateBytesMax;
+    return this.noRoom !== undefined && answer.code === CODES.overloaded.wire;
+  }
+
+  private largeRead(id: number, source: AnswerBytes): void {
+    if (this.results[id] !== '') return;
+    const { connections } = this.context;
+    const members = this.noRoom === undefined ? renderOutcome(source, answer, this.requests[id]) : '';
+    const bytes = Buffer.byteLength(members);
+    if (this.largeBytes + bytes > LIMITS.requestLargeStatesBytesMax) this.noRoom ??= 'too_large';
+    if (connections.largeStateBytes + bytes > LIMITS.processLargeStatesBytesMax) this.noRoom ??= 'overloaded';
+    if (this.noRoom === 'too_large') return this.refuse(id, this.noRoom, TOO_LARGE);
+    if (this.noRoom === 'overloaded') return this.refuse(id, this.noRoom);
+    this.largeBytes += bytes;
+    connections.largeStateBytes += bytes;
+    this.result(id, answer.status, members);
+  }
+
+  private answered(id: number, source: AnswerBytes): void {
+    if (this.results[id] !== '') return;
+    const { status } = answer;
+    if (mayHoldLock(answer)) this.acquires.push(this.requests[id]);
+    const members = renderOutcome(source, answer, this.requests[id]);
+    this.result(id, status, members, codeOfWire(answer.code));
+  }
+
+  private unknown(id: number): void {
+    if (this.results[id] === '') this.acquires.push(this.requests[id]);
+    const code = 'outcome_unknown';
+    this.result(id, CODES[code].status, renderUnknown(this.requests[id]), code);
+  }
+
+  /** Answers all open items with outcome_unknown. */
+  private giveUp(): void {
+    for (const [id, result] of this.results.entries()) if (result === '') this.unknown(id);
+  }
+
+  private result(id: number, status: number, members: string, code?: ErrorCode): void {
+    if (this.results[id] !== '' || this.left === 0) return;
+    const request = this.requests[id];
+    const logged = status < FAILURE_STATUS_MIN ? '' : this.exchange.failed(code ?? 'internal', request);
+    this.results[id] = `{"status":${status}${members === '' ? '' : ','}${members}${logged}}`;
+    this.left--;
+    this.context.connections.open--;
+    if (this.left > 0) return;
+    this.context.connections.remove(this.number);
+    this.context.connections.largeStateBytes -= this.largeBytes;
+    const { coordinators } = this.context;
+    coordinators.orphans.answerOrRelease(this.exchange, this.acquires, () =>
+      this.exchange.json(200, `{"results":[${this.results.join(',')}]}`),
+    );
+  }
+}

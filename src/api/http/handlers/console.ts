@@ -1,0 +1,80 @@
+/**
+ * Serves the lock console: the files that tools/build.js made of src/console/. They are
+ * read at their first request, and then kept in memory as they are sent.
+ */
+import { createHash } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import type { Exchange } from '../exchange.ts';
+
+/** By path: the file, and its type. */
+const FILES: Readonly<Record<string, readonly [name: string, type: string]>> = {
+  '/console': ['index.html', 'text/html; charset=utf-8'],
+  '/console/main.js': ['main.js', 'text/javascript; charset=utf-8'],
+  '/console/main.css': ['main.css', 'text/css; charset=utf-8'],
+  '/console/icon.svg': ['icon.svg', 'image/svg+xml'],
+};
+export const CONSOLE_PATHS: readonly string[] = Object.keys(FILES);
+
+const FOLDER = new URL('../../../console/', import.meta.url);
+const NOT_BUILT = 'This copy of Holdfast was built without its console. npm run build makes it.';
+
+/** The page loads its own files and asks its own service, and nothing else. */
+const HEADERS = {
+  'Content-Security-Policy':
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
+    "base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
+  'Cross-Origin-Resource-Policy': 'same-origin',
+  'Referrer-Policy': 'no-referrer',
+  'X-Content-Type-Options': 'nosniff',
+};
+
+const HOME =
+  '<!doctype html><html lang="en"><title>Holdfast</title><a href="/console">Lock console</a></html>';
+
+/** The headers of a request that say which form of a file its browser takes, and which it has. */
+export interface FileRequest {
+  readonly acceptEncoding: string;
+  readonly ifNoneMatch: string;
+}
+
+/** A file in one encoding. */
+interface Form {
+  readonly bytes: Buffer;
+  readonly tag: string;
+}
+
+const forms = new Map<string, Form>();
+
+/** Answers a request for one of CONSOLE_PATHS. */
+export function answerConsole(exchange: Exchange, { acceptEncoding, ifNoneMatch }: FileRequest): void {
+  const [name, type] = FILES[exchange.path];
+  const isPacked = /\bgzip\b(?!\s*;\s*q=0(?:\.0*)?\s*(?:,|$))/i.test(acceptEncoding);
+  const form = formOf(isPacked ? `${name}.gz` : name);
+  if (form === undefined) return exchange.fault('not_found', NOT_BUILT);
+  const headers = { ...HEADERS, ETag: form.tag, Vary: 'Accept-Encoding' };
+  if (ifNoneMatch.includes(form.tag)) return exchange.file(304, headers, undefined);
+  const encoding = isPacked ? { 'Content-Encoding': 'gzip' } : {};
+  exchange.file(200, { ...headers, ...encoding, 'Content-Type': type }, form.bytes);
+}
+
+/** Leads a browser to the console. Returns false for a program: it is told that there is no such path. */
+export function answerHome(exchange: Exchange, accept: string): boolean {
+  if (!/\btext\/html\b/i.test(accept)) return false;
+  const headers = { ...HEADERS, 'Content-Type': 'text/html; charset=utf-8', Vary: 'Accept' };
+  exchange.file(302, { ...headers, Location: '/console' }, Buffer.from(HOME));
+  return true;
+}
+
+function formOf(file: string): Form | undefined {
+  const known = forms.get(file);
+  if (known !== undefined) return known;
+  try {
+    const bytes = readFileSync(new URL(file, FOLDER));
+    const form = { bytes, tag: `"${createHash('sha256').update(bytes).digest('base64url').slice(0, 22)}"` };
+    forms.set(file, form);
+    return form;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
+    throw error;
+  }
+}

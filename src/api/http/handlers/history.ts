@@ -1,0 +1,111 @@
+/**
+ * Questions about the past, answered from the audit log of this process:
+ *
+ *   GET /v1/locks/{name}/history    what happened to one lock
+ *   GET /v1/audit?principal=        what one principal did
+ */
+import {
+  type AuditAnswers,
+  AuditUnavailable,
+  type Found,
+  type LogCursor,
+  type Question,
+} from '../../../audit/query.ts';
+import { LIMITS } from '../../../platform/limits.ts';
+import { checkName } from '../../../protocol/field-checks.ts';
+import type { Routing } from '../../../cluster/routing/routing.ts';
+import type { Exchange } from '../exchange.ts';
+import { readQuery } from '../request-target.ts';
+
+interface HistoryContext {
+  readonly audit: AuditAnswers | undefined;
+  readonly routing: Pick<Routing, 'locator'>;
+  logError(error: unknown, requestId: string): void;
+}
+
+type Range = Pick<Question, 'from' | 'to' | 'limit' | 'cursor'>;
+
+const PARAMETERS = ['from', 'to', 'limit', 'cursor'];
+/** RFC 3339 allows it, and `Date` does not. */
+const LEAP_SECOND = /(?<=:\d\d):60/;
+const NO_LOG = 'This process keeps no audit log. Start it with --audit, as docs/operating/audit.md says.';
+
+export function answerHistory(context: HistoryContext, exchange: Exchange, name: Buffer): void {
+  const given = readQuery(exchange.query, PARAMETERS, exchange.problems);
+  const range = readRange(exchange, given);
+  const wrongName = checkName(name, 0, name.length);
+  if (wrongName !== '') exchange.problem('path/name', wrongName);
+  if (exchange.problems.length > 0) return exchange.malformed();
+  const { identity } = exchange;
+  if (!identity.canWith('read', name)) return exchange.forbidden(identity.refuseTo('read'));
+  const { prefix } = identity.caller;
+  const key = Buffer.concat([prefix, name]);
+  const slot = context.routing.locator.slotOfKey(key, 0, key.length, prefix.length);
+  const lock = name.toString();
+  const question = { about: { slot, lock }, namespace: namespaceOf(prefix), ...range };
+  answer(context, exchange, question, `"name":${JSON.stringify(lock)},`);
+}
+
+export function answerAudit(context: HistoryContext, exchange: Exchange): void {
+  const given = readQuery(exchange.query, ['principal', ...PARAMETERS], exchange.problems);
+  const range = readRange(exchange, given);
+  const principal = given.get('principal') ?? '';
+  if (principal === '') exchange.problem('query/principal', 'missing: the principal of an API key');
+  if (exchange.problems.length > 0) return exchange.malformed();
+  if (!exchange.allowed('audit')) return;
+  const namespace = namespaceOf(exchange.identity.caller.prefix);
+  const prefixes = exchange.identity.prefixes?.map(String);
+  answer(context, exchange, { about: { principal }, namespace, prefixes, ...range }, '');
+}
+
+/** Events name their namespace only if it is not `default`. */
+function namespaceOf(prefix: Uint8Array): string | undefined {
+  return prefix.length === 0 ? undefined : Buffer.from(prefix.subarray(0, -1)).toString();
+}
+
+function answer(context: HistoryContext, exchange: Exchange, question: Question, members: string): void {
+  const { audit } = context;
+  if (audit === undefined) return exchange.fault('not_found', NO_LOG);
+  audit.ask(question).then(
+    (found) => exchange.json(200, `{${members}${render(found)}}`),
+    (error: unknown) => {
+      if (error instanceof AuditUnavailable) return exchange.fault('shard_unavailable', error.message);
+      context.logError(error, exchange.requestId);
+      exchange.fault('internal');
+    },
+  );
+}
+
+function render({ events, next }: Found): string {
+  const cursor = next === undefined ? '' : `,"nextCursor":"${next.group}-${next.skip}"`;
+  return `"events":[${events.join(',')}]${cursor}`;
+}
+
+function readRange(exchange: Exchange, given: ReadonlyMap<string, string>): Range {
+  const from = readTime(exchange, given, 'from');
+  const to = readTime(exchange, given, 'to');
+  const limitText = given.get('limit') ?? String(LIMITS.listLimitDefault);
+  const limit = /^\d{1,4}$/.test(limitText) ? Number(limitText) : 0;
+  if (limit < 1 || limit > LIMITS.listLimitMax)
+    exchange.problem('query/limit', `must be an integer from 1 to ${LIMITS.listLimitMax}`);
+  const cursorText = given.get('cursor');
+  const cursor = cursorText === undefined ? undefined : readCursor(cursorText);
+  if (cursorText !== undefined && cursor === undefined)
+    exchange.problem('query/cursor', 'must be the nextCursor of an earlier answer');
+  return { ...(from && { from }), ...(to && { to }), limit, ...(cursor && { cursor }) };
+}
+
+/** Returns the time as events have it; undefined: none was given, or it is none. */
+function readTime(exchange: Exchange, given: ReadonlyMap<string, string>, name: string): string | undefined {
+  const text = given.get(name);
+  if (text === undefined) return undefined;
+  const time = /^\d{4}-\d\d-\d\d/.test(text) ? Date.parse(text.replace(LEAP_SECOND, ':59')) : NaN;
+  if (!Number.isNaN(time)) return new Date(time).toISOString();
+  exchange.problem(`query/${name}`, 'must be a time such as 2026-12-18T03:12:00Z');
+  return undefined;
+}
+
+function readCursor(text: string): LogCursor | undefined {
+  const match = /^(\d{1,14})-(\d{1,9})$/.exec(text);
+  return match === null ? undefined : { group: Number(match[1]), skip: Number(match[2]) };
+}

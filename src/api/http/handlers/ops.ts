@@ -1,0 +1,249 @@
+/**
+ * HTTP requests that become one op, on a lock or on a session. Such a request is a
+ * connection of its own. Requests that need more than one op are passed to their
+ * coordinator (coordination.ts).
+ */
+import type { Routing } from '../../../cluster/routing/routing.ts';
+import type { Clock } from '../../../platform/clock.ts';
+import { codeOfWire, type ErrorCode } from '../../../platform/errors.ts';
+import { Kind, type Op, OpFlag } from '../../../platform/op.ts';
+import { Answer, type AnswerBytes, readAnswer, Section } from '../../../protocol/binary/response.ts';
+import { renderOutcome, renderUnknown } from '../../../protocol/json/response.ts';
+import { type Fields, Place } from '../../../protocol/json/fields.ts';
+import { type JsonRequest, OpBuilder } from '../../../protocol/json/request.ts';
+import { scan } from '../../../protocol/json/scan.ts';
+import type { KeyedTokens } from '../../../protocol/keyed-token.ts';
+import type { Connection, Connections } from '../../connections.ts';
+import {
+  type Coordinators,
+  type OpenRequest,
+  type Coordinator,
+  coordinatorOf,
+  type Responder,
+} from '../../multi-step/coordination.ts';
+import type { Exchange } from '../exchange.ts';
+import { mayHoldLock, type Orphans } from '../../orphans.ts';
+import type { Stalls } from '../../admission/stalls.ts';
+
+export interface HttpContext {
+  readonly requestTimeoutMs: number;
+  readonly connections: Connections;
+  readonly routing: Routing;
+  readonly clock: Clock;
+  readonly coordinators: Coordinators;
+  readonly keyedTokens: KeyedTokens;
+  readonly stalls: Stalls;
+}
+
+/** What the request line and the headers say about an op; '' and undefined: nothing. */
+export class OneRequest {
+  readonly kind: number;
+  /** The lock name in the path, as bytes, or as text if it is printable ASCII. */
+  name: Uint8Array | string | undefined;
+  session: string | undefined;
+  lockToken = '';
+  idempotencyKey = '';
+  /** Query parameters of a forced release. */
+  force: ReadonlyMap<string, string> | undefined;
+
+  constructor(kind: number) {
+    this.kind = kind;
+  }
+}
+
+/** The fields of a request's body, in `scan`: it had only ordinary ones. */
+export const SCANNED = Symbol('scanned');
+
+const TOKEN_POINTER = 'header/Holdfast-Lock-Token';
+const builder = new OpBuilder();
+const answer = new Answer();
+
+/** Reads the body of a request; undefined: the error in it has been sent. */
+export function readFields(
+  exchange: Exchange,
+  kind: number,
+  body: Buffer,
+): Fields | typeof SCANNED | undefined {
+  return scan.readBody(body, kind) ? SCANNED : exchange.fieldsOf(body);
+}
+
+export function submitOne(
+  context: HttpContext,
+  exchange: Exchange,
+  request: OneRequest,
+  fields: Fields | typeof SCANNED,
+): void {
+  buildOne(context, exchange, request, fields);
+  if (builder.problems.length > 0) return exchange.malformed(builder.problems);
+  const { op } = builder;
+  if (!exchange.identity.permits(op)) return exchange.forbidden(exchange.identity.refuse(op));
+  op.setAddress(exchange.recordedAddress);
+  const coordinator = coordinatorOf(op, context.coordinators);
+  if (coordinator !== undefined) {
+    op.receivedAt = context.clock.now();
+    new Coordinated(exchange, builder.request(), context.coordinators.orphans).submit(op, coordinator);
+  } else if (context.connections.full(1)) {
+    exchange.fault('overloaded');
+  } else {
+    new Single(context, exchange, builder.request()).submit(op);
+  }
+}
+
+function buildOne(
+  context: HttpContext,
+  exchange: Exchange,
+  request: OneRequest,
+  fields: Fields | typeof SCANNED,
+): void {
+  const { kind, name, session, lockToken, idempotencyKey, force } = request;
+  builder.clear();
+  builder.begin(kind, '', exchange.identity.caller);
+  if (typeof name === 'string') builder.nameText(name, 'path/name');
+  else if (name !== undefined) builder.nameBytes(name, 'path/name');
+  if (session !== undefined) builder.session(session, 'path/id');
+  if (lockToken !== '') builder.token(lockToken, TOKEN_POINTER);
+  else if (kind === Kind.renew || kind === Kind.release) {
+    builder.problem(TOKEN_POINTER, 'missing: the lock token of the claim');
+  }
+  if (idempotencyKey !== '') builder.idempotencyKeyHeader(idempotencyKey);
+  if (force !== undefined) builder.force(force);
+  if (fields === SCANNED) builder.scannedBody(scan);
+  else builder.fields(fields, Place.body, []);
+  const hasToken = fields === SCANNED ? builder.op.tokenLength !== 0 : 'lockToken' in fields;
+  builder.end(context.keyedTokens);
+  // If the client is gone when its wait is granted, and nobody else can know the token, the lock is
+  // released.
+  if (kind === Kind.acquire && !hasToken) builder.op.flags |= OpFlag.madeToken;
+}
+
+/** Sends the outcome that `answer` has. `members`: the same as JSON. */
+function reply(exchange: Exchange, members: string): void {
+  const { status, code } = answer;
+  if (code !== 0) exchange.sendProblem(codeOfWire(code) ?? 'internal', members, retryAfterMs());
+  else if (members === '') exchange.empty(204);
+  else exchange.json(status, `{${members}}`);
+}
+
+function retryAfterMs(): number {
+  return answer.sections & Section.queue ? answer.retryAfterMs : 0;
+}
+
+/** The same for later, when `answer` has another outcome. Only claims and errors wait to be sent. */
+function laterReply(exchange: Exchange, members: string): () => void {
+  const { status, code } = answer;
+  if (code === 0) return () => exchange.json(status, `{${members}}`);
+  const retryMs = retryAfterMs();
+  return () => exchange.sendProblem(codeOfWire(code) ?? 'internal', members, retryMs);
+}
+
+/** Sends the outcome in source[at, …), or releases the claim if nobody knows its token any more. */
+function finish(
+  orphans: Orphans,
+  exchange: Exchange,
+  request: JsonRequest,
+  source: AnswerBytes,
+  at: number,
+): void {
+  readAnswer(source, at, answer);
+  const members = renderOutcome(source, answer, request);
+  if (!request.madeToken || !mayHoldLock(answer)) reply(exchange, members);
+  else orphans.answerOrRelease(exchange, [request], laterReply(exchange, members));
+}
+
+function sendFault(exchange: Exchange, code: ErrorCode, request: JsonRequest): void {
+  if (code === 'outcome_unknown') exchange.sendProblem(code, renderUnknown(request), 0);
+  else exchange.fault(code);
+}
+
+/** One op with one answer. */
+class Single implements Connection {
+  private readonly context: HttpContext;
+  private readonly exchange: Exchange;
+  private readonly request: JsonRequest;
+  private readonly number: number;
+  private readonly receivedAt: number;
+
+  constructor(context: HttpContext, exchange: Exchange, request: JsonRequest) {
+    this.context = context;
+    this.exchange = exchange;
+    this.request = request;
+    this.number = context.connections.add(this);
+    this.receivedAt = context.clock.now();
+    context.connections.open++;
+    // A claim with a generated token must be released when the client is gone, so wait for the answer.
+    if (!request.madeToken) exchange.onAbort = () => this.leave();
+  }
+
+  submit(op: Op): void {
+    op.id = 0;
+    op.connection = this.number;
+    op.receivedAt = this.receivedAt;
+    this.context.routing.submit(op);
+  }
+
+  answers(source: AnswerBytes, from: number): void {
+    finish(this.context.coordinators.orphans, this.exchange, this.request, source, from);
+    this.leave();
+  }
+
+  refuse(_id: number, code: ErrorCode): void {
+    const acquires = code === 'outcome_unknown' ? [this.request] : [];
+    this.context.coordinators.orphans.answerOrRelease(this.exchange, acquires, () =>
+      sendFault(this.exchange, code, this.request),
+    );
+    this.leave();
+  }
+
+  flush(): void {}
+
+  sweep(_now: number, overdue: number): void {
+    if (this.receivedAt < overdue) this.refuse(0, 'outcome_unknown');
+  }
+
+  shutDown(): void {
+    this.refuse(0, 'outcome_unknown');
+  }
+
+  /** Called once, when the request is answered or aborted. Later answers to it are dropped. */
+  private leave(): void {
+    this.exchange.onAbort = undefined;
+    this.context.connections.remove(this.number);
+    this.context.connections.open--;
+  }
+}
+
+/**
+ * A wait or a request on a session. HTTP only sends the final answer, and a disconnect
+ * cancels the request.
+ */
+class Coordinated implements Responder {
+  private readonly exchange: Exchange;
+  private readonly request: JsonRequest;
+  private readonly orphans: Orphans;
+
+  constructor(exchange: Exchange, request: JsonRequest, orphans: Orphans) {
+    this.exchange = exchange;
+    this.request = request;
+    this.orphans = orphans;
+  }
+
+  submit(op: Op, coordinator: Coordinator): void {
+    const handle: OpenRequest | undefined = coordinator.submit(op, this);
+    if (handle === undefined) return this.exchange.fault('overloaded');
+    // After `cancel` the final answer still arrives: the request may have got its lock just before.
+    this.exchange.onAbort = () => (this.request.madeToken ? handle.cancel() : handle.leave());
+  }
+
+  interim(): void {}
+
+  final(source: AnswerBytes, at: number): void {
+    this.exchange.onAbort = undefined;
+    finish(this.orphans, this.exchange, this.request, source, at);
+  }
+
+  refused(code: ErrorCode): void {
+    const acquires = code === 'outcome_unknown' ? [this.request] : [];
+    this.exchange.onAbort = undefined;
+    this.orphans.answerOrRelease(this.exchange, acquires, () => sendFault(this.exchange, code, this.request));
+  }
+}

@@ -1,0 +1,412 @@
+/**
+ * Routes HTTP requests to their handlers (docs/reference/api.md).
+ *
+ * It looks up the path first and then the method. So a known path with another method is
+ * answered 405 with `Allow`, and an unknown path 404.
+ */
+import type { AuditAnswers } from '../../audit/query.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { Kind } from '../../platform/op.ts';
+import { openApiText } from '../../protocol/openapi/document.ts';
+import { type Restriction, MAYBE_STALE } from '../admission/admission.ts';
+import type { ClusterView } from '../health/cluster.ts';
+import type { HostCheck } from '../auth/host-check.ts';
+import type { HttpRequest, HttpResponse } from '../server/listener.ts';
+import { type ActivityContext, submitActivity } from './handlers/activity.ts';
+import { type AuthenticationContext, authenticate } from './authenticate.ts';
+import { Exchange, type ExchangeContext, UNKNOWN_ORIGIN } from './exchange.ts';
+import { submitBatch } from './handlers/batch.ts';
+import { reportCaller } from './handlers/caller.ts';
+import { answerConsole, answerHome, CONSOLE_PATHS } from './handlers/console.ts';
+import { OneRequest, readFields, submitOne } from './handlers/ops.ts';
+import { answerAudit, answerHistory } from './handlers/history.ts';
+import { submitListing } from './handlers/listing.ts';
+import { submitTop, type TopContext } from './handlers/top.ts';
+import { SharedAnswers } from './shared-responses.ts';
+import { ALIVE } from '../health/starting.ts';
+import { isLiteral, percentDecode, readQuery, routeOf } from './request-target.ts';
+import {
+  SHARD_CALLS,
+  type ShardCall,
+  type ShardOperations,
+  submitShardCall,
+  submitShardsStatus,
+} from './handlers/shards.ts';
+
+export interface HttpSettings extends TopContext, ActivityContext, ExchangeContext, AuthenticationContext {
+  readonly cluster: ClusterView;
+  readonly version: string;
+  readonly metrics: () => Promise<string>;
+  /** undefined: this process keeps no audit log. */
+  readonly audit: AuditAnswers | undefined;
+  readonly shardOperations: ShardOperations;
+  /** Set after SIGTERM: which requests are refused. */
+  restriction(now?: number): Restriction | undefined;
+  originAllowed(origin: string): boolean;
+  /** undefined: the Host header is not checked. */
+  readonly hosts: HostCheck | undefined;
+  logError(error: unknown, requestId: string): void;
+}
+
+/** The headers of a request. uWS forgets them when its handler returns. */
+interface RequestHeaders {
+  /** `name` is in lower case. Returns '' for a header that was not sent. */
+  getHeader(name: string): string;
+}
+type Handler = (exchange: Exchange, request: RequestHeaders) => void;
+type Methods = Readonly<Record<string, Handler>>;
+
+const LOCKS = '/v1/locks/';
+const SESSIONS = '/v1/sessions/';
+const BATCH = '/v1/batch';
+const VERIFY = '/verify';
+const HISTORY = '/history';
+/** Health checks need no key, nor do the files of the console. */
+const OPEN_PATHS: ReadonlySet<string> = new Set(['/healthz', '/readyz', '/', ...CONSOLE_PATHS]);
+const METRICS_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
+const TOKEN_HEADER = 'holdfast-lock-token';
+const IDEMPOTENCY_HEADER = 'idempotency-key';
+const FORCE_PARAMETERS = ['force', 'reason', 'fencingToken'];
+const UNKNOWN_PATH = 'There is no such path. /openapi.json lists all paths.';
+const NAME_WITH_SLASH =
+  'There is no such path. If the lock has a / in its name, write it as %2F: /v1/locks/a%2Fb is the lock a/b. ' +
+  'If you did, a proxy between you and the service has decoded it.';
+
+export class Http {
+  private readonly settings: HttpSettings;
+  private readonly sharedAnswers: SharedAnswers;
+  private readonly paths: ReadonlyMap<string, Methods>;
+  private readonly lock: Methods;
+  private readonly verify: Methods;
+  private readonly history: Methods;
+  private readonly session: Methods;
+
+  constructor(settings: HttpSettings) {
+    this.settings = settings;
+    this.sharedAnswers = new SharedAnswers(settings.clock);
+    this.paths = new Map<string, Methods>([
+      ['/v1/locks', { GET: this.shared((exchange) => this.list(exchange)) }],
+      ['/v1/sessions', { POST: (exchange) => this.one(exchange, new OneRequest(Kind.sessionOpen)) }],
+      [BATCH, { POST: (exchange) => this.batch(exchange) }],
+      ['/v1/top', { GET: this.shared((exchange) => this.top(exchange, false)) }],
+      ['/v1/top/history', { GET: this.shared((exchange) => this.top(exchange, true)) }],
+      ['/v1/audit', { GET: (exchange) => answerAudit(this.settings, exchange) }],
+      ['/v1/activity', { GET: this.shared((exchange) => this.activity(exchange)) }],
+      ['/v1/caller', { GET: plain((exchange) => exchange.json(200, reportCaller(settings.auth, exchange))) }],
+      ['/v1/cluster', { GET: plain((exchange) => this.cluster(exchange)) }],
+      ['/v1/shards', { GET: (exchange) => this.shards(exchange) }],
+      ...SHARD_CALLS.map((call): [string, Methods] => [
+        `/v1/shards/${call}`,
+        { POST: (exchange) => this.changeShards(exchange, call) },
+      ]),
+      ['/v1/ws', { GET: plain((exchange) => noUpgrade(exchange)) }],
+      ['/healthz', { GET: plain((exchange) => exchange.json(200, ALIVE)) }],
+      ['/readyz', { GET: plain((exchange) => this.ready(exchange)) }],
+      ['/metrics', { GET: plain((exchange) => this.metrics(exchange)) }],
+      ['/openapi.json', { GET: plain((exchange) => exchange.json(200, openApiText(settings.version))) }],
+      ['/', { GET: home }],
+      ...CONSOLE_PATHS.map((path): [string, Methods] => [path, { GET: consoleFile }]),
+    ]);
+    this.lock = {
+      GET: (exchange) => this.get(exchange),
+      POST: (exchange, request) => this.acquire(exchange, request),
+      PUT: (exchange, request) => this.ofClaim(exchange, request, Kind.renew),
+      DELETE: (exchange, request) => this.release(exchange, request),
+    };
+    this.verify = { POST: (exchange) => this.ofLock(exchange, new OneRequest(Kind.verify)) };
+    this.history = { GET: (exchange) => this.historyOf(exchange) };
+    this.session = {
+      GET: (exchange) => this.ofSession(exchange, Kind.sessionGet),
+      PUT: (exchange) => this.ofSession(exchange, Kind.sessionRenew),
+      DELETE: (exchange) => this.ofSession(exchange, Kind.sessionEnd),
+    };
+  }
+
+  /** Every method and path that has a handler, such as `PUT /v1/locks/{name}`. */
+  get routes(): string[] {
+    const all: [string, Methods][] = [
+      ...this.paths,
+      [`${LOCKS}{name}`, this.lock],
+      [`${LOCKS}{name}${VERIFY}`, this.verify],
+      [`${LOCKS}{name}${HISTORY}`, this.history],
+      [`${SESSIONS}{id}`, this.session],
+    ];
+    return all.flatMap(([path, methods]) => Object.keys(methods).map((method) => `${method} ${path}`));
+  }
+
+  handle(res: HttpResponse, request: HttpRequest): void {
+    const exchange = new Exchange(this.settings, res, request);
+    try {
+      this.dispatch(exchange, request);
+    } catch (error) {
+      exchange.crashed(error);
+    }
+  }
+
+  private dispatch(exchange: Exchange, request: HttpRequest): void {
+    const { origin, path, method } = exchange;
+    if (this.settings.hosts?.admits(exchange, request.getHeader('host')) === false) return;
+    if (origin !== '') {
+      if (!this.settings.originAllowed(origin)) {
+        this.settings.auth.refusals.count('origin');
+        return exchange.fault('forbidden', UNKNOWN_ORIGIN);
+      }
+      exchange.allow(origin);
+    }
+    const methods = this.methodsOf(path);
+    // Browsers send preflight requests without a key.
+    if (method === 'OPTIONS' && origin !== '' && methods !== undefined) return preflight(exchange, methods);
+    if (OPEN_PATHS.has(path)) return this.answer(exchange, request, methods);
+    let headers: RequestHeaders = request;
+    const answer = (): void => {
+      if (!this.countsTowardRate(exchange, methods) || this.isWithinRate(exchange))
+        this.answer(exchange, headers, methods);
+    };
+    if (!authenticate(this.settings, exchange, request.getHeader('authorization'), answer)) return;
+    headers = copyOf(request);
+    exchange.keepBody();
+  }
+
+  /** Renewals and releases don't count (identity.ts), and a batch counts its own items. */
+  private countsTowardRate({ method, path, query }: Exchange, methods: Methods | undefined): boolean {
+    if (method === 'POST') return path !== BATCH;
+    if ((method !== 'PUT' && method !== 'DELETE') || query !== '') return true;
+    return methods !== this.lock && methods !== this.session;
+  }
+
+  private isWithinRate(exchange: Exchange): boolean {
+    const { identity } = exchange;
+    if (identity.admit(this.settings.clock.now())) return true;
+    exchange.rateLimited(identity.rate.waitMs);
+    return false;
+  }
+
+  private answer(exchange: Exchange, request: RequestHeaders, methods: Methods | undefined): void {
+    const { path, method } = exchange;
+    if (methods === undefined) return exchange.fault('not_found', unknownPathDetail(path));
+    const handler = Object.hasOwn(methods, method) ? methods[method] : undefined;
+    if (handler !== undefined) return handler(exchange, request);
+    const allow = allowedMethods(methods);
+    exchange.fault('method_not_allowed', `${routeOf(path).route} allows ${allow}.`, { Allow: allow });
+  }
+
+  private methodsOf(path: string): Methods | undefined {
+    if (path.startsWith(SESSIONS)) return path.includes('/', SESSIONS.length) ? undefined : this.session;
+    if (!path.startsWith(LOCKS)) return this.paths.get(path);
+    const slash = path.indexOf('/', LOCKS.length);
+    if (slash < 0) return this.lock;
+    const rest = path.slice(slash);
+    if (rest === HISTORY) return this.history;
+    return rest === VERIFY ? this.verify : undefined;
+  }
+
+  /** Gives viewers of the console, who say that an older answer will do, the one of another viewer. */
+  private shared(handler: (exchange: Exchange) => void): Handler {
+    return (exchange, request) =>
+      this.sharedAnswers.answer(exchange, request.getHeader('cache-control'), () =>
+        exchange.guard(() => handler(exchange)),
+      );
+  }
+
+  private acquire(exchange: Exchange, headers: RequestHeaders): void {
+    const request = new OneRequest(Kind.acquire);
+    request.idempotencyKey = headers.getHeader(IDEMPOTENCY_HEADER);
+    this.ofLock(exchange, request);
+  }
+
+  /** An op for which the claim's token is in a header. */
+  private ofClaim(exchange: Exchange, headers: RequestHeaders, kind: number): void {
+    const request = new OneRequest(kind);
+    request.lockToken = headers.getHeader(TOKEN_HEADER);
+    this.ofLock(exchange, request);
+  }
+
+  private release(exchange: Exchange, headers: RequestHeaders): void {
+    if (exchange.query === '') return this.ofClaim(exchange, headers, Kind.release);
+    const force = readQuery(exchange.query, FORCE_PARAMETERS, exchange.problems);
+    if (force.size === 0) return this.ofClaim(exchange, headers, Kind.release);
+    const request = new OneRequest(Kind.force);
+    request.force = force;
+    this.withoutQuery(exchange, request, true);
+  }
+
+  private get(exchange: Exchange): void {
+    const given = readQuery(exchange.query, ['consistency', 'waiters'], exchange.problems);
+    const waiters = given.get('waiters') ?? 'false';
+    if (!['true', 'false'].includes(waiters)) exchange.problem('query/waiters', 'must be true or false');
+    if (!['strong', 'cached'].includes(given.get('consistency') ?? 'strong')) {
+      exchange.problem('query/consistency', 'must be strong or cached');
+    }
+    if (exchange.problems.length > 0) return exchange.malformed();
+    const request = new OneRequest(Kind.get);
+    request.name = nameOf(exchange);
+    if (request.name !== undefined && this.admitted(exchange, Kind.get)) {
+      const fields = { ...Object.fromEntries(given), waiters: waiters === 'true' };
+      submitOne(this.settings, exchange, request, fields);
+    }
+  }
+
+  private list(exchange: Exchange): void {
+    if (this.admitted(exchange, Kind.list)) submitListing(this.settings, exchange);
+  }
+
+  private top(exchange: Exchange, isHistory: boolean): void {
+    if (this.admitted(exchange, Kind.list)) submitTop(this.settings, exchange, isHistory);
+  }
+
+  private historyOf(exchange: Exchange): void {
+    const name = nameOf(exchange);
+    if (name !== undefined) answerHistory(this.settings, exchange, Buffer.from(name));
+  }
+
+  private ofLock(exchange: Exchange, request: OneRequest): void {
+    if (exchange.query !== '') readQuery(exchange.query, [], exchange.problems);
+    this.withoutQuery(exchange, request, true);
+  }
+
+  private ofSession(exchange: Exchange, kind: number): void {
+    const id = percentDecode(exchange.path.slice(SESSIONS.length), false);
+    const request = new OneRequest(kind);
+    request.session = id?.toString() ?? '';
+    this.one(exchange, request);
+  }
+
+  private one(exchange: Exchange, request: OneRequest): void {
+    readQuery(exchange.query, [], exchange.problems);
+    this.withoutQuery(exchange, request, false);
+  }
+
+  private withoutQuery(exchange: Exchange, request: OneRequest, hasName: boolean): void {
+    if (exchange.problems.length > 0) return exchange.malformed();
+    if (hasName) request.name = nameOf(exchange);
+    if ((hasName && request.name === undefined) || !this.admitted(exchange, request.kind)) return;
+    exchange.readBytes(LIMITS.bodyBytesMax, (body) => this.submit(exchange, request, body));
+  }
+
+  private submit(exchange: Exchange, request: OneRequest, body: Buffer): void {
+    const fields = readFields(exchange, request.kind, body);
+    if (fields === undefined || !this.isFresh(exchange, request.kind)) return;
+    submitOne(this.settings, exchange, request, fields);
+  }
+
+  private batch(exchange: Exchange): void {
+    readQuery(exchange.query, [], exchange.problems);
+    if (exchange.problems.length > 0) return exchange.malformed();
+    if (!this.admitted(exchange, Kind.acquire)) return;
+    exchange.readBody(LIMITS.batchBytesMax, (fields) => {
+      if (this.isFresh(exchange, Kind.acquire)) submitBatch(this.settings, exchange, fields);
+    });
+  }
+
+  /** Refuses a request that may have waited for too long in the buffer of its socket. */
+  private isFresh(exchange: Exchange, kind: number): boolean {
+    const { stalls, clock } = this.settings;
+    if (!stalls.mayHaveWaited(clock.now()) || MAYBE_STALE.allows(kind)) return true;
+    exchange.fault(MAYBE_STALE.code, MAYBE_STALE.detail);
+    return false;
+  }
+
+  private admitted(exchange: Exchange, kind: number): boolean {
+    const restriction = this.settings.restriction();
+    if (restriction === undefined || restriction.allows(kind)) return true;
+    exchange.fault(restriction.code);
+    return false;
+  }
+
+  private ready(exchange: Exchange): void {
+    if (this.settings.isDraining()) return exchange.fault('draining');
+    const { ready, body } = this.settings.cluster.readiness();
+    exchange.json(ready ? 200 : 503, body);
+  }
+
+  private cluster(exchange: Exchange): void {
+    if (exchange.allowed('inspect')) exchange.json(200, this.settings.cluster.report());
+  }
+
+  private activity(exchange: Exchange): void {
+    if (exchange.allowed('inspect')) submitActivity(this.settings, exchange);
+  }
+
+  private shards(exchange: Exchange): void {
+    submitShardsStatus(this.settings.shardOperations, exchange, this.settings.logError);
+  }
+
+  private changeShards(exchange: Exchange, call: ShardCall): void {
+    submitShardCall(this.settings.shardOperations, exchange, call, this.settings.logError);
+  }
+
+  private metrics(exchange: Exchange): void {
+    if (!exchange.allowed('inspect')) return;
+    this.settings
+      .metrics()
+      .then((text) => exchange.text(200, METRICS_TYPE, text))
+      .catch((error: unknown) => exchange.crashed(error));
+  }
+}
+
+function copyOf(request: HttpRequest): RequestHeaders {
+  const headers = new Map<string, string>();
+  request.forEach((name, value) => headers.set(name, value));
+  return { getHeader: (name) => headers.get(name) ?? '' };
+}
+
+/** The methods for `Allow`. HEAD is allowed wherever GET is. */
+function allowedMethods(methods: Methods = {}): string {
+  return Object.keys(methods)
+    .map((method) => (method === 'GET' ? 'GET, HEAD' : method))
+    .join(', ');
+}
+
+function unknownPathDetail(path: string): string {
+  return path.startsWith(LOCKS) ? NAME_WITH_SLASH : UNKNOWN_PATH;
+}
+
+/** A handler for a path without query parameters. */
+function plain(handler: (exchange: Exchange) => void): Handler {
+  return (exchange) => {
+    readQuery(exchange.query, [], exchange.problems);
+    if (exchange.problems.length > 0) exchange.malformed();
+    else handler(exchange);
+  };
+}
+
+/**
+ * The lock name in the path: as text if it is printable ASCII that means itself, else its
+ * bytes. undefined: it was not percent-encoded text, and the error has been sent.
+ */
+function nameOf(exchange: Exchange): Buffer | string | undefined {
+  const { path } = exchange;
+  const slash = path.indexOf('/', LOCKS.length);
+  const segment = slash < 0 ? path.slice(LOCKS.length) : path.slice(LOCKS.length, slash);
+  if (isLiteral(segment)) return segment;
+  const name = percentDecode(segment, false);
+  if (name !== undefined) return name;
+  exchange.problem('path/name', 'must be a lock name, percent-encoded as one path segment');
+  exchange.malformed();
+  return undefined;
+}
+
+function home(exchange: Exchange, request: RequestHeaders): void {
+  if (!answerHome(exchange, request.getHeader('accept'))) exchange.fault('not_found', UNKNOWN_PATH);
+}
+
+function consoleFile(exchange: Exchange, request: RequestHeaders): void {
+  answerConsole(exchange, {
+    acceptEncoding: request.getHeader('accept-encoding'),
+    ifNoneMatch: request.getHeader('if-none-match'),
+  });
+}
+
+function preflight(exchange: Exchange, methods: Methods): void {
+  exchange.empty(204, {
+    'Access-Control-Allow-Methods': allowedMethods(methods),
+    'Access-Control-Allow-Headers':
+      'Authorization, Content-Type, Holdfast-Lock-Token, Idempotency-Key, X-Request-Id, Traceparent',
+    'Access-Control-Max-Age': '600',
+  });
+}
+
+function noUpgrade(exchange: Exchange): void {
+  exchange.problem('header/Upgrade', 'this path accepts only WebSocket connections');
+  exchange.malformed();
+}

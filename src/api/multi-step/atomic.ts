@@ -1,0 +1,380 @@
+/**
+ * Atomic batches of acquires: either all locks are held, or none.
+ *
+ *   joining ─► acquiring ─► activating ─► confirming ─► checking ─► held
+ *      │           └────────────┴─► undoing ◄─┤            │
+ *      └─────────────► failed ◄────────┘      └─ rolling back
+ *
+ *   joining       sends sessionJoin to the session, for slots in which it has no locks yet
+ *   acquiring     tries every lock, one owner after another, in an order that all
+ *                 processes share: of two batches with common locks, one gets them.
+ *                 The claims are pending. They block other clients, but are not
+ *                 reported to anybody, and expire after LIMITS.unconfirmedMs
+ *   activating    sends sessionActivate for new slots of sessions
+ *   confirming    sends one op to each slot, all at once. It turns all pending claims of
+ *                 the slot into real ones in one step, if none has expired. Begins only
+ *                 while the pending claims have at least half of their time left
+ *   checking      sends verify where the answers do not tell how long a claim lasts (in
+ *                 sessions), or whether it is real (after not_held to a repeated
+ *                 confirm: the first one may have taken effect)
+ *   undoing       ends the stubs of the batch, and with them all pending claims. Waits
+ *                 for that until the request's time is up: the claims would expire
+ *                 anyway, and this batch never sends a confirm again
+ *   rolling back  one slot was too late, but others are confirmed: releases their
+ *                 claims as well
+ *
+ * A lock that the same token held before (status 200) does not belong to the batch: if
+ * the batch fails, the lock stays held. So after outcome_unknown the client can repeat
+ * the batch with the same tokens: it finds the confirmed locks and acquires the rest. A
+ * batch with an unknown outcome is never rolled back later, because a repeat may have
+ * reported its claims as held. If this process dies in between, pending claims expire on
+ * their own, and confirmed ones by their TTL.
+ */
+import { CODES, codeOfWire, type ErrorCode } from '../../platform/errors.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { Kind, Op } from '../../platform/op.ts';
+import { type Answer, AnswerBytes } from '../../protocol/binary/response.ts';
+import { copyOf } from '../../protocol/bytes.ts';
+import { writeRefusal } from '../../protocol/binary/rejection.ts';
+import { type AtomicItem, BatchItems, type BatchPart, type Membership } from './atomic-items.ts';
+import { RetryOn, type InternalCalls, type Done, type Reply } from './internal-calls.ts';
+import type { AtomicBatch, AtomicBatches, BatchResponder } from './coordination.ts';
+import { fanOut } from './fan-out.ts';
+import type { KnownSessions } from './known-sessions.ts';
+import { promisedUntil, writeTimes } from './claim-times.ts';
+
+export interface AtomicSettings {
+  readonly calls: InternalCalls;
+  readonly known: KnownSessions;
+}
+
+export class Atomic implements AtomicBatches {
+  private readonly settings: AtomicSettings;
+
+  constructor(settings: AtomicSettings) {
+    this.settings = settings;
+  }
+
+  begin(responder: BatchResponder): AtomicBatch | undefined {
+    if (this.settings.calls.full(LIMITS.batchOpsMax)) return undefined;
+    return new Batch(this.settings, responder);
+  }
+}
+
+/** Why the batch fails: the refusal of one item, or an error of the whole batch. */
+interface Failure {
+  /**
+   * The failure with the lowest rank is reported: first a held lock, then other refusals,
+   * then errors of the service.
+   */
+  readonly rank: number;
+  readonly index: number;
+  readonly code: ErrorCode;
+  readonly answer: AnswerBytes;
+}
+
+const SERVICE_ERRORS: readonly ErrorCode[] = [
+  'moving',
+  'shard_unavailable',
+  'outcome_unknown',
+  'overloaded',
+  'draining',
+];
+
+const op = new Op();
+
+class Batch implements AtomicBatch {
+  private readonly calls: InternalCalls;
+  private readonly known: KnownSessions;
+  private responder: BatchResponder | undefined;
+  private readonly batch = new BatchItems();
+  private failure: Failure | undefined;
+  /** When the first acquire was sent. */
+  private acquiredFrom = 0;
+  /** A claim may still be held after the rollback. */
+  private mayHoldClaims = false;
+
+  constructor({ calls, known }: AtomicSettings, responder: BatchResponder) {
+    this.calls = calls;
+    this.known = known;
+    this.responder = responder;
+  }
+
+  add(request: Op): void {
+    const { slots } = this.calls;
+    const { bytes, keyAt, keyLength, namespaceLength } = request;
+    const slot = slots.slotOfKey(bytes, keyAt, keyLength, namespaceLength);
+    this.batch.add(request, slot, slots.map.at(slot)?.id ?? '');
+  }
+
+  submit(): void {
+    this.calls.defer(() => this.begin());
+  }
+
+  leave(): void {
+    this.responder = undefined;
+  }
+
+  private begin(): void {
+    const { batch } = this;
+    if (batch.bytes > LIMITS.batchBytesMax) return this.refuse('too_large');
+    const full = batch.memberships.find(({ name }) => this.known.isFull(name));
+    if (full !== undefined) return this.refuseItem(full.first, 'quota_exceeded');
+    const unknown = batch.memberships.filter(({ name, slot }) => !this.known.isActive(name, slot));
+    fanOut({
+      items: unknown,
+      send: ({ name, slot }, done) => {
+        name.atHome(op, Kind.sessionJoin, batch.receivedAt, slot);
+        this.calls.call(op, RetryOn.unknown, done);
+      },
+      answered: (membership, reply) => this.joined(membership, reply),
+      finished: () => (this.failure === undefined ? this.acquire(batch.groups(), 0) : this.fail()),
+    });
+  }
+
+  private joined(membership: Membership, reply: Reply): void {
+    const { answer } = reply;
+    if (answer.code !== 0) return this.refused(membership.first, reply);
+    membership.isNew = answer.detailBytes[answer.detailAt] !== 1;
+    membership.ttlMs = answer.ttlMs;
+  }
+
+  private acquire(groups: readonly (readonly BatchPart[])[], next: number): void {
+    if (this.failure !== undefined || this.responder === undefined) return this.undo();
+    if (next === groups.length) return this.activate();
+    if (next === 0) this.acquiredFrom = this.calls.clock.now();
+    for (const part of groups[next]) part.isSent = true;
+    fanOut({
+      items: groups[next].flatMap(({ items }) => items),
+      send: (item, done) => {
+        this.batch.acquire(op, item);
+        this.calls.callAt(item.slot, op, RetryOn.unserved, done);
+      },
+      answered: (item, reply) => this.acquired(item, reply),
+      finished: () => this.acquire(groups, next + 1),
+    });
+  }
+
+  private acquired(item: AtomicItem, reply: Reply): void {
+    const { answer, source, at, end } = reply;
+    if (answer.code !== 0) {
+      const { membership, index } = item;
+      if (answer.code === CODES.session_ended.wire && membership !== undefined) {
+        this.known.forgetSlot(membership.name, membership.slot);
+        // The session was alive when the slot joined. So it has just ended, or its stub in this slot has.
+        // A repeat will find out.
+        if (membership.isNew) return this.fault('shard_unavailable');
+      }
+      return this.refused(index, reply);
+    }
+    item.answer = copyOf(source.bytes, at, end);
+    item.ttlMs = answer.ttlMs;
+    item.isNew = answer.status === 201;
+    if (item.isNew) item.part.taken++;
+    else item.until = promisedUntil(answer, this.batch.receivedAt);
+  }
+
+  private activate(): void {
+    const { batch, known } = this;
+    fanOut({
+      items: batch.memberships.filter(({ isNew }) => isNew),
+      send: ({ name, slot }, done) => {
+        name.atHome(op, Kind.sessionActivate, batch.receivedAt, slot);
+        this.calls.call(op, RetryOn.shed, done);
+      },
+      answered: ({ name, slot, first }, reply) => {
+        if (reply.answer.code !== 0) return this.refused(first, reply);
+        known.activated(name, slot);
+      },
+      finished: () => {
+        const isOver = this.calls.clock.now() - this.acquiredFrom > LIMITS.unconfirmedMs / 2;
+        if (isOver) this.fault('shard_unavailable');
+        if (this.failure !== undefined || this.responder === undefined) this.undo();
+        else this.confirm();
+      },
+    });
+  }
+
+  private confirm(): void {
+    const { batch, calls } = this;
+    fanOut({
+      items: batch.parts.filter(({ taken }) => taken > 0),
+      send: (part, done) => {
+        part.confirmedFrom = calls.clock.now();
+        batch.ofStub(op, Kind.confirm, batch.receivedAt);
+        op.fencingToken = part.taken;
+        calls.callAt(part.slot, op, RetryOn.shed, done);
+      },
+      answered: (part, reply) => this.confirmed(part, reply),
+      finished: () => this.check(),
+    });
+  }
+
+  private confirmed(part: BatchPart, { answer, repeated }: Reply): void {
+    const code = codeOfWire(answer.code);
+    if (code === undefined) part.state = 'confirmed';
+    else if (code === 'outcome_unknown') part.state = 'unknown';
+    else if (code === 'not_held') part.state = repeated ? 'toCheck' : 'failed';
+    else part.state = SERVICE_ERRORS.includes(code) ? 'unconfirmed' : 'failed';
+    if (part.state !== 'confirmed') return;
+    // The TTL of the claims begins with the confirm, which was sent at this time or later.
+    for (const item of part.items) if (item.isNew) item.until = part.confirmedFrom + item.ttlMs;
+  }
+
+  private check(): void {
+    const { batch, calls } = this;
+    const checks: AtomicItem[] = [];
+    const checked = new Set<Membership | undefined>([undefined]);
+    for (const item of batch.items) {
+      const { part, membership, isNew } = item;
+      if (!isNew || (part.state !== 'toCheck' && part.state !== 'confirmed')) continue;
+      // All claims of a session in a slot end together with its stub, so checking one is enough.
+      if (part.state === 'confirmed' && checked.has(membership)) continue;
+      checked.add(membership);
+      checks.push(item);
+    }
+    for (const { part } of checks) if (part.state === 'toCheck') part.state = 'confirmed';
+    fanOut({
+      items: checks,
+      send: (item, done) => {
+        item.checkedFrom = calls.clock.now();
+        batch.ofClaim(op, Kind.verify, item);
+        calls.callAt(item.slot, op, RetryOn.shed, done);
+      },
+      answered: (item, { answer }) => this.checked(item, answer),
+      finished: () => this.decide(),
+    });
+  }
+
+  private checked(item: AtomicItem, { code, current, expiresInMs }: Answer): void {
+    const { part, membership } = item;
+    if (code !== 0) {
+      if (part.state === 'confirmed') part.state = 'unknown';
+      return;
+    }
+    if (!current) {
+      part.state = 'failed';
+      return;
+    }
+    item.until = item.checkedFrom + expiresInMs;
+    if (membership !== undefined) membership.until = item.until;
+  }
+
+  private decide(): void {
+    const parts = this.batch.parts.filter(({ taken }) => taken > 0);
+    const isConfirmed = parts.some(({ state }) => state === 'confirmed');
+    if (parts.every(({ state }) => state === 'confirmed')) return this.succeed();
+    if (parts.some(({ state }) => state === 'failed')) {
+      this.fault('shard_unavailable');
+      return this.rollBack();
+    }
+    if (isConfirmed || parts.some(({ state }) => state === 'unknown')) return this.refuse('outcome_unknown');
+    this.fault('shard_unavailable');
+    this.undo();
+  }
+
+  private succeed(): void {
+    const { batch } = this;
+    const out = new AnswerBytes();
+    const starts = [0];
+    const now = this.calls.clock.now();
+    for (const item of batch.items) {
+      const answer = item.answer!;
+      const at = out.length;
+      out.ensure(answer.length);
+      out.bytes.set(answer, at);
+      out.view.setUint32(at + 4, item.index, true);
+      out.length += answer.length;
+      starts.push(out.length);
+      const isSessions = item.isNew && item.membership !== undefined;
+      const until = isSessions ? item.membership!.until : item.until;
+      if (!writeTimes(out, at, until, batch.receivedAt, now)) return this.refuse('outcome_unknown');
+    }
+    this.takeResponder()?.held(out, starts);
+  }
+
+  // ---- the end without claims
+
+  private undo(): void {
+    const { calls, batch } = this;
+    const { clock } = calls;
+    fanOut({
+      items: batch.parts.filter(({ isSent }) => isSent),
+      send: ({ slot }, done) => {
+        batch.ofStub(op, Kind.stubEnd, clock.now());
+        calls.callAt(slot, op, RetryOn.shed, done);
+      },
+      answered() {},
+      finished: () => this.fail(),
+      time: { clock, until: batch.receivedAt + calls.requestTimeoutMs },
+    });
+  }
+
+  private rollBack(): void {
+    const { calls, batch } = this;
+    const end = ({ slot }: BatchPart) => ({ slot, item: undefined });
+    const release = (item: AtomicItem) => ({ slot: item.slot, item });
+    const claims = batch.items.filter(({ isNew }) => isNew);
+    fanOut<{ slot: number; item: AtomicItem | undefined }>({
+      items: [...batch.parts.map(end), ...claims.map(release)],
+      send: ({ slot, item }, done: Done) => {
+        if (item === undefined) batch.ofStub(op, Kind.stubEnd, batch.receivedAt);
+        else batch.ofClaim(op, Kind.release, item);
+        calls.callAt(slot, op, RetryOn.shed, done);
+      },
+      answered: (_, { answer }) => {
+        if (answer.code !== 0 && answer.code !== CODES.not_held.wire) this.mayHoldClaims = true;
+      },
+      finished: () => this.fail(),
+    });
+  }
+
+  /** Notes the error that the item was answered with. */
+  private refused(index: number, { answer, source, at, end }: Reply): void {
+    const code = codeOfWire(answer.code) ?? 'internal';
+    const rank = SERVICE_ERRORS.includes(code) ? 2 : code === 'lock_held' ? 0 : 1;
+    const bytes = copyOf(source.bytes, at, end);
+    this.note({ rank, index, code, answer: new AnswerBytes(bytes.buffer, bytes.length) });
+  }
+
+  /** Notes an error that belongs to no single item. */
+  private fault(code: ErrorCode): void {
+    this.note({ rank: 2, index: Infinity, code, answer: new AnswerBytes() });
+  }
+
+  private note(failure: Failure): void {
+    const { failure: before } = this;
+    const isFirst = before === undefined || failure.rank < before.rank;
+    if (isFirst || (failure.rank === before.rank && failure.index < before.index)) this.failure = failure;
+  }
+
+  private fail(): void {
+    const { failure } = this;
+    if (failure === undefined) return;
+    if (this.mayHoldClaims) return this.refuse('outcome_unknown');
+    const { rank, index, code, answer } = failure;
+    if (rank < 2) return this.takeResponder()?.failed(index, answer, 0, answer.length);
+    // Nothing was confirmed. But if a token held its lock before, the client is repeating the batch and
+    // should go on doing so.
+    const isRepeat = this.batch.items.some((item) => item.answer !== undefined && !item.isNew);
+    if (code !== 'outcome_unknown') return this.refuse(code);
+    this.refuse(isRepeat ? 'outcome_unknown' : 'shard_unavailable');
+  }
+
+  /** Fails because of one item, before any lock was acquired. */
+  private refuseItem(index: number, code: ErrorCode): void {
+    const out = new AnswerBytes(new ArrayBuffer(128));
+    writeRefusal(out, 0, code);
+    this.takeResponder()?.failed(index, out, 0, out.length);
+  }
+
+  private refuse(code: ErrorCode): void {
+    this.takeResponder()?.refused(code);
+  }
+
+  private takeResponder(): BatchResponder | undefined {
+    const { responder } = this;
+    this.responder = undefined;
+    return responder;
+  }
+}

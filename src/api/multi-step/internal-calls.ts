@@ -1,0 +1,288 @@
+/**
+ * Ops that this process sends itself: the steps of requests that take more than one op
+ * (sessions.ts, atomic.ts). Each call has a callback for its one answer.
+ *
+ *   open ─ answered ─► done
+ *     ▲  └─ an error that a retry may solve ─► waiting
+ *     └─── after LIMITS.resumeMs, doubled each time ┘  └─ no time left ─► done
+ *
+ * Each attempt has its own id, so a late answer to an earlier attempt is dropped. All
+ * attempts of a call share the time when it was received: they end with the request's
+ * time-out, and times in answers count from there.
+ *
+ * An earlier attempt may have taken effect although its answer was lost. This is what
+ * the next attempt then does:
+ *
+ *   sessionOpen      finds the session, 200 instead of 201 (`repeated` is set)
+ *   sessionRenew     extends the session again
+ *   sessionGet       reads again
+ *   sessionEnd       finds no session, 410: with `repeated` this is success
+ *   sessionJoin      finds the slot pending, the same as after a first attempt
+ *   sessionActivate  finds the slot active, with the same answer
+ *   stubRenew        extends the stub again
+ *   stubEnd          finds nothing to end, with the same answer
+ *   confirm          finds no batch, 410: with `repeated` it may be confirmed, which a
+ *                    verify of its claims shows
+ *   release          finds no claim, 410: with `repeated` this is success
+ *   verify           reads again
+ *   acquire          finds the claim, 200 instead of 201. In a batch it gets lock_held
+ *                    because of its own pending claim, so it is not retried after an
+ *                    unknown outcome
+ */
+import type { Clock, Timer } from '../../platform/clock.ts';
+import { codeOfWire, type ErrorCode } from '../../platform/errors.ts';
+import { BatchBytes, readRecord, recordBytes, writeRecord } from '../../worker/channel/op-record.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { Op } from '../../platform/op.ts';
+import { Answer, AnswerBytes, readAnswer } from '../../protocol/binary/response.ts';
+import { writeRefusal } from '../../protocol/binary/rejection.ts';
+import type { Connection, Connections } from '../connections.ts';
+
+/** The part of routing that calls need. */
+export interface Slots {
+  slotOfKey(bytes: Uint8Array, keyAt: number, keyLength: number, namespaceLength: number): number;
+  submitAt(op: Op, slot: number): void;
+  /** The term that owns a slot, as far as this process knows. */
+  readonly map: { at(slot: number): { readonly id: string } | undefined };
+}
+
+/** After which errors a call is sent again while there is time. Each level includes the ones before it. */
+export const RetryOn = {
+  never: 0,
+  /** The slot had no owner, so nothing was done. */
+  unserved: 1,
+  /** The call may have taken effect, and repeating it does no harm. */
+  unknown: 2,
+  /**
+   * The call was refused because of overload. Do not use this for the first step of a
+   * request: under overload, new requests should fail.
+   */
+  shed: 3,
+} as const;
+export type RetryOn = (typeof RetryOn)[keyof typeof RetryOn];
+
+const RETRY_LEVEL: Partial<Record<ErrorCode, RetryOn>> = {
+  moving: RetryOn.unserved,
+  shard_unavailable: RetryOn.unserved,
+  outcome_unknown: RetryOn.unknown,
+  overloaded: RetryOn.shed,
+};
+
+/** The answer to a call; only valid during its callback. */
+export interface Reply {
+  readonly answer: Answer;
+  /** The bytes of the answer: source[at, end). */
+  readonly source: AnswerBytes;
+  readonly at: number;
+  readonly end: number;
+  /** An earlier attempt may have taken effect. */
+  readonly repeated: boolean;
+}
+
+export type Done = (reply: Reply) => void;
+
+/** Lower statuses belong to events, not to answers. */
+const FINAL_STATUS_MIN = 200;
+
+class CurrentReply implements Reply {
+  readonly answer = new Answer();
+  source = new AnswerBytes(new ArrayBuffer(0));
+  at = 0;
+  end = 0;
+  repeated = false;
+}
+
+interface Call {
+  readonly record: BatchBytes;
+  readonly slot: number;
+  readonly retryOn: RetryOn;
+  readonly done: Done;
+  readonly receivedAt: number;
+  delayMs: number;
+  /** An attempt ended with outcome_unknown, so it may have taken effect. */
+  mayHaveApplied: boolean;
+  timer: Timer | undefined;
+}
+
+export interface InternalCallsSettings {
+  readonly connections: Connections;
+  readonly slots: Slots;
+  readonly clock: Clock;
+  readonly requestTimeoutMs: number;
+}
+
+export class InternalCalls implements Connection {
+  readonly clock: Clock;
+  readonly slots: Slots;
+  readonly requestTimeoutMs: number;
+  private readonly connections: Connections;
+  private readonly number: number;
+  private nextId = 0;
+  private readonly underWay = new Map<number, Call>();
+  private readonly waiting = new Set<Call>();
+  private later: (() => void)[] = [];
+  private readonly op = new Op();
+  private readonly reply = new CurrentReply();
+  private readonly faults = new AnswerBytes(new ArrayBuffer(256));
+  private closed = false;
+
+  constructor({ connections, slots, clock, requestTimeoutMs }: InternalCallsSettings) {
+    this.connections = connections;
+    this.slots = slots;
+    this.clock = clock;
+    this.requestTimeoutMs = requestTimeoutMs;
+    this.number = connections.add(this);
+  }
+
+  /** The process is shutting down: every call fails. */
+  get isClosed(): boolean {
+    return this.closed;
+  }
+
+  /** Number of calls without a result. */
+  get size(): number {
+    return this.underWay.size + this.waiting.size;
+  }
+
+  /** Whether `more` requests would exceed the limit of the process. */
+  full(more: number): boolean {
+    return this.closed || this.connections.full(more);
+  }
+
+  /**
+   * Sends `op` to the slot of its key. `op` is only valid during the call, and `done` is
+   * never called during it.
+   */
+  call(op: Op, retryOn: RetryOn, done: Done): void {
+    const slot = this.slots.slotOfKey(op.bytes, op.keyAt, op.keyLength, op.namespaceLength);
+    this.callAt(slot, op, retryOn, done);
+  }
+
+  /** Sends `op` to the given slot. */
+  callAt(slot: number, op: Op, retryOn: RetryOn, done: Done): void {
+    const record = new BatchBytes(new ArrayBuffer(recordBytes(op)));
+    writeRecord(record, op);
+    const call: Call = {
+      record,
+      slot,
+      retryOn,
+      done,
+      receivedAt: op.receivedAt,
+      delayMs: LIMITS.resumeMs,
+      mayHaveApplied: false,
+      timer: undefined,
+    };
+    this.connections.open++;
+    this.send(call);
+  }
+
+  /**
+   * Runs the callback at the end of the event-loop turn, for work that must not happen
+   * during the call of a caller.
+   */
+  defer(run: () => void): void {
+    if (this.later.length === 0) this.connections.flushLater(this);
+    this.later.push(run);
+  }
+
+  answers(source: AnswerBytes, from: number, end: number): void {
+    const { reply } = this;
+    for (let at = from; at < end;) {
+      const next = readAnswer(source, at, reply.answer);
+      const call = this.underWay.get(reply.answer.id);
+      if (call !== undefined && reply.answer.status >= FINAL_STATUS_MIN) {
+        this.underWay.delete(reply.answer.id);
+        this.answered(call, source, at, next);
+      }
+      at = next;
+    }
+  }
+
+  refuse(id: number, code: ErrorCode): void {
+    this.defer(() => {
+      const call = this.underWay.get(id);
+      this.underWay.delete(id);
+      if (call !== undefined) this.fault(call, code);
+    });
+  }
+
+  flush(): void {
+    const runs = this.later;
+    this.later = [];
+    for (const run of runs) run();
+  }
+
+  sweep(_now: number, overdue: number): void {
+    const late = [...this.underWay].filter(([, { receivedAt }]) => receivedAt < overdue);
+    for (const [id, call] of late) if (this.underWay.delete(id)) this.fault(call, 'outcome_unknown');
+  }
+
+  shutDown(): void {
+    this.closed = true;
+    const calls = [...this.underWay.values(), ...this.waiting];
+    this.underWay.clear();
+    for (const call of calls) {
+      call.timer?.cancel();
+      this.waiting.delete(call);
+      this.fault(call, 'outcome_unknown');
+    }
+  }
+
+  private send(call: Call): void {
+    do {
+      this.nextId = (this.nextId + 1) >>> 0;
+    } while (this.underWay.has(this.nextId));
+    const id = this.nextId;
+    this.underWay.set(id, call);
+    if (this.closed) return this.refuse(id, 'draining');
+    const { op } = this;
+    readRecord(call.record, 0, op);
+    op.id = id;
+    op.connection = this.number;
+    this.slots.submitAt(op, call.slot);
+  }
+
+  /** Handles the answer in source[at, end), which is already read into `reply.answer`. */
+  private answered(call: Call, source: AnswerBytes, at: number, end: number): void {
+    const { reply } = this;
+    const code = codeOfWire(reply.answer.code);
+    if (code !== undefined && this.retries(call, code)) return;
+    // After an unknown outcome, an error from the front does not tell whether the earlier attempt took
+    // effect. Only the answer of a lane does.
+    const level = code === undefined ? undefined : RETRY_LEVEL[code];
+    if (call.mayHaveApplied && level !== undefined && code !== 'outcome_unknown') {
+      return this.fault(call, 'outcome_unknown');
+    }
+    reply.source = source;
+    reply.at = at;
+    reply.end = end;
+    reply.repeated = call.mayHaveApplied;
+    this.connections.open--;
+    call.done(reply);
+  }
+
+  private fault(call: Call, code: ErrorCode): void {
+    const { faults, reply } = this;
+    faults.reset();
+    writeRefusal(faults, 0, code);
+    const end = readAnswer(faults, 0, reply.answer);
+    this.answered(call, faults, 0, end);
+  }
+
+  /** Schedules a retry if the error and the remaining time allow it. False: the error is final. */
+  private retries(call: Call, code: ErrorCode): boolean {
+    const level = RETRY_LEVEL[code];
+    if (level === undefined || level > call.retryOn || this.closed) return false;
+    const { clock, waiting } = this;
+    if (clock.now() + call.delayMs >= call.receivedAt + this.requestTimeoutMs) return false;
+    if (code === 'outcome_unknown') call.mayHaveApplied = true;
+    waiting.add(call);
+    call.timer = clock.after(call.delayMs, () => {
+      call.timer = undefined;
+      waiting.delete(call);
+      this.send(call);
+    });
+    call.delayMs = Math.min(LIMITS.resumeMsMax, call.delayMs * 2);
+    return true;
+  }
+}

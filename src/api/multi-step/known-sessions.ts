@@ -1,0 +1,110 @@
+/**
+ * A cache of sessions whose requests passed through this process. An entry is either a
+ * guess that the slots correct, or a bound that stays true:
+ *
+ *   active slots    the session has a stub there, so an acquire can go straight to the
+ *                   lock. If the slot has no such stub, it says so, and the entry is removed
+ *   promised until  every stub of the session lasts at least until then. Reported when one
+ *                   of them cannot be reached
+ *   full            the session had its maximum of locks when it was last renewed through
+ *                   this process. So it can exceed the maximum by the locks acquired since
+ *                   then or through other processes
+ *
+ * The size is limited: the most recently used sessions are kept.
+ */
+import { LIMITS } from '../../platform/limits.ts';
+import type { SessionName } from './session-name.ts';
+
+interface Known {
+  readonly active: Set<number>;
+  promisedUntil: number;
+  full: boolean;
+}
+
+export class KnownSessions {
+  private readonly slotsMax: number;
+  /** Ordered by last use, oldest first. */
+  private readonly sessions = new Map<string, Known>();
+  /** Number of sessions plus number of their slots. */
+  private count = 0;
+
+  constructor(slotsMax: number = LIMITS.knownSessionSlotsMax) {
+    this.slotsMax = slotsMax;
+  }
+
+  get size(): number {
+    return this.count;
+  }
+
+  isActive(name: SessionName, slot: number): boolean {
+    return this.use(name)?.active.has(slot) ?? false;
+  }
+
+  isFull(name: SessionName): boolean {
+    return this.use(name)?.full ?? false;
+  }
+
+  /** Time on the monotonic clock; 0 = not known. */
+  promisedUntil(name: SessionName): number {
+    return this.use(name)?.promisedUntil ?? 0;
+  }
+
+  activated(name: SessionName, slot: number): void {
+    const { active } = this.make(name);
+    if (active.has(slot)) return;
+    active.add(slot);
+    this.count++;
+    this.evict();
+  }
+
+  /** The session was opened, or renewed in all its slots: it lasts until then, with all its stubs. */
+  promised(name: SessionName, until: number): void {
+    this.make(name).promisedUntil = until;
+    this.evict();
+  }
+
+  counted(name: SessionName, locks: number): void {
+    this.make(name).full = locks >= LIMITS.sessionLocksMax;
+    this.evict();
+  }
+
+  forgetSlot(name: SessionName, slot: number): void {
+    if (this.sessions.get(name.text)?.active.delete(slot)) this.count--;
+  }
+
+  forget(name: SessionName): void {
+    this.drop(name.text);
+  }
+
+  private use(name: SessionName): Known | undefined {
+    const known = this.sessions.get(name.text);
+    if (known === undefined) return undefined;
+    this.sessions.delete(name.text);
+    this.sessions.set(name.text, known);
+    return known;
+  }
+
+  private make(name: SessionName): Known {
+    let known = this.use(name);
+    if (known === undefined) {
+      known = { active: new Set(), promisedUntil: 0, full: false };
+      this.sessions.set(name.text, known);
+      this.count++;
+    }
+    return known;
+  }
+
+  private evict(): void {
+    for (const text of this.sessions.keys()) {
+      if (this.count <= this.slotsMax) return;
+      this.drop(text);
+    }
+  }
+
+  private drop(text: string): void {
+    const known = this.sessions.get(text);
+    if (known === undefined) return;
+    this.sessions.delete(text);
+    this.count -= 1 + known.active.size;
+  }
+}

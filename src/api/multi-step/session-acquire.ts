@@ -1,0 +1,229 @@
+/**
+ * One acquire in a session, with or without waiting.
+ *
+ *   joining ─► acquiring ─► activating ─► done
+ *
+ *   joining     sends sessionJoin to the session's home: the slot is about to get locks.
+ *               Skipped while this process knows that the slot is active
+ *   acquiring   sends the acquire. In a slot that was not active it may create the stub
+ *               there, with the TTL of the session
+ *   activating  sends sessionActivate to the home. The claim is reported only after this,
+ *               so that a session never outlives a claim that somebody was told about
+ *
+ * Where it may stop, and what remains then:
+ *
+ *   the home answers the join with            nothing was acquired
+ *   session_ended
+ *   the slot has no stub, but this process    joins again: the session may still be
+ *   knew of one                               alive elsewhere
+ *   the slot refuses to create a stub,        joins again: the session has ended, or, if
+ *   because one of the session has ended      an unused stub was not renewed in time,
+ *   there recently                            shard_unavailable for a while
+ *   the slot has no stub, but the home says   session_ended; the next keep-alive finds
+ *   that the slot is active                   the same and ends the session
+ *   the acquire is refused                    a pending slot, perhaps with an empty
+ *                                             stub: both end with the session
+ *   the home answers the activation with      the stub is ended with all its claims,
+ *   session_ended                             including this one: session_ended
+ *   the home does not answer the activation   outcome_unknown: the claim is held; a repeat
+ *                                             finds it and activates the slot
+ *   this process dies before the activation   the claim ends with the session, or by the
+ *                                             TTL of its stub, which nobody renews
+ */
+import { CODES, type ErrorCode } from '../../platform/errors.ts';
+import { BatchBytes, readRecord, recordBytes, writeRecord } from '../../worker/channel/op-record.ts';
+import { Kind, Op, OpFlag } from '../../platform/op.ts';
+import { Answer, AnswerBytes, readAnswer } from '../../protocol/binary/response.ts';
+import { copyOf } from '../../protocol/bytes.ts';
+import { writeRefusal } from '../../protocol/binary/rejection.ts';
+import { RetryOn, type InternalCalls, type Reply } from './internal-calls.ts';
+import type { OpenRequest, Coordinator, Responder } from './coordination.ts';
+import { fanOut } from './fan-out.ts';
+import type { KnownSessions } from './known-sessions.ts';
+import { promisedUntil, writeTimes } from './claim-times.ts';
+import { SessionName } from './session-name.ts';
+
+export interface SessionAcquireSettings {
+  readonly calls: InternalCalls;
+  readonly known: KnownSessions;
+  readonly waits: Coordinator;
+}
+
+/** After the home has said twice that the session is alive, it is not asked again. */
+const JOINS_MAX = 2;
+
+const op = new Op();
+const answer = new Answer();
+const faults = new AnswerBytes(new ArrayBuffer(256));
+const NO_TOKEN = new Uint8Array(0);
+
+export class SessionAcquire implements OpenRequest {
+  private readonly calls: InternalCalls;
+  private readonly known: KnownSessions;
+  private readonly waits: Coordinator;
+  private readonly name: SessionName;
+  private readonly record: BatchBytes;
+  private readonly namespaceLength: number;
+  private readonly receivedAt: number;
+  private readonly waitMs: number;
+  private readonly slot: number;
+  /** The lock token, if the front generated it and the client needs it for a repeat; else empty. */
+  private readonly madeToken: Uint8Array;
+  private responder: Responder | undefined;
+  private state: 'joining' | 'acquiring' | 'activating' | 'done' = 'joining';
+  private wait: OpenRequest | undefined;
+  /** Number of joins so far; 0: the slot is active as far as this process knows. */
+  private joins = 0;
+  private isNew = false;
+  private ttlMs = 0;
+
+  constructor({ calls, known, waits }: SessionAcquireSettings, request: Op, responder: Responder) {
+    const { bytes, keyAt, keyLength, namespaceLength, tokenAt, tokenLength, flags } = request;
+    this.calls = calls;
+    this.known = known;
+    this.waits = waits;
+    this.responder = responder;
+    this.name = SessionName.ofClaim(request);
+    this.record = new BatchBytes(new ArrayBuffer(recordBytes(request)));
+    writeRecord(this.record, request);
+    this.namespaceLength = namespaceLength;
+    this.receivedAt = request.receivedAt;
+    this.waitMs = request.waitMs;
+    this.slot = calls.slots.slotOfKey(bytes, keyAt, keyLength, namespaceLength);
+    this.madeToken = flags & OpFlag.madeToken ? copyOf(bytes, tokenAt, tokenAt + tokenLength) : NO_TOKEN;
+  }
+
+  /** undefined: there are too many waits. */
+  start(): OpenRequest | undefined {
+    const { known, name, slot } = this;
+    if (known.isFull(name)) this.calls.defer(() => this.fault('quota_exceeded'));
+    else if (!known.isActive(name, slot)) this.join();
+    else if (!this.acquire()) return undefined;
+    return this;
+  }
+
+  cancel(): void {
+    if (this.state !== 'joining') return this.wait?.cancel();
+    this.state = 'done';
+    this.calls.defer(() => this.fault('cancelled'));
+  }
+
+  /** If the lock was already acquired, the claim stays with the session. */
+  leave(): void {
+    this.responder = undefined;
+    if (this.state === 'joining') this.state = 'done';
+    else this.wait?.leave();
+  }
+
+  private join(): void {
+    this.state = 'joining';
+    this.joins++;
+    this.name.atHome(op, Kind.sessionJoin, this.lastStepsFrom(), this.slot);
+    this.calls.call(op, RetryOn.unknown, (reply) => this.joined(reply));
+  }
+
+  private joined({ answer, source, at, end }: Reply): void {
+    if (this.state !== 'joining') return;
+    if (answer.code === CODES.session_ended.wire) this.known.forget(this.name);
+    // At most the slot is pending now. Nothing was done to the lock.
+    if (answer.code === CODES.outcome_unknown.wire) return this.fault('shard_unavailable');
+    if (answer.code !== 0) return this.answer(source, at, end);
+    this.isNew = answer.detailBytes[answer.detailAt] !== 1;
+    this.ttlMs = answer.ttlMs;
+    if (!this.acquire()) this.fault('overloaded');
+  }
+
+  /** False: there are too many waits, and nothing was sent. */
+  private acquire(): boolean {
+    readRecord(this.record, 0, op);
+    op.namespaceLength = this.namespaceLength;
+    op.flags &= ~OpFlag.newStub;
+    if (this.isNew) op.flags |= OpFlag.newStub;
+    op.ttlMs = this.ttlMs;
+    this.state = 'acquiring';
+    if (this.waitMs === 0) {
+      this.calls.callAt(this.slot, op, RetryOn.unserved, ({ source, at, end }) =>
+        this.acquired(source, at, end),
+      );
+      return true;
+    }
+    this.wait = this.waits.submit(op, {
+      interim: (source, at, end) => this.responder?.interim(source, at, end),
+      final: (source, at, end) => this.acquired(source, at, end),
+      refused: (code) => this.fault(code),
+    });
+    return this.wait !== undefined;
+  }
+
+  private acquired(source: AnswerBytes, at: number, end: number): void {
+    this.wait = undefined;
+    readAnswer(source, at, answer);
+    const { known, name, slot } = this;
+    if (answer.code === CODES.session_ended.wire) {
+      known.forgetSlot(name, slot);
+      if (this.joins === 0 || (this.isNew && this.joins < JOINS_MAX)) return this.join();
+      // The home says that the session is alive but has no active stub here: a stub of it has just ended
+      // in this slot.
+      if (this.isNew) return this.fault('shard_unavailable');
+    }
+    if (answer.code !== 0 || !this.isNew) {
+      if (answer.code === 0) known.activated(name, slot);
+      return this.answer(source, at, end);
+    }
+    const grant = new AnswerBytes(copyOf(source.bytes, at, end).buffer, end - at);
+    this.activate(grant, promisedUntil(answer, this.receivedAt));
+  }
+
+  /** @param grant the answer with the claim, to be sent when the slot is active */
+  private activate(grant: AnswerBytes, until: number): void {
+    const { calls, name } = this;
+    this.state = 'activating';
+    name.atHome(op, Kind.sessionActivate, this.lastStepsFrom(), this.slot);
+    calls.call(op, RetryOn.shed, ({ answer: { code } }) => {
+      if (code === CODES.session_ended.wire) return this.endStub();
+      if (code !== 0) return this.fault('outcome_unknown');
+      this.known.activated(name, this.slot);
+      if (!writeTimes(grant, 0, until, this.receivedAt, calls.clock.now()))
+        return this.fault('outcome_unknown');
+      this.answer(grant, 0, grant.length);
+    });
+  }
+
+  /**
+   * The session ended while its lock was being acquired. Ends its stub here, because no
+   * other claim on that stub is valid either.
+   */
+  private endStub(): void {
+    const { calls, known, name } = this;
+    const { clock } = calls;
+    known.forget(name);
+    fanOut({
+      items: [this.slot],
+      send: (slot, done) => {
+        name.atStub(op, Kind.stubEnd, clock.now());
+        calls.callAt(slot, op, RetryOn.shed, done);
+      },
+      answered() {},
+      finished: () => this.fault('session_ended'),
+      time: { clock, until: this.lastStepsFrom() + calls.requestTimeoutMs },
+    });
+  }
+
+  /** The steps after a wait have their own time limit, because the time of the wait has passed. */
+  private lastStepsFrom(): number {
+    return this.waitMs > 0 ? this.calls.clock.now() : this.receivedAt;
+  }
+
+  private fault(code: ErrorCode): void {
+    faults.reset();
+    writeRefusal(faults, 0, code, code === 'outcome_unknown' ? this.madeToken : NO_TOKEN);
+    this.answer(faults, 0, faults.length);
+  }
+
+  private answer(source: AnswerBytes, at: number, end: number): void {
+    const { responder } = this;
+    this.responder = undefined;
+    this.state = 'done';
+    responder?.final(source, at, end);
+  }
+}

@@ -1,0 +1,134 @@
+/**
+ * The state of one wait or watch, from the request of the client to the final answer
+ * (waits-and-watches.ts).
+ */
+import type { ErrorCode } from '../../platform/errors.ts';
+import { BatchBytes, readRecord, recordBytes, writeRecord } from '../../worker/channel/op-record.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { Kind, type Op, OpFlag } from '../../platform/op.ts';
+import type { OpenRequest, Responder } from './coordination.ts';
+
+/** Why it must end. */
+export type Ending = 'cancelled' | 'draining' | 'gone';
+
+/** Ends the request on behalf of its client. */
+interface Owner {
+  end(request: WaitOrWatch, why: Ending): void;
+}
+
+/** Temporary errors: the slot will have a new owner soon, or its owner can be reached again. */
+const TEMPORARY: ReadonlySet<ErrorCode> = new Set([
+  'moving',
+  'shard_unavailable',
+  'outcome_unknown',
+  'draining',
+]);
+
+export class WaitOrWatch implements OpenRequest {
+  /**
+   * undefined: the final answer was sent, or the client has disconnected. Only the wait at
+   * the lane remains to be removed.
+   */
+  responder: Responder | undefined;
+  readonly kind: number;
+  readonly receivedAt: number;
+  /** When its time is up. A watch that was in place once has no time limit. */
+  until: number;
+
+  /** Id of the open attempt, 0 = none; id of the latest attempt; and when that was sent. */
+  attempt = 0;
+  lastAttempt = 0;
+  sentAt = 0;
+  /** Whether the open attempt, or any attempt, was placed in the queue or as a watch of the lock. */
+  isPlaced = false;
+  hadPlace = false;
+  /** An earlier attempt may have got the lock. */
+  isUnknown = false;
+  isResumed = false;
+  /** The result of the last attempt. */
+  code: ErrorCode = 'moving';
+
+  retryAt = 0;
+  retryMs: number = LIMITS.resumeMs;
+
+  ending: Ending | undefined;
+  endingAt = 0;
+  /** Id of the open cancellation; 0 = none. */
+  cancelId = 0;
+  cancelSentAt = 0;
+
+  private readonly owner: Owner;
+  private readonly madeToken: boolean;
+  private record = new BatchBytes(new ArrayBuffer(0));
+  private revision = -1;
+
+  constructor(owner: Owner, op: Op, responder: Responder, requestTimeoutMs: number) {
+    this.owner = owner;
+    this.responder = responder;
+    this.kind = op.kind;
+    this.receivedAt = op.receivedAt;
+    this.until = op.receivedAt + (op.kind === Kind.watch ? requestTimeoutMs : op.waitMs);
+    // A token derived from an Idempotency-Key can be found again by repeating the request.
+    this.madeToken = (op.flags & (OpFlag.madeToken | OpFlag.keyed)) === OpFlag.madeToken;
+  }
+
+  get isEnding(): boolean {
+    return this.ending !== undefined;
+  }
+
+  /** Only this process knows the lock token, and nobody else will learn it. */
+  get isAbandoned(): boolean {
+    return this.madeToken && this.responder === undefined;
+  }
+
+  cancel(): void {
+    this.owner.end(this, 'cancelled');
+  }
+
+  leave(): void {
+    this.owner.end(this, 'gone');
+  }
+
+  /** Stores the op, with slot and hash, so that it can be sent again. */
+  keep(op: Op): void {
+    this.record = new BatchBytes(new ArrayBuffer(recordBytes(op)));
+    writeRecord(this.record, op);
+  }
+
+  /** Reads the stored op into `op`. */
+  read(op: Op): void {
+    readRecord(this.record, 0, op);
+  }
+
+  /** A lane has placed it in the queue, or as a watch of the lock. */
+  placed(): void {
+    this.isPlaced = true;
+    this.hadPlace = true;
+    // A waiter does not hold the lock, so no earlier attempt can have acquired it.
+    this.isUnknown = false;
+    this.retryMs = LIMITS.resumeMs;
+    if (this.kind === Kind.watch) this.until = Infinity;
+  }
+
+  /**
+   * Whether this state must be sent to the client. When another owner takes over the
+   * watch, it repeats the latest state, which the client already has.
+   */
+  isNewState(revision: number): boolean {
+    if (revision < this.revision || (revision === this.revision && this.isResumed)) return false;
+    this.revision = revision;
+    return true;
+  }
+
+  /** Whether to try again after an attempt that ended with `code`. */
+  mayTryAgainAfter(code: ErrorCode): boolean {
+    return TEMPORARY.has(code) || (code === 'overloaded' && this.isResumed);
+  }
+
+  /** The final answer when the time is up. */
+  get finalCode(): ErrorCode {
+    if (this.kind === Kind.watch) return this.code === 'outcome_unknown' ? 'shard_unavailable' : this.code;
+    if (this.isUnknown) return 'outcome_unknown';
+    return this.hadPlace ? 'wait_timeout' : this.code;
+  }
+}

@@ -1,0 +1,372 @@
+/**
+ * Waits and watches of the clients of this process. A wait has its place in the queue of
+ * a lock, and a watch is registered with a lock, at the lane that owns the slot. Both
+ * outlive that ownership: when it ends, or the lane cannot be reached, they are sent
+ * again and find their place.
+ *
+ *   sent ─► placed (in the queue, or watching) ─► done      the final answer of the lane
+ *    ▲  └──────────────┤
+ *    │                 ▼ moving, shard_unavailable, outcome_unknown, overloaded
+ *    └──────────── retrying                 sent again after a delay, marked `resumed`
+ *
+ * Each attempt has its own id, so late answers to an earlier attempt are dropped. An
+ * attempt with an unknown outcome may have acquired the lock. The next attempt finds
+ * out, because it has the same token.
+ *
+ * When a request must end early (its client cancels it or disconnects, or this process
+ * drains), a cancellation is sent to the lane. The lane's answer decides what the client
+ * is told, because a wait may have got its lock just before. The cancellation is
+ * repeated until it is answered or the time of the request is up.
+ */
+import type { Routing } from '../../cluster/routing/routing.ts';
+import type { Clock, Timer } from '../../platform/clock.ts';
+import { CODES, codeOfWire, type ErrorCode } from '../../platform/errors.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { Kind, Op, OpFlag } from '../../platform/op.ts';
+import {
+  ANSWER_ID_AT,
+  ANSWER_STATUS_AT,
+  type AnswerBytes,
+  CLAIM_WAITED_AT,
+  Event,
+  FINAL_STATUS_MIN,
+} from '../../protocol/binary/response.ts';
+import { ANSWER_CODE_AT, isClaim, stateRevision } from '../../protocol/binary/response-peek.ts';
+import type { Connection, Connections } from '../connections.ts';
+import type { OpenRequest, Coordinator, Responder } from './coordination.ts';
+import { type Ending, WaitOrWatch } from './wait-or-watch.ts';
+
+export interface WaitsContext {
+  readonly connections: Connections;
+  readonly routing: Pick<Routing, 'submit' | 'submitAt'>;
+  readonly clock: Clock;
+  readonly requestTimeoutMs: number;
+}
+
+/** Never the id of an attempt. */
+const NONE = 0;
+
+export class WaitsAndWatches implements Connection, Coordinator {
+  private readonly context: WaitsContext;
+  private readonly number: number;
+  private readonly all = new Set<WaitOrWatch>();
+  /** By the ids of open attempts, and of open cancellations. */
+  private readonly attempts = new Map<number, WaitOrWatch>();
+  private readonly cancels = new Map<number, WaitOrWatch>();
+  /** Requests to send again, or to cancel again, at their `retryAt`. */
+  private readonly due = new Set<WaitOrWatch>();
+  private timer: Timer | undefined;
+  private nextId = NONE;
+  private refusals: { readonly id: number; readonly code: ErrorCode }[] = [];
+  private readonly op = new Op();
+  private isDraining = false;
+
+  constructor(context: WaitsContext) {
+    this.context = context;
+    this.number = context.connections.add(this);
+  }
+
+  /** Number of waits and watches, including those that are being cancelled. */
+  get size(): number {
+    return this.all.size;
+  }
+
+  submit(op: Op, responder: Responder): OpenRequest | undefined {
+    const { connections, routing, requestTimeoutMs } = this.context;
+    if (this.all.size >= LIMITS.standingMax || connections.full(1)) return undefined;
+    const request = new WaitOrWatch(this, op, responder, requestTimeoutMs);
+    this.all.add(request);
+    connections.open++;
+    this.beginAttempt(request, op, op.receivedAt);
+    if (this.isDraining) this.refuse(op.id, 'draining');
+    else routing.submit(op);
+    // Stored after routing has set the slot.
+    request.keep(op);
+    return request;
+  }
+
+  // ---- answers of lanes and links
+
+  answers(source: AnswerBytes, from: number, end: number): void {
+    const { view } = source;
+    for (let at = from; at < end;) {
+      const next = at + view.getUint32(at, true);
+      this.answered(source, at, next);
+      at = next;
+    }
+  }
+
+  /** Collected until `flush`, because the responder must not be called before `submit` has returned. */
+  refuse(id: number, code: ErrorCode): void {
+    if (this.refusals.length === 0) this.context.connections.flushLater(this);
+    this.refusals.push({ id, code });
+  }
+
+  isCancelled(id: number): boolean {
+    return this.attempts.get(id)?.isEnding ?? false;
+  }
+
+  flush(): void {
+    const { refusals } = this;
+    this.refusals = [];
+    for (const { id, code } of refusals) {
+      const request = this.attempts.get(id);
+      if (request !== undefined && code === 'draining') this.conclude(request, code);
+      else if (request !== undefined) this.failed(request, code);
+      else this.cancelAnswered(id, code);
+    }
+  }
+
+  /** Sends requests again that got no answer in time, and ends those whose time is up. */
+  sweep(_now: number, overdue: number): void {
+    for (const request of this.all) {
+      if (request.until < overdue) this.expire(request);
+      else if (request.isEnding && request.endingAt < overdue) this.expireEnding(request);
+      if (request.attempt !== NONE && !request.isPlaced && request.sentAt < overdue) {
+        this.failed(request, 'outcome_unknown');
+      }
+      if (request.cancelId !== NONE && request.cancelSentAt < overdue) {
+        this.cancelAnswered(request.cancelId, 'outcome_unknown');
+      }
+    }
+  }
+
+  /** Ends all waits and watches because the process is draining. */
+  drain(): void {
+    this.isDraining = true;
+    for (const request of this.all) this.end(request, 'draining');
+  }
+
+  shutDown(): void {
+    this.timer?.cancel();
+    for (const request of this.all) this.expire(request);
+  }
+
+  private answered(source: AnswerBytes, at: number, end: number): void {
+    const { view } = source;
+    const id = view.getUint32(at + ANSWER_ID_AT, true);
+    const status = view.getUint16(at + ANSWER_STATUS_AT, true);
+    const wire = view.getUint8(at + ANSWER_CODE_AT);
+    const code = wire === 0 ? undefined : (codeOfWire(wire) ?? 'internal');
+    const request = this.attempts.get(id);
+    if (request === undefined) this.cancelAnswered(id, code);
+    else if (status < FINAL_STATUS_MIN) this.placed(request, source, at, end, status);
+    else if (code !== undefined && request.mayTryAgainAfter(code)) this.failed(request, code);
+    else this.decided(request, source, at, end);
+  }
+
+  private placed(request: WaitOrWatch, source: AnswerBytes, at: number, end: number, status: number): void {
+    request.placed();
+    if (status === Event.changed && !request.isNewState(stateRevision(source, at))) return;
+    if (!request.isEnding) request.responder?.interim(source, at, end);
+  }
+
+  /** Passes on the final answer of the lane. */
+  private decided(request: WaitOrWatch, source: AnswerBytes, at: number, end: number): void {
+    const { view } = source;
+    if (isClaim(source, at)) {
+      const before = Math.floor(request.sentAt - request.receivedAt);
+      const waitedAt = at + CLAIM_WAITED_AT;
+      view.setUint32(waitedAt, view.getUint32(waitedAt, true) + before, true);
+      // An earlier attempt of this request acquired the lock, so for the client the claim is new.
+      if (request.isResumed) view.setUint16(at + ANSWER_STATUS_AT, 201, true);
+      if (request.isAbandoned) this.releaseClaim(request);
+    }
+    const responder = this.takeResponder(request);
+    this.remove(request);
+    const isCancelled = view.getUint8(at + ANSWER_CODE_AT) === CODES.cancelled.wire;
+    if (isCancelled && request.ending === 'draining') responder?.refused('draining');
+    else responder?.final(source, at, end);
+  }
+
+  /** The attempt failed, or its outcome is unknown. */
+  private failed(request: WaitOrWatch, code: ErrorCode): void {
+    this.attempts.delete(request.attempt);
+    request.attempt = NONE;
+    request.code = code;
+    if (code === 'outcome_unknown') request.isUnknown = true;
+    if (request.isEnding) return this.failedWhileEnding(request);
+    if (request.mayTryAgainAfter(code) && this.context.clock.now() < request.until) this.retryLater(request);
+    else this.conclude(request, request.finalCode);
+  }
+
+  // ---- sending
+
+  /** Gives `op` the id of a new attempt; the caller submits it next. */
+  private beginAttempt(request: WaitOrWatch, op: Op, now: number): void {
+    const id = this.freeId();
+    op.connection = this.number;
+    op.id = id;
+    op.attempt = id;
+    request.attempt = id;
+    request.lastAttempt = id;
+    request.sentAt = now;
+    request.isPlaced = false;
+    this.attempts.set(id, request);
+  }
+
+  private sendAgain(request: WaitOrWatch, now: number): void {
+    const { op } = this;
+    request.read(op);
+    request.isResumed = true;
+    op.flags |= OpFlag.resumed;
+    op.receivedAt = now;
+    if (op.kind === Kind.acquire) op.waitMs = Math.max(1, Math.ceil(request.until - now));
+    this.beginAttempt(request, op, now);
+    this.context.routing.submitAt(op, op.slot);
+  }
+
+  private sendCancel(request: WaitOrWatch, now: number): void {
+    const id = this.freeId();
+    request.cancelId = id;
+    request.cancelSentAt = now;
+    this.cancels.set(id, request);
+    this.sendAbout(request, Kind.cancel, id, now);
+  }
+
+  /** Releases a lock that was granted after its client had gone: nobody else knows the token. */
+  private releaseClaim(request: WaitOrWatch): void {
+    this.sendAbout(request, Kind.release, this.freeId(), this.context.clock.now());
+  }
+
+  /** Sends an op on the same lock, with the same token. */
+  private sendAbout(request: WaitOrWatch, kind: number, id: number, now: number): void {
+    const { op } = this;
+    request.read(op);
+    op.kind = kind;
+    op.flags = 0;
+    op.id = id;
+    op.connection = this.number;
+    op.attempt = kind === Kind.cancel ? request.lastAttempt : 0;
+    op.receivedAt = now;
+    op.ttlMs = 0;
+    op.mode = 0;
+    op.limit = 0;
+    op.waitMs = 0;
+    op.lockDelayMs = 0;
+    op.origin = 0;
+    op.sessionLength = 0;
+    op.ownerLength = 0;
+    op.metadataLength = 0;
+    this.context.routing.submitAt(op, op.slot);
+  }
+
+  private retryLater(request: WaitOrWatch): void {
+    request.retryAt = this.context.clock.now() + request.retryMs;
+    request.retryMs = Math.min(LIMITS.resumeMsMax, request.retryMs * 2);
+    this.due.add(request);
+    this.wakeLater();
+  }
+
+  /** One timer serves all requests, because there may be very many when an owner is lost. */
+  private wakeLater(): void {
+    this.timer ??= this.context.clock.after(LIMITS.resumeMs, () => {
+      this.timer = undefined;
+      this.sendDue(this.context.clock.now());
+      if (this.due.size > 0) this.wakeLater();
+    });
+  }
+
+  private sendDue(now: number): void {
+    for (const request of this.due) {
+      const isOver = now >= request.until;
+      if (!isOver && request.retryAt > now) continue;
+      this.due.delete(request);
+      if (isOver) this.expire(request);
+      else if (request.isEnding) this.sendCancel(request, now);
+      else this.sendAgain(request, now);
+    }
+  }
+
+  // ---- ending
+
+  end(request: WaitOrWatch, why: Ending): void {
+    if (!this.all.has(request)) return;
+    if (why === 'gone') this.takeResponder(request);
+    if (request.isEnding) return;
+    request.ending = why;
+    request.endingAt = this.context.clock.now();
+    this.due.delete(request);
+    const isPending = request.attempt !== NONE;
+    const isWatch = request.kind === Kind.watch;
+    // It has no lock and will not get one, so the client can be answered at once.
+    if (isWatch || !(isPending || request.isUnknown)) this.answerEnded(request);
+    const leavesNothing = !isPending && (isWatch || !(request.hadPlace || request.isUnknown));
+    if (leavesNothing) this.remove(request);
+    else this.sendCancel(request, request.endingAt);
+  }
+
+  private failedWhileEnding(request: WaitOrWatch): void {
+    if (!request.isUnknown) this.answerEnded(request);
+    if (request.kind === Kind.watch) this.remove(request);
+    else if (request.cancelId === NONE && !this.due.has(request)) this.retryLater(request);
+  }
+
+  /** Handles the answer to the cancellation with this id; `code` undefined: it succeeded. */
+  private cancelAnswered(id: number, code: ErrorCode | undefined): void {
+    const request = this.cancels.get(id);
+    if (request === undefined) return;
+    this.cancels.delete(id);
+    request.cancelId = NONE;
+    if (code === undefined || code === 'cancelled') {
+      this.answerEnded(request);
+      this.remove(request);
+    } else if (request.mayTryAgainAfter(code) || code === 'overloaded') {
+      this.retryLater(request);
+    } else if (request.responder === undefined) {
+      this.remove(request);
+    } else if (request.attempt === NONE) {
+      // The lane does not know the wait, and nobody learned how it ended.
+      this.conclude(request, 'outcome_unknown');
+    }
+    // Otherwise the answer to the wait itself is on its way.
+  }
+
+  /** The cancellation got no answer in time, so the client is answered without it. */
+  private expireEnding(request: WaitOrWatch): void {
+    if (request.kind === Kind.watch) this.remove(request);
+    else this.takeResponder(request)?.refused('outcome_unknown');
+  }
+
+  private expire(request: WaitOrWatch): void {
+    if (request.attempt !== NONE) request.code = 'outcome_unknown';
+    if (request.attempt !== NONE) request.isUnknown = true;
+    this.conclude(request, request.finalCode);
+  }
+
+  /** Tells the client that the request has ended without a lock. */
+  private answerEnded(request: WaitOrWatch): void {
+    this.takeResponder(request)?.refused(request.ending === 'draining' ? 'draining' : 'cancelled');
+  }
+
+  private conclude(request: WaitOrWatch, code: ErrorCode): void {
+    const responder = this.takeResponder(request);
+    this.remove(request);
+    responder?.refused(code);
+  }
+
+  /**
+   * Marks the request as answered. Returns the responder, which the caller must call with
+   * the final answer.
+   */
+  private takeResponder(request: WaitOrWatch): Responder | undefined {
+    const { responder } = request;
+    if (responder !== undefined) this.context.connections.open--;
+    request.responder = undefined;
+    return responder;
+  }
+
+  private remove(request: WaitOrWatch): void {
+    this.all.delete(request);
+    this.attempts.delete(request.attempt);
+    this.cancels.delete(request.cancelId);
+    this.due.delete(request);
+  }
+
+  /** 2^32 − 1 is never used as an id. */
+  private freeId(): number {
+    do this.nextId = (this.nextId + 1) % 0xffff_ffff;
+    while (this.nextId === NONE || this.attempts.has(this.nextId) || this.cancels.has(this.nextId));
+    return this.nextId;
+  }
+}

@@ -1,0 +1,94 @@
+/**
+ * Releases orphaned claims. A claim is an orphan when the server generated its lock
+ * token and the client disconnected before the answer with the token was sent: nobody
+ * could ever renew or release it.
+ *
+ *   releasing ─ released ─► done
+ *      │  ▲
+ *      ▼  │ after a delay, doubled each time, for up to LIMITS.orphanRetryMsMax
+ *    waiting     the outcome is unknown, or there is no such claim: an acquire
+ *                with an unknown outcome may still take effect
+ *
+ * A claim is no orphan if the client chose its token or sent an Idempotency-Key: the
+ * client finds it again by repeating the request.
+ */
+import { BatchBytes, readRecord, recordBytes, writeRecord } from '../worker/channel/op-record.ts';
+import { CODES } from '../platform/errors.ts';
+import { LIMITS } from '../platform/limits.ts';
+import { Kind, Op } from '../platform/op.ts';
+import type { Answer } from '../protocol/binary/response.ts';
+import type { CallerBytes } from '../protocol/caller.ts';
+import { Place } from '../protocol/json/fields.ts';
+import { type JsonRequest, OpBuilder } from '../protocol/json/request.ts';
+import { RetryOn, type InternalCalls } from './multi-step/internal-calls.ts';
+import type { Connections } from './connections.ts';
+import type { Exchange } from './http/exchange.ts';
+
+const builder = new OpBuilder();
+const op = new Op();
+
+export class Orphans {
+  private readonly calls: InternalCalls;
+  private readonly connections: Connections;
+
+  constructor(calls: InternalCalls, connections: Connections) {
+    this.calls = calls;
+    this.connections = connections;
+  }
+
+  /**
+   * Answers `exchange` with `send`. If the client has disconnected, releases the claims of
+   * `acquires` instead.
+   *
+   * @param acquires the acquires that got their lock, or may have
+   */
+  answerOrRelease(exchange: Exchange, acquires: readonly JsonRequest[], send: () => void): void {
+    const tokens = acquires.filter(({ madeToken }) => madeToken);
+    // During shutdown the sockets are closed right after this.
+    if (tokens.length === 0 || this.calls.isClosed) return send();
+    // Counted as open, so that a draining process waits for this answer too.
+    this.connections.open++;
+    afterPoll(() => {
+      if (exchange.waiting) send();
+      else for (const acquire of tokens) this.release(acquire, exchange.identity.caller);
+      this.connections.open--;
+    });
+  }
+
+  /** Releases the claim that the acquire got or may have got, with a token that was generated here. */
+  release({ quotedName, lockToken }: JsonRequest, caller: CallerBytes): void {
+    builder.clear();
+    builder.begin(Kind.release, '', caller);
+    builder.fields({ name: JSON.parse(quotedName), lockToken }, Place.item, []);
+    builder.end();
+    const { bytes, keyAt, keyLength, namespaceLength } = builder.op;
+    const slot = this.calls.slots.slotOfKey(bytes, keyAt, keyLength, namespaceLength);
+    const record = new BatchBytes(new ArrayBuffer(recordBytes(builder.op)));
+    writeRecord(record, builder.op);
+    this.send(record, slot, LIMITS.resumeMs);
+  }
+
+  private send(record: BatchBytes, slot: number, delayMs: number): void {
+    const { calls } = this;
+    readRecord(record, 0, op);
+    op.receivedAt = calls.clock.now();
+    calls.callAt(slot, op, RetryOn.never, ({ answer }) => {
+      if (answer.code === 0 || delayMs > LIMITS.orphanRetryMsMax || calls.isClosed) return;
+      calls.clock.after(delayMs, () => this.send(record, slot, delayMs * 2));
+    });
+  }
+}
+
+/** Whether the acquire with this answer got its lock, or may have. */
+export function mayHoldLock({ code }: Answer): boolean {
+  return code === 0 || code === CODES.outcome_unknown.wire;
+}
+
+/**
+ * Runs the callback after the event loop has polled the sockets once more: only then is
+ * it known that a client has just disconnected. It takes two immediates, because the
+ * first may still run in the current turn.
+ */
+function afterPoll(run: () => void): void {
+  setImmediate(() => setImmediate(run));
+}

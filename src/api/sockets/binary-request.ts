@@ -1,0 +1,70 @@
+/**
+ * A request of a binary socket that takes more than one op: a wait, a watch, or a
+ * request on a session. Its coordinator sends the answers (coordination.ts). They are
+ * passed on as the lanes wrote them, with the id that the client chose.
+ */
+import { CODES, type ErrorCode } from '../../platform/errors.ts';
+import { type Op, OpFlag } from '../../platform/op.ts';
+import { ANSWER_CODE_AT, ANSWER_ID_AT, type AnswerBytes } from '../../protocol/binary/response.ts';
+import { copyOf } from '../../protocol/bytes.ts';
+import type { Identity } from '../auth/identity.ts';
+import type { OpenRequest, Responder } from '../multi-step/coordination.ts';
+
+/** The socket that received the request. */
+export interface BinaryRequestHost {
+  pass(source: AnswerBytes, at: number, end: number): void;
+  /** The request gets its final answer now: its id is free. */
+  finished(id: number): void;
+  fault(id: number, code: ErrorCode, token: Uint8Array): void;
+}
+
+const NO_TOKEN = new Uint8Array(0);
+
+export class BinaryRequest implements Responder {
+  handle: OpenRequest | undefined;
+  private readonly host: BinaryRequestHost;
+  private readonly id: number;
+  private readonly madeToken: Uint8Array;
+  private readonly kind: number;
+  private readonly name: Uint8Array;
+  /** Its key has lost the right to it, so it is being cancelled. */
+  private isForbidden = false;
+
+  constructor(host: BinaryRequestHost, op: Op) {
+    const { bytes, tokenAt, tokenLength } = op;
+    this.host = host;
+    this.id = op.id;
+    this.kind = op.kind;
+    this.name = copyOf(bytes, op.keyAt + op.namespaceLength, op.keyAt + op.keyLength);
+    this.madeToken = op.flags & OpFlag.madeToken ? copyOf(bytes, tokenAt, tokenAt + tokenLength) : NO_TOKEN;
+  }
+
+  /** A wait that is granted before the cancellation arrives still gets its claim. */
+  endUnlessPermitted(identity: Identity): void {
+    if (this.isForbidden || identity.permitsToContinue(this.kind, this.name)) return;
+    this.isForbidden = true;
+    this.handle?.cancel();
+  }
+
+  interim(source: AnswerBytes, at: number, end: number): void {
+    if (!this.isForbidden) this.pass(source, at, end);
+  }
+
+  final(source: AnswerBytes, at: number, end: number): void {
+    const isCancelled = source.view.getUint8(at + ANSWER_CODE_AT) === CODES.cancelled.wire;
+    if (this.isForbidden && isCancelled) return this.refused('cancelled');
+    this.host.finished(this.id);
+    this.pass(source, at, end);
+  }
+
+  refused(code: ErrorCode): void {
+    this.host.finished(this.id);
+    const shown = this.isForbidden && code === 'cancelled' ? 'forbidden' : code;
+    this.host.fault(this.id, shown, code === 'outcome_unknown' ? this.madeToken : NO_TOKEN);
+  }
+
+  private pass(source: AnswerBytes, at: number, end: number): void {
+    source.view.setUint32(at + ANSWER_ID_AT, this.id, true);
+    this.host.pass(source, at, end);
+  }
+}

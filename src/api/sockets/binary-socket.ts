@@ -1,0 +1,385 @@
+/**
+ * One socket with the protocol holdfast.v1.bin. This is the hot path of the service:
+ * requests are parsed in place in the frame, answers are sent as the lane wrote them,
+ * and no object is created for each op.
+ *
+ *   open ─► closed      by the client, a malformed frame (1007), a text frame (1003),
+ *                       a frame over the limit (1009), a slow reader, the end of its
+ *                       API key (1008), unanswered requests (1011), shutdown (1012)
+ */
+import type { Routing } from '../../cluster/routing/routing.ts';
+import type { Clock } from '../../platform/clock.ts';
+import { codeOfWire, type ErrorCode } from '../../platform/errors.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { Kind, Op, OpFlag, PING } from '../../platform/op.ts';
+import {
+  Answer,
+  ANSWER_CODE_AT,
+  ANSWER_ID_AT,
+  ANSWER_STATUS_AT,
+  AnswerBytes,
+  FINAL_STATUS_MIN,
+  writeAnswer,
+} from '../../protocol/binary/response.ts';
+import type { KeyedTokens } from '../../protocol/keyed-token.ts';
+import { countRequests, parseRequest, readRequestId } from '../../protocol/binary/request.ts';
+import { writeRefusal } from '../../protocol/binary/rejection.ts';
+import { type Restriction, MAYBE_STALE } from '../admission/admission.ts';
+import type { Identity } from '../auth/identity.ts';
+import { BinaryRequest, type BinaryRequestHost } from './binary-request.ts';
+import type { Connection, Connections } from '../connections.ts';
+import { FAILURE_STATUS_MIN, type Failures } from '../failures.ts';
+import { type Coordinators, type Coordinator, coordinatorOf } from '../multi-step/coordination.ts';
+import { OpenSpans } from './open-spans.ts';
+import type { SocketWriter } from './socket-writer.ts';
+import type { Traces } from '../../platform/traces/traces.ts';
+import { Freshness, type Stalls } from '../admission/stalls.ts';
+import { viewOf } from '../../platform/byte-ranges.ts';
+
+/** The id in an answer that refuses a whole frame. */
+export const NO_ID = 0xffff_ffff;
+
+export interface SocketContext {
+  readonly connections: Connections;
+  readonly routing: Routing;
+  readonly clock: Clock;
+  readonly requestTimeoutMs: number;
+  readonly coordinators: Coordinators;
+  readonly keyedTokens: KeyedTokens;
+  readonly stalls: Stalls;
+  readonly failures: Failures;
+  /** undefined: there are none. */
+  readonly traces: Traces | undefined;
+  /** Set after SIGTERM: which requests are refused. */
+  restriction(now: number): Restriction | undefined;
+}
+
+const NO_TOKEN: Uint8Array = new Uint8Array(0);
+const op = new Op();
+const answer = new Answer();
+/** Larger answers are sent directly instead of being copied into the buffer. */
+const LARGE_BYTES = 64 * 1024;
+/** Frames that fit are copied to it, which takes less time than making a DataView of each. */
+const smallFrame = new Uint8Array(8 * 1024);
+
+export class BinarySocket implements Connection, BinaryRequestHost {
+  private readonly context: SocketContext;
+  private readonly writer: SocketWriter;
+  private identity: Identity;
+  private readonly address: Uint8Array;
+  /** Id of the handshake. With `.` and its own id it is that of a request. */
+  private readonly requestId: string;
+  private readonly number: number;
+  readonly freshness: Freshness;
+  /** Open requests of one op. */
+  private open = 0;
+  /** Open requests of more than one op, by the id of the client. `open` does not include them. */
+  private readonly coordinated = new Map<number, BinaryRequest>();
+  /** Counters that find unanswered requests: see `sweep`. */
+  private received = 0;
+  private answered = 0;
+  private mark = 0;
+  private markedAt = 0;
+  /** Answers written by the front, until they are flushed. */
+  private readonly own = new AnswerBytes(new ArrayBuffer(64));
+  private flushing = false;
+  /** undefined: there are no traces. */
+  private readonly spans: OpenSpans | undefined;
+
+  /** @param address of the client, for the audit trail; empty: it is not recorded */
+  constructor(
+    context: SocketContext,
+    writer: SocketWriter,
+    identity: Identity,
+    address: Uint8Array,
+    requestId: string,
+  ) {
+    this.context = context;
+    this.writer = writer;
+    this.identity = identity;
+    this.address = address;
+    this.requestId = requestId;
+    this.spans = context.traces && new OpenSpans(context.traces, requestId);
+    this.number = context.connections.add(this);
+    this.freshness = new Freshness(context.stalls);
+  }
+
+  /** Handles a frame. Its memory is only valid during the call. */
+  message(message: ArrayBuffer, isBinary: boolean): void {
+    if (this.identity.revoked) return this.writer.end(1008, this.identity.endReason);
+    if (!isBinary) return this.refuseFrame('bad_request', 'this socket accepts only binary frames', 1003);
+    if (message.byteLength > LIMITS.frameBytesMax) {
+      return this.refuseFrame('too_large', `a frame must have at most ${LIMITS.frameBytesMax} bytes`, 1009);
+    }
+    let bytes = new Uint8Array(message);
+    const { length } = bytes;
+    if (length <= smallFrame.length) {
+      smallFrame.set(bytes);
+      bytes = smallFrame;
+    }
+    const view = viewOf(bytes);
+    const count = countRequests(view, length);
+    if (count < 0)
+      return this.refuseFrame(
+        'bad_request',
+        'the sizes of the requests do not add up to the size of the frame',
+        1007,
+      );
+    this.flushing = true;
+    const isFull = this.open + count > LIMITS.socketRequestsMax || this.context.connections.full(count);
+    if (isFull) this.refuseAll(length, view);
+    else this.take(bytes, view, count, this.context.clock.now());
+    this.flush();
+  }
+
+  changeIdentity(identity: Identity): void {
+    this.identity = identity;
+    for (const request of [...this.coordinated.values()]) request.endUnlessPermitted(identity);
+  }
+
+  answers(source: AnswerBytes, at: number, end: number): void {
+    this.countAnswered(this.countFinal(source, at, end));
+    this.writer.send(source.bytes.subarray(at, end), true);
+  }
+
+  /** Counts the final answers among these, and logs failures of the service. */
+  private countFinal({ view }: AnswerBytes, at: number, end: number): number {
+    let count = 0;
+    for (let next = at; next < end; next += view.getUint32(next, true)) {
+      const status = view.getUint16(next + ANSWER_STATUS_AT, true);
+      // Events do not answer a request.
+      if (status >= FINAL_STATUS_MIN) count++;
+      if (status >= FAILURE_STATUS_MIN) this.failed(view, next);
+    }
+    if (this.spans?.isEmpty === false) this.endSpans(this.spans, view, at, end);
+    return count;
+  }
+
+  private endSpans(spans: OpenSpans, view: DataView, at: number, end: number): void {
+    for (let next = at; next < end; next += view.getUint32(next, true)) {
+      const status = view.getUint16(next + ANSWER_STATUS_AT, true);
+      if (status < FINAL_STATUS_MIN) continue;
+      spans.end(
+        view.getUint32(next + ANSWER_ID_AT, true),
+        status,
+        codeOfWire(view.getUint8(next + ANSWER_CODE_AT)),
+      );
+    }
+  }
+
+  private failed(view: DataView, at: number): void {
+    this.context.failures.add(() => {
+      const id = view.getUint32(at + ANSWER_ID_AT, true);
+      return {
+        requestId: `${this.requestId}.${id}`,
+        traceId: this.spans?.traceOf(id),
+        code: codeOfWire(view.getUint8(at + ANSWER_CODE_AT)) ?? 'internal',
+      };
+    });
+  }
+
+  refuse(id: number, code: ErrorCode): void {
+    this.countAnswered(1);
+    writeRefusal(this.own, id, code);
+    this.flushLater();
+  }
+
+  flush(): void {
+    this.flushing = false;
+    if (this.own.length === 0) return;
+    this.countFinal(this.own, 0, this.own.length);
+    this.writer.send(this.own.bytes.subarray(0, this.own.length), true);
+    this.own.reset();
+  }
+
+  /**
+   * Finds unanswered requests without a list of their ids. It sets a mark at the number of
+   * requests received so far. All of these must be answered within the time limit; then it
+   * sets a new mark. If a lane does not answer in time, the socket is closed, which
+   * clients treat as outcome_unknown.
+   */
+  sweep(now: number, overdue: number): void {
+    if (this.answered >= this.mark) {
+      this.mark = this.received;
+      this.markedAt = now;
+    } else if (this.markedAt < overdue) {
+      this.writer.end(1011, 'requests stayed unanswered');
+    }
+  }
+
+  closeWhenIdle(isTimeUp: boolean): void {
+    if (isTimeUp || (this.open === 0 && this.coordinated.size === 0)) this.shutDown();
+  }
+
+  shutDown(): void {
+    this.flush();
+    this.writer.end(1012, 'this process is shutting down');
+  }
+
+  /**
+   * The socket is closed: its waits and watches end. Its other requests continue, but
+   * their answers are dropped.
+   */
+  closed(): void {
+    this.writer.gone();
+    this.spans?.endAll();
+    this.context.connections.remove(this.number);
+    this.context.connections.open -= this.open;
+    this.open = 0;
+    for (const { handle } of this.coordinated.values()) handle?.leave();
+    this.coordinated.clear();
+  }
+
+  // ---- requests of more than one op
+
+  /** Sends an answer to one of them, which already has the id of the client. */
+  pass(source: AnswerBytes, at: number, end: number): void {
+    const { own } = this;
+    if (end - at >= LARGE_BYTES) {
+      const { flushing } = this;
+      this.flush();
+      this.flushing = flushing;
+      this.writer.send(source.bytes.subarray(at, end), true);
+      return;
+    }
+    own.ensure(end - at);
+    own.bytes.set(source.bytes.subarray(at, end), own.length);
+    own.length += end - at;
+    this.flushLater();
+  }
+
+  finished(id: number): void {
+    this.coordinated.delete(id);
+  }
+
+  /** `token`: the lock token that the server generated, if the client needs to know it. */
+  fault(id: number, code: ErrorCode, token: Uint8Array): void {
+    writeRefusal(this.own, id, code, token);
+    this.flushLater();
+  }
+
+  /** Takes the `count` requests of a frame. */
+  private take(bytes: Uint8Array, view: DataView, count: number, receivedAt: number): void {
+    const { connections, routing, coordinators, keyedTokens } = this.context;
+    const restriction = this.freshness.mayBeStale(receivedAt)
+      ? MAYBE_STALE
+      : this.context.restriction(receivedAt);
+    this.open += count;
+    this.received += count;
+    connections.open += count;
+    let done = 0;
+    const { spans } = this;
+    for (let i = 0, at = 0, next = 0; i < count; i++, at = next) {
+      // Read the size first, because parsing may change the bytes of the request.
+      next = at + view.getUint16(at, true);
+      if (
+        this.isOverRate(view, at, receivedAt) ||
+        (restriction !== undefined && this.shed(view, at, restriction))
+      ) {
+        done++;
+        continue;
+      }
+      const wrong = parseRequest(bytes, view, at, op, this.identity.caller, keyedTokens);
+      if (wrong !== '') {
+        writeRefusal(this.own, op.id, 'bad_request', NO_TOKEN, wrong);
+        done++;
+      } else if (op.kind === PING) {
+        this.pong(op.id);
+        done++;
+      } else if (!this.identity.permits(op)) {
+        writeRefusal(this.own, op.id, 'forbidden', NO_TOKEN, this.identity.refuse(op));
+        done++;
+      } else if (op.kind === Kind.cancel) {
+        this.coordinated.get(op.id)?.handle?.cancel();
+        done++;
+      } else if (restriction !== undefined && !restriction.allows(op.kind)) {
+        writeRefusal(this.own, op.id, restriction.code, NO_TOKEN, restriction.detail);
+        done++;
+      } else {
+        op.connection = this.number;
+        op.receivedAt = receivedAt;
+        op.setAddress(this.address);
+        if (op.flags & OpFlag.events) op.origin = this.number;
+        if (spans !== undefined) spans.begin(op.id, op);
+        const coordinator = coordinatorOf(op, coordinators);
+        if (coordinator === undefined) routing.submit(op);
+        else {
+          this.coordinate(coordinator);
+          done++;
+        }
+      }
+    }
+    this.countAnswered(done);
+  }
+
+  /** Rejects a request that the rate of the principal does not allow, unparsed. Returns whether it did. */
+  private isOverRate(view: DataView, at: number, now: number): boolean {
+    const { identity } = this;
+    if (identity.admitOp(view.getUint8(at + 2), now)) return false;
+    writeRefusal(this.own, readRequestId(view, at), 'rate_limited', NO_TOKEN, '', identity.rate.waitMs);
+    return true;
+  }
+
+  /** Under overload the frequent kinds of requests are refused unparsed, to save time. Returns whether it was. */
+  private shed(view: DataView, at: number, restriction: Restriction): boolean {
+    const kind = view.getUint8(at + 2);
+    const isFrequent = kind === Kind.acquire || kind === Kind.renew || kind === Kind.get;
+    if (!isFrequent || restriction.code !== 'overloaded' || restriction.allows(kind)) return false;
+    writeRefusal(this.own, readRequestId(view, at), restriction.code, NO_TOKEN, restriction.detail);
+    return true;
+  }
+
+  /** Passes `op` to its coordinator. From here on it is not counted in `open`. */
+  private coordinate(coordinator: Coordinator): void {
+    const { id } = op;
+    // An error with this id would look like the answer to the first request, so it gets NO_ID.
+    if (this.coordinated.has(id)) {
+      writeRefusal(this.own, NO_ID, 'bad_request', NO_TOKEN, `request ${id} is still open; use another id`);
+      return;
+    }
+    if (this.coordinated.size >= LIMITS.socketStandingMax) return writeRefusal(this.own, id, 'overloaded');
+    const request = new BinaryRequest(this, op);
+    request.handle = coordinator.submit(op, request);
+    if (request.handle === undefined) writeRefusal(this.own, id, 'overloaded');
+    else this.coordinated.set(id, request);
+  }
+
+  /** Rejects all requests of a frame. Only cancellations are carried out, because they have no response. */
+  private refuseAll(end: number, view: DataView): void {
+    for (let at = 0; at < end; at += view.getUint16(at, true)) {
+      const id = readRequestId(view, at);
+      if (view.getUint8(at + 2) === Kind.cancel) this.coordinated.get(id)?.handle?.cancel();
+      else writeRefusal(this.own, id, 'overloaded');
+    }
+  }
+
+  private countAnswered(count: number): void {
+    this.open -= count;
+    this.answered += count;
+    this.context.connections.open -= count;
+  }
+
+  private pong(id: number): void {
+    answer.id = id;
+    answer.status = 200;
+    answer.code = 0;
+    answer.sections = 0;
+    writeAnswer(this.own, answer);
+  }
+
+  private flushLater(): void {
+    if (this.flushing) return;
+    this.flushing = true;
+    this.context.connections.flushLater(this);
+  }
+
+  /**
+   * Refuses the whole frame and closes the socket: the client's encoder is broken, so its
+   * later frames cannot be trusted either.
+   */
+  private refuseFrame(code: ErrorCode, detail: string, closeCode: number): void {
+    writeRefusal(this.own, NO_ID, code, NO_TOKEN, detail);
+    this.flush();
+    this.writer.end(closeCode, detail);
+  }
+}

@@ -1,0 +1,139 @@
+/**
+ * Requests of a JSON socket that take more than one op: waits, watches and requests on
+ * sessions. Their coordinator sends the answers (coordination.ts).
+ *
+ *   wait     open ─► answered                 with events in between
+ *   watch    open ─► watching ─► ended        answered when it is in place, then events
+ */
+import { CODES, codeOfWire, type ErrorCode } from '../../platform/errors.ts';
+import { Answer, type AnswerBytes, Event, readAnswer } from '../../protocol/binary/response.ts';
+import { detailOf, renderFault, renderOutcome } from '../../protocol/json/response.ts';
+import { renderChanged, renderQueued } from '../../protocol/json/event.ts';
+import type { JsonRequest } from '../../protocol/json/request.ts';
+import { FAILURE_STATUS_MIN } from '../failures.ts';
+import type { Identity } from '../auth/identity.ts';
+import type { OpenRequest, Responder } from '../multi-step/coordination.ts';
+
+export type ClientId = number | string;
+
+/** The socket that received the requests. */
+export interface RequestHost {
+  /** The request is answered, so its id is free again. */
+  finished(request: CoordinatedRequest): void;
+  /** The watch has ended. */
+  unwatched(watch: WatchRequest): void;
+  answer(clientId: ClientId | null, status: number, members: string, inArray: boolean): void;
+  fault(clientId: ClientId | null, code: ErrorCode, inArray: boolean, request: JsonRequest): void;
+  event(text: string): void;
+  /** Logs a failure of the service. Returns what its answer says of it. */
+  failed(clientId: ClientId | null, code: ErrorCode, request: JsonRequest): string;
+}
+
+const answer = new Answer();
+
+export function quoted(clientId: ClientId | null): string {
+  return typeof clientId === 'string' ? JSON.stringify(clientId) : String(clientId);
+}
+
+/** Renders the outcome that `answer` has. */
+export function renderFor(
+  host: RequestHost,
+  clientId: ClientId | null,
+  source: AnswerBytes,
+  answer: Answer,
+  request: JsonRequest,
+): string {
+  const members = renderOutcome(source, answer, request);
+  if (answer.status < FAILURE_STATUS_MIN) return members;
+  return members + host.failed(clientId, codeOfWire(answer.code) ?? 'internal', request);
+}
+
+export class CoordinatedRequest implements Responder {
+  handle: OpenRequest | undefined;
+  readonly clientId: ClientId;
+  readonly request: JsonRequest;
+  protected readonly host: RequestHost;
+  protected readonly inArray: boolean;
+  /** Its key has lost the right to it, so it is being cancelled. */
+  protected isForbidden = false;
+
+  constructor(host: RequestHost, clientId: ClientId, request: JsonRequest, inArray: boolean) {
+    this.host = host;
+    this.clientId = clientId;
+    this.request = request;
+    this.inArray = inArray;
+  }
+
+  /** A wait that is granted before the cancellation arrives still gets its claim. */
+  endUnlessPermitted(identity: Identity): void {
+    const { kind, quotedName } = this.request;
+    if (this.isForbidden || quotedName === '') return;
+    if (identity.permitsToContinue(kind, Buffer.from(JSON.parse(quotedName) as string))) return;
+    this.isForbidden = true;
+    this.handle?.cancel();
+  }
+
+  interim(source: AnswerBytes, at: number, _end: number): void {
+    if (this.isForbidden) return;
+    readAnswer(source, at, answer);
+    if (answer.status === Event.queued) this.host.event(renderQueued(answer, quoted(this.clientId)));
+  }
+
+  final(source: AnswerBytes, at: number): void {
+    readAnswer(source, at, answer);
+    if (this.isForbidden && answer.code === CODES.cancelled.wire) return this.refused('cancelled');
+    const members = renderFor(this.host, this.clientId, source, answer, this.request);
+    this.host.finished(this);
+    // HTTP answers 204 when there is no body, so the socket does the same.
+    const status = members === '' ? 204 : answer.status;
+    this.host.answer(this.clientId, status, members, this.inArray);
+  }
+
+  refused(code: ErrorCode): void {
+    this.host.finished(this);
+    const shown = this.isForbidden && code === 'cancelled' ? 'forbidden' : code;
+    this.host.fault(this.clientId, shown, this.inArray, this.request);
+  }
+}
+
+export class WatchRequest extends CoordinatedRequest {
+  private isInPlace = false;
+
+  override interim(source: AnswerBytes, at: number): void {
+    if (this.isForbidden) return;
+    if (!this.isInPlace) {
+      this.isInPlace = true;
+      this.host.finished(this);
+      this.host.answer(this.clientId, 200, '', this.inArray);
+    }
+    readAnswer(source, at, answer);
+    this.host.event(renderChanged(source, answer, this.request.quotedName));
+  }
+
+  override final(source: AnswerBytes, at: number): void {
+    if (this.isForbidden) return this.refused('cancelled');
+    this.host.unwatched(this);
+    if (!this.isInPlace) return super.final(source, at);
+    readAnswer(source, at, answer);
+    const members = renderFor(this.host, null, source, answer, this.request);
+    this.host.answer(null, answer.status, members, false);
+  }
+
+  /**
+   * A watch that was in place ends without a message when the client cancelled it or the
+   * process is shutting down.
+   */
+  override refused(code: ErrorCode): void {
+    this.host.unwatched(this);
+    if (!this.isInPlace) super.refused(code);
+    else if (this.isForbidden) {
+      const fault = renderFault({
+        code: 'forbidden',
+        detail: detailOf('forbidden'),
+        problems: [],
+        retryAfterMs: 0,
+      });
+      this.host.answer(null, CODES.forbidden.status, `${fault},"name":${this.request.quotedName}`, false);
+    } else if (code !== 'cancelled' && code !== 'draining') this.host.fault(null, code, false, this.request);
+  }
+}

@@ -1,0 +1,431 @@
+/**
+ * One socket with the protocol holdfast.v1.json (docs/reference/api.md).
+ *
+ *   open ─► closed      by the client, a slow reader, the end of its API key (1008),
+ *                       shutdown (1012)
+ *
+ * A request that was sent alone is answered in its own frame. Requests of an array are
+ * answered in arrays, grouped in any way. Each event has its own frame. A frame that
+ * cannot be parsed gets an error with the id null; the socket stays open.
+ */
+import { CODES, type ErrorCode, type Problem } from '../../platform/errors.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { Kind, type Op, OpFlag } from '../../platform/op.ts';
+import { Answer, type AnswerBytes, FINAL_STATUS_MIN, readAnswer } from '../../protocol/binary/response.ts';
+import { detailOf, renderFault, renderUnknown } from '../../protocol/json/response.ts';
+import { renderPush } from '../../protocol/json/event.ts';
+import { type Fields, Place, SOCKET_OPS } from '../../protocol/json/fields.ts';
+import { type JsonRequest, OpBuilder } from '../../protocol/json/request.ts';
+import { scan } from '../../protocol/json/scan.ts';
+import { FREQUENT_BYTES_MAX, keepFrame, KeptRequest } from '../../protocol/json/kept-request.ts';
+import { type Restriction, MAYBE_STALE } from '../admission/admission.ts';
+import type { Identity } from '../auth/identity.ts';
+import type { SocketContext } from './binary-socket.ts';
+import type { Connection } from '../connections.ts';
+import { describeRequest, FAILURE_STATUS_MIN } from '../failures.ts';
+import { type Coordinator, coordinatorOf } from '../multi-step/coordination.ts';
+import { JsonOutbox } from './json-outbox.ts';
+import {
+  type ClientId,
+  CoordinatedRequest,
+  quoted,
+  renderFor,
+  type RequestHost,
+  WatchRequest,
+} from './json-requests.ts';
+import { OpenSpans } from './open-spans.ts';
+import { mayHoldLock } from '../orphans.ts';
+import { RequestTable } from './request-table.ts';
+import type { SocketWriter } from './socket-writer.ts';
+import { Freshness } from '../admission/stalls.ts';
+
+const CLIENT_ID_MAX = 64;
+const CLIENT_ID_ALLOWED = `id must be an integer from 0 to 2^53 - 1 or a string of 1–${CLIENT_ID_MAX} characters`;
+const SKIPPED = ['id', 'op', 'traceparent'];
+/** Errors begin with their code. */
+const CODE_IN_MEMBERS = /^"code":"(\w+)"/;
+
+const builder = new OpBuilder();
+const answer = new Answer();
+
+export class JsonSocket implements Connection, RequestHost {
+  private readonly context: SocketContext;
+  private readonly writer: SocketWriter;
+  private identity: Identity;
+  private readonly address: Uint8Array;
+  /** Id of the handshake. With `.` and its own id it is that of a request. */
+  private readonly requestId: string;
+  private readonly number: number;
+  readonly freshness: Freshness;
+  /** Open requests of one op. */
+  private readonly requests = new RequestTable();
+  /**
+   * Open requests of more than one op, by the id of the client; and watches in place, by
+   * the name as JSON.
+   */
+  private readonly coordinated = new Map<ClientId, CoordinatedRequest>();
+  private readonly watches = new Map<string, WatchRequest>();
+  /** undefined: there are no traces. */
+  private readonly spans: OpenSpans | undefined;
+  /** Rendered messages, until they are flushed. */
+  private readonly outbox: JsonOutbox;
+  private flushing = false;
+  /** When the current frame was read. */
+  private receivedAt = 0;
+  private restriction: Restriction | undefined;
+
+  /** @param address of the client, for the audit trail; empty: it is not recorded */
+  constructor(
+    context: SocketContext,
+    writer: SocketWriter,
+    identity: Identity,
+    address: Uint8Array,
+    requestId: string,
+  ) {
+    this.context = context;
+    this.writer = writer;
+    this.outbox = new JsonOutbox(writer);
+    this.identity = identity;
+    this.address = address;
+    this.requestId = requestId;
+    this.spans = context.traces && new OpenSpans(context.traces, requestId);
+    this.number = context.connections.add(this);
+    this.freshness = new Freshness(context.stalls);
+  }
+
+  message(message: ArrayBuffer, isBinary: boolean): void {
+    if (this.identity.revoked) return this.writer.end(1008, this.identity.endReason);
+    this.flushing = true;
+    this.receivedAt = this.context.clock.now();
+    this.restriction = this.freshness.mayBeStale(this.receivedAt)
+      ? MAYBE_STALE
+      : this.context.restriction(this.receivedAt);
+    this.take(message, isBinary);
+    this.flush();
+  }
+
+  changeIdentity(identity: Identity): void {
+    this.identity = identity;
+    for (const request of [...this.coordinated.values(), ...this.watches.values()])
+      request.endUnlessPermitted(identity);
+  }
+
+  answers(source: AnswerBytes, from: number, end: number): void {
+    this.flushing = true;
+    for (let at = from; at < end;) {
+      at = readAnswer(source, at, answer);
+      if (answer.status < FINAL_STATUS_MIN) {
+        const push = renderPush(answer);
+        if (push !== '') this.outbox.add(push, false);
+        continue;
+      }
+      const open = this.finish(answer.id);
+      if (open === undefined) continue;
+      if (this.writer.closed) this.answeredAfterClose(open, mayHoldLock(answer));
+      else this.pass(source, open);
+    }
+    this.flush();
+  }
+
+  /** Renders the answer that was read last. */
+  private pass(source: AnswerBytes, open: KeptRequest): void {
+    const { clientId, inArray } = open;
+    if (!open.isFrequent(answer))
+      return this.answer(clientId, answer.status, renderFor(this, clientId, source, answer, open), inArray);
+    this.spans?.end(clientId, answer.status);
+    open.writeFrequent(this.outbox.begin(FREQUENT_BYTES_MAX, inArray), answer);
+  }
+
+  refuse(id: number, code: ErrorCode): void {
+    const open = this.finish(id);
+    if (open === undefined) return;
+    if (this.writer.closed) return this.answeredAfterClose(open, code === 'outcome_unknown');
+    this.fault(open.clientId, code, open.inArray, open);
+    this.flushLater();
+  }
+
+  flush(): void {
+    this.flushing = false;
+    this.outbox.flush();
+  }
+
+  sweep(_now: number, overdue: number): void {
+    for (const { id, receivedAt } of this.requests.all())
+      if (receivedAt < overdue) this.refuse(id, 'outcome_unknown');
+  }
+
+  closeWhenIdle(isTimeUp: boolean): void {
+    if (isTimeUp || (this.requests.size === 0 && this.coordinated.size === 0)) this.shutDown();
+  }
+
+  shutDown(): void {
+    for (const { id } of this.requests.all()) this.refuse(id, 'outcome_unknown');
+    this.flush();
+    this.writer.end(1012, 'this process is shutting down');
+  }
+
+  /** The socket is closed: its waits and watches end. Its other requests continue. */
+  closed(): void {
+    this.writer.gone();
+    this.spans?.endAll();
+    // Claims with generated tokens must be released now, so keep waiting for these answers.
+    for (const { id, madeToken } of this.requests.all()) if (!madeToken) this.finish(id);
+    if (this.requests.size === 0) this.context.connections.remove(this.number);
+    for (const { handle } of [...this.coordinated.values(), ...this.watches.values()]) handle?.leave();
+    this.coordinated.clear();
+    this.watches.clear();
+  }
+
+  /** Handles the answer to a request whose socket is closed. */
+  private answeredAfterClose(request: KeptRequest, mayHoldLock: boolean): void {
+    const { connections, coordinators } = this.context;
+    if (mayHoldLock) coordinators.orphans.release(request, this.identity.caller);
+    if (this.requests.size === 0) connections.remove(this.number);
+  }
+
+  // ---- frames and requests
+
+  private take(message: ArrayBuffer, isBinary: boolean): void {
+    if (isBinary) return this.refuseFrame('bad_request', 'this socket accepts only text frames');
+    if (message.byteLength > LIMITS.frameBytesMax) {
+      return this.refuseFrame('too_large', `a frame must have at most ${LIMITS.frameBytesMax} bytes`);
+    }
+    const frame = new Uint8Array(message);
+    if (scan.read(frame)) return this.takeScanned(keepFrame(frame, scan.count));
+    let value: unknown;
+    try {
+      value = JSON.parse(Buffer.from(message).toString('utf8'));
+    } catch {
+      return this.refuseFrame('bad_request', 'the frame is not JSON');
+    }
+    const isArray = Array.isArray(value);
+    const requests = (isArray ? value : [value]) as readonly unknown[];
+    if (requests.length === 0) return this.refuseFrame('bad_request', 'the array has no requests');
+    if (requests.length > LIMITS.frameRequestsMax) {
+      return this.refuseFrame('too_large', `a frame must have at most ${LIMITS.frameRequestsMax} requests`);
+    }
+    for (const one of requests) this.request(one, isArray);
+  }
+
+  private takeScanned(frameAt: number): void {
+    const { isArray, count } = scan;
+    const { caller } = this.identity;
+    for (let i = 0; i < count; i++) {
+      const clientId = scan.id(i);
+      if (!this.isAdmitted(clientId, scan.kind(i), isArray)) continue;
+      builder.scanned(scan, i, caller);
+      const request = new KeptRequest(clientId, isArray, this.receivedAt);
+      request.keepScanned(scan, i, frameAt, builder);
+      if (!this.identity.permits(builder.op)) this.forbidden(clientId, isArray);
+      else this.submit(request, undefined);
+    }
+  }
+
+  private request(value: unknown, inArray: boolean): void {
+    if (typeof value !== 'object' || value === null || Array.isArray(value)) {
+      return this.refused(null, 'a request must be a JSON object', [], inArray);
+    }
+    const fields = value as Fields;
+    const clientId = clientIdOf(fields.id);
+    if (clientId === undefined) {
+      return this.refused(null, CLIENT_ID_ALLOWED, [{ pointer: '/id', detail: CLIENT_ID_ALLOWED }], inArray);
+    }
+    if (fields.op === 'cancel') return this.coordinated.get(clientId)?.handle?.cancel();
+    const kind = typeof fields.op === 'string' ? SOCKET_OPS.get(fields.op) : undefined;
+    if (!this.isAdmitted(clientId, kind, inArray)) return;
+    if (fields.op === 'ping') return this.ping(clientId, fields, inArray);
+    if (kind === undefined) {
+      const detail = `must be one of ${[...SOCKET_OPS.keys(), 'ping', 'cancel'].join(', ')}`;
+      return this.refused(clientId, 'unknown op', [{ pointer: '/op', detail }], inArray);
+    }
+    builder.clear();
+    builder.begin(kind, '', this.identity.caller);
+    builder.fields(fields, Place.socket, SKIPPED);
+    builder.end(this.context.keyedTokens);
+    if (builder.problems.length > 0)
+      return this.refused(clientId, 'the request is malformed', builder.problems, inArray);
+    if (!this.identity.permits(builder.op)) return this.forbidden(clientId, inArray);
+    if (kind === Kind.cancel) return this.unwatch(clientId, inArray);
+    // Nobody else knows the token. So if the client is gone when the wait is granted, the lock is
+    // released.
+    if (kind === Kind.acquire && !('lockToken' in fields)) builder.op.flags |= OpFlag.madeToken;
+    const request = new KeptRequest(clientId, inArray, this.receivedAt);
+    request.keep(builder.request());
+    this.submit(request, fields.traceparent);
+  }
+
+  /** Refuses a request whose id is in use, or that is more than the rate allows. */
+  private isAdmitted(clientId: ClientId, kind: number | undefined, inArray: boolean): boolean {
+    if (this.requests.has(clientId) || (this.coordinated.size > 0 && this.coordinated.has(clientId))) {
+      const detail = 'another open request has this id';
+      this.refused(null, detail, [{ pointer: '/id', detail }], inArray);
+      return false;
+    }
+    if (this.identity.admitOp(kind, this.receivedAt)) return true;
+    this.rateLimited(clientId, inArray);
+    return false;
+  }
+
+  /** Submits the request that was built last. */
+  private submit(request: KeptRequest, traceparent: unknown): void {
+    const { clientId, inArray } = request;
+    const { connections, routing, coordinators } = this.context;
+    const { restriction } = this;
+    const { op } = builder;
+    this.spans?.begin(clientId, op, traceparent);
+    if (restriction !== undefined && !restriction.allows(op.kind)) {
+      return this.fault(clientId, restriction.code, inArray, request, restriction.detail);
+    }
+    op.receivedAt = this.receivedAt;
+    op.setAddress(this.address);
+    if (op.kind === Kind.acquire || op.kind === Kind.renew) {
+      op.flags |= OpFlag.events;
+      op.origin = this.number;
+    }
+    const coordinator = coordinatorOf(op, coordinators);
+    // These may last for days, so they have strings of their own. None of them is scanned.
+    if (coordinator !== undefined)
+      return this.coordinate(clientId, op, builder.request(), inArray, coordinator);
+    if (this.requests.size >= LIMITS.socketRequestsMax || connections.full(1)) {
+      return this.fault(clientId, 'overloaded', inArray, request);
+    }
+    this.requests.add(request);
+    op.id = request.id;
+    op.connection = this.number;
+    connections.open++;
+    routing.submit(op);
+  }
+
+  private coordinate(
+    clientId: ClientId,
+    op: Op,
+    request: JsonRequest,
+    inArray: boolean,
+    coordinator: Coordinator,
+  ): void {
+    const isWatch = op.kind === Kind.watch;
+    const Request = isWatch ? WatchRequest : CoordinatedRequest;
+    const one = new Request(this, clientId, request, inArray);
+    const isFull = this.coordinated.size + this.watches.size >= LIMITS.socketStandingMax;
+    if (!isFull) one.handle = coordinator.submit(op, one);
+    if (one.handle === undefined) return this.fault(clientId, 'overloaded', inArray, request);
+    this.coordinated.set(clientId, one);
+    if (!isWatch) return;
+    // Keep one watch for each name. The new one begins with the current state, so nothing is missed.
+    this.watches.get(request.quotedName)?.handle?.cancel();
+    this.watches.set(request.quotedName, one as WatchRequest);
+  }
+
+  private unwatch(clientId: ClientId, inArray: boolean): void {
+    this.watches.get(builder.quotedName)?.handle?.cancel();
+    this.answer(clientId, 200, '', inArray);
+  }
+
+  private ping(clientId: ClientId, fields: Fields, inArray: boolean): void {
+    for (const field of Object.keys(fields)) {
+      if (SKIPPED.includes(field)) continue;
+      const problem = { pointer: `/${field.slice(0, 64)}`, detail: 'unknown field' };
+      return this.refused(clientId, 'the request is malformed', [problem], inArray);
+    }
+    this.answer(clientId, 200, '', inArray);
+  }
+
+  private finish(id: number): KeptRequest | undefined {
+    const open = this.requests.remove(id);
+    if (open !== undefined) this.context.connections.open--;
+    return open;
+  }
+
+  // ---- requests of more than one op
+
+  finished({ clientId }: CoordinatedRequest): void {
+    this.coordinated.delete(clientId);
+  }
+
+  unwatched(watch: WatchRequest): void {
+    const { quotedName } = watch.request;
+    if (this.watches.get(quotedName) === watch) this.watches.delete(quotedName);
+  }
+
+  event(text: string): void {
+    this.outbox.add(text, false);
+    this.flushLater();
+  }
+
+  /** Renders an answer, which is sent with the next flush. */
+  answer(clientId: ClientId | null, status: number, members: string, inArray: boolean): void {
+    this.spans?.end(clientId, status, CODE_IN_MEMBERS.exec(members)?.[1]);
+    const separator = members === '' ? '' : ',';
+    this.outbox.add(`{"id":${quoted(clientId)},"status":${status}${separator}${members}}`, inArray);
+    this.flushLater();
+  }
+
+  fault(
+    clientId: ClientId | null,
+    code: ErrorCode,
+    inArray: boolean,
+    request: JsonRequest,
+    detail = '',
+  ): void {
+    const { status, retryable } = CODES[code];
+    const retryAfterMs = retryable ? LIMITS.retryAfterMs : 0;
+    const members =
+      code === 'outcome_unknown'
+        ? renderUnknown(request)
+        : renderFault({ code, detail: detail || detailOf(code), problems: [], retryAfterMs });
+    const more = status < FAILURE_STATUS_MIN ? '' : this.failed(clientId, code, request);
+    this.answer(clientId, status, members + more, inArray);
+  }
+
+  failed(clientId: ClientId | null, code: ErrorCode, request: JsonRequest): string {
+    const requestId = clientId === null ? this.requestId : `${this.requestId}.${clientId}`;
+    const traceId = this.spans?.traceOf(clientId);
+    this.context.failures.add(() => ({ requestId, traceId, code, ...describeRequest(request) }));
+    return `,"requestId":${JSON.stringify(requestId)}`;
+  }
+
+  private flushLater(): void {
+    if (this.flushing) return;
+    this.flushing = true;
+    this.context.connections.flushLater(this);
+  }
+
+  private forbidden(clientId: ClientId, inArray: boolean): void {
+    this.refusedWith('forbidden', clientId, this.identity.refuse(builder.op), [], inArray);
+  }
+
+  private rateLimited(clientId: ClientId, inArray: boolean): void {
+    const { waitMs } = this.identity.rate;
+    this.refusedWith('rate_limited', clientId, detailOf('rate_limited'), [], inArray, waitMs);
+  }
+
+  private refused(
+    clientId: ClientId | null,
+    detail: string,
+    problems: readonly Problem[],
+    inArray: boolean,
+  ): void {
+    this.refusedWith('bad_request', clientId, detail, problems, inArray);
+  }
+
+  private refusedWith(
+    code: ErrorCode,
+    clientId: ClientId | null,
+    detail: string,
+    problems: readonly Problem[],
+    inArray: boolean,
+    retryAfterMs = 0,
+  ): void {
+    const members = renderFault({ code, detail, problems, retryAfterMs });
+    this.answer(clientId, CODES[code].status, members, inArray);
+  }
+
+  private refuseFrame(code: ErrorCode, detail: string): void {
+    this.refusedWith(code, null, detail, [], false);
+  }
+}
+
+function clientIdOf(id: unknown): ClientId | undefined {
+  if (typeof id === 'number') return Number.isSafeInteger(id) && id >= 0 ? id : undefined;
+  return typeof id === 'string' && id.length > 0 && id.length <= CLIENT_ID_MAX ? id : undefined;
+}

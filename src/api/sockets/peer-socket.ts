@@ -1,0 +1,387 @@
+/**
+ * The receiving end of a link between processes (cluster/peers/link.ts is the sending end). Over
+ * it another process forwards ops for slots that this process owns.
+ *
+ *   handshake ─► open ─► closed    by a failed handshake (4003) or a slow one (4008),
+ *                                  a malformed frame (1003, 1007, 1009), silence, a
+ *                                  newer link of the same process (4004), unanswered
+ *                                  requests (1011), shutdown (1012), or the peer
+ *
+ * Nothing is read from a closed link. So an op that the sender gave up with the old link
+ * cannot arrive after the ops of the new one.
+ *
+ * A wait or watch counts as answered after its first answer, and then stays with a lane
+ * until its final one. When the socket closes, the lanes are told that the clients of
+ * its waits and watches cannot be reached this way any more.
+ *
+ * An op is answered `not_owner`, with nothing done, when
+ *   - routing says that this process does not own the slot
+ *   - it is too old: its sender may have given it up
+ *   - an earlier op for its slot was refused on this socket, and the sender did not know
+ *     that yet: the refused op must take effect first
+ */
+import type { Clock } from '../../platform/clock.ts';
+import { isLoopback } from '../../platform/config/urls/address.ts';
+import type { ErrorCode } from '../../platform/errors.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { Op, OpFlag } from '../../platform/op.ts';
+import { FrameReader, writeNotOwner, writePong } from '../../cluster/peers/frame.ts';
+import { Acceptor, type PeerIdentity, type RandomBytes } from '../../cluster/peers/handshake.ts';
+import { isActivityQuestion, writeActivity } from '../../protocol/binary/activity.ts';
+import {
+  ANSWER_ID_AT,
+  ANSWER_STATUS_AT,
+  AnswerBytes,
+  FINAL_STATUS_MIN,
+} from '../../protocol/binary/response.ts';
+import { writeRefusal } from '../../protocol/binary/rejection.ts';
+import type { Connection, Connections } from '../connections.ts';
+import type { Overload } from '../admission/overload.ts';
+import { ForwardedWaits } from './forwarded-waits.ts';
+
+/** The sending side of the socket, of uWS or of the simulation. Nothing is sent after `gone`. */
+export interface PeerWriter {
+  send(message: Uint8Array, isBinary: boolean): void;
+  /** Sends a close frame after everything sent before. */
+  end(code: number, reason: string): void;
+  cut(): void;
+  gone(): void;
+}
+
+/** The part of routing that a peer socket needs (cluster/routing/routing.ts). */
+export interface PeerRouting {
+  /** Number of slots in the cluster. */
+  readonly slots: number;
+  /** False: `term` is not a term of this process, or has lost the slot. */
+  submitForwarded(op: Op, term: string): boolean;
+  /** The connection is closed, and lanes may still have waits or watches of it. */
+  connectionClosed(connection: number): void;
+}
+
+export interface PeerContext {
+  readonly connections: Pick<Connections, 'open' | 'add' | 'remove' | 'full' | 'flushLater'>;
+  readonly routing: PeerRouting;
+  readonly clock: Clock;
+  readonly requestTimeoutMs: number;
+  readonly identity: PeerIdentity;
+  readonly randomBytes: RandomBytes;
+  /** Says what is refused while the lanes are offered too much. */
+  readonly overload?: Overload | undefined;
+  readonly peers: InboundPeers;
+  /** What this process has done since its start, as JSON. */
+  activity(): string;
+  /**
+   * Replaces the list of slots that requests of the peer `process` wait for. It is cleared
+   * when the socket closes.
+   */
+  peerWants(process: string, slots: Uint16Array): void;
+  readonly log: { warn(fields: Readonly<Record<string, unknown>>, message: string): void };
+}
+
+/**
+ * Processes send no larger frame. It has room for a full frame, one more forward, and
+ * the list of slots in demand.
+ */
+export const PEER_FRAME_BYTES_MAX = LIMITS.frameBytesMax;
+
+const NO_SLOTS = new Uint16Array(0);
+
+const op = new Op();
+
+export class PeerSocket implements Connection {
+  private readonly context: PeerContext;
+  private readonly writer: PeerWriter;
+  private readonly address: string;
+  private readonly number: number;
+  private state: 'handshake' | 'open' | 'closed' = 'handshake';
+  private readonly acceptor: Acceptor;
+  private readonly reader: FrameReader;
+  private heardAt: number;
+  /**
+   * Number of `not_owner` answers so far; and by slot the number of the latest one, until
+   * the sender knows about it.
+   */
+  private refusals = 0;
+  private readonly refused = new Map<number, number>();
+  /** Number of open requests. */
+  private open = 0;
+  /** Counters that find unanswered requests: see `sweep`. */
+  private received = 0;
+  private answered = 0;
+  private mark = 0;
+  private markedAt = 0;
+  private readonly waits = new ForwardedWaits();
+  /** Answers written by this front, until they are flushed. */
+  private readonly own = new AnswerBytes();
+  private flushing = false;
+  private hasDemand = false;
+
+  /**
+   * @param address IP address of the peer
+   * @param certificate SHA-256 of the certificate that the peer was shown; undefined: no TLS
+   */
+  constructor(context: PeerContext, writer: PeerWriter, address: string, certificate?: Uint8Array) {
+    this.context = context;
+    this.writer = writer;
+    this.address = address;
+    this.acceptor = new Acceptor(context.identity, context.randomBytes, certificate);
+    this.reader = new FrameReader(context.routing.slots);
+    this.heardAt = context.clock.now();
+    this.number = context.connections.add(this);
+  }
+
+  /** Id of the process at the other end; '' until the handshake has proved it. */
+  get process(): string {
+    return this.state === 'open' ? this.acceptor.opener : '';
+  }
+
+  /** When the last frame arrived. */
+  get lastHeardAt(): number {
+    return this.heardAt;
+  }
+
+  /** Handles a frame. Its memory is only valid during the call. */
+  message(message: ArrayBuffer, isBinary: boolean): void {
+    if (this.state === 'closed') return;
+    if (!isBinary) return this.finish(1003, 'only binary frames are allowed between processes');
+    if (message.byteLength > PEER_FRAME_BYTES_MAX) return this.finish(1009, 'the frame is too large');
+    const now = this.context.clock.now();
+    this.heardAt = now;
+    const bytes = new Uint8Array(message);
+    if (this.state === 'handshake') return this.handshake(bytes, now);
+    const { reader } = this;
+    if (!reader.begin(bytes, new DataView(message), op)) return this.finish(1007, 'the frame is malformed');
+    if (!this.acknowledge(reader.seenRefusals))
+      return this.finish(1007, 'the frame acknowledges refusals that were never sent');
+    if (reader.wanted !== undefined) this.want(reader.wanted);
+    this.flushing = true;
+    if (reader.count === 0) writePong(this.own, now);
+    else this.take(now);
+    this.flushing = false;
+    this.flush();
+  }
+
+  answers(source: AnswerBytes, at: number, end: number): void {
+    const { view } = source;
+    let count = 0;
+    for (let next = at; next < end; next += view.getUint32(next, true)) {
+      const status = view.getUint16(next + ANSWER_STATUS_AT, true);
+      if (status >= FINAL_STATUS_MIN && this.waits.size === 0) count++;
+      else if (this.waits.isFirstAnswer(view.getUint32(next + ANSWER_ID_AT, true), status)) count++;
+    }
+    this.countAnswered(count);
+    this.writer.send(source.bytes.subarray(at, end), true);
+  }
+
+  refuse(id: number, code: ErrorCode): void {
+    this.waits.forget(id);
+    this.countAnswered(1);
+    writeRefusal(this.own, id, code);
+    this.flushLater();
+  }
+
+  /**
+   * Answers that this process does not own the slot and that nothing was done. `op.id` is
+   * the id of the forward.
+   */
+  notOwner(op: Op): void {
+    this.refusals = (this.refusals + 1) >>> 0;
+    this.refused.set(op.slot, this.refusals);
+    this.waits.forget(op.id);
+    this.countAnswered(1);
+    writeNotOwner(this.own, op);
+    this.flushLater();
+  }
+
+  flush(): void {
+    this.flushing = false;
+    if (this.own.length === 0) return;
+    this.writer.send(this.own.bytes.subarray(0, this.own.length), true);
+    this.own.reset();
+  }
+
+  /**
+   * Finds unanswered requests like BinarySocket. Waits are left out: their sender checks
+   * on them and sends them again.
+   */
+  sweep(now: number, overdue: number): void {
+    if (this.state === 'handshake' && now - this.heardAt > LIMITS.peerSilenceMs) {
+      return this.finish(4008, 'the handshake took too long');
+    }
+    if (this.state === 'open' && now - this.heardAt > 2 * LIMITS.peerSilenceMs) {
+      this.end();
+      return this.writer.cut();
+    }
+    if (this.answered + this.waits.unanswered >= this.mark) {
+      this.mark = this.received;
+      this.markedAt = now;
+    } else if (this.markedAt < overdue) {
+      this.finish(1011, 'requests stayed unanswered');
+    }
+  }
+
+  shutDown(): void {
+    this.finish(1012, 'this process is shutting down');
+  }
+
+  /** Closes this link because the same process has opened a newer one. */
+  replaced(): void {
+    this.finish(4004, 'a newer link of this process is up');
+  }
+
+  /** The socket is closed. Open requests continue, but their answers are dropped. */
+  closed(): void {
+    const { connections, peers } = this.context;
+    this.writer.gone();
+    peers.left(this.acceptor.opener, this);
+    this.end();
+    connections.remove(this.number);
+    connections.open -= this.open;
+    this.open = 0;
+  }
+
+  private handshake(bytes: Uint8Array, now: number): void {
+    if (this.context.identity.key === undefined && !isLoopback(this.address)) {
+      return this.refusePeer('without a cluster key only loopback addresses are accepted');
+    }
+    const step = this.acceptor.message(bytes, now);
+    if (step.kind === 'refused') return this.refusePeer(step.reason);
+    if (step.kind === 'done') {
+      this.context.peers.joined(this.acceptor.opener, this);
+      this.state = 'open';
+    }
+    if (step.send !== undefined) this.writer.send(step.send, true);
+  }
+
+  private refusePeer(reason: string): void {
+    const { peers, log } = this.context;
+    if (peers.firstRefusal(reason, this.address)) {
+      log.warn({ address: this.address, reason }, 'refused a link from another process');
+    }
+    this.finish(4003, reason);
+  }
+
+  private take(now: number): void {
+    const { connections, routing, requestTimeoutMs } = this.context;
+    const { reader, number } = this;
+    const { count, seenRefusals } = reader;
+    const full = this.open + count > LIMITS.peerRequestsMax || connections.full(count);
+    this.open += count;
+    this.received += count;
+    connections.open += count;
+    // The true age is never less than this, so a request that its sender may have given up never counts as
+    // fresh.
+    const ageMs = now - reader.sentAt;
+    const isTooOld = ageMs > Math.min(LIMITS.peerSilenceMs, requestTimeoutMs / 2);
+    const restriction = this.context.overload?.restriction();
+    while (reader.next(op)) {
+      if (full || restriction?.allows(op.kind) === false) {
+        this.refuse(op.id, 'overloaded');
+        continue;
+      }
+      const waitedMs = op.receivedAt;
+      op.connection = number;
+      op.flags |= OpFlag.forwarded;
+      op.receivedAt = now - waitedMs;
+      const isFresh =
+        !isTooOld && waitedMs + ageMs <= requestTimeoutMs && !this.wouldOvertake(op.slot, seenRefusals);
+      if (!isFresh) {
+        this.notOwner(op);
+        continue;
+      }
+      if (isActivityQuestion(op)) {
+        this.countAnswered(1);
+        writeActivity(this.own, op.id, this.context.activity());
+        continue;
+      }
+      if (op.isWaitOrWatch && !this.waits.add(op.id)) this.refuse(op.id, 'overloaded');
+      else if (!routing.submitForwarded(op, reader.term)) this.notOwner(op);
+    }
+  }
+
+  /** Notes that the sender knows about the first `seen` refusals. False: there were fewer. */
+  private acknowledge(seen: number): boolean {
+    if (seen === this.refusals) this.refused.clear();
+    return ((this.refusals - seen) | 0) >= 0;
+  }
+
+  private wouldOvertake(slot: number, seen: number): boolean {
+    if (this.refused.size === 0) return false;
+    const last = this.refused.get(slot);
+    return last !== undefined && ((last - seen) | 0) > 0;
+  }
+
+  private countAnswered(count: number): void {
+    this.open -= count;
+    this.answered += count;
+    this.context.connections.open -= count;
+  }
+
+  private flushLater(): void {
+    if (this.flushing) return;
+    this.flushing = true;
+    this.context.connections.flushLater(this);
+  }
+
+  private finish(code: number, reason: string): void {
+    if (this.state === 'closed') return;
+    this.flush();
+    this.end();
+    this.writer.end(code, reason);
+  }
+
+  private want(slots: Uint16Array): void {
+    this.hasDemand = slots.length > 0;
+    this.context.peerWants(this.acceptor.opener, slots);
+  }
+
+  /** Stops reading. A newer socket of the same process reports its own list of slots in demand. */
+  private end(): void {
+    this.state = 'closed';
+    if (this.hasDemand) this.want(NO_SLOTS);
+    if (this.waits.size === 0) return;
+    this.waits.clear();
+    this.context.routing.connectionClosed(this.number);
+  }
+}
+
+const REFUSALS_KEPT_MAX = 1_000;
+
+/** The peers with a link to this process: one socket for each. */
+export class InboundPeers {
+  private readonly sockets = new Map<string, PeerSocket>();
+  /** Refusals that were already logged: address and reason. */
+  private readonly refusals = new Set<string>();
+
+  get count(): number {
+    return this.sockets.size;
+  }
+
+  joined(process: string, socket: PeerSocket): void {
+    const older = this.sockets.get(process);
+    this.sockets.set(process, socket);
+    older?.replaced();
+  }
+
+  left(process: string, socket: PeerSocket): void {
+    if (this.sockets.get(process) === socket) this.sockets.delete(process);
+  }
+
+  /** The processes that sent something at or after `since`. */
+  heardSince(since: number): string[] {
+    const heard: string[] = [];
+    for (const [process, socket] of this.sockets) {
+      if (socket.process !== '' && socket.lastHeardAt >= since) heard.push(process);
+    }
+    return heard;
+  }
+
+  /** Whether this refusal should be logged: once for each reason and address. */
+  firstRefusal(reason: string, address: string): boolean {
+    const line = `${address} ${reason}`;
+    if (this.refusals.has(line)) return false;
+    if (this.refusals.size === REFUSALS_KEPT_MAX) this.refusals.clear();
+    this.refusals.add(line);
+    return true;
+  }
+}

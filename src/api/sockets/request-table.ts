@@ -1,0 +1,94 @@
+/**
+ * The open requests of a JSON socket, by the id that the lanes know and by that of the client. A Map
+ * and a Set would do the same, but they are rebuilt again and again when entries come and go.
+ */
+import { randomInt } from 'node:crypto';
+import type { KeptRequest } from '../../protocol/json/kept-request.ts';
+import type { ClientId } from './json-requests.ts';
+
+const SIZE_MIN = 4;
+/** A larger table is released when it is empty. */
+const KEPT_SIZE_MAX = 1_024;
+/** Random, so that a client can't choose ids that share a bucket. */
+const SPREAD = (2 * randomInt(2 ** 31) + 1) | 0;
+
+export class RequestTable {
+  size = 0;
+  /** The low bits of an id are its place. At most half of them are taken. */
+  private byId = emptyPlaces(SIZE_MIN);
+  /** Buckets, each a list by `next`. */
+  private byClientId = emptyPlaces(SIZE_MIN);
+  /** Ids of the client that are no small integers. */
+  private others: Set<ClientId> | undefined;
+  private lastId = 0;
+
+  /** Gives the request an id that none of the last 2^31 had, so a late answer finds no other. */
+  add(request: KeptRequest): void {
+    if (2 * this.size >= this.byId.length) this.resize(2 * this.byId.length);
+    const { byId } = this;
+    do this.lastId = (this.lastId + 1) >>> 0;
+    while (byId[this.lastId & (byId.length - 1)] !== undefined);
+    request.id = this.lastId;
+    this.size++;
+    this.place(request);
+  }
+
+  has(clientId: ClientId): boolean {
+    if (!isSmall(clientId)) return this.others?.has(clientId) ?? false;
+    let request = this.byClientId[this.bucketOf(clientId)];
+    while (request !== undefined && request.clientId !== clientId) request = request.next;
+    return request !== undefined;
+  }
+
+  /** Returns the request that had this id. */
+  remove(id: number): KeptRequest | undefined {
+    const at = id & (this.byId.length - 1);
+    const request = this.byId[at];
+    if (request?.id !== id) return undefined;
+    this.byId[at] = undefined;
+    if (isSmall(request.clientId)) this.unlink(request, this.bucketOf(request.clientId));
+    else this.others!.delete(request.clientId);
+    if (--this.size === 0 && this.byId.length > KEPT_SIZE_MAX) this.resize(SIZE_MIN);
+    return request;
+  }
+
+  /** In no particular order. */
+  all(): KeptRequest[] {
+    return this.size === 0 ? [] : this.byId.filter((request) => request !== undefined);
+  }
+
+  private place(request: KeptRequest): void {
+    const { clientId } = request;
+    this.byId[request.id & (this.byId.length - 1)] = request;
+    if (!isSmall(clientId)) return void (this.others ??= new Set()).add(clientId);
+    const bucket = this.bucketOf(clientId);
+    request.next = this.byClientId[bucket];
+    this.byClientId[bucket] = request;
+  }
+
+  private unlink(request: KeptRequest, bucket: number): void {
+    let before = this.byClientId[bucket]!;
+    if (before === request) return void (this.byClientId[bucket] = request.next);
+    while (before.next !== request) before = before.next!;
+    before.next = request.next;
+  }
+
+  private bucketOf(clientId: number): number {
+    return Math.imul(clientId, SPREAD) >>> (Math.clz32(this.byClientId.length) + 1);
+  }
+
+  private resize(size: number): void {
+    const requests = this.all();
+    this.byId = emptyPlaces(size);
+    this.byClientId = emptyPlaces(size);
+    for (const request of requests) this.place(request);
+  }
+}
+
+function emptyPlaces(size: number): (KeptRequest | undefined)[] {
+  return Array.from({ length: size }, () => undefined);
+}
+
+function isSmall(clientId: ClientId): clientId is number {
+  return typeof clientId === 'number' && clientId < 2 ** 31;
+}

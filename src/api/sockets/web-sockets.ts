@@ -1,0 +1,287 @@
+/** The WebSocket endpoints of the process: /v1/ws for clients, /v1/peer for other processes. */
+import { LIMITS } from '../../platform/limits.ts';
+import { authorizationOf } from '../auth/auth.ts';
+import { authenticate } from '../http/authenticate.ts';
+import { FULL_ACCESS, Identity } from '../auth/identity.ts';
+import { BinarySocket, type SocketContext } from './binary-socket.ts';
+import { Exchange, UNKNOWN_ORIGIN } from '../http/exchange.ts';
+import type { HttpSettings } from '../http/http.ts';
+import type {
+  Handshake,
+  HttpRequest,
+  HttpResponse,
+  Listener,
+  SocketRoute,
+  WebSocket,
+} from '../server/listener.ts';
+import { JsonSocket } from './json-socket.ts';
+import { PEER_FRAME_BYTES_MAX } from './peer-socket.ts';
+import { Backlog, SocketWriter } from './socket-writer.ts';
+import type { SocketQuotas } from '../admission/socket-quotas.ts';
+import type { Freshness } from '../admission/stalls.ts';
+
+interface Socket {
+  /** Handles a frame. Its memory is only valid during the call. */
+  message(message: ArrayBuffer, isBinary: boolean): void;
+  closed(): void;
+  /** Only for clients. */
+  readonly freshness?: Freshness;
+  /** Only for clients: goes on with other rights of the same principal and namespace. */
+  changeIdentity?(identity: Identity): void;
+}
+
+/** `certificate`: SHA-256 of the certificate that the peer was shown; undefined: no TLS. */
+type AcceptPeer = (
+  writer: SocketWriter,
+  remoteAddress: string,
+  certificate: Uint8Array | undefined,
+) => Socket;
+
+export interface WebSocketsSettings {
+  readonly quotas: SocketQuotas;
+  readonly http: HttpSettings;
+  readonly context: SocketContext;
+  /** undefined: the process runs alone. */
+  readonly acceptPeer?: AcceptPeer | undefined;
+  /** False: all shards are folders of this process, so nobody else is a peer. */
+  acceptsPeers(): boolean;
+  /** `requestId`: of the handshake; '' for another process. */
+  logError(error: unknown, requestId: string): void;
+}
+
+/** The data that the listener keeps with each WebSocket. */
+interface SocketData {
+  /** For a client its subprotocol, for a peer its IP address. */
+  readonly from: string;
+  /** The identity of a client. Not used for peers, which authenticate with their first frames. */
+  identity: Identity;
+  /** The header with its access token; undefined: it has none, or the token is being verified again. */
+  authorization?: string | undefined;
+  /** Id of the handshake; '' for a peer. */
+  readonly requestId: string;
+  socket: Socket | undefined;
+  writer: SocketWriter | undefined;
+}
+
+interface PeerData extends SocketData {
+  readonly certificate: Uint8Array | undefined;
+}
+
+export const JSON_PROTOCOL = 'holdfast.v1.json';
+export const BINARY_PROTOCOL = 'holdfast.v1.bin';
+const PROTOCOLS = [JSON_PROTOCOL, BINARY_PROTOCOL];
+
+/** The smallest value that uWS accepts. */
+const PEER_IDLE_SECONDS = 8;
+
+const NO_ADDRESS = new Uint8Array(0);
+
+type Refusal = (exchange: Exchange) => void;
+
+export class WebSockets {
+  /** Number of open sockets of clients. */
+  clients = 0;
+  /** Client sockets whose handshake is complete. */
+  private readonly open = new Set<SocketData>();
+  private peers = 0;
+  private readonly settings: WebSocketsSettings;
+  private readonly backlog = new Backlog();
+
+  constructor(settings: WebSocketsSettings) {
+    this.settings = settings;
+    const { stalls } = settings.context;
+    stalls.onEnd = () => {
+      for (const { writer } of this.open) writer?.ping(stalls.pingText);
+    };
+  }
+
+  addTo(listener: Listener): void {
+    listener.addSocketRoute<SocketData>('/v1/ws', {
+      ...this.commonRoute(),
+      // Above this size the listener closes the connection without a reason. Up to it, the socket can send one.
+      messageBytesMax: 2 * LIMITS.frameBytesMax,
+      idleSeconds: LIMITS.socketIdleSecondsMax,
+      upgrade: (res, request, handshake) =>
+        this.handshake(res, request, (exchange) => this.upgrade(exchange, request, handshake)),
+      open: (ws) => this.guard(ws.getUserData(), () => this.opened(ws)),
+      close: (data) => {
+        this.clients--;
+        this.settings.quotas.count(data.identity, -1);
+        this.open.delete(data);
+        this.closed(data);
+      },
+    });
+    const { acceptPeer } = this.settings;
+    if (acceptPeer === undefined) return;
+    listener.addSocketRoute<PeerData>('/v1/peer', {
+      ...this.commonRoute(),
+      messageBytesMax: PEER_FRAME_BYTES_MAX,
+      // Peers ping each other several times a second.
+      idleSeconds: PEER_IDLE_SECONDS,
+      upgrade: (res, request, handshake) =>
+        this.handshake(res, request, (exchange) => this.upgradePeer(exchange, handshake)),
+      open: (ws) => {
+        const data = ws.getUserData();
+        data.writer = new SocketWriter(ws, this.backlog);
+        data.socket = acceptPeer(data.writer, data.from, data.certificate);
+      },
+      close: (data) => {
+        this.peers--;
+        this.closed(data);
+      },
+    });
+  }
+
+  /** Number of open sockets of clients and peers. */
+  get count(): number {
+    return this.clients + this.peers;
+  }
+
+  /**
+   * Closes the sockets whose key or token has ended, so that they get no more events. A socket whose
+   * key or token is still valid after an edit of the keys file goes on with its new rights.
+   */
+  reauthenticate(): void {
+    const now = this.settings.http.auth.wallNow();
+    for (const data of this.open) {
+      const { identity, authorization } = data;
+      if (identity.successor?.isOver(now) === false) this.changeIdentity(data, identity.successor);
+      else if (identity.isOver(now)) data.writer?.end(1008, identity.endReason);
+      else if (identity.isOutdated && authorization !== undefined) {
+        this.verifyAgain(data, authorization).catch((error: unknown) => this.crashed(data, error));
+      }
+    }
+  }
+
+  /** The socket keeps its old rights meanwhile, which is at most the time limit for fetching the issuer's keys. */
+  private async verifyAgain(data: SocketData, authorization: string): Promise<void> {
+    data.authorization = undefined;
+    const found = await this.settings.http.auth.check(authorization);
+    data.authorization = authorization;
+    if (!this.open.has(data)) return;
+    if (found instanceof Identity) this.changeIdentity(data, found);
+    else if (found.code === 'unauthenticated') data.writer?.end(1008, data.identity.endReason);
+    else data.writer?.end(1012, 'the access token could not be verified again; reconnect');
+  }
+
+  private changeIdentity(data: SocketData, identity: Identity): void {
+    const { principal, namespace, credential } = data.identity;
+    // Open requests and quotas belong to a principal and a namespace.
+    if (identity.principal !== principal || identity.namespace !== namespace) {
+      return data.writer?.end(1012, `the ${credential.kind} has another principal or namespace; reconnect`);
+    }
+    data.identity = identity;
+    this.guard(data, () => data.socket?.changeIdentity?.(identity));
+  }
+
+  private commonRoute(): Pick<SocketRoute<SocketData>, 'unsentBytesMax' | 'message' | 'pong' | 'drain'> {
+    return {
+      unsentBytesMax: LIMITS.socketBackpressureBytesMax,
+      message: (ws, message, isBinary) => this.received(ws, message, isBinary),
+      pong: (ws, payload) => ws.getUserData().socket?.freshness?.pong(payload),
+      drain: (ws) => void ws.getUserData().writer?.drained(),
+    };
+  }
+
+  private handshake(res: HttpResponse, request: HttpRequest, upgrade: (exchange: Exchange) => void): void {
+    const { http } = this.settings;
+    const exchange = new Exchange(http, res, request);
+    exchange.guard(() => {
+      if (http.hosts?.admits(exchange, request.getHeader('host')) !== false) upgrade(exchange);
+    });
+  }
+
+  private upgrade(exchange: Exchange, request: HttpRequest, handshake: Handshake<SocketData>): void {
+    const { http } = this.settings;
+    const offered = request.getHeader('sec-websocket-protocol');
+    const protocols = offered.split(',').map((protocol) => protocol.trim());
+    const authorization = authorizationOf(request.getHeader('authorization'), protocols);
+    const protocol = offered === '' ? JSON_PROTOCOL : protocols.find((one) => PROTOCOLS.includes(one));
+    if (exchange.origin !== '' && !http.originAllowed(exchange.origin)) {
+      http.auth.refusals.count('origin');
+      return exchange.fault('forbidden', UNKNOWN_ORIGIN);
+    }
+    authenticate(http, exchange, authorization, () => {
+      // A handshake counts toward the rate but is never rejected for it: the client may have locks to renew.
+      exchange.identity.rate.take(1, http.clock.now());
+      const refuse = this.refusal(exchange.query, protocol);
+      if (refuse !== undefined) return refuse(exchange);
+      const overQuota = this.settings.quotas.refusalOf(exchange.identity);
+      if (overQuota !== '') {
+        http.auth.refusals.count('quota');
+        return exchange.fault('quota_exceeded', overQuota);
+      }
+      this.settings.quotas.count(exchange.identity, 1);
+      this.clients++;
+      const from = protocol ?? JSON_PROTOCOL;
+      const { identity, requestId } = exchange;
+      const token = identity.credential.issuer && authorization;
+      const data = { from, identity, authorization: token, requestId, socket: undefined, writer: undefined };
+      // Answer with the protocol, never with a key that was offered next to it.
+      handshake.accept(data, offered === '' ? '' : from, requestId);
+    });
+  }
+
+  private refusal(query: string, protocol: string | undefined): Refusal | undefined {
+    const { http } = this.settings;
+    if (query !== '')
+      return (exchange) =>
+        exchange.malformed([{ pointer: 'query', detail: 'this path has no query parameters' }]);
+    if (protocol === undefined) {
+      const detail = `must be ${JSON_PROTOCOL}, ${BINARY_PROTOCOL}, or left out`;
+      return (exchange) => exchange.malformed([{ pointer: 'header/Sec-WebSocket-Protocol', detail }]);
+    }
+    if (http.isDraining()) return (exchange) => exchange.fault('draining');
+    const starting = http.cluster.startingDetail;
+    if (starting !== undefined) return (exchange) => exchange.fault('shard_unavailable', starting);
+    if (this.clients >= LIMITS.socketsMax) return (exchange) => exchange.fault('overloaded');
+    return undefined;
+  }
+
+  /** Accepts a link from another process. A request with an origin comes from a web page and is refused. */
+  private upgradePeer(exchange: Exchange, handshake: Handshake<PeerData>): void {
+    if (exchange.origin !== '') return exchange.forbidden('This path is for other processes.');
+    if (!this.settings.acceptsPeers()) return exchange.fault('not_found');
+    this.peers++;
+    const { remoteAddress: from, certificate } = handshake;
+    const data = { from, identity: FULL_ACCESS, requestId: '', socket: undefined, writer: undefined };
+    handshake.accept({ ...data, certificate }, '', '');
+  }
+
+  private opened(ws: WebSocket<SocketData>): void {
+    const data = ws.getUserData();
+    data.writer = new SocketWriter(ws, this.backlog);
+    const Socket = data.from === BINARY_PROTOCOL ? BinarySocket : JsonSocket;
+    // uWS uses the memory of the address again.
+    const address = this.settings.http.hasTrail ? new Uint8Array(ws.getRemoteAddress()).slice() : NO_ADDRESS;
+    data.socket = new Socket(this.settings.context, data.writer, data.identity, address, data.requestId);
+    this.open.add(data);
+  }
+
+  private received(ws: WebSocket<SocketData>, message: ArrayBuffer, isBinary: boolean): void {
+    const data = ws.getUserData();
+    try {
+      data.socket?.message(message, isBinary);
+    } catch (error) {
+      this.crashed(data, error);
+    }
+  }
+
+  private closed(data: SocketData): void {
+    data.writer?.gone();
+    this.guard(data, () => data.socket?.closed());
+  }
+
+  private guard(data: SocketData, step: () => void): void {
+    try {
+      step();
+    } catch (error) {
+      this.crashed(data, error);
+    }
+  }
+
+  private crashed({ writer, requestId }: SocketData, error: unknown): void {
+    this.settings.logError(error, requestId);
+    writer?.end(1011, `unexpected error in Holdfast, request ${requestId}`);
+  }
+}

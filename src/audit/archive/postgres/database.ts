@@ -1,0 +1,162 @@
+/**
+ * The PostgreSQL of the archive: connections, transactions and bulk inserts. All work happens in transactions that
+ * set what they rely on and leave nothing in the session, so it works behind a pooler in transaction mode and with
+ * any defaults of the server, the database or the role.
+ */
+import { type ClientBase, DatabaseError, Pool, type PoolClient } from 'pg';
+import { LIMITS } from '../../../platform/limits.ts';
+import { withDeadline } from '../../deadline.ts';
+import { copyIn } from './copy.ts';
+import { createDay } from './days.ts';
+import { type ArchivedEvent, COLUMNS, COPY, rowsOf } from './rows.ts';
+import { EVENTS, migrate, SCHEMA } from './schema.ts';
+
+/** Leaves out the events that are there already: the same `id` has the same key. */
+const INSERT_NEW = `INSERT INTO ${EVENTS} (${COLUMNS})
+  SELECT one.time, split_part(id, '/', 1), slot, number, place, one.event, namespace, coalesce(lock, ''), principal, "by", text
+  FROM unnest(string_to_array($1::text, chr(10))) AS text,
+    jsonb_to_record(text::jsonb) AS one (id text, time timestamptz, event text, slot integer, number bigint,
+      place integer, namespace text, lock text, principal text, "by" text)
+  ON CONFLICT DO NOTHING`;
+
+const UNIQUE_VIOLATION = '23505';
+const INSUFFICIENT_PRIVILEGE = '42501';
+
+const PERMISSIONS =
+  `the sink and restore need CREATE on the database or an existing schema ${SCHEMA} that they own, and own its tables; ` +
+  'queries need USAGE on the schema and SELECT on its tables';
+
+/** Whether PostgreSQL can never store one of the events: a value is wrong, missing, or too large for an index. */
+export function isBadValue(error: unknown): boolean {
+  if (!(error instanceof DatabaseError)) return false;
+  const { code = '', routine = '' } = error;
+  // A server that stops writes to prevent a wraparound of transaction ids also responds with 54000.
+  if (code === '54000') return /^(?:index_form_tuple|_bt_check_third_page)/.test(routine);
+  return /^(?:22|23502|54001)/.test(code);
+}
+
+/** Adds the required permissions to an error that says that one is missing. */
+export function withPermissions(error: unknown): unknown {
+  const isDenied = error instanceof DatabaseError && error.code === INSUFFICIENT_PRIVILEGE;
+  return isDenied ? new Error(`${error.message} (${PERMISSIONS})`, { cause: error }) : error;
+}
+
+/** @param limitMs of each statement and of each pause between statements; 0: none */
+export function begin(access: 'READ ONLY' | 'READ WRITE', limitMs: number): string {
+  return `BEGIN ISOLATION LEVEL READ COMMITTED, ${access};
+    SET LOCAL statement_timeout = ${limitMs};
+    SET LOCAL idle_in_transaction_session_timeout = ${limitMs};
+    SET LOCAL lock_timeout = 0;
+    SET LOCAL search_path = pg_catalog;
+    SET LOCAL DateStyle = 'ISO, YMD';
+    SET LOCAL TimeZone = 'UTC';
+    SELECT set_config('transaction_timeout', '0', true) WHERE current_setting('transaction_timeout', true) <> '0';
+    SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'`;
+}
+
+export class Database {
+  private readonly pool: Pool;
+  private isReady = false;
+  /** Days that have a table. */
+  private readonly days = new Set<string>();
+  /** The last events were there already, in part: so the next ones may be as well. That is likely after a start. */
+  private hasRepeats = true;
+
+  constructor(url: string) {
+    this.pool = new Pool({
+      connectionString: url,
+      application_name: 'holdfast audit',
+      connectionTimeoutMillis: LIMITS.postgresConnectMs,
+      keepAlive: true,
+      max: 4,
+    });
+    // A connection that nobody uses was lost. The next query opens another one.
+    this.pool.on('error', () => {});
+  }
+
+  /** The caller gives it back with `release`. */
+  async borrow(): Promise<PoolClient> {
+    const client = await this.pool.connect();
+    // Losing the connection also fails the query that is under way, which tells enough.
+    if (client.listenerCount('error') === 0) client.on('error', () => {});
+    return client;
+  }
+
+  /** Commits when `work` resolves. After an error the connection is closed, which rolls back. */
+  async transaction<Result>(
+    work: (client: ClientBase) => Promise<Result>,
+    limitMs: number = LIMITS.postgresTransactionMs,
+  ): Promise<Result> {
+    const client = await this.borrow();
+    let failed = true;
+    try {
+      const late = `a transaction took more than ${limitMs} ms: the server is hung or overloaded, or a lock blocks it`;
+      const result = await withDeadline(limitMs, late, async () => {
+        await client.query(begin('READ WRITE', limitMs));
+        const value = await work(client);
+        await client.query('COMMIT');
+        return value;
+      });
+      failed = false;
+      return result;
+    } catch (error) {
+      throw withPermissions(error);
+    } finally {
+      client.release(failed);
+    }
+  }
+
+  /** Makes or updates the tables, once. @throws ConfigError: the database cannot store every event */
+  async prepare(): Promise<void> {
+    if (!this.isReady) await this.transaction(migrate);
+    this.isReady = true;
+  }
+
+  /** Makes the tables of these days, if they don't exist. */
+  async createDays(days: Iterable<string>): Promise<void> {
+    await this.prepare();
+    for (const day of days) {
+      if (this.days.has(day)) continue;
+      await this.transaction((client) => createDay(client, day));
+      this.days.add(day);
+    }
+  }
+
+  /** A day was taken away, perhaps by another program. */
+  forgetDays(): void {
+    this.days.clear();
+  }
+
+  /** Adds those that are not there yet. Resolves when all of them are durable. */
+  async insert(events: readonly ArchivedEvent[]): Promise<void> {
+    try {
+      await this.createDays(new Set(events.map(({ time }) => time.slice(0, 10))));
+      if (this.hasRepeats || !(await this.copy(events))) await this.insertNew(events);
+    } catch (error) {
+      this.forgetDays();
+      throw error;
+    }
+  }
+
+  /** Costs half as much as `insertNew`. Returns false, and adds nothing, if one of them is there already. */
+  private async copy(events: readonly ArchivedEvent[]): Promise<boolean> {
+    try {
+      await this.transaction((client) => copyIn(client, COPY, rowsOf(events)));
+      return true;
+    } catch (error) {
+      if ((error as { code?: string }).code !== UNIQUE_VIOLATION) throw error;
+      return false;
+    }
+  }
+
+  private async insertNew(events: readonly ArchivedEvent[]): Promise<void> {
+    // No text has a line break: `readArchived`.
+    const values = [events.map(({ text }) => text).join('\n')];
+    const { rowCount } = await this.transaction((client) => client.query(INSERT_NEW, values));
+    this.hasRepeats = rowCount !== events.length;
+  }
+
+  async close(): Promise<void> {
+    await this.pool.end();
+  }
+}

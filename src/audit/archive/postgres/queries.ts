@@ -1,0 +1,185 @@
+/** Questions to the archive in PostgreSQL. The answers are the texts of events, newest first. */
+import { LIMITS } from '../../../platform/limits.ts';
+import type { AuditEvent } from '../../event.ts';
+import { begin, type Database, withPermissions } from './database.ts';
+import { DAY_MS, dayOf, oldestDay, tableOf } from './days.ts';
+import { EVENTS, SCHEMA } from './schema.ts';
+
+export interface Range {
+  /** undefined: `default`. */
+  readonly namespace: string | undefined;
+  /** Times as events have them, both inclusive. */
+  readonly from: string | undefined;
+  readonly to: string | undefined;
+}
+
+const PAGE = 1_000;
+const IN_RANGE = `time >= coalesce($2::timestamptz, '-infinity') AND time <= coalesce($3::timestamptz, 'infinity')`;
+const OF_NAMESPACE = 'namespace IS NOT DISTINCT FROM $1';
+
+/** Gaps and moves concern every lock of their slot. */
+const OF_LOCK = `
+  SELECT event, number, place FROM ${EVENTS}
+    WHERE lock = $4 AND slot = $5 AND cluster = $6 AND ${OF_NAMESPACE} AND ${IN_RANGE}
+  UNION ALL
+  SELECT event, number, place FROM ${EVENTS}
+    WHERE lock = '' AND slot = $5 AND cluster = $6 AND kind IN ('gap', 'moved') AND ${IN_RANGE}
+  ORDER BY number DESC, place DESC`;
+
+const OF_PRINCIPAL = `
+  SELECT event, time, number, place FROM ${EVENTS} WHERE principal = $4 AND ${OF_NAMESPACE} AND ${IN_RANGE}
+  UNION ALL
+  SELECT event, time, number, place FROM ${EVENTS}
+    WHERE forced_by = $4 AND principal IS DISTINCT FROM $4 AND ${OF_NAMESPACE} AND ${IN_RANGE}
+  ORDER BY time DESC, number DESC, place DESC`;
+
+export async function* eventsOfLock(database: Database, lock: string, range: Range): AsyncGenerator<string> {
+  const place = await placeOf(database, lock, range.namespace);
+  if (place !== undefined) yield* read(database, OF_LOCK, range, [lock, place.slot, place.cluster]);
+}
+
+export function eventsOfPrincipal(
+  database: Database,
+  principal: string,
+  range: Range,
+): AsyncGenerator<string> {
+  return read(database, OF_PRINCIPAL, range, [principal]);
+}
+
+/** An event, and the columns that questions find it by. */
+export interface StoredEvent {
+  readonly slot: number;
+  /** Numbers of 64 bits come as text. */
+  readonly number: string;
+  readonly place: number;
+  readonly time: Date;
+  readonly kind: string;
+  readonly namespace: string | null;
+  readonly lock: string;
+  readonly principal: string | null;
+  readonly forced_by: string | null;
+  readonly event: string;
+}
+
+/** All events of a cluster since a day, slot by slot in their order. */
+export function eventsOfCluster(
+  database: Database,
+  cluster: string,
+  day: string,
+): AsyncGenerator<StoredEvent> {
+  const query = `
+    SELECT slot, number, place, time, kind, namespace, lock, principal, forced_by, event FROM ${EVENTS}
+    WHERE cluster = $1 AND time >= $2::timestamptz ORDER BY slot, number, place`;
+  return rowsOf<StoredEvent>(database, query, [cluster, `${day}T00:00:00Z`]);
+}
+
+/**
+ * Returns the first of the consecutive days up to `day` that PostgreSQL has in full. undefined: it does not have
+ * `day` in full.
+ */
+export async function firstCompleteDay(
+  database: Database,
+  day: string,
+  now: number,
+): Promise<string | undefined> {
+  const tables = await tablesOf(database);
+  const removed = tables.has('removed')
+    ? await allRows<{ day: string }>(database, `SELECT day::text FROM ${SCHEMA}.removed`, [])
+    : [];
+  const isComplete = (one: string): boolean =>
+    one >= oldestDay(now) || (tables.has(tableOf(one)) && !removed.some((row) => row.day === one));
+  let first: string | undefined;
+  const today = dayOf(now);
+  for (let one = day < today ? day : today; isComplete(one); one = dayOf(Date.parse(one) - DAY_MS))
+    first = one;
+  return first;
+}
+
+/** Whether a sink had not yet stored all events up to `time`. false if no sink has recorded its progress. */
+export async function isBehind(database: Database, time: string): Promise<boolean> {
+  if (!(await tablesOf(database)).has('progress')) return false;
+  const query = `SELECT FROM ${SCHEMA}.progress
+    WHERE until < $1::timestamptz - interval '${LIMITS.sinkProgressSlackMs} milliseconds'`;
+  return (await allRows(database, query, [time])).length > 0;
+}
+
+/** A role that was granted SELECT before an upgrade cannot read the tables that came with it. */
+async function tablesOf(database: Database): Promise<Set<string>> {
+  const query = `
+    SELECT relname AS name FROM pg_class WHERE relnamespace = to_regnamespace('${SCHEMA}') AND relkind = 'r'
+      AND (relispartition OR has_table_privilege(oid, 'SELECT'))`;
+  return new Set((await allRows<{ name: string }>(database, query, [])).map(({ name }) => name));
+}
+
+/** Whether the first event that the slot of the lock ever had is there, on `day` or later. It reads all events. */
+export async function beginsSince(
+  database: Database,
+  lock: string,
+  namespace: string | undefined,
+  day: string,
+): Promise<boolean> {
+  const place = await placeOf(database, lock, namespace);
+  if (place === undefined) return false;
+  const query = `SELECT event FROM ${EVENTS} WHERE slot = $1 AND cluster = $2 AND time >= $3::timestamptz
+    ORDER BY number, place LIMIT 1`;
+  const rows = await allRows<{ event: string }>(database, query, [place.slot, place.cluster, day]);
+  return rows.length === 1 && (JSON.parse(rows[0].event) as AuditEvent).previous === undefined;
+}
+
+/** A lock has the same slot for ever. */
+async function placeOf(
+  database: Database,
+  lock: string,
+  namespace: string | undefined,
+): Promise<{ slot: number; cluster: string } | undefined> {
+  const query = `SELECT slot, cluster FROM ${EVENTS} WHERE lock = $2 AND ${OF_NAMESPACE} LIMIT 1`;
+  return (await allRows<{ slot: number; cluster: string }>(database, query, [namespace, lock]))[0];
+}
+
+async function allRows<Row extends object>(
+  database: Database,
+  query: string,
+  values: readonly unknown[],
+): Promise<Row[]> {
+  const rows: Row[] = [];
+  for await (const row of rowsOf<Row>(database, query, values)) rows.push(row);
+  return rows;
+}
+
+async function* read(
+  database: Database,
+  query: string,
+  { namespace, from, to }: Range,
+  about: readonly unknown[],
+): AsyncGenerator<string> {
+  const values = [namespace, from, to, ...about];
+  for await (const { event } of rowsOf<{ event: string }>(database, query, values)) yield event;
+}
+
+/** Reads as many pages as the caller takes rows of. */
+async function* rowsOf<Row extends object>(
+  database: Database,
+  query: string,
+  values: readonly unknown[],
+): AsyncGenerator<Row> {
+  const client = await database.borrow();
+  try {
+    // A person waits for these queries, and can interrupt them.
+    await client.query(begin('READ ONLY', 0));
+    await client.query(`DECLARE found NO SCROLL CURSOR FOR ${query}`, [...values]);
+    for (;;) {
+      const { rows } = await client.query<Row>(`FETCH ${PAGE} FROM found`);
+      yield* rows;
+      if (rows.length < PAGE) return;
+    }
+  } catch (error) {
+    throw withPermissions(error);
+  } finally {
+    // A pooler would close its connection to the server if this one ended within a transaction.
+    const failure = await client.query('ROLLBACK').then(
+      () => false,
+      () => true,
+    );
+    client.release(failure);
+  }
+}

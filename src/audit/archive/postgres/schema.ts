@@ -1,0 +1,96 @@
+/**
+ * The tables of the archive in PostgreSQL, all in a schema of their own. Each change is a
+ * migration: add one at the end, and never change one that was released.
+ */
+import type { ClientBase } from 'pg';
+import { ConfigError } from '../../../platform/config/error.ts';
+
+export const SCHEMA = 'holdfast_audit';
+export const EVENTS = `${SCHEMA}.events`;
+
+/**
+ * The order of the primary key answers who held a lock when. Its first columns find a lock, or the events
+ * without one of a slot; `time` is there because the days are told apart by it.
+ */
+const CREATE_EVENTS = `
+  CREATE TABLE ${EVENTS} (
+    time timestamptz NOT NULL,
+    cluster text COLLATE "C" NOT NULL,
+    slot integer NOT NULL,
+    number bigint NOT NULL,
+    place integer NOT NULL,
+    kind text COLLATE "C" NOT NULL,
+    namespace text COLLATE "C",
+    lock text COLLATE "C" NOT NULL,
+    principal text COLLATE "C",
+    forced_by text COLLATE "C",
+    event text NOT NULL,
+    PRIMARY KEY (lock, slot, number, place, cluster, time)
+  ) PARTITION BY RANGE (time);
+  CREATE INDEX events_principal ON ${EVENTS} (principal, time) WHERE principal IS NOT NULL;
+  CREATE INDEX events_forced_by ON ${EVENTS} (forced_by, time) WHERE forced_by IS NOT NULL;
+  COMMENT ON COLUMN ${EVENTS}.lock IS 'empty for events without a lock';
+  COMMENT ON COLUMN ${EVENTS}.event IS 'the whole event, as JSON';
+  CREATE TABLE ${SCHEMA}.restored (day date PRIMARY KEY, until timestamptz NOT NULL);
+  COMMENT ON TABLE ${SCHEMA}.restored IS 'days that were brought back from S3, and how long they stay';`;
+
+const CREATE_ARCHIVING = `
+  CREATE TABLE ${SCHEMA}.removed (day date PRIMARY KEY);
+  COMMENT ON TABLE ${SCHEMA}.removed IS 'days that were dropped: a table of such a day has late events only';
+  CREATE TABLE ${SCHEMA}.archiver (id boolean PRIMARY KEY, sink uuid NOT NULL, until timestamptz NOT NULL);
+  COMMENT ON TABLE ${SCHEMA}.archiver IS 'the lease of the sink that archives old days';
+  CREATE TABLE ${SCHEMA}.progress (partition integer PRIMARY KEY, until timestamptz NOT NULL);
+  COMMENT ON TABLE ${SCHEMA}.progress IS 'up to which time the events of each Kafka partition are stored';`;
+
+const MIGRATIONS: readonly { readonly id: string; readonly up: string }[] = [
+  { id: '1_events', up: CREATE_EVENTS },
+  { id: '2_archiving', up: CREATE_ARCHIVING },
+];
+
+/** Older versions read this table with node-pg-migrate, so it keeps that library's columns. */
+const CREATE_MIGRATIONS = `
+  CREATE TABLE ${SCHEMA}.migrations (id serial PRIMARY KEY, name varchar(255) NOT NULL, run_on timestamp NOT NULL)`;
+
+/**
+ * Brings the tables up to date. Several programs may do it at once. Needs a transaction. Migration libraries
+ * hold a lock for the session instead, which a pooler in transaction mode never releases.
+ *
+ * @throws ConfigError: the database cannot store every event
+ */
+export async function migrate(client: ClientBase): Promise<void> {
+  const { rows } = await client.query<{ encoding: string }>(
+    `SELECT current_setting('server_encoding') AS encoding`,
+  );
+  if (rows[0].encoding !== 'UTF8')
+    throw new ConfigError(
+      `the encoding of the PostgreSQL database is ${rows[0].encoding}; allowed: UTF8, as in CREATE DATABASE audit ENCODING 'UTF8' TEMPLATE template0`,
+    );
+  await lockSchema(client);
+  // CREATE SCHEMA IF NOT EXISTS needs the permission to create one even if it exists.
+  const schemas = await client.query('SELECT FROM pg_namespace WHERE nspname = $1', [SCHEMA]);
+  if (schemas.rowCount === 0) await client.query(`CREATE SCHEMA ${SCHEMA}`);
+  if (!(await hasTable(client, 'migrations'))) await client.query(CREATE_MIGRATIONS);
+  const applied = await client.query<{ name: string }>(`SELECT name FROM ${SCHEMA}.migrations`);
+  for (const { id, up } of MIGRATIONS) {
+    if (applied.rows.some(({ name }) => name === id)) continue;
+    await client.query(up);
+    // Older versions sort by `run_on`, which they wrote in the time zone of their session.
+    await client.query(
+      `INSERT INTO ${SCHEMA}.migrations (name, run_on) SELECT $1, greatest(localtimestamp, max(run_on)) FROM ${SCHEMA}.migrations`,
+      [id],
+    );
+  }
+}
+
+/** Until the end of the transaction, no other program creates tables. */
+export async function lockSchema(client: ClientBase): Promise<void> {
+  await client.query(`SELECT pg_advisory_xact_lock(hashtext('${SCHEMA}'))`);
+}
+
+export async function hasTable(client: ClientBase, name: string): Promise<boolean> {
+  const { rowCount } = await client.query(
+    `SELECT FROM pg_class WHERE relnamespace = to_regnamespace('${SCHEMA}') AND relname = $1`,
+    [name],
+  );
+  return rowCount === 1;
+}

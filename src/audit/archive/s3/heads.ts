@@ -1,0 +1,148 @@
+/**
+ * Signed heads in S3: a sink brings them there from Kafka, and `holdfast audit verify` compares
+ * the events in PostgreSQL with them.
+ */
+import { addAbortSignal } from 'node:stream';
+import { Consumer, stringDeserializers } from '@platformatic/kafka';
+import type { KafkaSettings } from '../../../platform/config/kafka.ts';
+import { LIMITS } from '../../../platform/limits.ts';
+import type { AuditEvent } from '../../event.ts';
+import { HEADS_TOPIC, readSignedHeads, type SignedHead, type SignedHeads } from '../../signed-heads.ts';
+import type { Report } from '../../stage.ts';
+import { SlotVerifier } from '../../verify.ts';
+import { readTopic } from '../consumer.ts';
+import type { Database } from '../postgres/database.ts';
+import { DAY_MS, dayOf, oldestDay } from '../postgres/days.ts';
+import type { Objects } from './objects.ts';
+import { eventsOfCluster, type StoredEvent } from '../postgres/queries.ts';
+import type { SinkRun } from '../retries.ts';
+
+const GROUP = 'holdfast-audit-heads';
+
+/** Resolves after the signal. @throws AbortError: likewise */
+export async function archiveHeads(kafka: KafkaSettings, objects: Objects, run: SinkRun): Promise<void> {
+  await readTopic<string>(
+    kafka,
+    {
+      stage: 'archiving signed heads',
+      topic: HEADS_TOPIC,
+      group: GROUP,
+      newConsumer: (options) => new Consumer({ ...options, deserializers: stringDeserializers }),
+      read: async ({ stream, works }) => {
+        for await (const message of addAbortSignal(run.stop, stream)) {
+          await archive(objects, message.value, run.report);
+          await message.commit();
+          works();
+        }
+      },
+    },
+    run,
+  );
+}
+
+async function archive(objects: Objects, text: string, report: Report): Promise<void> {
+  let read: SignedHeads;
+  try {
+    read = readSignedHeads(text);
+  } catch (error) {
+    return report('error', 'a message in Kafka has no signed heads, and is left out', { err: error });
+  }
+  await objects.put(nameOf(read), Buffer.from(text));
+}
+
+/** Names sort by time. */
+function nameOf({ cluster, time }: SignedHeads): string {
+  return `heads/${time.slice(0, 10)}/${time}-${encodeURIComponent(cluster)}.json`;
+}
+
+/** What was signed of one cluster first and last in the days that PostgreSQL keeps. */
+export interface SignedSpan {
+  readonly first: SignedHeads;
+  readonly last: SignedHeads;
+}
+
+/**
+ * Returns the span of each cluster. It ends when the sink has had time to bring the events.
+ *
+ * @throws Error: signed heads were changed, or stand under another time
+ */
+export async function signedSpans(objects: Objects, now: number): Promise<SignedSpan[]> {
+  // Clocks differ: events that follow may have a time before this.
+  const oldest = new Date(Date.parse(oldestDay(now)) + LIMITS.headsSettleMs).toISOString();
+  const newest = new Date(now - LIMITS.headsSettleMs).toISOString();
+  const names = new Map<string, { first: string; last: string }>();
+  for (let ago = LIMITS.archiveDays; ago >= 0; ago--) {
+    const folder = `heads/${dayOf(now - ago * DAY_MS)}/`;
+    for (const name of (await objects.list(folder)).toSorted()) {
+      const time = name.slice(folder.length, folder.length + newest.length);
+      const cluster = name.slice(folder.length + newest.length);
+      if (time < oldest || time > newest) continue;
+      names.set(cluster, { first: names.get(cluster)?.first ?? name, last: name });
+    }
+  }
+  const read = async (name: string): Promise<SignedHeads> => {
+    const signed = readSignedHeads(Buffer.from(await objects.get(name)).toString());
+    if (name !== nameOf(signed)) throw new Error(`${name} has what was signed at ${signed.time}`);
+    return signed;
+  };
+  return Promise.all(
+    [...names.values()].map(async ({ first, last }) => ({
+      first: await read(first),
+      last: await read(last),
+    })),
+  );
+}
+
+/** Checks all events between the two ends of a span. Returns what is wrong, one line each. */
+export async function verifySpan(
+  database: Database,
+  { first, last }: SignedSpan,
+  now: number,
+): Promise<{ events: number; problems: string[] }> {
+  const problems: string[] = [];
+  let events = 0;
+  const left = new Map(last.heads);
+  let current: { readonly slot: number; readonly verifier: SlotVerifier } | undefined;
+  const begin = (slot: number): SlotVerifier => new SlotVerifier({ hash: first.heads.get(slot)?.hash });
+  const end = (slot: number, verifier: SlotVerifier): void => {
+    const checked = verifier.end(last.heads.get(slot)!.hash);
+    events += checked.events;
+    problems.push(...checked.problems.map((problem) => `slot ${slot}: ${problem}`));
+    left.delete(slot);
+  };
+  for await (const row of eventsOfCluster(database, last.cluster, oldestDay(now))) {
+    const { slot } = row;
+    const [before, until] = [first.heads.get(slot), last.heads.get(slot)];
+    if (until === undefined || isAfter(row, until) || (before && !isAfter(row, before))) continue;
+    if (current?.slot !== slot) {
+      if (current !== undefined) end(current.slot, current.verifier);
+      current = { slot, verifier: begin(slot) };
+    }
+    const event = current.verifier.add(row.event);
+    if (event !== undefined && !isFiledRight(row, event))
+      problems.push(`slot ${slot}: the columns of ${event.id} differ from the event`);
+  }
+  if (current !== undefined) end(current.slot, current.verifier);
+  for (const slot of [...left.keys()]) end(slot, begin(slot));
+  return { events, problems };
+}
+
+function isAfter(row: StoredEvent, head: SignedHead): boolean {
+  const number = Number(row.number);
+  return number > head.number || (number === head.number && row.place > head.place);
+}
+
+/** Questions go by the columns: an event that they hide is as good as removed. */
+function isFiledRight(row: StoredEvent, event: AuditEvent): boolean {
+  return (
+    row.slot === event.slot &&
+    Number(row.number) === event.number &&
+    row.place === event.place &&
+    row.time.toISOString() === event.time &&
+    row.kind === event.event &&
+    row.namespace === (event.namespace || null) &&
+    row.lock === (event.lock ?? '') &&
+    row.principal === (event.principal || null) &&
+    row.forced_by === (event.by || null)
+  );
+}

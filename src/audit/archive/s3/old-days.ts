@@ -1,0 +1,219 @@
+/**
+ * Moves days that PostgreSQL has kept long enough to S3:
+ *
+ *   queryable ─ exported, S3 has confirmed every object ─► queryable ─ no event came meanwhile ─► dropped
+ *       ▲                                                     └─ one did ─┐
+ *       └─────────────────────────────────────────────────────────────────┘
+ *
+ * In S3 a day is a folder with parts and a manifest, which is written last. An event that
+ * comes after the drop makes the day's table again, and in time another manifest.
+ */
+import { createHash } from 'node:crypto';
+import { promisify } from 'node:util';
+import { gzip } from 'node:zlib';
+import type { ClientBase, DatabaseError } from 'pg';
+import * as z from 'zod';
+import { LIMITS } from '../../../platform/limits.ts';
+import { withArchiverLease } from '../postgres/archiver-lease.ts';
+import type { Database } from '../postgres/database.ts';
+import { oldestDay } from '../postgres/days.ts';
+import type { Objects } from './objects.ts';
+import type { SinkRun } from '../retries.ts';
+import { EVENTS, SCHEMA } from '../postgres/schema.ts';
+
+const compress = promisify(gzip);
+const PAGE = 5_000;
+const KEY = 'lock, slot, number, place, cluster, time';
+/** PostgreSQL's codes for a lock timeout and for a deadlock. */
+const BUSY = ['55P03', '40P01'];
+
+const manifestSchema = z.object({
+  format: z.literal('holdfast audit archive 1'),
+  day: z.string(),
+  events: z.int(),
+  parts: z.array(z.object({ name: z.string(), events: z.int(), sha256: z.string() })),
+});
+export type Manifest = z.infer<typeof manifestSchema>;
+
+/** @throws ZodError, SyntaxError */
+export function parseManifest(text: string): Manifest {
+  return manifestSchema.parse(JSON.parse(text));
+}
+
+interface OldTable {
+  /** Tells a table from a later one with the same name. */
+  readonly oid: number;
+  readonly name: string;
+  readonly day: string;
+}
+
+export class OldDays {
+  private readonly database: Database;
+  private readonly objects: Objects | undefined;
+  private readonly run: SinkRun;
+  /** By oid: how many events S3 has of tables that could not be dropped yet. */
+  private readonly exported = new Map<number, number>();
+  private isBlocked = false;
+
+  /** @param objects undefined: the days are dropped without a copy */
+  constructor(database: Database, objects: Objects | undefined, run: SinkRun) {
+    this.database = database;
+    this.objects = objects;
+    this.run = run;
+  }
+
+  /** Archives the days that are too old. Returns false if some have to wait for a reader or for another sink. */
+  async archive(): Promise<boolean> {
+    const { database, run } = this;
+    const tables = await database.transaction(oldTables);
+    run.health.overdueDays = tables.length;
+    if (tables.length === 0) return true;
+    await withArchiverLease(database, async () => {
+      // Another sink may have finished some just now.
+      const left = await database.transaction(oldTables);
+      run.health.overdueDays = left.length;
+      for (const table of left) {
+        if (!(await this.archiveTable(table))) return;
+        run.health.overdueDays--;
+      }
+    });
+    return run.health.overdueDays === 0;
+  }
+
+  private async archiveTable(table: OldTable): Promise<boolean> {
+    const { database, objects, exported, run } = this;
+    const { oid, day } = table;
+    if (objects !== undefined && !exported.has(oid))
+      exported.set(oid, await exportTable(database, table, objects));
+    const events = exported.get(oid);
+    let isDropped: boolean;
+    try {
+      // Counting a day takes long, so first see whether the lock for the drop can be had.
+      await database.transaction(lockEvents);
+      isDropped = await database.transaction(
+        (client) => drop(client, table, events),
+        LIMITS.postgresWholeDayMs,
+      );
+    } catch (error) {
+      if (!BUSY.includes((error as DatabaseError).code ?? '')) throw error;
+      if (!this.isBlocked)
+        run.report('warn', 'an old day stays until a long reader such as pg_dump has ended', { day });
+      this.isBlocked = true;
+      return false;
+    }
+    this.isBlocked = false;
+    exported.delete(oid);
+    database.forgetDays();
+    if (isDropped) run.report('info', objects ? 'moved a day to S3' : 'dropped a day', { day, events });
+    return isDropped;
+  }
+}
+
+/** Older versions renamed a table to `leaving_…` before they exported it. */
+async function oldTables(client: ClientBase): Promise<OldTable[]> {
+  await client.query(`DELETE FROM ${SCHEMA}.restored WHERE until < now()`);
+  const restored = await client.query<{ day: string }>(`SELECT day::text FROM ${SCHEMA}.restored`);
+  const kept = new Set(restored.rows.map(({ day }) => day));
+  const { rows } = await client.query<{ oid: number; name: string }>(
+    `SELECT oid, relname AS name FROM pg_class WHERE relnamespace = '${SCHEMA}'::regnamespace AND relkind = 'r'
+     ORDER BY right(relname, 8)`,
+  );
+  const tables = rows.flatMap(({ oid, name }) => {
+    const match = /^(?:events|leaving)_(\d{4})(\d\d)(\d\d)$/.exec(name);
+    return match === null ? [] : [{ oid, name: `${SCHEMA}.${name}`, day: match.slice(1).join('-') }];
+  });
+  const oldest = oldestDay(Date.now());
+  return tables.filter(({ day }) => day < oldest && !kept.has(day));
+}
+
+/** Inserts and queries queue behind this lock, so it does not wait long. */
+async function lockEvents(client: ClientBase): Promise<void> {
+  await client.query(
+    `SET LOCAL lock_timeout = ${LIMITS.dropDayLockMs}; LOCK TABLE ONLY ${EVENTS} IN ACCESS EXCLUSIVE MODE`,
+  );
+}
+
+/**
+ * Returns false, and leaves the table, if it has changed since it was exported or its day was restored.
+ *
+ * @param exported how many events S3 has; undefined: there is no S3
+ */
+async function drop(
+  client: ClientBase,
+  { oid, name, day }: OldTable,
+  exported: number | undefined,
+): Promise<boolean> {
+  // This stops inserts of that day only. Events are never updated or deleted, so the same count means the same events.
+  await client.query(
+    `SET LOCAL lock_timeout = ${LIMITS.postgresTransactionMs}; LOCK TABLE ${name} IN SHARE MODE`,
+  );
+  if (exported !== undefined) {
+    const { rows } = await client.query<{ same: boolean }>(
+      `SELECT count(*) = $1 AND '${name}'::regclass::oid = $2 AS same FROM ${name}`,
+      [exported, oid],
+    );
+    if (!rows[0].same) return false;
+  }
+  await lockEvents(client);
+  const restored = await client.query(`SELECT FROM ${SCHEMA}.restored WHERE day = $1`, [day]);
+  if (restored.rowCount === 1) return false;
+  await client.query(`DROP TABLE ${name}`);
+  await client.query(`INSERT INTO ${SCHEMA}.removed VALUES ($1) ON CONFLICT DO NOTHING`, [day]);
+  return true;
+}
+
+/** Returns the number of events once S3 has all of them. The same events always make the same objects. */
+async function exportTable(
+  database: Database,
+  { name: table, day }: OldTable,
+  objects: Objects,
+): Promise<number> {
+  const parts: Manifest['parts'] = [];
+  let lines: string[] = [];
+  let characters = 0;
+  const endPart = async (): Promise<void> => {
+    if (lines.length === 0) return;
+    const body = await compress(`${lines.join('\n')}\n`);
+    const sha256 = hashOf(body);
+    const name = `${day}/${sha256.slice(0, 16)}.ndjson.gz`;
+    await objects.putCold(name, body);
+    parts.push({ name, events: lines.length, sha256 });
+    lines = [];
+    characters = 0;
+  };
+  for await (const page of pagesOf(database, table)) {
+    lines.push(...page);
+    for (const event of page) characters += event.length;
+    if (characters >= LIMITS.archivePartCharacters) await endPart();
+  }
+  await endPart();
+  const events = parts.reduce((sum, part) => sum + part.events, 0);
+  const manifest: Manifest = { format: 'holdfast audit archive 1', day, events, parts };
+  const text = Buffer.from(`${JSON.stringify(manifest, null, 2)}\n`);
+  // Readable at once, also when the parts aren't.
+  if (events > 0) await objects.put(`${manifestsOf(day)}${hashOf(text).slice(0, 16)}.json`, text);
+  return events;
+}
+
+/** Each page has its own transaction, so none stays open while S3 is slow. */
+async function* pagesOf(database: Database, table: string): AsyncGenerator<string[]> {
+  let after: unknown[] = [];
+  for (;;) {
+    const where = after.length === 0 ? '' : `WHERE (${KEY}) > ($1, $2, $3, $4, $5, $6)`;
+    const text = `SELECT event, lock, slot, number, place, cluster, time::text AS at FROM ${table} ${where}
+      ORDER BY ${KEY} LIMIT ${PAGE}`;
+    const query = { text, values: after, rowMode: 'array' } as const;
+    const { rows } = await database.transaction((client) => client.query<[string, ...unknown[]]>(query));
+    yield rows.map(([event]) => event);
+    if (rows.length < PAGE) return;
+    after = rows.at(-1)!.slice(1);
+  }
+}
+
+export function manifestsOf(day: string): string {
+  return `${day}/manifest-`;
+}
+
+export function hashOf(bytes: Uint8Array): string {
+  return createHash('sha256').update(bytes).digest('hex');
+}

@@ -1,0 +1,65 @@
+/**
+ * Publishes refused requests to a topic of their own. That topic is lossy: it has counts
+ * of each second, and only a few of the requests. What can't be sent is dropped.
+ */
+import type { RefusedRequest, RefusedRequests } from '../../worker/channel/rejected.ts';
+
+export const REFUSALS_TOPIC = 'holdfast.refusals';
+
+export type RefusalCode = 'lock_held' | 'forbidden' | 'rate_limited';
+
+/** The value of a message, beside `version`, `lossy`, `time` and `process`. */
+interface Report {
+  readonly counts: Record<RefusalCode, number>;
+  readonly samples: object[];
+}
+
+export class Refusals {
+  private readonly process: string;
+  private readonly send: (key: string, value: string) => Promise<void>;
+  private report: Report = newReport();
+  private isSending = false;
+
+  /** @param process its id, which is the key of the messages */
+  constructor(process: string, send: (key: string, value: string) => Promise<void>) {
+    this.process = process;
+    this.send = send;
+  }
+
+  add(code: RefusalCode, { count, samples }: RefusedRequests): void {
+    this.report.counts[code] += count;
+    this.report.samples.push(...samples.map((one) => sampleOf(code, one)));
+  }
+
+  /** Sends what came since the last call, or drops it if the last message is still on its way. */
+  async publish(wallMs: number): Promise<void> {
+    const { counts, samples } = this.report;
+    if (Object.values(counts).every((count) => count === 0)) return;
+    this.report = newReport();
+    if (this.isSending) return;
+    this.isSending = true;
+    const time = new Date(wallMs).toISOString();
+    const value = { version: 1, lossy: true, time, process: this.process, counts, samples };
+    try {
+      await this.send(this.process, JSON.stringify(value));
+    } catch {
+      // Lossy.
+    }
+    this.isSending = false;
+  }
+}
+
+function newReport(): Report {
+  return { counts: { lock_held: 0, forbidden: 0, rate_limited: 0 }, samples: [] };
+}
+
+function sampleOf(code: RefusalCode, { key, principal, owner }: RefusedRequest): object {
+  const zero = key.indexOf('\0');
+  return {
+    code,
+    ...(zero >= 0 && { namespace: key.slice(0, zero) }),
+    lock: key.slice(zero + 1),
+    ...(principal !== '' && { principal }),
+    ...(owner !== '' && { owner }),
+  };
+}

@@ -1,0 +1,83 @@
+/** Fills the audit log of this process from the shards, and responds to queries from it. */
+import { systemClock } from '../../platform/clock.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import type { ShardStore } from '../../storage/store.ts';
+import type { ChainIdentity } from '../chain.ts';
+import { Follower, type Sink, UNDELIVERED } from '../follower.ts';
+import type { AuditLog } from './log.ts';
+import { AuditUnavailable, type Found, type Question } from '../query.ts';
+import type { Stage } from '../stage.ts';
+
+export class History {
+  readonly log: AuditLog;
+  readonly follower: Follower;
+  private readonly stage: Stage;
+  private isStopping = false;
+  private writtenAt = -Infinity;
+  /** Why the last write failed; undefined: it succeeded. */
+  private failure: AuditUnavailable | undefined;
+  /** Rejects the queries that wait for the follower, which retries a failed write forever. */
+  private readonly waiting = new Set<(error: Error) => void>();
+
+  constructor(stores: readonly ShardStore[], identity: ChainIdentity, log: AuditLog, stage: Stage) {
+    this.log = log;
+    this.stage = stage;
+    const sink: Sink = {
+      reader: log.reader,
+      // After a failure the same events come again, so nothing is taken before.
+      deliver: async (events, heads, positions) => {
+        await this.writeIfDue();
+        log.take(events, heads, positions);
+      },
+      settle: async () => {
+        // `write` has reported a failure, and the positions have not moved then.
+        await this.writeIfDue().catch(() => undefined);
+        return log.positions;
+      },
+    };
+    const start = { heads: log.heads(), positions: log.positions };
+    this.follower = new Follower(stores, identity, start, sink, systemClock, stage);
+  }
+
+  /** The result has everything that was committed before the query. @throws AuditUnavailable */
+  async find(question: Question): Promise<Found> {
+    // There may be space again.
+    if (this.failure !== undefined) await this.write();
+    await new Promise<void>((resolve, reject) => {
+      this.waiting.add(reject);
+      void this.follower
+        .catchUp()
+        .then(resolve, reject)
+        .finally(() => this.waiting.delete(reject));
+    });
+    await this.write();
+    return this.log.find(question);
+  }
+
+  async stop(): Promise<void> {
+    this.isStopping = true;
+    await this.follower.stop();
+  }
+
+  /** Few large groups cost less than many small ones. */
+  private async writeIfDue(): Promise<void> {
+    const isOld = systemClock.now() - this.writtenAt >= LIMITS.auditGroupMs;
+    const isUrgent = this.isStopping || this.failure !== undefined;
+    if (isUrgent || isOld || this.log.takenBytes >= LIMITS.auditGroupBytes) await this.write();
+  }
+
+  private async write(): Promise<void> {
+    try {
+      await this.log.write(systemClock.wallMs());
+    } catch (error) {
+      this.failure = new AuditUnavailable((error as Error).message);
+      this.stage.failed('deliver', UNDELIVERED, this.failure);
+      for (const reject of this.waiting) reject(this.failure);
+      this.waiting.clear();
+      throw this.failure;
+    }
+    this.failure = undefined;
+    this.stage.succeeded('deliver');
+    this.writtenAt = systemClock.now();
+  }
+}

@@ -1,0 +1,372 @@
+/**
+ * The audit log of a small installation: events in one LMDB folder, with a bound in
+ * days and bytes.
+ *
+ * Events are written in groups, one every few seconds. The events that a group has of one
+ * slot are one compressed value, so a lock's history is found by its slot, without an
+ * index of names. Keys, with numbers in big-endian order:
+ *
+ *   'e' slot:u16 group:u48             events of a slot: see `textsIn`
+ *   'g' group:u48                      JSON: time, bytes, slots, principals
+ *   'p' principal 0 group:u48          slots:u16*, which have events of this principal
+ *   'h' slot:u16                       JSON: where the chain of the slot ends
+ *   's'                                JSON: format, last group, bytes, how far each shard was read
+ */
+import { Buffer } from 'node:buffer';
+import { randomUUID } from 'node:crypto';
+import { existsSync, mkdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { deflateRawSync, inflateRawSync } from 'node:zlib';
+import type { RootDatabase } from 'lmdb';
+import { ConfigError } from '../../platform/config/error.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { checkDataFile } from '../../storage/embedded/data-file.ts';
+import { diskSpaceOf } from '../../storage/embedded/disk-space.ts';
+import { lmdb } from '../../storage/embedded/lmdb.ts';
+import type { ChainedEvent, Head } from '../chain.ts';
+import { type AuditEvent, eventText, hashOfEvent } from '../event.ts';
+import type { Positions } from '../follower.ts';
+import { PendingEvents } from './pending-events.ts';
+import { type Found, matches, type Question } from '../query.ts';
+
+/** Names of locks, owners and addresses are nobody else's business. */
+const PRIVATE = 0o700;
+const FORMAT = 'holdfast audit 1';
+const UNWRITABLE = 'the audit log can not be written';
+const GROUP_BYTES = 6;
+const BRACE = 0x7b;
+/** Greater than any number of a group. */
+const LAST_GROUP = 2 ** 48 - 1;
+const MAP_BYTES = 1024 * 1024 * 1024;
+const DAY_MS = 86_400_000;
+/** Bytes of keys and records beside the events of a slot. */
+const OVERHEAD_BYTES = 64;
+
+/** Text that nearly every event has: it makes short values several times smaller. Part of the format: never change it. */
+const DICTIONARY = Buffer.from(
+  '"why":"before","from":1"why":"cancelled""why":"timeout""why":"ended""why":"expired""why":"waited""why":"session"' +
+    '"mode":"shared""mode":"semaphore","limit":"by":"session":""address":"127.0.0.1"' +
+    '"event":"gap""event":"moved""event":"session_ended""event":"session_opened""event":"withdrawn""event":"queued"' +
+    '"event":"forced""event":"renewed""event":"expired""event":"granted","ttlMs":30000,"principal":","owner":"' +
+    '\n{"version":1,"id":"","time":"2026-12-18T12:00:00.000Z","event":"released","slot":1,"number":1,"place":0,' +
+    '"lock":"","fencingToken":1,"heldMs":0,"previous":""}',
+);
+
+/** A slot has few events in a group: the memory that zlib takes by default costs more than compressing them. */
+const COMPRESSION = { level: 1, windowBits: 12, memLevel: 5, chunkSize: 4_096, dictionary: DICTIONARY };
+
+const PLACE = /"slot":(\d+),"number":(\d+),"place":(\d+)/;
+
+interface State {
+  readonly format: string;
+  readonly cluster: string;
+  /** Names this log among those that read the trail. */
+  readonly reader: string;
+  readonly group: number;
+  readonly bytes: number;
+  /** By name of the shard: the revision up to which it was read. */
+  readonly positions: Positions;
+}
+
+interface Group {
+  /** When it was written, ms since 1970. */
+  readonly at: number;
+  readonly bytes: number;
+  readonly slots: readonly number[];
+  readonly principals: readonly string[];
+}
+
+export interface Retention {
+  readonly days: number;
+  readonly bytesMax: number;
+}
+
+export class AuditLog {
+  private readonly folder: string;
+  private readonly db: RootDatabase<Buffer, Buffer>;
+  private state: State;
+  private readonly retention: Retention;
+  private pending = new PendingEvents();
+  /** Groups whose turn it is; more than one only after a failure. */
+  private readonly unwritten: PendingEvents[] = [];
+  private writing: Promise<void> = Promise.resolve();
+
+  private constructor(folder: string, db: RootDatabase<Buffer, Buffer>, state: State, retention: Retention) {
+    this.folder = folder;
+    this.db = db;
+    this.state = state;
+    this.retention = retention;
+  }
+
+  /** @throws ConfigError: the folder has something else, or the log of another cluster */
+  static open(folder: string, cluster: string, retention: Retention): AuditLog {
+    mkdirSync(folder, { recursive: true, mode: PRIVATE });
+    const db = openFolder(folder, false);
+    const state = stateIn(db, folder) ?? {
+      format: FORMAT,
+      cluster,
+      reader: randomUUID(),
+      group: 0,
+      bytes: 0,
+      positions: {},
+    };
+    if (state.cluster === cluster) return new AuditLog(folder, db, state, retention);
+    void db.close();
+    throw new ConfigError(`the audit folder ${folder} has the log of another cluster`);
+  }
+
+  /** Opens a log that a service may be writing. @throws ConfigError: there is none */
+  static openToRead(folder: string): AuditLog {
+    if (!existsSync(join(folder, 'data.mdb'))) throw new ConfigError(`${folder} has no audit log`);
+    const db = openFolder(folder, true);
+    const state = stateIn(db, folder);
+    if (state !== undefined) return new AuditLog(folder, db, state, { days: Infinity, bytesMax: Infinity });
+    void db.close();
+    throw new ConfigError(`${folder} has no audit log`);
+  }
+
+  get reader(): string {
+    return this.state.reader;
+  }
+
+  get positions(): Positions {
+    return this.state.positions;
+  }
+
+  /** Some of the oldest events were deleted, so slots may have none left. */
+  get isShortened(): boolean {
+    const [oldest] = this.db.getKeys({ start: key('g'), end: key('h'), limit: 1 });
+    return oldest !== undefined && oldest.readUIntBE(1, GROUP_BYTES) > 1;
+  }
+
+  /** Reads where the chain of each slot ends. */
+  heads(): Map<number, Head> {
+    const heads = new Map<number, Head>();
+    for (const { key: at, value } of this.db.getRange({ start: key('h'), end: key('i') }))
+      heads.set(at.readUInt16BE(1), JSON.parse(value.toString()) as Head);
+    return heads;
+  }
+
+  /** Takes events, which `write` makes durable. */
+  take(events: readonly ChainedEvent[], heads: ReadonlyMap<number, Head>, positions: Positions): void {
+    this.pending.add(events, heads, positions);
+  }
+
+  /** Of the events that were taken since the last `write`. */
+  get takenBytes(): number {
+    return this.pending.bytes;
+  }
+
+  /** Writes what was taken, and deletes what is too old or too much. Resolves when that is durable. */
+  write(now: number): Promise<void> {
+    const write = async (): Promise<void> => {
+      if (this.pending.positions !== undefined) this.unwritten.push(this.pending);
+      this.pending = new PendingEvents();
+      for (; this.unwritten.length > 0; this.unwritten.shift()) await this.writeGroup(this.unwritten[0], now);
+    };
+    this.writing = this.writing.then(write, write);
+    return this.writing;
+  }
+
+  private async writeGroup(
+    { slots, principals, heads, positions }: PendingEvents,
+    now: number,
+  ): Promise<void> {
+    // LMDB prints each failed commit to standard error, past the log of the process.
+    if (isFull(this.folder)) throw new Error(`${UNWRITABLE}: No space left on device`);
+    const number = this.state.group + 1;
+    let bytes = 0;
+    const values: [Buffer, Buffer][] = [];
+    for (const [slot, lines] of slots) {
+      const value = deflateRawSync(lines.bytes, COMPRESSION);
+      bytes += value.length + OVERHEAD_BYTES;
+      values.push([slotKey(slot, number), value]);
+    }
+    for (const [slot, head] of heads) values.push([headKey(slot), Buffer.from(JSON.stringify(head))]);
+    for (const [principal, of] of principals)
+      values.push([principalKey(principal, number), slotList([...of])]);
+    const group: Group = { at: now, bytes, slots: [...slots.keys()], principals: [...principals.keys()] };
+    this.state = await this.commit(() => {
+      for (const [at, value] of values) void this.db.put(at, value);
+      let next: State = { ...this.state, positions: positions! };
+      if (slots.size > 0) {
+        void this.db.put(groupKey(number), Buffer.from(JSON.stringify(group)));
+        next = { ...next, group: number, bytes: this.deleteOld(this.state.bytes + bytes, now) };
+      }
+      void this.db.put(key('s'), Buffer.from(JSON.stringify(next)));
+      return next;
+    });
+  }
+
+  /** After a failure nothing has changed. */
+  private async commit(change: () => State): Promise<State> {
+    try {
+      return await this.db.transaction(change);
+    } catch (error) {
+      // lmdb-js reports why a commit failed in a separate promise, which ends the thread if nobody waits for it.
+      const { commitError } = error as { commitError?: Promise<never> };
+      const cause = (await commitError?.catch((reason: unknown) => reason)) ?? error;
+      throw new Error(`${UNWRITABLE}: ${(cause as Error).message}`, { cause: error });
+    }
+  }
+
+  /** Deletes the oldest groups. Returns how many bytes are left of `total`. */
+  private deleteOld(total: number, now: number): number {
+    const { days, bytesMax } = this.retention;
+    for (const { key: at, value } of this.db.getRange({ start: key('g'), end: key('h') })) {
+      const group = JSON.parse(value.toString()) as Group;
+      if (total <= bytesMax && now - group.at <= days * DAY_MS) break;
+      const number = at.readUIntBE(1, GROUP_BYTES);
+      void this.db.remove(at);
+      for (const slot of group.slots) void this.db.remove(slotKey(slot, number));
+      for (const principal of group.principals) void this.db.remove(principalKey(principal, number));
+      total -= group.bytes;
+    }
+    return total;
+  }
+
+  /** Answers a question, newest events first. */
+  find(question: Question): Found {
+    const { about, cursor } = question;
+    const group = cursor?.group ?? LAST_GROUP;
+    if ('slot' in about) {
+      const range = { start: slotKey(about.slot, group), end: slotKey(about.slot, 0), reverse: true };
+      const groups = this.db.getRange(range).map(({ key: at, value }) => ({
+        group: at.readUIntBE(3, GROUP_BYTES),
+        texts: () => this.textsIn(value),
+      }));
+      return collect(groups, question);
+    }
+    const { principal } = about;
+    const range = { start: principalKey(principal, group), end: principalKey(principal, 0), reverse: true };
+    const groups = this.db.getRange(range).map(({ key: at, value }) => {
+      const number = at.readUIntBE(at.length - GROUP_BYTES, GROUP_BYTES);
+      return { group: number, texts: () => this.textsOfGroup(number, slotsIn(value)) };
+    });
+    return collect(groups, question);
+  }
+
+  /** The events of some slots in one group, by time. */
+  private textsOfGroup(group: number, slots: readonly number[]): string[] {
+    const texts = slots.flatMap((slot) => this.textsIn(this.db.getBinary(slotKey(slot, group))!));
+    const timed = texts.map((text) => ({ text, time: (JSON.parse(text) as AuditEvent).time }));
+    return timed.sort((a, b) => (a.time < b.time ? -1 : Number(a.time > b.time))).map(({ text }) => text);
+  }
+
+  /**
+   * Returns the events in a value. It has the version of their schema, the hash of the event before them, and
+   * the members of each: all the rest of their texts follows from that. Older values have whole texts.
+   */
+  private textsIn(value: Buffer): string[] {
+    const lines = inflateRawSync(value, { dictionary: DICTIONARY }).toString().split('\n');
+    if (lines[0].startsWith('{')) return lines;
+    const [version, hash] = lines[0].split(' ');
+    let previous = hash === '' ? undefined : hash;
+    return lines.slice(1).map((members) => {
+      const [, slot, number, place] = PLACE.exec(members)!.map(Number);
+      const of = { version: Number(version), cluster: this.state.cluster, slot, number, place, previous };
+      const text = eventText(of, members);
+      previous = hashOfEvent(text);
+      return text;
+    });
+  }
+
+  /** Returns all events of a slot, oldest first. */
+  *eventsOfSlot(slot: number): IterableIterator<string> {
+    for (const { value } of this.db.getRange({ start: slotKey(slot, 0), end: slotKey(slot, LAST_GROUP) }))
+      yield* this.textsIn(value);
+  }
+
+  async close(): Promise<void> {
+    await this.db.close();
+  }
+}
+
+function isFull(folder: string): boolean {
+  return (diskSpaceOf(folder)?.free ?? Infinity) < LIMITS.auditFreeBytesMin;
+}
+
+function openFolder(folder: string, readOnly: boolean): RootDatabase<Buffer, Buffer> {
+  checkDataFile(folder);
+  return lmdb().open<Buffer, Buffer>({
+    path: folder,
+    noSubdir: false,
+    encoding: 'binary',
+    keyEncoding: 'binary',
+    maxDbs: 1,
+    mapSize: MAP_BYTES,
+    overlappingSync: false,
+    // With it, a second promise that nobody can catch rejects when a commit fails.
+    eventTurnBatching: false,
+    readOnly,
+  });
+}
+
+/** undefined: the folder is empty. @throws ConfigError: it has something else */
+function stateIn(db: RootDatabase<Buffer, Buffer>, folder: string): State | undefined {
+  const stored = db.getBinary(key('s'));
+  if (stored === undefined && db.getKeysCount({ limit: 1 }) === 0) return undefined;
+  const state = stored?.[0] === BRACE ? (JSON.parse(stored.toString()) as State) : undefined;
+  if (state?.format === FORMAT) return state;
+  void db.close();
+  throw new ConfigError(`the audit folder ${folder} has data of another program or version`);
+}
+
+/** Takes events from groups, newest first, until there are enough. */
+function collect(
+  groups: Iterable<{ readonly group: number; readonly texts: () => string[] }>,
+  question: Question,
+): Found {
+  const { cursor, limit } = question;
+  const events: string[] = [];
+  for (const { group, texts } of groups) {
+    const lines = texts().reverse();
+    for (let i = cursor?.group === group ? cursor.skip : 0; i < lines.length; i++) {
+      if (events.length === limit) return { events, next: { group, skip: i } };
+      if (matches(question, JSON.parse(lines[i]) as AuditEvent)) events.push(lines[i]);
+    }
+  }
+  return { events, next: undefined };
+}
+
+function key(kind: string): Buffer {
+  return Buffer.from(kind, 'latin1');
+}
+
+function slotKey(slot: number, group: number): Buffer {
+  const at = Buffer.alloc(3 + GROUP_BYTES);
+  at.write('e', 'latin1');
+  at.writeUInt16BE(slot, 1);
+  at.writeUIntBE(group, 3, GROUP_BYTES);
+  return at;
+}
+
+function groupKey(group: number): Buffer {
+  const at = Buffer.alloc(1 + GROUP_BYTES);
+  at.write('g', 'latin1');
+  at.writeUIntBE(group, 1, GROUP_BYTES);
+  return at;
+}
+
+function headKey(slot: number): Buffer {
+  const at = Buffer.alloc(3);
+  at.write('h', 'latin1');
+  at.writeUInt16BE(slot, 1);
+  return at;
+}
+
+function principalKey(principal: string, group: number): Buffer {
+  const number = Buffer.alloc(GROUP_BYTES);
+  number.writeUIntBE(group, 0, GROUP_BYTES);
+  return Buffer.concat([Buffer.from(`p${principal}\0`), number]);
+}
+
+function slotList(slots: readonly number[]): Buffer {
+  const list = Buffer.alloc(2 * slots.length);
+  for (const [i, slot] of slots.entries()) list.writeUInt16BE(slot, 2 * i);
+  return list;
+}
+
+function slotsIn(list: Buffer): number[] {
+  return Array.from({ length: list.length / 2 }, (_, i) => list.readUInt16BE(2 * i));
+}

@@ -1,0 +1,204 @@
+/** The flags of `holdfast audit`. */
+import { type Command, Option } from 'commander';
+import { parseAddress } from '../../platform/config/urls/address.ts';
+import { absolutePath } from '../../platform/config/path.ts';
+import { ConfigError, shown } from '../../platform/config/error.ts';
+import { BROKERS, parseBrokers } from '../../platform/config/kafka.ts';
+import { checkPostgresUrl, POSTGRES_URL } from '../../platform/config/urls/postgres-url.ts';
+import { parseS3Place, S3_URL, type S3Place } from '../../platform/config/urls/s3-url.ts';
+import { environmentName } from '../../platform/config/settings.ts';
+import { answer, clientCommand } from '../client/program.ts';
+import type { AtFlags, HistoryFlags } from '../client/history.ts';
+import type { VerifyFlags } from './verify.ts';
+import type { SinkFlags } from './sink.ts';
+import { integer } from '../flag-values.ts';
+
+const EVENTS = 100;
+const EVENTS_MAX = 1_000_000;
+
+export function addAudit(program: Command): void {
+  const audit = program.command('audit').description('who held a lock when, and how it ended');
+  withRange(
+    clientCommand(
+      audit,
+      'history <lock>',
+      'show what happened to a lock',
+      `
+holdfast audit history deploy
+holdfast audit history deploy --at 2026-12-18T03:12:00Z    # who held it then, and how that ended`,
+    ).option('--at <time>', 'who held it at this time'),
+  ).action((name: string, flags: AtFlags & ArchiveFlags) =>
+    answer(flags, async () => {
+      const postgres = archiveOf(flags);
+      if (postgres === undefined) await (await import('../client/history.ts')).history(name, flags);
+      else await (await import('./queries.ts')).archivedHistory(name, { ...flags, postgres });
+    }),
+  );
+  withRange(
+    clientCommand(
+      audit,
+      'who <principal>',
+      'show what a principal did: the name of an API key',
+      'holdfast audit who billing --from 2026-12-18',
+    ),
+  ).action((principal: string, flags: HistoryFlags & ArchiveFlags) =>
+    answer(flags, async () => {
+      const postgres = archiveOf(flags);
+      if (postgres === undefined) await (await import('../client/history.ts')).who(principal, flags);
+      else await (await import('./queries.ts')).archivedWho(principal, { ...flags, postgres });
+    }),
+  );
+  addSink(audit);
+  addRestore(audit);
+  addVerify(audit);
+  audit
+    .command('schema')
+    .description('print the JSON Schema of the events')
+    .allowExcessArguments(false)
+    .action(async () => {
+      const { eventSchema } = await import('../../audit/event.ts');
+      process.stdout.write(`${JSON.stringify(eventSchema(), null, 2)}\n`);
+    });
+}
+
+function addVerify(audit: Command): void {
+  clientCommand(
+    audit,
+    'verify',
+    'check that no event is missing or changed, and that the service has the holders of the log',
+    `
+holdfast audit verify --audit data/audit
+holdfast audit verify --audit data/audit --offline
+holdfast audit verify --postgres postgres://db/audit --s3 s3://bucket/folder    # what the sink keeps`,
+  )
+    .option(
+      '--audit <folder>',
+      `the log, on this machine (${environmentName('audit')})`,
+      (path) => absolutePath(path, '.', '--audit'),
+      variable('audit'),
+    )
+    .option('--offline', 'do not ask the service')
+    .option('--postgres <url>', 'instead: check the events there against the signed heads in S3')
+    .option('--s3 <place>', `with --postgres: ${S3_URL} (${environmentName('s3')})`, variable('s3'))
+    .option('--s3-endpoint <url>', "with --postgres: server, if not Amazon's", variable('s3-endpoint'))
+    .option('--key <key>', 'with --postgres: the key that must have signed')
+    .action((flags: Partial<VerifyFlags> & StoreOptions & { readonly key?: string }) =>
+      answer(flags, async () => {
+        const { audit: folder } = flags;
+        if (flags.postgres === undefined) {
+          if (folder === undefined) throw new ConfigError('--audit is missing; allowed: the folder of a log');
+          return (await (await import('./verify.ts')).verify({ ...flags, audit: folder })) ? 0 : 1;
+        }
+        const { postgres, s3 } = storesOf(flags);
+        if (s3 === undefined) throw new ConfigError(`--s3 is missing; allowed: ${S3_URL}`);
+        return (await (await import('./sink.ts')).verifyStored(postgres, s3, flags)) ? 0 : 1;
+      }),
+    );
+}
+
+interface ArchiveFlags {
+  readonly postgres?: string;
+  readonly namespace?: string;
+}
+
+function archiveOf({ postgres }: ArchiveFlags): string | undefined {
+  return postgres === undefined ? undefined : checkPostgresUrl(postgres, '--postgres');
+}
+
+interface StoreOptions {
+  readonly postgres?: string;
+  readonly s3?: string;
+  readonly s3Endpoint?: string;
+  readonly s3StorageClass?: string;
+}
+
+interface SinkOptions
+  extends StoreOptions, Pick<SinkFlags, 'kafkaCa' | 'kafkaLogin' | 'kafkaCert' | 'kafkaKey' | 'log'> {
+  readonly kafka?: string;
+  readonly metrics?: string;
+}
+
+function addSink(audit: Command): void {
+  withStores(
+    audit
+      .command('sink')
+      .description('move the audit trail from Kafka to PostgreSQL and S3, until it is stopped')
+      .option('--kafka <brokers>', `${BROKERS} (${environmentName('kafka')})`, variable('kafka'))
+      .option('--kafka-ca <file>', 'TLS to Kafka, as for holdfast serve', variable('kafka-ca'))
+      .option('--kafka-login <file>', 'login for Kafka, as for holdfast serve', variable('kafka-login'))
+      .option(
+        '--kafka-cert <file>',
+        'client certificate for Kafka, as for holdfast serve',
+        variable('kafka-cert'),
+      )
+      .option('--kafka-key <file>', 'key of that certificate', variable('kafka-key'))
+      .option(
+        '--s3-storage-class <class>',
+        `of archived days (${environmentName('s3-storage-class')}); default: GLACIER, or STANDARD on a server without it`,
+        variable('s3-storage-class'),
+      )
+      .option(
+        '--metrics <address>',
+        `HOST:PORT where Prometheus finds metrics (${environmentName('metrics')})`,
+        variable('metrics'),
+      )
+      .addOption(
+        new Option('--log <form>', 'log format').choices(['pretty', 'json', 'ecs']).default('pretty'),
+      ),
+  ).action(async (options: SinkOptions) => {
+    const kafka = parseBrokers(options.kafka ?? '');
+    if (kafka === undefined) throw new ConfigError(`--kafka is missing or wrong; allowed: ${BROKERS}`);
+    const metrics = options.metrics === undefined ? undefined : parseAddress(options.metrics);
+    if (options.metrics !== undefined && metrics === undefined)
+      throw new ConfigError(`--metrics is ${shown(options.metrics)}; allowed: HOST:PORT`);
+    const stores = storesOf(options);
+    await (await import('./sink.ts')).sink({ ...options, ...stores, kafka, metrics });
+  });
+}
+
+function addRestore(audit: Command): void {
+  withStores(
+    audit.command('restore <day>').description('bring a day back from S3 to PostgreSQL, such as 2026-12-18'),
+  ).action(async (day: string, options: StoreOptions) => {
+    const isDay = /^\d{4}-\d\d-\d\d$/.test(day) && !Number.isNaN(Date.parse(day));
+    if (!isDay) throw new ConfigError(`the day is ${shown(day)}; allowed: a day such as 2026-12-18`);
+    const { postgres, s3 } = storesOf(options);
+    if (s3 === undefined) throw new ConfigError(`--s3 is missing; allowed: ${S3_URL}`);
+    await (await import('./sink.ts')).restore(day, postgres, s3);
+  });
+}
+
+function withStores(command: Command): Command {
+  return command
+    .option('--postgres <url>', `${POSTGRES_URL}; better in ${environmentName('postgres')}: others see flags`)
+    .option('--s3 <place>', `archive: ${S3_URL} (${environmentName('s3')})`, variable('s3'))
+    .option(
+      '--s3-endpoint <url>',
+      `server of the archive, if not Amazon's (${environmentName('s3-endpoint')})`,
+      variable('s3-endpoint'),
+    )
+    .allowExcessArguments(false);
+}
+
+function storesOf({ postgres, s3, s3Endpoint, s3StorageClass }: StoreOptions): {
+  postgres: string;
+  s3: S3Place | undefined;
+} {
+  return {
+    postgres: checkPostgresUrl(postgres ?? variable('postgres') ?? '', '--postgres'),
+    s3: s3 === undefined ? undefined : parseS3Place(s3, s3Endpoint, s3StorageClass),
+  };
+}
+
+function variable(name: string): string | undefined {
+  return process.env[environmentName(name)] || undefined;
+}
+
+function withRange(command: Command): Command {
+  return command
+    .option('--postgres <url>', `ask the archive of holdfast audit sink instead of the service`)
+    .option('--namespace <name>', 'with --postgres: the namespace of the lock or the principal')
+    .option('--from <time>', 'only from then on: 2026-12-18 or 2026-12-18T03:12:00Z')
+    .option('--to <time>', 'only until then')
+    .option('--limit <count>', 'how many events, the last ones', integer(1, EVENTS_MAX), EVENTS);
+}

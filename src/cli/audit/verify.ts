@@ -1,0 +1,101 @@
+/** `holdfast audit verify`: checks the log of this machine, and compares it with the service. */
+import type { AuditEvent } from '../../audit/event.ts';
+import { AuditLog } from '../../audit/log/log.ts';
+import { type Holder, verifySlot } from '../../audit/verify.ts';
+import { queryOf, readJson } from '../../client/transport/reading.ts';
+import { openClient, serversOf, type ServiceFlags } from '../client/service.ts';
+import { quoted } from '../client/text.ts';
+
+export interface VerifyFlags extends ServiceFlags {
+  readonly audit: string;
+  readonly offline?: boolean;
+}
+
+/** What the log says. */
+interface Checked {
+  events: number;
+  slots: number;
+  readonly problems: string[];
+  /** By name and fencing token. */
+  readonly holders: Map<string, Holder>;
+  /** By slot: grants up to this fencing token may have been deleted as too old. */
+  readonly deletedUpTo: Map<number, number>;
+}
+
+const TIMEOUT_MS = 10_000;
+const PAGE = 1_000;
+/** A claim that was granted so long before the first look is in all of it, whatever the clocks say. */
+const SETTLED_MS = 5_000;
+
+/** Returns whether nothing is wrong. */
+export async function verify(flags: VerifyFlags): Promise<boolean> {
+  const startedAt = Date.now();
+  const before = flags.offline ? undefined : await readHeld(flags);
+  // The answer comes when the log has all that was committed before the question.
+  if (before !== undefined) await historyOf('-', flags);
+  const checked = await checkLog(flags.audit);
+  const after = flags.offline ? undefined : await readHeld(flags);
+  const { problems, events, slots, holders } = checked;
+  if (before !== undefined && after !== undefined) {
+    for (const [key, name] of before) {
+      if (!after.has(key) || holders.has(key)) continue;
+      const fencingToken = Number(key.slice(key.lastIndexOf(' ')));
+      if (fencingToken <= unknownUpTo(await historyOf(name, flags), checked)) continue;
+      problems.push(`${quoted(name)} is held with fencing token ${fencingToken}, but not in the log`);
+    }
+    const settled = new Date(startedAt - SETTLED_MS).toISOString();
+    for (const [key, { lock, namespace, fencingToken, since }] of holders)
+      if (namespace === undefined && since < settled && !before.has(key))
+        problems.push(
+          `${quoted(lock)} is held in the log with fencing token ${fencingToken}, but not in the service`,
+        );
+  }
+  const compared = before === undefined ? '' : `, and the service has the same holders (${before.size})`;
+  const found =
+    problems.length === 0 ? `nothing is missing or changed${compared}` : `${problems.length} problems`;
+  if (flags.json) process.stdout.write(`${JSON.stringify({ events, slots, problems })}\n`);
+  else
+    process.stdout.write(
+      `${problems.map((one) => `${one}\n`).join('')}${events} events of ${slots} slots: ${found}\n`,
+    );
+  return problems.length === 0;
+}
+
+async function checkLog(folder: string): Promise<Checked> {
+  const log = AuditLog.openToRead(folder);
+  const checked: Checked = { events: 0, slots: 0, problems: [], holders: new Map(), deletedUpTo: new Map() };
+  const { isShortened } = log;
+  for (const [slot, head] of log.heads()) {
+    const { events, problems, holders, knownAfter } = verifySlot(log.eventsOfSlot(slot), head.hash);
+    if (isShortened) checked.deletedUpTo.set(slot, events === 0 ? head.number : knownAfter);
+    if (events === 0 && isShortened) continue;
+    checked.events += events;
+    checked.slots++;
+    checked.problems.push(...problems.map((problem) => `slot ${slot}: ${problem}`));
+    for (const holder of holders.values())
+      checked.holders.set(`${holder.lock} ${holder.fencingToken}`, holder);
+  }
+  await log.close();
+  return checked;
+}
+
+/** The claims that the service has: name and fencing token → name. */
+async function readHeld(flags: ServiceFlags): Promise<Map<string, string>> {
+  const held = new Map<string, string>();
+  for await (const { name, holders } of openClient(flags).list({ limit: PAGE }))
+    for (const { fencingToken } of holders) held.set(`${name} ${fencingToken}`, name);
+  return held;
+}
+
+/** Up to which fencing token the log can know nothing of the lock with this history. */
+function unknownUpTo(history: readonly AuditEvent[], { deletedUpTo }: Checked): number {
+  const gaps = history.filter(({ event }) => event === 'gap').map(({ number }) => number);
+  // Without an event the slot of the lock is not known here.
+  const deleted = history.length === 0 ? deletedUpTo.values() : [deletedUpTo.get(history[0].slot) ?? 0];
+  return Math.max(0, ...gaps, ...deleted);
+}
+
+async function historyOf(name: string, flags: ServiceFlags): Promise<AuditEvent[]> {
+  const path = `/v1/locks/${encodeURIComponent(name)}/history?${queryOf({ limit: PAGE })}`;
+  return (await readJson<{ events: AuditEvent[] }>(serversOf(flags), path, TIMEOUT_MS)).events;
+}

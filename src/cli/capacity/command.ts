@@ -1,0 +1,66 @@
+/** `holdfast capacity`: machines and their monthly bill for a load. */
+import { fileURLToPath } from 'node:url';
+import { billFor, counted, NoMachine, PUBLISHED, type Bill } from './bill.ts';
+import { MEASURED_AT } from './measured.ts';
+import { readPrices, type Prices } from './prices.ts';
+import { aligned, printable } from '../client/text.ts';
+import { CommandError, Exit } from '../exit.ts';
+
+export interface CapacityOptions {
+  readonly ops: number;
+  readonly locks: number;
+  readonly regions: number;
+  readonly prices?: string;
+  readonly json?: boolean;
+}
+
+/** Columns of the bill. */
+const NUMBERS = [1, 3, 4];
+const PRICES = fileURLToPath(new URL('../../../deploy/prices.yaml', import.meta.url));
+
+export function runCapacity({ ops, locks, regions, prices: path = PRICES, json }: CapacityOptions): void {
+  const prices = readPrices(path);
+  let bill: Bill;
+  try {
+    bill = billFor({ opsPerSecond: ops, locks, regions }, prices);
+  } catch (error) {
+    if (error instanceof NoMachine) throw new CommandError(Exit.usage, error.message);
+    throw error;
+  }
+  const { plan: _, ...rest } = bill;
+  const { currency, date } = prices;
+  process.stdout.write(
+    json
+      ? `${JSON.stringify({ ...rest, currency, pricesFrom: date, published: { ...PUBLISHED, currency: 'USD' } })}\n`
+      : textOf(bill, prices),
+  );
+}
+
+function textOf({ load, plan, lines, monthly }: Bill, { currency, date }: Prices): string {
+  const rows = [
+    ['', 'COUNT', 'OF', `${currency} EACH`, `${currency} A MONTH`, 'FROM'],
+    ...lines.map(({ what, count, unit, eachMonthly, monthly: all, why }) => [
+      ...[what, whole(count), unit, eachMonthly.toFixed(2), whole(all), why],
+    ]),
+    ['together', '', '', '', whole(monthly), ''],
+  ];
+  const { regions, opsPerSecond, locks } = load;
+  const { p50Ms, p95Ms } = plan.prediction;
+  return [
+    `${whole(opsPerSecond)} acquires and releases a second, ${whole(locks)} locks held, ${counted(regions, 'region')}${regions > 1 ? ' with an equal part each' : ''}`,
+    '',
+    ...aligned(
+      rows.map((row) => row.map(printable)),
+      NUMBERS,
+    ),
+    '',
+    `The published design: ${whole(PUBLISHED.monthly)} USD a month for 66,667 ops/s, ${whole(PUBLISHED.optimisedMonthly)} optimised, ${whole(PUBLISHED.tenMillionMonthly)} for 10,000,000.`,
+    `Expected latency: P50 ${p50Ms.toFixed(1)} ms, P95 ${p95Ms.toFixed(1)} ms. The model extrapolates what one machine with 2 cores did on ${MEASURED_AT} (docs/reference/performance.md).`,
+    `Prices of ${date}. Traffic between zones and regions, load balancers and backups are not in it.`,
+    '',
+  ].join('\n');
+}
+
+function whole(value: number): string {
+  return Math.round(value).toLocaleString('en-US');
+}

@@ -1,0 +1,116 @@
+/** The side of `holdfast run` that tells its guard (guard.ts) until when the command may run. */
+import { extname } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import type { Lock } from '../../../client/locks/lock.ts';
+import { Assistant } from './assistant.ts';
+import { Descendants, type Lineage } from './descendants.ts';
+import { momentIn, msUntil } from './moment.ts';
+import { type Limit, TimeLimit } from './time-limit.ts';
+
+export interface GuardOrder {
+  readonly lineage: Lineage;
+  readonly limit: Limit;
+}
+
+export interface GuardTerms {
+  readonly ttlMs: number;
+  readonly graceMs: number;
+  /** The caller's file descriptors. */
+  readonly descriptors: readonly number[];
+}
+
+const GUARD = fileURLToPath(new URL(`./guard${extname(import.meta.url)}`, import.meta.url));
+/** How often it checks whether the lock was renewed: this often per TTL, and at least every second. */
+const CHECKS_PER_TTL = 20;
+const CHECK_MS_MAX = 1_000;
+/** The time that a killed command may need until it is gone: this part of the TTL, up to a maximum. */
+const KILL_EARLY = 0.05;
+const KILL_EARLY_MS_MAX = 500;
+/** This shortly before `termAt`, a new limit may reach the guard too late. */
+const TOO_LATE_MS = 30;
+
+export class Guarding {
+  readonly descendants = new Descendants();
+  readonly #lock: Lock;
+  readonly #graceMs: number;
+  readonly #killEarlyMs: number;
+  readonly #guard: Assistant;
+  readonly #timer: NodeJS.Timeout;
+  /** Does the work of a guard that has died. */
+  #own: TimeLimit | undefined;
+  #lineage: Lineage = {};
+  #limit: Limit;
+  #isOver = false;
+  #isStopped = false;
+
+  constructor(lock: Lock, { ttlMs, graceMs, descriptors }: GuardTerms) {
+    this.#lock = lock;
+    this.#graceMs = graceMs;
+    this.#killEarlyMs = Math.min(KILL_EARLY_MS_MAX, ttlMs * KILL_EARLY);
+    this.#limit = this.#next();
+    this.#guard = new Assistant(process.execPath, [GUARD], { detached: true, descriptors });
+    void this.#guard.exited.then(() => this.#replaceGuard());
+    this.#timer = setInterval(() => this.#check(), Math.min(CHECK_MS_MAX, ttlMs / CHECKS_PER_TTL));
+  }
+
+  /** Sets the processes to end. */
+  follow(lineage: Lineage): void {
+    this.#lineage = lineage;
+    this.descendants.add(lineage);
+    this.#send();
+  }
+
+  /** Whether the command got SIGTERM because its lock could not be renewed. */
+  get isOver(): boolean {
+    this.#isOver ||= msUntil(this.#limit.termAt) <= 0;
+    return this.#isOver;
+  }
+
+  /** Whether the time for SIGKILL has come. */
+  get isGraceOver(): boolean {
+    return msUntil(this.#limit.killAt) <= 0;
+  }
+
+  stop(): Promise<void> {
+    this.#isStopped = true;
+    clearInterval(this.#timer);
+    this.#own?.stop();
+    return this.#guard.stop();
+  }
+
+  #next(): Limit {
+    const leftMs = this.#lock.remainingMs();
+    return {
+      termAt: momentIn(leftMs - Math.max(this.#graceMs, this.#killEarlyMs)),
+      killAt: momentIn(leftMs - this.#killEarlyMs),
+    };
+  }
+
+  #check(): void {
+    if (this.#isOver) return;
+    if (msUntil(this.#limit.termAt) < TOO_LATE_MS) {
+      this.#isOver = true;
+      return;
+    }
+    const next = this.#next();
+    // A smaller difference comes from rounding, not from a renewal.
+    if (next.termAt.monotonicMs - this.#limit.termAt.monotonicMs >= TOO_LATE_MS) {
+      this.#limit = next;
+      this.#send();
+    }
+    // Without a mark, an orphan is found only if it was seen while its parent lived.
+    if (this.#lineage.mark === undefined) this.descendants.list();
+  }
+
+  #send(): void {
+    const order: GuardOrder = { lineage: this.#lineage, limit: this.#limit };
+    if (this.#own === undefined) this.#guard.writeLine(JSON.stringify(order));
+    else this.#own.set(this.#limit);
+  }
+
+  #replaceGuard(): void {
+    if (this.#isStopped) return;
+    this.#own = new TimeLimit(this.descendants);
+    this.#own.set(this.#limit);
+  }
+}

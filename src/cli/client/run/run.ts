@@ -1,0 +1,230 @@
+/**
+ * `holdfast run`: runs a command while a lock is held.
+ *
+ *   waiting ─ acquired ─► running ─ the command ends ─► its leftovers are ended ─► released, or kept
+ *      │                     └─ the lock can't be renewed ─► SIGTERM ─► SIGKILL ─► exit 76
+ *      └─ not acquired: exit 75; a signal: exit 128+n
+ *
+ * The command and its descendants are gone before the lock expires.
+ */
+import { closeSync } from 'node:fs';
+import { setTimeout as pause } from 'node:timers/promises';
+import { type Holdfast, type Lock, LockLostError, UnavailableError } from '../../../client/index.ts';
+import { Command } from './command.ts';
+import type { Selection } from './descendants.ts';
+import type { Ending } from '../ending.ts';
+import { Guarding } from './guarding.ts';
+import { type Inheritance, readInheritance } from './inheritance.ts';
+import { findProcess } from './process-table.ts';
+import { defaultOwner, explained, modeOf, openClient, type ServiceFlags } from '../service.ts';
+import { Signals } from './signals.ts';
+import { printable, quoted, showDuration } from '../text.ts';
+
+export interface RunFlags extends ServiceFlags {
+  /** In milliseconds, as all durations here. */
+  readonly ttl: number;
+  readonly wait?: number;
+  readonly shared?: boolean;
+  readonly limit?: number;
+  readonly owner?: string;
+  readonly grace: number;
+  readonly keep?: number;
+  readonly conflictExitCode: number;
+  readonly lostExitCode: number;
+}
+
+/** After a loss nobody gets the lock for this long: the command may have to be killed first. */
+const LOCK_DELAY_MS = 500;
+/** A lock that can't be released in this time is left to expire. */
+const RELEASE_MS = 5_000;
+/** The same for a lock that could not be renewed. The service is probably away, and the lock expires soon. */
+const RELEASE_AFTER_LOSS_MS = 100;
+
+type Say = (message: string) => void;
+
+interface Job {
+  readonly inheritance: Inheritance;
+  readonly command: Command;
+  readonly signals: Signals;
+  /** The session of this process. */
+  readonly session: number | undefined;
+}
+
+/** Ends the process itself, unless it throws. */
+export async function run(name: string, words: readonly string[], flags: RunFlags): Promise<never> {
+  const inheritance = readInheritance(words);
+  const session = findProcess(process.pid)?.session;
+  const client = openClient(flags);
+  const say = openNotices(flags.json);
+  const command = new Command(inheritance);
+  const signals = new Signals(inheritance);
+  let ending: Ending;
+  try {
+    const lock = await obtain(client, name, flags, signals.withdrawn, say);
+    await Promise.all([signals.ready(), command.ready]);
+    // The signal may have arrived together with the grant.
+    signals.withdrawn.throwIfAborted();
+    ending = await new Holding(lock, { inheritance, command, signals, session }, flags, say).run();
+    // A Ctrl-C between the end of the command and now was meant for the caller's script.
+    const late = await signals.withdrawal;
+    if (late?.signal !== undefined) ending = late;
+  } catch (error) {
+    if (signals.withdrawal === undefined) {
+      await signals.stop();
+      throw explained(error, flags.conflictExitCode);
+    }
+    await Promise.race([client.close(), pause(RELEASE_MS)]);
+    ending = await signals.withdrawal;
+  }
+  await signals.stop();
+  signals.raise(ending);
+  // At its exit Node would reset the terminal and the pipes to the modes that they had at its start,
+  // and so undo what the command, or a pager behind it, has set.
+  for (const fd of [0, 1, 2]) closeSync(fd);
+  process.exit(ending.exitCode);
+}
+
+/** Standard error is shared with the command and the caller. */
+function openNotices(asJson = false): Say {
+  const stream = process.stderr as typeof process.stderr & { _handle?: { setBlocking?(is: boolean): void } };
+  // Node makes a pipe non-blocking, for all processes that write to it. Their writes would fail when it is full.
+  stream['_handle']?.setBlocking?.(true);
+  // A closed pipe or terminal must not end the process that renews the lock.
+  stream.on('error', () => {});
+  return (notice) => void stream.write(asJson ? `${JSON.stringify({ notice })}\n` : `holdfast: ${notice}\n`);
+}
+
+async function obtain(
+  client: Holdfast,
+  name: string,
+  flags: RunFlags,
+  withdrawn: AbortSignal,
+  say: Say,
+): Promise<Lock> {
+  const waitMs = flags.wait ?? (flags.keep === undefined ? Infinity : 0);
+  const unreachable = new AbortController();
+  if (waitMs > 0) {
+    // A wait outlives restarts of the service; but one that was never there is worth an error.
+    client.get(name).then(
+      ({ held, holders }) => {
+        const owner = holders[0]?.owner;
+        if (held && process.stderr.isTTY) {
+          say(`waiting for ${quoted(name)}${owner ? `, held by ${quoted(owner)}` : ''}`);
+        }
+      },
+      (error: unknown) => error instanceof UnavailableError && unreachable.abort(error),
+    );
+  }
+  return client.acquire(name, {
+    ttlMs: flags.ttl,
+    waitMs,
+    mode: modeOf(flags),
+    limit: flags.limit,
+    owner: flags.owner ?? defaultOwner(),
+    lockDelayMs: LOCK_DELAY_MS,
+    signal: AbortSignal.any([withdrawn, unreachable.signal]),
+  });
+}
+
+class Holding {
+  readonly #lock: Lock;
+  readonly #job: Job;
+  readonly #flags: RunFlags;
+  readonly #say: Say;
+  readonly #graceMs: number;
+  readonly #guarding: Guarding;
+
+  constructor(lock: Lock, job: Job, flags: RunFlags, say: Say) {
+    this.#lock = lock;
+    this.#job = job;
+    this.#flags = flags;
+    this.#say = say;
+    this.#graceMs = Math.min(flags.grace, flags.ttl / 3);
+    const { descriptors } = job.inheritance;
+    this.#guarding = new Guarding(lock, { ttlMs: flags.ttl, graceMs: this.#graceMs, descriptors });
+  }
+
+  get #isLost(): boolean {
+    return this.#lock.signal.aborted || this.#guarding.isOver;
+  }
+
+  /** Resolves once the command and what it started have ended, and the lock is released or kept. */
+  async run(): Promise<Ending> {
+    const { signals, inheritance } = this.#job;
+    const { keep, lostExitCode } = this.#flags;
+    const { ending, survivors } = await this.#runCommand();
+    const isLost = this.#isLost;
+    await this.#guarding.stop();
+    if (ending?.problem) this.#say(`${printable(String(inheritance.words[0]))} ${ending.problem}`);
+    const unkillable = survivors.length > 0 && `these processes could not be killed: ${survivors.join(' ')}`;
+    if (isLost || ending === undefined) {
+      this.#say(`${this.#loss()}; ${unkillable || `the command was ${ending ? 'ended' : 'not started'}`}`);
+      await Promise.race([this.#lock[Symbol.asyncDispose](), pause(RELEASE_AFTER_LOSS_MS)]);
+      return { exitCode: lostExitCode };
+    }
+    if (unkillable) this.#say(unkillable);
+    const wasHeld = await (ending.exitCode === 0 && keep !== undefined
+      ? this.#finish(() => this.#lock.renew({ ttlMs: keep }), `kept for ${showDuration(keep)}`)
+      : this.#finish(() => this.#lock.release(), 'released'));
+    return wasHeld ? signals.endingAfter(ending) : { exitCode: lostExitCode };
+  }
+
+  #loss(): string {
+    const { name, signal } = this.#lock;
+    if (signal.reason instanceof Error) return printable(signal.reason.message);
+    return `the lock ${quoted(name)} could not be renewed`;
+  }
+
+  /** There is no ending if the lock was lost before the start. */
+  async #runCommand(): Promise<{ ending?: Ending; survivors: number[] }> {
+    if (this.#isLost) return { survivors: [] };
+    const { command, signals } = this.#job;
+    const { name, fencingToken, signal } = this.#lock;
+    const variables = { HOLDFAST_LOCK: name, HOLDFAST_FENCING_TOKEN: String(fencingToken) };
+    signals.keepForCommand();
+    const { pid, ended } = await command.start(variables, (lineage) => this.#guarding.follow(lineage));
+    if (pid === undefined) return { ending: await ended, survivors: [] };
+    signals.passTo(pid);
+    const kill = (): void => this.#guarding.descendants.kill();
+    signal.addEventListener('abort', kill);
+    if (signal.aborted) kill();
+    const ending = await ended;
+    signals.passTo(undefined);
+    return { ending, survivors: await this.#endLeftovers(pid) };
+  }
+
+  /** Ends what the command has left running. Returns the pids of processes that can't be killed. */
+  async #endLeftovers(command: number): Promise<number[]> {
+    const { descendants } = this.#guarding;
+    let survivors: number[] = [];
+    if (!this.#isLost) {
+      // A daemon has started a session of its own in order to outlive the command.
+      const isLeftover: Selection = ({ session }) => session === this.#job.session || session === command;
+      if (!descendants.terminate(isLeftover)) return [];
+      this.#say('the command has ended; ending the processes that it left');
+      const killAt = performance.now() + this.#graceMs;
+      await descendants.wait(() => performance.now() >= killAt, isLeftover);
+      survivors = await descendants.killAndWait(isLeftover);
+    }
+    if (!this.#isLost) return survivors;
+    await descendants.wait(() => this.#lock.signal.aborted || this.#guarding.isGraceOver);
+    return descendants.killAndWait();
+  }
+
+  /** Makes the last call for the lock. Returns false if the lock turns out to have been lost. */
+  async #finish(call: () => Promise<void>, what: string): Promise<boolean> {
+    const leftMs = this.#lock.remainingMs();
+    const waitMs = Math.min(RELEASE_MS, leftMs);
+    try {
+      if (await Promise.race([call(), pause(waitMs, true)])) {
+        this.#say(
+          `the lock could not be ${what} (no response): it expires in ${showDuration(leftMs - waitMs)}`,
+        );
+      }
+      return true;
+    } catch (error) {
+      this.#say(`the lock could not be ${what} (${printable((error as Error).message)})`);
+      return !(error instanceof LockLostError);
+    }
+  }
+}

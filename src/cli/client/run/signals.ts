@@ -1,0 +1,142 @@
+/**
+ * What signals do to `holdfast run`.
+ *
+ *   waiting     those that end a program withdraw the wait for the lock
+ *   starting    they are kept for the command
+ *   running     the command gets each one once, and decides
+ */
+import { constants } from 'node:os';
+import { setTimeout as pause } from 'node:timers/promises';
+import { type Ending, killedBy } from '../ending.ts';
+import type { Inheritance } from './inheritance.ts';
+import { findProcess, sendSignal } from './process-table.ts';
+import { Witness } from './witness.ts';
+
+const ENDING: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGALRM'];
+const OTHERS: readonly NodeJS.Signals[] = [
+  'SIGUSR1',
+  'SIGUSR2',
+  'SIGWINCH',
+  'SIGABRT',
+  'SIGVTALRM',
+  'SIGURG',
+];
+/** `holdfast run` can die of these without a core dump. */
+const REPEATABLE: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP'];
+/** After Ctrl-Z a command may first restore the terminal. One that has not stopped by then ignores the signal. */
+const STOP_MS = 5_000;
+const STOP_POLL_MS = 20;
+
+export class Signals {
+  readonly #withdrawal = new AbortController();
+  readonly #witness: Witness;
+  readonly #ignored: readonly number[];
+  readonly #received = new Set<NodeJS.Signals>();
+  /** Defined while the command is starting. */
+  #kept: NodeJS.Signals[] | undefined;
+  #command: number | undefined;
+  /** Counts SIGTSTP and SIGCONT. Each one overrides those before it. */
+  #jobChanges = 0;
+  /** How this process is to end if a signal has arrived while there was no command. */
+  withdrawal: Promise<Ending> | undefined;
+
+  constructor({ descriptors, ignoredSignals }: Inheritance) {
+    this.#ignored = ignoredSignals;
+    for (const signal of [...ENDING, ...OTHERS]) process.on(signal, this.#receive);
+    process.on('SIGCONT', this.#continue);
+    this.#witness = new Witness([...ENDING, ...OTHERS, 'SIGTSTP'], descriptors);
+  }
+
+  /** Aborts when the wait for the lock is to end. */
+  get withdrawn(): AbortSignal {
+    return this.#withdrawal.signal;
+  }
+
+  /** Resolves when signals to the process group can be recognized. */
+  ready(): Promise<void> {
+    return this.#witness.synchronize();
+  }
+
+  keepForCommand(): void {
+    this.#kept = [];
+  }
+
+  /** @param command its pid; undefined when it has ended */
+  passTo(command: number | undefined): void {
+    this.#command = command;
+    process.off('SIGTSTP', this.#suspend);
+    if (command === undefined) return;
+    process.on('SIGTSTP', this.#suspend);
+    for (const signal of this.#kept ?? []) sendSignal(command, signal);
+    this.#kept = undefined;
+  }
+
+  /**
+   * Returns the ending with its signal only if this process is to die of that signal, too. A shell stops a
+   * script after Ctrl-C only if its child dies of SIGINT, and service managers expect the signal that they sent.
+   */
+  endingAfter({ exitCode, signal }: Ending): Ending {
+    const name = REPEATABLE.find((one) => constants.signals[one] === signal);
+    return name !== undefined && (name === 'SIGINT' || this.#received.has(name))
+      ? killedBy(name)
+      : { exitCode };
+  }
+
+  stop(): Promise<void> {
+    return this.#witness.stop();
+  }
+
+  /** Ends this process by the signal, if the ending has one. */
+  raise({ signal }: Ending): void {
+    if (signal === undefined) return;
+    for (const name of REPEATABLE) process.removeAllListeners(name);
+    process.kill(process.pid, signal);
+  }
+
+  readonly #receive = (signal: NodeJS.Signals): void => {
+    this.#received.add(signal);
+    const wasForGroup = this.#witness.hasReceived(signal);
+    if (this.#command !== undefined) void wasForGroup.then((was) => this.#forward(signal, was));
+    else if (this.#kept !== undefined) this.#kept.push(signal);
+    else if (ENDING.includes(signal) && !this.#ignored.includes(constants.signals[signal])) {
+      const ending = killedBy(signal);
+      this.withdrawal ??= wasForGroup.then((was) =>
+        was ? this.endingAfter(ending) : { exitCode: ending.exitCode },
+      );
+      this.#withdrawal.abort();
+    }
+  };
+
+  #forward(signal: NodeJS.Signals, wasForGroup: boolean): void {
+    const command = this.#command;
+    if (command === undefined) return;
+    if (!wasForGroup) sendSignal(command, signal);
+    // A command that has made a group of its own, as timeout(1) does, has missed the signal.
+    else if (findProcess(command)?.group === command) sendSignal(-command, signal);
+  }
+
+  /** Ctrl-Z. This process stops when the command does: until then the lock must be renewed. */
+  readonly #suspend = async (): Promise<void> => {
+    const change = ++this.#jobChanges;
+    this.#forward('SIGTSTP', await this.#witness.hasReceived('SIGTSTP'));
+    for (
+      const giveUpAt = performance.now() + STOP_MS;
+      performance.now() < giveUpAt;
+      await pause(STOP_POLL_MS)
+    ) {
+      if (this.#command === undefined || change !== this.#jobChanges) return;
+      if (findProcess(this.#command)?.state !== 'stopped') continue;
+      process.off('SIGTSTP', this.#suspend);
+      process.kill(process.pid, 'SIGTSTP');
+      process.on('SIGTSTP', this.#suspend);
+      return;
+    }
+  };
+
+  readonly #continue = (): void => {
+    this.#jobChanges++;
+    this.#witness.resume();
+    const command = this.#command === undefined ? undefined : findProcess(this.#command);
+    if (command?.state === 'stopped') this.#forward('SIGCONT', command.group === command.pid);
+  };
+}

@@ -1,0 +1,197 @@
+/**
+ * What `holdfast up --observe` starts beside the service. In the folder, below `observe/`:
+ *
+ *   prometheus.yml, recording.yml, alerts.yml, alertmanager.yml    from deploy/
+ *   *.log                                                          of each server
+ */
+import { existsSync, mkdirSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { readShardsFile } from '../../../platform/config/shards.ts';
+import { endedBySignals, reportExit, type Child } from '../servers/children.ts';
+import { freePorts } from '../servers/etcd.ts';
+import type { LocalTls } from '../local-authority.ts';
+import { isFree } from '../local-shards.ts';
+import type { Say } from '../programs/provide.ts';
+import { writeAlertmanagerFile, writeGrafanaFiles, writePrometheusFiles, type Job } from './files.ts';
+import { provideGrafana, startGrafana } from './grafana.ts';
+import { provideProgram } from './programs.ts';
+import { startServer, stopServer } from './server.ts';
+
+const USUAL_PORTS = {
+  prometheus: 9_090,
+  alertmanager: 9_093,
+  node_exporter: 9_100,
+  redis_exporter: 9_121,
+  grafana: 3_000,
+} as const;
+type ServerName = Exclude<keyof typeof USUAL_PORTS, 'grafana'>;
+/** Of the metrics on disk. */
+const HISTORY_SIZE = '512MB';
+
+export interface Observed {
+  /** The ports of the processes of Holdfast. */
+  readonly processes: readonly number[];
+  readonly tls: LocalTls | undefined;
+  readonly shardsFile: string;
+  /** The URL of the Redis for cached reads. undefined: there is none. */
+  readonly redis: string | undefined;
+  /** HOST:PORT of the metrics of the audit trail's sink. undefined: there is none. */
+  readonly sink: string | undefined;
+}
+
+export interface LocalObservers {
+  stop(): Promise<void>;
+}
+
+/** Rejects if this machine can't have Prometheus. What else it can't have is said and left out. */
+export async function startLocalObservers(
+  folder: string,
+  observed: Observed,
+  say: Say,
+): Promise<LocalObservers> {
+  const own = join(folder, 'observe');
+  mkdirSync(own, { recursive: true });
+  const observers = new Observers(own, say);
+  return endedBySignals(async () => {
+    try {
+      await observers.start(observed);
+      return observers;
+    } catch (error) {
+      await observers.stop();
+      throw error;
+    }
+  });
+}
+
+class Observers implements LocalObservers {
+  readonly #folder: string;
+  readonly #say: Say;
+  readonly #children: Child[] = [];
+
+  constructor(folder: string, say: Say) {
+    this.#folder = folder;
+    this.#say = say;
+  }
+
+  async start(observed: Observed): Promise<void> {
+    const alertmanager = await this.#startAlertmanager();
+    const jobs = { ...jobsOf(observed), ...(await this.#startExporters(observed)) };
+    const prometheus = await this.#startPrometheus(alertmanager, jobs);
+    await this.#startGrafana(observed, prometheus);
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.#children.map(stopServer));
+  }
+
+  #startAlertmanager(): Promise<string | undefined> {
+    const config = writeAlertmanagerFile(this.#folder);
+    return this.#runIfPossible('alertmanager', '/-/ready', (address) => [
+      `--config.file=${config}`,
+      `--storage.path=${join(this.#folder, 'alertmanager')}`,
+      `--web.listen-address=${address}`,
+      // Without an address it has no port for other Alertmanagers, which would be open to all networks.
+      '--cluster.listen-address=',
+    ]);
+  }
+
+  #startPrometheus(alertmanager: string | undefined, jobs: Readonly<Record<string, Job>>): Promise<string> {
+    const config = writePrometheusFiles(this.#folder, alertmanager, jobs);
+    return this.#run('prometheus', '/-/ready', (address, program) => [
+      ...pagesOf(program),
+      `--config.file=${config}`,
+      `--storage.tsdb.path=${join(this.#folder, 'prometheus')}`,
+      `--storage.tsdb.retention.size=${HISTORY_SIZE}`,
+      `--web.listen-address=${address}`,
+    ]);
+  }
+
+  /** What they tell of the machine and of Redis is in no other metrics. */
+  async #startExporters({ redis }: Observed): Promise<Record<string, Job>> {
+    const node = await this.#runIfPossible('node_exporter', '/metrics', (address) => [
+      `--web.listen-address=${address}`,
+    ]);
+    const ofRedis =
+      redis === undefined
+        ? undefined
+        : await this.#runIfPossible('redis_exporter', '/metrics', (address) => [
+            `-web.listen-address=${address}`,
+            `-redis.addr=${redis}`,
+          ]);
+    return {
+      ...(node !== undefined && { node: { static_configs: [{ targets: [node] }] } }),
+      ...(ofRedis !== undefined && { redis: { static_configs: [{ targets: [ofRedis] }] } }),
+    };
+  }
+
+  async #startGrafana({ processes, tls }: Observed, prometheus: string): Promise<void> {
+    const home = await provideGrafana(this.#say).catch((error: Error) => {
+      this.#say(`no Grafana: ${error.message}. Its dashboards are in deploy/grafana`);
+    });
+    if (home === undefined) return;
+    const port = await portOf('grafana');
+    const service = `${tls === undefined ? 'http' : 'https'}://127.0.0.1:${processes[0]}`;
+    const urls = { Prometheus: `http://${prometheus}`, Holdfast: service };
+    const provisioning = writeGrafanaFiles(this.#folder, urls);
+    this.#add('Grafana', await startGrafana({ home, folder: this.#folder, provisioning, port }));
+    this.#say(`Grafana: http://127.0.0.1:${port}`);
+  }
+
+  async #runIfPossible(
+    ...how: [ServerName, string, (address: string, program: string) => string[]]
+  ): Promise<string | undefined> {
+    try {
+      return await this.#run(...how);
+    } catch (error) {
+      this.#say(`no ${how[0]}: ${(error as Error).message}`);
+      return undefined;
+    }
+  }
+
+  /** Returns its HOST:PORT. */
+  async #run(
+    name: ServerName,
+    readyPath: string,
+    argsFor: (address: string, program: string) => string[],
+  ): Promise<string> {
+    const { path: program, version } = await provideProgram(name, this.#say);
+    const address = `127.0.0.1:${await portOf(name)}`;
+    const readyUrl = `http://${address}${readyPath}`;
+    const args = argsFor(address, program);
+    const child = await startServer({ name, folder: this.#folder, program, args, readyUrl });
+    this.#add(name, child);
+    this.#say(`${name} ${version}: http://${address}, pid ${child.pid}`);
+    return address;
+  }
+
+  #add(name: string, child: Child): void {
+    this.#children.push(child);
+    reportExit(child.pid, name, `its log is in ${this.#folder}`, this.#say);
+  }
+}
+
+/** Debian's Prometheus looks for its pages where an installation puts them, also when it is only unpacked. */
+function pagesOf(program: string): string[] {
+  const folder = join(dirname(program), '..', 'share', 'prometheus', 'web');
+  return existsSync(join(folder, 'templates')) ? [`--web.local-assets=${folder}`] : [];
+}
+
+function jobsOf({ processes, tls, shardsFile, sink }: Observed): Record<string, Job> {
+  const { shards } = readShardsFile(shardsFile);
+  return {
+    holdfast: {
+      static_configs: [{ targets: processes.map((port) => `127.0.0.1:${port}`) }],
+      ...(tls !== undefined && { scheme: 'https', tls_config: { ca_file: tls.ca } }),
+    },
+    etcd: {
+      static_configs: shards.map(({ name, endpoints }) => {
+        return { targets: endpoints.map((url) => new URL(url).host), labels: { shard: name } };
+      }),
+    },
+    ...(sink !== undefined && { sink: { static_configs: [{ targets: [sink] }] } }),
+  };
+}
+
+async function portOf(name: keyof typeof USUAL_PORTS): Promise<number> {
+  return (await isFree(USUAL_PORTS[name])) ? USUAL_PORTS[name] : (await freePorts(1))[0];
+}

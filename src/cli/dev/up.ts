@@ -1,0 +1,200 @@
+/**
+ * `holdfast up` (`npm run up`) starts real etcd shards and Holdfast on this
+ * machine with one command, for trying out Holdfast and for developing it. It
+ * runs either one service in this process, or N processes with HAProxy in front.
+ */
+import { mkdirSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { readSettings, type Flags } from '../../platform/config/settings.ts';
+import { CommandError, Exit } from '../exit.ts';
+import { provideHaproxy, type HaproxyBinary } from './programs/haproxy-binary.ts';
+import { startLocalArchive } from './local-archive.ts';
+import { localTls, type LocalTls } from './local-authority.ts';
+import { startLocalRedis } from './local-redis.ts';
+import { isFree, processPlaces, startLocalShards, type LocalShards } from './local-shards.ts';
+import { MAIN, runProcesses, shellLine, tlsFlags } from './processes.ts';
+import { startLocalObservers } from './observe/local-observers.ts';
+import type { Say } from './programs/provide.ts';
+import { runService } from '../serve.ts';
+
+export interface UpOptions {
+  /** undefined: as many as the folder has, or 2 in a new one. */
+  readonly shards?: number;
+  /** undefined: the service runs in this process. */
+  readonly processes?: number;
+  /** Start a Redis as well, for cached reads. */
+  readonly redis?: boolean;
+  /** Start Redis, and the whole way of the audit trail. */
+  readonly full?: boolean;
+  /** Start Prometheus and Alertmanager as well, and Grafana where there is one. */
+  readonly observe?: boolean;
+  readonly data: string;
+  readonly port?: string;
+  readonly log?: string;
+  readonly tls?: boolean;
+}
+
+const say: Say = (line) => void process.stderr.write(`${line}\n`);
+
+/** @throws ConfigError, CommandError */
+export async function runUp(options: UpOptions): Promise<void> {
+  // SIGHUP means that the terminal was closed: stop like after Ctrl-C, and ignore errors of writing to the
+  // closed terminal.
+  process.on('SIGHUP', () => {
+    for (const stream of [process.stdout, process.stderr]) stream.on('error', () => {});
+    process.kill(process.pid, 'SIGTERM');
+  });
+  const own: Flags = {
+    ...(options.port !== undefined && { port: options.port }),
+    ...(options.log !== undefined && { log: options.log }),
+  };
+  const tls = options.tls ? await localTls(resolve(options.data, 'tls'), Date.now()) : undefined;
+  if (options.processes !== undefined) return runUpWithProcesses(options, options.processes, own, tls);
+  const { port } = readSettings(own);
+  const local = await observed(options, await startServers(options), [port], tls);
+  const certificate = tls === undefined ? {} : { 'tls-cert': tls.cert, 'tls-key': tls.key };
+  const place = ['--shards', local.shardsFile, '--port', String(port + 1)];
+  const second = [process.execPath, MAIN, 'serve', ...place, ...tlsFlags(tls), ...flagsOf(local)];
+  say(`to start a second process, run in another terminal:\n  ${shellLine(second)}`);
+  sayHowToTrust(tls);
+  sayHowToAsk(local, port, tls);
+  const settings = {
+    ...own,
+    ...certificate,
+    shards: local.shardsFile,
+    data: resolve(options.data, 'holdfast'),
+    ...local.settings,
+    ...('audit' in local.settings && { audit: resolve(options.data, local.settings['audit']) }),
+  };
+  await runService(readSettings(settings), local.stop);
+}
+
+/** Checks everything that can be wrong before it starts anything. */
+async function runUpWithProcesses(
+  options: UpOptions,
+  count: number,
+  own: Flags,
+  tls: LocalTls | undefined,
+): Promise<void> {
+  const { port, log } = readSettings(own);
+  if (!(await isFree(port))) {
+    throw new CommandError(Exit.unavailable, `cannot listen on 127.0.0.1:${port}: the port is in use`);
+  }
+  const haproxy = await findHaproxy();
+  let local = await startServers(options);
+  try {
+    const backends = await processPlaces(options.data, count, port);
+    const ports = backends.map((backend) => backend.port);
+    local = await observed(options, local, ports, tls);
+    const folder = resolve(options.data);
+    const { shardsFile, stop } = local;
+    sayHowToTrust(tls);
+    sayHowToAsk(local, port, tls);
+    const flags = flagsOf(local);
+    await runProcesses({
+      shardsFile,
+      flags,
+      folder,
+      port,
+      backends,
+      haproxy,
+      log,
+      say,
+      tls,
+      stopShards: stop,
+    });
+  } catch (error) {
+    await local.stop();
+    throw error;
+  }
+}
+
+function sayHowToTrust(tls: LocalTls | undefined): void {
+  if (tls === undefined) return;
+  const ca = shellLine([tls.ca]);
+  say(`clients trust this service with curl --cacert ${ca}, or with NODE_EXTRA_CA_CERTS=${ca}`);
+}
+
+/** A lock, and the first question about it. */
+function sayHowToAsk({ ask }: LocalServers, port: number, tls: LocalTls | undefined): void {
+  if (ask === undefined) return;
+  const url = `${tls === undefined ? 'http' : 'https'}://127.0.0.1:${port}`;
+  const command = (...words: string[]): string => shellLine([process.execPath, MAIN, ...words]);
+  say('take a lock in another terminal, and ask who held it:');
+  say(`  ${command('run', '--url', url, 'deploy', '--', 'sleep', '1')}`);
+  say(`  ${command('audit', 'history', 'deploy', ...(ask.length > 0 ? ask : ['--url', url]))}`);
+}
+
+interface LocalServers extends LocalShards {
+  /** Of the service, for what else was started. */
+  readonly settings: Readonly<Record<string, string>>;
+  /** Flags of questions about locks; none: the service answers. undefined: there is no audit trail. */
+  readonly ask: readonly string[] | undefined;
+  /** HOST:PORT of the metrics of the audit trail's sink. undefined: there is none. */
+  readonly sink: string | undefined;
+}
+
+async function startServers({ data, shards, redis, full }: UpOptions): Promise<LocalServers> {
+  const folder = resolve(data);
+  // Whoever starts first makes it, and etcd stores the tokens of the locks here.
+  mkdirSync(folder, { recursive: true, mode: 0o700 });
+  const stops: (() => Promise<void>)[] = [];
+  const stop = async (): Promise<void> => void (await Promise.all(stops.map((end) => end())));
+  const settings: Record<string, string> = {};
+  let ask: string[] | undefined;
+  let sink: string | undefined;
+  try {
+    if (redis || full) {
+      const cache = await startLocalRedis(folder, say).catch((error: Error) => {
+        if (!full) throw new CommandError(Exit.unavailable, error.message, { cause: error });
+        say(`no Redis: ${error.message}`);
+      });
+      if (cache) stops.push(() => cache.stop());
+      if (cache) settings['redis'] = cache.url;
+    }
+    if (full) {
+      const archive = await startLocalArchive(folder, say);
+      if (archive !== undefined) stops.push(() => archive.stop());
+      // Without the archive the service itself keeps the trail, each process in its own folder.
+      if (archive === undefined) settings['audit'] = 'audit';
+      else settings['kafka'] = archive.kafka;
+      sink = archive?.metrics;
+      ask = archive === undefined ? [] : ['--postgres', archive.postgresUrl];
+    }
+    const local = await startLocalShards(data, shards, say);
+    stops.push(local.stop);
+    return { shardsFile: local.shardsFile, stop, settings, ask, sink };
+  } catch (error) {
+    await stop();
+    throw error;
+  }
+}
+
+/** With `--observe`, starts what watches the servers, and ends it with them. */
+async function observed(
+  { data, observe }: UpOptions,
+  local: LocalServers,
+  processes: readonly number[],
+  tls: LocalTls | undefined,
+): Promise<LocalServers> {
+  if (!observe) return local;
+  const { shardsFile, settings, sink, stop } = local;
+  const servers = { processes, tls, shardsFile, redis: settings['redis'], sink };
+  try {
+    const observers = await startLocalObservers(resolve(data), servers, say);
+    return { ...local, stop: async () => void (await Promise.all([stop(), observers.stop()])) };
+  } catch (error) {
+    await stop();
+    throw new CommandError(Exit.unavailable, (error as Error).message, { cause: error });
+  }
+}
+
+function flagsOf({ settings }: LocalServers): string[] {
+  return Object.entries(settings).flatMap(([name, value]) => [`--${name}`, value]);
+}
+
+async function findHaproxy(): Promise<HaproxyBinary> {
+  return provideHaproxy(say).catch((error: Error) => {
+    throw new CommandError(Exit.unavailable, error.message, { cause: error });
+  });
+}

@@ -1,0 +1,149 @@
+/**
+ * One acquire, from the call until the caller gets the lock. It is the request itself, so
+ * that a lock costs few objects.
+ *
+ *   asked ─ granted ─► resolved with the lock
+ *     ▲ └─ granted, but its time is over ─► released, and asked again
+ *     └─── refused, and time is left to wait
+ *          refused, aborted, no answer ─► rejected, and whatever may be held is released
+ */
+import type { Answer } from '../protocol/response.ts';
+import { Call, type Terms } from '../transport/call.ts';
+import * as Op from '../protocol/ops.ts';
+import { deadlineOf } from './deadline.ts';
+import {
+  badRequest,
+  errorOf,
+  HoldfastError,
+  located,
+  UnavailableError,
+  WaitTimeoutError,
+} from '../errors.ts';
+import { HeldLock, type HoldTerms } from './held-lock.ts';
+import type { Keeper } from './keeper.ts';
+import { BACKOFF_MS, BACKOFF_MS_MAX } from '../limits.ts';
+import { type AcquireOptions, checkAcquireOptions, durationOf, termsOf, ttlOf } from '../options.ts';
+import { makeToken } from './tokens.ts';
+
+/** The parameters of locks that set none themselves. */
+export interface AcquireDefaults {
+  readonly terms: Terms;
+  /** 0: the TTL of the session. */
+  readonly ttlMs: number;
+  readonly session: HeldLock | undefined;
+}
+
+export function acquire(
+  keeper: Keeper,
+  defaults: AcquireDefaults,
+  name: string,
+  options: AcquireOptions,
+): Promise<HeldLock> {
+  return new Promise((resolve) => new Acquiring(keeper, defaults, name, options, resolve).start());
+}
+
+class Acquiring extends Call implements HoldTerms {
+  readonly maxHoldMs: number;
+  readonly session: HeldLock | undefined;
+  readonly #keeper: Keeper;
+  readonly #options: AcquireOptions;
+  readonly #resolve: (lock: HeldLock | Promise<never>) => void;
+
+  constructor(
+    keeper: Keeper,
+    { terms, ttlMs, session }: AcquireDefaults,
+    name: string,
+    options: AcquireOptions,
+    resolve: (lock: HeldLock | Promise<never>) => void,
+  ) {
+    checkAcquireOptions(options);
+    const now = keeper.host.now();
+    const waitMs = durationOf('waitMs', options.waitMs, 0);
+    super(Op.acquire, keeper.nameOf(name), '', now + waitMs + keeper.timeoutMs);
+    if (session && options.ttlMs !== undefined) {
+      throw badRequest("a lock in a session has the session's ttlMs");
+    }
+    this.ttlMs = ttlOf(options.ttlMs) ?? ttlMs;
+    this.terms = termsOf(options, terms);
+    if (waitMs > 0) this.waitUntil = now + waitMs;
+    this.maxHoldMs = durationOf('maxHoldMs', options.maxHoldMs, Infinity);
+    this.session = session;
+    this.#keeper = keeper;
+    this.#options = options;
+    this.#resolve = resolve;
+  }
+
+  start(): void {
+    const { signal } = this.#options;
+    if (signal?.aborted) return this.#fail(signal.reason);
+    signal?.addEventListener('abort', this);
+    this.#ask();
+  }
+
+  override answered(answer: Answer): void {
+    const { status, code, receivedAt, retryAfterMs } = answer;
+    if (status < 200) return;
+    if (code === '') return this.#granted(answer);
+    // An earlier copy of the request was granted, and that claim has ended before the client heard of it.
+    if (code === 'not_held' && receivedAt < this.giveUpAt) return this.#ask(BACKOFF_MS);
+    // This request, or an earlier copy that is still on its way, may take the lock. So release it.
+    if (this.sends > 1 || status >= 500) this.#letGo();
+    const isHeld = code === 'wait_timeout' || (code === 'lock_held' && this.waitUntil > 0);
+    // The service ends a long wait that was not continued in time. Other rejections may be over after a pause.
+    const pauseMs = isHeld ? BACKOFF_MS : Math.min(retryAfterMs, BACKOFF_MS_MAX);
+    if (pauseMs > 0 && receivedAt + pauseMs < this.waitUntil) {
+      this.rejection = errorOf(answer, this.name);
+      return this.#ask(pauseMs);
+    }
+    this.#fail(
+      isHeld ? new WaitTimeoutError(this.name, answer, this.#options.waitMs!) : errorOf(answer, this.name),
+    );
+  }
+
+  override failed(error: HoldfastError): void {
+    if (this.sends > 0) this.#letGo();
+    this.#fail(error);
+  }
+
+  /** The caller's signal was aborted. */
+  handleEvent(): void {
+    if (this.#keeper.connection.forget(this)) this.#letGo();
+    this.#fail(this.#options.signal!.reason);
+  }
+
+  #granted(answer: Answer): void {
+    const { receivedAt, waitedMs, expiresInMs } = answer;
+    // The end of the session may have overtaken this response, and nothing would renew the lock.
+    const hasSessionEnded = this.session?.remainingMs() === 0;
+    if (!hasSessionEnded && receivedAt < deadlineOf(this.sentAt, waitedMs, expiresInMs)) {
+      this.#end();
+      return this.#resolve(new HeldLock(this.#keeper, this, answer, this));
+    }
+    this.#letGo();
+    if (hasSessionEnded) return this.#fail(new HoldfastError('session_ended', 'The session has ended'));
+    // This process was paused for longer than the TTL, so somebody else may hold the lock by now.
+    if (receivedAt < this.giveUpAt) return this.#ask();
+    this.#fail(new UnavailableError('The lock was granted, but its TTL had passed when the response came'));
+  }
+
+  #ask(pauseMs = 0): void {
+    this.token = makeToken();
+    this.sends = 0;
+    this.waitMs = 0;
+    this.#keeper.connection.ask(this, pauseMs);
+  }
+
+  #letGo(): void {
+    const { connection, host, timeoutMs } = this.#keeper;
+    connection.abandon(Op.release, this.name, this.token, host.now() + timeoutMs);
+  }
+
+  #fail(reason: unknown): void {
+    this.#end();
+    this.#resolve(located(reason));
+  }
+
+  #end(): void {
+    this.#options.signal?.removeEventListener('abort', this);
+  }
+}

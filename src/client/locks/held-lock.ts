@@ -1,0 +1,353 @@
+/**
+ * One held lock: how long the client may trust it, and when it renews itself. A session
+ * works in the same way, and its locks follow it.
+ *
+ *   held ─release─► released
+ *     └─ deadline, `lost` event, 410 ─► lost: the signal aborts
+ */
+import type { Answer } from '../protocol/response.ts';
+import { Call, PLAIN_TERMS } from '../transport/call.ts';
+import * as Op from '../protocol/ops.ts';
+import { deadlineOf } from './deadline.ts';
+import { errorOf, type HoldfastError, located, LockLostError, type LossReason, quote } from '../errors.ts';
+import type { KeptLock, Keeper } from './keeper.ts';
+import type { LockEvent, RenewOptions } from './lock.ts';
+import { checkOptions, metadataText, ttlOf, warnOnce } from '../options.ts';
+import { GRID, JITTER, TICK_MS } from '../limits.ts';
+
+const NO_LOCKS: readonly HeldLock[] = [];
+
+export interface HoldTerms {
+  /** For how long the lock renews itself, in ms. */
+  readonly maxHoldMs: number;
+  /** The session that the lock belongs to. It renews the lock. */
+  readonly session: HeldLock | undefined;
+}
+
+/** How a session is held. */
+export const FOR_EVER: HoldTerms = { maxHoldMs: Infinity, session: undefined };
+
+export class HeldLock implements KeptLock {
+  /** Empty for a session. */
+  readonly name: string;
+  readonly fencingToken: number;
+  readonly session: HeldLock | undefined;
+  dueAt = 0;
+  readonly #keeper: Keeper;
+  readonly #token: string;
+  readonly #heldSince: number;
+  /** When the lock stops renewing itself, on the client's clock. */
+  readonly #renewUntil: number;
+  #deadline = 0;
+  #renewAt = Infinity;
+  #dangerAt = Infinity;
+  /** The last renewal that was sent, until it is answered. Answers to earlier ones are ignored, because they may be out of date. */
+  #renewal: Call | undefined;
+  /** The open renewal that the lock has sent by itself. */
+  #automatic: Call | undefined;
+  /** Renewals with a new TTL that the service may still apply, even after later renewals. */
+  #ttlChanges: Call[] | undefined;
+  #loss: LockLostError | undefined;
+  /** Why the last renewal failed. */
+  #cause: HoldfastError | undefined;
+  #release: Promise<void> | undefined;
+  #aborter: AbortController | undefined;
+  #events: EventTarget | undefined;
+
+  /** `call` is the acquire that was granted, or the request that opened the session. */
+  constructor(keeper: Keeper, call: Call, answer: Answer, { maxHoldMs, session }: HoldTerms) {
+    this.name = call.name;
+    this.#token = call.token;
+    this.fencingToken = answer.fencingToken;
+    this.session = session;
+    this.#keeper = keeper;
+    this.#heldSince = answer.receivedAt;
+    this.#renewUntil = call.sentAt + answer.waitedMs + maxHoldMs;
+    this.#prolong(answer, call);
+  }
+
+  /** A getter, so that logging or serializing the lock does not show the secret. */
+  get lockToken(): string {
+    return this.#token;
+  }
+
+  get signal(): AbortSignal {
+    this.#aborter ??= new AbortController();
+    this.#check();
+    if (this.#loss) this.#aborter.abort(this.#loss);
+    return this.#aborter.signal;
+  }
+
+  remainingMs(): number {
+    const now = this.#check();
+    if (this.#isOver) return 0;
+    return this.#deadline - now;
+  }
+
+  assertHeld(): void {
+    this.#check();
+    if (this.#loss) throw this.#loss;
+    if (this.#release) throw new LockLostError(this.name, 'released');
+  }
+
+  async renew(options: RenewOptions = {}): Promise<void> {
+    this.assertHeld();
+    checkOptions('renew', options, ['ttlMs', 'metadata']);
+    const ttlMs = ttlOf(options.ttlMs) ?? 0;
+    const metadata = metadataText(options.metadata);
+    if (ttlMs > 0) {
+      // The service may apply a shorter TTL before its answer arrives, or even if no answer arrives.
+      this.#deadline = Math.min(this.#deadline, deadlineOf(this.#keeper.host.now(), 0, ttlMs));
+      this.#schedule();
+    }
+    const error = await new Promise((done) => this.#renew(ttlMs, metadata, done));
+    if (this.#loss ?? error) throw this.#loss ?? error;
+  }
+
+  release(): Promise<void> {
+    return (this.#release ??= this.#giveBack());
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.release().catch(() => undefined);
+  }
+
+  on(event: LockEvent, listener: () => void): this {
+    this.addEventListener(event, listener);
+    return this;
+  }
+
+  off(event: LockEvent, listener: () => void): this {
+    this.removeEventListener(event, listener);
+    return this;
+  }
+
+  addEventListener(event: LockEvent, listener: () => void): void {
+    if (event !== 'danger' && event !== 'contended') {
+      warnOnce(`A lock has no event ${quote(event)}, only danger and contended. Its signal reports a loss.`);
+    }
+    (this.#events ??= new EventTarget()).addEventListener(event, listener);
+  }
+
+  removeEventListener(event: LockEvent, listener: () => void): void {
+    this.#events?.removeEventListener(event, listener);
+  }
+
+  // ---- called by the keeper
+
+  act(now: number): void {
+    if (now >= this.#deadline) return this.lose('expired');
+    if (now >= this.#dangerAt) this.#warn();
+    // The holder may have released it just now.
+    if (this.#isOver) return;
+    if (now >= this.#renewAt) this.renewSoon();
+    this.#schedule();
+  }
+
+  renewSoon(): void {
+    this.#renewAt = Infinity;
+    if (this.session !== undefined || this.#keeper.host.now() >= this.#renewUntil) return;
+    // The connection retries a renewal that is still open.
+    if (this.#automatic && this.#automatic === this.#renewal) return;
+    this.#stopRenewing();
+    this.#automatic = this.#renew(0, '');
+  }
+
+  lose(reason: LossReason): void {
+    if (this.#isOver) return;
+    if (this.#dangerAt < Infinity) this.#warn();
+    // The program may have released it when it was told.
+    if (this.#isOver) return;
+    const overdue = reason === 'expired' ? this.#renewal : undefined;
+    const cause = this.#cause ?? (overdue && this.#keeper.connection.timeoutOf(overdue));
+    this.#loss = new LockLostError(this.name, reason, cause && { cause });
+    this.#stopRenewing();
+    this.#keeper.drop(this);
+    this.#aborter?.abort(this.#loss);
+    this.#endLocks();
+  }
+
+  /** The service may keep the claim until its TTL ends, so the client repeats the release until then. */
+  releaseFailed(error: HoldfastError): void {
+    void quietly(this.#release!);
+    if (error.retryable) this.#abandon(this.#deadline);
+  }
+
+  emit(event: LockEvent): void {
+    for (const lock of this.#locks()) lock.emit(event);
+    this.#events?.dispatchEvent(new Event(event));
+  }
+
+  // ---- internal
+
+  /** Lost or released. */
+  get #isOver(): boolean {
+    return (this.#loss ?? this.#release) !== undefined;
+  }
+
+  #warn(): void {
+    this.#dangerAt = Infinity;
+    this.emit('danger');
+  }
+
+  /** The locks of this session. */
+  #locks(): readonly HeldLock[] {
+    if (this.name !== '') return NO_LOCKS;
+    return this.#keeper.find((lock) => lock.session === this) as HeldLock[];
+  }
+
+  /** Returns the current time. */
+  #check(): number {
+    const now = this.#keeper.host.now();
+    if (now >= this.#deadline) this.lose('expired');
+    return now;
+  }
+
+  #prolong({ waitedMs, expiresInMs, ttlMs }: Answer, { sentAt }: Call): void {
+    const shortestMs = this.#shortestTtlMs(sentAt);
+    // The retry of an acquire returns a claim that has less than its TTL left.
+    const leftMs = Math.min(expiresInMs, shortestMs);
+    // A shorter TTL may have begun right after the request was sent.
+    this.#deadline = deadlineOf(sentAt, leftMs < expiresInMs ? 0 : waitedMs, leftMs);
+    if (this.session === undefined) {
+      const renewAt = sentAt + waitedMs + (leftMs / 3) * (1 - JITTER * this.#keeper.host.random());
+      const fullMs = Math.min(ttlMs, shortestMs);
+      const gridMs = Math.ceil(fullMs * GRID);
+      this.#renewAt = Math.floor(renewAt / gridMs) * gridMs;
+      this.#dangerAt = Math.floor(this.#deadline - fullMs / 3);
+    }
+    this.#schedule();
+  }
+
+  /** The shortest TTL that a retry or a late copy of a renewal may still set. */
+  #shortestTtlMs(now: number): number {
+    if (!this.#ttlChanges) return Infinity;
+    this.#ttlChanges = this.#ttlChanges.filter(({ giveUpAt }) => now < giveUpAt + this.#keeper.timeoutMs);
+    return this.#ttlChanges.reduce((shortest, { ttlMs }) => Math.min(shortest, ttlMs), Infinity);
+  }
+
+  /** Call this only while it is held. */
+  #schedule(): void {
+    this.dueAt = Math.min(this.#renewAt, this.#dangerAt, this.#deadline);
+    this.#keeper.keep(this);
+  }
+
+  /** `done` gets the error, if there is one. */
+  #renew(ttlMs: number, metadata: string, done?: (error?: HoldfastError) => void): Call {
+    const op = this.name === '' ? Op.sessionKeepAlive : Op.renew;
+    const failed = (error: HoldfastError): void => {
+      if (call === this.#renewal) this.#renewalFailed(error);
+      done?.(error);
+    };
+    const call: Call = Object.assign(new Call(op, this.name, this.#token, this.#deadline), {
+      ttlMs,
+      terms: metadata === '' ? PLAIN_TERMS : { ...PLAIN_TERMS, metadata },
+      answered: (answer: Answer) => {
+        // No other copy of this request can arrive.
+        if (call.sends === 1 && answer.status < 500) {
+          this.#ttlChanges = this.#ttlChanges?.filter((one) => one !== call);
+        }
+        if (answer.code !== '') {
+          if (isGone(answer.code)) this.lose(answer.code);
+          return failed(errorOf(answer, this.name));
+        }
+        if (call === this.#renewal && !this.#isOver) this.#renewed(answer, call);
+        done?.();
+      },
+      failed,
+    });
+    if (ttlMs > 0) (this.#ttlChanges ??= []).push(call);
+    this.#renewal = call;
+    this.#keeper.connection.ask(call);
+    return call;
+  }
+
+  #renewed(answer: Answer, call: Call): void {
+    // Kept until the next one, it would outlive its generation, which costs the garbage collector more.
+    this.#renewal = undefined;
+    this.#stopRenewing();
+    this.#cause = undefined;
+    this.#prolong(answer, call);
+    for (const lock of this.#locks()) {
+      // A keep-alive that was sent before a lock was acquired did not renew it.
+      if (call.sentAt >= lock.#heldSince) lock.#prolong(answer, call);
+    }
+  }
+
+  /** The claim may still hold, so the lock tries again until its deadline. */
+  #renewalFailed(error: HoldfastError): void {
+    this.#renewal = undefined;
+    this.#cause = error;
+    if (this.#isOver) return;
+    const now = this.#keeper.host.now();
+    this.#renewAt = Math.min(this.#renewAt, now + Math.max(TICK_MS, Math.floor((this.#deadline - now) / 3)));
+    this.#schedule();
+  }
+
+  /** Without a server an open renewal would keep the process alive until the lock's deadline. */
+  #stopRenewing(): void {
+    if (this.#automatic) this.#keeper.connection.forget(this.#automatic);
+    this.#automatic = undefined;
+  }
+
+  #giveBack(): Promise<void> {
+    const now = this.#check();
+    const giveUpAt = now + this.#keeper.timeoutMs;
+    this.#stopRenewing();
+    this.#keeper.drop(this);
+    this.#endLocks();
+    if (this.#loss) {
+      // The service may keep the claim for longer than this client trusted it.
+      this.#abandon(giveUpAt);
+      return quietly(Promise.reject(this.#loss));
+    }
+    return new Promise((resolve) =>
+      this.#keeper.connection.ask(new Releasing(this, this.#releaseOp, giveUpAt, resolve)),
+    );
+  }
+
+  get #releaseOp(): number {
+    return this.name === '' ? Op.sessionEnd : Op.release;
+  }
+
+  #abandon(giveUpAt: number): void {
+    this.#keeper.connection.abandon(this.#releaseOp, this.name, this.#token, giveUpAt);
+  }
+
+  #endLocks(): void {
+    for (const lock of this.#locks()) lock.lose('session_ended');
+  }
+}
+
+class Releasing extends Call {
+  readonly #lock: HeldLock;
+  readonly #resolve: (result?: Promise<never>) => void;
+
+  constructor(lock: HeldLock, op: number, giveUpAt: number, resolve: (result?: Promise<never>) => void) {
+    super(op, lock.name, lock.lockToken, giveUpAt);
+    this.#lock = lock;
+    this.#resolve = resolve;
+  }
+
+  override answered(answer: Answer): void {
+    const { code } = answer;
+    // If the release was sent more than once, an earlier copy may have ended the claim.
+    if (code === '' || (isGone(code) && this.sends > 1)) return this.#resolve();
+    this.failed(isGone(code) ? new LockLostError(this.name, code) : errorOf(answer, this.name));
+  }
+
+  override failed(error: HoldfastError): void {
+    this.#resolve(located(error));
+    this.#lock.releaseFailed(error);
+  }
+}
+
+function isGone(code: string): code is 'not_held' | 'session_ended' {
+  return code === 'not_held' || code === 'session_ended';
+}
+
+/** Prevents an unhandled rejection, which would end the process, when nobody waits for the release. */
+function quietly<T>(promise: Promise<T>): Promise<T> {
+  promise.catch(() => undefined);
+  return promise;
+}

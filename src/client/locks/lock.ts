@@ -1,0 +1,65 @@
+/** The interface of a lock for its holder. */
+import type { LockLostError } from '../errors.ts';
+
+export interface RenewOptions {
+  /** The new TTL of the lock: 1,000–86,400,000 ms. Default: the current TTL. */
+  readonly ttlMs?: number | undefined;
+  /** Replaces the metadata of the claim: an object of at most 1,024 bytes as JSON. */
+  readonly metadata?: Readonly<Record<string, unknown>> | undefined;
+}
+
+/**
+ * `danger`: a third of the TTL is left and no renewal succeeded, so finish or save your
+ * work. It comes at most once until a renewal succeeds, and always before `signal`
+ * aborts. `contended`: another client has begun to wait for the lock.
+ */
+export type LockEvent = 'danger' | 'contended';
+
+/**
+ * A lock that is held. It renews itself every third of its TTL until it is
+ * released, lost, or held for `maxHoldMs`.
+ *
+ * `await using lock = …` releases it at the end of the block.
+ */
+export interface Lock extends AsyncDisposable {
+  readonly name: string;
+  /** The secret that renews and releases this claim: 22–64 characters. Logging the lock does not show it. */
+  readonly lockToken: string;
+  /**
+   * Greater than the fencing token of every earlier exclusive holder of this lock. Pass
+   * it to the resource that you protect. The resource must refuse tokens that are lower
+   * than the highest one it has seen.
+   */
+  readonly fencingToken: number;
+  /**
+   * Aborts when the lock can't be trusted any more, before the service gives it to
+   * another client. Its `reason` is a `LockLostError`. Pass the signal to the work that
+   * needs the lock. A release does not abort it.
+   */
+  readonly signal: AbortSignal;
+  /** Milliseconds for which the lock can be trusted if no renewal succeeds. 0 if it is not held. */
+  remainingMs(): number;
+  /**
+   * Throws a `LockLostError` if the lock is not held any more. It checks the clock, so
+   * it is right even after the event loop was blocked, when `signal` may be late.
+   */
+  assertHeld(): void;
+  /** Renews the lock now. Rejects with a `LockLostError` if it was lost. */
+  renew(options?: RenewOptions): Promise<void>;
+  /**
+   * Releases the lock. Further calls return the same promise. Rejects with a
+   * `LockLostError` if the lock was lost before, because another client may have held it
+   * meanwhile.
+   */
+  release(): Promise<void>;
+  /** Like `release`, but never rejects. If the lock can't be released, it ends with its TTL. */
+  [Symbol.asyncDispose](): Promise<void>;
+  on(event: LockEvent, listener: () => void): this;
+  off(event: LockEvent, listener: () => void): this;
+  /** The same as `on`, with the name that the DOM uses. */
+  addEventListener(event: LockEvent, listener: () => void): void;
+  removeEventListener(event: LockEvent, listener: () => void): void;
+}
+
+/** The reason why `assertHeld` threw or `signal` aborted. */
+export type { LockLostError };

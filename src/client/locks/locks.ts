@@ -1,0 +1,168 @@
+/** The methods that acquire locks. Clients and sessions both have them. */
+import { acquire, type AcquireDefaults } from './acquiring.ts';
+import { badRequest, LockHeldError, LockLostError } from '../errors.ts';
+import { allSettled, disposeAll, groupOf, type LockGroup } from './group.ts';
+import type { Keeper } from './keeper.ts';
+import type { Lock } from './lock.ts';
+import { type AcquireOptions, checkAcquireOptions, durationOf, wrong } from '../options.ts';
+import { alsoIterable } from '../pages.ts';
+import { type Tracer, traced, tracerOf } from '../tracing.ts';
+
+export interface LockDefaults extends AcquireDefaults {
+  readonly tracer: Tracer | undefined;
+}
+
+const NO_OPTIONS: AcquireOptions = {};
+
+type Work<T> = (lock: Lock) => Promise<T> | T;
+
+/** Acquires places of a semaphore. The methods are those for a lock, without the name. */
+export interface Semaphore {
+  readonly name: string;
+  readonly limit: number;
+  acquire(options?: AcquireOptions): Promise<Lock>;
+  tryAcquire(options?: AcquireOptions): Promise<Lock | null>;
+  using<T>(options: AcquireOptions, work: Work<T>): Promise<T>;
+}
+
+export class Locks {
+  readonly #keeper: Keeper;
+  readonly #defaults: LockDefaults;
+
+  constructor(keeper: Keeper, defaults: LockDefaults) {
+    this.#keeper = keeper;
+    this.#defaults = defaults;
+  }
+
+  /**
+   * Acquires the lock, or waits for it if `waitMs` is set. Rejects with `LockHeldError`
+   * if the lock is held, `WaitTimeoutError` if it did not become free in time, and
+   * `UnavailableError` if no server answered in time. After a rejected call nothing
+   * stays held.
+   */
+  acquire(name: string, options: AcquireOptions = NO_OPTIONS): Promise<Lock> {
+    const tracer = tracerOf(this.#defaults.tracer);
+    if (!tracer) return acquire(this.#keeper, this.#defaults, name, options);
+    return traced(tracer, 'holdfast.acquire', name, async (span) => {
+      const lock = await acquire(this.#keeper, this.#defaults, name, options);
+      span.setAttribute('holdfast.fencing_token', lock.fencingToken);
+      return lock;
+    });
+  }
+
+  /** Like `acquire`, but returns null instead of throwing `LockHeldError` or `WaitTimeoutError`. */
+  async tryAcquire(name: string, options: AcquireOptions = NO_OPTIONS): Promise<Lock | null> {
+    try {
+      return await this.acquire(name, options);
+    } catch (error) {
+      if (error instanceof LockHeldError) return null;
+      throw error;
+    }
+  }
+
+  /**
+   * Acquires the lock, calls `work` with it, releases it, and returns the result of
+   * `work`. If the lock was lost meanwhile, the call rejects with a `LockLostError`
+   * after `work` has ended, whatever `work` returned. So `work` should listen to
+   * `lock.signal`.
+   */
+  async using<T>(name: string, options: AcquireOptions, work: Work<T>): Promise<T> {
+    if (typeof work !== 'function') throw wrong('the third argument of using', 'a function', work);
+    const run = async () => useLock(await this.acquire(name, options), work);
+    const tracer = tracerOf(this.#defaults.tracer);
+    return !tracer ? run() : traced(tracer, 'holdfast.using', name, run);
+  }
+
+  /**
+   * Acquires all these locks or none. They are acquired in sorted order, so callers that
+   * want the same locks in different orders can't block each other. `waitMs` is the
+   * limit for all of them together. The result is in the order of `names`.
+   */
+  async acquireAll(names: readonly string[], options: AcquireOptions = {}): Promise<LockGroup> {
+    if (!Array.isArray(names)) throw wrong('the names of acquireAll', 'an array', names);
+    checkAcquireOptions(options);
+    if (new Set(names).size < names.length) throw badRequest('a lock was named twice');
+    const { now } = this.#keeper.host;
+    const waitUntil = now() + durationOf('waitMs', options.waitMs, 0);
+    const locks = new Map<string, Lock>();
+    try {
+      if (options.waitMs) {
+        for (const name of names.toSorted()) {
+          const waitMs = Math.max(1, waitUntil - now());
+          locks.set(name, await this.acquire(name, { ...options, waitMs }));
+        }
+      } else {
+        // No call waits, so all locks can be requested at once.
+        await allSettled(
+          names.toSorted().map(async (name) => locks.set(name, await this.acquire(name, options))),
+        );
+      }
+      // One lock may have been lost while the client waited for another.
+      for (const lock of locks.values()) lock.assertHeld();
+    } catch (error) {
+      await disposeAll([...locks.values()]);
+      throw error;
+    }
+    return groupOf(names.map((name) => locks.get(name)!));
+  }
+
+  /**
+   * A lock with `limit` places, 1–10,000: up to `limit` clients hold it at once. All
+   * clients must use the same limit.
+   */
+  semaphore(name: string, limit: number): Semaphore {
+    const permit = (options: AcquireOptions = {}): AcquireOptions =>
+      extended(options, { mode: 'semaphore', limit });
+    return {
+      name,
+      limit,
+      acquire: (options) => this.acquire(name, permit(options)),
+      tryAcquire: (options) => this.tryAcquire(name, permit(options)),
+      using: (options, work) => this.using(name, permit(options), work),
+    };
+  }
+
+  /**
+   * Takes part in an election: the holder of the lock is the leader. Waits for ever
+   * unless `waitMs` is set. With `await` you get one term of office, which is a lock:
+   *
+   *     const term = await holdfast.elect('scheduler');
+   *
+   * With iteration it takes part again whenever a term has ended, because the lock was
+   * lost or the body of the loop has finished:
+   *
+   *     for await (const term of holdfast.elect('scheduler')) await lead(term.signal);
+   */
+  elect(name: string, options: AcquireOptions = {}): Promise<Lock> & AsyncIterable<Lock> {
+    const stand = () => this.acquire(name, extended(options, { waitMs: options?.waitMs ?? Infinity }));
+    return alsoIterable(stand(), async function* (first) {
+      for (let term = await first; ; term = await stand()) {
+        try {
+          yield term;
+        } finally {
+          await term[Symbol.asyncDispose]();
+        }
+      }
+    });
+  }
+}
+
+/** Passes on what is not an object, so that `acquire` rejects it. */
+function extended(options: AcquireOptions, more: AcquireOptions): AcquireOptions {
+  return typeof options === 'object' ? { ...options, ...more } : options;
+}
+
+async function useLock<T>(lock: Lock, work: Work<T>): Promise<T> {
+  try {
+    const result = await work(lock);
+    lock.assertHeld();
+    return result;
+  } catch (error) {
+    // If `work` failed because the lock was lost, report the loss.
+    if (!lock.signal.aborted || error instanceof LockLostError) throw error;
+    const { reason } = lock.signal.reason as LockLostError;
+    throw new LockLostError(lock.name, reason, { cause: error });
+  } finally {
+    await lock[Symbol.asyncDispose]();
+  }
+}

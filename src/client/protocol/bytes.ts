@@ -1,0 +1,87 @@
+/** Reads and writes the bytes of the binary protocol: little-endian integers and texts in UTF-8. */
+import { BUFFER_BYTES } from '../limits.ts';
+
+const ENCODER = new TextEncoder();
+const DECODER = new TextDecoder();
+const TWO_TO_32 = 2 ** 32;
+
+export class Writer {
+  readonly bytes = new Uint8Array(BUFFER_BYTES);
+  readonly view = new DataView(this.bytes.buffer);
+  length = 0;
+
+  /** Appends a text and returns its length in bytes. */
+  text(text: string): number {
+    const { bytes, length: start } = this;
+    const { length } = text;
+    for (let i = 0; i < length; i++) {
+      const character = text.charCodeAt(i);
+      if (character > 127) return this.#encode(text);
+      bytes[start + i] = character;
+    }
+    this.length = start + length;
+    return length;
+  }
+
+  /** Appends a text and writes its length at `at`. Returns the place behind the length. */
+  sizedText(at: number, text: string): number {
+    this.view.setUint16(at, this.text(text), true);
+    return at + 2;
+  }
+
+  /**
+   * Handles texts that are long or not ASCII. Most texts are short and ASCII, and the
+   * loop above is several times faster for them.
+   */
+  #encode(text: string): number {
+    const { written } = ENCODER.encodeInto(text, this.bytes.subarray(this.length));
+    this.length += written;
+    return written;
+  }
+}
+
+/** What is wrong with a frame that does not follow the protocol. */
+export const TOO_SHORT = 'the frame is too short';
+
+/** Reads values one after the other. */
+export class Reader {
+  readonly #view: DataView;
+  at = 0;
+
+  constructor(frame: Uint8Array) {
+    this.#view = new DataView(frame.buffer, frame.byteOffset, frame.byteLength);
+  }
+
+  get length(): number {
+    return this.#view.byteLength;
+  }
+
+  u8(): number {
+    return this.#view.getUint8(this.at++);
+  }
+
+  u16(): number {
+    this.at += 2;
+    return this.#view.getUint16(this.at - 2, true);
+  }
+
+  u32(): number {
+    this.at += 4;
+    return this.#view.getUint32(this.at - 4, true);
+  }
+
+  u64(): number {
+    return this.u32() + this.u32() * TWO_TO_32;
+  }
+
+  bytes(length: number): Uint8Array {
+    const { buffer, byteOffset } = this.#view;
+    this.at += length;
+    if (this.at > this.length) throw new RangeError(TOO_SHORT);
+    return new Uint8Array(buffer, byteOffset + this.at - length, length);
+  }
+
+  text(length: number): string {
+    return length === 0 ? '' : DECODER.decode(this.bytes(length));
+  }
+}

@@ -1,0 +1,153 @@
+/**
+ * The client's side of the binary protocol `holdfast.v1.bin`. Integers are
+ * little-endian, texts are UTF-8. A frame contains requests, or answers, one after the
+ * other without gaps.
+ *
+ *   request := size:u16 op:u8 flags:u8 id:u32 body          the bodies: BODIES
+ *   answer := size:u32 id:u32 status:u16 code:u8 sections:u8 section*
+ */
+import { type Answer, type Holder, MODES } from './response.ts';
+import { Reader, TOO_SHORT, type Writer } from './bytes.ts';
+import { PLAIN_TERMS, type Call } from '../transport/call.ts';
+import * as Op from './ops.ts';
+import { codeOf } from '../errors.ts';
+import * as Wire from './wire.ts';
+
+/** The fields of each body. All numbers come first. Of a text its length comes there, and the text itself later. */
+const BODIES: Readonly<Record<number, number>> = {
+  [Op.acquire]: Wire.TTL + Wire.NAME + Wire.TOKEN + Wire.OWNER + Wire.METADATA,
+  [Op.renew]: Wire.TTL + Wire.NAME + Wire.TOKEN + Wire.METADATA,
+  [Op.release]: Wire.NAME + Wire.TOKEN,
+  [Op.get]: Wire.NAME,
+  [Op.verify]: Wire.FENCING_TOKEN + Wire.NAME + Wire.TOKEN,
+  [Op.ping]: 0,
+  [Op.cancel]: 0,
+  [Op.watch]: Wire.NAME,
+  [Op.force]: Wire.FENCING_TOKEN + Wire.NAME + Wire.REASON,
+  [Op.sessionOpen]: Wire.TTL + Wire.TOKEN + Wire.OWNER,
+  [Op.sessionKeepAlive]: Wire.TOKEN,
+  [Op.sessionEnd]: Wire.TOKEN,
+};
+function has(fields: number, field: number): boolean {
+  return (fields & field & 0xff) !== 0;
+}
+
+/** Appends the request for this call. */
+export function writeCall(out: Writer, call: Call): void {
+  const { terms, op } = call;
+  const start = out.length;
+  let fields = BODIES[op];
+  let flags = op === Op.acquire || op === Op.renew ? Wire.WANTS_EVENTS : 0;
+  if (op === Op.acquire && (terms !== PLAIN_TERMS || call.waitMs > 0)) {
+    fields += Wire.MORE;
+    flags |= Wire.HAS_MORE;
+  }
+  writeBody(out, call, fields);
+  const { view } = out;
+  view.setUint16(start, out.length - start, true);
+  view.setUint8(start + 2, op);
+  view.setUint8(start + 3, flags);
+  view.setUint32(start + 4, call.id, true);
+}
+
+function writeBody(out: Writer, { name, token, ttlMs, waitMs, terms }: Call, fields: number): void {
+  const { view } = out;
+  let at = out.length + Wire.HEAD_BYTES;
+  out.length = at + (fields >> 8);
+  if (has(fields, Wire.TTL)) {
+    view.setUint32(at, ttlMs, true);
+    at += 4;
+  }
+  if (has(fields, Wire.FENCING_TOKEN)) {
+    view.setBigUint64(at, BigInt(terms.fencingToken), true);
+    at += 8;
+  }
+  if (has(fields, Wire.NAME)) at = out.sizedText(at, name);
+  if (has(fields, Wire.TOKEN)) view.setUint8(at++, out.text(token));
+  if (has(fields, Wire.OWNER)) at = out.sizedText(at, terms.owner);
+  if (has(fields, Wire.METADATA)) at = out.sizedText(at, terms.metadata);
+  if (has(fields, Wire.REASON)) at = out.sizedText(at, terms.reason);
+  if (has(fields, Wire.MORE)) {
+    view.setUint8(at, terms.mode);
+    view.setUint16(at + 1, terms.limit, true);
+    view.setUint32(at + 3, waitMs, true);
+    view.setUint32(at + 7, terms.lockDelayMs, true);
+    view.setUint8(at + 11, out.text(terms.sessionId));
+    view.setUint8(at + 12, 0);
+  }
+}
+
+/**
+ * Calls `take` for each answer of a frame. The same object is reused for all of them.
+ * Throws a RangeError if the frame does not follow the protocol.
+ */
+export function readAnswers(frame: Uint8Array, answer: Answer, take: (id: number) => void): void {
+  const reader = new Reader(frame);
+  for (let next = 0; next < reader.length;) {
+    reader.at = next;
+    const size = reader.u32();
+    if (size < 12 || next + size > reader.length) throw new RangeError(TOO_SHORT);
+    next += size;
+    const id = reader.u32();
+    answer.status = reader.u16();
+    const wire = reader.u8();
+    answer.code = wire === 0 ? '' : codeOf(wire, answer.status);
+    readSections(reader, answer, reader.u8());
+    take(id);
+  }
+}
+
+function readSections(reader: Reader, answer: Answer, sections: number): void {
+  if (sections & Wire.CLAIM) {
+    answer.fencingToken = reader.u64();
+    answer.ttlMs = reader.u32();
+    answer.waitedMs = reader.u32();
+    answer.expiresInMs = reader.u32();
+    if (sections === Wire.CLAIM) return;
+  }
+  answer.token = sections & Wire.LOCK_TOKEN ? reader.text(reader.u8()) : '';
+  answer.holder = sections & Wire.HOLDER ? readHolder(reader, false) : undefined;
+  answer.queueLength = sections & Wire.QUEUE ? reader.u32() : 0;
+  answer.retryAfterMs = sections & Wire.QUEUE ? reader.u32() : 0;
+  if (sections & Wire.STATE) readState(reader, answer);
+  if (sections & Wire.VERDICT) {
+    const current = reader.u8() === 1;
+    const fencingToken = reader.u64();
+    const expiresInMs = reader.u32();
+    answer.verdict = current ? { current, fencingToken, expiresInMs } : { current };
+  }
+  answer.detail = '';
+  if (!(sections & Wire.DETAIL)) return;
+  if (sections & Wire.STATE) readDelay(reader, answer);
+  else answer.detail = reader.text(answer.code === '' ? reader.u32() : reader.u16());
+}
+
+/** Behind a state: what is left of a lock delay, 0 = none. The rest is about states from a cache. */
+function readDelay(reader: Reader, answer: Answer): void {
+  reader.u32();
+  const delayEndsInMs = reader.u32();
+  if (delayEndsInMs > 0) answer.state = { ...answer.state!, delayEndsInMs };
+}
+
+function readHolder(reader: Reader, hasMetadata: boolean): Holder {
+  const expiresInMs = reader.u32();
+  const fencingToken = reader.u64();
+  const mode = MODES[reader.u8()] ?? 'exclusive';
+  const ownerLength = reader.u16();
+  const metadataLength = hasMetadata ? reader.u16() : 0;
+  const owner = reader.text(ownerLength);
+  const holder = { owner, fencingToken, mode, expiresInMs };
+  if (metadataLength === 0) return holder;
+  return { ...holder, metadata: JSON.parse(reader.text(metadataLength)) as Record<string, unknown> };
+}
+
+function readState(reader: Reader, answer: Answer): void {
+  const held = reader.u8() === 1;
+  const mode = MODES[reader.u8()] ?? 'exclusive';
+  const limit = reader.u16();
+  const queueLength = reader.u32();
+  const revision = reader.u64();
+  const holders = Array.from({ length: reader.u16() }, () => readHolder(reader, true));
+  const inForce = held ? { mode, ...(limit > 0 && { limit }) } : {};
+  answer.state = { name: '', held, ...inForce, holders, queueLength, revision };
+}

@@ -1,0 +1,76 @@
+/** One request to the service. Subclasses receive its result. */
+import type { Answer } from '../protocol/response.ts';
+import type { HoldfastError } from '../errors.ts';
+
+/**
+ * The parameters of a request besides name, token, TTL and wait. Calls with the same
+ * parameters share one object.
+ */
+export interface Terms {
+  /** 0 exclusive, 1 shared, 2 semaphore. */
+  readonly mode: number;
+  /** For a semaphore, else 0. */
+  readonly limit: number;
+  readonly lockDelayMs: number;
+  readonly owner: string;
+  /** A JSON object as text, or empty. */
+  readonly metadata: string;
+  /** Empty: the claim belongs to no session and has its own TTL. */
+  readonly sessionId: string;
+  /** 0: none. */
+  readonly fencingToken: number;
+  /** For a forced release. */
+  readonly reason: string;
+}
+
+export const PLAIN_TERMS: Terms = {
+  mode: 0,
+  limit: 0,
+  lockDelayMs: 0,
+  owner: '',
+  metadata: '',
+  sessionId: '',
+  fencingToken: 0,
+  reason: '',
+};
+
+export class Call {
+  /** One of client/protocol/ops.ts. */
+  readonly op: number;
+  /** The name of the lock; empty for sessions. */
+  readonly name: string;
+  /** The lock token, or the id of the session. */
+  token: string;
+  /** When the call fails without an answer. Time on the client's clock. */
+  readonly giveUpAt: number;
+  terms: Terms = PLAIN_TERMS;
+  /** 0: the service's default, or the current TTL of the claim. */
+  ttlMs = 0;
+  /** Until when an acquire waits, on the client's clock. 0: it does not wait. */
+  waitUntil = 0;
+
+  // ---- set by the connection
+  /** Unique among the open calls. */
+  id = 0;
+  /** Time on the client's clock just before the request was last sent. */
+  sentAt = 0;
+  /** How often the request was sent. If more than once, an earlier copy may have taken effect. */
+  sends = 0;
+  /** The `waitMs` that was last sent. */
+  waitMs = 0;
+  /** The last response that made the client retry. */
+  rejection: HoldfastError | undefined;
+
+  constructor(op: number, name: string, token: string, giveUpAt: number) {
+    this.op = op;
+    this.name = name;
+    this.token = token;
+    this.giveUpAt = giveUpAt;
+  }
+
+  /** Called with the final answer, and with events before it. `answer` is valid only during the call. */
+  answered(_answer: Answer): void {}
+
+  /** Called when there is no answer: no server answered in time, or none can be asked. */
+  failed(_error: HoldfastError): void {}
+}

@@ -1,0 +1,364 @@
+/**
+ * Manages all calls of a client and its link to a server. When a link breaks, the next
+ * one sends all open calls again, in the same order and with the same tokens. So nothing
+ * takes effect twice.
+ *
+ *   idle ─ask─► dialing ─found─► linked ─closed, draining─► dialing
+ *                  │               └─silent─► linked and dialing, until either works
+ *                  └─rejected─► idle: every open call fails
+ *   only cleanups are open ─► resting: the process may exit ─► dialing
+ *   any ─close─► closing: only releases go on ─► closed
+ */
+import type { Answer } from '../protocol/response.ts';
+import { Call } from './call.ts';
+import { backoffMs, Dialer, type Servers } from './dialer.ts';
+import { errorOf, HoldfastError, UnavailableError } from '../errors.ts';
+import type { Host } from '../host.ts';
+import {
+  BACKOFF_MS,
+  CONTINUE_AFTER_MS,
+  FINISH_MS,
+  FRAME_CALLS,
+  KEY_MEMORY_MS,
+  LINGER_AGAIN_MS,
+  LINGER_MS,
+  NEW_KEY_MS,
+  REST_MS,
+  TICK_MS,
+  WAIT_MS_MAX,
+} from '../limits.ts';
+import type { Link } from './link.ts';
+import * as Op from '../protocol/ops.ts';
+import type { Timer } from '../timers.ts';
+import { NO_REQUEST } from '../protocol/wire.ts';
+
+export interface ConnectionSettings extends Servers {
+  /** Whether the next link may get another API key than the last one. */
+  readonly hasKeyFunction: boolean;
+}
+
+export interface ConnectionEvents {
+  /** There is a new link. The client must ask again for events that the service sends to one socket. */
+  linked(): void;
+  /** An event that belongs to no call. */
+  event(answer: Answer): void;
+  /** Whether the process must stay alive even if no call is open. */
+  isNeeded(): boolean;
+}
+
+/** A release whose result nobody waits for. It does not keep the process alive for long. */
+class Cleanup extends Call {}
+
+export class Connection {
+  readonly #host: Host;
+  readonly #settings: ConnectionSettings;
+  readonly #dialer: Dialer;
+  readonly #events: ConnectionEvents;
+  #link: Link | undefined;
+  /** Since when the link counts as silent; Infinity: it does not. */
+  #silentSince = Infinity;
+  /** By id, in the order in which the calls were made. */
+  readonly #open = new Map<number, Call>();
+  #unsent: Call[] = [];
+  /** Open calls that pause before they are sent again. */
+  readonly #paused = new Map<Call, Timer>();
+  #nextId = 0;
+  #ticker: Timer | undefined;
+  #restTimer: Timer | undefined;
+  /** When the connection rests if only cleanups are open. */
+  #restAt = 0;
+  #wasAccepted = false;
+  /** When the service began to reject the key. */
+  #keyRejectedAt = -Infinity;
+  #closing: Promise<void> | undefined;
+  #isClosed = false;
+
+  constructor(host: Host, settings: ConnectionSettings, events: ConnectionEvents) {
+    this.#host = host;
+    this.#settings = settings;
+    this.#events = events;
+    this.#dialer = new Dialer(host, settings, {
+      found: (link) => this.#linked(link),
+      rejected: (error) => this.#disconnected(error),
+      answered: (id, answer) => this.#answered(id, answer),
+      closed: (link, error) => link === this.#link && this.#disconnected(error),
+    });
+  }
+
+  /** Sends a call, which gets exactly one result. Calls of one event-loop turn are sent together. */
+  ask(call: Call, pauseMs = 0): void {
+    if (this.#isClosed || (this.#closing && !isRelease(call))) {
+      this.#host.atTurnEnd(() => call.failed(closedError()));
+      return;
+    }
+    this.#add(call);
+    if (pauseMs > 0) this.#pause(call, pauseMs);
+    else this.#queue(call);
+    if (!this.#ticker) this.#wake(LINGER_MS);
+  }
+
+  /** Drops a call whose caller no longer needs the result. Returns whether it may have taken effect. */
+  forget(call: Call): boolean {
+    if (this.#open.get(call.id) !== call) return false;
+    this.#open.delete(call.id);
+    this.#unsent = this.#unsent.filter((one) => one !== call);
+    this.#paused.get(call)?.cancel();
+    this.#paused.delete(call);
+    this.#link?.forget(call);
+    return call.sends > 0;
+  }
+
+  /** Ends any claim, wait or session that the token may belong to. Tries until `giveUpAt`. */
+  abandon(op: number, name: string, token: string, giveUpAt: number): void {
+    this.#restAt = Math.max(this.#restAt, this.#host.now() + LINGER_MS);
+    this.ask(new Cleanup(op, name, token, giveUpAt));
+  }
+
+  /** Explains why this call has no result yet, with the last that the client has heard. */
+  timeoutOf({ rejection }: Call): HoldfastError {
+    const trouble = this.#dialer.error;
+    const what = trouble?.message ?? 'No response came in time';
+    const message = rejection ? `${what}; the last response was ${rejection.message}` : what;
+    const error = new UnavailableError(message, trouble?.cause ?? rejection);
+    error.requestId = rejection?.requestId ?? '';
+    return error;
+  }
+
+  /** Fails all open calls except releases. Closes when these have their responses, or after a short time. */
+  close(): Promise<void> {
+    // Whoever hears of a failure here may call again, and must find the connection closing.
+    this.#closing ??= Promise.resolve().then(() => this.#finish());
+    for (const call of this.#calls()) if (!isRelease(call)) this.#fail(call, closedError());
+    return this.#closing;
+  }
+
+  async #finish(): Promise<void> {
+    let isLate = false;
+    const timer = this.#host.after(FINISH_MS, () => (isLate = true));
+    const isDone = (): boolean => isLate || this.#open.size === 0;
+    while (!isDone()) await new Promise<void>((resolve) => this.#host.after(1, resolve));
+    timer.cancel();
+    this.#isClosed = true;
+    this.#ticker?.cancel();
+    this.#restTimer?.cancel();
+    this.#hangUp();
+    for (const call of this.#calls()) this.#fail(call, closedError());
+  }
+
+  // ---- calls
+
+  /** A copy, because calls come and go while their callers are told. */
+  #calls(): Call[] {
+    return [...this.#open.values()];
+  }
+
+  #add(call: Call): void {
+    do this.#nextId = (this.#nextId + 1) % (NO_REQUEST - 1);
+    while (this.#open.has(this.#nextId));
+    call.id = this.#nextId;
+    this.#open.set(call.id, call);
+  }
+
+  #fail(call: Call, error: HoldfastError): void {
+    if (this.#open.get(call.id) !== call) return;
+    this.forget(call);
+    call.failed(error);
+  }
+
+  #pause(call: Call, pauseMs: number): void {
+    const resume = (): void => {
+      this.#paused.delete(call);
+      this.#queue(call);
+    };
+    this.#paused.set(call, this.#host.after(pauseMs, resume));
+  }
+
+  #queue(call: Call): void {
+    const count = this.#unsent.push(call);
+    if (count === 1) this.#host.atTurnEnd(() => this.#flush());
+    if (count === FRAME_CALLS) this.#flush();
+  }
+
+  #flush(): void {
+    const calls = this.#unsent;
+    this.#unsent = [];
+    if (this.#link) this.#send(calls, this.#link);
+    // The next link sends all open calls.
+    else if (calls.length > 0) this.#dialer.dial();
+  }
+
+  #send(calls: readonly Call[], link: Link): void {
+    const now = this.#host.now();
+    for (const call of calls) {
+      call.sentAt = now;
+      call.sends++;
+      if (call.waitUntil > 0) {
+        call.waitMs = Math.min(WAIT_MS_MAX, Math.max(0, Math.ceil(call.waitUntil - now)));
+      }
+    }
+    link.send(calls);
+  }
+
+  #answered(id: number, answer: Answer): void {
+    if (id === NO_REQUEST) return this.#events.event(answer);
+    const call = this.#open.get(id);
+    if (call === undefined) return;
+    this.#wasAccepted = true;
+    this.#keyRejectedAt = -Infinity;
+    this.#dialer.worked();
+    if (answer.status < 200) {
+      call.rejection = undefined;
+      return call.answered(answer);
+    }
+    if (answer.code !== '' && this.#retry(call, answer)) return;
+    this.#open.delete(id);
+    call.answered(answer);
+  }
+
+  /** Decides from the error whether to send the call again. Returns true if so. */
+  #retry(call: Call, answer: Answer): boolean {
+    const { code, status, retryAfterMs } = answer;
+    // A wait is `cancelled` when a late copy from an earlier connection replaces it. Other
+    // errors concern the call itself, not the server: the caller decides whether to retry.
+    if (status <= 502 && code !== 'rate_limited' && code !== 'cancelled') return false;
+    const leftMs = call.giveUpAt - this.#host.now();
+    const pauseMs = retryAfterMs / 2 + Math.min(leftMs / 3, backoffMs(call.sends, this.#host.random));
+    if (pauseMs + BACKOFF_MS >= leftMs) return false;
+    const error = (call.rejection = errorOf(answer, call.name));
+    const isCutOff = code === 'shard_unavailable' || code === 'outcome_unknown';
+    // Another server, or the successor of this one, gets all open calls.
+    if (code === 'draining' || (isCutOff && this.#dialer.avoid())) this.#disconnected(error);
+    else this.#pause(call, pauseMs);
+    return true;
+  }
+
+  // ---- the link
+
+  #linked(link: Link): void {
+    this.#dropLink();
+    this.#link = link;
+    this.#unsent = [];
+    link.keepProcess(this.#ticker !== undefined);
+    this.#send(this.#calls(), link);
+    this.#events.linked();
+  }
+
+  #disconnected(error: HoldfastError): void {
+    this.#dropLink();
+    this.#dialer.error = error;
+    if (!error.retryable && !this.#mayGetNewKey(error)) {
+      for (const call of this.#calls()) this.#fail(call, error);
+    } else if (this.#open.size > 0 || this.#events.isNeeded()) this.#dialer.dial();
+  }
+
+  /** A function whose token has just expired may need a moment until it has the next one. */
+  #mayGetNewKey({ code }: HoldfastError): boolean {
+    if (code !== 'unauthenticated' || !this.#settings.hasKeyFunction) return false;
+    const now = this.#host.now();
+    // A wait over HTTP gets no response that shows that the last new key was accepted.
+    if (now - this.#keyRejectedAt > KEY_MEMORY_MS) {
+      // Even the first token of a client may have expired on its way.
+      this.#keyRejectedAt = now;
+      return true;
+    }
+    return this.#wasAccepted && now - this.#keyRejectedAt < NEW_KEY_MS;
+  }
+
+  #dropLink(): void {
+    this.#link?.close();
+    this.#link = undefined;
+    this.#silentSince = Infinity;
+    for (const timer of this.#paused.values()) timer.cancel();
+    this.#paused.clear();
+  }
+
+  #hangUp(): void {
+    this.#dropLink();
+    this.#dialer.stop();
+  }
+
+  /** A silent server may only be slow, so its link stays until there is a new one. */
+  #checkLink(link: Link, isExpecting: boolean, now: number): void {
+    if (!link.check(isExpecting)) {
+      if (this.#silentSince < Infinity) this.#dialer.use(link);
+      this.#silentSince = Infinity;
+      this.#dialer.error = undefined;
+      return this.#dialer.measure();
+    }
+    const error = new UnavailableError(`No response from ${link.url}`);
+    if (now - this.#silentSince > this.#settings.patienceMs) return this.#disconnected(error);
+    if (this.#silentSince === Infinity) {
+      this.#silentSince = now;
+      this.#dialer.error = error;
+    }
+    this.#dialer.dial();
+  }
+
+  // ---- ticks, which run and keep the process alive while there is something to do
+
+  #wake(lingerMs: number): void {
+    this.#restTimer?.cancel();
+    this.#restAt = this.#host.now() + lingerMs;
+    this.#link?.keepProcess(true);
+    this.#tickLater();
+  }
+
+  #tickLater(): void {
+    this.#ticker = this.#host.after(TICK_MS, () => this.#tick());
+  }
+
+  #tick(): void {
+    const now = this.#host.now();
+    const calls = this.#calls();
+    for (const call of calls) this.#look(call, now);
+    const isExpecting = this.#open.size > 0;
+    if (this.#link) this.#checkLink(this.#link, isExpecting, now);
+    // Calls that have just timed out count too: their callers may retry, and a slow attempt to connect goes on.
+    const isNeeded =
+      this.#events.isNeeded() || [...calls, ...this.#calls()].some((call) => !(call instanceof Cleanup));
+    if (isNeeded) this.#restAt = Math.max(this.#restAt, now + LINGER_MS);
+    if (isNeeded || (isExpecting && now < this.#restAt)) return this.#tickLater();
+    this.#ticker = undefined;
+    if (isExpecting) this.#rest();
+    else if (this.#link) this.#link.keepProcess(false);
+    else this.#dialer.stop();
+  }
+
+  #look(call: Call, now: number): void {
+    if (now >= call.giveUpAt) return this.#fail(call, this.timeoutOf(call));
+    // A lock is lost if its renewal is late, so the pauses between attempts shrink with its time.
+    if (call.op === Op.renew || call.op === Op.sessionKeepAlive) {
+      this.#dialer.hurry(Math.max(TICK_MS, (call.giveUpAt - now) / 2));
+    }
+    const isOld = call.waitMs > CONTINUE_AFTER_MS && now - call.sentAt > CONTINUE_AFTER_MS;
+    if (isOld && this.#link && now < call.waitUntil && this.#open.get(call.id) === call) this.#continue(call);
+  }
+
+  /** Sends a long wait again before the service ends it. */
+  #continue(call: Call): void {
+    if (this.#paused.has(call) || this.#unsent.includes(call)) return;
+    // The call gets a new id, because the earlier request gets `cancelled` when this one replaces it.
+    this.#open.delete(call.id);
+    this.#add(call);
+    this.#queue(call);
+  }
+
+  /** Lets the process exit. If it lives on for other reasons, the cleanups get another try. */
+  #rest(): void {
+    this.#hangUp();
+    this.#unsent = [];
+    this.#restTimer = this.#host.after(REST_MS, () => {
+      this.#wake(LINGER_AGAIN_MS);
+      this.#dialer.dial();
+    });
+    this.#restTimer.unref?.();
+  }
+}
+
+function isRelease({ op }: Call): boolean {
+  return op === Op.release || op === Op.sessionEnd;
+}
+
+function closedError(): HoldfastError {
+  return new HoldfastError('closed', 'The client was closed');
+}

@@ -1,0 +1,90 @@
+/** Sends one HTTP request and reads its JSON answer. */
+import { Answer, type Holder, type LockState, type Verdict } from '../protocol/response.ts';
+import { type ApiKey, currentKey } from './api-key.ts';
+import { UnavailableError } from '../errors.ts';
+
+export interface HttpServer<Key extends ApiKey = string> {
+  /** Without a slash at the end. */
+  readonly url: string;
+  readonly apiKey: Key | undefined;
+}
+
+export interface HttpAnswer {
+  readonly status: number;
+  readonly text: string;
+}
+
+export type SendHttp = (url: string, request: RequestInit) => Promise<HttpAnswer>;
+
+export const sendHttp: SendHttp = async (url, request) => {
+  const response = await fetch(url, request);
+  return { status: response.status, text: await response.text() };
+};
+
+/** Rejects with an `UnavailableError` if there is no response. `path` begins with `/`. */
+export async function callHttp(
+  { url, apiKey }: HttpServer<ApiKey>,
+  path: string,
+  { headers, ...request }: RequestInit,
+  send: SendHttp = sendHttp,
+): Promise<HttpAnswer> {
+  const key = await currentKey(apiKey);
+  const authorization = key === undefined ? {} : { authorization: `Bearer ${key}` };
+  try {
+    return await send(url + path, { ...request, headers: { ...headers, ...authorization } });
+  } catch (error) {
+    throw new UnavailableError(`No response from ${url}`, (error as Error).cause ?? error);
+  }
+}
+
+/** The fields that a JSON answer can have. */
+export interface JsonAnswer extends Partial<Verdict>, Partial<LockState> {
+  readonly type?: string;
+  readonly ready?: boolean;
+  readonly status?: number;
+  readonly code?: string;
+  readonly detail?: string;
+  readonly ttlMs?: number;
+  readonly waitedMs?: number;
+  readonly retryAfterMs?: number;
+  readonly released?: number;
+  readonly requestId?: string;
+  readonly holder?: Holder;
+  readonly errors?: readonly { readonly pointer: string; readonly detail: string }[];
+  readonly results?: readonly JsonAnswer[];
+}
+
+/** Builds an answer from JSON. Most fields have the same names. */
+export function answerOf(status: number, json: JsonAnswer): Answer {
+  return Object.assign(new Answer(), json, {
+    status,
+    detail: isOnlyHeld(json) ? '' : (json.detail ?? ''),
+    queueLength: json.released ?? json.queueLength ?? 0,
+    state: json.holders && stateOf(json as LockState),
+    verdict: json.current === undefined ? undefined : verdictOf(json as Verdict),
+  });
+}
+
+/** In JSON each refusal has a detail. */
+function isOnlyHeld({ code, delayEndsInMs }: JsonAnswer): boolean {
+  return (code === 'lock_held' || code === 'wait_timeout') && delayEndsInMs === undefined;
+}
+
+/** Copies only the fields of the lock's state, without those of the HTTP answer. */
+export function stateOf(json: LockState): LockState {
+  const { name, held, mode, limit, holders, queueLength, delayEndsInMs, revision } = json;
+  return {
+    name,
+    held,
+    ...(held && mode && { mode }),
+    ...(held && limit && { limit }),
+    holders,
+    queueLength,
+    ...(delayEndsInMs && { delayEndsInMs }),
+    revision,
+  };
+}
+
+function verdictOf({ current, fencingToken, expiresInMs }: Verdict): Verdict {
+  return current ? { current, fencingToken: fencingToken!, expiresInMs: expiresInMs! } : { current };
+}

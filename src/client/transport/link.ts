@@ -1,0 +1,154 @@
+/** A link sends calls to one server and receives the answers. A closed link is never opened again. */
+import { Answer } from '../protocol/response.ts';
+import { type ApiKey, currentKey } from './api-key.ts';
+import { Writer } from '../protocol/bytes.ts';
+import { Call } from './call.ts';
+import * as Op from '../protocol/ops.ts';
+import { readAnswers, writeCall } from '../protocol/codec.ts';
+import { type HoldfastError, UnavailableError } from '../errors.ts';
+import type { Host } from '../host.ts';
+import { Silence } from './silence.ts';
+import type { Socket } from './socket.ts';
+import { FRAME_BYTES } from '../limits.ts';
+import { NO_REQUEST } from '../protocol/wire.ts';
+
+export interface LinkEvents {
+  /** The server has answered something, so the link is ready. */
+  opened(link: Link): void;
+  /** `answer` is valid only during the call. The id NO_REQUEST means an event about a lock. */
+  answered(id: number, answer: Answer): void;
+  /** Called once, even if the link never opened. */
+  closed(link: Link, error: HoldfastError): void;
+}
+
+export interface Link {
+  readonly url: string;
+  send(calls: readonly Call[]): void;
+  /** Called when nobody needs the answer any more. */
+  forget(call: Call): void;
+  /** Called once per tick. Returns true if the server seems gone. `isExpecting`: the client waits for a response. */
+  check(isExpecting: boolean): boolean | void;
+  /** Whether the link alone must keep the process alive. */
+  keepProcess(isWanted: boolean): void;
+  /** Closes the link. It reports no more events. */
+  close(): void;
+}
+
+export type OpenLink = (url: string, events: LinkEvents) => Link;
+
+/** Opens a link that uses something other than a WebSocket. */
+export type OpenTransport = (host: Host, url: string, apiKey: ApiKey | undefined, events: LinkEvents) => Link;
+
+export class WebSocketLink implements Link {
+  readonly url: string;
+  readonly #host: Host;
+  readonly #events: LinkEvents;
+  /** Undefined until the API key is known. */
+  #socket: Socket | undefined;
+  readonly #answer = new Answer();
+  readonly #out = new Writer();
+  readonly #silence = new Silence();
+  #isOpen = false;
+  #isClosed = false;
+  #requestId: string | undefined;
+
+  constructor(host: Host, url: string, apiKey: ApiKey | undefined, events: LinkEvents) {
+    this.url = url;
+    this.#host = host;
+    this.#events = events;
+    if (typeof apiKey !== 'function') this.#connect(apiKey);
+    else {
+      currentKey(apiKey).then(
+        (key) => this.#connect(key),
+        (error: HoldfastError) => this.#fail(error),
+      );
+    }
+  }
+
+  send(calls: readonly Call[]): void {
+    const out = this.#out;
+    for (const call of calls) {
+      writeCall(out, call);
+      if (out.length >= FRAME_BYTES) this.#flush();
+    }
+    if (out.length > 0) this.#flush();
+  }
+
+  /** Ends a watch. A wait needs no cancel here, because a release follows and ends it. */
+  forget(call: Call): void {
+    if (call.op === Op.watch && call.sends > 0) this.#ask(Op.cancel, call.id);
+  }
+
+  check(isExpecting: boolean): boolean {
+    return this.#silence.check(isExpecting, () => this.#ping());
+  }
+
+  keepProcess(isWanted: boolean): void {
+    this.#socket?.keepProcess(isWanted);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#socket?.close();
+  }
+
+  #connect(apiKey: string | undefined): void {
+    if (this.#isClosed) return;
+    this.#socket = this.#host.openSocket(socketUrl(this.url), apiKey, {
+      opened: (requestId) => {
+        this.#requestId = requestId;
+        this.#ping();
+      },
+      received: (frame) => this.#received(frame),
+      closed: (error) => this.#fail(error),
+    });
+  }
+
+  /** A ping uses the highest id that a request may have. The ids of calls count up from 0. */
+  #ping(): void {
+    this.#ask(Op.ping, NO_REQUEST - 1);
+  }
+
+  #ask(op: number, id: number): void {
+    const call = new Call(op, '', '', 0);
+    call.id = id;
+    this.send([call]);
+  }
+
+  #flush(): void {
+    this.#socket?.send(this.#out.bytes.subarray(0, this.#out.length));
+    this.#out.length = 0;
+  }
+
+  #received(frame: Uint8Array): void {
+    this.#silence.heard();
+    this.#answer.receivedAt = this.#host.now();
+    if (!this.#isOpen) {
+      this.#isOpen = true;
+      this.#events.opened(this);
+    }
+    try {
+      readAnswers(frame, this.#answer, (id) => {
+        // An earlier response of this frame may have closed the link.
+        if (this.#isClosed) return;
+        const isLogged = this.#requestId && this.#answer.status >= 500;
+        this.#answer.requestId = isLogged ? `${this.#requestId}.${id}` : '';
+        this.#events.answered(id, this.#answer);
+      });
+    } catch (error) {
+      if (!(error instanceof RangeError || error instanceof SyntaxError)) throw error;
+      this.#fail(new UnavailableError(`${this.url} does not speak this protocol`, error));
+    }
+  }
+
+  #fail(error: HoldfastError): void {
+    if (this.#isClosed) return;
+    this.close();
+    this.#events.closed(this, error);
+  }
+}
+
+/** `http://host/prefix` → `ws://host/prefix/v1/ws`. */
+function socketUrl(url: string): string {
+  return `${url.replace(/^http/, 'ws')}/v1/ws`;
+}

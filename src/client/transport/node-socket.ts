@@ -1,0 +1,39 @@
+/** Opens a WebSocket in Node with the package `ws`, which can tell why a handshake was refused. */
+import type { IncomingMessage } from 'node:http';
+import type { Socket } from 'node:net';
+import { WebSocket } from 'ws';
+import { REFUSAL_CHARACTERS_MAX } from '../limits.ts';
+import type { AnySocket } from './web-socket.ts';
+
+export function openInNode(
+  url: string,
+  protocol: string,
+  apiKey: string | undefined,
+  refused: (status: number, text: string) => void,
+): AnySocket {
+  const headers = apiKey === undefined ? {} : { authorization: `Bearer ${apiKey}` };
+  const socket = new WebSocket(url, protocol, { headers, perMessageDeflate: false });
+  let stream: Socket | undefined;
+  socket.on('upgrade', (response) => {
+    stream = response.socket;
+    Object.assign(socket, { requestId: response.headers['x-request-id'] });
+  });
+  socket.on('unexpected-response', async (_request, response) => {
+    refused(response.statusCode ?? 0, await textOf(response));
+  });
+  const keepProcess = (isWanted: boolean): void => void (isWanted ? stream?.ref() : stream?.unref());
+  return Object.assign(socket, { keepProcess }) as unknown as AnySocket;
+}
+
+async function textOf(response: IncomingMessage): Promise<string> {
+  let text = '';
+  try {
+    for await (const chunk of response.setEncoding('utf8')) {
+      text += String(chunk);
+      if (text.length > REFUSAL_CHARACTERS_MAX) break;
+    }
+  } catch {
+    // The text that was read so far is enough.
+  }
+  return text;
+}

@@ -1,0 +1,129 @@
+/** One WebSocket: the package `ws` in Node, the browser's own elsewhere. */
+import { openAnySocket } from './any-socket.ts';
+import type { AnySocket } from './web-socket.ts';
+import type { JsonAnswer } from './http.ts';
+import { badRequest, HoldfastError, isRetryable, UnavailableError } from '../errors.ts';
+
+const PROTOCOL = 'holdfast.v1.bin';
+
+export interface SocketEvents {
+  /** `requestId`: that of the handshake, if it is known. Browsers hide it. */
+  opened(requestId?: string): void;
+  /** The memory of `frame` may be reused after the call. */
+  received(frame: Uint8Array): void;
+  /**
+   * Called once, even if the socket never opened. If the error is not retryable, it is
+   * useless to connect again.
+   */
+  closed(error: HoldfastError): void;
+}
+
+export interface Socket {
+  /** Call this only while the socket is open. Copies the frame. */
+  send(frame: Uint8Array): void;
+  /** Closes the socket. It reports no more events. */
+  close(): void;
+  /** Whether the socket alone must keep the process alive. */
+  keepProcess(isWanted: boolean): void;
+}
+
+export type OpenSocket = (url: string, apiKey: string | undefined, events: SocketEvents) => Socket;
+
+export const openSocket: OpenSocket = (url, apiKey, events) => new HostSocket(url, apiKey, events);
+
+class HostSocket implements Socket {
+  readonly #url: string;
+  #events: SocketEvents | undefined;
+  #socket: AnySocket | undefined;
+  #cause: unknown;
+
+  constructor(url: string, apiKey: string | undefined, events: SocketEvents) {
+    this.#url = url;
+    this.#events = events;
+    this.#open(apiKey).catch((error: Error) => {
+      // A browser rejects a key that can't be a protocol name, with a message that shows the key.
+      const isBadKey = apiKey !== undefined && error.name === 'SyntaxError';
+      this.#end(
+        isBadKey ? badRequest("apiKey has a character that a browser can't send") : this.#unavailable(error),
+      );
+    });
+  }
+
+  send(frame: Uint8Array): void {
+    this.#socket?.send(frame);
+  }
+
+  close(): void {
+    this.#events = undefined;
+    const socket = this.#socket;
+    // A closing handshake would keep the process alive until a dead server answers.
+    if (socket?.terminate) socket.terminate();
+    else socket?.close();
+  }
+
+  keepProcess(isWanted: boolean): void {
+    this.#socket?.keepProcess?.(isWanted);
+  }
+
+  async #open(apiKey: string | undefined): Promise<void> {
+    const socket = await openAnySocket(this.#url, PROTOCOL, apiKey, (status, text) => {
+      this.#end(refusalOf(this.#url, status, text));
+      this.close();
+    });
+    this.#socket = socket;
+    socket.binaryType = 'arraybuffer';
+    socket.addEventListener('open', () => this.#events?.opened(socket.requestId));
+    socket.addEventListener('message', ({ data }) => {
+      // The service sends no text frames.
+      if (typeof data !== 'string') this.#events?.received(new Uint8Array(data as ArrayBuffer));
+    });
+    socket.addEventListener('error', ({ error, message }) => (this.#cause = error ?? message));
+    // Even the code for a key that has ended is not final: the key may only have changed. The next handshake tells.
+    socket.addEventListener('close', ({ code, reason }) => {
+      this.#end(this.#unavailable(this.#cause ?? new Error(`closed with ${code} ${reason}`)));
+    });
+    // Closing a socket that is still connecting is an `error` event, which ends the process unless it has a listener.
+    if (!this.#events) this.close();
+  }
+
+  #unavailable(cause: unknown): HoldfastError {
+    return new UnavailableError(`No connection to ${this.#url}`, cause);
+  }
+
+  #end(error: HoldfastError): void {
+    const events = this.#events;
+    this.#events = undefined;
+    events?.closed(error);
+  }
+}
+
+/**
+ * Converts an HTTP response that is not about a lock to an error. Only Holdfast itself
+ * can give a final response. Whatever a proxy says may change when the service is back.
+ */
+export function refusalOf(url: string, status: number, text: string): HoldfastError {
+  const json = jsonOf(text);
+  const message = `${url} responded with status ${status}`;
+  if (!isProblem(json)) {
+    const what = json?.ready === false ? 'the service is not ready' : "that is not Holdfast's response";
+    return new HoldfastError(`status_${status}`, `${message}: ${what}`, { retryable: true });
+  }
+  const { code, detail = '' } = json;
+  const retryable = isRetryable(code, status);
+  return new HoldfastError(code, `${message} ${code} ${detail}`.trim(), { retryable });
+}
+
+/** Whether this is a problem document of Holdfast. The JSON errors of gateways may have a `code` too. */
+export function isProblem(json: JsonAnswer | undefined): json is JsonAnswer & { code: string } {
+  return json?.type === `urn:holdfast:error:${json?.code}`;
+}
+
+/** Returns undefined if the text is not a JSON object, for example when a proxy wrote it. */
+export function jsonOf(text: string): JsonAnswer | undefined {
+  try {
+    const value: unknown = JSON.parse(text || '{}');
+    return value === Object(value) ? (value as JsonAnswer) : undefined;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,149 @@
+/**
+ * Adds places to a cluster that had none. Its locks stay where they are: in the first place.
+ *
+ *   no process serves it, and no lock's name begins with a place
+ *     ──► the records say «adding»: no other program starts on them
+ *     ──► both are still true of what began before ──► added
+ *           └─ else the records become what they were
+ *
+ * A lock named `@eu-west:order-7` would live elsewhere from then on, and could get a second holder.
+ */
+import { Buffer } from 'node:buffer';
+import { type Clock, sleep } from '../../platform/clock.ts';
+import { recover } from '../../worker/takeover/recovery.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { eachEntry, newestReader, type ShardStore } from '../../storage/store.ts';
+import {
+  asUnreachable,
+  changeRecord,
+  ClusterMismatch,
+  ClusterUnreachable,
+  readAll,
+} from '../../storage/slots/bootstrap.ts';
+import { type PlacedFile, plannedPlaces, storesOf } from '../../storage/slots/place-bootstrap.ts';
+import { namesPlace } from '../../storage/slots/places.ts';
+import {
+  type ClusterRecord,
+  decodeMovedRecord,
+  decodeSlotRecord,
+  decodeTermRecord,
+  MOVED_PREFIX,
+  NEW_SLOT,
+  SLOT_PREFIX,
+  type SlotRecord,
+  TERM_PREFIX,
+} from '../../storage/slots/records.ts';
+
+/** Slots whose state is in memory at the same time. */
+const SLOTS_A_GROUP = 1_024;
+/** A process that had read the records before begins its terms within this time, and shows them. */
+const STARTING_MS = LIMITS.leaseTtlMs + 1_000;
+
+/** Does nothing if there is no cluster yet, or if it has places. @throws ClusterMismatch, ClusterUnreachable */
+export async function addPlaces(all: readonly ShardStore[], file: PlacedFile, clock: Clock): Promise<void> {
+  const { found, failures } = await readAll(all);
+  const before = found.filter(({ record }) => record !== undefined && isWithout(record));
+  if (before.length === 0) return;
+  const [first] = file.places;
+  const firstStores = storesOf(first.name, file, all);
+  const elsewhere = before.find(({ store }) => !firstStores.includes(store));
+  if (elsewhere !== undefined)
+    throw new ClusterMismatch(
+      `shard ${elsewhere.store.name} has locks from before there were places: it belongs to the first one, ${first.name}`,
+    );
+  // A shard that doesn't answer may hold such a lock.
+  if (firstStores.some(({ name }) => failures.has(name))) throw new ClusterUnreachable(failures);
+  const stores = before.map(({ store }) => store);
+  const check = async (): Promise<void> => {
+    await checkUnserved(stores);
+    for (const store of stores) await asUnreachable(store, checkNames(store, clock));
+  };
+  try {
+    await check();
+    await change(stores, (record) => begin(record, file));
+    await sleep(clock, STARTING_MS);
+    await check();
+  } catch (error) {
+    // An earlier attempt may have been interrupted behind its change.
+    await change(stores, undo);
+    throw error;
+  }
+  await change(stores, (record) => ({ ...record, adding: undefined }));
+}
+
+function isWithout({ places, adding }: ClusterRecord): boolean {
+  return places === undefined || adding !== undefined;
+}
+
+async function change(
+  stores: readonly ShardStore[],
+  to: (record: ClusterRecord) => ClusterRecord,
+): Promise<void> {
+  for (const store of stores)
+    await asUnreachable(
+      store,
+      changeRecord(store, (record) => (isWithout(record) ? to(record) : record)),
+    );
+}
+
+function begin(record: ClusterRecord, file: PlacedFile): ClusterRecord {
+  if (record.adding !== undefined) return record;
+  const { slots, birth, born, format } = record;
+  const [first, ...others] = plannedPlaces(file);
+  const places = [{ ...first, slots, birth, born }, ...others];
+  return { ...record, format: 3, place: first.name, places, adding: format as 1 | 2 };
+}
+
+function undo(record: ClusterRecord): ClusterRecord {
+  if (record.adding === undefined) return record;
+  return { ...record, format: record.adding, place: undefined, places: undefined, adding: undefined };
+}
+
+/** Processes that know the places say in which region they are. */
+async function checkUnserved(stores: readonly ShardStore[]): Promise<void> {
+  for (const store of stores) {
+    let found: string | undefined;
+    const work = eachEntry(store, TERM_PREFIX, {}, ({ value }) => {
+      const { address, region } = decodeTermRecord(value);
+      if (region === undefined) found = address;
+    });
+    await asUnreachable(store, work);
+    if (found !== undefined)
+      throw new ClusterMismatch(
+        `places can't be added while process ${found} serves the cluster without them: stop all processes first`,
+      );
+  }
+}
+
+async function checkNames(store: ShardStore, clock: Clock): Promise<void> {
+  const claimed: { slot: number; record: SlotRecord; direct: boolean }[] = [];
+  await eachEntry(store, SLOT_PREFIX, {}, ({ key, value }) => {
+    claimed.push({
+      slot: Number(key.slice(SLOT_PREFIX.length)),
+      record: decodeSlotRecord(value),
+      direct: false,
+    });
+  });
+  // Slots on their way to another shard, which may not have them yet.
+  await eachEntry(store, MOVED_PREFIX, {}, ({ key, value }) => {
+    const { pending, checkpoint } = decodeMovedRecord(value);
+    const slot = Number(key.slice(MOVED_PREFIX.length));
+    if (pending) claimed.push({ slot, record: { ...NEW_SLOT, checkpoint }, direct: false });
+  });
+  const me = { term: '', endedKeepMs: LIMITS.idempotencyWindowMs, now: () => clock.now() };
+  for (let at = 0; at < claimed.length; at += SLOTS_A_GROUP) {
+    for (const { slot } of await recover(newestReader(store), claimed.slice(at, at + SLOTS_A_GROUP), me)) {
+      const { claims } = slot;
+      for (const row of claims.rows()) {
+        const keyAt = claims.keyAt(row);
+        const key = Buffer.from(claims.bytes.subarray(keyAt, keyAt + claims.keyLength(row)));
+        const name = key.subarray(key.indexOf(0) + 1).toString();
+        if (namesPlace(name))
+          throw new ClusterMismatch(
+            `places can't be added while the lock ${JSON.stringify(name)} is held: its name would belong to a place. ` +
+              'Start without places, and have it released',
+          );
+      }
+    }
+  }
+}

@@ -1,0 +1,163 @@
+/**
+ * Opens the shards when a process starts, checks that they form one cluster, and
+ * reads the cluster's record and what operators have changed since its birth. It waits
+ * for shards that don't answer.
+ */
+import { randomBytes } from 'node:crypto';
+import type { Logger } from 'pino';
+import { sleep, systemClock } from '../../platform/clock.ts';
+import { ConfigError } from '../../platform/config/error.ts';
+import type { Settings } from '../../platform/config/settings.ts';
+import { nearFirst, type ShardSettings, type ShardsFile } from '../../platform/config/shards.ts';
+import type { Outages } from '../../api/health/outages.ts';
+import { addPlaces } from './add-places.ts';
+import { checkNoneMissing } from './missing-shards.ts';
+import { readPlan } from './plan-copies.ts';
+import { versionWarning } from '../../storage/etcd/version.ts';
+import { openStore } from '../../storage/open.ts';
+import { outageOf } from '../../storage/outage.ts';
+import { prefixEnd, type ShardStore } from '../../storage/store.ts';
+import { asUnreachable, ClusterUnreachable, openCluster } from '../../storage/slots/bootstrap.ts';
+import { openPlaces } from '../../storage/slots/place-bootstrap.ts';
+import { isServedIn } from '../../storage/slots/places.ts';
+import { TERM_PREFIX, type ClusterRecord, USAGE_PREFIX } from '../../storage/slots/records.ts';
+import { firstShards, type ShardsPlan, weightsOf } from '../../storage/slots/shards-plan.ts';
+
+const RETRY_MS = 1_000;
+
+export interface OpenedShards {
+  readonly cluster: ClusterRecord;
+  /** The shards to work with: those that were applied last, or those of the file. */
+  readonly plan: ShardsPlan;
+}
+
+/**
+ * Opens the stores only for this check; the lanes open their own.
+ * @param lockData locks the data folder to this process, unless it is locked already
+ */
+export async function openShards(
+  settings: Settings,
+  shardsFile: ShardsFile,
+  outages: Outages,
+  log: Logger,
+  lockData: () => void,
+): Promise<OpenedShards> {
+  const stores = shardsFile.shards.map((shard) => openStore(shard, settings.data));
+  const own = stores.filter((_, i) => isServedIn(shardsFile.shards[i], settings.region));
+  try {
+    for (;;) {
+      try {
+        for (const store of stores) await asUnreachable(store, deleteOldTerms(store));
+        const cluster = await open(stores, shardsFile, settings.region);
+        await checkVersions(own, log);
+        const applied = await readPlan(own);
+        const plan = planFor(shardsFile, cluster, applied, settings.region, log);
+        await checkNoneMissing(stores, cluster, applied, plan.shards, log);
+        for (const shard of plan.shards)
+          if (!stores.some(({ name }) => name === shard.name))
+            await openUnlisted(shard, settings.data, lockData);
+        return { cluster, plan };
+      } catch (error) {
+        if (!(error instanceof ClusterUnreachable)) throw error;
+        for (const { name } of stores) if (!error.failures.has(name)) outages.back(name);
+        for (const [name, failure] of error.failures) outages.lost(name, outageOf(failure));
+        await sleep(systemClock, RETRY_MS);
+      }
+    }
+  } finally {
+    await Promise.all(stores.map((store) => store.close()));
+  }
+}
+
+async function open(
+  stores: readonly ShardStore[],
+  file: ShardsFile,
+  region: string | undefined,
+): Promise<ClusterRecord> {
+  const randomHex = (bytes: number): string => randomBytes(bytes).toString('hex');
+  const { places } = file;
+  if (places === undefined) return openCluster(stores, file, randomHex);
+  await addPlaces(stores, { ...file, places }, systemClock);
+  return openPlaces(stores, { ...file, places }, region!, randomHex);
+}
+
+/**
+ * An applied plan counts more than this process's file, which may be older. But the file says
+ * how this process reaches the shards.
+ */
+function planFor(
+  { shards, places }: ShardsFile,
+  cluster: ClusterRecord,
+  plan: ShardsPlan | undefined,
+  region: string | undefined,
+  log: Logger,
+): ShardsPlan {
+  const before = weightsOf({ shards: firstShards(cluster) });
+  const none = { version: 0, shards, movesPerSecond: 0, paused: false, before, at: '', by: '' };
+  if (plan === undefined) return { ...none, places: places?.map(({ name }) => name) };
+  // A plan from before there were places knows none. What it would move waits for the operator.
+  if (places !== undefined && plan.places === undefined)
+    return { ...plan, shards, places: places.map(({ name }) => name), paused: true };
+  // Places that were added since come with the file.
+  const added = shards.filter(({ place }) => place !== undefined && !plan.places!.includes(place.name));
+  const names = [...plan.shards, ...added].map(({ name }) => name);
+  const missing = names.filter((name) => !shards.some((shard) => shard.name === name));
+  const extra = shards.map(({ name }) => name).filter((name) => !names.includes(name));
+  if (missing.length + extra.length > 0) {
+    const { version, at } = plan;
+    log.warn(
+      { version, at, missing, extra },
+      'the shards file is not the one that was applied last: this process follows that one. ' +
+        'Copy the new file here, or apply this one (holdfast shards apply)',
+    );
+  }
+  const own = new Map(shards.map((shard) => [shard.name, shard]));
+  const followed = plan.shards.map((shard) => ({
+    ...nearFirst(shard, region),
+    ...own.get(shard.name),
+    weight: shard.weight,
+  }));
+  return { ...plan, places: places?.map(({ name }) => name), shards: [...followed, ...added] };
+}
+
+/** Prepares a shard that the applied plan has, but the shards file lacks. */
+async function openUnlisted(shard: ShardSettings, dataFolder: string, lockData: () => void): Promise<void> {
+  if (shard.engine === 'embedded') lockData();
+  let store: ShardStore;
+  try {
+    store = openStore(shard, dataFolder);
+  } catch (error) {
+    if (!(error instanceof ConfigError)) throw error;
+    throw new ConfigError(
+      `shard ${shard.name} is still part of the cluster, although the shards file lacks it, and can't be used as it was applied: ` +
+        `${error.message}. Put its lines back; to remove it, delete them and run holdfast shards apply`,
+    );
+  }
+  try {
+    await asUnreachable(store, deleteOldTerms(store));
+  } finally {
+    await store.close();
+  }
+}
+
+/**
+ * Deletes the terms, and the counts for quotas, that an earlier process left in an embedded shard. This process
+ * holds the folder's lock, so the earlier one has ended and no lease has to run out.
+ */
+async function deleteOldTerms(store: ShardStore): Promise<void> {
+  if (store.engine !== 'embedded') return;
+  const changes = [TERM_PREFIX, USAGE_PREFIX].map((prefix) => ({ delete: prefix, upTo: prefixEnd(prefix) }));
+  await store.txn({ compares: [], changes });
+}
+
+async function checkVersions(stores: readonly ShardStore[], log: Logger): Promise<void> {
+  for (const store of stores) {
+    if (store.engine !== 'etcd') continue;
+    try {
+      const warning = versionWarning((await store.status()).version);
+      if (warning !== undefined) log.warn({ shard: store.name }, warning);
+    } catch (error) {
+      log.debug({ shard: store.name, err: error }, 'could not read the version of the shard');
+    }
+  }
+}

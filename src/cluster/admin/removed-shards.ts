@@ -1,0 +1,24 @@
+/** Finds slots that are in a shard which an operator removes, or on their way there: nobody would serve them. */
+import { eachEntry, type ShardStore } from '../../storage/store.ts';
+import { decodeMovedRecord, HOMES_PREFIX, MOVED_PREFIX, SLOT_PREFIX } from '../../storage/slots/records.ts';
+
+/**
+ * Counts the slots that need the shard, from the records themselves: what a process knows may be a
+ * little old. The other shards are read first, because a move is pending there until it has arrived.
+ *
+ * @throws ShardError
+ */
+export async function slotsThatNeed(removed: ShardStore, others: readonly ShardStore[]): Promise<number> {
+  const slots = new Set<string>();
+  for (const store of others)
+    await eachEntry(store, MOVED_PREFIX, {}, ({ key, value }) => {
+      const { pending, shard } = decodeMovedRecord(value);
+      if (pending && shard === removed.name) slots.add(key.slice(MOVED_PREFIX.length));
+    });
+  await eachEntry(removed, HOMES_PREFIX, {}, ({ key, value }) => {
+    if (key.startsWith(SLOT_PREFIX)) slots.add(key.slice(SLOT_PREFIX.length));
+    else if (key.startsWith(MOVED_PREFIX) && decodeMovedRecord(value).pending)
+      slots.add(key.slice(MOVED_PREFIX.length));
+  });
+  return slots.size;
+}

@@ -1,0 +1,585 @@
+/**
+ * Changes the shards of the running cluster for an operator.
+ *
+ *   plan    compares where slots are with where another shards file would have them
+ *   apply   stores that file's shards as the next plan in all shards. The lanes follow it and
+ *           move slots by themselves (worker/handover/shard-moves.ts)
+ *   pause, resume, undo   store a plan with the same shards
+ *
+ * So nothing depends on this process once a plan is stored.
+ */
+import { type Clock, sleep } from '../../platform/clock.ts';
+import type { PlaceSettings } from '../../platform/config/places.ts';
+import type { ShardSettings, ShardsFile } from '../../platform/config/shards.ts';
+import type { ErrorCode } from '../../platform/errors.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import type { Routing } from '../routing/routing.ts';
+import type { UnownedGroup } from '../routing/unowned-slots.ts';
+import { openStore } from '../../storage/open.ts';
+import { PositionFiles } from '../../storage/position-files.ts';
+import { prefixEnd, ShardError, type ShardStatus, type ShardStore } from '../../storage/store.ts';
+import {
+  ClusterMismatch,
+  ClusterUnreachable,
+  openCluster,
+  raiseFormat,
+} from '../../storage/slots/bootstrap.ts';
+import { openPlaces } from '../../storage/slots/place-bootstrap.ts';
+import { haltShard } from '../../storage/slots/halt.ts';
+import { type SlotLoad, surveyLoads } from '../../storage/slots/load-survey.ts';
+import { decodeHalted, decodeTermRecord, HALTED_KEY, TERM_PREFIX } from '../../storage/slots/records.ts';
+import { shardId } from '../../storage/slots/positions.ts';
+import {
+  areSameWeights,
+  homeShards,
+  type ShardsPlan,
+  weightIn,
+  weightsInEffect,
+  weightsOf,
+} from '../../storage/slots/shards-plan.ts';
+import { balancedWeights } from './balance.ts';
+import { waitForLocks } from './lost-locks.ts';
+import { declareLost, NotLost } from './lost-shard.ts';
+import { decidePlan, readPlan } from './plan-copies.ts';
+import { slotsThatNeed } from './removed-shards.ts';
+import { acceptRestored, hasData, type RestoreOptions, ShardChanged } from './restored-shard.ts';
+import { restartNotes, type ShardList } from './shard-list.ts';
+import { countOf, type Homes, homesOf, obstacles, type PlannedMoves, plannedMoves } from './shards-report.ts';
+
+/** The operator asked for something that can't be done. */
+export class OperatorRefusal extends Error {
+  override readonly name = 'OperatorRefusal';
+  readonly code: ErrorCode;
+
+  constructor(code: ErrorCode, detail: string) {
+    super(detail);
+    this.code = code;
+  }
+}
+
+const HOMES_POLL_MS = 50;
+
+export interface OperatorDependencies {
+  /** The cluster's id. */
+  readonly cluster: string;
+  readonly list: ShardList;
+  readonly routing: Routing;
+  readonly dataFolder: string;
+  readonly clock: Clock;
+  randomHex(bytes: number): string;
+}
+
+/** What an operator wants to be applied. */
+export interface WantedShards {
+  readonly file: ShardsFile;
+  readonly movesPerSecond?: number | undefined;
+  /** The version that the operator saw. */
+  readonly version?: number | undefined;
+}
+
+/** A shard that went back in time, and what its operator says about it. */
+export interface Restored {
+  readonly shard: string;
+  /** No client takes a lock for longer. undefined: what the other shards have noted. */
+  readonly longestTtlMs: number | undefined;
+  /** Serve it at once, though locks that clients still hold may be given to others. */
+  readonly acceptTwoHolders: boolean;
+  /** Nobody has noticed it: halt the shard first. */
+  readonly unnoticed: boolean;
+}
+
+export interface ShardsPlanned {
+  readonly version: number;
+  readonly moves: readonly PlannedMoves[];
+  readonly slotsToMove: number;
+  readonly expectedMs: number;
+  readonly obstacles: readonly string[];
+  /** What applying the file doesn't do: settings that need a restart. */
+  readonly notes: readonly string[];
+  /** By shard: the weights that were proposed. */
+  readonly weights?: Readonly<Record<string, number>>;
+}
+
+export interface ShardReport {
+  readonly name: string;
+  readonly engine: ShardSettings['engine'];
+  readonly weight: number;
+  readonly slots: number;
+  readonly locks?: number;
+  readonly waiters?: number;
+  readonly bytes?: number;
+  readonly changesPerSecond?: number;
+  /** Why the shard can't be asked. */
+  readonly detail?: string;
+}
+
+export interface ShardsReport {
+  readonly cluster: string;
+  readonly version: number;
+  readonly at: string;
+  readonly by: string;
+  readonly paused: boolean;
+  readonly movesPerSecond: number;
+  readonly slotsToMove: number;
+  readonly obstacles: readonly string[];
+  readonly shards: readonly ShardReport[];
+  readonly unowned: readonly UnownedGroup[];
+}
+
+export class ShardOperator {
+  private readonly dependencies: OperatorDependencies;
+
+  constructor(dependencies: OperatorDependencies) {
+    this.dependencies = dependencies;
+  }
+
+  /** @param isBrief only what this process knows without asking anybody */
+  async status(isBrief: boolean): Promise<ShardsReport> {
+    const { cluster, list, routing } = this.dependencies;
+    const { plan, names, current } = list;
+    const homes = homesOf(list, routing);
+    const moves = plan.version === 0 ? [] : plannedMoves(homes, homeShards(plan.shards, plan.places));
+    // A slot is in no shard that this process knows of for a moment while another process moves it.
+    const unknown = plan.version === 0 ? 0 : countOf(homes, undefined);
+    const slotsToMove = unknown + sum(moves, ({ slots }) => slots);
+    const shards = current.map(({ name, engine, weight }): ShardReport => {
+      return { name, engine, weight, slots: countOf(homes, name) };
+    });
+    const { version, at, by, paused, movesPerSecond } = plan;
+    return {
+      cluster,
+      version,
+      at,
+      by,
+      paused,
+      movesPerSecond,
+      slotsToMove,
+      obstacles: slotsToMove === 0 ? [] : obstacles(plan.shards, names, routing),
+      shards: isBrief ? shards : await this.withLoads(shards),
+      unowned: routing.unowned.groups,
+    };
+  }
+
+  async plan(wanted: WantedShards): Promise<ShardsPlanned> {
+    const { file, movesPerSecond = LIMITS.movesPerSecondDefault } = wanted;
+    const { list, routing } = this.dependencies;
+    // The version from before the slots are surveyed: the result may not reflect a later one.
+    const { version } = await this.planAt(wanted.version);
+    this.checkKept(file);
+    const known = list.current;
+    const loads = await this.withStores(known, (stores) => this.loadsOf(stores));
+    const homes = await this.knownHomes(file);
+    this.checkRemoved(file.shards, homes);
+    const moves = plannedMoves(homes, homeShards(file.shards, list.plan.places), loads);
+    const slotsToMove = sum(moves, ({ slots }) => slots);
+    const expectedMs = Math.ceil((slotsToMove * 1_000) / movesPerSecond);
+    const all = obstacles(known, list.names, routing);
+    const notes = restartNotes(known, file.shards);
+    return { version, moves, slotsToMove, expectedMs, obstacles: all, notes };
+  }
+
+  /** Measures the load of each slot for a while, and plans with weights that spread it evenly over the shards in use. */
+  async planBalance(movesPerSecond?: number): Promise<ShardsPlanned> {
+    const { list, routing, clock } = this.dependencies;
+    const loads = await this.withStores(list.current, async (stores) => {
+      const before = await this.loadsOf(stores);
+      await sleep(clock, LIMITS.loadMeasuredMs);
+      const after = await this.loadsOf(stores);
+      return Array.from({ length: routing.slots }, (_, slot) => {
+        const now = after.get(slot)?.counter ?? 0;
+        return now - (before.get(slot)?.counter ?? now);
+      });
+    });
+    const proposed = this.proposeWeights(loads);
+    const shards = list.current.map((shard) => ({ ...shard, weight: proposed.get(shard.name) ?? 0 }));
+    const file = { slots: routing.slots, shards, places: this.places };
+    const planned = await this.plan({ file, movesPerSecond });
+    return { ...planned, weights: weightsOf({ shards }) };
+  }
+
+  /** Slots stay in their place, so each one is balanced by itself. @param loads by slot */
+  private proposeWeights(loads: readonly number[]): Map<string, number> {
+    const { plan, current } = this.dependencies.list;
+    const proposed = new Map<string, number>();
+    for (const [i, place] of (plan.places ?? [undefined]).entries()) {
+      const used = current.filter((shard) => shard.weight > 0 && shard.place?.name === place);
+      const first = i * LIMITS.slots;
+      const names = used.map(({ name }) => name);
+      const weights = balancedWeights(names, loads.slice(first, first + LIMITS.slots), first);
+      for (const [j, name] of names.entries()) proposed.set(name, weights[j]);
+    }
+    return proposed;
+  }
+
+  /** @param by name of the caller's API key */
+  async apply(
+    { file, movesPerSecond, version }: WantedShards,
+    by: string,
+  ): Promise<Pick<ShardsPlanned, 'notes'>> {
+    const { list, routing } = this.dependencies;
+    const before = await this.planAt(version);
+    this.checkKept(file);
+    this.checkRemoved(file.shards, await this.knownHomes(file));
+    const old = [...routing.map.living()].find(({ info }) => info.knowsMoves !== true);
+    if (old !== undefined) {
+      const { address, version: its } = old.info;
+      throw refused(
+        `process ${address} has version ${its}, which knows no moves between shards: upgrade it first`,
+      );
+    }
+    const removed = list.current.filter(({ name }) => !file.shards.some((shard) => shard.name === name));
+    await this.withStores([...file.shards, ...removed], async (stores) => {
+      const kept = stores.slice(0, file.shards.length);
+      for (const store of stores.slice(kept.length)) await this.checkUnneeded(store, kept);
+      await this.join(kept, file);
+      const paused = false;
+      const rate = movesPerSecond ?? LIMITS.movesPerSecondDefault;
+      await this.decide(stores, before, { shards: file.shards, movesPerSecond: rate, paused }, by);
+    });
+    return { notes: restartNotes(list.current, file.shards) };
+  }
+
+  /** Pauses the moves, or lets them go on. */
+  async setPaused(paused: boolean, by: string, movesPerSecond?: number): Promise<void> {
+    const { list } = this.dependencies;
+    const { plan } = list;
+    if (plan.version === 0) throw refused('the shards have not been changed since the birth of the cluster');
+    const change = { paused, ...(movesPerSecond !== undefined && { movesPerSecond }) };
+    await this.withStores(list.current, (stores) => this.decide(stores, plan, change, by));
+  }
+
+  /** Gives the shards back the weights that they had before the last change of weights. */
+  async undo(by: string, movesPerSecond: number = LIMITS.movesPerSecondDefault): Promise<void> {
+    const { list } = this.dependencies;
+    const { plan } = list;
+    const { before } = plan;
+    const gone = Object.keys(before).find(
+      (name) => before[name] > 0 && !plan.shards.some((shard) => shard.name === name),
+    );
+    if (plan.version > 0 && gone !== undefined)
+      throw refused(
+        `the last change of weights can't be undone, because shard ${gone} was removed since: add it to the shards file and apply that`,
+      );
+    // A place that was added since keeps its weights: its slots must be somewhere.
+    const places = new Set(
+      plan.shards.filter(({ name }) => weightIn(before, name) > 0).map(({ place }) => place?.name),
+    );
+    const shards = plan.shards.map((shard) =>
+      places.has(shard.place?.name) ? { ...shard, weight: weightIn(before, shard.name) } : shard,
+    );
+    if (plan.version === 0 || areSameWeights(weightsOf({ shards }), weightsOf(plan)))
+      throw refused('there is no change to undo');
+    await this.withStores(list.current, (stores) =>
+      this.decide(stores, plan, { shards, movesPerSecond, paused: false }, by),
+    );
+  }
+
+  /** Lets a halted shard be served again with the data that it has. */
+  async restored({ shard, longestTtlMs, acceptTwoHolders, unnoticed }: Restored): Promise<object> {
+    const { randomHex, dataFolder } = this.dependencies;
+    const own = this.shardNamed(shard);
+    return this.repair(own, this.siblingsOf(own), async (store, others) => {
+      if (!(await hasData(store)))
+        throw refused(
+          `shard ${shard} has lost its data: restore a backup first, or give it up (holdfast shards apply --lost ${shard})`,
+        );
+      if (unnoticed) await haltShard(store, 'an operator said that it was restored');
+      else if ((await store.get(HALTED_KEY)) === undefined)
+        throw refused(`shard ${shard} is not halted: nothing shows that it went back in time`);
+      await checkUnserved(store);
+      const position = await new PositionFiles(dataFolder).read(await shardId(store, randomHex(8)));
+      const wait = await waitForLocks(store, others, longestTtlMs);
+      const waitMs = acceptTwoHolders ? 0 : wait.waitMs;
+      const options = { ...this.restoreOptions(position?.restores), waitMs };
+      const slots = await acceptRestored(store, others, options);
+      await checkUnserved(store);
+      return { shard, slots, ...(acceptTwoHolders ? { waitMs } : wait) };
+    });
+  }
+
+  /** Gives the cluster back the slots of a shard that has lost everything. */
+  async lost(name: string, longestTtlMs?: number): Promise<object> {
+    const shard = this.shardNamed(name);
+    if (shard.engine !== 'etcd') throw refused(`shard ${name} is a folder: restore a copy of it`);
+    const options = { ...this.restoreOptions(), longestTtlMs };
+    const siblings = this.siblingsOf(shard);
+    const all = this.dependencies.list.current;
+    const others = siblings.length > 0 ? siblings : all.filter((one) => one !== shard);
+    return this.repair(shard, others, async (store, rest) => {
+      return { shard: name, ...(await declareLost(store, shard.place?.name, rest, options)) };
+    });
+  }
+
+  /** The other shards in its place: slots don't leave that. */
+  private siblingsOf(shard: ShardSettings): ShardSettings[] {
+    const { current } = this.dependencies.list;
+    return current.filter((one) => one !== shard && one.place?.name === shard.place?.name);
+  }
+
+  /** Works on a shard that nobody serves. The others have to answer. */
+  private async repair(
+    shard: ShardSettings,
+    others: readonly ShardSettings[],
+    work: (store: ShardStore, others: readonly ShardStore[]) => Promise<object>,
+  ): Promise<object> {
+    return this.withStores([shard, ...others], async ([store, ...rest]) => {
+      try {
+        return await work(store, rest);
+      } catch (error) {
+        if (error instanceof NotLost) throw refused(error.message);
+        if (error instanceof ShardChanged) throw new OperatorRefusal('shards_changed', error.message);
+        throw error;
+      }
+    });
+  }
+
+  private restoreOptions(restoresKnown = 0): Omit<RestoreOptions, 'waitMs'> & { readonly clock: Clock } {
+    const { clock, randomHex } = this.dependencies;
+    return { restoresKnown, id: randomHex(8), clock, now: () => clock.now() };
+  }
+
+  private shardNamed(name: string): ShardSettings {
+    const shard = this.dependencies.list.current.find((one) => one.name === name);
+    if (shard === undefined) throw refused(`there is no shard ${name}`);
+    return shard;
+  }
+
+  // ---- checks
+
+  /** Returns the current plan, if it is the one that the operator saw. */
+  private async planAt(version: number | undefined): Promise<ShardsPlan> {
+    const { list } = this.dependencies;
+    if (version !== undefined && version > list.plan.version) {
+      // The operator saw it at another process, and this one is about to learn of it.
+      const newest = await this.withStores(list.current, readPlan);
+      if (newest !== undefined) list.follow(newest);
+    }
+    if (version !== undefined && version !== list.plan.version) throw changed(list.plan);
+    return list.plan;
+  }
+
+  /**
+   * Where all slots are. Right after a start, not all of them have owners who say so; a slot
+   * that another process is moving is back after a moment. A file that only adds shards is
+   * accepted without that, because the slots that nobody serves may be in those shards.
+   */
+  private async knownHomes({ shards }: ShardsFile): Promise<Homes> {
+    const { list, routing, clock } = this.dependencies;
+    const kept = list.current.filter(({ name }) => shards.some((shard) => shard.name === name));
+    const onlyAdds = kept.length === list.current.length && shards.length > kept.length;
+    const until = clock.now() + LIMITS.homesKnownMs;
+    const homes = new Map<number, string | undefined>();
+    for (;;) {
+      for (const [slot, home] of homesOf(list, routing)) homes.set(slot, home ?? homes.get(slot));
+      const unknown = countOf(homes, undefined);
+      const isLate = clock.now() >= until;
+      if (unknown === 0 || (isLate && onlyAdds)) return homes;
+      if (isLate)
+        throw new OperatorRefusal(
+          'shard_unavailable',
+          `nobody serves ${unknown} of the ${homes.size} slots yet, so it is not known in which shard they are: try again when all shards are up`,
+        );
+      await sleep(clock, HOMES_POLL_MS);
+    }
+  }
+
+  /** undefined: there are none. */
+  private get places(): PlaceSettings[] | undefined {
+    const { plan, current } = this.dependencies.list;
+    return plan.places?.map((name) => current.find(({ place }) => place!.name === name)!.place!);
+  }
+
+  /** Stores keep their data, so a shard can't become another one. Processes know the places from their start. */
+  private checkKept({ shards: wanted, places }: ShardsFile): void {
+    const [now, then] = [this.places, places].map(textOf);
+    if (now !== then)
+      throw refused(
+        `the places are ${now}, not ${then}: to change them, restart the processes with the new file (docs/operating/regions.md)`,
+      );
+    for (const { name, engine, place } of this.dependencies.list.current) {
+      const shard = wanted.find((one) => one.name === name);
+      if (shard === undefined) continue;
+      const [before, after] =
+        shard.engine === engine ? [place?.name, shard.place?.name] : [engine, shard.engine];
+      if (before !== after)
+        throw refused(
+          `shard ${name} is ${shard.engine === engine ? 'in ' : ''}${before}, not ${after}: add a shard with another name, and give this one weight 0`,
+        );
+    }
+  }
+
+  private checkRemoved(wanted: readonly ShardSettings[], homes: Homes): void {
+    const { plan, current } = this.dependencies.list;
+    for (const { name, weight } of current) {
+      if (wanted.some((shard) => shard.name === name)) continue;
+      const slots = countOf(homes, name);
+      if (slots > 0) throw notEmpty(name, slots);
+      if (weight > 0 && plan.version > 0 && !plan.paused)
+        throw refused(
+          `slots may be on their way to shard ${name}: give it weight 0 and apply that, then delete its lines`,
+        );
+    }
+  }
+
+  /** The last moves out of a shard stay pending for a moment after their slots have arrived. */
+  private async checkUnneeded(removed: ShardStore, kept: readonly ShardStore[]): Promise<void> {
+    const { clock } = this.dependencies;
+    const until = clock.now() + LIMITS.homesKnownMs;
+    for (;;) {
+      const slots = await slotsThatNeed(removed, kept);
+      if (slots === 0) return;
+      if (clock.now() >= until) throw notEmpty(removed.name, slots);
+      await sleep(clock, LIMITS.termPollMs);
+    }
+  }
+
+  // ---- stores
+
+  /** Opens the stores for this work only: operators come seldom. */
+  private async withStores<T>(
+    shards: readonly ShardSettings[],
+    work: (stores: readonly ShardStore[]) => Promise<T>,
+  ): Promise<T> {
+    const stores = shards.map((shard) => openStore(shard, this.dependencies.dataFolder));
+    try {
+      return await work(stores);
+    } catch (error) {
+      if (error instanceof ShardError) throw new OperatorRefusal('shard_unavailable', error.message);
+      throw error;
+    } finally {
+      await Promise.all(stores.map((store) => store.close()));
+    }
+  }
+
+  /** Makes sure that all shards belong to this cluster; an empty new one joins it. */
+  private async join(stores: readonly ShardStore[], file: ShardsFile): Promise<void> {
+    try {
+      await this.open(stores, file);
+      await raiseFormat(stores);
+    } catch (error) {
+      if (error instanceof ClusterMismatch) throw refused(error.message);
+      if (!(error instanceof ClusterUnreachable)) throw error;
+      throw new OperatorRefusal('shard_unavailable', error.message);
+    }
+  }
+
+  private async open(stores: readonly ShardStore[], file: ShardsFile): Promise<void> {
+    const randomHex = (bytes: number): string => this.dependencies.randomHex(bytes);
+    const { places } = file;
+    if (places === undefined) return void (await openCluster(stores, file, randomHex));
+    for (const region of new Set(places.map(({ regions }) => regions[0])))
+      await openPlaces(stores, { ...file, places }, region, randomHex);
+  }
+
+  /** @param now what the operator has seen: if another plan has come after it, nothing is changed */
+  private async decide(
+    stores: readonly ShardStore[],
+    now: ShardsPlan,
+    change: Partial<ShardsPlan>,
+    by: string,
+  ): Promise<void> {
+    const { list, clock } = this.dependencies;
+    const weights = weightsInEffect(now);
+    const hasNewWeights =
+      change.shards !== undefined && !areSameWeights(weights, weightsOf({ shards: change.shards }));
+    const next: ShardsPlan = {
+      ...now,
+      ...change,
+      version: now.version + 1,
+      before: hasNewWeights ? weights : now.before,
+      at: new Date(clock.wallMs()).toISOString(),
+      by,
+    };
+    if (await decidePlan(stores, now, next)) return list.follow(next);
+    const other = (await readPlan(stores)) ?? list.plan;
+    list.follow(other);
+    throw changed(other);
+  }
+
+  private async loadsOf(stores: readonly ShardStore[]): Promise<Map<number, SlotLoad>> {
+    const { clock, randomHex } = this.dependencies;
+    const all = await Promise.all(stores.map((store) => surveyLoads(store, clock, randomHex(8))));
+    return new Map(all.flat().map((load) => [load.slot, load]));
+  }
+
+  private withLoads(shards: readonly ShardReport[]): Promise<ShardReport[]> {
+    const { clock, randomHex, list } = this.dependencies;
+    return this.withStores(list.current, (stores) => {
+      return Promise.all(
+        stores.map(async (store, i) => {
+          try {
+            if (!(await hasData(store))) return { ...shards[i], detail: 'empty: it has lost its data' };
+            const halted = await store.get(HALTED_KEY);
+            if (halted !== undefined) return { ...shards[i], detail: haltedText(halted.value) };
+            const before = await store.status();
+            const from = clock.now();
+            const loads = await surveyLoads(store, clock, randomHex(8));
+            const after = await store.status();
+            return { ...shards[i], ...loadOf(loads, before, after, clock.now() - from) };
+          } catch (error) {
+            return { ...shards[i], detail: error instanceof Error ? error.message : String(error) };
+          }
+        }),
+      );
+    });
+  }
+}
+
+function textOf(places: readonly PlaceSettings[] | undefined): string {
+  return places?.map(({ name, regions }) => `${name} in ${regions.join(' + ')}`).join(', ') ?? 'none';
+}
+
+function haltedText(value: Uint8Array): string {
+  const { reason, waitMs, emptyWaitMs } = decodeHalted(value);
+  return waitMs === undefined && emptyWaitMs === undefined
+    ? `halted: ${reason}`
+    : 'accepted: waits until its old locks are over';
+}
+
+function loadOf(
+  loads: readonly SlotLoad[],
+  before: ShardStatus,
+  after: ShardStatus,
+  ms: number,
+): Partial<ShardReport> {
+  return {
+    locks: sum(loads, ({ held }) => held),
+    waiters: sum(loads, ({ waiting }) => waiting),
+    bytes: after.bytesInUse,
+    changesPerSecond: Math.round(((after.revision - before.revision) * 1_000) / Math.max(1, ms)),
+  };
+}
+
+/** Processes of the first version do not know that a shard can be halted. */
+async function checkUnserved(store: ShardStore): Promise<void> {
+  for (const { value } of (await store.range(TERM_PREFIX, prefixEnd(TERM_PREFIX), { limit: 1 })).entries) {
+    const { address, version } = decodeTermRecord(value);
+    throw refused(
+      `process ${address} with version ${version} serves shard ${store.name} all the same: stop it first`,
+    );
+  }
+}
+
+function notEmpty(name: string, slots: number): OperatorRefusal {
+  return refused(
+    `shard ${name} still has ${slots} slots: give it weight 0 and apply that; its lines can be deleted once it has none`,
+  );
+}
+
+function changed({ version, at, by }: ShardsPlan): OperatorRefusal {
+  const who = by === '' ? 'somebody' : by;
+  return new OperatorRefusal(
+    'shards_changed',
+    `${who} has changed the shards meanwhile (version ${version}, ${at})`,
+  );
+}
+
+function refused(detail: string): OperatorRefusal {
+  return new OperatorRefusal('shards_refused', detail);
+}
+
+function sum<T>(all: Iterable<T>, of: (one: T) => number): number {
+  let total = 0;
+  for (const one of all) total += of(one);
+  return total;
+}

@@ -1,0 +1,85 @@
+/** What operators see of the shards: where slots are, what would move, and what keeps it from moving. */
+import type { ShardSettings } from '../../platform/config/shards.ts';
+import type { Routing } from '../routing/routing.ts';
+import { HomePlan, type HomeShard } from '../../storage/slots/home-plan.ts';
+import type { SlotLoad } from '../../storage/slots/load-survey.ts';
+import { isServedIn } from '../../storage/slots/places.ts';
+import type { ShardList } from './shard-list.ts';
+
+/** Slots that would move from one shard to another, and what they hold. */
+export interface PlannedMoves {
+  readonly from: string;
+  readonly to: string;
+  slots: number;
+  locks: number;
+  bytes: number;
+}
+
+/** By slot: the name of its shard; undefined: no lane says that it has the slot. */
+export type Homes = ReadonlyMap<number, string | undefined>;
+
+export function homesOf({ names }: ShardList, routing: Routing): Homes {
+  const homes = new Map<number, string | undefined>();
+  for (let slot = 0; slot < routing.slots; slot++)
+    if (routing.hasSlot(slot)) homes.set(slot, names[routing.shardOf(slot)]);
+  return homes;
+}
+
+export function countOf(homes: Homes, shard: string | undefined): number {
+  let count = 0;
+  for (const home of homes.values()) if (home === shard) count++;
+  return count;
+}
+
+/** Compares where slots are with where they should be. */
+export function plannedMoves(
+  homes: Homes,
+  shards: readonly HomeShard[],
+  loads: ReadonlyMap<number, SlotLoad> = new Map(),
+): PlannedMoves[] {
+  const plan = new HomePlan();
+  plan.update({ shards, movesPerSecond: 1 }, 0);
+  const moves = new Map<string, PlannedMoves>();
+  for (const [slot, from] of homes) {
+    const to = plan.homeOf(slot);
+    if (from === undefined || from === to) continue;
+    const key = `${from} ${to}`;
+    const all = moves.get(key) ?? { from, to, slots: 0, locks: 0, bytes: 0 };
+    moves.set(key, all);
+    const load = loads.get(slot);
+    all.slots++;
+    all.locks += load?.held ?? 0;
+    all.bytes += load?.bytes ?? 0;
+  }
+  return [...moves.values()].sort((a, b) => (a.from + a.to < b.from + b.to ? -1 : 1));
+}
+
+/** Why slots can't move now, one sentence each. */
+export function obstacles(
+  shards: readonly ShardSettings[],
+  names: readonly string[],
+  routing: Routing,
+): string[] {
+  const reached = new Map<string, { address: string; region: string | undefined; shards: Set<string> }>();
+  const found = new Set<string>();
+  for (const { shard, info } of routing.map.living()) {
+    if (info.state === 'leaving') continue;
+    if (info.knowsMoves !== true)
+      found.add(`process ${info.address} has version ${info.version}, which knows no moves between shards`);
+    const process = reached.get(info.process) ?? {
+      address: info.address,
+      region: info.region,
+      shards: new Set(),
+    };
+    process.shards.add(names[shard]);
+    reached.set(info.process, process);
+  }
+  for (const { address, region, shards: own } of reached.values())
+    for (const shard of shards) {
+      const { name, engine } = shard;
+      if (own.has(name) || !isServedIn(shard, region)) continue;
+      const why = engine === 'embedded' ? 'is a folder of another process' : "can't be reached";
+      found.add(`shard ${name} ${why} for process ${address}`);
+    }
+  return [...found].sort();
+}

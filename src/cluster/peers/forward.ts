@@ -1,0 +1,118 @@
+/**
+ * The binary form of one forward: an op on its way to the process that owns its
+ * slot (frame.ts).
+ *
+ *   forward := waitedMs:u32 slot:u16 hash:u32 flags:u8 address? more? request      little-endian
+ *   address := length:u8 bytes                                                 only for the audit trail
+ *   more    := as in protocol/binary/op-more.ts, session principal batch
+ *   request := as in protocol/binary/checked-request.ts, its id that of the forward
+ *
+ * `flags` as in op.ts, but the bit of `forwarded` is set when `address` is present. Only
+ * processes that say so take it (storage/slots/formats.ts). The top bit is set when `more` is
+ * present: the fields that most ops don't have.
+ */
+import { LIMITS } from '../../platform/limits.ts';
+import { Kind, Mode, type Op, OpFlag } from '../../platform/op.ts';
+import { copyBytes, type GrowingBytes } from '../../protocol/bytes.ts';
+import {
+  isTokenLength,
+  readCheckedRequest,
+  writeCheckedRequest,
+} from '../../protocol/binary/checked-request.ts';
+import { OP_MORE_BYTES, readOpMore, writeOpMore } from '../../protocol/binary/op-more.ts';
+
+const FORWARD_HEAD_BYTES = 11;
+const FLAGS = OpFlag.full | OpFlag.madeToken | OpFlag.keyed | OpFlag.resumed | OpFlag.events | OpFlag.newStub;
+const HAS_MORE = 0x80;
+const HAS_ADDRESS = OpFlag.forwarded;
+const WAITED_MS_MAX = 0xffff_ffff;
+
+/** Appends `op` as a forward. */
+export function writeForward(out: GrowingBytes, op: Op, id: number, waitedMs: number): void {
+  out.ensure(FORWARD_HEAD_BYTES);
+  const { view, length } = out;
+  view.setUint32(length, Math.min(WAITED_MS_MAX, Math.max(0, Math.floor(waitedMs))), true);
+  view.setUint16(length + 4, op.slot, true);
+  view.setUint32(length + 6, op.hash, true);
+  const { isPlain } = op;
+  const hasAddress = op.addressLength > 0;
+  const has = (isPlain ? 0 : HAS_MORE) | (hasAddress ? HAS_ADDRESS : 0);
+  view.setUint8(length + 10, (op.flags & FLAGS) | has);
+  out.length = length + FORWARD_HEAD_BYTES;
+  if (hasAddress) writeAddress(out, op);
+  if (!isPlain) writeMore(out, op);
+  const own = op.id;
+  op.id = id;
+  writeCheckedRequest(out, op);
+  op.id = own;
+}
+
+function writeAddress(out: GrowingBytes, { addressBytes, addressAt, addressLength }: Op): void {
+  out.ensure(1 + addressLength);
+  out.view.setUint8(out.length, addressLength);
+  out.length = copyBytes(addressBytes, addressAt, addressLength, out.bytes, out.length + 1);
+}
+
+function writeMore(out: GrowingBytes, op: Op): void {
+  out.ensure(OP_MORE_BYTES + op.sessionLength + op.principalLength + op.batchLength);
+  const { view, bytes, length } = out;
+  writeOpMore(view, length, op);
+  let to = copyBytes(op.bytes, op.sessionAt, op.sessionLength, bytes, length + OP_MORE_BYTES);
+  to = copyBytes(op.bytes, op.principalAt, op.principalLength, bytes, to);
+  out.length = copyBytes(op.bytes, op.batchAt, op.batchLength, bytes, to);
+}
+
+/**
+ * Points `op` at the forward at `at`. Returns where the forward ends, or -1 if it
+ * is malformed. `receivedAt` is set to how long the op had waited, in ms; the
+ * caller has to turn that into a time.
+ */
+export function readForward(bytes: Uint8Array, view: DataView, at: number, end: number, op: Op): number {
+  if (at + FORWARD_HEAD_BYTES > end) return -1;
+  const flags = view.getUint8(at + 10);
+  let request = at + FORWARD_HEAD_BYTES;
+  op.makePlain();
+  if (flags & HAS_ADDRESS) request = readAddress(bytes, request, end, op);
+  if (request >= 0 && flags & HAS_MORE) request = readMore(view, request, end, op);
+  if (request < 0) return -1;
+  const next = readCheckedRequest(bytes, view, request, end, op);
+  op.receivedAt = view.getUint32(at, true);
+  op.slot = view.getUint16(at + 4, true);
+  op.hash = view.getUint32(at + 6, true);
+  op.flags = flags & ~(HAS_MORE | HAS_ADDRESS);
+  if ((op.flags & ~FLAGS) !== 0) return -1;
+  // An answer must be able to include a generated token: only these kinds have one, always of 16 bytes.
+  if (op.flags & OpFlag.madeToken && (!MAKES_TOKEN.has(op.kind) || op.tokenLength !== 16)) return -1;
+  return next;
+}
+
+/** Returns where the address ends, or -1 if it is none. */
+function readAddress(bytes: Uint8Array, at: number, end: number, op: Op): number {
+  const length = at < end ? bytes[at] : 0;
+  if (length !== IPV4_BYTES && length !== IPV6_BYTES) return -1;
+  op.addressBytes = bytes;
+  op.addressAt = at + 1;
+  op.addressLength = length;
+  return at + 1 + length <= end ? at + 1 + length : -1;
+}
+
+const IPV4_BYTES = 4;
+const IPV6_BYTES = 16;
+const MAKES_TOKEN: ReadonlySet<number> = new Set([Kind.acquire, Kind.sessionOpen]);
+
+/** Returns where the request begins, or -1 if the fields are malformed. */
+function readMore(view: DataView, at: number, end: number, op: Op): number {
+  if (at + OP_MORE_BYTES > end) return -1;
+  const next = readOpMore(view, at, at + OP_MORE_BYTES, op);
+  const isPlausible =
+    op.mode <= Mode.semaphore &&
+    op.limit <= LIMITS.holdersMax &&
+    op.waitMs <= LIMITS.waitMsMax &&
+    op.lockDelayMs <= LIMITS.lockDelayMsMax &&
+    isTokenLength(op.sessionLength) &&
+    op.principalLength <= LIMITS.principalBytesMax &&
+    (op.batchLength === 0 || op.batchLength === BATCH_BYTES);
+  return isPlausible && next <= end ? next : -1;
+}
+
+const BATCH_BYTES = 16;

@@ -1,0 +1,414 @@
+/**
+ * The link to one peer. It sends ops in frames to the process that owns their
+ * slots, and takes its answers (frame.ts). It does no I/O itself: the wire, the
+ * clock and the end of the event-loop turn are passed in.
+ *
+ *   barred    never connects: there is no cluster key, and the address is not a
+ *             loopback address
+ *   waiting ─► opening ─► greeting ─► up
+ *      ▲          │      (handshake)   │      the wire closed, brought no message
+ *      └──────────┴───────────┴────────┘      for too long, or a malformed one
+ *   closed    final: the peer is gone, or this process stops
+ *
+ * The states of a forward:
+ *
+ *   collected   It is in the open frame, which is sent at the end of the event-loop
+ *               turn. If the wire breaks before that, the op had no effect and goes
+ *               back to routing.
+ *   in flight   It was handed to the wire, and is never sent again. It ends with its
+ *               answer (after `not_owner` it goes back to routing), or is given up
+ *               when its time is over or the wire breaks. Then its outcome is unknown.
+ *   attached    A wait or watch that got its first answer, so newer ops of the slot
+ *               no longer wait for it. It ends with its final answer, or is given up
+ *               when the wire breaks or the peer no longer owns the slot.
+ *
+ * Only a link that is `up` takes forwards. A retired link gets no new ones from
+ * peers.ts, and closes after the last answer.
+ */
+import type { Clock } from '../../platform/clock.ts';
+import { isLoopbackAddress } from '../../platform/config/urls/address.ts';
+import { CODES } from '../../platform/errors.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { Kind, Op } from '../../platform/op.ts';
+import {
+  ANSWER_ID_AT,
+  ANSWER_STATUS_AT,
+  AnswerBytes,
+  Event,
+  FINAL_STATUS_MIN,
+} from '../../protocol/binary/response.ts';
+import { ANSWER_CODE_AT } from '../../protocol/binary/response-peek.ts';
+import { countAnswers, FRAME_SEAL_BYTES, FrameWriter, NO_FORWARD, readNotOwner, readPong } from './frame.ts';
+import { Opener, type PeerIdentity, type RandomBytes } from './handshake.ts';
+import { InFlight } from './in-flight.ts';
+import { AnswerGroups, type Deliver } from './response-groups.ts';
+import { WantedSlotsUpdate } from './wanted-slots-update.ts';
+import type { OpenWire, Wire } from './wire.ts';
+
+/** A process, and the HOST:PORT at which peers can reach it, with or without TLS. */
+export interface PeerAddress {
+  readonly id: string;
+  readonly address: string;
+  readonly tls?: boolean;
+}
+
+export type LinkState = 'barred' | 'waiting' | 'opening' | 'greeting' | 'up' | 'closed';
+
+/** The part of routing that a link reports to (cluster/routing/routing.ts). */
+export interface ForwardRouting {
+  /** A forward was answered, attached or given up. Called once for each, but not for pages of a listing. */
+  forwardDone(slot: number): void;
+  /** The peer doesn't own the slot, or the op was never sent. The op is as it was before; no `forwardDone` follows. */
+  returned(op: Op): void;
+  /** Ops that wait for a link to this process can be sent. */
+  linkUp(process: string): void;
+}
+
+export interface PeerLog {
+  info(fields: Readonly<Record<string, unknown>>, message: string): void;
+  warn(fields: Readonly<Record<string, unknown>>, message: string): void;
+}
+
+export interface LinkSettings {
+  readonly identity: PeerIdentity;
+  readonly requestTimeoutMs: number;
+  readonly clock: Clock;
+  readonly open: OpenWire;
+  readonly routing: ForwardRouting;
+  readonly deliver: Deliver;
+  /** Runs a function at the end of the event-loop turn (`setImmediate`). */
+  readonly defer: (run: () => void) => void;
+  /** Returns a number from 0 to less than 1, which spreads the attempts to connect. */
+  readonly random: () => number;
+  readonly randomBytes: RandomBytes;
+  readonly log: PeerLog;
+}
+
+const RETRY_MS_MAX = 4 * LIMITS.peerConnectMs;
+/** How long a peer that lost a slot has to send the last answers to its waits and watches. */
+const LAST_WAIT_ANSWERS_MS = LIMITS.termPollMs;
+/** How long to wait, at most, for the owner's own answer to a request whose time is over. */
+const LAST_ANSWER_MS_MAX = 500;
+
+export class PeerLink {
+  readonly process: string;
+  readonly address: string;
+  private readonly tls: boolean;
+  state: LinkState = 'waiting';
+  /** Why the link is not up, as text for people. */
+  detail = '';
+  private readonly settings: LinkSettings;
+  /** Age at which a forward without an answer is given up. */
+  private readonly giveUpAfterMs: number;
+  private wire: Wire | undefined;
+  private opener: Opener | undefined;
+  private retiring = false;
+  private readonly inFlight = new InFlight();
+  private readonly frame = new FrameWriter();
+  private readonly groups = new AnswerGroups();
+  /** The frame of answers that is being read. */
+  private readonly source = new AnswerBytes(new ArrayBuffer(0));
+  /** Answers to forwards that were given up. */
+  private readonly ownAnswers = new AnswerBytes();
+  private readonly op = new Op();
+  /** When the first forward was put into the open frame. */
+  private frameBegunAt = 0;
+  private deferred = false;
+  private readonly wanted = new WantedSlotsUpdate();
+  private seenRefusals = 0;
+  /** The peer's clock minus this process's clock; at most the true value. */
+  private clockOffset = 0;
+  private failures = 0;
+  /** When the link began to connect, or came up. */
+  private since = 0;
+  private retryAt = -Infinity;
+  private lastMessageAt = 0;
+  private pingedAt = 0;
+  private sweptAt: number;
+  private readonly endOfTurn = (): void => {
+    this.deferred = false;
+    this.flush();
+  };
+
+  constructor(settings: LinkSettings, { id, address, tls = false }: PeerAddress) {
+    this.settings = settings;
+    this.process = id;
+    this.address = address;
+    this.tls = tls;
+    this.giveUpAfterMs =
+      settings.requestTimeoutMs + Math.min(LAST_ANSWER_MS_MAX, settings.requestTimeoutMs / 2);
+    this.sweptAt = settings.clock.now();
+    if (settings.identity.key === undefined && !isLoopbackAddress(address)) {
+      this.state = 'barred';
+      this.setDetail('without a cluster key this process connects only to loopback addresses');
+    } else {
+      this.connect(this.sweptAt);
+    }
+  }
+
+  /** Number of forwards without a final answer. */
+  get open(): number {
+    return this.inFlight.count;
+  }
+
+  /** Forwards the op to `term` of the peer. The op is only valid during the call. */
+  forward(term: string, op: Op): 'taken' | 'noLink' | 'full' {
+    if (this.state !== 'up') return 'noLink';
+    const { inFlight, frame } = this;
+    const isFull = inFlight.isFull || (op.isWaitOrWatch && inFlight.isFullOfWaits);
+    if (isFull || this.wire!.unsent + frame.length > LIMITS.peerBacklogBytesMax) return 'full';
+    // Reads the clock only once for each frame. A later op then counts as received when the frame was begun:
+    // a little too early, which never makes its claim last longer than promised.
+    if (frame.length === 0) this.frameBegunAt = this.settings.clock.now();
+    frame.add(term, op, inFlight.add(op), this.frameBegunAt - op.receivedAt);
+    if (frame.length >= FRAME_SEAL_BYTES) this.flush();
+    else this.flushLater();
+    return 'taken';
+  }
+
+  /** Sends the slots that requests of this process wait for with the next frame. They are in rising order. */
+  setWantedSlots(slots: Uint16Array): void {
+    this.wanted.set(slots);
+    if (this.state === 'up') this.flushLater();
+  }
+
+  /** Gives up all forwards for these slots: the peer will not answer them. */
+  abandon(slots: ReadonlySet<number>): void {
+    // Sends the open frame first: its forwards are given up as well, so they must not be sent later.
+    if (this.state === 'up') this.flush();
+    this.giveUp(this.inFlight.ofSlots(slots));
+  }
+
+  /** The peer no longer owns these slots. Gives up their waits and watches after a short time for the last answers. */
+  endWaitsAndWatches(slots: ReadonlySet<number>): void {
+    this.inFlight.limitAge(slots, this.settings.clock.now() + LAST_WAIT_ANSWERS_MS - this.giveUpAfterMs);
+  }
+
+  /** Connects, sends pings and gives up late forwards. Called several times a second. */
+  sweep(now: number): void {
+    // While this process was paused it could not receive anything: that time doesn't count as silence.
+    const paused = now - this.sweptAt - LIMITS.peerPingMs;
+    if (paused > 0) this.lastMessageAt += paused;
+    this.sweptAt = now;
+    if (this.state === 'waiting' && now >= this.retryAt) this.connect(now);
+    else if (this.state === 'up') this.sweepUp(now);
+    else if (this.wire !== undefined && now - this.since > LIMITS.peerSilenceMs) this.down('no answer', now);
+    if (this.retiring && this.inFlight.count === 0) this.close();
+  }
+
+  /** The peer has left the cluster. Waits for its last answers, then closes. */
+  retire(): void {
+    this.retiring = true;
+    if (this.inFlight.count === 0) this.close();
+  }
+
+  /** The peer is back. False: the link is closed already. */
+  resume(): boolean {
+    if (this.state === 'closed') return false;
+    this.retiring = false;
+    if (this.state === 'up') this.settings.routing.linkUp(this.process);
+    return true;
+  }
+
+  /** Closes the link and gives up all forwards at once. */
+  close(): void {
+    if (this.state === 'closed') return;
+    this.retiring = true;
+    this.down('closed', this.settings.clock.now());
+  }
+
+  private connect(now: number): void {
+    const { settings } = this;
+    this.state = 'opening';
+    this.since = now;
+    this.opener = new Opener(settings.identity, this.process, settings.randomBytes);
+    try {
+      const events = {
+        opened: () => this.wire === wire && this.sendHello(),
+        message: (frame: Uint8Array<ArrayBuffer>) => this.wire === wire && this.onMessage(frame),
+        closed: (reason: string) => this.wire === wire && this.down(reason, settings.clock.now()),
+      };
+      const wire: Wire = settings.open(this.address, events, this.tls);
+      this.wire = wire;
+    } catch (error) {
+      this.down((error as Error).message, now);
+    }
+  }
+
+  private sendHello(): void {
+    this.state = 'greeting';
+    this.wire!.send(this.opener!.hello(this.wire!.certificate));
+  }
+
+  private onMessage(frame: Uint8Array<ArrayBuffer>): void {
+    const now = this.settings.clock.now();
+    this.lastMessageAt = now;
+    if (this.state === 'greeting') return this.onHandshakeMessage(frame, now);
+    const { source } = this;
+    source.bytes = frame;
+    source.view = new DataView(frame.buffer, frame.byteOffset, frame.length);
+    source.length = frame.length;
+    const fault = countAnswers(source) < 0 ? 'malformed answers' : this.takeAnswers(now);
+    this.groups.deliver(source, this.settings.deliver);
+    if (fault !== '') this.down(fault, now);
+  }
+
+  private onHandshakeMessage(message: Uint8Array, now: number): void {
+    const opener = this.opener!;
+    const step = opener.message(message);
+    if (step.kind === 'refused') return this.down(step.reason, now);
+    if (step.send !== undefined) this.wire!.send(step.send);
+    if (step.kind === 'send') return;
+    this.state = 'up';
+    this.detail = '';
+    this.since = now;
+    this.pingedAt = now;
+    this.seenRefusals = 0;
+    if (this.wanted.restart()) this.flushLater();
+    this.clockOffset = opener.acceptorNow - now;
+    this.settings.log.info({ process: this.process, address: this.address }, 'connected to a peer');
+    this.settings.routing.linkUp(this.process);
+  }
+
+  /** Matches every answer of the frame with its forward. Returns what is wrong with the frame, or ''. */
+  private takeAnswers(now: number): string {
+    const { source, inFlight } = this;
+    const { view, length } = source;
+    for (let at = 0; at < length;) {
+      const end = at + view.getUint32(at, true);
+      const id = view.getUint32(at + ANSWER_ID_AT, true);
+      const status = view.getUint16(at + ANSWER_STATUS_AT, true);
+      if (status < FINAL_STATUS_MIN) {
+        this.takeInterim(id, status, at, end);
+      } else if (view.getUint8(at + ANSWER_CODE_AT) === CODES.not_owner.wire) {
+        if (!this.takeNotOwner(at, end)) return 'a refusal that does not match its forward';
+      } else if (id === NO_FORWARD) {
+        const peerNow = readPong(source, at, end);
+        if (Number.isNaN(peerNow)) return 'an answer without a request';
+        this.clockOffset = peerNow - now;
+      } else {
+        const i = inFlight.find(id);
+        if (i >= 0) {
+          view.setUint32(at + ANSWER_ID_AT, inFlight.id[i], true);
+          this.groups.add(inFlight.connection[i], at, end);
+          this.finish(i);
+        }
+      }
+      at = end;
+    }
+    return '';
+  }
+
+  /** Takes an interim answer, or an event of a claim. The id of an event is the connection that it is for. */
+  private takeInterim(id: number, status: number, at: number, end: number): void {
+    const { source, inFlight } = this;
+    if (status > Event.changed) {
+      source.view.setUint32(at + ANSWER_ID_AT, NO_FORWARD, true);
+      this.groups.add(id, at, end);
+      return;
+    }
+    const i = inFlight.find(id);
+    if (i < 0) return;
+    source.view.setUint32(at + ANSWER_ID_AT, inFlight.id[i], true);
+    this.groups.add(inFlight.connection[i], at, end);
+    if (inFlight.attach(i)) this.settings.routing.forwardDone(inFlight.slot[i]);
+  }
+
+  /** The peer refused a forward with `not_owner`: routes the op again. False: the refusal is malformed. */
+  private takeNotOwner(at: number, end: number): boolean {
+    // The open frame may have newer ops of the slot. Sent with the old `seenRefusals`, they are refused as well.
+    this.flush();
+    this.seenRefusals = (this.seenRefusals + 1) >>> 0;
+    const { op, inFlight, source } = this;
+    if (!readNotOwner(source, at, end, op)) return false;
+    const i = inFlight.find(op.id);
+    if (i < 0) return true;
+    if (op.kind !== inFlight.kind[i] || op.slot !== inFlight.slot[i] || inFlight.isAttached(i)) return false;
+    this.returnToRouting(i, op);
+    return true;
+  }
+
+  private returnToRouting(i: number, op: Op): void {
+    this.inFlight.restore(i, op);
+    this.inFlight.remove(i);
+    this.settings.routing.returned(op);
+  }
+
+  private finish(i: number): void {
+    const { inFlight } = this;
+    const slot = inFlight.slot[i];
+    const isDone = inFlight.kind[i] === Kind.list || inFlight.isAttached(i);
+    inFlight.remove(i);
+    if (!isDone) this.settings.routing.forwardDone(slot);
+  }
+
+  private flushLater(): void {
+    if (this.deferred) return;
+    this.deferred = true;
+    this.settings.defer(this.endOfTurn);
+  }
+
+  private flush(): void {
+    if (this.state !== 'up') return;
+    const wanted = this.takeWantedUpdate();
+    if (this.frame.length === 0) {
+      if (wanted === undefined) return;
+      this.frameBegunAt = this.settings.clock.now();
+    }
+    this.wire!.send(this.frame.seal(this.seenRefusals, this.frameBegunAt + this.clockOffset, wanted));
+  }
+
+  /** The wanted slots, if the peer doesn't know them yet. A slow peer gets only the latest ones, when it has caught up. */
+  private takeWantedUpdate(): Uint16Array | undefined {
+    const { wanted } = this;
+    return wanted.isPending && this.wire!.unsent <= LIMITS.peerBacklogBytesMax ? wanted.take() : undefined;
+  }
+
+  private sweepUp(now: number): void {
+    if (now - this.lastMessageAt > LIMITS.peerSilenceMs) return this.down('no message for too long', now);
+    // Sends the open frame first: its forwards are given up as well, so they must not be sent later.
+    this.flush();
+    this.giveUp(this.inFlight.receivedBy(now - this.giveUpAfterMs));
+    if (now - this.pingedAt < LIMITS.peerPingMs) return;
+    this.pingedAt = now;
+    this.wire!.send(this.frame.seal(this.seenRefusals, now + this.clockOffset));
+  }
+
+  /** Answers the forwards in place of the peer. They may have taken effect, or may still do so. */
+  private giveUp(indexes: readonly number[]): void {
+    const { ownAnswers, groups, inFlight } = this;
+    if (indexes.length === 0) return;
+    ownAnswers.reset();
+    for (const i of indexes) {
+      const at = ownAnswers.length;
+      inFlight.writeGivenUp(ownAnswers, i);
+      groups.add(inFlight.connection[i], at, ownAnswers.length);
+    }
+    groups.deliver(ownAnswers, this.settings.deliver);
+    for (const i of indexes) this.finish(i);
+  }
+
+  private down(reason: string, now: number): void {
+    const { wire, inFlight } = this;
+    if (this.state === 'up' && now - this.since > LIMITS.peerSilenceMs) this.failures = 0;
+    this.wire = undefined;
+    this.state = this.retiring ? 'closed' : 'waiting';
+    const spread = 0.5 + this.settings.random() / 2;
+    this.retryAt = now + Math.min(RETRY_MS_MAX, LIMITS.peerConnectMs * 2 ** this.failures) * spread;
+    this.failures++;
+    wire?.close();
+    if (!this.retiring) this.setDetail(reason);
+    this.frame.takeBack(this.op, (op) => this.returnToRouting(inFlight.find(op.id), op));
+    this.giveUp(inFlight.receivedBy(Number.MAX_VALUE));
+  }
+
+  /** Logs the reason if it has changed. */
+  private setDetail(reason: string): void {
+    if (reason === this.detail) return;
+    this.detail = reason;
+    this.settings.log.warn(
+      { process: this.process, address: this.address, reason },
+      'not connected to a peer',
+    );
+  }
+}

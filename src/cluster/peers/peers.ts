@@ -1,0 +1,118 @@
+/**
+ * The links to all other processes. Routing sends an op to the process whose term
+ * owns the op's slot.
+ *
+ * A process that leaves the list may still answer the forwards in flight to it, so
+ * its link is kept until then (retired). If the process comes back under another
+ * address, it gets a new link.
+ */
+import type { Forwarder } from '../routing/forwarding/forwarder.ts';
+import type { TermInfo } from '../../worker/channel/messages.ts';
+import type { Op } from '../../platform/op.ts';
+import { type LinkSettings, type LinkState, type PeerAddress, PeerLink } from './link.ts';
+
+/** The state of a link, as `/v1/cluster` shows it. */
+export interface PeerReport {
+  readonly process: string;
+  readonly address: string;
+  readonly state: LinkState;
+  /** Why the link is not up; '' if nothing is wrong. */
+  readonly detail: string;
+  /** Forwards without a final answer. */
+  readonly open: number;
+}
+
+export class Peers implements Forwarder {
+  private readonly settings: LinkSettings;
+  private readonly links = new Map<string, PeerLink>();
+  /** Links that take no more forwards and wait for their last answers. */
+  private retired: PeerLink[] = [];
+  private wanted: Uint16Array = new Uint16Array(0);
+
+  constructor(settings: LinkSettings) {
+    this.settings = settings;
+  }
+
+  /** Takes the list of all living processes, whenever it changes. This process may be in it. */
+  update(processes: readonly PeerAddress[]): void {
+    const wanted = new Map(processes.map((process) => [process.id, process]));
+    wanted.delete(this.settings.identity.process);
+    for (const [process, link] of this.links) {
+      if (wanted.get(process)?.address === link.address) continue;
+      this.links.delete(process);
+      this.retired.push(link);
+      link.retire();
+    }
+    for (const [process, place] of wanted) {
+      if (this.links.has(process)) continue;
+      const link = this.linkTo(place);
+      link.setWantedSlots(this.wanted);
+      this.links.set(process, link);
+    }
+    this.forgetClosed();
+  }
+
+  forward(term: TermInfo, op: Op): 'taken' | 'noLink' | 'full' {
+    const { addressLength } = op;
+    // A process of an earlier version refuses what it doesn't know.
+    if (term.takesAddresses !== true) op.addressLength = 0;
+    const taken = this.links.get(term.process)?.forward(term.id, op) ?? 'noLink';
+    op.addressLength = addressLength;
+    return taken;
+  }
+
+  abandon(process: string, slots: ReadonlySet<number>): void {
+    for (const link of [...this.links.values(), ...this.retired]) {
+      if (link.process === process) link.abandon(slots);
+    }
+  }
+
+  endWaitsAndWatches(process: string, slots: ReadonlySet<number>): void {
+    for (const link of [...this.links.values(), ...this.retired]) {
+      if (link.process === process) link.endWaitsAndWatches(slots);
+    }
+  }
+
+  /**
+   * Tells all peers which slots requests of this process wait for. A peer that
+   * takes over such slots recovers them first.
+   *
+   * @param slots in rising order; the caller must not change them afterwards
+   */
+  setWantedSlots(slots: Uint16Array): void {
+    this.wanted = slots;
+    for (const link of this.links.values()) link.setWantedSlots(slots);
+  }
+
+  /** Connects, sends pings and gives up late forwards. Called several times a second. */
+  sweep(now: number): void {
+    for (const link of this.links.values()) link.sweep(now);
+    for (const link of this.retired) link.sweep(now);
+    this.forgetClosed();
+  }
+
+  report(): PeerReport[] {
+    return [...this.links.values()].map(({ process, address, state, detail, open }) => {
+      return { process, address, state, detail, open };
+    });
+  }
+
+  /** Closes all links and gives up the forwards in flight. */
+  close(): void {
+    for (const link of [...this.links.values(), ...this.retired]) link.close();
+    this.links.clear();
+    this.retired = [];
+  }
+
+  /** Uses the retired link again if the process was away only for a short time. */
+  private linkTo(place: PeerAddress): PeerLink {
+    const known = this.retired.find((link) => link.process === place.id && link.address === place.address);
+    if (known === undefined || !known.resume()) return new PeerLink(this.settings, place);
+    this.retired = this.retired.filter((link) => link !== known);
+    return known;
+  }
+
+  private forgetClosed(): void {
+    if (this.retired.length > 0) this.retired = this.retired.filter((link) => link.state !== 'closed');
+  }
+}

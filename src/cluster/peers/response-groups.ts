@@ -1,0 +1,38 @@
+/** Groups the answers of one frame by connection, so that each gets all of its answers with one call. */
+import { AnswerRuns, NO_RUN } from '../../protocol/binary/response-runs.ts';
+import { AnswerBytes } from '../../protocol/binary/response.ts';
+
+/** Gives whole answers to a connection of the front. They follow each other in source[at, end). */
+export type Deliver = (connection: number, source: AnswerBytes, at: number, end: number) => void;
+
+export class AnswerGroups {
+  private readonly runs = new AnswerRuns();
+  /** The joined runs of a connection that has more than one. */
+  private readonly joined = new AnswerBytes();
+
+  /** Adds the answer at [start, end) for `connection`. */
+  add(connection: number, start: number, end: number): void {
+    this.runs.add(connection, start, end);
+  }
+
+  /** Delivers all added answers, which are in `source`, and removes them. */
+  deliver(source: AnswerBytes, deliver: Deliver): void {
+    const { runs } = this;
+    for (const [connection, first] of runs.firstOf) {
+      if (runs.next[first] === NO_RUN) {
+        deliver(connection, source, runs.start[first], runs.end[first]);
+        continue;
+      }
+      const { joined } = this;
+      joined.reset();
+      for (let run = first; run !== NO_RUN; run = runs.next[run]) {
+        const size = runs.end[run] - runs.start[run];
+        joined.ensure(size);
+        joined.bytes.set(source.bytes.subarray(runs.start[run], runs.end[run]), joined.length);
+        joined.length += size;
+      }
+      deliver(connection, joined, 0, joined.length);
+    }
+    runs.clear();
+  }
+}

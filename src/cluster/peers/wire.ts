@@ -1,0 +1,154 @@
+/**
+ * The transport of a link: a WebSocket to the peer's front (npm `ws`). The link
+ * knows only the interface `Wire`, so the simulation can use its own transport.
+ */
+import { Buffer } from 'node:buffer';
+import { createHash } from 'node:crypto';
+import type { TLSSocket } from 'node:tls';
+import { WebSocket } from 'ws';
+import { LIMITS } from '../../platform/limits.ts';
+
+/** One connection to a peer. A broken one is never used again. */
+export interface Wire {
+  /** Sends a copy of the frame. Allowed after `opened`; does nothing after the connection has closed. */
+  send(frame: Uint8Array): void;
+  /** Bytes that have not been written to the network yet. */
+  readonly unsent: number;
+  /** SHA-256 of the certificate that the peer showed. undefined: no TLS. Known after `opened`. */
+  readonly certificate?: Uint8Array | undefined;
+  /** Closes the connection at once. No event follows. */
+  close(): void;
+}
+
+/** These are never called from within a call to the wire. */
+export interface WireEvents {
+  opened(): void;
+  /** A whole frame arrived. The receiver may change its bytes, and must not use them after the call. */
+  message(frame: Uint8Array<ArrayBuffer>): void;
+  /** Called once, as the last event. */
+  closed(reason: string): void;
+}
+
+/** Starts to connect to HOST:PORT. */
+export type OpenWire = (address: string, events: WireEvents, tls?: boolean) => Wire;
+
+/** The path at which a process accepts links from its peers. */
+export const PEER_PATH = '/v1/peer';
+
+/** The largest frame of answers: those of one round, and one more page of a listing. */
+const FRAME_BYTES_MAX = 2 * LIMITS.roundAnswerBytesMax;
+
+/**
+ * Opens a WebSocket without compression and with a mask of zeros, to save time.
+ * Masks protect proxies from scripts in web pages, and no browser is involved here.
+ */
+export const openWebSocket: OpenWire = (address, events, tls) => new WebSocketWire(address, events, tls);
+
+class WebSocketWire implements Wire {
+  private readonly ws: WebSocket;
+  private readonly copies = new Copies();
+  private isClosed = false;
+  certificate: Uint8Array | undefined;
+
+  constructor(address: string, events: WireEvents, tls = false) {
+    this.ws = new WebSocket(`${tls ? 'wss' : 'ws'}://${address}${PEER_PATH}`, {
+      // The handshake of the link proves that the certificate belongs to the peer (handshake.ts).
+      rejectUnauthorized: false,
+      perMessageDeflate: false,
+      maxPayload: FRAME_BYTES_MAX,
+      handshakeTimeout: LIMITS.peerSilenceMs,
+      generateMask: (mask) => void mask.fill(0),
+      skipUTF8Validation: true,
+    });
+    let fault = '';
+    const end = (reason: string): void => {
+      if (this.isClosed) return;
+      this.isClosed = true;
+      events.closed(reason);
+    };
+    this.ws.on('upgrade', ({ socket }) => {
+      const shown = tls ? (socket as TLSSocket).getPeerX509Certificate() : undefined;
+      this.certificate = shown && createHash('sha256').update(shown.raw).digest();
+    });
+    this.ws.on('open', () => this.isClosed || events.opened());
+    this.ws.on('message', (data, isBinary) => {
+      if (this.isClosed) return;
+      if (isBinary) return events.message(data as Buffer<ArrayBuffer>);
+      end('it sent a text message');
+      this.ws.terminate();
+    });
+    this.ws.on(
+      'error',
+      (error) => (fault = error.message || (error as NodeJS.ErrnoException).code || 'error'),
+    );
+    this.ws.on('close', (code, reason) => {
+      const text = reason.toString();
+      end(text !== '' ? text : fault !== '' ? fault : `closed with ${code}`);
+    });
+  }
+
+  get unsent(): number {
+    return this.ws.bufferedAmount;
+  }
+
+  send(frame: Uint8Array): void {
+    if (this.isClosed || this.ws.readyState !== WebSocket.OPEN) return;
+    const copy = this.copies.take(frame);
+    this.ws.send(copy.bytes, { binary: true, compress: false }, copy.written);
+  }
+
+  close(): void {
+    this.isClosed = true;
+    this.ws.terminate();
+  }
+}
+
+const CHUNK_BYTES = 512 * 1024;
+
+interface Chunk {
+  readonly bytes: Buffer;
+  used: number;
+  /** Frames in the chunk that have not been written to the network yet. */
+  waiting: number;
+  readonly written: () => void;
+}
+
+/** Reuses memory for the copies of frames: a new buffer for each would keep the garbage collector busy. */
+class Copies {
+  private current = newChunk();
+  private spare: Chunk | undefined;
+
+  take(frame: Uint8Array): { bytes: Uint8Array; written: () => void } {
+    if (this.current.waiting === 0) this.current.used = 0;
+    if (this.current.used + frame.length > CHUNK_BYTES) this.nextChunk(frame.length);
+    const { current } = this;
+    const bytes = current.bytes.subarray(current.used, current.used + frame.length);
+    bytes.set(frame);
+    current.used += frame.length;
+    current.waiting++;
+    return { bytes, written: current.written };
+  }
+
+  /** Keeps the full chunk as the spare one, to use it again when all of it has been written. */
+  private nextChunk(atLeast: number): void {
+    const full = this.current;
+    const { spare } = this;
+    if (spare !== undefined && spare.waiting === 0 && atLeast <= spare.bytes.length) {
+      spare.used = 0;
+      this.current = spare;
+    } else {
+      this.current = newChunk(Math.max(atLeast, CHUNK_BYTES));
+    }
+    this.spare = full;
+  }
+}
+
+function newChunk(bytes = CHUNK_BYTES): Chunk {
+  const chunk: Chunk = {
+    bytes: Buffer.allocUnsafeSlow(bytes),
+    used: 0,
+    waiting: 0,
+    written: () => void chunk.waiting--,
+  };
+  return chunk;
+}

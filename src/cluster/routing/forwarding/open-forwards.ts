@@ -1,0 +1,96 @@
+/**
+ * Counts the forwards in flight for each slot. While there are any, new ops of
+ * the slot go to the same term only. Once that term refuses one of them, new ops
+ * wait: the forwards still in flight are older, and will come back as well.
+ *
+ *   none ─ begin ─► in flight ─ done, the last one ─► none
+ *                       └─ returned ─► returning ─ done, the last one ─► none,
+ *                                                 and a back-off before the next try
+ */
+import { LIMITS } from '../../../platform/limits.ts';
+
+export class OpenForwards {
+  private readonly count: Uint32Array;
+  /** By slot: 1 = the term refused a forward. */
+  private readonly returning: Uint8Array;
+  private readonly term: (string | undefined)[];
+  /** By slot: when its owner may be asked again. */
+  private readonly retryAt = new Map<number, number>();
+  /** By slot: how often in a row its owner refused. */
+  private readonly refusals = new Map<number, number>();
+
+  constructor(slots: number) {
+    this.count = new Uint32Array(slots);
+    this.returning = new Uint8Array(slots);
+    this.term = new Array<string | undefined>(slots).fill(undefined);
+  }
+
+  /** Forwards of the slot are in flight. */
+  isOpen(slot: number): boolean {
+    return this.count[slot] > 0;
+  }
+
+  /** An op of the slot may be forwarded to `term` now. */
+  mayGoTo(slot: number, term: string): boolean {
+    if (this.count[slot] === 0) return !this.retryAt.has(slot);
+    return this.returning[slot] === 0 && this.term[slot] === term;
+  }
+
+  begin(slot: number, term: string): void {
+    this.term[slot] = term;
+    this.count[slot]++;
+  }
+
+  /** A forward was answered, returned or given up. True when it was the last one in flight. */
+  done(slot: number): boolean {
+    if (this.count[slot] === 0) return false;
+    if (this.refusals.size > 0 && this.returning[slot] === 0) this.refusals.delete(slot);
+    if (--this.count[slot] > 0) return false;
+    this.returning[slot] = 0;
+    this.term[slot] = undefined;
+    return true;
+  }
+
+  /** A forward was refused; `done` follows. Returns the term that refused it. */
+  returned(slot: number): string | undefined {
+    if (this.returning[slot] === 0) this.refusals.set(slot, (this.refusals.get(slot) ?? 0) + 1);
+    this.returning[slot] = 1;
+    return this.term[slot];
+  }
+
+  /** Slots with forwards in flight to `term`. */
+  slotsTo(term: string): Set<number> {
+    const slots = new Set<number>();
+    for (let slot = 0; slot < this.term.length; slot++) if (this.term[slot] === term) slots.add(slot);
+    return slots;
+  }
+
+  /** Sends nothing of the slot for a while. The delay doubles with each refusal in a row, up to a limit. */
+  backOff(slot: number, now: number): void {
+    if (this.retryAt.has(slot)) return;
+    const doublings = Math.max(0, (this.refusals.get(slot) ?? 0) - 1);
+    const delayMs = Math.min(LIMITS.notOwnerRetryMsMax, LIMITS.notOwnerRetryMs * 2 ** doublings);
+    this.retryAt.set(slot, now + delayMs);
+  }
+
+  /** The slot has another owner, which may be asked at once. */
+  resetBackOff(slot: number): void {
+    this.retryAt.delete(slot);
+    this.refusals.delete(slot);
+  }
+
+  /** Removes and returns the slots whose owner may be asked again at `now`. */
+  takeDue(now: number): number[] {
+    const slots: number[] = [];
+    for (const [slot, at] of this.retryAt) if (at <= now) slots.push(slot);
+    for (const slot of slots) this.retryAt.delete(slot);
+    return slots;
+  }
+
+  /** When the first back-off ends; Infinity if there is none. */
+  get nextRetryAt(): number {
+    let next = Infinity;
+    for (const at of this.retryAt.values()) if (at < next) next = at;
+    return next;
+  }
+}

@@ -1,0 +1,347 @@
+/**
+ * Decides where an op goes, by its slot:
+ *
+ *   a lane of this process serves it    the op joins the lane's open batch
+ *   another process's term owns it      the op is forwarded to that process
+ *   neither, or ops of the slot are     the op waits; it is refused when its time
+ *   on their way back                   is over (`moving`, or `shard_unavailable`
+ *                                       if the shard is down), or at once when too
+ *                                       many ops wait (`overloaded`)
+ *   it is a cached read, and no lane     the cache takes it, if there is one
+ *   of this process owns the slot
+ *   its TTL is longer than the shards    it waits until they know (cluster/longest-ttl/gate.ts)
+ *   know
+ *
+ * The work is divided between three parts, which this file connects:
+ *
+ *   ClientRouter       routes the ops of this process's own clients
+ *   ForwardAdmission   admits ops that other processes forwarded here
+ *   SlotOwnership      follows who owns each slot
+ */
+import type { Collector } from '../../worker/pool/collector.ts';
+import type { Clock } from '../../platform/clock.ts';
+import { Kind, Op, OpFlag } from '../../platform/op.ts';
+import type { HashKey } from '../../storage/slots/hash.ts';
+import type { Places } from '../../storage/slots/places.ts';
+import type {
+  LaneOwners,
+  LaneOwnership,
+  LaneReturnsDone,
+  LaneTerms,
+  TermInfo,
+} from '../../worker/channel/messages.ts';
+import { BatchBytes, readRecord } from '../../worker/channel/op-record.ts';
+import { ClientRouter } from './client-router.ts';
+import { ForwardAdmission } from './forwarding/forward-admission.ts';
+import type { Forwarder } from './forwarding/forwarder.ts';
+import { NOBODY } from './local-ownership.ts';
+import type { LongTtls } from '../longest-ttl/gate.ts';
+import type { OwnerMap } from './owner-map.ts';
+import type { OwnerShare } from './owner-shares.ts';
+import { NO_READ_CACHE, type ReadCache, type ReadChecker } from './read-cache.ts';
+import { NO_REFUSER, type Refuser } from './rejecter.ts';
+import { PlaceLocator, SlotLocator } from './slot-locator.ts';
+import { SlotOwnership } from './slot-ownership.ts';
+import { UnownedSlots } from './unowned-slots.ts';
+import { WantedSlots } from './wanted-slots.ts';
+
+export interface RoutingSettings {
+  readonly slots: number;
+  /** undefined: the cluster has none, and all slot numbers are in use. */
+  readonly places?: Places | undefined;
+  readonly hashKey: HashKey;
+  /** Names of the shards, in the order of the shards file. */
+  readonly shards: readonly string[];
+  readonly requestTimeoutMs: number;
+  /** This process's id. */
+  readonly process: string;
+  readonly clock: Clock;
+}
+
+export class Routing {
+  readonly slots: number;
+  /** Finds the slot of an op. */
+  readonly locator: SlotLocator;
+  /** undefined: the cluster has none. */
+  readonly places: Places | undefined;
+  /** Slots that have had no owner for longer than a failover takes. */
+  readonly unowned: UnownedSlots;
+  private readonly collector: Collector;
+  private readonly requestTimeoutMs: number;
+  private readonly ownership: SlotOwnership;
+  /** Own ops and forwarded ones never wait for each other. */
+  private readonly clients: ClientRouter;
+  private readonly longTtls: LongTtls;
+  private readonly admission: ForwardAdmission;
+  /** By slot: the lane that new ops can go to without waiting. NOBODY: ask `clients` or `admission`. */
+  private readonly readyLane: Int16Array;
+  private readonly wantedSlots: WantedSlots;
+  private readonly op = new Op();
+  private refuser = NO_REFUSER;
+  private readCache = NO_READ_CACHE;
+  private readChecker: ReadChecker | undefined;
+  private readonly refuseTimedOut = (op: Op): void =>
+    this.refuser.refuse(op.connection, op.id, this.ownership.errorWithoutOwner(op.slot));
+
+  constructor(collector: Collector, settings: RoutingSettings) {
+    const { slots, places, shards, clock } = settings;
+    this.collector = collector;
+    this.slots = slots;
+    this.places = places;
+    this.locator =
+      places === undefined
+        ? new SlotLocator(slots, settings.hashKey)
+        : new PlaceLocator(places, settings.hashKey);
+    this.requestTimeoutMs = settings.requestTimeoutMs;
+    this.readyLane = new Int16Array(slots).fill(NOBODY);
+    this.wantedSlots = new WantedSlots(clock, () => this.wanted());
+    const onWaitingSlots = (): void => this.wantedSlots.changed();
+    this.ownership = new SlotOwnership(slots, shards, settings.process);
+    this.unowned = new UnownedSlots(this.ownership, settings, (slot) => this.hasSlot(slot));
+    this.admission = new ForwardAdmission(collector, this.ownership, onWaitingSlots);
+    this.clients = new ClientRouter(collector, this.ownership, settings, onWaitingSlots, (slot) =>
+      this.sendWaiting(slot),
+    );
+    this.longTtls = this.clients.longTtls;
+  }
+
+  /** Sets who answers refused ops; the front calls it before it takes requests. */
+  answerWith(refuser: Refuser): void {
+    this.refuser = refuser;
+    this.clients.refuser = refuser;
+    this.admission.refuser = refuser;
+  }
+
+  /** Sets who sends ops to other processes. */
+  forwardTo(forwarder: Forwarder): void {
+    this.clients.forwarder = forwarder;
+  }
+
+  /** Sets who answers cached reads of slots that other processes own. */
+  readFrom(cache: ReadCache, checker?: ReadChecker): void {
+    this.readCache = cache;
+    this.readChecker = checker;
+  }
+
+  /** Calls `note` when clients want to rely on locks for longer than the shards know; `noted` has to follow. */
+  noteTtlsBy(note: (ttlMs: number) => void): void {
+    this.longTtls.noteBy(note);
+  }
+
+  /** Calls `listener` with all slots that ops wait for, whenever they have changed. */
+  onWantedSlots(listener: (slots: Uint16Array) => void): void {
+    this.wantedSlots.listener = listener;
+  }
+
+  // ---- ops
+
+  /** Routes an op whose key, connection, id and time are set. The op is always answered. */
+  submit(op: Op): void {
+    this.locator.place(op);
+    this.route(op);
+  }
+
+  /** Routes an op to `slot` instead of the slot of its key. */
+  submitAt(op: Op, slot: number): void {
+    this.locator.hash(op);
+    op.slot = slot;
+    this.route(op);
+  }
+
+  /** Sends a read that the cache could not answer to the owner of its slot; slot and hash are set. */
+  submitMissed(op: Op): void {
+    const lane = this.readyLane[op.slot];
+    if (lane !== NOBODY) this.collector.add(lane, op);
+    else this.clients.route(op);
+  }
+
+  /** Sends a page of a listing to this lane, whatever its slot. */
+  submitTo(lane: number, op: Op): void {
+    this.collector.add(lane, op);
+  }
+
+  /** Sends a page of a listing to this term of another process. */
+  forwardList(term: TermInfo, op: Op): 'taken' | 'noLink' | 'full' {
+    return this.clients.forwarder.forward(term, op);
+  }
+
+  /**
+   * Takes an op that another process sent here for `term`; its slot and hash are set.
+   * False: this process neither serves the slot under that term nor is about to,
+   * and the op had no effect. True: the op will be answered, perhaps with `notOwner`.
+   */
+  submitForwarded(op: Op, term: string): boolean {
+    return op.slot < this.slots && this.admission.submit(op, term, this.readyLane[op.slot]);
+  }
+
+  /** Takes no forwarded op any more: this process is about to give up its terms. */
+  refuseForwarded(): void {
+    this.admission.close();
+    for (const slot of [...this.admission.waitingSlots()]) this.sendWaiting(slot);
+  }
+
+  /** No op is open any more, and the lanes are about to stop. */
+  drained(): void {
+    this.admission.drained();
+  }
+
+  /** The connection of another process closed: its waits end here, or that process sends them again over a new one. */
+  connectionClosed(connection: number): void {
+    for (const slot of this.admission.dropOf(connection)) this.sendWaiting(slot);
+    this.collector.connectionClosed(connection);
+  }
+
+  // ---- messages of lanes
+
+  /** The lane serves slots from now on, or has lost them. */
+  laneOwnership(lane: number, message: LaneOwnership): void {
+    this.collector.setSeen(lane, message.announcement);
+    if (message.kind === 'lost') this.collector.reportSeen(lane);
+    this.ownership.laneOwnership(lane, message, (slot, isLost) => {
+      if (isLost) this.admission.slotLost(slot);
+      this.sendWaiting(slot);
+    });
+  }
+
+  /** The lane has sent back all ops of the slots that it lost, up to this announcement. */
+  returnsDone(lane: number, message: LaneReturnsDone): void {
+    for (const slot of this.ownership.returnsDone(lane, message.announcement)) this.sendWaiting(slot);
+  }
+
+  terms(message: LaneTerms): void {
+    this.ownership.terms(message, (term) => this.clients.termEnded(term));
+    for (const slot of this.wanted()) this.sendWaiting(slot);
+  }
+
+  owners(message: LaneOwners): void {
+    this.ownership.owners(message, (slot, before) => {
+      this.clients.ownerChanged(slot, before);
+      this.sendWaiting(slot);
+    });
+    this.clients.endMoved();
+  }
+
+  /** The shards know that clients may rely on locks for so long. */
+  noted(ttlMs: number): void {
+    for (const slot of this.clients.noted(ttlMs)) this.sendWaiting(slot);
+  }
+
+  /** The state of the shard decides which error an op gets that found no owner in time. */
+  shardDown(name: string, isDown: boolean): void {
+    this.ownership.shardDown(name, isDown);
+  }
+
+  /** Routes ops again that a lane sent back, in the form of records. */
+  bounced(buffer: ArrayBuffer, length: number, now: number): void {
+    const batch = new BatchBytes(buffer, length);
+    const slots = new Set<number>();
+    const { op } = this;
+    for (let at = 0; at < length;) {
+      at = readRecord(batch, at, op);
+      if (op.receivedAt + this.requestTimeoutMs <= now) {
+        this.refuseTimedOut(op);
+        continue;
+      }
+      this.readyLane[op.slot] = NOBODY;
+      if ((op.flags & OpFlag.forwarded) === 0) this.clients.returned(op);
+      else this.admission.returned(op);
+      slots.add(op.slot);
+    }
+    for (const slot of slots) this.sendWaiting(slot);
+  }
+
+  // ---- events of links to other processes
+
+  /** A forward of the slot was answered or given up. Not called for pages of a listing. */
+  forwardDone(slot: number): void {
+    if (this.clients.forwardDone(slot)) this.sendWaiting(slot);
+  }
+
+  /** A forward was refused because its term doesn't own the slot. The op is as it was before it was forwarded. */
+  returned(op: Op): void {
+    if (op.kind === Kind.list) return this.refuser.refuse(op.connection, op.id, 'moving');
+    this.readyLane[op.slot] = NOBODY;
+    this.clients.forwardReturned(op);
+    this.forwardDone(op.slot);
+  }
+
+  /** This process can be reached from now on. */
+  linkUp(process: string): void {
+    for (const slot of [...this.clients.waitingSlots()]) {
+      if (this.map.remote(slot)?.process === process) this.sendWaiting(slot);
+    }
+  }
+
+  /** Refuses ops that waited for the whole request time-out; called a few times a second. */
+  sweep(now: number): void {
+    for (const part of [this.clients, this.admission]) {
+      const slots = part.expire(now - this.requestTimeoutMs, this.refuseTimedOut);
+      for (const slot of slots) this.sendWaiting(slot);
+    }
+    this.unowned.sweep(now);
+  }
+
+  /** The slots that ops wait for, in rising order. */
+  wanted(): Uint16Array {
+    return Uint16Array.from(
+      new Set([...this.clients.waitingSlots(), ...this.admission.waitingSlots()]),
+    ).sort();
+  }
+
+  // ---- owners, for the cluster report and listings
+
+  /** The owners that the records in the shards name, over all processes. */
+  get map(): OwnerMap {
+    return this.ownership.map;
+  }
+
+  /** The number of the slot's shard, as far as this process knows; -1: it doesn't. */
+  shardOf(slot: number): number {
+    return this.ownership.shardOf(slot);
+  }
+
+  /** Slots that lanes of this process serve. */
+  get ownedCount(): number {
+    return this.ownership.ownedCount;
+  }
+
+  /** How many slots each lane and each term serves, as far as this process knows. */
+  shares(): OwnerShare[] {
+    return this.ownership.shares();
+  }
+
+  /** Some slot has no owner, as far as this process knows. */
+  lacksOwner(): boolean {
+    return this.ownership.lacksOwner((slot) => this.hasSlot(slot));
+  }
+
+  /** Whether the number of a slot is in use. */
+  hasSlot(slot: number): boolean {
+    return this.places?.has(slot) ?? true;
+  }
+
+  private route(op: Op): void {
+    const { slot } = op;
+    const lane = this.readyLane[slot];
+    if (lane !== NOBODY && !this.longTtls.isTooLong(op)) {
+      if (op.isCachedRead) {
+        if (this.readCache.takeOwn(op)) return;
+        this.readChecker?.watch(op);
+      }
+      this.collector.add(lane, op);
+    } else if (!op.isCachedRead || !this.readCache.take(op)) {
+      this.clients.route(op);
+      // Its TTL has to be noted: younger ops wait behind it.
+      if (lane !== NOBODY && this.clients.isBusy(slot)) this.readyLane[slot] = NOBODY;
+    }
+  }
+
+  /** Sends the ops that wait for the slot, as far as possible now, and finds out whether new ops have to wait. */
+  private sendWaiting(slot: number): void {
+    this.admission.sendWaiting(slot);
+    this.clients.sendWaiting(slot);
+    const mustWait =
+      this.clients.isBusy(slot) || this.admission.isWaiting(slot) || !this.ownership.isSettled(slot);
+    this.readyLane[slot] = mustWait ? NOBODY : this.ownership.laneOf(slot);
+  }
+}

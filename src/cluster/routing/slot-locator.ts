@@ -1,0 +1,61 @@
+/** Finds the slot of an op: hashes the lock's name, or only the {tag} in it. Names with the same tag share a slot. */
+import { type Op, SESSION_KEY } from '../../platform/op.ts';
+import { hashBytes, slotHash, slotOf, type HashKey } from '../../storage/slots/hash.ts';
+import type { Places } from '../../storage/slots/places.ts';
+
+export class SlotLocator {
+  readonly slots: number;
+  protected readonly hashKey: HashKey;
+
+  constructor(slots: number, hashKey: HashKey) {
+    this.slots = slots;
+    this.hashKey = hashKey;
+  }
+
+  /** Sets the op's hash, which covers the whole key. */
+  hash(op: Op): void {
+    op.hash = hashBytes(op.bytes, op.keyAt, op.keyLength, this.hashKey);
+  }
+
+  /** The slot of the lock with this key. */
+  slotOfKey(bytes: Uint8Array, keyAt: number, keyLength: number, namespaceLength: number): number {
+    const { hashKey } = this;
+    const hash = hashBytes(bytes, keyAt, keyLength, hashKey);
+    return slotOf(slotHash(bytes, keyAt, keyLength, keyAt + namespaceLength, hash, hashKey), this.slots);
+  }
+
+  /** Sets hash and slot. A tag counts only in the name, not in the namespace before it. */
+  place(op: Op): void {
+    this.hash(op);
+    const nameAt = op.keyAt + op.namespaceLength;
+    const forSlot = slotHash(op.bytes, op.keyAt, op.keyLength, nameAt, op.hash, this.hashKey);
+    op.slot = slotOf(forSlot, this.slots);
+  }
+}
+
+/** The same for a cluster with places. A class of its own, so that other clusters don't ask for places with each op. */
+export class PlaceLocator extends SlotLocator {
+  private readonly places: Places;
+
+  constructor(places: Places, hashKey: HashKey) {
+    super(places.slots, hashKey);
+    this.places = places;
+  }
+
+  override slotOfKey(bytes: Uint8Array, keyAt: number, keyLength: number, namespaceLength: number): number {
+    const hash = hashBytes(bytes, keyAt, keyLength, this.hashKey);
+    return this.slotFor(bytes, keyAt, keyLength, keyAt + namespaceLength, hash);
+  }
+
+  override place(op: Op): void {
+    this.hash(op);
+    op.slot = this.slotFor(op.bytes, op.keyAt, op.keyLength, op.keyAt + op.namespaceLength, op.hash);
+  }
+
+  private slotFor(bytes: Uint8Array, keyAt: number, keyLength: number, nameAt: number, hash: number): number {
+    const forSlot = slotHash(bytes, keyAt, keyLength, nameAt, hash, this.hashKey);
+    const end = keyAt + keyLength;
+    if (bytes[nameAt] === SESSION_KEY) return this.places.slotOfSession(forSlot, bytes, nameAt + 1, end);
+    return this.places.slotOf(forSlot, bytes, nameAt, end);
+  }
+}

@@ -1,0 +1,148 @@
+/**
+ * Follows who owns each slot. It has two sources:
+ *
+ *   lanes of this process   announce each slot that they serve or lose:
+ *                           exact (local-ownership.ts)
+ *   records in the shards   name the owning term, of any process:
+ *                           may be out of date (owner-map.ts)
+ */
+import type { ErrorCode } from '../../platform/errors.ts';
+import type { LaneOwners, LaneOwnership, LaneTerms, TermInfo } from '../../worker/channel/messages.ts';
+import { LocalOwnership, NOBODY } from './local-ownership.ts';
+import { OwnerMap, type Term } from './owner-map.ts';
+import { type OwnerShare, sharesOf } from './owner-shares.ts';
+
+export class SlotOwnership {
+  /** The owners that the records in the shards name. */
+  readonly map: OwnerMap;
+  private readonly slots: number;
+  private readonly shards: readonly string[];
+  private readonly local: LocalOwnership;
+  /** By shard. */
+  private readonly isDown: boolean[];
+
+  /** @param process this process's id */
+  constructor(slots: number, shards: readonly string[], process: string) {
+    this.slots = slots;
+    this.shards = shards;
+    this.map = new OwnerMap(slots, shards, process);
+    this.local = new LocalOwnership(slots);
+    this.isDown = shards.map(() => false);
+  }
+
+  // ---- updates
+
+  /** A lane serves slots from now on, or has lost them; calls `changed` for each slot. */
+  laneOwnership(
+    lane: number,
+    message: LaneOwnership,
+    changed: (slot: number, isLost: boolean) => void,
+  ): void {
+    const { slots, kind, term } = message;
+    const shard = this.shards.indexOf(message.shard);
+    for (let i = 0; i < slots.length; i++) {
+      const slot = slots[i];
+      let isLost = false;
+      if (kind === 'owned') this.local.owned(lane, shard, slot, term);
+      else isLost = this.local.lost(lane, shard, slot, message);
+      changed(slot, isLost);
+    }
+  }
+
+  /** The lane has sent back all ops of the slots that it lost, up to this announcement. Returns those slots. */
+  returnsDone(lane: number, announcement: number): number[] {
+    return this.local.returnsDone(lane, announcement);
+  }
+
+  /** Takes the living terms of a shard; calls `ended` for each term that lived before. */
+  terms(message: LaneTerms, ended: (term: TermInfo) => void): void {
+    this.map.terms(message, (term) => {
+      this.local.forgetTerm(term.id);
+      ended(term);
+    });
+  }
+
+  /** Takes new owners from the records of a shard; calls `changed` for each slot whose owner changed. */
+  owners(message: LaneOwners, changed: (slot: number, before: Term | undefined) => void): void {
+    this.map.owners(message, (slot, before) => {
+      if (before !== undefined && this.map.isOwn(before)) this.local.recordOwner(slot, before.id, false);
+      const after = this.map.at(slot);
+      if (after !== undefined) this.local.recordOwner(slot, after.id, true);
+      changed(slot, before);
+    });
+  }
+
+  shardDown(name: string, isDown: boolean): void {
+    const shard = this.shards.indexOf(name);
+    if (shard >= 0) this.isDown[shard] = isDown;
+  }
+
+  isShardDown(shard: number): boolean {
+    return this.isDown[shard] ?? false;
+  }
+
+  // ---- one slot
+
+  /** A lane of this process serves the slot, or its record names a living term of another process. */
+  hasOwner(slot: number): boolean {
+    return this.local.laneOf[slot] !== NOBODY || this.map.remote(slot) !== undefined;
+  }
+
+  /** The lane of this process that serves the slot, or NOBODY. */
+  laneOf(slot: number): number {
+    return this.local.laneOf[slot];
+  }
+
+  /** False while ops of the slot may be on their way back from a lane: newer ops have to wait for them. */
+  isSettled(slot: number): boolean {
+    return this.local.isSettled(slot);
+  }
+
+  /** The term under which a lane of this process serves the slot. */
+  servingTerm(slot: number): string | undefined {
+    return this.local.servingTerm(slot);
+  }
+
+  /** `term` is a living term of this process and has not lost the slot: one of its lanes may announce it soon. */
+  mayServeSoon(slot: number, term: string): boolean {
+    return this.map.own(term) !== undefined && !this.local.hasLost(slot, term);
+  }
+
+  /** The records name a term of another process, or one that this process doesn't know. */
+  isElsewhere(slot: number): boolean {
+    const owner = this.map.at(slot);
+    return owner !== undefined && !this.map.isOwn(owner);
+  }
+
+  /** The number of the slot's shard; NOBODY: it is not known. */
+  shardOf(slot: number): number {
+    return this.laneOf(slot) === NOBODY
+      ? (this.map.at(slot)?.shard ?? this.local.shardOf[slot])
+      : this.local.shardOf[slot];
+  }
+
+  /** The error for an op that found no owner before its time-out. */
+  errorWithoutOwner(slot: number): ErrorCode {
+    const shard = this.map.at(slot)?.shard ?? this.local.shardOf[slot];
+    const isDown = shard === NOBODY ? this.isDown.includes(true) : this.isDown[shard];
+    return isDown ? 'shard_unavailable' : 'moving';
+  }
+
+  // ---- all slots
+
+  /** Slots that lanes of this process serve. */
+  get ownedCount(): number {
+    return this.local.count;
+  }
+
+  /** How many slots each lane and each term serves, as far as this process knows. */
+  shares(): OwnerShare[] {
+    return sharesOf(this.slots, this.local, this.map);
+  }
+
+  /** Some slot that is in use has no owner, as far as this process knows. */
+  lacksOwner(isUsed: (slot: number) => boolean): boolean {
+    for (let slot = 0; slot < this.slots; slot++) if (!this.hasOwner(slot) && isUsed(slot)) return true;
+    return false;
+  }
+}

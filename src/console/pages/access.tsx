@@ -1,0 +1,134 @@
+/** Who the caller is, what they may do and use; the keys of their namespace for admins; and a session by its id. */
+import { useState } from 'preact/hooks';
+import type { Caller, Key, Quota, Session } from '../state/responses.ts';
+import { Owner, Table } from '../parts.tsx';
+import { linkToLocks } from '../route.ts';
+import { ask } from '../state/service.ts';
+import { count, duration, moment } from '../format.ts';
+
+export function AccessPage({ caller }: { readonly caller: Caller }) {
+  return (
+    <>
+      <h1>Access</h1>
+      {caller.needsKey ? (
+        <You caller={caller} />
+      ) : (
+        <p>This service runs without keys: everybody who reaches it may do everything.</p>
+      )}
+      <Limits caller={caller} />
+      <SessionSearch />
+      {caller.keys && <Keys keys={caller.keys} />}
+    </>
+  );
+}
+
+function You({ caller }: { readonly caller: Caller }) {
+  const { principal, namespace, prefixes, rights, expires } = caller;
+  return (
+    <dl>
+      <dt>You are</dt>
+      <dd>{principal}</dd>
+      <dt>Rights</dt>
+      <dd>{rights.join(', ')}</dd>
+      <dt>Locks</dt>
+      <dd>
+        {prefixes === undefined ? 'all' : `those that begin with ${prefixes.join(', ')}`} in the namespace{' '}
+        {namespace}
+      </dd>
+      <dt>Valid until</dt>
+      <dd>{expires === undefined ? 'somebody removes it' : moment(expires)}</dd>
+    </dl>
+  );
+}
+
+const QUOTAS = ['locks', 'waiters', 'sessions', 'sockets'] as const;
+
+function Limits({ caller: { requestsPerSecond, burst = 0, quotas } }: { readonly caller: Caller }) {
+  if (requestsPerSecond === undefined && quotas.length === 0) {
+    return <p class="quiet">No rate limit and no quota applies to you.</p>;
+  }
+  const show = (quota: Quota, of: (typeof QUOTAS)[number]): string =>
+    quota[of] === undefined ? '' : count(quota[of]);
+  return (
+    <>
+      {requestsPerSecond !== undefined && (
+        <p>
+          You may send {count(requestsPerSecond)} requests a second, {count(burst)} at once.
+        </p>
+      )}
+      {quotas.length > 0 && (
+        <Table caption="Quotas: at most, at the same time" columns={['Of', ...QUOTAS.map((of) => `#${of}`)]}>
+          {quotas.map((quota) => (
+            <tr key={quota.of}>
+              <th scope="row">your {quota.of}</th>
+              {QUOTAS.map((of) => (
+                <td key={of} class="number">
+                  {show(quota, of)}
+                </td>
+              ))}
+            </tr>
+          ))}
+        </Table>
+      )}
+    </>
+  );
+}
+
+/** Ids of sessions are secrets, so there is no list of them. */
+function SessionSearch() {
+  const [id, setId] = useState('');
+  const [found, setFound] = useState<Session | string>('');
+  const search = async (event: Event): Promise<void> => {
+    event.preventDefault();
+    setFound(
+      await ask<Session>(`sessions/${encodeURIComponent(id.trim())}`).catch((error: Error) => error.message),
+    );
+  };
+  return (
+    <form class="search" onSubmit={search}>
+      <label>
+        Look at a session by its id
+        <input
+          id="session"
+          required
+          autocomplete="off"
+          spellcheck={false}
+          value={id}
+          onInput={(event) => setId(event.currentTarget.value)}
+        />
+      </label>
+      <button type="submit">Look</button>
+      <p role="status">
+        {typeof found === 'string' ? (
+          found
+        ) : (
+          <>
+            <Owner owner={found.owner ?? ''} />: it ends in {duration(found.expiresInMs)} unless it is kept
+            alive. {found.owner && <a href={linkToLocks({ owner: found.owner })}>Locks of this owner</a>}
+          </>
+        )}
+      </p>
+    </form>
+  );
+}
+
+function Keys({ keys }: { readonly keys: readonly Key[] }) {
+  return (
+    <Table
+      caption="API keys of your namespace"
+      columns={['Principal', 'Key', 'Rights', 'Names', 'Valid until']}
+    >
+      {keys.map(({ id, principal, rights, prefixes, expires }) => (
+        <tr key={id}>
+          <th scope="row">{principal}</th>
+          <td>
+            <code>hf_{id}_…</code>
+          </td>
+          <td>{rights.join(', ')}</td>
+          <td>{prefixes?.map((prefix) => `${prefix}…`).join(', ') ?? 'all'}</td>
+          <td>{expires ?? ''}</td>
+        </tr>
+      ))}
+    </Table>
+  );
+}

@@ -1,0 +1,185 @@
+/** A heat map of the last hour: a row for each group of locks, a column for each minute. */
+import type { ComponentChildren } from 'preact';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import type { TopHistory } from '../state/responses.ts';
+import { type Group, groupsOf, levelOf } from '../state/heat.ts';
+import { useLive } from '../state/live.ts';
+import { LockLink } from './locks.tsx';
+import { Refused, Table } from '../parts.tsx';
+import { look } from '../state/service.ts';
+import { count } from '../format.ts';
+
+const EVERY_MS = 30_000;
+const ROWS_MAX = 30;
+const KINDS = { contention: 'had to wait', rate: 'got the lock' } as const;
+type Kind = keyof typeof KINDS;
+
+/** The cell whose locks are shown. */
+interface Cell {
+  readonly prefix: string;
+  readonly minute: number;
+}
+
+export function ContentionPage() {
+  const [by, setBy] = useState<Kind>('contention');
+  const history = useLive(by, (age) => look<TopHistory>(`top/history?by=${by}&limit=50`, age), EVERY_MS);
+  const [cell, setCell] = useState<Cell>();
+  return (
+    <>
+      <h1>Contention</h1>
+      <fieldset>
+        <legend>How many clients in each minute</legend>
+        {Object.entries(KINDS).map(([kind, label]) => (
+          <label key={kind}>
+            <input type="radio" name="by" checked={kind === by} onChange={() => setBy(kind as Kind)} />{' '}
+            {label}
+          </label>
+        ))}
+      </fieldset>
+      <Refused refusal={history.refusal} />
+      {history.value && <HeatMap history={history.value} cell={cell} onCell={setCell} by={by} />}
+    </>
+  );
+}
+
+interface HeatMapProps {
+  readonly history: TopHistory;
+  readonly by: Kind;
+  readonly cell: Cell | undefined;
+  readonly onCell: (cell: Cell) => void;
+}
+
+function HeatMap({ history, by, cell, onCell }: HeatMapProps) {
+  const groups = groupsOf(history.locks).slice(0, ROWS_MAX);
+  if (groups.length === 0) return <p class="quiet">Nobody {KINDS[by]} in the last hour.</p>;
+  const minutes = groups[0].counts.length;
+  const chosen = cell ?? { prefix: groups[0].prefix, minute: minutes - 1 };
+  const row = Math.max(
+    0,
+    groups.findIndex(({ prefix }) => prefix === chosen.prefix),
+  );
+  const timeOf = (minute: number): string =>
+    new Date(history.from + minute * history.stepMs).toLocaleTimeString('en-GB', { timeStyle: 'short' });
+  const move = (event: KeyboardEvent): void => {
+    const [down, right] = STEPS[event.key] ?? [0, 0];
+    if (down === 0 && right === 0) return;
+    event.preventDefault();
+    const next = {
+      prefix: groups[within(row + down, groups.length)].prefix,
+      minute: within(chosen.minute + right, minutes),
+    };
+    onCell(next);
+    document.getElementById(idOf(groups, next))?.focus();
+  };
+  const max = Math.max(...groups.flatMap(({ counts }) => counts));
+  return (
+    <>
+      <NewestInView>
+        <div class="heat" role="grid" aria-label="Busy locks by minute" onKeyDown={move}>
+          {groups.map((group) => (
+            <HeatRow key={group.prefix} {...{ groups, group, max, chosen, timeOf, onCell }} />
+          ))}
+        </div>
+        <p class="quiet times">
+          <span>{timeOf(0)}</span>
+          <span>{timeOf(minutes - 1)}</span>
+        </p>
+      </NewestInView>
+      <CellLocks group={groups[row]} minute={chosen.minute} time={timeOf(chosen.minute)} what={KINDS[by]} />
+    </>
+  );
+}
+
+/** The hour is wider than a phone. It is scrolled to its end, once. */
+function NewestInView({ children }: { readonly children: ComponentChildren }) {
+  const box = useRef<HTMLDivElement>(null);
+  useEffect(() => box.current!.scrollTo({ left: box.current!.scrollWidth }), []);
+  return (
+    <div ref={box} class="hour">
+      {children}
+    </div>
+  );
+}
+
+const STEPS: Readonly<Record<string, readonly [down: number, right: number]>> = {
+  ArrowUp: [-1, 0],
+  ArrowDown: [1, 0],
+  ArrowLeft: [0, -1],
+  ArrowRight: [0, 1],
+};
+
+function within(at: number, length: number): number {
+  return Math.min(length - 1, Math.max(0, at));
+}
+
+function idOf(groups: readonly Group[], { prefix, minute }: Cell): string {
+  return `cell-${groups.findIndex((group) => group.prefix === prefix)}-${minute}`;
+}
+
+interface HeatRowProps {
+  readonly groups: readonly Group[];
+  readonly group: Group;
+  readonly max: number;
+  readonly chosen: Cell;
+  readonly timeOf: (minute: number) => string;
+  readonly onCell: (cell: Cell) => void;
+}
+
+function HeatRow({ groups, group, max, chosen, timeOf, onCell }: HeatRowProps) {
+  const { prefix, counts, locks } = group;
+  return (
+    <div role="row">
+      <span role="rowheader">
+        <bdi>{prefix}</bdi>
+        {locks.length > 1 && <span class="quiet">… {count(locks.length)}</span>}
+      </span>
+      {counts.map((value, minute) => {
+        const isChosen = chosen.prefix === prefix && chosen.minute === minute;
+        return (
+          <span
+            key={minute}
+            id={idOf(groups, { prefix, minute })}
+            role="gridcell"
+            class={`level-${levelOf(value, max)}`}
+            tabIndex={isChosen ? 0 : -1}
+            aria-selected={isChosen}
+            aria-label={`${timeOf(minute)}: ${count(value)}`}
+            title={`${timeOf(minute)}: ${count(value)}`}
+            onClick={() => onCell({ prefix, minute })}
+          />
+        );
+      })}
+    </div>
+  );
+}
+
+interface CellLocksProps {
+  readonly group: Group;
+  readonly minute: number;
+  readonly time: string;
+  readonly what: string;
+}
+
+function CellLocks({ group, minute, time, what }: CellLocksProps) {
+  const locks = group.locks.filter(({ counts }) => counts[minute] > 0);
+  if (locks.length === 0)
+    return (
+      <p class="quiet">
+        At {time} nobody {what}: choose a darker minute.
+      </p>
+    );
+  return (
+    <Table caption={`Locks at ${time}`} columns={['Lock', `#Clients that ${what}`]}>
+      {[...locks]
+        .sort((a, b) => b.counts[minute] - a.counts[minute])
+        .map(({ name, counts }) => (
+          <tr key={name}>
+            <th scope="row">
+              <LockLink name={name} />
+            </th>
+            <td class="number">{count(counts[minute])}</td>
+          </tr>
+        ))}
+    </Table>
+  );
+}

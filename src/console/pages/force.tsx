@@ -1,0 +1,87 @@
+/** Asks an admin for the reason of a forced release, and shows whom it hits. */
+import { useEffect, useRef, useState } from 'preact/hooks';
+import type { Holder } from '../state/responses.ts';
+import { Owner } from '../parts.tsx';
+import { ask, lockPath, type Refusal } from '../state/service.ts';
+import { count, counted } from '../format.ts';
+
+interface ForceDialogProps {
+  readonly name: string;
+  readonly holders: readonly Holder[];
+  /** These are all who hold the lock. */
+  readonly isAll: boolean;
+  readonly queueLength: number;
+  /** `done` '': nothing was released. */
+  readonly onEnd: (done: string) => void;
+}
+
+const SHOWN_MAX = 10;
+
+export function ForceDialog({ name, holders, isAll, queueLength, onEnd }: ForceDialogProps) {
+  const dialog = useRef<HTMLDialogElement>(null);
+  const [reason, setReason] = useState('');
+  const [refused, setRefused] = useState('');
+  useEffect(() => dialog.current!.showModal(), []);
+  const release = async (event: Event): Promise<void> => {
+    event.preventDefault();
+    try {
+      const released = await forceRelease(name, holders, reason);
+      onEnd(`${counted(released, 'claim')} released by force.`);
+    } catch (error) {
+      const { code, message } = error as Refusal;
+      setRefused(
+        code === 'not_held' ? 'This claim has ended in the meantime. Nothing was released.' : message,
+      );
+    }
+  };
+  return (
+    <dialog ref={dialog} aria-labelledby="force-title" onClose={() => onEnd('')}>
+      <form onSubmit={release}>
+        <h2 id="force-title">
+          Release <bdi>{name}</bdi> by force?
+        </h2>
+        <p>{isAll ? 'It is taken away from' : 'One of several claims is taken away, that of'}</p>
+        <ul>
+          {holders.slice(0, SHOWN_MAX).map(({ owner, fencingToken }) => (
+            <li key={fencingToken}>
+              <Owner owner={owner} /> <span class="quiet">fencing token {fencingToken}</span>
+            </li>
+          ))}
+          {holders.length > SHOWN_MAX && <li>and {counted(holders.length - SHOWN_MAX, 'other')}</li>}
+        </ul>
+        <p>
+          They are not stopped: they may still be working on what the lock protects.{' '}
+          {queueLength > 0 && `${count(queueLength)} waiting: the next one gets it at once.`}
+        </p>
+        <label for="reason">Reason, for the record</label>
+        <input
+          id="reason"
+          required
+          maxLength={200}
+          autocomplete="off"
+          value={reason}
+          onInput={(event) => setReason(event.currentTarget.value)}
+        />
+        <p role="alert" class="bad">
+          {refused}
+        </p>
+        <div class="actions">
+          <button type="button" onClick={() => dialog.current!.close()}>
+            Cancel
+          </button>
+          <button type="submit" class="danger">
+            Release by force
+          </button>
+        </div>
+      </form>
+    </dialog>
+  );
+}
+
+/** A single claim is named by its fencing token, so that nobody else is hit who got the lock meanwhile. */
+async function forceRelease(name: string, holders: readonly Holder[], reason: string): Promise<number> {
+  const query = new URLSearchParams({ force: 'true', reason });
+  if (holders.length === 1) query.set('fencingToken', String(holders[0].fencingToken));
+  const { released } = await ask<{ released: number }>(`${lockPath(name)}?${query}`, 'DELETE');
+  return released;
+}

@@ -1,0 +1,181 @@
+/** One lock: who holds it, who waits for it, and what happened to it. */
+import { useState } from 'preact/hooks';
+import type { Holder, LockEvent, LockState } from '../state/responses.ts';
+import { ForceDialog } from './force.tsx';
+import { useLive, useNow } from '../state/live.ts';
+import { Owner, Refused, Table, TimeLeft } from '../parts.tsx';
+import { ask, lockPath } from '../state/service.ts';
+import { count, counted, duration, moment } from '../format.ts';
+
+const STATE_EVERY_MS = 1_000;
+const HISTORY_EVERY_MS = 60_000;
+
+interface LockPageProps {
+  readonly name: string;
+  readonly mayForce: boolean;
+}
+
+export function LockPage({ name, mayForce }: LockPageProps) {
+  const path = lockPath(name);
+  const state = useLive(path, () => ask<LockState>(`${path}?waiters=true`), STATE_EVERY_MS);
+  const age = Math.max(0, useNow() - state.at);
+  const [forced, setForced] = useState<readonly Holder[]>();
+  const [done, setDone] = useState('');
+  const lock = state.value;
+  return (
+    <>
+      <h1>
+        <bdi>{name}</bdi>
+      </h1>
+      <Refused refusal={state.refusal} />
+      <p role="status" class="good">
+        {done}
+      </p>
+      {lock && <Summary lock={lock} ageMs={age} />}
+      {lock && lock.held && (
+        <HolderTable
+          lock={lock}
+          ageMs={age}
+          onForce={mayForce ? (holders) => setForced(holders) : undefined}
+        />
+      )}
+      {lock && lock.queueLength > 0 && <Queue lock={lock} ageMs={age} />}
+      {/* Who held it changes the history. */}
+      <History path={path} version={lock?.holders.map(({ fencingToken }) => fencingToken).join() ?? ''} />
+      {forced && (
+        <ForceDialog
+          name={name}
+          holders={forced}
+          isAll={forced.length === lock?.holders.length}
+          queueLength={lock?.queueLength ?? 0}
+          onEnd={(text) => {
+            setForced(undefined);
+            setDone(text);
+          }}
+        />
+      )}
+    </>
+  );
+}
+
+function Summary({ lock, ageMs }: { readonly lock: LockState; readonly ageMs: number }) {
+  const { held, heldMs, mode, limit, holders, queueLength, delayEndsInMs } = lock;
+  const places = limit === undefined ? '' : ` of ${count(limit)}`;
+  const since = heldMs === undefined ? '' : ` for ${duration(heldMs + ageMs)}`;
+  const who = held
+    ? `Held${since}, ${mode}${holders.length > 1 || limit ? `, by ${count(holders.length)}${places}` : ''}`
+    : 'Nobody holds it';
+  const delay = delayEndsInMs === undefined ? '' : `. Nobody gets it for another ${duration(delayEndsInMs)}`;
+  return (
+    <p class="figures">
+      {who}
+      {delay}.{' '}
+      {queueLength === 0 ? 'Nobody waits.' : <b class="warn">{counted(queueLength, 'client')} waiting.</b>}
+    </p>
+  );
+}
+
+interface HolderTableProps {
+  readonly lock: LockState;
+  readonly ageMs: number;
+  /** undefined: the caller may not release claims by force. */
+  readonly onForce: ((holders: readonly Holder[]) => void) | undefined;
+}
+
+const HOLDERS_SHOWN_MAX = 100;
+
+function HolderTable({ lock: { holders }, ageMs, onForce }: HolderTableProps) {
+  const columns = ['Owner', '#Time left', '#Fencing token', 'Metadata'];
+  return (
+    <>
+      <Table
+        caption={holders.length === 1 ? 'Holder' : 'Holders'}
+        columns={onForce ? [...columns, 'Release'] : columns}
+      >
+        {holders.slice(0, HOLDERS_SHOWN_MAX).map((holder) => (
+          <tr key={holder.fencingToken}>
+            <th scope="row">
+              <Owner owner={holder.owner} />
+            </th>
+            <td class="number">
+              <TimeLeft expiresInMs={holder.expiresInMs} ageMs={ageMs} />
+            </td>
+            <td class="number">{holder.fencingToken}</td>
+            <td>{holder.metadata === undefined ? '' : <code>{JSON.stringify(holder.metadata)}</code>}</td>
+            {onForce && (
+              <td>
+                <button type="button" onClick={() => onForce([holder])}>
+                  Release by force…
+                </button>
+              </td>
+            )}
+          </tr>
+        ))}
+      </Table>
+      {holders.length > HOLDERS_SHOWN_MAX && (
+        <p class="quiet">and {counted(holders.length - HOLDERS_SHOWN_MAX, 'other')}.</p>
+      )}
+      {onForce && holders.length > 1 && (
+        <button type="button" onClick={() => onForce(holders)}>
+          Release all {count(holders.length)} by force…
+        </button>
+      )}
+    </>
+  );
+}
+
+function Queue({ lock, ageMs }: { readonly lock: LockState; readonly ageMs: number }) {
+  const { waiters = [], queueLength } = lock;
+  const more = queueLength - waiters.length;
+  return (
+    <>
+      <Table caption="Queue, the next one first" columns={['#Place', 'Owner', 'Mode', '#Waiting for']}>
+        {waiters.map((waiter, i) => (
+          // Places stay, and whoever waits moves up.
+          <tr key={i}>
+            <td class="number">{i + 1}</td>
+            <th scope="row">
+              <Owner owner={waiter.owner} />
+            </th>
+            <td>{waiter.mode}</td>
+            <td class="number">
+              {waiter.waitedMs === undefined ? 'away' : duration(waiter.waitedMs + ageMs)}
+            </td>
+          </tr>
+        ))}
+      </Table>
+      {more > 0 && <p class="quiet">and {counted(more, 'other')} behind them.</p>}
+    </>
+  );
+}
+
+function History({ path, version }: { readonly path: string; readonly version: string }) {
+  const history = useLive(
+    `${path} ${version}`,
+    () => ask<{ events: readonly LockEvent[] }>(`${path}/history?limit=50`),
+    HISTORY_EVERY_MS,
+  );
+  if (history.refusal?.status === 404) {
+    return <p class="quiet">There is no history: this process keeps no audit log (start it with --audit).</p>;
+  }
+  const events = history.value?.events;
+  if (events === undefined) return <Refused refusal={history.refusal} />;
+  if (events.length === 0) return <p class="quiet">The audit log has nothing about it.</p>;
+  return (
+    <Table
+      caption="History, the newest first"
+      columns={['Time', 'What', 'Owner', '#Held for', '#Fencing token', 'Why']}
+    >
+      {events.map((event) => (
+        <tr key={event.id}>
+          <td>{moment(event.time)}</td>
+          <td>{event.event.replace('_', ' ')}</td>
+          <td>{event.owner ?? event.principal ?? ''}</td>
+          <td class="number">{event.heldMs === undefined ? '' : duration(event.heldMs)}</td>
+          <td class="number">{event.fencingToken}</td>
+          <td>{[event.by && `by ${event.by}`, event.why].filter(Boolean).join(': ')}</td>
+        </tr>
+      ))}
+    </Table>
+  );
+}

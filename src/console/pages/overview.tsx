@@ -1,0 +1,180 @@
+/** What is wrong, in words; then how busy the cluster is, live; then shards and processes. */
+import { useEffect, useRef, useState } from 'preact/hooks';
+import type { Activity, Cluster, ClusterActivity, Process, Shard } from '../state/responses.ts';
+import { Chart, CHART_SECONDS } from '../chart.tsx';
+import { useLive } from '../state/live.ts';
+import { Refused, Table } from '../parts.tsx';
+import { problemsOf } from '../state/problems.ts';
+import { type Rates, ratesBetween } from '../state/rates.ts';
+import { ask, look } from '../state/service.ts';
+import { count, counted, latency } from '../format.ts';
+
+const ACTIVITY_PACE = { everyMs: 1_000, calmMs: 4_000 } as const;
+const CLUSTER_PACE = { everyMs: 3_000, calmMs: 12_000 } as const;
+
+interface Sample {
+  readonly time: number;
+  readonly rates: Rates;
+}
+
+export function OverviewPage() {
+  const activity = useLive(
+    'activity',
+    (age) => look<ClusterActivity>('activity?scope=cluster', age),
+    ACTIVITY_PACE,
+  );
+  const cluster = useLive('cluster', () => ask<Cluster>('cluster'), CLUSTER_PACE);
+  const samples = useSamples(activity.value);
+  const rates = samples[samples.length - 1]?.rates;
+  return (
+    <>
+      <h1>Overview</h1>
+      <Refused refusal={cluster.refusal ?? activity.refusal} />
+      {cluster.value && !cluster.refusal && <Problems cluster={cluster.value} rates={rates} />}
+      {activity.value && <Figures {...activity.value} />}
+      {activity.value && <Charts samples={samples} />}
+      {cluster.value && <Shards cluster={cluster.value} />}
+      {cluster.value && <Processes cluster={cluster.value} />}
+    </>
+  );
+}
+
+/** Claims and waiters now, and whose figures these and the charts are. */
+function Figures({ processes, missing }: ClusterActivity) {
+  const sumOf = (read: (activity: Activity) => number): string =>
+    count(processes.reduce((sum, activity) => sum + read(activity), 0));
+  const all = processes.length + missing.length;
+  const whose =
+    missing.length > 0
+      ? `in ${processes.length} of ${all} processes: the others do not tell`
+      : all === 1
+        ? 'in the only process'
+        : `in all ${all} processes together`;
+  return (
+    <p class="figures">
+      <span>
+        <b>{sumOf(({ held }) => held)}</b> held
+      </span>
+      <span>
+        <b>{sumOf(({ waiters }) => waiters)}</b> waiting
+      </span>
+      <span class={missing.length > 0 ? 'warn' : 'quiet'}>{whose}</span>
+    </p>
+  );
+}
+
+/** The rates between each two answers. */
+function useSamples(activity: ClusterActivity | undefined): readonly Sample[] {
+  const before = useRef(new Map<string, Activity>());
+  const [samples, setSamples] = useState<readonly Sample[]>([]);
+  useEffect(() => {
+    if (activity === undefined) return;
+    const rates = ratesBetween(before.current, activity.processes);
+    for (const one of activity.processes) before.current.set(one.process, one);
+    if (rates) setSamples((all) => [...all, { time: Date.now() / 1_000, rates }].slice(-CHART_SECONDS));
+  }, [activity]);
+  return samples;
+}
+
+function Problems({ cluster, rates }: { readonly cluster: Cluster; readonly rates: Rates | undefined }) {
+  const problems = problemsOf(cluster, rates);
+  const { shards, slots } = cluster;
+  if (problems.length === 0) {
+    return (
+      <p class="state good">
+        All is well: {counted(shards.length, 'shard')} {shards.length === 1 ? 'answers' : 'answer'}, and all{' '}
+        {count(slots)} slots have an owner.
+      </p>
+    );
+  }
+  return (
+    <ul class="problems" aria-label="What is wrong">
+      {problems.map(({ isBad, text }) => (
+        <li key={text} class={isBad ? 'state bad' : 'state note'}>
+          {text}
+        </li>
+      ))}
+    </ul>
+  );
+}
+
+function Charts({ samples }: { readonly samples: readonly Sample[] }) {
+  const times = samples.map(({ time }) => time);
+  const line = (label: string, color: string, read: (rates: Rates) => number | undefined) => ({
+    label,
+    color,
+    values: samples.map(({ rates }) => read(rates) ?? null),
+  });
+  return (
+    <div class="charts">
+      <Chart
+        title="Requests a second"
+        times={times}
+        show={count}
+        lines={[
+          line('all', 'blue', ({ requests }) => requests),
+          line('lock was held', 'amber', ({ refused }) => refused),
+          line('failed', 'red', ({ failures }) => failures),
+        ]}
+      />
+      <Chart
+        title="Latency"
+        times={times}
+        show={latency}
+        lines={[
+          line('P50', 'blue', ({ p50 }) => p50),
+          line('P95', 'amber', ({ p95 }) => p95),
+          line('P99', 'red', ({ p99 }) => p99),
+        ]}
+      />
+    </div>
+  );
+}
+
+function Shards({ cluster }: { readonly cluster: Cluster }) {
+  return (
+    <Table caption="Shards" columns={['Shard', 'State', '#Slots', '#Weight', 'Owners of its slots']}>
+      {cluster.shards.map((shard) => (
+        <tr key={shard.name}>
+          <th scope="row">{shard.name}</th>
+          <td>
+            <State state={shard.state} /> <span class="quiet">{shard.engine}</span>
+          </td>
+          <td class="number">{count(shard.slots)}</td>
+          <td class="number">{shard.weight}</td>
+          <td>{ownersOf(shard)}</td>
+        </tr>
+      ))}
+    </Table>
+  );
+}
+
+function ownersOf({ owners }: Shard): string {
+  const slots = new Map<string, number>();
+  for (const { address = 'unknown', slots: more } of owners)
+    slots.set(address, (slots.get(address) ?? 0) + more);
+  return [...slots].map(([address, owned]) => `${address} (${count(owned)})`).join(', ');
+}
+
+function Processes({ cluster }: { readonly cluster: Cluster }) {
+  const slotsOf = ({ id }: Process): number =>
+    cluster.shards
+      .flatMap(({ owners }) => owners)
+      .reduce((sum, { process, slots }) => sum + (process === id ? slots : 0), 0);
+  return (
+    <Table caption="Processes with a valid lease" columns={['Address', 'Link', '#Slots', 'Version']}>
+      {cluster.processes.map((process) => (
+        <tr key={process.id}>
+          <th scope="row">{process.address}</th>
+          <td>{process.self ? 'answers this page' : <State state={process.link ?? 'none'} />}</td>
+          <td class="number">{count(slotsOf(process))}</td>
+          <td>{process.version}</td>
+        </tr>
+      ))}
+    </Table>
+  );
+}
+
+function State({ state }: { readonly state: string }) {
+  return <span class={state === 'up' ? 'good' : 'bad'}>{state}</span>;
+}

@@ -1,0 +1,45 @@
+/** Asks for the API key or access token, which stays in the memory of this page. */
+import { useState } from 'preact/hooks';
+import { ask, Refusal, useKey } from '../state/service.ts';
+
+export function SignIn({ onDone }: { readonly onDone: () => void }) {
+  const [typed, setTyped] = useState('');
+  const [refused, setRefused] = useState('');
+  const signIn = async (event: Event): Promise<void> => {
+    event.preventDefault();
+    useKey(typed.trim());
+    try {
+      await ask('caller');
+      onDone();
+    } catch (error) {
+      useKey('');
+      const isWrong = error instanceof Refusal && error.status === 401;
+      setRefused(isWrong ? 'The service does not accept this key.' : (error as Error).message);
+    }
+  };
+  return (
+    <main class="alone">
+      <h1>Holdfast</h1>
+      <form onSubmit={signIn}>
+        <label for="key">API key or access token</label>
+        <input
+          id="key"
+          type="password"
+          autocomplete="off"
+          spellcheck={false}
+          required
+          value={typed}
+          onInput={(event) => setTyped(event.currentTarget.value)}
+          aria-describedby="key-note"
+        />
+        <button type="submit">Sign in</button>
+        <p id="key-note" class="quiet">
+          It is kept in the memory of this page only, and forgotten when you close or reload it.
+        </p>
+        <p role="alert" class="bad">
+          {refused}
+        </p>
+      </form>
+    </main>
+  );
+}

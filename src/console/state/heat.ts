@@ -1,0 +1,42 @@
+/** Groups the locks of the last hour by the beginning of their names, for the heat map. */
+import type { TopHistory } from './responses.ts';
+
+type LockCounts = TopHistory['locks'][number];
+
+export interface Group {
+  /** What the names have in common; the whole name for a single lock. */
+  readonly prefix: string;
+  readonly locks: readonly LockCounts[];
+  readonly counts: readonly number[];
+}
+
+/** The busiest group first. */
+export function groupsOf(locks: readonly LockCounts[]): Group[] {
+  const byPrefix = new Map<string, LockCounts[]>();
+  for (const lock of locks) {
+    const prefix = prefixOf(lock.name);
+    byPrefix.set(prefix, [...(byPrefix.get(prefix) ?? []), lock]);
+  }
+  const groups = [...byPrefix].map(([prefix, members]) => ({
+    prefix: members.length === 1 ? members[0].name : prefix,
+    locks: members,
+    counts: members[0].counts.map((_, i) => members.reduce((sum, { counts }) => sum + counts[i], 0)),
+  }));
+  return groups.sort((a, b) => total(b.counts) - total(a.counts));
+}
+
+/** `order-17` and `order-18` begin with `order-`; `{order-7}/stock` with `{order-7}`. */
+function prefixOf(name: string): string {
+  return /^(?:\{[^}]+\}|[^-:/._\d]*[-:/._]?)/u.exec(name)?.[0] || name;
+}
+
+function total(counts: readonly number[]): number {
+  return counts.reduce((sum, one) => sum + one, 0);
+}
+
+export const LEVELS = 5;
+
+/** How dark a cell is, 0–LEVELS. By the root, so that one busy lock doesn't make all others pale. */
+export function levelOf(count: number, max: number): number {
+  return count === 0 ? 0 : Math.max(1, Math.round(LEVELS * Math.sqrt(count / max)));
+}

@@ -1,0 +1,77 @@
+/** Says in words what is wrong with the cluster, the worst first. */
+import type { Cluster, Process, Shard } from './responses.ts';
+import type { Rates } from './rates.ts';
+import { count, counted, duration } from '../format.ts';
+
+export interface Problem {
+  readonly isBad: boolean;
+  readonly text: string;
+}
+
+export function problemsOf(cluster: Cluster, rates: Rates | undefined): Problem[] {
+  const found = [
+    ...cluster.shards.flatMap(ofShard),
+    ...ofSlots(cluster),
+    ...cluster.processes.flatMap(ofProcess),
+    ...ofOwners(cluster),
+    ...ofRates(rates),
+  ];
+  return found.sort((a, b) => Number(b.isBad) - Number(a.isBad));
+}
+
+function ofShard({ name, state, detail }: Shard): Problem[] {
+  const why = detail === undefined ? '' : `: ${detail}`;
+  if (state === 'down')
+    return [
+      bad(`Shard ${name} can't be used${why}. Its locks stay, but nobody can take, renew or release one.`),
+    ];
+  if (state === 'degraded') return [bad(`A part of this process does not reach shard ${name}${why}.`)];
+  return state === 'unknown' ? [note(`Shard ${name} has not answered yet.`)] : [];
+}
+
+function ofSlots({ slots, shards, unowned = [] }: Cluster): Problem[] {
+  if (unowned.length > 0)
+    return unowned.map(({ slots: some, forMs, detail }) =>
+      bad(`No owner for ${duration(forMs)}: requests for ${counted(some, 'slot')} fail. Cause: ${detail}.`),
+    );
+  const missing = slots - shards.reduce((sum, shard) => sum + shard.slots, 0);
+  if (missing <= 0) return [];
+  return [
+    bad(
+      `${counted(missing, 'slot')} of ${count(slots)} ha${missing === 1 ? 's' : 've'} no owner. Requests for their locks wait.`,
+    ),
+  ];
+}
+
+function ofProcess({ address, self, link = 'up', linkDetail }: Process): Problem[] {
+  if (self || link === 'up') return [];
+  const why = linkDetail === undefined ? '' : `: ${linkDetail}`;
+  return [bad(`This process does not reach the one at ${address}${why}.`)];
+}
+
+function ofOwners({ shards }: Cluster): Problem[] {
+  const states = new Map(
+    shards.flatMap(({ owners }) => owners.map(({ address = '?', state }) => [address, state])),
+  );
+  return [...states].flatMap(([address, state]) => {
+    if (state === 'leaving')
+      return [note(`The process at ${address} is stopping, and hands its slots over.`)];
+    if (state === 'isolated') return [bad(`Other processes do not reach the one at ${address}.`)];
+    return [];
+  });
+}
+
+function ofRates(rates: Rates | undefined): Problem[] {
+  if (rates === undefined || rates.failures === 0) return [];
+  const each =
+    rates.failures < 1 ? 'Some requests fail' : `${counted(rates.failures, 'request')} a second fail`;
+  return [bad(`${each}, most of them with ${rates.failure}.`)];
+}
+
+function bad(text: string): Problem {
+  return { isBad: true, text };
+}
+
+function note(text: string): Problem {
+  return { isBad: false, text };
+}

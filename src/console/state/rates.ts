@@ -1,0 +1,91 @@
+/** Turns the counts of two moments into what happened in between. */
+import type { Activity } from './responses.ts';
+
+export interface Rates {
+  /** All answers a second. */
+  readonly requests: number;
+  /** Errors a second that are faults of the service, and no refusals. */
+  readonly failures: number;
+  /** The most frequent code among them. */
+  readonly failure: string | undefined;
+  /** Refusals a second, because somebody else holds the lock. */
+  readonly refused: number;
+  /** Latencies in ms; undefined: there was no request. */
+  readonly p50: number | undefined;
+  readonly p95: number | undefined;
+  readonly p99: number | undefined;
+}
+
+const FAULTS: readonly string[] = [
+  'internal',
+  'shard_unavailable',
+  'overloaded',
+  'moving',
+  'draining',
+  'outcome_unknown',
+];
+const HELD: readonly string[] = ['lock_held', 'wait_timeout', 'mode_conflict', 'queue_full'];
+
+/**
+ * The sums over processes, of what each did between its two answers.
+ *
+ * @param before the last answers, by process
+ * @returns undefined if no process has answered at two moments
+ */
+export function ratesBetween(
+  before: ReadonlyMap<string, Activity>,
+  now: readonly Activity[],
+): Rates | undefined {
+  const errors = new Map<string, number>();
+  const durations: number[] = [];
+  let requests = 0;
+  let answered = 0;
+  for (const activity of now) {
+    const last = before.get(activity.process);
+    const seconds = last === undefined ? 0 : (activity.atMs - last.atMs) / 1_000;
+    if (last === undefined || seconds <= 0) continue;
+    answered++;
+    requests += (sum(activity.ops) - sum(last.ops) + sum(activity.errors) - sum(last.errors)) / seconds;
+    for (const [code, count] of Object.entries(activity.errors))
+      errors.set(code, (errors.get(code) ?? 0) + (count - (last.errors[code] ?? 0)) / seconds);
+    for (const [i, count] of activity.durations.counts.entries())
+      durations[i] = (durations[i] ?? 0) + (count - last.durations.counts[i]) / seconds;
+  }
+  if (answered === 0) return undefined;
+  const rateOf = (codes: readonly string[]): number =>
+    codes.reduce((all, code) => all + (errors.get(code) ?? 0), 0);
+  const faults = FAULTS.filter((code) => rateOf([code]) > 0);
+  const at = (share: number): number | undefined => percentile(now[0].durations.boundsMs, durations, share);
+  return {
+    requests,
+    failures: rateOf(FAULTS),
+    failure: faults.sort((a, b) => rateOf([b]) - rateOf([a]))[0],
+    refused: rateOf(HELD),
+    p50: at(0.5),
+    p95: at(0.95),
+    p99: at(0.99),
+  };
+}
+
+function sum(counts: Readonly<Record<string, number>>): number {
+  return Object.values(counts).reduce((all, one) => all + one, 0);
+}
+
+/** Assumes that values are spread evenly within their bucket. Above the last bound it is that bound. */
+export function percentile(
+  bounds: readonly number[],
+  counts: readonly number[],
+  share: number,
+): number | undefined {
+  const total = counts.reduce((all, one) => all + one, 0);
+  if (total <= 0) return undefined;
+  let left = total * share;
+  for (const [i, bound] of bounds.entries()) {
+    if (counts[i] >= left && counts[i] > 0) {
+      const from = i === 0 ? 0 : bounds[i - 1];
+      return from + ((bound - from) * left) / counts[i];
+    }
+    left -= counts[i];
+  }
+  return bounds[bounds.length - 1];
+}

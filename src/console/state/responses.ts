@@ -1,0 +1,161 @@
+/** What the service answers, as far as the console shows it (docs/reference/api.md). */
+
+export interface Holder {
+  readonly owner: string;
+  readonly fencingToken: number;
+  readonly mode: string;
+  readonly expiresInMs: number;
+  readonly metadata?: unknown;
+}
+
+export interface Waiter {
+  readonly owner: string;
+  readonly mode: string;
+  /** Absent while its client is connecting again. */
+  readonly waitedMs?: number;
+}
+
+export interface LockState {
+  readonly name: string;
+  readonly held: boolean;
+  readonly mode?: string;
+  readonly limit?: number;
+  readonly holders: readonly Holder[];
+  readonly queueLength: number;
+  /** Of the oldest claim. */
+  readonly heldMs?: number;
+  /** The first of the queue. */
+  readonly waiters?: readonly Waiter[];
+  readonly delayEndsInMs?: number;
+}
+
+export interface LockList {
+  readonly locks: readonly LockState[];
+  readonly nextCursor?: string | undefined;
+}
+
+export interface LockEvent {
+  readonly id: string;
+  readonly time: string;
+  readonly event: string;
+  readonly owner?: string;
+  readonly principal?: string;
+  readonly fencingToken?: number;
+  readonly heldMs?: number;
+  readonly by?: string;
+  readonly why?: string;
+}
+
+/** Counts since the start of the process. */
+export interface Activity {
+  readonly process: string;
+  readonly atMs: number;
+  readonly ops: Readonly<Record<string, number>>;
+  readonly errors: Readonly<Record<string, number>>;
+  readonly durations: { readonly boundsMs: readonly number[]; readonly counts: readonly number[] };
+  readonly held: number;
+  readonly waiters: number;
+}
+
+export interface ClusterActivity {
+  readonly processes: readonly Activity[];
+  /** Ids of those that did not answer. */
+  readonly missing: readonly string[];
+}
+
+export interface Owner {
+  readonly process?: string;
+  readonly address?: string;
+  readonly lane: number;
+  readonly state: string;
+  readonly slots: number;
+}
+
+export interface Shard {
+  readonly name: string;
+  readonly engine: string;
+  readonly weight: number;
+  readonly state: 'up' | 'degraded' | 'down' | 'unknown';
+  readonly detail?: string;
+  readonly slots: number;
+  readonly owners: readonly Owner[];
+}
+
+export interface Process {
+  readonly id: string;
+  readonly address: string;
+  readonly version: string;
+  readonly self: boolean;
+  readonly link?: string;
+  readonly linkDetail?: string;
+}
+
+export interface Cluster {
+  readonly process: { readonly id: string; readonly address: string; readonly lanes: number };
+  readonly processes: readonly Process[];
+  readonly slots: number;
+  readonly shards: readonly Shard[];
+  /** Slots that have had no owner for longer than a failover takes. Older versions don't send it. */
+  readonly unowned?: readonly { readonly slots: number; readonly forMs: number; readonly detail: string }[];
+}
+
+export interface Key {
+  readonly id: string;
+  readonly principal: string;
+  readonly prefixes?: readonly string[];
+  readonly rights: readonly string[];
+  readonly created?: string;
+  readonly expires?: string;
+}
+
+export interface Quota {
+  readonly of: 'principal' | 'namespace';
+  readonly locks?: number;
+  readonly waiters?: number;
+  readonly sessions?: number;
+  readonly sockets?: number;
+}
+
+export interface Caller {
+  readonly principal: string;
+  readonly namespace: string;
+  readonly prefixes?: readonly string[];
+  readonly rights: readonly string[];
+  readonly expires?: string;
+  readonly requestsPerSecond?: number;
+  readonly burst?: number;
+  readonly quotas: readonly Quota[];
+  /** False: the service runs without keys, and everybody may do everything. */
+  readonly needsKey: boolean;
+  readonly keys?: readonly Key[];
+}
+
+export interface Session {
+  readonly sessionId: string;
+  readonly owner?: string;
+  readonly ttlMs: number;
+  readonly expiresInMs: number;
+}
+
+export interface BusyLock {
+  readonly name: string;
+  /** How many had to wait or were refused, and how many got it, in the last `windowMs`. */
+  readonly waited: number;
+  readonly taken: number;
+  readonly heldMs: number;
+  readonly queueLength: number;
+  readonly holders: readonly Holder[];
+}
+
+export interface Top {
+  readonly windowMs: number;
+  readonly locks: readonly BusyLock[];
+  readonly missing: readonly string[];
+}
+
+export interface TopHistory {
+  readonly stepMs: number;
+  readonly from: number;
+  readonly locks: readonly { readonly name: string; readonly counts: readonly number[] }[];
+  readonly missing: readonly string[];
+}

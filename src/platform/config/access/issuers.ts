@@ -1,0 +1,169 @@
+/**
+ * The part `issuers:` of the keys file: identity providers whose access tokens (JWT) are
+ * accepted beside API keys, and the rules that turn claims into rights.
+ */
+import { createPublicKey, type JsonWebKey } from 'node:crypto';
+import { dirname } from 'node:path';
+import * as z from 'zod';
+import { LIMITS } from '../../limits.ts';
+import { isLoopback } from '../urls/address.ts';
+import { ConfigError, shown } from '../error.ts';
+import { absolutePath } from '../path.ts';
+import { type Right, rights } from './rights.ts';
+import { integer, strict } from '../schema.ts';
+import { readText } from '../text-file.ts';
+
+/** Signatures with public keys only. `none` and the HMAC algorithms can't be allowed. */
+const ALGORITHMS = [
+  'RS256',
+  'RS384',
+  'RS512',
+  'PS256',
+  'PS384',
+  'PS512',
+  'ES256',
+  'ES384',
+  'ES512',
+  'EdDSA',
+] as const;
+const LEEWAY_MS_DEFAULT = 30_000;
+
+/** A set of public keys, as RFC 7517 defines it. */
+export interface PublicKeys {
+  readonly keys: readonly Readonly<Record<string, unknown>>[];
+}
+
+/** Applies to tokens that have all of `claims`. Texts may contain `${claim}`. */
+export interface TokenRule {
+  readonly claims: Readonly<Record<string, string | number | boolean>>;
+  readonly namespace: string;
+  readonly prefixes: readonly string[] | undefined;
+  readonly rights: readonly Right[];
+}
+
+export interface Issuer {
+  /** The claim `iss` of its tokens. */
+  readonly issuer: string;
+  /** The claim `aud` must have one of these. */
+  readonly audience: readonly string[];
+  /** Where its public keys are, or the keys themselves. */
+  readonly jwks: URL | PublicKeys;
+  readonly algorithms: readonly string[];
+  /** How much the clocks of issuer and service may differ. */
+  readonly leewayMs: number;
+  /** May contain `${claim}`. */
+  readonly principal: string;
+  /** The first one that fits a token counts. */
+  readonly rules: readonly TokenRule[];
+}
+
+const ISSUER = 'the claim iss of the tokens, such as https://id.example.com';
+const AUDIENCE = 'the claim aud of the tokens, or a list of some';
+const JWKS = 'an https:// address of a JWKS, or the path of a JWKS file';
+const ALLOWED = `a list of one or more of ${ALGORITHMS.join(', ')}`;
+const CLAIMS = `up to ${LIMITS.ruleClaimsMax} claims, each with a text, a number, true or false`;
+const PREFIXES = `a list of 1–${LIMITS.keyPrefixesMax} prefixes, or none for all names`;
+const TEMPLATE = 'a text, in which ${claim} stands for the value of a claim';
+const RULES = `a list of 1–${LIMITS.issuerRulesMax} rules`;
+
+const text = (allowed: string): z.ZodString => z.string(allowed).regex(/^[^\p{Cc}\p{Cs}]{1,1024}$/u, allowed);
+
+const ruleSchema = strict({
+  claims: z
+    .record(z.string(), z.union([text(CLAIMS), z.number(CLAIMS), z.boolean(CLAIMS)], CLAIMS), CLAIMS)
+    .refine((claims) => Object.keys(claims).length <= LIMITS.ruleClaimsMax, CLAIMS)
+    .default({}),
+  namespace: text(TEMPLATE).default('default'),
+  prefixes: z
+    .array(text(TEMPLATE), PREFIXES)
+    .min(1, PREFIXES)
+    .max(LIMITS.keyPrefixesMax, PREFIXES)
+    .optional(),
+  rights,
+});
+
+export const issuerSchema = strict({
+  issuer: text(ISSUER),
+  audience: z.preprocess(
+    (value) => (typeof value === 'string' ? [value] : value),
+    z.array(text(AUDIENCE), AUDIENCE).min(1, AUDIENCE),
+  ),
+  jwks: text(JWKS),
+  algorithms: z
+    .array(z.enum(ALGORITHMS, ALLOWED), ALLOWED)
+    .min(1, ALLOWED)
+    .default([...ALGORITHMS]),
+  leewayMs: integer(0, LIMITS.leewayMsMax).default(LEEWAY_MS_DEFAULT),
+  principal: text(TEMPLATE).default('${sub}'),
+  rules: z.array(ruleSchema, RULES).min(1, RULES).max(LIMITS.issuerRulesMax, RULES),
+});
+
+/**
+ * Reads the keys that the issuers name as files, and checks what the schema cannot.
+ *
+ * @param path the keys file. Relative paths are relative to its folder
+ * @throws ConfigError
+ */
+export function openIssuers(
+  parsed: readonly z.output<typeof issuerSchema>[],
+  path: string,
+): readonly Issuer[] {
+  const known = new Set<string>();
+  return parsed.map((one, i) => {
+    const at = `${path}: issuers[${i}]`;
+    if (known.has(one.issuer)) {
+      throw new ConfigError(
+        `${at}.issuer is ${shown(one.issuer)}; allowed: an issuer that is not listed twice`,
+      );
+    }
+    known.add(one.issuer);
+    const rules = one.rules.map((rule) => ({ ...rule, prefixes: rule.prefixes }));
+    return { ...one, rules, jwks: keysOf(one.jwks, path, `${at}.jwks`) };
+  });
+}
+
+function keysOf(jwks: string, path: string, setting: string): URL | PublicKeys {
+  if (!/^\w+:\/\//.test(jwks)) return readPublicKeys(absolutePath(jwks, dirname(path), setting));
+  const url = URL.canParse(jwks) ? new URL(jwks) : undefined;
+  const isPrivate = url?.protocol === 'https:' || (url?.protocol === 'http:' && isLoopback(url.hostname));
+  if (url === undefined || !isPrivate || url.username !== '' || url.password !== '') {
+    // Whoever can change the keys on their way can sign tokens.
+    throw new ConfigError(
+      `${setting} is ${shown(jwks)}; allowed: ${JWKS}; http:// only for loopback addresses`,
+    );
+  }
+  return url;
+}
+
+/** Checks a set of public keys, from a file or from an issuer. Returns what is wrong, or the keys. */
+export function parsePublicKeys(content: string): PublicKeys | string {
+  let value: unknown;
+  try {
+    value = JSON.parse(content);
+  } catch {
+    return 'is not JSON';
+  }
+  const keys = (value as { keys?: unknown } | null)?.keys;
+  if (!Array.isArray(keys) || !keys.every((key) => typeof key === 'object' && key !== null)) {
+    return 'has no list "keys" of JSON Web Keys';
+  }
+  const all = keys as Record<string, unknown>[];
+  if (all.some((key) => 'd' in key || key['kty'] === 'oct')) return 'has secret keys; allowed: public keys';
+  // Sets may have keys of kinds that are not known here; those are left out.
+  const usable = all.filter(isPublicKey);
+  return usable.length === 0 ? 'has no public key that can be used' : { keys: usable };
+}
+
+function isPublicKey(key: JsonWebKey): boolean {
+  try {
+    return createPublicKey({ key, format: 'jwk' }).type === 'public';
+  } catch {
+    return false;
+  }
+}
+
+function readPublicKeys(path: string): PublicKeys {
+  const parsed = parsePublicKeys(readText(path, 'the JWKS file'));
+  if (typeof parsed !== 'string') return parsed;
+  throw new ConfigError(`${path}: the JWKS file ${parsed}`);
+}

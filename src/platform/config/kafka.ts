@@ -1,0 +1,196 @@
+/** How to reach Kafka: brokers, files with certificates and with the login, and the compression. */
+import { dirname, resolve } from 'node:path';
+import { createSecureContext } from 'node:tls';
+import zlib from 'node:zlib';
+import * as z from 'zod';
+import { isLoopback, parseAddress } from './urls/address.ts';
+import { ConfigError, shown } from './error.ts';
+import { strict } from './schema.ts';
+import { readPem, readText } from './text-file.ts';
+import { readYaml } from './yaml.ts';
+
+export interface KafkaSettings {
+  /** HOST:PORT */
+  readonly brokers: readonly string[];
+  /** Certificates in PEM that those of the brokers are checked with. TLS is on with this or `client`. */
+  readonly ca: string | undefined;
+  readonly login: KafkaLogin | undefined;
+  /** The client certificate and its key, in PEM. */
+  readonly client?: { readonly cert: string; readonly key: string } | undefined;
+  /** undefined: `DEFAULT_COMPRESSION`. */
+  readonly compression?: KafkaCompression | undefined;
+}
+
+export type KafkaLogin = PasswordLogin | TokenLogin;
+
+interface PasswordLogin {
+  readonly mechanism: 'PLAIN' | 'SCRAM-SHA-256' | 'SCRAM-SHA-512';
+  readonly username: string;
+  readonly password: string;
+}
+
+interface TokenLogin {
+  readonly mechanism: 'OAUTHBEARER';
+  readonly source: TokenSource;
+  readonly extensions: Readonly<Record<string, string>>;
+}
+
+export type TokenSource = { readonly token: string } | { readonly file: string } | TokenEndpoint;
+
+/** For the client credentials grant of OAuth 2. */
+export interface TokenEndpoint {
+  readonly url: string;
+  readonly clientId: string;
+  readonly clientSecret: string;
+  readonly scope: string | undefined;
+}
+
+export const BROKERS = 'one or more HOST:PORT, with commas between them';
+export const COMPRESSIONS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const;
+export type KafkaCompression = (typeof COMPRESSIONS)[number];
+export const DEFAULT_COMPRESSION = 'lz4';
+
+const BROKERS_MAX = 64;
+const PASSWORD_MECHANISMS = ['plain', 'scram-sha-256', 'scram-sha-512'] as const;
+const MECHANISM = `one of ${PASSWORD_MECHANISMS.join(', ')}, oauthbearer`;
+const TEXT = 'a text of 1–1,024 characters, in quotes if it has digits only';
+const TOKEN = 'an access token, without spaces';
+const TOKEN_FORM = /^[!-~]+$/;
+const TOKEN_URL = 'an https:// URL without user and password (http:// only on this machine)';
+const EXTENSIONS = 'names of letters, each with a string of printable ASCII';
+const TOKEN_SOURCES = 'exactly one of token, token-file, or token-url with client-id and client-secret';
+
+const text = z.string(TEXT).min(1, TEXT).max(1_024, TEXT);
+const passwordLogin = strict({
+  mechanism: z.enum(PASSWORD_MECHANISMS, MECHANISM),
+  username: text,
+  password: text,
+});
+const tokenLogin = strict({
+  mechanism: z.literal('oauthbearer'),
+  token: z.string(TOKEN).regex(TOKEN_FORM, TOKEN).optional(),
+  'token-file': text.optional(),
+  'token-url': z.string(TOKEN_URL).refine(isTokenUrl, TOKEN_URL).optional(),
+  'client-id': text.optional(),
+  'client-secret': text.optional(),
+  scope: text.optional(),
+  extensions: z
+    .record(z.string().regex(/^[A-Za-z]+$/), z.string(EXTENSIONS).regex(/^[ -~]+$/, EXTENSIONS), EXTENSIONS)
+    .optional(),
+});
+
+/** Returns undefined if the text is no list of brokers. */
+export function parseBrokers(given: string): readonly string[] | undefined {
+  const brokers = given.split(',').map((one) => one.trim());
+  return brokers.length <= BROKERS_MAX && brokers.every((one) => parseAddress(one) !== undefined)
+    ? brokers
+    : undefined;
+}
+
+interface KafkaOptions {
+  readonly certPath?: string | undefined;
+  readonly keyPath?: string | undefined;
+  readonly compression?: KafkaCompression | undefined;
+}
+
+/** @throws ConfigError: a file can't be read, or has something else */
+export function readKafka(
+  brokers: readonly string[],
+  caPath: string | undefined,
+  loginPath: string | undefined,
+  { certPath, keyPath, compression }: KafkaOptions = {},
+): KafkaSettings {
+  if (compression === 'zstd' && !('zstdCompressSync' in zlib))
+    throw new ConfigError(
+      `kafka-compression is "zstd", which needs Node.js 22.15 or newer; allowed on ${process.version}: none, gzip, snappy or lz4`,
+    );
+  return {
+    brokers,
+    ca: caPath === undefined ? undefined : readCertificates(caPath),
+    login: loginPath === undefined ? undefined : readLogin(loginPath),
+    client: readClientCertificate(certPath, keyPath),
+    compression,
+  };
+}
+
+/** @throws ConfigError that shows nothing of the content */
+export function readTokenFile(path: string): string {
+  const token = readText(path, 'the token file').trim();
+  if (!TOKEN_FORM.test(token)) throw new ConfigError(`${path}: the token file is wrong; allowed: ${TOKEN}`);
+  return token;
+}
+
+function readCertificates(path: string): string {
+  const pem = readPem(path, 'the certificate file');
+  if (!pem.includes('-----BEGIN CERTIFICATE-----'))
+    throw new ConfigError(`${path}: the certificate file has no certificate in PEM`);
+  return pem;
+}
+
+function readClientCertificate(
+  certPath: string | undefined,
+  keyPath: string | undefined,
+): KafkaSettings['client'] {
+  if (certPath === undefined && keyPath === undefined) return undefined;
+  if (certPath === undefined)
+    throw new ConfigError('kafka-cert is missing; allowed: the certificate file of kafka-key');
+  if (keyPath === undefined)
+    throw new ConfigError('kafka-key is missing; allowed: the key file of kafka-cert');
+  const client = { cert: readCertificates(certPath), key: readPem(keyPath, 'the key file') };
+  try {
+    // An empty key would be taken for none.
+    if (!client.key.includes('PRIVATE KEY-----')) throw new Error('no key in PEM');
+    createSecureContext(client);
+  } catch (error) {
+    throw new ConfigError(
+      `${keyPath}: the key file is wrong (${(error as Error).message}); allowed: the key of ${certPath} in PEM, without a passphrase`,
+    );
+  }
+  return client;
+}
+
+function readLogin(path: string): KafkaLogin {
+  const content = readYaml(path, 'the login file');
+  if ((content as { mechanism?: unknown } | null)?.mechanism === 'oauthbearer') {
+    const login = parseLogin(tokenLogin, content, path);
+    return {
+      mechanism: 'OAUTHBEARER',
+      source: tokenSourceOf(login, path),
+      extensions: login.extensions ?? {},
+    };
+  }
+  const { mechanism, username, password } = parseLogin(passwordLogin, content, path);
+  return { mechanism: mechanism.toUpperCase() as PasswordLogin['mechanism'], username, password };
+}
+
+function parseLogin<Login>(schema: z.ZodType<Login>, content: unknown, path: string): Login {
+  const parsed = schema.safeParse(content);
+  if (parsed.success) return parsed.data;
+  const { path: at, message } = parsed.error.issues[0]!;
+  const where = at.length === 0 ? 'the login file' : shown(String(at[0]));
+  throw new ConfigError(`${path}: ${where} is missing or wrong; allowed: ${message}`);
+}
+
+function tokenSourceOf(login: z.infer<typeof tokenLogin>, path: string): TokenSource {
+  const { token, 'token-file': file, 'token-url': url, scope } = login;
+  const { 'client-id': clientId, 'client-secret': clientSecret } = login;
+  if ([token, file, url ?? clientId ?? clientSecret ?? scope].filter(Boolean).length === 1) {
+    if (token !== undefined) return { token };
+    if (file !== undefined) {
+      const source = { file: resolve(dirname(path), file) };
+      // A wrong path should stop the start, not the first login.
+      readTokenFile(source.file);
+      return source;
+    }
+    if (url !== undefined && clientId !== undefined && clientSecret !== undefined)
+      return { url, clientId, clientSecret, scope };
+  }
+  throw new ConfigError(`${path}: the source of the token is missing or wrong; allowed: ${TOKEN_SOURCES}`);
+}
+
+function isTokenUrl(given: string): boolean {
+  if (!URL.canParse(given)) return false;
+  const { protocol, hostname, username, password } = new URL(given);
+  const isPrivate = protocol === 'https:' || (protocol === 'http:' && isLoopback(hostname));
+  return isPrivate && username === '' && password === '';
+}

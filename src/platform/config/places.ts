@@ -1,0 +1,56 @@
+/**
+ * The places of a shards file. A lock's name says in which place it lives, and each place has
+ * shards of its own, in one region or over several (docs/operating/regions.md).
+ */
+import * as z from 'zod';
+import { LIMITS } from '../limits.ts';
+import { ConfigError, shown } from './error.ts';
+import { strict } from './schema.ts';
+
+export interface PlaceSettings {
+  readonly name: string;
+  /** Where processes serve its locks. The first one that has any does: the first of all is its home. */
+  readonly regions: readonly string[];
+}
+
+const REGIONS_MAX = 9;
+
+const NAME = 'a name of 1–32 characters a–z, 0–9 and -';
+const REGIONS = `a list of 1–${REGIONS_MAX} regions, the home first`;
+const PLACES = `a list of 1–${LIMITS.placesMax} places`;
+
+const name = z.string(NAME).regex(/^[a-z0-9-]{1,32}$/, NAME);
+
+export const placesSchema = z
+  .array(strict({ name, regions: z.array(name, REGIONS).min(1, REGIONS).max(REGIONS_MAX, REGIONS) }), PLACES)
+  .min(1, PLACES)
+  .max(LIMITS.placesMax, PLACES);
+
+/** Checks what the schema cannot. @throws ConfigError */
+export function checkPlaces(places: readonly PlaceSettings[], path: string): void {
+  const refuse = (at: string, value: unknown, allowed: string): never => {
+    throw new ConfigError(`${path}: ${at} is ${shown(value)}; allowed: ${allowed}`);
+  };
+  const isTwice = (all: readonly string[], i: number): boolean => all.indexOf(all[i]) < i;
+  const names = places.map((place) => place.name);
+  for (const [i, { regions }] of places.entries()) {
+    if (isTwice(names, i)) refuse(`places[${i}].name`, names[i], 'a name that no other place has');
+    for (const [j, region] of regions.entries())
+      if (isTwice(regions, j))
+        refuse(`places[${i}].regions[${j}]`, region, 'a region that is not in this list already');
+  }
+}
+
+/** Checks the region of this process. @throws ConfigError */
+export function checkRegion(region: string | undefined, places: readonly PlaceSettings[] | undefined): void {
+  const refuse = (allowed: string): never => {
+    throw new ConfigError(`region is ${shown(region)}; allowed: ${allowed}`);
+  };
+  if (places === undefined) {
+    if (region !== undefined) refuse('nothing, as long as the shards file has no places');
+    return;
+  }
+  const regions = [...new Set(places.flatMap((place) => place.regions))];
+  if (region === undefined || !regions.includes(region))
+    refuse(`one of the regions in the shards file: ${regions.join(', ')}`);
+}

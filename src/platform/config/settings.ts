@@ -1,0 +1,568 @@
+/**
+ * The settings of `holdfast serve`. One table defines the name, allowed values,
+ * default and help of each setting. A setting can come from these sources, the
+ * first one wins:
+ *
+ *   flag `--request-timeout-ms` > environment `HOLDFAST_REQUEST_TIMEOUT_MS`
+ *     > `request-timeout-ms:` in the file of `--config`/`HOLDFAST_CONFIG` > default
+ *
+ * A relative path in the file is relative to the file; elsewhere to the working
+ * directory. An empty environment variable counts as not set.
+ */
+import { availableParallelism } from 'node:os';
+import { dirname, resolve } from 'node:path';
+import * as z from 'zod';
+import { LIMITS } from '../limits.ts';
+import {
+  isHost,
+  isLoopback,
+  isLoopbackAddress,
+  isWildcard,
+  parseAddress,
+  withoutBrackets,
+} from './urls/address.ts';
+import { rateOf, requests, type UsualRates } from './access/allowances.ts';
+import type { TlsFiles } from './certificate.ts';
+import { ConfigError, shown, shownContent, shownSetting } from './error.ts';
+import { absolutePath } from './path.ts';
+import { parseRedisUrl, REDIS_URLS, type RedisAddress } from './urls/redis-url.ts';
+import {
+  BROKERS,
+  COMPRESSIONS,
+  DEFAULT_COMPRESSION,
+  type KafkaCompression,
+  type KafkaSettings,
+  parseBrokers,
+  readKafka,
+} from './kafka.ts';
+import { integer, share } from './schema.ts';
+import { readSecret } from './secret.ts';
+import { COLLECTOR, findTraces, type FoundTraces, parseCollector } from './traces.ts';
+import { readYaml } from './yaml.ts';
+
+export interface Settings extends FoundTraces {
+  /** 0 = any free one. */
+  readonly port: number;
+  readonly host: string;
+  /** The HTTP and WebSocket server. auto: uWebSockets.js where it loads, otherwise Node's own. */
+  readonly front: 'auto' | 'uws' | 'node';
+  /** Absolute path of the shards file; undefined: embedded shards under `data`. */
+  readonly shards: string | undefined;
+  /** Where this process runs, if the shards file has places. */
+  readonly region: string | undefined;
+  /** Absolute path. */
+  readonly data: string;
+  /** Absolute path of the keys file. undefined: no keys, every client has all rights. */
+  readonly keys: string | undefined;
+  /** Lanes, each a worker thread. */
+  readonly workers: number;
+  /** Normalised origins whose web pages may call the API. */
+  readonly allowOrigin: readonly string[];
+  /** Further names that requests may have in their Host header while there are no keys. */
+  readonly allowHost: readonly string[];
+  readonly log: 'pretty' | 'json' | 'ecs';
+  readonly requestTimeoutMs: number;
+  /** HOST:PORT at which other processes reach this one; undefined: where it listens. */
+  readonly advertise: string | undefined;
+  /** The secret shared by the processes of a cluster. undefined: they trust loopback addresses. */
+  readonly clusterKey: Uint8Array | undefined;
+  /** undefined: no TLS. */
+  readonly tls: TlsFiles | undefined;
+  /** Where cached reads are kept. undefined: nowhere, they are answered as strong ones. */
+  readonly redis: RedisAddress | undefined;
+  /** The share of cached reads that are compared with the owner's answer, 0–1. */
+  readonly cacheCheck: number;
+  readonly rates: UsualRates;
+  /** Absolute path of the folder of the audit log; undefined: there is none. */
+  readonly audit: string | undefined;
+  readonly auditDays: number;
+  readonly auditMib: number;
+  /** Whether the audit trail has all renewals; else those that change something. */
+  readonly auditRenewals: boolean;
+  /** Where the audit trail is published; undefined: nowhere. */
+  readonly kafka: KafkaSettings | undefined;
+}
+
+/** A setting, as the help shows it. */
+export interface SettingRow {
+  readonly name: string;
+  /** The placeholder after the flag: `<port>`. */
+  readonly value: string;
+  readonly help: string;
+  /** The default, as shown in the help. */
+  readonly fallback: string;
+  /** May be given more than once. */
+  readonly repeatable: boolean;
+}
+
+/** Flags as parsed, by setting name (`config` too); repeated ones as an array. */
+export type Flags = Readonly<Record<string, string | readonly string[] | undefined>>;
+
+type Environment = Readonly<Record<string, string | undefined>>;
+
+interface Setting extends SettingRow {
+  /** Checks a value from any source. Its message says what is allowed. */
+  readonly schema: z.ZodType;
+  /** The value is a path, which is made absolute. */
+  readonly isPath: boolean;
+}
+
+const WORKERS_DEFAULT_MAX = 8;
+const ORIGINS_MAX = 64;
+
+const ORIGINS = `at most ${ORIGINS_MAX} origins such as https://app.example, with commas between them`;
+const HOSTS = 'a loopback address (127.0.0.0/8, ::1, localhost), or with keys any address or host name';
+
+/** Rejects control characters, because the value appears in log lines. */
+function text(allowed: string): z.ZodString {
+  return z.string(allowed).regex(/^[^\p{Cc}]{1,1024}$/u, allowed);
+}
+
+const origins = z.preprocess(
+  (value) => (typeof value === 'string' ? value.split(',').map((one) => one.trim()) : value),
+  z
+    .array(
+      z
+        .string(ORIGINS)
+        .refine(isOrigin, ORIGINS)
+        .transform((one) => new URL(one).origin),
+      ORIGINS,
+    )
+    .max(ORIGINS_MAX, ORIGINS),
+);
+
+const HOST_NAMES = `at most ${ORIGINS_MAX} host names such as locks.example, without ports, with commas between them`;
+
+const hostNames = z.preprocess(
+  (value) => [value].flat().flatMap((one) => (typeof one === 'string' ? one.trim().split(/\s*,\s*/) : one)),
+  z.array(z.string(HOST_NAMES).refine(isHost, HOST_NAMES), HOST_NAMES).max(ORIGINS_MAX, HOST_NAMES),
+);
+
+function isOrigin(value: string): boolean {
+  if (!URL.canParse(value) || /[\p{Cc}\s?#@]/u.test(value)) return false;
+  const { protocol, pathname, host } = new URL(value);
+  return (protocol === 'http:' || protocol === 'https:') && pathname === '/' && host !== '';
+}
+
+/** @param parse returns undefined for what is not allowed */
+function parsed<Value>(allowed: string, parse: (value: string) => Value | undefined) {
+  return text(allowed).transform((value, context) => {
+    const result = parse(value);
+    if (result === undefined) context.addIssue({ code: 'custom', message: allowed });
+    return result;
+  });
+}
+
+const REGION_NAME = 'a name of 1–32 characters a–z, 0–9 and -';
+const ADVERTISE = 'HOST:PORT with a port 1–65535, an IPv6 address in brackets';
+const ADVERTISE_NEEDED =
+  'HOST:PORT at which other processes reach this one, which is unknown if host means all addresses';
+const ADVERTISE_LOOPBACK =
+  'a loopback address (127.0.0.0/8, ::1, localhost) and a port, or any with cluster-key';
+
+function setting(
+  name: string,
+  value: string,
+  schema: z.ZodType,
+  help: string,
+  fallback: string,
+  more: { isPath?: boolean; repeatable?: boolean } = {},
+): Setting {
+  return {
+    name,
+    value,
+    schema,
+    help,
+    fallback,
+    isPath: more.isPath ?? false,
+    repeatable: more.repeatable ?? false,
+  };
+}
+
+const AUDIT_DAYS = 30;
+const AUDIT_DAYS_MAX = 3_650;
+const AUDIT_MIB = 1_024;
+const AUDIT_MIB_MAX = 1_048_576;
+const PORT = 7_420;
+const HOST = '127.0.0.1';
+const DATA = './data';
+/** A shorter key could be found by brute force after seeing one handshake. */
+const CLUSTER_KEY_BYTES = { min: 16, max: 1024 } as const;
+
+const TABLE: readonly Setting[] = [
+  setting('port', '<port>', integer(0, 65_535), 'port to listen on, 0 for any free one', String(PORT)),
+  setting(
+    'host',
+    '<address>',
+    text(HOSTS).refine(isHost, HOSTS),
+    'address to listen on; without keys only a loopback address',
+    HOST,
+  ),
+  setting(
+    'front',
+    '<kind>',
+    z.enum(['auto', 'uws', 'node'], 'auto, uws or node'),
+    'HTTP and WebSocket server: uws (uWebSockets.js, faster), node (runs everywhere), or auto: uws where it loads',
+    'auto',
+  ),
+  setting(
+    'shards',
+    '<file>',
+    text('the path of a shards file'),
+    'shards file (YAML): the stores of the locks',
+    'embedded shards under data',
+    { isPath: true },
+  ),
+  setting(
+    'region',
+    '<name>',
+    text(REGION_NAME).regex(/^[a-z0-9-]{1,32}$/, REGION_NAME),
+    'region of this process, for a shards file with places',
+    'none',
+  ),
+  setting('data', '<folder>', text('the path of a folder'), 'folder of the embedded shards', DATA, {
+    isPath: true,
+  }),
+  setting(
+    'workers',
+    '<count>',
+    integer(1, LIMITS.workersMax),
+    'worker threads that process locks',
+    `processors − 1, 1–${WORKERS_DEFAULT_MAX}`,
+  ),
+  setting(
+    'keys',
+    '<file>',
+    text('the path of a keys file'),
+    'keys file (YAML) with the rights of each API key; read again on SIGHUP',
+    'none: every client has all rights',
+    { isPath: true },
+  ),
+  setting('allow-origin', '<origin>', origins, 'origin whose web pages may call the API', 'none', {
+    repeatable: true,
+  }),
+  setting(
+    'allow-host',
+    '<name>',
+    hostNames,
+    'without keys: a further name that requests may have in their Host header',
+    'IP addresses and localhost',
+    { repeatable: true },
+  ),
+  setting(
+    'log',
+    '<form>',
+    z.enum(['pretty', 'json', 'ecs'], 'pretty, json or ecs'),
+    'log format: pretty, json or ecs (Elastic Common Schema)',
+    'pretty',
+  ),
+  setting(
+    'request-timeout-ms',
+    '<ms>',
+    integer(LIMITS.requestTimeoutMsMin, LIMITS.requestTimeoutMsMax),
+    'time limit for answering a request',
+    String(LIMITS.requestTimeoutMsDefault),
+  ),
+  setting(
+    'advertise',
+    '<host:port>',
+    text(ADVERTISE).refine((value) => parseAddress(value) !== undefined, ADVERTISE),
+    'address at which other processes reach this one',
+    'where it listens',
+  ),
+  setting(
+    'cluster-key',
+    '<file>',
+    text('the path of a file with a secret'),
+    'file with the secret shared by the processes of a cluster',
+    'none: only loopback addresses are trusted',
+    { isPath: true },
+  ),
+  setting(
+    'tls-cert',
+    '<file>',
+    text('the path of a certificate in PEM'),
+    'certificate for TLS (PEM), with its chain; read again on SIGHUP',
+    'none: no TLS',
+    { isPath: true },
+  ),
+  setting(
+    'tls-key',
+    '<file>',
+    text('the path of a private key in PEM'),
+    'private key of the certificate (PEM, without a passphrase); read again on SIGHUP',
+    'none',
+    { isPath: true },
+  ),
+  setting(
+    'redis',
+    '<url>',
+    parsed(REDIS_URLS, parseRedisUrl),
+    'Redis that keeps the answers to cached reads',
+    'none',
+  ),
+  setting(
+    'cache-check',
+    '<share>',
+    share('a number from 0 to 1, such as 0.001'),
+    'share of cached reads that are compared with the answer of the owner, 0–1',
+    '0',
+  ),
+  setting(
+    'rate-limit',
+    '<requests>',
+    requests,
+    'requests a second of each principal; the keys file can give others',
+    'unlimited',
+  ),
+  setting('rate-burst', '<requests>', requests, 'requests that may come at once', 'as many as in a second'),
+  setting(
+    'address-rate-limit',
+    '<requests>',
+    requests,
+    'requests a second of each address without a valid key',
+    'unlimited',
+  ),
+  setting('address-rate-burst', '<requests>', requests, 'the same at once', 'as many as in a second'),
+  setting(
+    'audit',
+    '<folder>',
+    text('the path of a folder'),
+    'folder for the log of who held a lock when',
+    'none: nothing is recorded',
+    { isPath: true },
+  ),
+  setting(
+    'audit-days',
+    '<days>',
+    integer(1, AUDIT_DAYS_MAX),
+    'how many days of that log are kept',
+    String(AUDIT_DAYS),
+  ),
+  setting('audit-mib', '<MiB>', integer(1, AUDIT_MIB_MAX), 'how much of it is kept', String(AUDIT_MIB)),
+  setting(
+    'audit-renewals',
+    '<which>',
+    z.enum(['changes', 'all'], 'changes or all'),
+    'which renewals the audit trail has: those that change TTL or metadata, or all',
+    'changes',
+  ),
+  setting(
+    'kafka',
+    '<brokers>',
+    parsed(BROKERS, parseBrokers),
+    'brokers of the Kafka that the audit trail is published to, such as kafka-1:9092',
+    'none',
+  ),
+  setting(
+    'kafka-ca',
+    '<file>',
+    text('the path of a file with certificates in PEM'),
+    'TLS to Kafka: the certificates that those of the brokers are checked with (PEM)',
+    'none: no TLS',
+    { isPath: true },
+  ),
+  setting(
+    'kafka-login',
+    '<file>',
+    text('the path of a file with mechanism, username and password'),
+    'login for Kafka (YAML: mechanism, and a password or the source of a token)',
+    'none',
+    { isPath: true },
+  ),
+  setting(
+    'kafka-cert',
+    '<file>',
+    text('the path of a file with a certificate in PEM'),
+    'client certificate for Kafka (PEM); turns TLS on',
+    'none',
+    { isPath: true },
+  ),
+  setting(
+    'kafka-key',
+    '<file>',
+    text('the path of a file with a key in PEM'),
+    'key of the client certificate for Kafka (PEM)',
+    'none',
+    { isPath: true },
+  ),
+  setting(
+    'kafka-compression',
+    '<codec>',
+    z.enum(COMPRESSIONS, `one of ${COMPRESSIONS.join(', ')}`),
+    `compression of the messages to Kafka: ${COMPRESSIONS.join(', ')}`,
+    DEFAULT_COMPRESSION,
+  ),
+  setting(
+    'traces',
+    '<url>',
+    parsed(COLLECTOR, (value) => parseCollector(value)),
+    'OpenTelemetry collector that gets traces of requests, such as http://127.0.0.1:4318',
+    'OTEL_EXPORTER_OTLP_ENDPOINT, or no traces',
+  ),
+  setting(
+    'traces-share',
+    '<share>',
+    share('a number from 0 to 1, such as 0.01'),
+    'share of requests that are traced although their client has no trace, 0–1',
+    'OTEL_TRACES_SAMPLER_ARG, or 1',
+  ),
+];
+
+/** The command line has a flag `--<name> <value>` for each, and `--config <file>`. */
+export const SETTINGS: readonly SettingRow[] = TABLE;
+
+/** Returns the environment variable for a setting, or for `config`. */
+export function environmentName(name: string): string {
+  return `HOLDFAST_${name.toUpperCase().replaceAll('-', '_')}`;
+}
+
+const NAMES = TABLE.map(({ name }) => name).join(', ');
+
+/**
+ * Collects the settings from all sources and checks them.
+ *
+ * @throws ConfigError: one line with the wrong setting, where it came from, its value, and what is allowed
+ */
+export function readSettings(flags: Flags, environment: Environment = process.env): Settings {
+  const file = readFile(flags, environment);
+  const values = new Map<string, unknown>();
+  const sources = new Map<string, string>();
+  for (const row of TABLE) {
+    const given = find(row.name, flags, environment, file);
+    if (given === undefined) continue;
+    sources.set(row.name, given.source);
+    const parsed = row.schema.safeParse(given.value);
+    if (!parsed.success) {
+      throw new ConfigError(
+        `${given.source} is ${shownSetting(given.source, given.value)}; allowed: ${parsed.error.issues[0]!.message}`,
+      );
+    }
+    const { folder, source } = given;
+    values.set(row.name, row.isPath ? absolutePath(parsed.data as string, folder, source) : parsed.data);
+  }
+  const value = <T>(name: string, fallback: T): T => (values.get(name) as T | undefined) ?? fallback;
+  checkTogether(values, sources);
+  const keyFile = value<string | undefined>('cluster-key', undefined);
+  return {
+    port: value('port', PORT),
+    host: withoutBrackets(value('host', HOST)),
+    front: value<Settings['front']>('front', 'auto'),
+    shards: value<string | undefined>('shards', undefined),
+    region: value<string | undefined>('region', undefined),
+    data: value('data', resolve(DATA)),
+    keys: value<string | undefined>('keys', undefined),
+    workers: value('workers', workersDefault(availableParallelism())),
+    allowOrigin: value<readonly string[]>('allow-origin', []),
+    allowHost: value<readonly string[]>('allow-host', []),
+    log: value<Settings['log']>('log', 'pretty'),
+    requestTimeoutMs: value<number>('request-timeout-ms', LIMITS.requestTimeoutMsDefault),
+    advertise: value<string | undefined>('advertise', undefined),
+    clusterKey:
+      keyFile === undefined ? undefined : readSecret(keyFile, sources.get('cluster-key')!, CLUSTER_KEY_BYTES),
+    tls: values.has('tls-cert')
+      ? { cert: values.get('tls-cert') as string, key: values.get('tls-key') as string }
+      : undefined,
+    redis: value<RedisAddress | undefined>('redis', undefined),
+    cacheCheck: value('cache-check', 0),
+    rates: {
+      principal: rateOf(value('rate-limit', undefined), value('rate-burst', undefined)),
+      address: rateOf(value('address-rate-limit', undefined), value('address-rate-burst', undefined)),
+    },
+    audit: value<string | undefined>('audit', undefined),
+    auditDays: value<number>('audit-days', AUDIT_DAYS),
+    auditMib: value<number>('audit-mib', AUDIT_MIB),
+    auditRenewals: value<string>('audit-renewals', 'changes') === 'all',
+    kafka: kafkaFrom(values),
+    ...findTraces(environment, value('traces', undefined), value('traces-share', undefined)),
+  };
+}
+
+/**
+ * Checks combinations of settings: without keys or a cluster key, only loopback addresses are
+ * trusted, a certificate needs its key, and a burst its rate.
+ */
+function checkTogether(values: ReadonlyMap<string, unknown>, sources: ReadonlyMap<string, string>): void {
+  const refuse = (name: string, allowed: string): never => {
+    throw new ConfigError(`${sources.get(name) ?? name} is ${shown(values.get(name))}; allowed: ${allowed}`);
+  };
+  const host = values.get('host') as string | undefined;
+  const advertise = values.get('advertise') as string | undefined;
+  if (host !== undefined && !values.has('keys') && !isLoopback(host)) refuse('host', HOSTS);
+  if (values.has('cluster-key')) {
+    if (advertise === undefined && host !== undefined && isWildcard(host))
+      refuse('advertise', ADVERTISE_NEEDED);
+  } else if (advertise !== undefined && !isLoopbackAddress(advertise))
+    refuse('advertise', ADVERTISE_LOOPBACK);
+  for (const limit of ['rate-limit', 'address-rate-limit']) {
+    const burst = limit.replace('limit', 'burst');
+    if (values.has(burst) && !values.has(limit)) refuse(limit, `requests a second, beside ${burst}`);
+  }
+  if ([...values.keys()].some((name) => name.startsWith('kafka-')) && !values.has('kafka'))
+    refuse('kafka', BROKERS);
+  if (values.has('tls-cert') && !values.has('tls-key')) refuse('tls-key', 'the key file of tls-cert');
+  if (values.has('tls-key') && !values.has('tls-cert')) refuse('tls-cert', 'the certificate file of tls-key');
+}
+
+function kafkaFrom(values: ReadonlyMap<string, unknown>): KafkaSettings | undefined {
+  const brokers = values.get('kafka') as readonly string[] | undefined;
+  if (brokers === undefined) return undefined;
+  const file = (name: string): string | undefined => values.get(name) as string | undefined;
+  return readKafka(brokers, file('kafka-ca'), file('kafka-login'), {
+    certPath: file('kafka-cert'),
+    keyPath: file('kafka-key'),
+    compression: values.get('kafka-compression') as KafkaCompression | undefined,
+  });
+}
+
+/** Leaves one processor for the front and the store. More than 8 lanes only help with many clients. */
+export function workersDefault(processors: number): number {
+  return Math.min(WORKERS_DEFAULT_MAX, Math.max(1, processors - 1));
+}
+
+interface Given {
+  readonly value: unknown;
+  /** The name in messages: `--port`, `HOLDFAST_PORT`, `/etc/holdfast.yaml: port`. */
+  readonly source: string;
+  /** The base folder of a relative path. */
+  readonly folder: string;
+}
+
+interface File {
+  readonly path: string;
+  readonly content: ReadonlyMap<string, unknown>;
+}
+
+function find(
+  name: string,
+  flags: Flags,
+  environment: Environment,
+  file: File | undefined,
+): Given | undefined {
+  const flag = flags[name];
+  if (flag !== undefined) return { value: flag, source: `--${name}`, folder: '.' };
+  const variable = environmentName(name);
+  const content = environment[variable];
+  if (content !== undefined && content !== '') return { value: content, source: variable, folder: '.' };
+  if (file === undefined || !file.content.has(name)) return undefined;
+  return { value: file.content.get(name), source: `${file.path}: ${name}`, folder: dirname(file.path) };
+}
+
+function readFile(flags: Flags, environment: Environment): File | undefined {
+  const given = find('config', flags, environment, undefined);
+  if (given === undefined) return undefined;
+  const allowed = 'the path of a YAML file';
+  const parsed = text(allowed).safeParse(given.value);
+  if (!parsed.success) throw new ConfigError(`${given.source} is ${shown(given.value)}; allowed: ${allowed}`);
+  const path = absolutePath(parsed.data, given.folder, given.source);
+  const content = readYaml(path, 'the configuration file') ?? {};
+  if (typeof content !== 'object' || Array.isArray(content)) {
+    throw new ConfigError(`${path}: the content is ${shownContent(content)}; allowed: settings ${NAMES}`);
+  }
+  const entries = Object.entries(content);
+  const unknown = entries.find(([name]) => !TABLE.some((row) => row.name === name));
+  if (unknown !== undefined) {
+    throw new ConfigError(`${path}: ${shown(unknown[0])} is not a setting; allowed: ${NAMES}`);
+  }
+  return { path, content: new Map(entries) };
+}

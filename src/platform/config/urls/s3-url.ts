@@ -1,0 +1,45 @@
+/** A place in S3: `s3://bucket/folder`, and the server if it isn't Amazon's. */
+import { ConfigError, shown } from '../error.ts';
+
+export interface S3Place {
+  readonly bucket: string;
+  /** Begins the name of every object: '' or `folder/`. */
+  readonly prefix: string;
+  /** undefined: Amazon's, or what AWS_ENDPOINT_URL_S3 says. */
+  readonly endpoint: string | undefined;
+  /** Of archived events. undefined: GLACIER, or STANDARD on a server without it. */
+  readonly storageClass?: StorageClass | undefined;
+}
+
+const STORAGE_CLASSES = [
+  'STANDARD',
+  'REDUCED_REDUNDANCY',
+  'STANDARD_IA',
+  'ONEZONE_IA',
+  'INTELLIGENT_TIERING',
+  'GLACIER_IR',
+  'GLACIER',
+  'DEEP_ARCHIVE',
+] as const;
+export type StorageClass = (typeof STORAGE_CLASSES)[number];
+
+export const S3_URL = 's3://bucket or s3://bucket/folder';
+
+const FORM = /^s3:\/\/([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])(?:\/+([^?#]{0,200}?))?\/*$/;
+
+/** @throws ConfigError */
+export function parseS3Place(text: string, endpoint: string | undefined, className?: string): S3Place {
+  const match = FORM.exec(text);
+  if (match === null) throw new ConfigError(`--s3 is ${shown(text)}; allowed: ${S3_URL}`);
+  if (endpoint !== undefined && !/^https?:\/\/[^/@]+\/?$/.test(endpoint))
+    throw new ConfigError(
+      `--s3-endpoint is ${shown(endpoint)}; allowed: a URL such as https://s3.example.com`,
+    );
+  const storageClass = STORAGE_CLASSES.find((one) => one === className);
+  if (className !== undefined && storageClass === undefined)
+    throw new ConfigError(
+      `--s3-storage-class is ${shown(className)}; allowed: one of ${STORAGE_CLASSES.join(', ')}`,
+    );
+  const [, bucket, folder = ''] = match;
+  return { bucket, prefix: folder === '' ? '' : `${folder}/`, endpoint, storageClass };
+}

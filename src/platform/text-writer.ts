@@ -1,0 +1,121 @@
+/**
+ * Writes texts as UTF-8, one after the other, into large buffers: so the tens of thousands of audit events
+ * or JSON answers of a second leave hardly any garbage. Hashes, files and sockets need the bytes anyway.
+ */
+import { Buffer } from 'node:buffer';
+import { copyWords, viewOf } from './byte-ranges.ts';
+
+/** A UTF-16 code unit takes at most so many bytes of UTF-8. */
+export const UTF8_BYTES_MAX = 3;
+const QUOTE = 0x22;
+const BACKSLASH = 0x5c;
+const ZERO = 0x30;
+const BILLION = 1e9;
+
+/** A text that is written again and again. Copying its bytes is several times faster than reading a string. */
+export class Phrase {
+  readonly view: DataView;
+  readonly length: number;
+
+  constructor(text: string) {
+    const bytes = Buffer.from(text);
+    this.view = viewOf(bytes);
+    this.length = bytes.length;
+  }
+}
+
+export class TextWriter {
+  /** They are replaced by others when they are full. */
+  bytes!: Buffer;
+  view!: DataView;
+  at = 0;
+  private buffer!: ArrayBuffer;
+  private readonly chunkBytes: number;
+
+  constructor(chunkBytes: number) {
+    this.chunkBytes = chunkBytes;
+    this.allocate(chunkBytes);
+  }
+
+  /** To be called before a text: all of it stands in one buffer. */
+  makeRoom(bytes: number): void {
+    if (this.at + bytes > this.bytes.length) this.allocate(Math.max(bytes, this.chunkBytes));
+  }
+
+  /** What was written in [from, to). Faster than `subarray` of a Buffer. */
+  part(from: number, to = this.at): Uint8Array {
+    return new Uint8Array(this.buffer, from, to - from);
+  }
+
+  phrase({ view, length }: Phrase): void {
+    this.at = copyWords(view, 0, length, this.view, this.at);
+  }
+
+  copy(from: DataView, at: number, length: number): void {
+    this.at = copyWords(from, at, length, this.view, this.at);
+  }
+
+  /** @param character of ASCII */
+  character(character: string): void {
+    this.bytes[this.at++] = character.charCodeAt(0);
+  }
+
+  /** @param text of ASCII */
+  ascii(text: string): void {
+    const { bytes, at } = this;
+    for (let i = 0; i < text.length; i++) bytes[at + i] = text.charCodeAt(i);
+    this.at = at + text.length;
+  }
+
+  /** Writes any text. There must be room for UTF8_BYTES_MAX times its length. */
+  text(text: string): void {
+    this.at += this.bytes.write(text, this.at);
+  }
+
+  /** Writes an integer from 0 to 2^53. */
+  number(value: number): void {
+    if (value < BILLION) return this.digits(value | 0, 1);
+    const billions = Math.floor(value / BILLION);
+    this.digits(billions | 0, 1);
+    this.digits((value - billions * BILLION) | 0, 9);
+  }
+
+  /** Writes a text of UTF-8 as JSON does. */
+  quoted(from: Uint8Array, fromAt: number, length: number): void {
+    const { bytes, at } = this;
+    bytes[at] = QUOTE;
+    for (let i = 0; i < length; i++) {
+      const byte = from[fromAt + i];
+      if (byte < 0x20 || byte > 0x7e || byte === QUOTE || byte === BACKSLASH)
+        return this.escaped(from, fromAt, length);
+      bytes[at + 1 + i] = byte;
+    }
+    bytes[at + 1 + length] = QUOTE;
+    this.at = at + 2 + length;
+  }
+
+  private allocate(bytes: number): void {
+    this.buffer = Buffer.allocUnsafeSlow(bytes).buffer;
+    this.bytes = Buffer.from(this.buffer);
+    this.view = new DataView(this.buffer);
+    this.at = 0;
+  }
+
+  /** Writes at least `least` digits, with zeros before them. */
+  private digits(value: number, least: number): void {
+    const { bytes, at } = this;
+    let count = 1;
+    for (let limit = 10; limit <= value; limit *= 10) count++;
+    this.at = at + Math.max(count, least);
+    for (let i = this.at - 1, rest = value; i >= at; i--) {
+      const next = (rest / 10) | 0;
+      bytes[i] = ZERO + rest - next * 10;
+      rest = next;
+    }
+  }
+
+  private escaped(from: Uint8Array, fromAt: number, length: number): void {
+    const text = Buffer.from(from.buffer, from.byteOffset + fromAt, length).toString();
+    this.text(JSON.stringify(text));
+  }
+}

@@ -1,0 +1,150 @@
+/**
+ * One page of a listing on its way from a lane to the front, possibly through another
+ * process. It is the `page` section of an answer. Clients get it as JSON.
+ *
+ *   page  := next:u32 count:u32 entry* cover           little-endian
+ *   entry := slot:u16 keyLength:u16 key state          (state as in response.ts)
+ *   cover := from:u16 bits:u8*                         to the end of the page
+ *
+ * Entries are ordered by slot, then by the bytes of the key. `next` is the slot where
+ * the next page begins, or the number of slots at the end of the list. If the last entry
+ * is in that slot, the next page begins after its key.
+ *
+ * The cover lists the slots that the page includes: bit i % 8 of byte i / 8 is set when
+ * the lane owned slot from + i and searched it. Slots may change owners while pages are
+ * collected. The covers show whether all pages together have a gap, or whether two pages
+ * include the same slot.
+ *
+ * The request is an Op of kind list, which uses these fields: `hash` is the index of the
+ * shard in the shards file, the key is the prefix, owner is the wanted owner (empty:
+ * all), ttlMs is the maximum number of entries, fencingToken is the slot to start from,
+ * and metadata is the key after which that slot starts (empty: at its first key).
+ */
+import { copyBytes, type GrowingBytes, ProtocolError, type ByteSource } from '../bytes.ts';
+import { addPlace, type Answer, readState, Section, STATE_HEAD_BYTES, writeStateHead } from './response.ts';
+
+const PAGE_HEAD_BYTES = 8;
+const ENTRY_HEAD_BYTES = 4;
+
+/** Begins a new page in `page` and discards its old content. */
+export function beginListPage(page: GrowingBytes): void {
+  page.reset();
+  page.ensure(PAGE_HEAD_BYTES);
+  page.length = PAGE_HEAD_BYTES;
+  page.view.setUint32(4, 0, true);
+}
+
+/** Appends a lock with at most one holder: its key is keys[keyAt, +keyLength), its state is in `state`. */
+export function addToListPage(
+  page: GrowingBytes,
+  slot: number,
+  keys: Uint8Array,
+  keyAt: number,
+  keyLength: number,
+  state: Answer,
+): void {
+  beginListEntry(page, slot, keys, keyAt, keyLength, state);
+  if (state.holderCount > 0) addPlace(page, state);
+}
+
+/**
+ * Begins the entry of a lock with any number of holders. Call addPlace (response.ts) for
+ * each of `state.holderCount` after it.
+ */
+export function beginListEntry(
+  page: GrowingBytes,
+  slot: number,
+  keys: Uint8Array,
+  keyAt: number,
+  keyLength: number,
+  state: Answer,
+): void {
+  page.ensure(ENTRY_HEAD_BYTES + keyLength + STATE_HEAD_BYTES);
+  const at = page.length;
+  page.view.setUint16(at, slot, true);
+  page.view.setUint16(at + 2, keyLength, true);
+  const stateAt = copyBytes(keys, keyAt, keyLength, page.bytes, at + ENTRY_HEAD_BYTES);
+  page.length = writeStateHead(page, stateAt, state);
+  state.placesAt = page.length;
+  page.view.setUint32(4, page.view.getUint32(4, true) + 1, true);
+}
+
+/**
+ * Ends the page and makes it the detail of `answer`, which gets status 200 and no code.
+ * @param covered the slots that the page includes, in ascending order
+ */
+export function endListPage(
+  page: GrowingBytes,
+  nextSlot: number,
+  covered: readonly number[],
+  answer: Answer,
+): void {
+  page.view.setUint32(0, nextSlot, true);
+  writeCover(page, covered);
+  answer.status = 200;
+  answer.code = 0;
+  answer.sections = Section.detail;
+  answer.detailBytes = page.bytes;
+  answer.detailAt = 0;
+  answer.detailLength = page.length;
+}
+
+function writeCover(page: GrowingBytes, covered: readonly number[]): void {
+  const from = covered[0] ?? 0;
+  const size = covered.length === 0 ? 0 : ((covered[covered.length - 1] - from) >> 3) + 1;
+  page.ensure(2 + size);
+  const { view, bytes, length } = page;
+  view.setUint16(length, from, true);
+  const at = length + 2;
+  bytes.fill(0, at, at + size);
+  for (const slot of covered) bytes[at + ((slot - from) >> 3)] |= 1 << ((slot - from) & 7);
+  page.length = at + size;
+}
+
+/** A page that is read one entry at a time. */
+export class ListPage {
+  next = 0;
+  count = 0;
+  /** The entry that `readListEntry` has read last. */
+  slot = 0;
+  keyAt = 0;
+  keyLength = 0;
+  stateAt = 0;
+}
+
+/** Reads the head of the page at `at`, which ends at `end`; returns the offset of its first entry. */
+export function readListPage({ view }: ByteSource, at: number, end: number, page: ListPage): number {
+  if (at + PAGE_HEAD_BYTES > end) throw new ProtocolError(`page at ${at}: incomplete head`);
+  page.next = view.getUint32(at, true);
+  page.count = view.getUint32(at + 4, true);
+  return at + PAGE_HEAD_BYTES;
+}
+
+/** Reads the entry at `at` into `page` and its state into `state`; returns the offset of the next one. */
+export function readListEntry(
+  source: ByteSource,
+  at: number,
+  end: number,
+  page: ListPage,
+  state: Answer,
+): number {
+  if (at + ENTRY_HEAD_BYTES > end) throw new ProtocolError(`entry at ${at}: incomplete head`);
+  page.slot = source.view.getUint16(at, true);
+  page.keyLength = source.view.getUint16(at + 2, true);
+  page.keyAt = at + ENTRY_HEAD_BYTES;
+  page.stateAt = page.keyAt + page.keyLength;
+  return readState(source, page.stateAt, end, state);
+}
+
+/** The slots that the page includes. `at` is the end of its last entry, `end` is the end of the page. */
+export function readListCover({ view, bytes }: ByteSource, at: number, end: number): number[] {
+  if (at + 2 > end) throw new ProtocolError(`cover at ${at}: incomplete head`);
+  const from = view.getUint16(at, true);
+  const slots: number[] = [];
+  for (let byte = at + 2; byte < end; byte++) {
+    for (let bit = 0; bit < 8; bit++) {
+      if ((bytes[byte] & (1 << bit)) !== 0) slots.push(from + (byte - at - 2) * 8 + bit);
+    }
+  }
+  return slots;
+}

@@ -1,0 +1,40 @@
+/**
+ * The list of slots in which a session has locks. It is the detail of answers of the
+ * session's home, and is only used between lane and front.
+ *
+ *   slots := (slot:u16 state:u8)*          little-endian
+ */
+import type { Answer } from './response.ts';
+import { type GrowingBytes, ProtocolError } from '../bytes.ts';
+
+/** pending: a request was about to acquire a lock there. active: a request did. */
+export const SlotState = { pending: 0, active: 1 } as const;
+
+export interface SessionSlot {
+  readonly slot: number;
+  readonly state: number;
+}
+
+const SLOT_BYTES = 3;
+
+/** Appends one slot to `out`, which becomes the detail of the answer. */
+export function addSessionSlot(out: GrowingBytes, slot: number, state: number): void {
+  out.ensure(SLOT_BYTES);
+  out.view.setUint16(out.length, slot, true);
+  out.view.setUint8(out.length + 2, state);
+  out.length += SLOT_BYTES;
+}
+
+/** Reads the slots in the detail of `answer`. @throws ProtocolError */
+export function readSessionSlots(answer: Answer): SessionSlot[] {
+  const { detailBytes, detailAt, detailLength } = answer;
+  if (detailLength % SLOT_BYTES !== 0)
+    throw new ProtocolError(`a list of slots cannot have ${detailLength} bytes`);
+  const slots: SessionSlot[] = [];
+  for (let at = detailAt; at < detailAt + detailLength; at += SLOT_BYTES) {
+    const state = detailBytes[at + 2];
+    if (state > SlotState.active) throw new ProtocolError(`invalid slot state ${state} at ${at}`);
+    slots.push({ slot: detailBytes[at] | (detailBytes[at + 1] << 8), state });
+  }
+  return slots;
+}

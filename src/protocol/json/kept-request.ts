@@ -1,0 +1,150 @@
+/**
+ * What the answer to a request of a JSON socket needs of it, and that answer if it is a frequent one:
+ * to an acquire, a renewal or a release that succeeded. Name and token are kept as the bytes that the
+ * answer has, mostly in a copy of the frame. So no string is built, encoded and collected.
+ */
+import { LIMITS } from '../../platform/limits.ts';
+import { Kind, MODE_NAMES } from '../../platform/op.ts';
+import { Phrase, TextWriter, UTF8_BYTES_MAX } from '../../platform/text-writer.ts';
+import type { Answer } from '../binary/response.ts';
+import { tokenText } from '../field-checks.ts';
+import type { JsonRequest, OpBuilder } from './request.ts';
+import { type JsonScan, ScannedText } from './scan.ts';
+
+/** JSON takes at most six bytes for one of a name or an owner, and fewer than 1,024 for all else. */
+export const FREQUENT_BYTES_MAX = 6 * (LIMITS.nameBytesMax + LIMITS.ownerBytesMax) + 1_024;
+
+/** A buffer is collected when the last of its requests is answered. */
+const kept = new TextWriter(64 * 1024);
+
+const ID = new Phrase('{"id":');
+const STATUS = new Phrase(',"status":');
+const NAME = new Phrase(',"name":');
+const LOCK_TOKEN = new Phrase(',"lockToken":"');
+const FENCING_TOKEN = new Phrase('","fencingToken":');
+const MODES = MODE_NAMES.map((name) => new Phrase(`,"mode":"${name}"`));
+const LIMIT = new Phrase(',"limit":');
+const OWNER = new Phrase(',"owner":');
+const TTL = new Phrase(',"ttlMs":');
+const EXPIRES = new Phrase(',"expiresInMs":');
+const WAITED = new Phrase(',"waitedMs":');
+
+/** Copies a frame that was scanned, for `keepScanned`. Returns where it is. */
+export function keepFrame(frame: Uint8Array, requests: number): number {
+  // With room for tokens that are generated, so that all is in one buffer.
+  kept.makeRoom(frame.length + requests * LIMITS.tokenBytesMax);
+  const { at } = kept;
+  kept.bytes.set(frame, at);
+  kept.at += frame.length;
+  return at;
+}
+
+export class KeptRequest implements JsonRequest {
+  readonly clientId: number | string;
+  /** Whether its frame was an array. */
+  readonly inArray: boolean;
+  readonly receivedAt: number;
+  /** These two belong to the table of the socket's open requests. */
+  id = 0;
+  next: KeptRequest | undefined = undefined;
+  kind = 0;
+  madeToken = false;
+  sessionId = '';
+  private view = kept.view;
+  /** With its quotes. */
+  private nameAt = 0;
+  private nameLength = 0;
+  private tokenAt = 0;
+  private tokenLength = 0;
+
+  constructor(clientId: number | string, inArray: boolean, receivedAt: number) {
+    this.clientId = clientId;
+    this.inArray = inArray;
+    this.receivedAt = receivedAt;
+  }
+
+  get quotedName(): string {
+    return Buffer.from(this.view.buffer, this.nameAt, this.nameLength).toString();
+  }
+
+  get lockToken(): string {
+    return Buffer.from(this.view.buffer, this.tokenAt, this.tokenLength).toString();
+  }
+
+  /** Keeps a request of the general parser. */
+  keep({ kind, madeToken, sessionId, quotedName, lockToken }: JsonRequest): void {
+    kept.makeRoom(UTF8_BYTES_MAX * quotedName.length + lockToken.length);
+    this.kind = kind;
+    this.madeToken = madeToken;
+    this.sessionId = sessionId;
+    this.view = kept.view;
+    this.nameAt = kept.at;
+    kept.text(quotedName);
+    this.nameLength = kept.at - this.nameAt;
+    this.keepToken(lockToken);
+  }
+
+  /** Keeps the `i`th request of the frame that was kept last, which `builder` has just built. */
+  keepScanned(scan: JsonScan, i: number, frameAt: number, builder: OpBuilder): void {
+    const { name, token } = ScannedText;
+    this.kind = builder.op.kind;
+    this.madeToken = builder.madeToken;
+    this.view = kept.view;
+    this.nameAt = frameAt + scan.from(i, name) - 1;
+    this.nameLength = scan.to(i, name) - scan.from(i, name) + 2;
+    this.tokenAt = frameAt + scan.from(i, token);
+    this.tokenLength = scan.to(i, token) - scan.from(i, token);
+    if (builder.madeToken) this.keepToken(builder.lockToken);
+  }
+
+  isFrequent({ code }: Answer): boolean {
+    const { kind } = this;
+    return code === 0 && (kind === Kind.acquire || kind === Kind.renew || kind === Kind.release);
+  }
+
+  /** Writes the whole message, with the members that `renderOutcome` has. */
+  writeFrequent(out: TextWriter, answer: Answer): void {
+    const { clientId: id } = this;
+    out.phrase(ID);
+    if (typeof id === 'number') out.number(id);
+    else out.text(JSON.stringify(id));
+    out.phrase(STATUS);
+    out.number(answer.status);
+    if (this.kind !== Kind.release) {
+      out.phrase(NAME);
+      out.copy(this.view, this.nameAt, this.nameLength);
+      out.phrase(LOCK_TOKEN);
+      out.copy(this.view, this.tokenAt, this.tokenLength);
+      writeClaim(out, answer);
+    }
+    out.character('}');
+  }
+
+  private keepToken(lockToken: string): void {
+    this.tokenAt = kept.at;
+    this.tokenLength = lockToken.length;
+    kept.ascii(lockToken);
+  }
+}
+
+function writeClaim(out: TextWriter, answer: Answer): void {
+  out.phrase(FENCING_TOKEN);
+  out.number(answer.fencingToken);
+  out.phrase(MODES[answer.mode]);
+  if (answer.limit !== 0) {
+    out.phrase(LIMIT);
+    out.number(answer.limit);
+  }
+  if (answer.ownerLength !== 0) {
+    out.phrase(OWNER);
+    out.quoted(answer.ownerBytes, answer.ownerAt, answer.ownerLength);
+  }
+  if (answer.sessionLength !== 0)
+    out.ascii(`,"sessionId":"${tokenText(answer.sessionBytes, answer.sessionAt, answer.sessionLength)}"`);
+  out.phrase(TTL);
+  out.number(answer.ttlMs);
+  out.phrase(EXPIRES);
+  out.number(answer.expiresInMs);
+  out.phrase(WAITED);
+  out.number(answer.waitedMs);
+}

@@ -1,0 +1,461 @@
+/**
+ * Checks JSON requests of HTTP bodies, batch items and WebSocket frames, and fills an
+ * `Op` with them. The checks are written by hand because they run for every JSON
+ * request, and because each error must point to its field (`errors` in docs/reference/api.md).
+ */
+import type { Problem } from '../../platform/errors.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { Kind, Mode, MODE_NAMES, Op, OpFlag, SESSION_KEY } from '../../platform/op.ts';
+import { ANONYMOUS, type CallerBytes } from '../caller.ts';
+import { fieldRefusal, type Fields, type Place } from './fields.ts';
+import { type JsonScan, ScannedText } from './scan.ts';
+import type { KeyedTokens } from '../keyed-token.ts';
+import { Scratch } from '../scratch.ts';
+import { makeToken } from '../token.ts';
+import {
+  checkIdempotencyKey,
+  checkMetadata,
+  checkName,
+  checkOwner,
+  checkReason,
+  checkSessionId,
+  checkToken,
+  checkTtl,
+  isSessionKind,
+  readQuotedString,
+  tokenText,
+  TTL_ALLOWED,
+  UUID_BYTES,
+} from '../field-checks.ts';
+
+/** The part of a JSON request that its answer needs. */
+export interface JsonRequest {
+  readonly kind: number;
+  /** The name of the lock as a JSON string, with quotes; '' for ops on sessions. */
+  readonly quotedName: string;
+  /** '' for ops without a token. For an acquire also a token that the front generated. */
+  readonly lockToken: string;
+  /**
+   * Whether the front generated the token for this request only: nobody knows it before
+   * the answer, and no repeat finds its claim.
+   */
+  readonly madeToken: boolean;
+  /** Id of the session, for ops on sessions only, including an id that the front generated. */
+  readonly sessionId: string;
+}
+
+/**
+ * Fills one Op, which is reused for each request; `problems` is empty if the request is
+ * valid.
+ *
+ * Call `begin`, then the methods for the path, headers and query (nameBytes, session,
+ * token, idempotencyKey, force), then `fields`, then `end`.
+ *
+ * The caller must set `attempt` for watches and for acquires with waitMs.
+ */
+export class OpBuilder {
+  readonly op = new Op();
+  problems: Problem[] = [];
+  quotedName = '';
+  lockToken = '';
+  sessionId = '';
+  madeToken = false;
+  private readonly scratch = new Scratch();
+  private pointer = '';
+  private caller: CallerBytes = ANONYMOUS;
+  private idempotencyKeyAt = 0;
+  private idempotencyKeyLength = 0;
+  private idempotencyKeyPointer = '';
+  /** Number of problems when this op began. */
+  private before = 0;
+
+  /** Begins an op and keeps earlier problems. `pointer` is the JSON pointer of the object with its fields. */
+  begin(kind: number, pointer: string, caller: CallerBytes): void {
+    const { op } = this;
+    op.clear();
+    op.bytes = this.scratch.bytes;
+    op.kind = kind;
+    op.flags = kind === Kind.acquire || kind === Kind.renew ? OpFlag.full : 0;
+    this.quotedName = '';
+    this.lockToken = '';
+    this.sessionId = '';
+    this.madeToken = false;
+    this.idempotencyKeyLength = 0;
+    this.scratch.length = 0;
+    this.pointer = pointer;
+    this.caller = caller;
+    this.before = this.problems.length;
+    op.principalAt = 0;
+    op.principalLength = caller.principal.length;
+    this.scratch.append(caller.principal);
+  }
+
+  clear(): void {
+    if (this.problems.length > 0) this.problems = [];
+  }
+
+  /** Sets the name from bytes, as in a path. */
+  nameBytes(name: Uint8Array, pointer: string): void {
+    const wrong = checkName(name, 0, name.length);
+    if (wrong !== '') return this.problem(pointer, wrong);
+    const keyAt = this.scratch.length;
+    this.scratch.append(this.caller.prefix);
+    const at = this.scratch.length;
+    this.scratch.append(name);
+    this.setKey(keyAt);
+    this.quotedName = JSON.stringify(this.scratch.bytes.toString('utf8', at, this.scratch.length));
+  }
+
+  /** The same for a name of printable ASCII that needs no escapes in JSON. */
+  nameText(name: string, pointer: string): void {
+    if (name.length > LIMITS.nameBytesMax) return this.nameBytes(Buffer.from(name, 'latin1'), pointer);
+    const keyAt = this.scratch.length;
+    this.scratch.append(this.caller.prefix);
+    const at = this.scratch.length;
+    this.scratch.appendAscii(name);
+    const wrong = checkName(this.scratch.bytes, at, name.length);
+    if (wrong !== '') return this.problem(pointer, wrong);
+    this.setKey(keyAt);
+    this.quotedName = `"${name}"`;
+  }
+
+  /** Sets the lock token. `pointer` says where it comes from. */
+  token(value: unknown, pointer: string): void {
+    const at = this.scratch.length;
+    const length = this.scratch.putToken(value);
+    const wrong = checkToken(this.scratch.bytes, at, length);
+    if (wrong !== '') return this.problem(pointer, wrong);
+    this.op.tokenAt = at;
+    this.op.tokenLength = length;
+    this.lockToken = value as string;
+  }
+
+  /** Sets the session that an op on sessions is about. */
+  session(value: unknown, pointer: string): void {
+    const keyAt = this.beginSessionKey();
+    const at = this.scratch.length;
+    const length = this.scratch.putToken(value);
+    const wrong = checkSessionId(this.scratch.bytes, at, length);
+    if (wrong !== '') return this.problem(pointer, wrong);
+    this.sessionId = value as string;
+    this.setKey(keyAt);
+  }
+
+  /** Sets the Idempotency-Key from its header. */
+  idempotencyKeyHeader(value: string): void {
+    const key = readQuotedString(value);
+    const pointer = 'header/Idempotency-Key';
+    if (key === undefined) this.problem(pointer, 'must be a quoted string: "…"');
+    else this.idempotencyKey(key, pointer);
+  }
+
+  /** Sets the query parameters of a forced release; at least one of them is given. */
+  force(given: ReadonlyMap<string, string>): void {
+    if (given.get('force') !== 'true') this.problem('query/force', 'must be true');
+    const at = this.scratch.length;
+    const length = this.scratch.put(given.get('reason'), LIMITS.reasonBytesMax);
+    const wrong = checkReason(this.scratch.bytes, at, length);
+    if (wrong === '') {
+      this.op.metadataAt = at;
+      this.op.metadataLength = length;
+    } else this.problem('query/reason', wrong);
+    const fencingToken = given.get('fencingToken');
+    if (fencingToken !== undefined) {
+      const isNumber = /^[0-9]{1,16}$/.test(fencingToken);
+      this.fencingToken(isNumber ? Number(fencingToken) : undefined, 'query/fencingToken');
+    }
+  }
+
+  /** Reads all fields except those in `skip`, which the caller has read. */
+  fields(fields: Fields, place: Place, skip: readonly string[]): void {
+    for (const field of Object.keys(fields)) {
+      if (skip.includes(field)) continue;
+      const refusal = fieldRefusal(this.op.kind, place, field);
+      if (refusal !== '') this.problem(this.at(field), refusal);
+      else this.field(field, fields[field]);
+    }
+  }
+
+  /**
+   * Fills in the `i`th request of a frame that was scanned. It is complete and valid. Its name and the
+   * client's token stay in the frame, and are not made strings.
+   */
+  scanned(scan: JsonScan, i: number, caller: CallerBytes): void {
+    this.begin(scan.kind(i), '', caller);
+    const { op, scratch } = this;
+    const keyAt = scratch.length;
+    scratch.append(caller.prefix);
+    scratch.appendPart(scan.view, scan.from(i, ScannedText.name), scan.to(i, ScannedText.name));
+    this.setKey(keyAt);
+    this.scannedFields(scan, i);
+    if (op.tokenLength !== 0 || op.kind !== Kind.acquire) return;
+    this.addGeneratedToken();
+    op.flags |= OpFlag.madeToken;
+  }
+
+  /** Fills in the fields of an HTTP body that was scanned. */
+  scannedBody(scan: JsonScan): void {
+    const { op } = this;
+    this.scannedFields(scan, 0);
+    if (scan.tokenLength(0) !== 0) this.lockToken = tokenText(this.scratch.bytes, op.tokenAt, op.tokenLength);
+  }
+
+  /**
+   * The last step: checks for missing fields and for fields that exclude each other, and
+   * adds generated tokens.
+   * @param keyedTokens derives tokens from Idempotency-Keys; without it these are refused
+   */
+  end(keyedTokens?: KeyedTokens): void {
+    const { op } = this;
+    if (this.problems.length > this.before) return;
+    if (isSessionKind(op.kind)) return this.endSession();
+    if (op.keyLength === 0) this.problem(this.at('name'), 'missing: the name of the lock');
+    else if (op.kind === Kind.acquire) this.endAcquire(keyedTokens);
+    else if (op.kind === Kind.verify) {
+      if ((op.fencingToken !== 0) === (op.tokenLength !== 0)) {
+        this.problem(this.at('fencingToken'), 'give either fencingToken or lockToken, not both');
+      }
+    } else if (op.isCachedRead && (op.flags & OpFlag.waiters) !== 0) {
+      // A cache does not know who waits, and a strong read is a valid response to a cached one.
+      op.flags &= ~OpFlag.cached;
+    } else if ((op.kind === Kind.renew || op.kind === Kind.release) && op.tokenLength === 0) {
+      this.problem(this.at('lockToken'), 'missing: the lock token of the claim');
+    }
+  }
+
+  /** The part of the request that its answer needs. */
+  request(): JsonRequest {
+    const { quotedName, lockToken, madeToken, sessionId } = this;
+    return { kind: this.op.kind, quotedName, lockToken, madeToken, sessionId };
+  }
+
+  problem(pointer: string, detail: string): void {
+    if (this.problems.length < LIMITS.problemsMax) this.problems.push({ pointer, detail });
+  }
+
+  private scannedFields(scan: JsonScan, i: number): void {
+    const { op, scratch } = this;
+    const { token, owner } = ScannedText;
+    const tokenAt = scan.from(i, token);
+    if (tokenAt !== 0) {
+      op.tokenAt = scratch.length;
+      op.tokenLength = scan.tokenLength(i);
+      scratch.appendPart(scan.view, tokenAt, tokenAt + op.tokenLength);
+    }
+    op.ttlMs = scan.ttlMs(i);
+    op.ownerAt = scratch.length;
+    op.ownerLength = scan.to(i, owner) - scan.from(i, owner);
+    if (op.ownerLength !== 0) scratch.appendPart(scan.view, scan.from(i, owner), scan.to(i, owner));
+  }
+
+  private endAcquire(keyedTokens: KeyedTokens | undefined): void {
+    const { op } = this;
+    if (op.mode === Mode.semaphore && op.limit === 0) {
+      this.problem(this.at('limit'), 'missing: how many clients can hold the semaphore');
+    } else if (op.mode !== Mode.semaphore && op.limit !== 0) {
+      this.problem(this.at('limit'), 'only a semaphore can have a limit');
+    }
+    if (op.sessionLength !== 0 && op.ttlMs !== 0) {
+      this.problem(this.at('ttlMs'), 'a claim in a session lasts as long as the session and has no ttlMs');
+    }
+    if (this.idempotencyKeyLength !== 0) this.useIdempotencyKey(keyedTokens);
+    else if (op.tokenLength === 0) this.addGeneratedToken();
+  }
+
+  private useIdempotencyKey(keyedTokens: KeyedTokens | undefined): void {
+    const { op } = this;
+    const { bytes } = this.scratch;
+    const pointer = this.idempotencyKeyPointer;
+    if (op.tokenLength !== 0)
+      return this.problem(pointer, 'give either lockToken or an Idempotency-Key, not both');
+    if (keyedTokens === undefined)
+      return this.problem(pointer, 'this process does not support Idempotency-Keys');
+    const key = bytes.subarray(op.keyAt, op.keyAt + op.keyLength);
+    const from = this.idempotencyKeyAt;
+    const idempotencyKey = bytes.subarray(from, from + this.idempotencyKeyLength);
+    this.addToken(keyedTokens.token(this.caller.principal, key, idempotencyKey));
+    op.flags |= OpFlag.keyed;
+  }
+
+  private endSession(): void {
+    const { op } = this;
+    const isOpen = op.kind === Kind.sessionOpen;
+    if (op.keyLength === 0) {
+      if (!isOpen) return this.problem(this.at('sessionId'), 'missing: the id of the session');
+      const keyAt = this.beginSessionKey();
+      makeToken(generated, 0);
+      this.sessionId = tokenText(generated, 0, UUID_BYTES);
+      this.scratch.append(generated);
+      this.setKey(keyAt);
+    }
+    if (!isOpen) return;
+    op.tokenAt = op.keyAt + op.namespaceLength + 1;
+    op.tokenLength = op.keyAt + op.keyLength - op.tokenAt;
+  }
+
+  private field(field: string, value: unknown): void {
+    const pointer = `${this.pointer}/${field}`;
+    switch (field) {
+      case 'name':
+        return this.name(value, pointer);
+      case 'lockToken':
+        return this.token(value, pointer);
+      case 'sessionId':
+        return isSessionKind(this.op.kind)
+          ? this.session(value, pointer)
+          : this.sessionOfClaim(value, pointer);
+      case 'idempotencyKey':
+        return this.idempotencyKey(value, pointer);
+      case 'ttlMs':
+        return this.ttl(value, pointer);
+      case 'owner':
+        return this.owner(value, pointer);
+      case 'metadata':
+        return this.metadata(value, pointer);
+      case 'fencingToken':
+        return this.fencingToken(value, pointer);
+      case 'consistency':
+        if (value === 'cached') this.op.flags |= OpFlag.cached;
+        else if (value !== 'strong') this.problem(pointer, 'must be strong or cached');
+        return;
+      case 'waiters':
+        if (value === true) this.op.flags |= OpFlag.waiters;
+        else if (value !== false) this.problem(pointer, 'must be true or false');
+        return;
+      case 'mode':
+        return this.mode(value, pointer);
+      default:
+        return this.number(field as NumberField, value, pointer);
+    }
+  }
+
+  private mode(value: unknown, pointer: string): void {
+    const mode = (MODE_NAMES as readonly unknown[]).indexOf(value);
+    if (mode < 0) this.problem(pointer, `must be one of ${MODE_NAMES.join(', ')}`);
+    else this.op.mode = mode;
+  }
+
+  private number(field: NumberField, value: unknown, pointer: string): void {
+    const [min, max] = NUMBERS[field];
+    if (!Number.isInteger(value) || (value as number) < min || (value as number) > max) {
+      this.problem(pointer, `${field} must be an integer from ${min} to ${max}`);
+    } else this.op[field] = value as number;
+  }
+
+  /** Sets the session that an acquired claim will belong to. */
+  private sessionOfClaim(value: unknown, pointer: string): void {
+    const at = this.scratch.length;
+    const length = this.scratch.putToken(value);
+    const wrong = checkSessionId(this.scratch.bytes, at, length);
+    if (wrong !== '') return this.problem(pointer, wrong);
+    this.op.sessionAt = at;
+    this.op.sessionLength = length;
+  }
+
+  private idempotencyKey(value: unknown, pointer: string): void {
+    const at = this.scratch.length;
+    const length = this.scratch.put(value, LIMITS.idempotencyKeyBytesMax);
+    const wrong = checkIdempotencyKey(this.scratch.bytes, at, length);
+    if (wrong !== '') return this.problem(pointer, wrong);
+    this.idempotencyKeyAt = at;
+    this.idempotencyKeyLength = length;
+    this.idempotencyKeyPointer = pointer;
+  }
+
+  private name(value: unknown, pointer: string): void {
+    const keyAt = this.scratch.length;
+    this.scratch.append(this.caller.prefix);
+    const at = this.scratch.length;
+    const length = this.scratch.put(value, LIMITS.nameBytesMax);
+    const wrong = checkName(this.scratch.bytes, at, Math.max(0, length));
+    if (wrong !== '') return this.problem(pointer, wrong);
+    this.setKey(keyAt);
+    this.quotedName = JSON.stringify(value);
+  }
+
+  private ttl(value: unknown, pointer: string): void {
+    if (typeof value !== 'number' || checkTtl(value) !== '') this.problem(pointer, TTL_ALLOWED);
+    else this.op.ttlMs = value;
+  }
+
+  private owner(value: unknown, pointer: string): void {
+    const at = this.scratch.length;
+    const length = this.scratch.put(value, LIMITS.ownerBytesMax);
+    const wrong = checkOwner(this.scratch.bytes, at, length < 0 ? LIMITS.ownerBytesMax + 1 : length);
+    if (wrong !== '') return this.problem(pointer, wrong);
+    this.op.ownerAt = at;
+    this.op.ownerLength = length;
+  }
+
+  private metadata(value: unknown, pointer: string): void {
+    const at = this.scratch.length;
+    const length = this.scratch.put(objectText(value), LIMITS.metadataBytesMax);
+    const wrong = checkMetadata(this.scratch.bytes, at, length < 0 ? LIMITS.metadataBytesMax + 1 : length);
+    if (wrong !== '') return this.problem(pointer, wrong);
+    this.op.metadataAt = at;
+    this.op.metadataLength = length;
+  }
+
+  private fencingToken(value: unknown, pointer: string): void {
+    if (!Number.isSafeInteger(value) || (value as number) < 1) {
+      this.problem(pointer, 'must be an integer from 1 to 2^53 - 1');
+    } else this.op.fencingToken = value as number;
+  }
+
+  private addGeneratedToken(): void {
+    makeToken(generated, 0);
+    this.addToken(generated);
+    this.madeToken = true;
+  }
+
+  private addToken(token: Uint8Array): void {
+    const { op } = this;
+    op.tokenAt = this.scratch.length;
+    op.tokenLength = UUID_BYTES;
+    this.scratch.append(token);
+    this.lockToken = tokenText(this.scratch.bytes, op.tokenAt, UUID_BYTES);
+  }
+
+  private beginSessionKey(): number {
+    const keyAt = this.scratch.length;
+    this.scratch.append(this.caller.prefix);
+    this.scratch.appendByte(SESSION_KEY);
+    return keyAt;
+  }
+
+  /** Makes everything since `keyAt` the key of the op. */
+  private setKey(keyAt: number): void {
+    const { op } = this;
+    op.keyAt = keyAt;
+    op.keyLength = this.scratch.length - keyAt;
+    op.namespaceLength = this.caller.prefix.length;
+  }
+
+  private at(field: string): string {
+    return `${this.pointer}/${escapePointer(field)}`;
+  }
+}
+
+type NumberField = 'limit' | 'waitMs' | 'lockDelayMs';
+const NUMBERS: Readonly<Record<NumberField, readonly [number, number]>> = {
+  limit: [1, LIMITS.holdersMax],
+  waitMs: [0, LIMITS.waitMsMax],
+  lockDelayMs: [0, LIMITS.lockDelayMsMax],
+};
+
+const generated = new Uint8Array(UUID_BYTES);
+
+/** Undefined unless `value` is an object, or if it is nested too deep for JSON.stringify. */
+function objectText(value: unknown): string | undefined {
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) return undefined;
+  try {
+    return JSON.stringify(value);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Escapes a field name for a JSON pointer (RFC 6901) and shortens it. */
+export function escapePointer(field: string): string {
+  return field.slice(0, 64).replaceAll('~', '~0').replaceAll('/', '~1');
+}

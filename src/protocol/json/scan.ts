@@ -1,0 +1,344 @@
+/**
+ * Reads the ordinary requests of a WebSocket without making objects of them: acquires,
+ * renewals, releases and reads that have only an id, a name, a lock token, a TTL and an
+ * owner, all valid and written in printable ASCII. Nearly all frames consist of these.
+ * For any other frame `read` returns false, and the general parser (request.ts)
+ * takes the whole frame, and finds its faults.
+ *
+ * The frame is copied into one buffer, and a zero after it ends every loop. Functions that
+ * read take an offset, and return the one after what they have read, or FAILED.
+ */
+import { LIMITS } from '../../platform/limits.ts';
+import { Kind } from '../../platform/op.ts';
+import { equalBytes, unprintableBytes } from '../../platform/byte-ranges.ts';
+import {
+  checkPrintableName,
+  checkTtl,
+  checkToken,
+  packUuid,
+  UUID_BYTES,
+  UUID_TEXT_BYTES,
+} from '../field-checks.ts';
+import { JSON_OPS } from './fields.ts';
+
+const QUOTE = 0x22;
+const COMMA = 0x2c;
+const BACKSLASH = 0x5c;
+const OPEN_ARRAY = 0x5b;
+const CLOSE_ARRAY = 0x5d;
+const OPEN_OBJECT = 0x7b;
+const CLOSE_OBJECT = 0x7d;
+const SPACE = 0x20;
+const ZERO = 0x30;
+
+const ID_CHARACTERS_MAX = 64;
+/** Numbers with more digits may be above 2^53. */
+const DIGITS_MAX = 15;
+
+/**
+ * What is kept of a request, as integers: its kind, its TTL, and where the texts of its
+ * fields begin (0: it doesn't have the field) and end. A numeric id has no end, and is
+ * kept apart, because it may be larger.
+ */
+const KIND = 0;
+const ID = 1;
+const NAME = 3;
+const TOKEN = 5;
+const OWNER = 7;
+const TTL = 9;
+/** Of the token in its stored form, which is written over its text. */
+const TOKEN_LENGTH = 10;
+const WORDS = 11;
+/** There is no id yet. */
+const NO_ID = -1;
+
+/** The kinds that can have a field. */
+const ACQUIRE = 1 << Kind.acquire;
+const HELD = (1 << Kind.renew) | (1 << Kind.release);
+const TIMED = ACQUIRE | (1 << Kind.renew);
+
+const FAILED = 0;
+/** Words and UUIDs are read without a look at the end of the frame. */
+const SLACK_BYTES = 64;
+const bytes = Buffer.alloc(LIMITS.frameBytesMax + SLACK_BYTES);
+const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+
+/** A text of 4 to 12 bytes, as three words that may overlap. */
+class Literal {
+  /** No two names of fields have the same. */
+  readonly head: number;
+  private readonly middleAt: number;
+  private readonly middle: number;
+  private readonly tail: number;
+  private readonly length: number;
+
+  constructor(text: string) {
+    const literal = Buffer.from(text);
+    this.length = literal.length;
+    this.middleAt = (literal.length - 4) >> 1;
+    this.head = literal.readInt32LE(0);
+    this.middle = literal.readInt32LE(this.middleAt);
+    this.tail = literal.readInt32LE(literal.length - 4);
+  }
+
+  /** Reads it, and the spaces after it. */
+  skip(at: number): number {
+    const isHere =
+      view.getInt32(at, true) === this.head &&
+      view.getInt32(at + this.middleAt, true) === this.middle &&
+      view.getInt32(at + this.length - 4, true) === this.tail;
+    return isHere ? skipSpaces(at + this.length) : FAILED;
+  }
+}
+
+/** Each with the word in which its value is kept. */
+const FIELDS = Object.entries({
+  id: ID,
+  op: KIND,
+  name: NAME,
+  lockToken: TOKEN,
+  ttlMs: TTL,
+  owner: OWNER,
+}).map(([name, word]) => ({ name: new Literal(`"${name}":`), word }));
+const OPS = [...JSON_OPS]
+  .filter(([, kind]) => kind !== Kind.verify)
+  .map(([name, kind]) => ({ name: new Literal(`"${name}"`), kind }));
+
+class JsonScan {
+  readonly view = view;
+  isArray = false;
+  count = 0;
+  private words = new Int32Array(64 * WORDS);
+  /** Numeric ids, by request. */
+  private ids = new Float64Array(64);
+
+  /**
+   * Reads the body of an HTTP request on a lock, in which the op has no id and no name, and
+   * only an acquire has a token. Returns false as `read` does.
+   */
+  readBody(body: Uint8Array, kind: number): boolean {
+    const { words } = this;
+    words.fill(0, 0, WORDS);
+    if (body.length === 0) return true;
+    this.begin(body);
+    // A field whose place is taken is not ordinary.
+    words[KIND] = kind;
+    words[NAME] = 1;
+    if (kind !== Kind.acquire) words[TOKEN] = 1;
+    if (this.readObject(skipSpaces(0), 0) !== body.length) return false;
+    if (kind !== Kind.acquire) words[TOKEN] = 0;
+    words[NAME] = 0;
+    return this.areFieldsValid(0);
+  }
+
+  /** Reads a frame. Returns false if a request in it is not ordinary; then nothing else here is valid. */
+  read(frame: Uint8Array): boolean {
+    this.begin(frame);
+    let at = skipSpaces(0);
+    this.isArray = bytes[at] === OPEN_ARRAY;
+    if (!this.isArray) return (at = this.readRequest(at)) !== FAILED && at === frame.length;
+    do {
+      at = this.readRequest(skipSpaces(at + 1));
+      if (at === FAILED) return false;
+    } while (bytes[at] === COMMA);
+    return bytes[at] === CLOSE_ARRAY && skipSpaces(at + 1) === frame.length;
+  }
+
+  kind(i: number): number {
+    return this.words[i * WORDS + KIND];
+  }
+
+  id(i: number): number | string {
+    const at = i * WORDS + ID;
+    const end = this.words[at + 1];
+    if (end !== 0) return bytes.toString('latin1', this.words[at], end);
+    const id = this.ids[i];
+    // V8 would keep what comes from this array as an object, even a small integer.
+    return id === (id | 0) ? id | 0 : id;
+  }
+
+  ttlMs(i: number): number {
+    return this.words[i * WORDS + TTL];
+  }
+
+  /** In `view` a token has its stored form, of this length. */
+  tokenLength(i: number): number {
+    return this.words[i * WORDS + TOKEN_LENGTH];
+  }
+
+  /** Where the text of a field begins, and where it ends; 0: the request doesn't have it. */
+  from(i: number, field: typeof NAME | typeof TOKEN | typeof OWNER): number {
+    return this.words[i * WORDS + field];
+  }
+
+  to(i: number, field: typeof NAME | typeof TOKEN | typeof OWNER): number {
+    return this.words[i * WORDS + field + 1];
+  }
+
+  private begin(frame: Uint8Array): void {
+    bytes.set(frame);
+    bytes[frame.length] = 0;
+    this.count = 0;
+  }
+
+  private readRequest(at: number): number {
+    const start = this.count * WORDS;
+    if (start + WORDS > this.words.length) this.grow();
+    const { words } = this;
+    for (let i = start; i < start + WORDS; i++) words[i] = 0;
+    words[start + ID] = NO_ID;
+    const end = this.readObject(at, start);
+    this.count++;
+    return end !== FAILED && this.isValid(start) ? end : FAILED;
+  }
+
+  private grow(): void {
+    const { words, ids } = this;
+    this.words = new Int32Array(2 * words.length);
+    this.words.set(words);
+    this.ids = new Float64Array(2 * ids.length);
+    this.ids.set(ids);
+  }
+
+  /** Reads the spaces after the object as well. */
+  private readObject(from: number, start: number): number {
+    if (bytes[from] !== OPEN_OBJECT) return FAILED;
+    let at = from;
+    do {
+      at = this.readField(skipSpaces(at + 1), start);
+      if (at === FAILED) return FAILED;
+      at = skipSpaces(at);
+    } while (bytes[at] === COMMA);
+    return bytes[at] === CLOSE_OBJECT ? skipSpaces(at + 1) : FAILED;
+  }
+
+  private readField(from: number, start: number): number {
+    const head = view.getInt32(from, true);
+    let i = 0;
+    while (FIELDS[i].name.head !== head) if (++i === FIELDS.length) return FAILED;
+    const { name, word } = FIELDS[i];
+    const at = name.skip(from);
+    const isRepeated = this.words[start + word] !== (word === ID ? NO_ID : 0);
+    if (at === FAILED || isRepeated) return FAILED;
+    switch (word) {
+      case ID:
+        return this.readId(at, start + ID);
+      case KIND:
+        return this.readOp(at, start + KIND);
+      case TTL:
+        return this.readTtl(at, start + TTL);
+      case TOKEN:
+        return this.readToken(at, start);
+      default:
+        return this.readText(at, start + word);
+    }
+  }
+
+  private readText(at: number, word: number): number {
+    if (bytes[at] !== QUOTE) return FAILED;
+    const end = plainEnd(at + 1);
+    this.words[word] = at + 1;
+    this.words[word + 1] = end;
+    return bytes[end] === QUOTE ? end + 1 : FAILED;
+  }
+
+  private readToken(at: number, start: number): number {
+    const { words } = this;
+    const uuidEnd = at + 1 + UUID_TEXT_BYTES;
+    if (bytes[at] === QUOTE && bytes[uuidEnd] === QUOTE && packUuid(view, at + 1)) {
+      words[start + TOKEN] = at + 1;
+      words[start + TOKEN + 1] = uuidEnd;
+      words[start + TOKEN_LENGTH] = UUID_BYTES;
+      return uuidEnd + 1;
+    }
+    const next = this.readText(at, start + TOKEN);
+    const length = next - at - 2;
+    words[start + TOKEN_LENGTH] = length;
+    // A text of 16 characters is not a token, but its stored form would look like one.
+    return next !== FAILED && length !== UUID_BYTES && checkToken(bytes, at + 1, length) === ''
+      ? next
+      : FAILED;
+  }
+
+  private readTtl(at: number, word: number): number {
+    const end = readNumber(at);
+    this.words[word] = lastNumber[0];
+    return checkTtl(lastNumber[0]) === '' ? end : FAILED;
+  }
+
+  private readId(at: number, word: number): number {
+    if (bytes[at] === QUOTE) {
+      const next = this.readText(at, word);
+      const length = next - at - 2;
+      return length > 0 && length <= ID_CHARACTERS_MAX ? next : FAILED;
+    }
+    const end = readNumber(at);
+    this.words[word] = 0;
+    this.ids[this.count] = lastNumber[0];
+    return end;
+  }
+
+  private readOp(at: number, word: number): number {
+    for (let i = 0; i < OPS.length; i++) {
+      const next = OPS[i].name.skip(at);
+      if (next === FAILED) continue;
+      this.words[word] = OPS[i].kind;
+      return next;
+    }
+    return FAILED;
+  }
+
+  /** Whether the fields are those that the op must or can have, with valid values. */
+  private isValid(start: number): boolean {
+    const { words } = this;
+    const kind = words[start + KIND];
+    if (kind === 0 || words[start + ID] === NO_ID || !this.areFieldsValid(start)) return false;
+    if (words[start + TOKEN] === 0 && (HELD & (1 << kind)) !== 0) return false;
+    const name = words[start + NAME];
+    return name !== 0 && checkPrintableName(bytes, name, words[start + NAME + 1] - name) === '';
+  }
+
+  /** Whether the op can have the fields that are there. Does not look into the name. */
+  private areFieldsValid(start: number): boolean {
+    const { words } = this;
+    const kind = 1 << words[start + KIND];
+    if (words[start + TTL] !== 0 && (kind & TIMED) === 0) return false;
+    if (words[start + OWNER] !== 0 && (kind & ACQUIRE) === 0) return false;
+    if (words[start + OWNER + 1] - words[start + OWNER] > LIMITS.ownerBytesMax) return false;
+    return words[start + TOKEN] === 0 || (kind & (ACQUIRE | HELD)) !== 0;
+  }
+}
+
+/** Has the last frame or body that was read, of any connection. */
+export const scan = new JsonScan();
+export type { JsonScan };
+export const ScannedText = { name: NAME, token: TOKEN, owner: OWNER } as const;
+
+function skipSpaces(from: number): number {
+  let at = from;
+  while (bytes[at] === SPACE) at++;
+  return at;
+}
+
+/** Returns the offset of the first byte that is not printable ASCII, or is a quote or a backslash. */
+function plainEnd(from: number): number {
+  for (let at = from; ; at += 4) {
+    const word = view.getInt32(at, true);
+    const others = unprintableBytes(word) | equalBytes(word, QUOTE) | equalBytes(word, BACKSLASH);
+    // Only the bit of the first such byte is certain.
+    if (others !== 0) return at + ((31 - Math.clz32(others & -others)) >> 3);
+  }
+}
+
+const lastNumber = new Float64Array(1);
+
+/** Reads a whole number of some digits into `lastNumber`. */
+function readNumber(from: number): number {
+  let at = from;
+  let value = 0;
+  for (let digit = bytes[at] - ZERO; digit >= 0 && digit <= 9; digit = bytes[++at] - ZERO)
+    value = 10 * value + digit;
+  lastNumber[0] = value;
+  const digits = at - from;
+  return digits === 0 || digits > DIGITS_MAX || (digits > 1 && bytes[from] === ZERO) ? FAILED : at;
+}

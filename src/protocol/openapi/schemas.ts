@@ -1,0 +1,398 @@
+/**
+ * The schemas of JSON requests and answers, for the OpenAPI document. Requests are
+ * checked by hand-written code (protocol/json/request.ts); a test compares the two.
+ *
+ * The server accepts what the request schemas allow. Rules between fields use `if`, `not` and
+ * `dependentSchemas`, which code generators skip; `oneOf` would split a body into several types.
+ */
+import * as z from 'zod';
+import { CODES, type ErrorCode } from '../../platform/errors.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { MODE_NAMES } from '../../platform/op.ts';
+import { TOP_ORDERS } from '../binary/top.ts';
+
+const ttlMs = z.int().min(LIMITS.ttlMsMin).max(LIMITS.ttlMsMax);
+
+/**
+ * A string without control characters. JSON Schema counts characters, not bytes, so the pattern allows
+ * only as many characters outside ASCII as always fit.
+ */
+export function text(bytesMin: number, bytesMax: number): z.ZodString {
+  const pattern = `^(?:[ -~]*|[^\\x00-\\x1f\\x7f-\\x9f]{1,${Math.floor(bytesMax / 4)}})$`;
+  const description = `${bytesMin}–${bytesMax} bytes of UTF-8 without control characters`;
+  return z.string().min(bytesMin).max(bytesMax).meta({ pattern, description });
+}
+
+/** The name of a lock in a request, and in a response. */
+export const lockName = text(1, LIMITS.nameBytesMax).meta({ not: { enum: ['.', '..'] } });
+const name = z.string().min(1).max(LIMITS.nameBytesMax);
+const TOKEN_TEXT = /^[A-Za-z0-9._~-]{22,64}$/;
+export const lockToken = z
+  .string()
+  .regex(TOKEN_TEXT)
+  .describe('A UUID, or 22–64 characters. Fresh for each claim, with at least 122 random bits');
+export const owner = text(0, LIMITS.ownerBytesMax);
+const metadata = z
+  .record(z.string(), z.unknown())
+  .describe(`At most ${LIMITS.metadataBytesMax} bytes of JSON text`);
+const fencingToken = z.int().min(1);
+const durationMs = z.int().min(0);
+
+export const sessionId = z
+  .string()
+  .regex(TOKEN_TEXT)
+  .describe('A UUID, or 22–64 characters; as secret as a lock token');
+
+const acquireFields = {
+  // No `default`: generated clients would send it with a sessionId, too.
+  ttlMs: ttlMs.optional().describe(`${LIMITS.ttlMsDefault} if left out. Not together with sessionId`),
+  mode: z.enum(MODE_NAMES).optional().meta({ default: 'exclusive' }),
+  limit: z
+    .int()
+    .min(1)
+    .max(LIMITS.holdersMax)
+    .optional()
+    .describe('How many clients can hold it. Required for the mode semaphore, not allowed for others'),
+  waitMs: z
+    .int()
+    .min(0)
+    .max(LIMITS.waitMsMax)
+    .optional()
+    .meta({ default: 0, description: 'How long to wait for the lock; 0 = do not wait. Not in batches' }),
+  lockDelayMs: z.int().min(0).max(LIMITS.lockDelayMsMax).optional().meta({
+    default: 0,
+    description: 'How long nobody gets the lock after the claim has ended without a release',
+  }),
+  lockToken: lockToken.optional(),
+  sessionId: sessionId.optional().describe('The session that the claim belongs to, instead of a ttlMs'),
+  owner: owner.optional(),
+  metadata: metadata.optional(),
+};
+const idempotencyKey = text(1, LIMITS.idempotencyKeyBytesMax);
+const renewFields = { ttlMs: ttlMs.optional(), metadata: metadata.optional() };
+const verifyFields = { fencingToken: fencingToken.optional(), lockToken: lockToken.optional() };
+
+interface Acquire {
+  readonly ttlMs?: number | undefined;
+  readonly mode?: string | undefined;
+  readonly limit?: number | undefined;
+  readonly sessionId?: string | undefined;
+  readonly lockToken?: string | undefined;
+  readonly idempotencyKey?: string | undefined;
+}
+
+/** Checks which fields can be used together. `ACQUIRE_RULES` says the same in JSON Schema. */
+function fieldsFitTogether(acquire: Acquire): boolean {
+  return (
+    (acquire.mode === 'semaphore') === (acquire.limit !== undefined) &&
+    (acquire.sessionId === undefined || acquire.ttlMs === undefined) &&
+    (acquire.idempotencyKey === undefined || acquire.lockToken === undefined)
+  );
+}
+
+const has = (field: string, value: unknown): object => ({
+  required: [field],
+  properties: { [field]: { const: value } },
+});
+const without = (field: string): object => ({ not: { required: [field] } });
+
+function conditional(condition: object, then: object, otherwise?: object): Record<string, object> {
+  // oxlint-disable-next-line unicorn/no-thenable -- a keyword of JSON Schema
+  return { if: condition, then, ...(otherwise && { else: otherwise }) };
+}
+
+const ACQUIRE_RULES = {
+  ...conditional(has('mode', 'semaphore'), { required: ['limit'] }, without('limit')),
+  dependentSchemas: { sessionId: without('ttlMs'), idempotencyKey: without('lockToken') },
+};
+const VERIFY_RULES = conditional(without('fencingToken'), { required: ['lockToken'] }, without('lockToken'));
+
+export const acquireBody = z.strictObject(acquireFields).refine(fieldsFitTogether).meta(ACQUIRE_RULES);
+export const renewBody = z.strictObject(renewFields);
+export const verifyBody = z
+  .strictObject(verifyFields)
+  .meta({ description: 'Either fencingToken or lockToken', ...VERIFY_RULES });
+export const sessionBody = z.strictObject({
+  ttlMs: ttlMs.optional().meta({ default: LIMITS.ttlMsDefault }),
+  owner: owner.optional(),
+  sessionId: sessionId.optional(),
+});
+
+const { waitMs: _, ...acquireInBatch } = acquireFields;
+const item = <T extends z.ZodRawShape>(op: string, fields: T) =>
+  z.strictObject({ op: z.literal(op), name: lockName, ...fields }).meta({ title: `${op} op` });
+
+export const batchItem = z.discriminatedUnion('op', [
+  item('acquire', { ...acquireInBatch, idempotencyKey: idempotencyKey.optional() })
+    .refine(fieldsFitTogether)
+    .meta(ACQUIRE_RULES),
+  item('renew', { ...renewFields, lockToken }),
+  item('release', { lockToken }),
+  item('get', { consistency: z.enum(['strong', 'cached']).optional(), waiters: z.boolean().optional() }),
+  item('verify', verifyFields).meta(VERIFY_RULES),
+]);
+
+export const batchBody = z
+  .strictObject({
+    atomic: z.boolean().optional().meta({
+      default: false,
+      description: 'All or none. Only acquires, each of another lock; 409 when one of them was refused',
+    }),
+    ops: z.array(batchItem).max(LIMITS.batchOpsMax),
+  })
+  .meta(conditional(has('atomic', true), { properties: { ops: { items: has('op', 'acquire') } } }));
+
+const mode = z.enum(MODE_NAMES);
+const holder = z.object({ owner: z.string(), fencingToken, mode, expiresInMs: durationMs });
+
+export const claim = z.object({
+  name,
+  lockToken,
+  fencingToken,
+  mode,
+  limit: z.int().optional(),
+  owner: z.string().optional(),
+  sessionId: z.string().optional(),
+  ttlMs,
+  expiresInMs: durationMs,
+  waitedMs: durationMs,
+});
+
+export const session = z.object({
+  sessionId: z.string(),
+  owner: z.string().optional(),
+  ttlMs,
+  expiresInMs: durationMs,
+  waitedMs: durationMs,
+});
+
+export const released = z.object({
+  released: z.int().min(0).describe('How many claims were ended'),
+});
+
+const waiter = z.object({ owner: z.string(), mode, waitedMs: durationMs.optional() });
+
+export const lockState = z.object({
+  name,
+  held: z.boolean(),
+  mode: mode.optional(),
+  limit: z.int().optional(),
+  holders: z.array(holder.extend({ metadata: metadata.optional() })),
+  queueLength: z.int().min(0),
+  heldMs: durationMs.optional(),
+  waiters: z.array(waiter).optional(),
+  delayEndsInMs: durationMs
+    .optional()
+    .describe(
+      'While a lock delay runs, after a claim that was not released: nobody gets the lock for that long',
+    ),
+  revision: z.int().min(0),
+  source: z.enum(['shard', 'cache']),
+  ageMs: durationMs,
+});
+
+export const lockList = z.object({ locks: z.array(lockState), nextCursor: z.string().optional() });
+
+const topCount = z.int().min(0);
+const missing = z.array(z.string()).describe('Ids of the processes that did not answer in time');
+export const topLocks = z.object({
+  by: z.enum(TOP_ORDERS),
+  windowMs: durationMs.describe('waited and taken are counted for so long'),
+  locks: z.array(
+    z.object({
+      name,
+      waited: topCount.describe('Acquires that had to wait or were refused'),
+      taken: topCount.describe('Grants'),
+      heldMs: durationMs,
+      queueLength: topCount,
+      holders: z.array(holder).describe(`The oldest, at most ${LIMITS.topHoldersMax}`),
+    }),
+  ),
+  missing,
+});
+export const topHistory = z.object({
+  by: z.enum(['contention', 'rate']),
+  stepMs: durationMs,
+  from: z.int().min(0).describe('When the first count began, in ms since 1970'),
+  locks: z.array(z.object({ name, counts: z.array(topCount).length(LIMITS.topHistoryMinutes) })),
+  missing,
+});
+export const verdict = z.object({
+  current: z.boolean(),
+  fencingToken: fencingToken.optional(),
+  expiresInMs: durationMs.optional(),
+});
+export const batchResults = z.object({
+  results: z.array(
+    z.object({ status: z.int() }).loose().describe('The same body as for the op alone, with its status'),
+  ),
+});
+
+const count = z.int().min(0);
+const shortName = z.string().regex(/^[a-z0-9-]{1,32}$/);
+const endpoints = z
+  .array(z.string().regex(/^https?:\/\/[^\s/?#@$]+\/?$/))
+  .min(1)
+  .max(16);
+const path = z.string().min(1).describe('A file on the machines of the service');
+const shardSettings = z
+  .strictObject({
+    name: shortName,
+    engine: z.enum(['etcd', 'embedded']),
+    endpoints: z
+      .union([endpoints, z.record(z.string(), endpoints)])
+      .optional()
+      .describe('With places: by region'),
+    weight: count.max(1_000).optional(),
+    place: shortName.optional(),
+    tls: z.strictObject({ ca: path.optional(), cert: path.optional(), key: path.optional() }).optional(),
+    auth: z.strictObject({ username: z.string().min(1), passwordFile: path }).optional(),
+    quotaBytes: z.int().min(1).optional(),
+  })
+  .meta(
+    conditional(
+      has('engine', 'etcd'),
+      { required: ['endpoints'] },
+      { propertyNames: { enum: ['name', 'engine', 'weight'] } },
+    ),
+  );
+const movesPerSecond = z.int().min(1).max(LIMITS.movesPerSecondMax);
+const shardsFields = {
+  shards: z.array(shardSettings).min(1).max(LIMITS.shardsMax),
+  slots: z.int().min(LIMITS.slots).max(LIMITS.slots).optional(),
+  places: z
+    .array(
+      z.strictObject({
+        name: shortName,
+        regions: z.array(shortName).min(1).max(9).meta({ uniqueItems: true }),
+      }),
+    )
+    .min(1)
+    .max(LIMITS.placesMax)
+    .optional(),
+  version: count.optional(),
+  movesPerSecond: movesPerSecond.optional(),
+};
+
+const eachShard = (rules: object): object => ({ properties: { shards: { items: rules } } });
+const WITH_PLACES = eachShard({ required: ['place'], properties: { endpoints: { type: 'object' } } });
+const WITHOUT_PLACES = eachShard({ ...without('place'), properties: { endpoints: { type: 'array' } } });
+const PLACE_RULES = conditional({ required: ['places'] }, WITH_PLACES, WITHOUT_PLACES);
+
+export const shardsBody = z
+  .strictObject(shardsFields)
+  .meta({ description: 'A shards file as JSON', ...PLACE_RULES });
+export const planBody = z
+  .strictObject({ ...shardsFields, shards: shardsFields.shards.optional(), balance: z.boolean().optional() })
+  .meta({
+    description: 'A shards file as JSON, or only balance: true',
+    ...conditional(has('balance', true), without('shards'), { required: ['shards'], ...PLACE_RULES }),
+  });
+export const resumeBody = z.strictObject({ movesPerSecond: movesPerSecond.optional() });
+
+export const lostBody = z.strictObject({ shard: z.string(), longestTtlMs: ttlMs.optional() });
+export const restoredBody = lostBody
+  .extend({ acceptTwoHolders: z.boolean().optional(), unnoticed: z.boolean().optional() })
+  .meta(conditional(has('acceptTwoHolders', true), without('longestTtlMs')));
+export const shardRestored = z.object({
+  shard: z.string(),
+  slots: count,
+  waitMs: durationMs,
+  waitFrom: z.enum(['stated', 'noted', 'unnoted']).optional(),
+});
+
+const restartNotes = z.array(z.string()).describe('Settings that take effect only after a restart');
+export const shardsPlanned = z.object({
+  notes: restartNotes,
+  version: count,
+  moves: z.array(z.object({ from: z.string(), to: z.string(), slots: count, locks: count, bytes: count })),
+  slotsToMove: count,
+  expectedMs: durationMs,
+  obstacles: z.array(z.string()),
+  weights: z.record(z.string(), count).optional().describe('With balance: what was proposed'),
+});
+export const shardsStatus = z.object({
+  cluster: z.string(),
+  notes: restartNotes.optional(),
+  unowned: z
+    .array(
+      z.object({
+        shard: z.string().optional(),
+        slots: count,
+        forMs: count,
+        reason: z.string(),
+        detail: z.string(),
+      }),
+    )
+    .describe('Slots that have had no owner for longer than a failover takes'),
+  version: count,
+  at: z.string(),
+  by: z.string(),
+  paused: z.boolean(),
+  movesPerSecond: count,
+  slotsToMove: count,
+  obstacles: z.array(z.string()),
+  shards: z.array(
+    z.object({
+      name: z.string(),
+      engine: z.string(),
+      weight: count,
+      slots: count,
+      locks: count.optional(),
+      waiters: count.optional(),
+      bytes: count.optional(),
+      changesPerSecond: count.optional(),
+      detail: z.string().optional(),
+    }),
+  ),
+});
+
+/** A response that docs/reference/api.md describes, and that a client gets as a plain object. */
+export const report = z.looseObject({});
+export const events = z.object({
+  name: name.optional(),
+  events: z.array(z.looseObject({ id: z.string(), time: z.string(), event: z.string() })),
+  nextCursor: z.string().optional(),
+});
+export const caller = z.looseObject({
+  principal: z.string(),
+  namespace: z.string(),
+  prefixes: z.array(z.string()).optional(),
+  rights: z.array(z.string()),
+  expires: z.string().optional(),
+  needsKey: z.boolean(),
+});
+
+/** Error codes that clients can get. */
+const shownCodes = (Object.keys(CODES) as ErrorCode[]).filter((code) => code !== 'not_owner');
+
+const errorFields = {
+  code: z.enum(shownCodes),
+  detail: z.string(),
+  retryable: z.boolean(),
+  retryAfterMs: z.int().optional(),
+  errors: z.array(z.object({ pointer: z.string(), detail: z.string() })).optional(),
+};
+
+export const problem = z
+  .object({
+    type: z.string(),
+    title: z.string(),
+    status: z.int(),
+    ...errorFields,
+    requestId: z.string(),
+    holder: holder.optional(),
+    queueLength: z.int().optional(),
+    index: z.int().optional().describe('Of an atomic batch: the op that was rejected'),
+    lockTokens: z.array(lockToken).optional().describe('Of an atomic batch, with outcome_unknown'),
+    delayEndsInMs: durationMs.optional(),
+    lockToken: lockToken.optional(),
+    sessionId: z.string().optional(),
+    expiresInMs: durationMs.optional(),
+  })
+  .describe(
+    'RFC 9457. holder and queueLength with lock_held and wait_timeout, delayEndsInMs while a lock delay runs, ' +
+      'holder with mode_conflict, ' +
+      'queueLength with queue_full, lockToken or sessionId with outcome_unknown, ' +
+      'expiresInMs (the earliest expiry) with shard_unavailable for a session that was not renewed everywhere',
+  );

@@ -1,0 +1,181 @@
+/**
+ * Checks the structure of an LMDB file before LMDB opens it. LMDB maps the file into memory and
+ * trusts every offset in it, so a truncated or overwritten file ends the process with SIGBUS or
+ * SIGSEGV and no message. This follows the same offsets with ordinary reads. It does not check values.
+ *
+ * The layout is that of lmdb-js 3.5 on 64-bit little-endian machines:
+ *
+ *   page := number:u64 txn:u64 pad:u16 flags:u16 lower:u16 upper:u16 nodeOffset:u16*
+ *   node := size:u32 flags:u16 keyBytes:u16 key value      in a branch, the first 6 bytes are the child
+ *   a large value := firstPage:u64 txn:u64 pages:u64       its bytes follow the header of that page
+ *   pages 0 and 1 := header magic:u32 version:u32 address:u64 mapBytes:u64 tree[2] lastPage:u64 txn:u64
+ *   tree := pageBytes:u32 flags:u16 depth:u16 pageCounts:u64[3] entries:u64 root:u64
+ *
+ * The first tree lists the free pages, the second has the data.
+ */
+import { Buffer } from 'node:buffer';
+import { closeSync, existsSync, fstatSync, openSync, readSync } from 'node:fs';
+import { join } from 'node:path';
+import { ConfigError } from '../../platform/config/error.ts';
+
+const HAS_THIS_LAYOUT = process.arch === 'x64' || process.arch === 'arm64';
+
+const MAGIC = 0xbeefc0de;
+const HEADER_BYTES = 24;
+const NODE_HEADER_BYTES = 8;
+const LARGE_VALUE_BYTES = 24;
+const META_BYTES = 160;
+const META_PAGES = 2;
+const PAGE_BYTES_MIN = 256;
+const PAGE_BYTES_MAX = 65_536;
+const DEPTH_MAX = 32;
+const NO_ROOT = 2n ** 64n - 1n;
+const PageAt = { number: 0, flags: 18, lower: 20, upper: 22 } as const;
+const MetaAt = { magic: 24, freeTree: 48, dataTree: 96, lastPage: 144, txn: 152 } as const;
+const TreeAt = { pageBytes: 0, depth: 6, entries: 32, root: 40 } as const;
+const PageKind = { branch: 1, leaf: 2, overflow: 4, meta: 8, mask: 0x6f } as const;
+const NODE_HAS_LARGE_VALUE = 1;
+
+class Damage extends Error {}
+
+export function dataFileOf(folder: string): string {
+  return join(folder, 'data.mdb');
+}
+
+/** Does nothing if the folder has no data file yet. @throws ConfigError if the file is damaged */
+export function checkDataFile(folder: string): void {
+  const path = dataFileOf(folder);
+  if (!HAS_THIS_LAYOUT || !existsSync(path)) return;
+  const descriptor = openSync(path, 'r');
+  try {
+    new DataFile(descriptor).check();
+  } catch (error) {
+    if (!(error instanceof Damage)) throw error;
+    throw new ConfigError(
+      `${path} is damaged: ${error.message}. Restore the folder from a backup ` +
+        '(docs/operating/recovery.md, "A damaged data file")',
+    );
+  } finally {
+    closeSync(descriptor);
+  }
+}
+
+class DataFile {
+  readonly #descriptor: number;
+  readonly #visited = new Set<number>();
+  #pageBytes = 0;
+  #fileBytes = 0;
+  #lastPage = 0;
+
+  constructor(descriptor: number) {
+    this.#descriptor = descriptor;
+  }
+
+  check(): void {
+    const meta = this.#newestMeta();
+    this.#fileBytes = fstatSync(this.#descriptor).size;
+    this.#lastPage = numberAt(meta, MetaAt.lastPage);
+    try {
+      this.#checkTree(meta.subarray(MetaAt.freeTree));
+      const entries = this.#checkTree(meta.subarray(MetaAt.dataTree));
+      const expected = numberAt(meta, MetaAt.dataTree + TreeAt.entries);
+      if (entries !== expected) throw new Damage(`it has ${entries} of its ${expected} keys`);
+    } catch (error) {
+      // A writer has the file open and has reused pages meanwhile, which says nothing against the file.
+      if (this.#newestMeta().equals(meta)) throw error;
+    }
+  }
+
+  /** LMDB would use the other meta page in place of a damaged one, and so forget a commit. */
+  #newestMeta(): Buffer {
+    const first = this.#meta(0);
+    this.#pageBytes = first.readUInt32LE(MetaAt.freeTree + TreeAt.pageBytes);
+    const isPowerOfTwo = (this.#pageBytes & (this.#pageBytes - 1)) === 0;
+    if (!isPowerOfTwo || this.#pageBytes < PAGE_BYTES_MIN || this.#pageBytes > PAGE_BYTES_MAX)
+      throw new Damage(`its header names a page size of ${this.#pageBytes} bytes`);
+    const second = this.#meta(1);
+    return numberAt(first, MetaAt.txn) >= numberAt(second, MetaAt.txn) ? first : second;
+  }
+
+  #meta(number: number): Buffer {
+    const meta = this.#read(number, META_BYTES);
+    if (kindOf(meta) !== PageKind.meta || meta.readUInt32LE(MetaAt.magic) !== MAGIC)
+      throw new Damage(`page ${number} is not a header of LMDB`);
+    return meta;
+  }
+
+  /** Returns the number of entries. */
+  #checkTree(tree: Buffer): number {
+    if (tree.readBigUInt64LE(TreeAt.root) === NO_ROOT) return 0;
+    const depth = tree.readUInt16LE(TreeAt.depth);
+    if (depth < 1 || depth > DEPTH_MAX) throw new Damage(`its header names a tree of depth ${depth}`);
+    return this.#checkPage(numberAt(tree, TreeAt.root), depth);
+  }
+
+  /** Returns the number of entries in and below the page. @param depth 1 for a leaf */
+  #checkPage(number: number, depth: number): number {
+    const page = this.#page(number, depth > 1 ? PageKind.branch : PageKind.leaf, this.#pageBytes);
+    const lower = page.readUInt16LE(PageAt.lower);
+    const upper = page.readUInt16LE(PageAt.upper);
+    if (lower < 2 || lower > upper || HEADER_BYTES + upper > page.length) throw overwritten(number);
+    let entries = 0;
+    for (let offsetAt = 0; offsetAt < lower; offsetAt += 2) {
+      const offset = page.readUInt16LE(HEADER_BYTES + offsetAt);
+      const at = HEADER_BYTES + offset;
+      if (offset < upper || at + NODE_HEADER_BYTES > page.length) throw overwritten(number);
+      const valueAt = at + NODE_HEADER_BYTES + page.readUInt16LE(at + 6);
+      if (valueAt > page.length) throw overwritten(number);
+      if (depth > 1) entries += this.#checkPage(page.readUIntLE(at, 6), depth - 1);
+      else {
+        if (!this.#isLeafNode(page, at, valueAt)) throw overwritten(number);
+        entries++;
+      }
+    }
+    return entries;
+  }
+
+  #isLeafNode(page: Buffer, at: number, valueAt: number): boolean {
+    const valueBytes = page.readUInt32LE(at);
+    const flags = page.readUInt16LE(at + 4);
+    if (valueAt === at + NODE_HEADER_BYTES) return false;
+    if (flags !== NODE_HAS_LARGE_VALUE) return flags === 0 && valueAt + valueBytes <= page.length;
+    if (valueAt + LARGE_VALUE_BYTES > page.length) return false;
+    const first = numberAt(page, valueAt);
+    this.#page(first, PageKind.overflow, HEADER_BYTES);
+    if (first * this.#pageBytes + HEADER_BYTES + valueBytes > this.#fileBytes) throw truncated(first);
+    return true;
+  }
+
+  #page(number: number, kind: number, bytes: number): Buffer {
+    if (number < META_PAGES || number > this.#lastPage || this.#visited.has(number))
+      throw new Damage(`it has a wrong reference to page ${number}`);
+    if ((number + 1) * this.#pageBytes > this.#fileBytes) throw truncated(number);
+    this.#visited.add(number);
+    const page = this.#read(number, bytes);
+    if (numberAt(page, PageAt.number) !== number || kindOf(page) !== kind) throw overwritten(number);
+    return page;
+  }
+
+  #read(number: number, bytes: number): Buffer {
+    const buffer = Buffer.allocUnsafe(bytes);
+    if (readSync(this.#descriptor, buffer, 0, bytes, number * this.#pageBytes) < bytes)
+      throw truncated(number);
+    return buffer;
+  }
+}
+
+function numberAt(bytes: Buffer, at: number): number {
+  return Number(bytes.readBigUInt64LE(at));
+}
+
+function kindOf(page: Buffer): number {
+  return page.readUInt16LE(PageAt.flags) & PageKind.mask;
+}
+
+function truncated(page: number): Damage {
+  return new Damage(`it is truncated, and page ${page} is incomplete or missing`);
+}
+
+function overwritten(page: number): Damage {
+  return new Damage(`page ${page} is overwritten`);
+}

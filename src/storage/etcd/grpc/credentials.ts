@@ -1,0 +1,99 @@
+/**
+ * The addresses and credentials of a shard. Certificates and passwords are read
+ * again for each connection and each login, so that they can be changed while
+ * the process runs.
+ */
+import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { ConfigError } from '../../../platform/config/error.ts';
+import { parseEndpoint } from '../../../platform/config/urls/address.ts';
+import type { Endpoint } from '../../../platform/config/urls/address.ts';
+import type { ShardSettings } from '../../../platform/config/shards.ts';
+import { type TimeLimits, timeLimits } from '../../../platform/limits.ts';
+import { readPem, readText } from '../../../platform/config/text-file.ts';
+import { Addresses } from './addresses.ts';
+
+/** In PEM. */
+export interface Certificates {
+  /** Trusted certificate authorities. undefined: those of Node. */
+  readonly ca: Buffer | undefined;
+  readonly cert: Buffer | undefined;
+  readonly key: Buffer | undefined;
+}
+
+export interface Access {
+  readonly shard: string;
+  readonly endpoints: readonly Endpoint[];
+  readonly addresses: Addresses;
+  /** Uses TLS, which all endpoints or none must do. */
+  readonly tls: boolean;
+  readonly username: string | undefined;
+  /** Reads its file. @throws ConfigError */
+  readonly password: () => string;
+  /** Reads their files. @throws ConfigError */
+  readonly certificates: () => Certificates;
+  readonly limits: TimeLimits;
+  /** How many of the first endpoints are preferred to the others, because they are near. */
+  readonly near: number;
+}
+
+/** @throws ConfigError for unusable certificates, or a mix of http and https endpoints */
+export function readAccess(settings: ShardSettings): Access {
+  const shard = settings.name;
+  const endpoints = settings.endpoints.map(parseEndpoint);
+  const secure = endpoints.filter((endpoint) => endpoint.url.startsWith('https:')).length;
+  if (endpoints.length === 0 || (secure > 0 && secure < endpoints.length)) {
+    throw new ConfigError(`shard ${shard}: endpoints must be one or more addresses, all http or all https`);
+  }
+  const { tls, auth } = settings;
+  const certificates = () => readCertificates(shard, tls);
+  if (secure > 0) certificates();
+  return {
+    shard,
+    endpoints,
+    addresses: new Addresses(endpoints),
+    tls: secure > 0,
+    username: auth?.username,
+    password: () =>
+      auth === undefined
+        ? ''
+        : readText(auth.passwordFile, `auth.passwordFile of shard ${shard}`).replace(/\n$/, ''),
+    certificates,
+    limits: timeLimits(settings.place?.regions.length ?? 1),
+    near: settings.near ?? 0,
+  };
+}
+
+/** The variable that other gRPC clients read, too. */
+const ROOTS = 'GRPC_DEFAULT_SSL_ROOTS_FILE_PATH';
+
+function readCertificates(shard: string, tls: ShardSettings['tls']): Certificates {
+  const read = (path: string | undefined, setting: string) =>
+    path === undefined ? undefined : Buffer.from(readPem(path, `${setting} of shard ${shard}`));
+  const cert = read(tls?.cert, 'tls.cert');
+  const key = read(tls?.key, 'tls.key');
+  const ca = read(tls?.ca, 'tls.ca') ?? read(process.env[ROOTS] || undefined, ROOTS);
+  if (ca !== undefined && !ca.includes('CERTIFICATE-----')) {
+    throw new ConfigError(`shard ${shard}: tls.ca holds no certificate in PEM`);
+  }
+  if (cert !== undefined && key !== undefined) checkPair(shard, cert, key);
+  return { ca, cert, key };
+}
+
+/** Checks the certificate and its key. The messages of OpenSSL for these mistakes name neither file. */
+function checkPair(shard: string, cert: Buffer, key: Buffer): void {
+  const refuse = (what: string) => {
+    throw new ConfigError(`shard ${shard}: ${what}`);
+  };
+  if (cert.includes('PRIVATE KEY-----') && !cert.includes('BEGIN CERTIFICATE')) {
+    refuse('tls.cert holds a private key; are tls.cert and tls.key swapped?');
+  }
+  if (key.includes('ENCRYPTED')) refuse('tls.key is encrypted; allowed: a key without a passphrase');
+  if (!key.includes('PRIVATE KEY-----')) refuse('tls.key holds no private key in PEM');
+  let fits = false;
+  try {
+    fits = new X509Certificate(cert).checkPrivateKey(createPrivateKey(key));
+  } catch (error) {
+    refuse(`tls.cert or tls.key can't be read as PEM: ${(error as Error).message}`);
+  }
+  if (!fits) refuse('tls.key is not the key of the certificate in tls.cert');
+}

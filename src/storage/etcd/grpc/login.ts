@@ -1,0 +1,115 @@
+/**
+ * The login token of a thread for one shard, shared by all calls.
+ *
+ *   none ─ token() ─► logging in ─ answered ─► known ─ renew(): etcd refused it ─► none
+ *                          └─ failed ─► calls fail for 1 s ─► none
+ *
+ * etcd checks passwords slowly on purpose, and one at a time. So a login has its
+ * own connection and time-out, and continues even if the calls that wait for it
+ * time out.
+ *
+ * The token is empty while authentication is disabled in etcd. After it is
+ * enabled, etcd refuses the empty token like an expired one.
+ */
+import { LIMITS } from '../../../platform/limits.ts';
+import type { AddressFailure } from '../../store.ts';
+import type { Address } from './addresses.ts';
+import type { Access } from './credentials.ts';
+import { addressesOf, EtcdError, isMemberFault, loginFailed, noneReached, decodeAnswer } from './failure.ts';
+import { decodeToken, encodeAuthenticate } from './messages.ts';
+import { Method } from './methods.ts';
+import { Session } from '../session.ts';
+
+/** Pause after a failed login: checking a password costs etcd up to a second of a core. */
+const PAUSE_MS = 1_000;
+
+export class Login {
+  readonly #access: Access;
+  #pending: Promise<string> | undefined;
+  #token: string | undefined;
+  #session: Session | undefined;
+  #closed = false;
+
+  constructor(access: Access) {
+    this.#access = access;
+  }
+
+  /** The current token, or undefined if a login is needed. */
+  get known(): string | undefined {
+    return this.#access.username === undefined ? '' : this.#token;
+  }
+
+  get isUnderWay(): boolean {
+    return this.#pending !== undefined && this.#token === undefined;
+  }
+
+  /** Returns the token, or '' if none is needed. Rejects with a `refused` ShardError. */
+  token(): Promise<string> {
+    if (this.#access.username === undefined) return NO_TOKEN;
+    this.#pending ??= this.#logIn(this.#access.username).catch((error: unknown) => {
+      setTimeout(() => (this.#pending = undefined), PAUSE_MS).unref();
+      throw loginFailed(this.#access.shard, error);
+    });
+    return this.#pending;
+  }
+
+  /**
+   * Discards `token`, which etcd refused. The next call logs in again, unless
+   * another call has done so already.
+   */
+  renew(token: string): void {
+    if (this.#token !== token) return;
+    this.#token = undefined;
+    this.#pending = undefined;
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#session?.cut('closed');
+  }
+
+  async #logIn(username: string): Promise<string> {
+    const password = this.#access.password();
+    try {
+      this.#token = await this.#tryMembers(username, password);
+    } catch (error) {
+      // The password file may have changed while etcd was checking the old password.
+      const again = this.#access.password();
+      if (again === password) throw error;
+      this.#token = await this.#tryMembers(username, again);
+    }
+    return this.#token;
+  }
+
+  async #tryMembers(username: string, password: string): Promise<string> {
+    const failures: AddressFailure[] = [];
+    const { addresses, endpoints, limits } = this.#access;
+    for await (const address of addresses.ofAll(endpoints, limits.commitTimeoutMs, failures)) {
+      if (this.#closed) break;
+      try {
+        return await this.#authenticate(address, username, password);
+      } catch (error) {
+        if (error instanceof EtcdError && error.message.includes('authentication is not enabled')) return '';
+        if (!isMemberFault(error)) throw error;
+        addresses.failed(address);
+        failures.push(...addressesOf(error, address.label));
+      }
+    }
+    throw noneReached(this.#access.shard, failures);
+  }
+
+  async #authenticate(address: Address, username: string, password: string): Promise<string> {
+    const session = await Session.open(this.#access, address, this.#access.limits.commitTimeoutMs);
+    this.#session = session;
+    if (this.#closed) session.cut('closed');
+    try {
+      const request = encodeAuthenticate(username, password);
+      const answer = await session.call(Method.authenticate, '', [request], LIMITS.loginTimeoutMs);
+      return decodeAnswer(decodeToken, answer, address.label);
+    } finally {
+      session.cut('the login is over');
+    }
+  }
+}
+
+const NO_TOKEN = Promise.resolve('');

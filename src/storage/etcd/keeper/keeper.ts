@@ -1,0 +1,86 @@
+/**
+ * Connects to the keeper thread, which renews leases: `startKeeperThread` for
+ * the main thread, `PortKeeper` for a lane. Leases need their own thread because
+ * a lane may be busy for longer than a lease lasts, for example while it reads a
+ * journal.
+ */
+import { extname } from 'node:path';
+import { Worker } from 'node:worker_threads';
+import type { MessagePort } from 'node:worker_threads';
+import type { ShardSettings } from '../../../platform/config/shards.ts';
+import type { KeeperMessage } from '../../../worker/channel/messages.ts';
+import type { LeaseKeeper } from '../../store.ts';
+import type { KeeperReport, KeeperTask, KeeperThreadData } from './thread.ts';
+
+const STOP_MS = 1_000;
+
+export interface KeeperThread {
+  /**
+   * Transfers one end of a lane's message port to the keeper. When the other end
+   * closes, the keeper drops the leases of that lane.
+   */
+  addLane(lane: number, port: MessagePort): void;
+  /** To be called before a lane has leases of a new shard. */
+  setShards(shards: readonly ShardSettings[]): void;
+  /** Stops the thread. Leases are not revoked; they expire. */
+  stop(): Promise<void>;
+}
+
+export interface KeeperThreadOptions {
+  readonly shards: readonly ShardSettings[];
+  /** LaneStart.progress. */
+  readonly progress: SharedArrayBuffer;
+  readonly onLog: (report: KeeperReport) => void;
+  /**
+   * Called if the thread dies, which is a bug. The process should exit, because
+   * its leases will expire and another one will take over.
+   */
+  readonly onFailure: (error: Error) => void;
+}
+
+export function startKeeperThread(options: KeeperThreadOptions): KeeperThread {
+  const data: KeeperThreadData = { shards: options.shards, progress: options.progress };
+  const entry = new URL(`./thread${extname(import.meta.url)}`, import.meta.url);
+  const worker = new Worker(entry, { workerData: data, name: 'keeper' });
+  let stopping = false;
+  worker.on('message', options.onLog);
+  worker.on('error', options.onFailure);
+  worker.on('exit', (code) => {
+    if (!stopping) options.onFailure(new Error(`the keeper thread ended with ${code}`));
+  });
+  const send = (task: KeeperTask, transfer: MessagePort[] = []) => worker.postMessage(task, transfer);
+  return {
+    addLane: (lane, port) => send({ kind: 'lane', lane, port }, [port]),
+    setShards: (shards) => send({ kind: 'shards', shards }),
+    async stop() {
+      if (stopping) return;
+      stopping = true;
+      const ended = new Promise<void>((resolve) => worker.once('exit', () => resolve()));
+      send({ kind: 'stop' });
+      const timer = setTimeout(() => void worker.terminate(), STOP_MS);
+      await ended;
+      clearTimeout(timer);
+    },
+  };
+}
+
+/** The lease keeper of a lane. It only sends messages to the keeper thread. */
+export class PortKeeper implements LeaseKeeper {
+  readonly #port: MessagePort;
+  readonly #lane: number;
+
+  constructor(port: MessagePort, lane: number) {
+    this.#port = port;
+    this.#lane = lane;
+    // The port is only written to, so it must not keep the thread of the lane alive.
+    port.unref();
+  }
+
+  keep(shard: string, lease: string): void {
+    this.#port.postMessage({ kind: 'keep', lane: this.#lane, shard, lease } satisfies KeeperMessage);
+  }
+
+  drop(shard: string, lease: string): void {
+    this.#port.postMessage({ kind: 'drop', lane: this.#lane, shard, lease } satisfies KeeperMessage);
+  }
+}

@@ -1,0 +1,44 @@
+/**
+ * Starts the thread that renews leases when there is the first shard in etcd: embedded
+ * ones have no leases, and a thread is a tenth of the work of a start.
+ */
+import type { MessagePort } from 'node:worker_threads';
+import type { ShardSettings } from '../../../platform/config/shards.ts';
+import { type KeeperThread, type KeeperThreadOptions, startKeeperThread } from './keeper.ts';
+
+/** Interval at which the main thread increments its progress counter, which lanes and the keeper thread watch. */
+const PROGRESS_MS = 400;
+
+type Start = (options: KeeperThreadOptions) => KeeperThread;
+
+/**
+ * From now on the calling thread increments its own element of `progress`, as long as its event loop runs.
+ *
+ * @param options `shards` may have embedded ones
+ */
+export function startKeeper(options: KeeperThreadOptions, start: Start = startKeeperThread): KeeperThread {
+  const progress = new Int32Array(options.progress);
+  /** By lane: lanes that the thread doesn't know yet. */
+  const ports: MessagePort[] = [];
+  let thread: KeeperThread | undefined;
+  const timer = setInterval(() => Atomics.add(progress, progress.length - 1, 1), PROGRESS_MS);
+  const setShards = (shards: readonly ShardSettings[]): void => {
+    const shardsInEtcd = shards.filter(({ engine }) => engine === 'etcd');
+    if (thread !== undefined) return thread.setShards(shardsInEtcd);
+    if (shardsInEtcd.length === 0) return;
+    thread = start({ ...options, shards: shardsInEtcd });
+    for (const [lane, port] of ports.entries()) thread.addLane(lane, port);
+  };
+  setShards(options.shards);
+  return {
+    addLane: (lane, port) => {
+      if (thread === undefined) ports[lane] = port;
+      else thread.addLane(lane, port);
+    },
+    setShards,
+    stop: async () => {
+      await thread?.stop();
+      clearInterval(timer);
+    },
+  };
+}

@@ -1,0 +1,213 @@
+/**
+ * One HTTP/2 connection to one etcd member, with unary gRPC calls on it.
+ *
+ *   connecting ─ settings arrived ─► ready ─ GOAWAY ─► draining ─► gone
+ *        └─ error, time-out ─► gone ◄─ error, close, cut ─┘
+ *
+ * A connection is ready once the peer's SETTINGS have arrived. An open TCP
+ * connection is not enough, because the kernel accepts connections for a stopped
+ * process.
+ *
+ * A call without an answer sends a ping after some time. If the ping is not
+ * answered for as long again, the peer is frozen. The connection to such a peer,
+ * or to one that lets a call reach its deadline, is closed.
+ *
+ * etcd closes the connection (GOAWAY) after pings less than 5 s apart while it
+ * sends nothing else. So all calls of a connection share one ping.
+ *
+ * A call also fails if a change of etcd's leader has lost it (lost-writes.ts).
+ * That says nothing against the member, so the connection stays.
+ */
+import { Call, type CallConnection, type Ping } from './grpc/call.ts';
+import type { Address } from './grpc/addresses.ts';
+import type { Access, Certificates } from './grpc/credentials.ts';
+import { neverSent } from './grpc/failure.ts';
+import { openFrameConnection } from './http2/connection.ts';
+import { LostWrites } from './lost-writes.ts';
+import { encodeEmpty, raftTermOf } from './grpc/messages.ts';
+import { Method } from './grpc/methods.ts';
+import { encodeProbe } from './grpc/rare-messages.ts';
+import type { OpenTransport, Request, Transport } from './grpc/transport.ts';
+
+/** The minimum interval between pings that etcd allows, plus a margin for the network. */
+const PING_EVERY_MS = 5_500;
+
+/** A member that says nothing for so long is frozen. */
+const ASK_MS_MAX = 3_000;
+
+type State = 'connecting' | 'ready' | 'draining' | 'gone';
+
+export class Session implements CallConnection {
+  readonly address: Address;
+  /** Whether the member had a leader in its last status. */
+  hasLeader = true;
+  /** The member tells its status only to the role root, which this user lacks. */
+  isStatusDenied = false;
+  readonly #transport: Transport;
+  readonly #onReady: () => void;
+  readonly #onEnd: (session: Session, reason: string) => void;
+  readonly #calls = new Set<Call>();
+  readonly #writes = new LostWrites(() => this.#askTerm());
+  /** Of the last call. */
+  #token = '';
+  /** Asks for Raft's term. */
+  #question: Call | undefined;
+  #state: State = 'connecting';
+  #ping: (Ping & { readonly sentAt: number }) | undefined;
+  /** etcd has sent an answer since the last ping, so another ping is allowed. */
+  #answeredSincePing = false;
+
+  /** `onEnd` is called once, when the connection accepts no more calls. */
+  private constructor(
+    openTransport: OpenTransport,
+    certificates: Certificates | undefined,
+    address: Address,
+    onReady: () => void,
+    onEnd: (session: Session, reason: string) => void,
+  ) {
+    this.address = address;
+    this.#onReady = onReady;
+    this.#onEnd = onEnd;
+    this.#transport = openTransport(address, certificates, {
+      ready: () => this.#ready(),
+      goingAway: () => this.retire('the member is going away'),
+      lost: (reason) => this.cut(reason),
+    });
+  }
+
+  /** Opens a connection. Rejects with a `refused` ShardError. */
+  static open(
+    access: Access,
+    address: Address,
+    timeoutMs: number,
+    onEnd: (session: Session, reason: string) => void = () => undefined,
+    openTransport: OpenTransport = openFrameConnection,
+  ): Promise<Session> {
+    return new Promise((resolve, reject) => {
+      let certificates: Certificates | undefined;
+      try {
+        if (access.tls) certificates = access.certificates();
+      } catch (error) {
+        const { message } = error as Error;
+        reject(neverSent(message, { address: address.label, reason: 'file', cause: error }));
+        return;
+      }
+      let ready = false;
+      const begin = () => {
+        clearTimeout(timer);
+        ready = true;
+        resolve(session);
+      };
+      const session = new Session(openTransport, certificates, address, begin, (ended, reason) => {
+        clearTimeout(timer);
+        if (ready) onEnd(ended, reason);
+        else reject(neverSent(reason, { address: address.label }));
+      });
+      const timer = setTimeout(() => {
+        // Wait for one more turn of the event loop: if this thread was busy, the answer may be in the
+        // socket.
+        setImmediate(() => !ready && session.cut(`no connection within ${timeoutMs} ms`));
+      }, timeoutMs);
+    });
+  }
+
+  #ready(): void {
+    if (this.#state !== 'connecting') return;
+    this.#state = 'ready';
+    this.#onReady();
+  }
+
+  /** Whether new calls are possible. */
+  get usable(): boolean {
+    return this.#state === 'ready' && this.#transport.isOpen;
+  }
+
+  /**
+   * Sends the pieces one after the other as one request, and resolves with the
+   * message of the answer. The caller must not change the pieces before the
+   * promise settles.
+   */
+  call(
+    path: string,
+    token: string,
+    pieces: readonly Uint8Array[],
+    timeoutMs: number,
+    needsLeader = false,
+  ): Promise<Uint8Array> {
+    this.#token = token;
+    return new Promise((resolve, reject) => {
+      this.#send(new Call(this, timeoutMs, resolve, reject), { path, token, pieces, timeoutMs, needsLeader });
+    });
+  }
+
+  #send(call: Call, request: Request): void {
+    this.#calls.add(call);
+    this.#writes.begin(call);
+    try {
+      this.#transport.request(request, call);
+    } catch (error) {
+      call.notSent(error as Error);
+    }
+  }
+
+  /** The answer has the term. It comes from the member alone, so it also comes while there is no leader. */
+  #askTerm(): void {
+    if (this.#question !== undefined || !this.usable) return;
+    const ignore = () => {};
+    this.#question = new Call(this, ASK_MS_MAX, ignore, ignore);
+    const request = {
+      path: this.isStatusDenied ? Method.range : Method.status,
+      token: this.#token,
+      pieces: this.isStatusDenied ? encodeProbe({ serializable: true }) : [encodeEmpty()],
+      timeoutMs: ASK_MS_MAX,
+    };
+    this.#send(this.#question, request);
+  }
+
+  /**
+   * Sends a ping, or returns the last one if it is too early. `answered` becomes
+   * true when the peer replies.
+   */
+  ping(): Ping {
+    const now = performance.now();
+    const last = this.#ping;
+    const maySend =
+      last === undefined || (last.answered && (this.#answeredSincePing || now - last.sentAt > PING_EVERY_MS));
+    if (!maySend) return last ?? { answered: false };
+    const ping = { answered: false, sentAt: now };
+    this.#ping = ping;
+    this.#answeredSincePing = false;
+    this.#transport.ping(() => (ping.answered = true));
+    return ping;
+  }
+
+  /** Removes a call that has ended. `message`: its answer, if it succeeded. */
+  release(call: Call, isAnswered: boolean, message?: Uint8Array): void {
+    if (call === this.#question) this.#question = undefined;
+    else this.#answeredSincePing ||= isAnswered;
+    this.#calls.delete(call);
+    this.#writes.end(call);
+    if (message !== undefined) this.#writes.heard(raftTermOf(message));
+    if (this.#state === 'draining' && this.#calls.size === 0) this.cut('drained');
+  }
+
+  /** Accepts no new calls; open ones may finish. */
+  retire(reason: string): void {
+    if (this.#state !== 'ready') return;
+    this.#state = 'draining';
+    this.#onEnd(this, reason);
+    if (this.#calls.size === 0) this.cut(reason);
+  }
+
+  /** Closes the socket immediately. Data that the kernel does not have yet is never sent. */
+  cut(reason: string): void {
+    if (this.#state === 'gone') return;
+    const before = this.#state;
+    this.#state = 'gone';
+    this.#transport.destroy();
+    this.#writes.stop();
+    const detail = this.hasLeader ? reason : `the member knows no leader; ${reason}`;
+    for (const call of this.#calls) call.lost(detail);
+    if (before !== 'draining') this.#onEnd(this, reason);
+  }
+}

@@ -1,0 +1,260 @@
+/** `ShardStore` over an etcd cluster (3.4 – 3.6). All calls use one connection (storage/etcd/grpc/channel.ts), watches their own. */
+import type { ShardSettings } from '../../platform/config/shards.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { CommitTooLarge, ShardError } from '../store.ts';
+import type {
+  Commit,
+  CommitResult,
+  KeyValue,
+  Page,
+  RangeOptions,
+  ShardStatus,
+  ShardStore,
+  Txn,
+  TxnResult,
+  Watch,
+  WatchEvent,
+} from '../store.ts';
+import { Channel } from './grpc/channel.ts';
+import { readAccess } from './grpc/credentials.ts';
+import type { Access } from './grpc/credentials.ts';
+import { EtcdError, isDenied, neverSent, decodeAnswer } from './grpc/failure.ts';
+import { EtcdLeader } from './leader.ts';
+import {
+  clusterOf,
+  decodeCommit,
+  decodeConfirm,
+  decodePage,
+  decodeStatus,
+  encodeCommit,
+  encodeConfirm,
+  encodeEmpty,
+  grpcPieces,
+} from './grpc/messages.ts';
+import { Method } from './grpc/methods.ts';
+import { NearReader } from './near-reader.ts';
+import { PageSizer } from './page-sizer.ts';
+import {
+  decodeLeaseGrant,
+  decodeTxn,
+  encodeCompaction,
+  encodeLeaseGrant,
+  encodeLeaseRevoke,
+  encodeProbe,
+  encodeRange,
+  encodeTxn,
+} from './grpc/rare-messages.ts';
+import { EtcdWatch } from './watch.ts';
+
+/**
+ * Opens the store, which connects on first use: if etcd is down, calls fail, not
+ * this function. Throws a ConfigError if a file of `tls` cannot be read.
+ */
+export function openEtcdStore(settings: ShardSettings): EtcdStore {
+  return new EtcdStore(readAccess(settings), settings);
+}
+
+export class EtcdStore implements ShardStore {
+  readonly name: string;
+  readonly engine = 'etcd';
+  readonly #access: Access;
+  /** From the settings, because etcd 3.4 and 3.5 do not report it. */
+  readonly #quotaBytes: number;
+  readonly #channel: Channel;
+  /** A call that takes too long ends its connection, which must not be that of the commits. */
+  readonly #compactions: Channel;
+  readonly #watches = new Set<EtcdWatch>();
+  readonly #pages = new PageSizer();
+  readonly leader: EtcdLeader | undefined;
+  /** The watch that etcd cancelled last, until another one is started. */
+  #cancelled: EtcdWatch | undefined;
+  /** etcd rejected the last commit for lack of space, and has granted no lease since. */
+  #wasFull = false;
+  #closed = false;
+
+  constructor(
+    access: Access,
+    { quotaBytes = 0, byRegion }: Pick<ShardSettings, 'quotaBytes' | 'byRegion'> = {},
+  ) {
+    this.name = access.shard;
+    this.#access = access;
+    this.#quotaBytes = quotaBytes;
+    this.#channel = new Channel(access, access.limits.commitTimeoutMs, (address) => {
+      for (const watch of this.#watches) watch.addressLost(address);
+    });
+    this.#compactions = new Channel(access, access.limits.commitTimeoutMs);
+    this.leader = byRegion && new EtcdLeader(access, this.#channel.login, byRegion);
+  }
+
+  async commit(commit: Commit): Promise<CommitResult> {
+    const pieces = encodeCommit(commit);
+    try {
+      const response = await this.#channel.call(Method.txn, pieces);
+      this.#wasFull = false;
+      return decodeAnswer(decodeCommit, response);
+    } catch (error) {
+      if (!(error instanceof EtcdError)) throw error;
+      if (error.noSpace) return this.#resolveNoSpace(commit, error);
+      if (error.reason !== 'too_large') throw error;
+      const bytes = pieces.reduce((sum, piece) => sum + piece.length, 0);
+      throw new CommitTooLarge(bytes, error);
+    }
+  }
+
+  /**
+   * Finds out whether a commit took effect that etcd answered with «no space».
+   * etcd applies the commit that crosses the quota, but not the later ones, and
+   * gives all of them this answer. The commit is no longer in progress, so a
+   * read shows the result.
+   */
+  async #resolveNoSpace(commit: Commit, error: EtcdError): Promise<CommitResult> {
+    this.#wasFull = true;
+    const term = await this.get(commit.termKey).catch(() => {
+      throw error;
+    });
+    // The term key is gone. The commit may have been applied before the lease ended.
+    if (term === undefined) throw error;
+    if (term.modRevision !== commit.expectedRevision) {
+      const isApplied = Buffer.compare(term.value, commit.termValue) === 0;
+      return { succeeded: isApplied, revision: term.modRevision };
+    }
+    throw new ShardError('refused', error.message, { noSpace: true, cause: error });
+  }
+
+  async confirm(termKey: string): Promise<number> {
+    return decodeAnswer(decodeConfirm, await this.#channel.call(Method.range, [encodeConfirm(termKey)]));
+  }
+
+  async status(): Promise<ShardStatus> {
+    try {
+      const status = decodeAnswer(decodeStatus, await this.#channel.call(Method.status, [encodeEmpty()]));
+      return { ...status, quotaBytes: status.quotaBytes || this.#quotaBytes };
+    } catch (error) {
+      if (!isDenied(error)) throw error;
+    }
+    const page = await this.#channel.call(Method.range, encodeProbe({ serializable: false }));
+    const { revision } = decodeAnswer(decodePage, page);
+    const unknown = { bytes: 0, bytesInUse: 0, version: '', isDenied: true } as const;
+    return { ...unknown, quotaBytes: this.#quotaBytes, noSpace: this.#wasFull, revision };
+  }
+
+  async get(key: string): Promise<KeyValue | undefined> {
+    const request = encodeRange({ key, limit: 1 });
+    return (await this.#channel.ask('repeatable', Method.range, request, decodePage)).entries[0];
+  }
+
+  /**
+   * A page also ends early if it would become much larger than
+   * LIMITS.pageBytesMax; `more` is then true.
+   */
+  async range(from: string, to: string, options: RangeOptions): Promise<Page> {
+    const { keysOnly = false, revision } = options;
+    const limit = keysOnly ? options.limit : this.#pages.limit(from, options.limit);
+    const request = encodeRange({ key: from, to, limit, revision, keysOnly });
+    const page = await this.#channel.ask('repeatable', Method.range, request, (answer) => ({
+      ...decodePage(answer),
+      cluster: clusterOf(answer),
+    }));
+    if (!keysOnly) this.#pages.learn(from, page.entries);
+    return page;
+  }
+
+  /** Asks the member in use alone, and so needs no quorum. */
+  get readerFrom(): ShardStore['readerFrom'] {
+    if (this.#access.near === 0) return undefined;
+    return (revision) => new NearReader(this.#channel, revision);
+  }
+
+  changedAfter(from: string, to: string, revision: number, limit: number): Promise<Page> {
+    const request = encodeRange({ key: from, to, limit, afterRevision: revision });
+    return this.#channel.ask('repeatable', Method.range, request, decodePage);
+  }
+
+  txn(txn: Txn): Promise<TxnResult> {
+    return this.#channel.ask('once', Method.txn, encodeTxn(txn), decodeTxn);
+  }
+
+  watch(
+    from: string,
+    to: string,
+    afterRevision: number,
+    onEvents: (events: readonly WatchEvent[]) => void,
+    onReset: (reason: Error) => void,
+  ): Watch {
+    if (this.#closed) throw neverSent(`${this.name}: closed`);
+    let member = Math.floor(Math.random() * this.#access.endpoints.length);
+    const pick = (tries: number): number => (this.#access.near > 0 ? this.#channel.member + tries : member++);
+    const watch = new EtcdWatch(
+      this.#access,
+      this.#channel.login,
+      pick,
+      { from, to, afterRevision },
+      onEvents,
+      (reason) => {
+        this.#watches.delete(watch);
+        this.#cancelled = watch;
+        onReset(reason);
+      },
+    );
+    // Whoever retries after a cancellation has not succeeded until etcd creates the new watch.
+    watch.failure = this.#cancelled?.failure;
+    this.#cancelled = undefined;
+    this.#watches.add(watch);
+    return {
+      close: () => {
+        this.#watches.delete(watch);
+        watch.close();
+      },
+    };
+  }
+
+  get watchFailure(): ShardError | undefined {
+    return [this.#cancelled, ...this.#watches].find((watch) => watch?.failure !== undefined)?.failure;
+  }
+
+  /** etcd uses whole seconds, and extends short leases to about two election time-outs. */
+  async grantLease(ttlMs: number): Promise<string> {
+    const request = encodeLeaseGrant(Math.ceil(ttlMs / 1000));
+    const { lease, error } = await this.#channel.ask('once', Method.leaseGrant, request, decodeLeaseGrant);
+    if (error !== '') throw neverSent(`${this.name}: ${error}`);
+    this.#wasFull = false;
+    return lease;
+  }
+
+  revokeLease(lease: string): Promise<void> {
+    const call = this.#channel.ask(
+      'repeatable',
+      Method.leaseRevoke,
+      encodeLeaseRevoke(lease),
+      () => undefined,
+    );
+    return unless('requested lease not found', call);
+  }
+
+  compact(revision: number): Promise<void> {
+    const pieces = grpcPieces(encodeCompaction(revision));
+    const call = this.#compactions.run(
+      'repeatable',
+      this.#access.limits.callTimeoutMs,
+      ({ session, token }) => session.call(Method.compact, token, pieces, LIMITS.compactionMsMax),
+    );
+    return unless('required revision has been compacted', call);
+  }
+
+  async close(): Promise<void> {
+    this.#closed = true;
+    for (const watch of this.#watches) watch.close();
+    this.#watches.clear();
+    this.#channel.close();
+    this.#compactions.close();
+  }
+}
+
+/** Ignores a failure with `already` in its text: there was nothing left to do. */
+async function unless(already: string, call: Promise<unknown>): Promise<void> {
+  try {
+    await call;
+  } catch (error) {
+    if (!(error instanceof ShardError) || !error.message.includes(already)) throw error;
+  }
+}

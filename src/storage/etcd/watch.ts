@@ -1,0 +1,144 @@
+/**
+ * A watch on a range of keys that reconnects when its connection is lost.
+ *
+ *   opening ─ created ─► open ─ error, end, silence ─► waiting ─ pause ─► opening (next member)
+ *      └──────── history compacted, cancelled by etcd ────────► closed (onReset)
+ *
+ * After a reconnect the watch continues after the last revision that it
+ * delivered, so it neither misses nor repeats changes. If etcd has compacted
+ * that revision, it calls `onReset`, and the caller must read the range again.
+ */
+import { ShardError } from '../store.ts';
+import type { Watch, WatchEvent } from '../store.ts';
+import type { Endpoint } from '../../platform/config/urls/address.ts';
+import type { Address } from './grpc/addresses.ts';
+import type { Access } from './grpc/credentials.ts';
+import { isStaleToken, neverSent } from './grpc/failure.ts';
+import type { Login } from './grpc/login.ts';
+import { encodeWatch, type WatchAnswer } from './grpc/rare-messages.ts';
+import { WatchStream } from './watch-stream.ts';
+
+const PAUSE_MS_MIN = 50;
+const PAUSE_MS_MAX = 1_000;
+
+export class EtcdWatch implements Watch {
+  /** Why the watch is not connected, or why etcd cancelled it. undefined: nothing has failed since it connected. */
+  failure: ShardError | undefined;
+  readonly #access: Access;
+  readonly #login: Login;
+  readonly #from: string;
+  readonly #to: string;
+  readonly #onEvents: (events: readonly WatchEvent[]) => void;
+  readonly #onReset: (reason: Error) => void;
+  readonly #pick: (tries: number) => number;
+  #afterRevision: number;
+  #address: Address | undefined;
+  /** How often it has connected since it was open. */
+  #tries = 0;
+  #stream: WatchStream | undefined;
+  #timer: NodeJS.Timeout | undefined;
+  #token = '';
+  #pauseMs = 0;
+  #closed = false;
+
+  /** @param pick returns the number of the member to use, by how many were tried since the watch was open */
+  constructor(
+    access: Access,
+    login: Login,
+    pick: (tries: number) => number,
+    range: { from: string; to: string; afterRevision: number },
+    onEvents: (events: readonly WatchEvent[]) => void,
+    onReset: (reason: Error) => void,
+  ) {
+    this.#access = access;
+    this.#login = login;
+    this.#pick = pick;
+    this.#from = range.from;
+    this.#to = range.to;
+    this.#afterRevision = range.afterRevision;
+    this.#onEvents = onEvents;
+    this.#onReset = onReset;
+    void this.#open();
+  }
+
+  /**
+   * Reconnects if the watch uses this member, which is dead or frozen. HTTP/2
+   * alone would need 8 s to notice.
+   */
+  addressLost(lost: Address | Endpoint): void {
+    const address = this.#address;
+    if (this.#stream === undefined || address?.url !== lost.url || !this.#access.addresses.areSeveral) return;
+    if (!('ip' in lost) || lost.ip === address.ip) this.#reconnect();
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#disconnect();
+  }
+
+  async #open(): Promise<void> {
+    const { endpoints, addresses, limits } = this.#access;
+    const endpoint = endpoints[this.#pick(this.#tries++) % endpoints.length];
+    try {
+      this.#token = await this.#login.token();
+      const [address] = await addresses.of(endpoint, limits.commitTimeoutMs);
+      if (this.#closed) return;
+      const request = encodeWatch(this.#from, this.#to, this.#afterRevision + 1);
+      const stream = new WatchStream(this.#access, address, this.#token, request, {
+        answered: (answer) => this.#answered(answer),
+        lost: (reason) => this.#stream === stream && this.#lost(address, reason),
+      });
+      this.#address = address;
+      this.#stream = stream;
+      const late = `the watch was not created within ${limits.callTimeoutMs} ms`;
+      this.#timer = setTimeout(() => this.#lost(address, late), limits.callTimeoutMs);
+    } catch (error) {
+      // There is no login or no address, or a certificate can't be read now.
+      this.failure = neverSent((error as Error).message, { cause: error });
+      if (!this.#closed) this.#reconnect();
+    }
+  }
+
+  #lost(address: Address, reason: string): void {
+    this.failure = neverSent(reason, { address: address.label });
+    if (isStaleToken(reason)) this.#login.renew(this.#token);
+    else this.#access.addresses.failed(address);
+    this.#reconnect();
+  }
+
+  #answered(answer: WatchAnswer): void {
+    const { canceled, compactRevision, cancelReason } = answer;
+    if (canceled) {
+      if (isStaleToken(cancelReason)) return this.#lost(this.#address!, cancelReason);
+      const reason = compactRevision > 0 ? `history is compacted up to ${compactRevision}` : cancelReason;
+      const error = new ShardError('refused', `${this.#access.shard}: watch ended: ${reason}`);
+      this.failure = compactRevision > 0 ? undefined : error;
+      this.close();
+      this.#onReset(error);
+      return;
+    }
+    if (answer.created) {
+      clearTimeout(this.#timer);
+      this.failure = undefined;
+      this.#pauseMs = 0;
+      this.#tries = 0;
+    }
+    const { events } = answer;
+    if (events.length === 0) return;
+    this.#afterRevision = Math.max(this.#afterRevision, events[events.length - 1].modRevision);
+    this.#onEvents(events);
+  }
+
+  /** Connects to the next member after a pause. */
+  #reconnect(): void {
+    this.#disconnect();
+    this.#pauseMs = Math.min(PAUSE_MS_MAX, Math.max(PAUSE_MS_MIN, this.#pauseMs * 2));
+    this.#timer = setTimeout(() => void this.#open(), this.#pauseMs);
+  }
+
+  #disconnect(): void {
+    clearTimeout(this.#timer);
+    this.#stream?.close();
+    this.#stream = undefined;
+  }
+}

@@ -1,0 +1,57 @@
+/** Describes in plain words why a shard is unavailable. */
+import { ShardError, type AddressFailure, type ShardReason } from './store.ts';
+
+export interface Outage {
+  /** A short reason without addresses, safe to show to anybody. */
+  readonly reason: string;
+  /** The reason for each address, for the log. */
+  readonly detail: string;
+}
+
+/** docs/operating/running.md explains how to fix each of them. */
+const REASON_TEXT: Readonly<Record<ShardReason, string>> = {
+  refused: 'connection refused',
+  name_not_found: 'host name not found',
+  no_answer: 'no answer',
+  certificate: 'certificate refused',
+  wrong_password: 'wrong user name or password',
+  login_required: 'a user name is needed',
+  not_allowed: 'the user lacks rights',
+  no_quorum: 'no quorum',
+  learner: 'the member is a learner',
+  wrong_cluster: 'the member belongs to another cluster',
+  not_understood: 'something else than etcd answers, or http is used for https',
+  file: 'a file cannot be used',
+  full: 'out of space',
+  too_large: 'a message exceeds a size limit',
+  halted: 'halted, because its data went back in time',
+  other: 'it fails',
+};
+
+/**
+ * For these reasons the text also includes the original error, because the short
+ * reason does not tell how to fix it.
+ */
+const WITH_DETAIL: ReadonlySet<ShardReason> = new Set([
+  'certificate',
+  'not_allowed',
+  'not_understood',
+  'file',
+  'too_large',
+  'other',
+]);
+
+export function outageOf(error: unknown): Outage {
+  if (!(error instanceof ShardError)) return { reason: REASON_TEXT.other, detail: String(error) };
+  const { reason, message: detail } = error;
+  const places = error.addresses.length === 0 ? [{ address: '', reason, detail }] : error.addresses;
+  return {
+    reason: [...new Set(places.map((place) => REASON_TEXT[place.reason]))].join(', '),
+    detail: places.map(describe).join('; '),
+  };
+}
+
+function describe({ address, reason, detail }: AddressFailure): string {
+  const words = WITH_DETAIL.has(reason) ? `${REASON_TEXT[reason]} (${detail})` : REASON_TEXT[reason];
+  return address === '' ? words : `${address}: ${words}`;
+}

@@ -1,0 +1,390 @@
+/**
+ * Creates a cluster, or checks an existing one: its shards, and the shard of each
+ * slot.
+ *
+ *   no records ──► `cluster` record in the first shard (a transaction decides which process wins)
+ *     ──► `cluster` records of the other shards and all slot records, by the plan
+ *         in that first record, not by this process's own file
+ *     ──► a note in each shard that nobody has relied on a lock yet (cluster/longest-ttl/records.ts)
+ *     ──► every record says born: true
+ *
+ * If a process dies in between, the next one continues. Once any shard says born, a
+ * shard without its record has lost its data if it is one of the first shards, or if an
+ * operator has applied it since. Continuing would grant locks that are held, or leave
+ * its slots without an owner, so the start is refused.
+ */
+import type { ShardsFile } from '../../platform/config/shards.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { ShardError, type Change, type Compare, type ShardStore } from '../store.ts';
+import { EMPTY } from './halt.ts';
+import {
+  CLUSTER_KEY,
+  decodeClusterRecord,
+  encodeRecord,
+  HALTED_KEY,
+  NEW_SLOT,
+  PLAN_KEY,
+  probeKey,
+  slotKey,
+  type ClusterRecord,
+} from './records.ts';
+import { slotsOf } from './places.ts';
+import { shardOf } from './rendezvous.ts';
+import { decodePlan } from './shards-plan.ts';
+import { noteBirth } from '../../cluster/longest-ttl/records.ts';
+
+/**
+ * 1: slots stay in the shard where they were born. 2: they may move to others. Programs that
+ * don't know that would look for them in the old shard; they refuse to start on format 2.
+ * 3: there are places (place-bootstrap.ts), whose names other programs would look for in the first one.
+ */
+const FORMAT_MAX = 3;
+
+/** The shards contradict each other or the settings of this process. The process must not start. */
+export class ClusterMismatch extends Error {
+  override readonly name = 'ClusterMismatch';
+}
+
+/** Too few shards answered. Another attempt may succeed. */
+export class ClusterUnreachable extends Error {
+  override readonly name = 'ClusterUnreachable';
+  /** The error of each shard, by the shard's name. */
+  readonly failures: ReadonlyMap<string, ShardError>;
+
+  constructor(failures: ReadonlyMap<string, ShardError>) {
+    super(`no answer from shard ${[...failures.keys()].join(', ')}`);
+    this.failures = failures;
+  }
+}
+
+/** What is opened together: a whole cluster, or a place of one. */
+export interface Part {
+  readonly slots: number;
+  /** The shards over which the slots are spread at birth. */
+  readonly birth: ClusterRecord['birth'];
+  /** What the records of a place have in common with those of the others. */
+  readonly shared?: Pick<ClusterRecord, 'format' | 'place' | 'places'> & Partial<ClusterRecord>;
+  /** It is known to have been born: if all its shards are empty, they have lost their data. */
+  readonly wasBorn?: boolean;
+}
+
+interface Found {
+  readonly store: ShardStore;
+  readonly record: ClusterRecord | undefined;
+  /** Id of the etcd cluster that answered. */
+  readonly etcd: string | undefined;
+}
+
+/**
+ * Makes sure that the cluster exists and that it consists of these shards.
+ * @returns the cluster record. Only its field `shard` differs between shards
+ * @throws ClusterMismatch, ClusterUnreachable
+ */
+export async function openCluster(
+  stores: readonly ShardStore[],
+  { slots, shards }: ShardsFile,
+  randomHex: (bytes: number) => string,
+): Promise<ClusterRecord> {
+  return openPart(stores, { slots, birth: shards.map(({ name, weight }) => ({ name, weight })) }, randomHex);
+}
+
+/** The same for the shards of one place. */
+export async function openPart(
+  stores: readonly ShardStore[],
+  part: Part,
+  randomHex: (bytes: number) => string,
+): Promise<ClusterRecord> {
+  const { found, failures } = await readAll(stores);
+  let known = found.filter((f) => f.record !== undefined).map((f) => f.record!);
+  if (known.length === 0 && failures.size > 0) throw new ClusterUnreachable(failures);
+  if (known.length < found.length) await checkDistinct(found, randomHex);
+  if (part.wasBorn && !known.some(({ born }) => born)) throw await whyEmpty(stores[0], part.shared!.id!);
+  if (known.length === 0) known = [await createCluster(stores, part, randomHex)];
+  for (const record of known) checkSame(known[0], record);
+  const cluster = known[0];
+  if (cluster.place !== part.shared?.place) throw otherPlace(cluster, part);
+  if (cluster.slots !== part.slots) {
+    throw new ClusterMismatch(`the cluster has ${cluster.slots} slots, the shards file says ${part.slots}`);
+  }
+  const born = known.some((record) => record.born);
+  for (const { store, record } of found) {
+    if (record !== undefined && record.shard !== store.name) {
+      throw new ClusterMismatch(
+        `shard ${store.name} is not there: its endpoints or its folder hold the data of shard ${record.shard}`,
+      );
+    }
+    if (record !== undefined) continue;
+    if (born && (await wasMember(store, cluster, found)))
+      await asUnreachable(store, checkHalted(store, cluster));
+    // A shard that doesn't respond may be the only one to know that the empty shard had slots.
+    else if (!born || failures.size === 0) await asUnreachable(store, addShard(store, cluster, born));
+  }
+  if (born) return cluster;
+  checkFirstShards(stores, cluster);
+  if (failures.size > 0) throw new ClusterUnreachable(failures);
+  await createSlotRecords(stores, cluster);
+  for (const store of stores) await asUnreachable(store, noteBirth(store));
+  for (const store of stores) await asUnreachable(store, markBorn(store));
+  return { ...cluster, born: true };
+}
+
+export async function readAll(
+  stores: readonly ShardStore[],
+): Promise<{ found: Found[]; failures: Map<string, ShardError> }> {
+  const found: Found[] = [];
+  const failures = new Map<string, ShardError>();
+  await Promise.all(
+    stores.map(async (store) => {
+      try {
+        const read = store.range(CLUSTER_KEY, `${CLUSTER_KEY}\0`, { limit: 1 });
+        const { entries, cluster } = await answeredSoon(store, read);
+        const record = entries.length === 0 ? undefined : readRecord(store, entries[0].value);
+        found.push({ store, record, etcd: cluster });
+      } catch (error) {
+        if (!(error instanceof ShardError)) throw error;
+        failures.set(store.name, error);
+      }
+    }),
+  );
+  found.sort((a, b) => stores.indexOf(a.store) - stores.indexOf(b.store));
+  return { found, failures };
+}
+
+/** When a shard last took too long. The reads that follow soon after give it little time. */
+const lateAt = new WeakMap<ShardStore, number>();
+
+/** Rejects with a ShardError when the shard takes too long for a process that starts. */
+export async function answeredSoon<T>(store: ShardStore, read: Promise<T>): Promise<T> {
+  const wasLate = performance.now() - (lateAt.get(store) ?? -Infinity) < 4 * LIMITS.openingReadMs;
+  const mostMs = wasLate ? LIMITS.openingReadMs / 8 : LIMITS.openingReadMs;
+  let timer: NodeJS.Timeout | undefined;
+  const late = new Promise<never>((_, reject) => {
+    timer = setTimeout(() => {
+      if (!wasLate) lateAt.set(store, performance.now());
+      const text = `${store.name}: no answer within ${mostMs} ms`;
+      reject(new ShardError('refused', text, { reason: 'no_answer' }));
+    }, mostMs);
+  });
+  try {
+    return await Promise.race([read, late]);
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+/**
+ * Two shards may be the same etcd under two names; each would then use the other's
+ * records as its own. Different cluster ids prove that two etcds differ, but equal
+ * ids do not prove that they are the same: every etcd with default settings has the
+ * same id. So this writes a key to one shard and looks for it in the other.
+ */
+async function checkDistinct(found: readonly Found[], randomHex: (bytes: number) => string): Promise<void> {
+  for (const [i, a] of found.entries()) {
+    for (const b of found.slice(i + 1)) {
+      if (a.etcd === undefined || a.etcd !== b.etcd) continue;
+      if (!(await asUnreachable(b.store, isSameEtcd(a.store, b.store, randomHex(8))))) continue;
+      throw new ClusterMismatch(
+        `shards ${a.store.name} and ${b.store.name} are the same etcd cluster (${a.etcd}): each shard needs its own`,
+      );
+    }
+  }
+}
+
+async function isSameEtcd(a: ShardStore, b: ShardStore, nonce: string): Promise<boolean> {
+  const key = probeKey(nonce);
+  // The lease removes the key even if this process dies.
+  const lease = await a.grantLease(LIMITS.leaseTtlMs);
+  await a.txn({ compares: [], changes: [{ put: key, value: new Uint8Array(0), lease }] });
+  try {
+    return (await b.get(key)) !== undefined;
+  } finally {
+    await a.revokeLease(lease).catch(() => undefined);
+  }
+}
+
+function readRecord(store: ShardStore, value: Uint8Array): ClusterRecord {
+  try {
+    return decodeClusterRecord(value);
+  } catch (error) {
+    throw new ClusterMismatch(`shard ${store.name}: its cluster record can't be read: ${String(error)}`);
+  }
+}
+
+/** Reports a shard that fails here as one that did not answer. The next attempt continues from there. */
+export async function asUnreachable<T>(store: ShardStore, work: Promise<T>): Promise<T> {
+  try {
+    return await work;
+  } catch (error) {
+    if (error instanceof ShardError) throw new ClusterUnreachable(new Map([[store.name, error]]));
+    throw error;
+  }
+}
+
+function checkSame(a: ClusterRecord, b: ClusterRecord): void {
+  if (b.format > FORMAT_MAX)
+    throw new ClusterMismatch(`shard ${b.shard} has format ${b.format}, this version knows ${FORMAT_MAX}`);
+  if (a.id !== b.id) {
+    throw new ClusterMismatch(
+      `shards ${a.shard} and ${b.shard} belong to different clusters (${a.id}, ${b.id})`,
+    );
+  }
+  if (a.place !== b.place)
+    throw new ClusterMismatch(
+      `shards ${a.shard} and ${b.shard} belong to different places (${a.place}, ${b.place})`,
+    );
+  if (a.slots !== b.slots || a.hash !== b.hash || a.hashKey !== b.hashKey) {
+    throw new ClusterMismatch(`shards ${a.shard} and ${b.shard} disagree on slots or hash`);
+  }
+}
+
+/** Writes the first cluster record, or reads it if another process was first. */
+async function createCluster(
+  stores: readonly ShardStore[],
+  { slots, birth, shared }: Part,
+  randomHex: (bytes: number) => string,
+): Promise<ClusterRecord> {
+  const first = [...stores].sort((a, b) => (a.name < b.name ? -1 : 1))[0];
+  const record: ClusterRecord = {
+    format: 1,
+    id: randomHex(8),
+    slots,
+    hash: 'halfsiphash-1-3',
+    hashKey: randomHex(8),
+    secret: randomHex(32),
+    shard: first.name,
+    birth,
+    born: false,
+    ...shared,
+  };
+  return asUnreachable(first, create(first, record));
+}
+
+async function create(store: ShardStore, record: ClusterRecord): Promise<ClusterRecord> {
+  const result = await store.txn({
+    compares: [{ key: CLUSTER_KEY, modRevision: 0 }],
+    changes: [{ put: CLUSTER_KEY, value: encodeRecord(record) }],
+    orElseGet: [CLUSTER_KEY],
+  });
+  return result.succeeded ? record : decodeClusterRecord(result.found[0].value);
+}
+
+/** Whether the shard is one of the first shards, or in the newest plan that an operator applied. */
+async function wasMember(
+  { name }: ShardStore,
+  cluster: ClusterRecord,
+  found: readonly Found[],
+): Promise<boolean> {
+  const copies = await Promise.all(found.map(({ store }) => asUnreachable(store, store.get(PLAN_KEY))));
+  const plans = copies.flatMap((copy) => (copy === undefined ? [] : [decodePlan(copy.value)]));
+  const applied = plans.sort((a, b) => b.version - a.version)[0]?.shards ?? [];
+  return [...cluster.birth, ...applied].some((shard) => shard.name === name);
+}
+
+/** A member without a record may stay if it is halted: nobody serves it, and an operator may declare it lost. */
+async function checkHalted(store: ShardStore, cluster: ClusterRecord): Promise<void> {
+  if ((await store.get(HALTED_KEY)) !== undefined) return;
+  // An operator may have added the shard since its record was read.
+  if ((await store.get(CLUSTER_KEY)) === undefined) throw lostData(store, cluster.id);
+}
+
+/** A bootstrap that another process began can be finished only with all of its shards. */
+function checkFirstShards(stores: readonly ShardStore[], { birth }: ClusterRecord): void {
+  const missing = birth.filter(
+    ({ name, weight }) => weight > 0 && !stores.some((store) => store.name === name),
+  );
+  if (missing.length > 0) throw missingShards(missing.map(({ name }) => name));
+}
+
+/** The error for shards that have slots, but no lines in the shards file. */
+export function missingShards(names: readonly string[]): ClusterMismatch {
+  return new ClusterMismatch(
+    `the shards file lacks shard ${names.join(', ')}, whose slots nobody could serve: put the lines back. ` +
+      'To remove a shard, give it weight 0 and run holdfast shards apply; when it has no slots, delete its lines and apply again',
+  );
+}
+
+/** Creates the cluster record of a new shard. */
+async function addShard(store: ShardStore, cluster: ClusterRecord, born: boolean): Promise<void> {
+  checkSame(cluster, await create(store, { ...cluster, shard: store.name, born }));
+}
+
+/** The first shard of a place that was born has no data. */
+async function whyEmpty(store: ShardStore, cluster: string): Promise<Error> {
+  // An operator may declare it lost, or is doing so.
+  if ((await asUnreachable(store, store.get(HALTED_KEY))) === undefined) return lostData(store, cluster);
+  return new ClusterUnreachable(new Map([[store.name, new ShardError('refused', `halted: ${EMPTY}`)]]));
+}
+
+function lostData({ name, engine }: ShardStore, cluster: string): ClusterMismatch {
+  const remedy =
+    engine === 'embedded'
+      ? `or the data folder is wrong. Correct --data, or restore a copy of the folder ${name} in it. ` +
+        'If the shard had no slots, delete its lines from the shards file, start, and run holdfast shards apply'
+      : 'or the endpoints are wrong. Correct them or restore a backup. If the data is gone for good: stop that etcd, ' +
+        `start Holdfast, start etcd again, and run holdfast shards apply --lost ${name}`;
+  return new ClusterMismatch(
+    `shard ${name} belongs to cluster ${cluster} but is empty: it lost its data, ${remedy}`,
+  );
+}
+
+function otherPlace({ shard, place, places = [] }: ClusterRecord, { shared }: Part): ClusterMismatch {
+  const names = places.map(({ name }) => name).join(', ');
+  if (shared === undefined)
+    return new ClusterMismatch(`the cluster has the places ${names}, the shards file has none`);
+  return new ClusterMismatch(
+    `shard ${shard} belongs to place ${place}, the shards file says ${shared.place}`,
+  );
+}
+
+/** Creates the missing slot records of all shards. @throws ClusterUnreachable */
+async function createSlotRecords(stores: readonly ShardStore[], cluster: ClusterRecord): Promise<void> {
+  const slots = slotsOf(cluster);
+  const homes = slots.map((slot) => shardOf(slot, cluster.birth));
+  const step = LIMITS.txnOpsMax - 1;
+  for (const store of stores) {
+    const own = slots.filter((_, i) => homes[i] === store.name);
+    const creations: Promise<void>[] = [];
+    for (let at = 0; at < own.length; at += step)
+      creations.push(createSomeSlotRecords(store, own.slice(at, at + step)));
+    await asUnreachable(store, Promise.all(creations));
+  }
+}
+
+/** Keeps the records that another process has created meanwhile. */
+async function createSomeSlotRecords(store: ShardStore, slots: readonly number[]): Promise<void> {
+  const value = encodeRecord(NEW_SLOT);
+  for (let missing = slots.map(slotKey); missing.length > 0;) {
+    const compares: Compare[] = missing.map((key) => ({ key, modRevision: 0 }));
+    const changes: Change[] = missing.map((key) => ({ put: key, value }));
+    const { succeeded, found } = await store.txn({ compares, changes, orElseGet: missing });
+    if (succeeded) return;
+    const there = new Set(found.map(({ key }) => key));
+    missing = missing.filter((key) => !there.has(key));
+  }
+}
+
+/** Keeps programs that don't know moves of slots from starting on these shards. @throws ShardError */
+export async function raiseFormat(stores: readonly ShardStore[]): Promise<void> {
+  for (const store of stores)
+    await changeRecord(store, (record) => (record.format > 1 ? record : { ...record, format: 2 }));
+}
+
+async function markBorn(store: ShardStore): Promise<void> {
+  await changeRecord(store, (record) => (record.born ? record : { ...record, born: true }));
+}
+
+/** Changes a shard's cluster record. `change` returns the same object if nothing is to be written. Another process may write the same meanwhile. */
+export async function changeRecord(
+  store: ShardStore,
+  change: (record: ClusterRecord) => ClusterRecord,
+): Promise<void> {
+  const entry = await store.get(CLUSTER_KEY);
+  if (entry === undefined) throw new ClusterMismatch(`shard ${store.name} lost its cluster record`);
+  const record = decodeClusterRecord(entry.value);
+  const changed = change(record);
+  if (changed === record) return;
+  await store.txn({
+    compares: [{ key: CLUSTER_KEY, modRevision: entry.modRevision }],
+    changes: [{ put: CLUSTER_KEY, value: encodeRecord(changed) }],
+  });
+}

@@ -1,0 +1,50 @@
+/** Asks all lanes of all processes what their slots hold (queries.ts). */
+import { Buffer } from 'node:buffer';
+import type { Clock } from '../../platform/clock.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import type { ShardStore } from '../store.ts';
+import { askTerms } from './queries.ts';
+import { SURVEY_KEY, SURVEYS_PREFIX } from './records.ts';
+
+export interface SlotLoad {
+  readonly slot: number;
+  /** Claims that hold a lock. */
+  readonly held: number;
+  readonly waiting: number;
+  /** All changes that the slot ever had. */
+  readonly counter: number;
+  /** Size of a checkpoint. */
+  readonly bytes: number;
+}
+
+/** The key for the answer of this term. */
+export function surveyKey(question: Uint8Array, term: string): string {
+  return `${SURVEYS_PREFIX}${Buffer.from(question).toString('utf8')}/${term}`;
+}
+
+export function encodeLoads(loads: Iterable<SlotLoad>): Uint8Array {
+  const rows = Array.from(loads, ({ slot, held, waiting, counter, bytes }) => [
+    slot,
+    held,
+    waiting,
+    counter,
+    bytes,
+  ]);
+  return Buffer.from(JSON.stringify(rows));
+}
+
+function decodeLoads(value: Uint8Array): SlotLoad[] {
+  const rows = JSON.parse(Buffer.from(value).toString('utf8')) as number[][];
+  return rows.map(([slot, held, waiting, counter, bytes]) => ({ slot, held, waiting, counter, bytes }));
+}
+
+/**
+ * Returns the load of the slots in this shard whose owners answer within LIMITS.surveyMs.
+ * @param id unique for each question
+ * @throws ShardError
+ */
+export async function surveyLoads(store: ShardStore, clock: Clock, id: string): Promise<SlotLoad[]> {
+  const question = { key: SURVEY_KEY, value: Buffer.from(id), answers: `${SURVEYS_PREFIX}${id}/` };
+  const { found } = await askTerms(store, clock, question, LIMITS.surveyMs);
+  return found.flatMap(decodeLoads);
+}

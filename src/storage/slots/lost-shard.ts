@@ -1,0 +1,43 @@
+/**
+ * Makes all lanes give up a shard that is lost, before its slots are made anew: a lane may still
+ * have a slot in memory that left the shard in its last moments. Such a slot is in its new shard
+ * when the lane has answered there, or nowhere.
+ */
+import { Buffer } from 'node:buffer';
+import type { Clock } from '../../platform/clock.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import type { ShardStore } from '../store.ts';
+import { askTerms } from './queries.ts';
+import { GIVEN_UP_PREFIX, LOST_KEY } from './records.ts';
+
+interface LostQuestion {
+  readonly id: string;
+  /** Name of the lost shard. */
+  readonly shard: string;
+}
+
+export function decodeLostQuestion(value: Uint8Array): LostQuestion {
+  return JSON.parse(Buffer.from(value).toString('utf8')) as LostQuestion;
+}
+
+/** The key for the answer of this term. */
+export function givenUpKey({ id }: LostQuestion, term: string): string {
+  return `${GIVEN_UP_PREFIX}${id}/${term}`;
+}
+
+/**
+ * Returns the terms on `store`, another shard, that have not given up the lost one in time.
+ * @throws ShardError
+ */
+export async function askToGiveUp(
+  store: ShardStore,
+  clock: Clock,
+  question: LostQuestion,
+): Promise<readonly string[]> {
+  const asked = {
+    key: LOST_KEY,
+    value: Buffer.from(JSON.stringify(question)),
+    answers: givenUpKey(question, ''),
+  };
+  return (await askTerms(store, clock, asked, LIMITS.givenUpMs)).missing;
+}

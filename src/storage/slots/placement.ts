@@ -1,0 +1,100 @@
+/**
+ * Computes which living term should own each slot. All processes compute the same
+ * from the same records. They may read the records at different times; this is
+ * harmless, because a transaction decides every change of owner.
+ */
+import { LIMITS } from '../../platform/limits.ts';
+import { writableFormats } from './formats.ts';
+import type { TermRecord } from './records.ts';
+import { heirOf, ownerOf } from './rendezvous.ts';
+
+export class Placement {
+  private terms: readonly string[] = [];
+  /** The terms by the names that are drawn for slots. */
+  private byName: ReadonlyMap<string, string> = new Map();
+  private names: readonly string[] = [];
+  private changedAt = -Infinity;
+  /** By slot. Computed on first use. */
+  private readonly owners = new Map<number, string | undefined>();
+
+  /**
+   * Sets the terms that may own slots, at monotonic time `now`.
+   * @param names what is drawn for slots in place of a term's id: see `laneNames`
+   */
+  update(terms: readonly string[], now: number, names: ReadonlyMap<string, string> = new Map()): void {
+    const byName = new Map(terms.filter((term) => !names.has(term)).map((term) => [term, term]));
+    for (const [term, name] of names) if (terms.includes(term)) byName.set(name, term);
+    this.setNames(byName);
+    const sorted = [...terms].sort();
+    if (sorted.length === this.terms.length && sorted.every((term, i) => term === this.terms[i])) return;
+    this.terms = sorted;
+    this.changedAt = now;
+    this.owners.clear();
+  }
+
+  /** True if the terms have not changed for a while. Only then may slots be handed over for balance. */
+  isStable(now: number, forMs: number = LIMITS.rebalanceDelayMs): boolean {
+    return now - this.changedAt >= forMs;
+  }
+
+  /** undefined: there is no term. */
+  ownerOf(slot: number): string | undefined {
+    if (!this.owners.has(slot)) this.owners.set(slot, this.byName.get(ownerOf(slot, this.names) ?? ''));
+    return this.owners.get(slot);
+  }
+
+  private setNames(byName: ReadonlyMap<string, string>): void {
+    const isSame =
+      byName.size === this.byName.size && [...byName].every(([name, term]) => this.byName.get(name) === term);
+    if (isSame) return;
+    this.byName = byName;
+    this.names = [...byName.keys()];
+    this.owners.clear();
+  }
+
+  /** Returns the one term that takes over all slots of a dead term. */
+  heirOf(dead: string): string | undefined {
+    return heirOf(dead, this.terms);
+  }
+}
+
+/**
+ * Names each term after its lane, so that a lane owns the same slots whatever shard they are
+ * in: a slot that moves to another shard stays with its lane. Processes that don't know such
+ * moves draw the ids of the terms. While one of them lives, all must do that, or they would
+ * hand slots to and fro. The oldest terms come first: of two terms of a lane, the younger one counts.
+ */
+export function laneNames(living: ReadonlyMap<string, TermRecord>): ReadonlyMap<string, string> {
+  const names = new Map<string, string>();
+  if (writableFormats(living.values()).moves === 0) return names;
+  const byAge = [...living].sort(([a, x], [b, y]) => x.born - y.born || (a < b ? -1 : 1));
+  for (const [id, { process, lane }] of byAge) names.set(id, `${process}/${lane}`);
+  return names;
+}
+
+/**
+ * Returns the terms that may get slots: those that are serving, or all if none is.
+ * @param regions of the shard's place, if there are places: the first one that has serving terms counts
+ */
+export function candidates(
+  living: ReadonlyMap<string, TermRecord>,
+  regions: readonly string[] = [],
+): string[] {
+  const serving = servingElsewhere(living, '', regions);
+  return serving.length > 0 ? serving : [...living.keys()];
+}
+
+/** Returns the serving terms of all processes except `process`; with `regions` only those of the first one that has any. */
+export function servingElsewhere(
+  living: ReadonlyMap<string, TermRecord>,
+  process: string,
+  regions: readonly string[] = [],
+): string[] {
+  const terms: string[] = [];
+  for (const [id, term] of living) if (term.state === 'serving' && term.process !== process) terms.push(id);
+  for (const region of regions) {
+    const there = terms.filter((id) => living.get(id)!.region === region);
+    if (there.length > 0) return there;
+  }
+  return terms;
+}

@@ -1,0 +1,114 @@
+/**
+ * Which slots a place has, and in which place a lock or session lives:
+ *
+ *   order-7             in the first place
+ *   @eu-west:order-7    in the place eu-west
+ *   eu-west.9f0e…       a session in the place eu-west
+ *   9f0e…, mars.9f0e…   a session in the first place
+ *
+ * Place i has the slot numbers from i · 4,096 on, and uses as many of them as its record says.
+ * So a slot's number tells its place, and places can be added without moving a lock.
+ */
+import { Buffer } from 'node:buffer';
+import { LIMITS } from '../../platform/limits.ts';
+import { slotOf } from './hash.ts';
+
+export interface PlaceSlots {
+  readonly name: string;
+  /** A power of two, at most LIMITS.slots. */
+  readonly slots: number;
+}
+
+/** Where a place is served. */
+export interface PlaceRegions {
+  readonly name: string;
+  /** The first one that has serving terms owns the slots. The first of all is the home. */
+  readonly regions: readonly string[];
+}
+
+/** Whether processes of the region take part in a shard; without places all do. */
+export function isServedIn(shard: { readonly place?: PlaceRegions }, region: string | undefined): boolean {
+  return shard.place === undefined || shard.place.regions.includes(region ?? '');
+}
+
+/** A cluster record, as far as it says which slots there are. */
+interface SlotsOwner {
+  readonly slots: number;
+  readonly place?: string | undefined;
+  readonly places?: readonly Pick<PlaceSlots, 'name'>[] | undefined;
+}
+
+const AT = 0x40;
+const COLON = 0x3a;
+const DOT = 0x2e;
+
+export class Places {
+  /**
+   * All numbers that slots can have. They include those of places to come, so that processes
+   * agree on them while a place is added.
+   */
+  readonly slots = LIMITS.placesMax * LIMITS.slots;
+  private readonly all: readonly PlaceSlots[];
+  private readonly names: readonly Buffer[];
+
+  constructor(all: readonly PlaceSlots[]) {
+    this.all = all;
+    this.names = all.map(({ name }) => Buffer.from(name));
+  }
+
+  /** Whether the number is in use. */
+  has(slot: number): boolean {
+    return slot % LIMITS.slots < (this.all[placeOf(slot)]?.slots ?? 0);
+  }
+
+  /** Returns the slot for a name in bytes[at, end), by the hash that counts for it. */
+  slotOf(hash: number, bytes: Uint8Array, at: number, end: number): number {
+    return this.slotIn(Math.max(0, this.find(bytes, at, end)), hash);
+  }
+
+  /** The same for the session whose id is in bytes[at, end). */
+  slotOfSession(hash: number, bytes: Uint8Array, at: number, end: number): number {
+    const dot = bytes.subarray(at, end).indexOf(DOT);
+    return this.slotIn(dot < 0 ? 0 : Math.max(0, this.named(bytes, at, at + dot)), hash);
+  }
+
+  private slotIn(place: number, hash: number): number {
+    return place * LIMITS.slots + slotOf(hash, this.all[place].slots);
+  }
+
+  /** Returns '', or what is wrong with a name that begins with a place that doesn't exist. */
+  check(bytes: Uint8Array, at: number, length: number): string {
+    if (this.find(bytes, at, at + length) >= 0) return '';
+    const names = this.all.map(({ name }) => name).join(', ');
+    return `a lock name that begins with @…: must name a place; there are ${names}`;
+  }
+
+  /** Returns the number of the place in which the name lives; -1: there is none. */
+  private find(bytes: Uint8Array, at: number, end: number): number {
+    if (bytes[at] !== AT) return 0;
+    let colon = at + 1;
+    while (colon < end && bytes[colon] !== COLON) colon++;
+    if (colon === end) return 0;
+    return this.named(bytes, at + 1, colon);
+  }
+
+  private named(bytes: Uint8Array, at: number, end: number): number {
+    return this.names.findIndex((name) => name.compare(bytes, at, end) === 0);
+  }
+}
+
+/** The numbers of the slots of the place that a cluster record is about, from the first one on. */
+export function slotsOf({ slots, place, places = [] }: SlotsOwner): number[] {
+  const at = places.findIndex(({ name }) => name === place);
+  return Array.from({ length: slots }, (_, i) => Math.max(0, at) * LIMITS.slots + i);
+}
+
+/** The number of the slot's place. */
+export function placeOf(slot: number): number {
+  return Math.floor(slot / LIMITS.slots);
+}
+
+/** Whether a name would live in a place, if the cluster had any. */
+export function namesPlace(name: string): boolean {
+  return name.startsWith('@') && name.includes(':');
+}

@@ -1,0 +1,42 @@
+/** How far a shard is, as others remember it (docs/internals/journal.md, "Positions"). */
+import { Buffer } from 'node:buffer';
+import type { ShardStore } from '../store.ts';
+
+const ID_KEY = 'holdfast/shard-id';
+
+export interface ShardPosition {
+  /** Of the shard's data: another shard that gets its name has another one. */
+  readonly id: string;
+  /** How often the cluster had accepted a shard that had gone back in time. */
+  readonly restores: number;
+  /** Revision of the last commit. */
+  readonly revision: number;
+}
+
+export function positionKey(shard: string): string {
+  return `holdfast/position/${shard}`;
+}
+
+export function encodePosition(position: ShardPosition): Uint8Array {
+  return Buffer.from(JSON.stringify(position));
+}
+
+export function decodePosition(value: Uint8Array): ShardPosition {
+  return JSON.parse(Buffer.from(value).toString('utf8')) as ShardPosition;
+}
+
+/** Returns the id of the shard's data. `next` becomes it if there is none yet. */
+export async function shardId(store: ShardStore, next: string): Promise<string> {
+  const { succeeded, found } = await store.txn({
+    compares: [{ key: ID_KEY, modRevision: 0 }],
+    changes: [{ put: ID_KEY, value: Buffer.from(next) }],
+    orElseGet: [ID_KEY],
+  });
+  return succeeded ? next : Buffer.from(found[0].value).toString('utf8');
+}
+
+/** True if a shard at `now` is an older copy of what it was at `before`. */
+export function isOlder(now: ShardPosition, before: ShardPosition): boolean {
+  if (now.restores !== before.restores) return now.restores < before.restores;
+  return now.revision < before.revision;
+}

@@ -1,0 +1,325 @@
+/**
+ * The keys that Holdfast stores in a shard, and the records that are JSON text
+ * (docs/internals/journal.md, "Keys and records"). Journal entries and checkpoints are binary and
+ * defined elsewhere.
+ *
+ * Slot records are created once, at the birth of the cluster. A missing record means
+ * "not in this shard", never "free".
+ */
+import { Buffer } from 'node:buffer';
+import { LIMITS } from '../../platform/limits.ts';
+import type { Formats } from './formats.ts';
+
+const PREFIX = 'holdfast/';
+
+export const JOURNAL_PREFIX = `${PREFIX}journal/`;
+export const CHECKPOINT_PREFIX = `${PREFIX}checkpoint/`;
+export const SLOT_PREFIX = `${PREFIX}slot/`;
+/** Records of slots that have moved from this shard to another one. */
+export const MOVED_PREFIX = `${PREFIX}slot-moved/`;
+/** The shards as they were applied last (shards-plan.ts). Each shard has a copy. */
+export const PLAN_KEY = `${PREFIX}slot-plan`;
+/** While this key exists, each lane writes what its slots hold under the prefix that the key names (load-survey.ts). */
+export const SURVEY_KEY = `${PREFIX}slot-survey`;
+export const SURVEYS_PREFIX = `${PREFIX}survey/`;
+/** While this key exists, each lane gives up the shard that it names, and says so (lost-shard.ts). */
+export const LOST_KEY = `${PREFIX}slot-lost`;
+export const GIVEN_UP_PREFIX = `${PREFIX}given-up/`;
+/** All keys that lanes follow begin with this, so one read and one watch cover them. */
+export const HOMES_PREFIX = `${PREFIX}slot`;
+export const TERM_PREFIX = `${PREFIX}term/`;
+/** The entries of the audit trail, in the same commits as those of the journal. */
+export const TRAIL_PREFIX = `${PREFIX}trail/`;
+/** How far each reader of the audit trail got. */
+export const TRAIL_READER_PREFIX = `${PREFIX}trail-reader/`;
+/** What principals and namespaces have in the slots of each lane, for their quotas. */
+export const USAGE_PREFIX = `${PREFIX}usage/`;
+/** In one shard: which process publishes the audit trail to Kafka, and how far it got. */
+export const PUBLISHER_KEY = `${PREFIX}publisher`;
+export const PUBLISHER_HEADS_PREFIX = `${PREFIX}publisher-heads/`;
+export const CLUSTER_KEY = `${PREFIX}cluster`;
+/** Exists only during the check whether two shards are the same etcd. */
+const PROBE_PREFIX = `${PREFIX}probe/`;
+/** While this key exists, no term can start in the shard. */
+export const HALTED_KEY = `${PREFIX}halted`;
+/** How often a shard of this cluster was accepted after it had gone back in time. */
+export const RESTORES_KEY = `${PREFIX}restores`;
+
+const SEQ_DIGITS = 12;
+const SLOT_DIGITS = 5;
+
+export function termKey(term: string): string {
+  return TERM_PREFIX + term;
+}
+
+export function usageKey(process: string, lane: number): string {
+  return `${USAGE_PREFIX}${process}-${lane}`;
+}
+
+export function probeKey(nonce: string): string {
+  return PROBE_PREFIX + nonce;
+}
+
+export function slotKey(slot: number): string {
+  return SLOT_PREFIX + String(slot).padStart(SLOT_DIGITS, '0');
+}
+
+export function movedKey(slot: number): string {
+  return MOVED_PREFIX + String(slot).padStart(SLOT_DIGITS, '0');
+}
+
+export function journalPrefix(term: string): string {
+  return `${JOURNAL_PREFIX}${term}/`;
+}
+
+export function journalKey(term: string, seq: number): string {
+  return journalPrefix(term) + String(seq).padStart(SEQ_DIGITS, '0');
+}
+
+export function trailKey(term: string, seq: number): string {
+  return `${TRAIL_PREFIX}${term}/${String(seq).padStart(SEQ_DIGITS, '0')}`;
+}
+
+export function publisherHeadsKey(key: number): string {
+  return PUBLISHER_HEADS_PREFIX + String(key).padStart(4, '0');
+}
+
+export function trailReaderKey(reader: string): string {
+  return TRAIL_READER_PREFIX + reader;
+}
+
+/** Returns the seq at the end of a journal key. */
+export function seqOfJournalKey(key: string): number {
+  return Number(key.slice(key.lastIndexOf('/') + 1));
+}
+
+export function checkpointPrefix(slot: number, position: Position): string {
+  const cut = `${position.term}-${String(position.seq).padStart(SEQ_DIGITS, '0')}`;
+  return `${checkpointsOfSlot(slot)}${cut}/`;
+}
+
+export function checkpointsOfSlot(slot: number): string {
+  return `${CHECKPOINT_PREFIX}${String(slot).padStart(SLOT_DIGITS, '0')}/`;
+}
+
+export function checkpointKey(slot: number, position: Position, chunk: number): string {
+  return checkpointPrefix(slot, position) + String(chunk).padStart(4, '0');
+}
+
+export function slotOfCheckpointKey(key: string): number {
+  return Number(key.slice(CHECKPOINT_PREFIX.length, CHECKPOINT_PREFIX.length + SLOT_DIGITS));
+}
+
+/** A position in a journal: all effects of `term` in the entries up to and including `seq`. */
+export interface Position {
+  readonly term: string;
+  readonly seq: number;
+}
+
+/** A part of one term's journal that may contain effects of a slot. */
+export interface Segment {
+  readonly term: string;
+  readonly from: number;
+  /** null: up to the last entry of that term. */
+  readonly to: number | null;
+}
+
+export interface CheckpointRef extends Position {
+  readonly chunks: number;
+  /** The size of all chunks together. */
+  readonly bytes: number;
+}
+
+export interface SlotRecord {
+  /** Increases whenever the slot moves to another shard. */
+  readonly epoch: number;
+  /** The term that may write for the slot. null: no term at the moment. */
+  readonly owner: string | null;
+  /**
+   * Set when the slot has no owner: the term that it was handed to. While that term
+   * lives, no other may claim the slot.
+   */
+  readonly next: string | null;
+  readonly checkpoint: CheckpointRef | null;
+  /** The journal since the checkpoint, oldest first. */
+  readonly segments: readonly Segment[];
+  /**
+   * A term whose program notes long TTLs (cluster/longest-ttl/records.ts). Written by whoever gives the slot to
+   * another term: that one may be over, and its journal deleted.
+   */
+  readonly notesTtls?: string | undefined;
+}
+
+/**
+ * Written in the transaction that deletes the slot's record: from then on the slot is in
+ * another shard. While it is pending, that shard may not have a record of the slot yet.
+ */
+export interface MovedRecord {
+  /** The slot's epoch in its new shard. */
+  readonly epoch: number;
+  /** Name of the new shard. */
+  readonly shard: string;
+  /** The term in the new shard that owns the slot there. */
+  readonly term: string;
+  /** The slot's state, in this shard, while the move is pending. null: the slot has no state. */
+  readonly checkpoint: CheckpointRef | null;
+  readonly pending: boolean;
+  /** Present if the program of `term` notes long TTLs (cluster/longest-ttl/records.ts). */
+  readonly ttls?: 1;
+}
+
+export const NEW_SLOT: SlotRecord = { epoch: 1, owner: null, next: null, checkpoint: null, segments: [] };
+
+/**
+ * - serving: the term takes slots
+ * - leaving: its process is stopping; it hands its slots over and gets no new ones
+ * - isolated: other processes can't reach its process; it also hands its slots over and
+ *   gets no new ones, until they can
+ */
+export const TERM_STATES = ['serving', 'leaving', 'isolated'] as const;
+export type TermState = (typeof TERM_STATES)[number];
+
+export interface TermRecord {
+  readonly process: string;
+  readonly address: string;
+  readonly version: string;
+  readonly lane: number;
+  /** The store's revision just before the term began. It orders terms by age. */
+  readonly born: number;
+  /** The formats that its process reads. Missing in records of version 0.1.0. */
+  readonly formats?: Formats;
+  /** Present if the process speaks TLS at its address. */
+  readonly tls?: true;
+  /** Where the process runs, if the cluster has places. */
+  readonly region?: string;
+  /** These two fields have a fixed width and come last, because the commit path overwrites them in place. */
+  readonly state: TermState;
+  readonly seq: number;
+}
+
+export interface ClusterRecord {
+  /** 2: slots may move between shards. 3: the cluster has places. */
+  readonly format: 1 | 2 | 3;
+  readonly id: string;
+  readonly slots: number;
+  readonly hash: 'halfsiphash-1-3';
+  /** 16 hex characters: the key of the hash that spreads names over slots. */
+  readonly hashKey: string;
+  /** 64 hex characters: the key that turns idempotency keys into tokens. */
+  readonly secret: string;
+  /** The name of the shard that stores this copy. */
+  readonly shard: string;
+  /** The shards, with their weights, over which the slots were spread at birth. */
+  readonly birth: readonly { readonly name: string; readonly weight: number }[];
+  /** True once every shard has all its slot records. */
+  readonly born: boolean;
+  /** The place that the shard belongs to: `slots`, `birth` and `born` are about this place only. undefined: there are none. */
+  readonly place?: string | undefined;
+  /** All places, in their order. Copies outside of the first place may lack some, and not know that one was born. */
+  readonly places?: readonly PlaceRecord[] | undefined;
+  /** Only while places are added to a cluster that had none: the format to go back to. */
+  readonly adding?: 1 | 2 | undefined;
+}
+
+export interface PlaceRecord {
+  readonly name: string;
+  readonly slots: number;
+  readonly birth: readonly { readonly name: string; readonly weight: number }[];
+  readonly born: boolean;
+}
+
+export interface HaltedRecord {
+  /** For people. */
+  readonly reason: string;
+  /**
+   * Set once an operator has accepted the data, and all counters are raised: the shard may be
+   * served when it has been halted for so long.
+   */
+  readonly waitMs?: number;
+  /**
+   * Set once the slots of a lost shard are there again, empty: the shard may be served this long
+   * after a lane has seen it. Versions that don't know it keep the shard halted.
+   */
+  readonly emptyWaitMs?: number;
+}
+
+export function encodeRecord(record: SlotRecord | MovedRecord | ClusterRecord | HaltedRecord): Uint8Array {
+  return Buffer.from(JSON.stringify(record));
+}
+
+/** A slot record without the fields that version 0.1.0 did not write yet. */
+type StoredSlotRecord = Omit<SlotRecord, 'next' | 'checkpoint'> & {
+  readonly next?: string | null;
+  readonly checkpoint: (Omit<CheckpointRef, 'bytes'> & { readonly bytes?: number }) | null;
+};
+
+/** The slot record that was decoded last. All slots that are new, or were claimed together, have equal ones. */
+let lastSlotRecord = { text: '', record: NEW_SLOT };
+
+/** Equal records may be the same object. */
+export function decodeSlotRecord(value: Uint8Array): SlotRecord {
+  const text = Buffer.from(value.buffer, value.byteOffset, value.length).toString('utf8');
+  if (text !== lastSlotRecord.text) lastSlotRecord = { text, record: parseSlotRecord(text) };
+  return lastSlotRecord.record;
+}
+
+function parseSlotRecord(text: string): SlotRecord {
+  const record = JSON.parse(text) as StoredSlotRecord;
+  const { next = null, checkpoint } = record;
+  if (checkpoint === null) return { ...record, next, checkpoint };
+  const bytes = checkpoint.bytes ?? checkpoint.chunks * LIMITS.checkpointChunkBytes;
+  return { ...record, next, checkpoint: { ...checkpoint, bytes } };
+}
+
+export function decodeMovedRecord(value: Uint8Array): MovedRecord {
+  return JSON.parse(Buffer.from(value).toString('utf8')) as MovedRecord;
+}
+
+export function decodeClusterRecord(value: Uint8Array): ClusterRecord {
+  return JSON.parse(Buffer.from(value).toString('utf8')) as ClusterRecord;
+}
+
+export function encodeRestores(restores: number): Uint8Array {
+  return Buffer.from(String(restores));
+}
+
+export function decodeRestores(value: Uint8Array): number {
+  return Number(Buffer.from(value).toString('utf8'));
+}
+
+export function decodeHalted(value: Uint8Array): HaltedRecord {
+  return JSON.parse(Buffer.from(value).toString('utf8')) as HaltedRecord;
+}
+
+/** Encodes a term record so that state and seq can be overwritten: `…,"state":"s","seq":"000000000000"}`. */
+export function encodeTermRecord(record: TermRecord): Uint8Array {
+  const { state, seq, ...rest } = record;
+  const fixed = { state: state[0], seq: String(seq).padStart(SEQ_DIGITS, '0') };
+  return Buffer.from(JSON.stringify({ ...rest, ...fixed }));
+}
+
+/** Number of bytes from the letter of the state to the end of a term record. */
+const FROM_STATE = 's","seq":"'.length + SEQ_DIGITS + '"}'.length;
+
+/** Overwrites the state in a value that encodeTermRecord made. */
+export function patchTermState(value: Uint8Array, state: TermState): void {
+  value[value.length - FROM_STATE] = state.charCodeAt(0);
+}
+
+/** Overwrites the seq in a value that encodeTermRecord made. */
+export function patchTermSeq(value: Uint8Array, seq: number): void {
+  let rest = seq;
+  for (let at = value.length - 3; at > value.length - 3 - SEQ_DIGITS; at--) {
+    value[at] = 48 + (rest % 10);
+    rest = Math.floor(rest / 10);
+  }
+}
+
+export function decodeTermRecord(value: Uint8Array): TermRecord {
+  const record = JSON.parse(Buffer.from(value).toString('utf8')) as Omit<TermRecord, 'state' | 'seq'> & {
+    state: string;
+    seq: string;
+  };
+  const state = TERM_STATES.find((name) => name[0] === record.state) ?? 'serving';
+  return { ...record, state, seq: Number(record.seq) };
+}

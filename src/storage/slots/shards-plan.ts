@@ -1,0 +1,87 @@
+/**
+ * The shards of a running cluster, as an operator applied them last. Each shard has a copy
+ * under PLAN_KEY; the one with the highest version counts. Processes follow it without a
+ * restart, and a process that starts with an older shards file does so, too.
+ *
+ * A new version is decided in one place: by a transaction on the copy in the first shard, by
+ * name, of the version before. So of two operators one wins, and the other one is told.
+ */
+import { Buffer } from 'node:buffer';
+import type { ShardSettings } from '../../platform/config/shards.ts';
+import type { HomeShard, HomeWishes } from './home-plan.ts';
+import type { ClusterRecord } from './records.ts';
+import type { Candidate } from './rendezvous.ts';
+
+export interface ShardsPlan {
+  /** Rises by one with each change. 0: nobody has changed the shards since the birth of the cluster. */
+  readonly version: number;
+  readonly shards: readonly ShardSettings[];
+  /** The names of the places, in their order; undefined: there are none. */
+  readonly places?: readonly string[] | undefined;
+  /** Slots that all processes together may move in a second. */
+  readonly movesPerSecond: number;
+  readonly paused: boolean;
+  /**
+   * The weights before the last change of weights, by shard: what `undo` goes back to. In version 0:
+   * the weights at bootstrap, which the shards file of a process may no longer have.
+   */
+  readonly before: Readonly<Record<string, number>>;
+  /** When, and by the name of which API key. */
+  readonly at: string;
+  readonly by: string;
+}
+
+export function encodePlan(plan: ShardsPlan): Uint8Array {
+  return Buffer.from(JSON.stringify(plan));
+}
+
+export function decodePlan(value: Uint8Array): ShardsPlan {
+  return JSON.parse(Buffer.from(value).toString('utf8')) as ShardsPlan;
+}
+
+/** Where slots should be by this plan. */
+export function wishesOf({ version, shards, places, movesPerSecond, paused }: ShardsPlan): HomeWishes {
+  const isMoving = version > 0 && !paused;
+  return {
+    shards: homeShards(shards, places),
+    movesPerSecond: isMoving ? movesPerSecond : 0,
+  };
+}
+
+/** What decides where slots should be. Slots stay in their place. */
+export function homeShards(shards: readonly ShardSettings[], places: readonly string[] = []): HomeShard[] {
+  return shards.map(({ name, weight, place }) => {
+    return { name, weight, ...(place !== undefined && { place: places.indexOf(place.name) }) };
+  });
+}
+
+/** The name of the shard whose copy decides about the next version. */
+export function decidingShard({ shards }: Pick<ShardsPlan, 'shards'>): string {
+  return shards.map(({ name }) => name).sort()[0];
+}
+
+export function weightsOf({ shards }: { readonly shards: readonly Candidate[] }): Record<string, number> {
+  return Object.fromEntries(shards.map(({ name, weight }) => [name, weight]));
+}
+
+/** The weights that say where slots are, or are moving to. */
+export function weightsInEffect(plan: ShardsPlan): Readonly<Record<string, number>> {
+  return plan.version === 0 ? plan.before : weightsOf(plan);
+}
+
+/** A shard that is absent counts as one with weight 0. */
+export function areSameWeights(
+  a: Readonly<Record<string, number>>,
+  b: Readonly<Record<string, number>>,
+): boolean {
+  return Object.keys({ ...a, ...b }).every((name) => weightIn(a, name) === weightIn(b, name));
+}
+
+export function weightIn(weights: Readonly<Record<string, number>>, shard: string): number {
+  return Object.hasOwn(weights, shard) ? weights[shard] : 0;
+}
+
+/** The shards over which the slots of all places were spread at bootstrap. */
+export function firstShards({ birth, places }: ClusterRecord): ClusterRecord['birth'] {
+  return places?.flatMap((place) => place.birth) ?? birth;
+}

@@ -1,0 +1,98 @@
+/**
+ * Which locks of this lane are contended most and taken most. It costs the ops next to
+ * nothing, because a sample of them is counted when there are many.
+ */
+import type { Clock } from '../../platform/clock.ts';
+import type { Slot } from '../../lock/slot.ts';
+import { BusyNames, Event, type NamedLock } from './busy-names.ts';
+import { Sampler } from './sampler.ts';
+
+const MINUTE_MS = 60_000;
+
+export interface Events {
+  /** Waits and refusals. */
+  readonly waited: number;
+  /** Grants. */
+  readonly taken: number;
+}
+
+export class Activity {
+  /** By the event that gives a lock its place. Each also counts the other event of its locks. */
+  readonly contended = new BusyNames(pseudoRandom());
+  readonly taken = new BusyNames(pseudoRandom());
+  private readonly waits = new Sampler();
+  private readonly grants = new Sampler();
+  /** The difference between the wall clock and the monotonic one. */
+  private readonly wallOffset: number;
+
+  constructor(clock: Clock) {
+    this.wallOffset = clock.wallMs() - clock.now();
+    this.tick(clock.now());
+  }
+
+  /** To be called at every tick of the lane. */
+  tick(now: number): void {
+    this.waits.tick();
+    this.grants.tick();
+    const minute = Math.floor(this.minutesAt(now));
+    this.contended.turn(minute);
+    this.taken.turn(minute);
+  }
+
+  /** Minutes since 1970. */
+  minutesAt(now: number): number {
+    return (now + this.wallOffset) / MINUTE_MS;
+  }
+
+  /**
+   * The events of a lock in the last LIMITS.topWindowMs. Where it got its place later, some
+   * are missing, so the higher count is the better one.
+   */
+  recent(slot: number, hash: number, now: number): Events {
+    const passed = this.minutesAt(now) % 1;
+    const count = (event: Event): number => {
+      const counts = [this.contended, this.taken].map((names) => {
+        const place = names.find(slot, hash);
+        return place < 0 ? 0 : names.recent(place, event, passed);
+      });
+      return Math.max(...counts);
+    };
+    return { waited: count(Event.wait), taken: count(Event.grant) };
+  }
+
+  /** Somebody did not get the lock at once. */
+  waited(lock: NamedLock): void {
+    const count = this.waits.next();
+    if (count === 0) return;
+    this.contended.add(lock, Event.wait, count);
+    this.taken.addToKnown(lock, Event.wait, count);
+  }
+
+  granted(lock: NamedLock): void {
+    const count = this.grants.next();
+    if (count !== 0) this.countGrants(lock, count);
+  }
+
+  /** The lock of `row` was granted to a waiter. */
+  grantedRow(slot: Slot, row: number): void {
+    const count = this.grants.next();
+    if (count === 0) return;
+    const { bytes } = slot;
+    const [hash, keyAt, keyLength] = [slot.hash(row), slot.keyAt(row), slot.keyLength(row)];
+    this.countGrants({ slot: slot.number, hash, bytes, keyAt, keyLength }, count);
+  }
+
+  private countGrants(lock: NamedLock, count: number): void {
+    this.taken.add(lock, Event.grant, count);
+    this.contended.addToKnown(lock, Event.grant, count);
+  }
+}
+
+/** Returns a linear congruential generator of numbers from 0 to less than 1. */
+function pseudoRandom(): () => number {
+  let state = 0x9e3779b9;
+  return () => {
+    state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0;
+    return state / 2 ** 32;
+  };
+}

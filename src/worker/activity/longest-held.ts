@@ -1,0 +1,112 @@
+/**
+ * Finds the locks of this lane that have been held longest. Nothing is kept for that
+ * while nobody asks: a question looks at the claims in memory.
+ *
+ * With more than LIMITS.topClaimsMax of them, it looks at a part, and the next question
+ * with the same prefix goes on from there. Until the first pass is over, its answer is
+ * the longest held ones of those that were looked at.
+ */
+import { Buffer } from 'node:buffer';
+import { LIMITS } from '../../platform/limits.ts';
+import type { Arena } from '../../lock/table/arena.ts';
+import { RowKind } from '../../lock/table/row-kinds.ts';
+import type { OwnedSlot } from '../ownership/owned-slot.ts';
+
+/** The slots whose rows are in one arena, by the places of their tables. */
+export interface ArenaSlots {
+  readonly arena: Arena;
+  readonly ownedSlots: readonly (OwnedSlot | undefined)[];
+}
+
+/** A claim that may have ended since it was found. */
+export interface HeldClaim {
+  readonly slot: number;
+  readonly row: number;
+  readonly fencingToken: number;
+  /** Monotonic ms. */
+  readonly grantedAt: number;
+}
+
+/** The oldest of the claims that were added. */
+class Oldest {
+  private claims: HeldClaim[] = [];
+  private latest = Infinity;
+
+  /** Whether a claim that was granted then may be one of them. */
+  has(grantedAt: number): boolean {
+    return grantedAt <= this.latest;
+  }
+
+  add(claim: HeldClaim): void {
+    this.claims.push(claim);
+    if (this.claims.length < 2 * LIMITS.topNamesMax) return;
+    this.claims = this.sorted().slice(0, LIMITS.topNamesMax);
+    this.latest = this.claims[LIMITS.topNamesMax - 1].grantedAt;
+  }
+
+  sorted(): HeldClaim[] {
+    return this.claims.sort((a, b) => a.grantedAt - b.grantedAt);
+  }
+}
+
+interface Pass {
+  /** Of the last pass that is over, and of this one. */
+  known: Oldest;
+  found: Oldest;
+  /** The arena that is next. */
+  next: number;
+}
+
+export class LongestHeld {
+  /** By prefix (latin1), the one that was asked for last at the end. */
+  private readonly passes = new Map<string, Pass>();
+
+  /** Returns claims on locks whose keys begin with `prefix`, the oldest first. */
+  find(prefix: Uint8Array, arenas: readonly ArenaSlots[]): HeldClaim[] {
+    const pass = this.passOf(Buffer.from(prefix).toString('latin1'));
+    let looked = 0;
+    for (let i = 0; i < arenas.length && looked < LIMITS.topClaimsMax; i++) {
+      if (pass.next < arenas.length) looked += search(arenas[pass.next], prefix, pass.found);
+      if (++pass.next < arenas.length) continue;
+      pass.known = pass.found;
+      pass.found = new Oldest();
+      pass.next = 0;
+    }
+    return [...pass.known.sorted(), ...pass.found.sorted()].sort((a, b) => a.grantedAt - b.grantedAt);
+  }
+
+  private passOf(prefix: string): Pass {
+    const pass = this.passes.get(prefix) ?? { known: new Oldest(), found: new Oldest(), next: 0 };
+    this.passes.delete(prefix);
+    this.passes.set(prefix, pass);
+    if (this.passes.size > LIMITS.topPrefixesMax) {
+      for (const oldest of this.passes.keys()) {
+        this.passes.delete(oldest);
+        break;
+      }
+    }
+    return pass;
+  }
+}
+
+/** Adds the claims of one arena to `found`. Returns how many rows it has. */
+function search({ arena, ownedSlots }: ArenaSlots, prefix: Uint8Array, found: Oldest): number {
+  let rows = 0;
+  for (const row of arena.allRows()) {
+    rows++;
+    const slot = ownedSlots[arena.tableOf(row)]?.slot;
+    if (slot === undefined || slot.kind(row) !== RowKind.claim || slot.isPending(row)) continue;
+    const grantedAt = slot.grantedAt(row);
+    if (grantedAt === 0 || !found.has(grantedAt)) continue;
+    const at = slot.keyAt(row);
+    if (!begins(slot.bytes, at, slot.keyLength(row), prefix)) continue;
+    found.add({ slot: slot.number, row, fencingToken: slot.fencingToken(row), grantedAt });
+  }
+  return rows;
+}
+
+function begins(bytes: Uint8Array, at: number, length: number, prefix: Uint8Array): boolean {
+  if (length < prefix.length) return false;
+  for (let i = 0; i < prefix.length; i++) if (bytes[at + i] !== prefix[i]) return false;
+  return true;
+}

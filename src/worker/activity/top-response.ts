@@ -1,0 +1,136 @@
+/**
+ * Answers a question for the busiest locks (protocol/binary/top.ts) from the memory of the lane,
+ * without a round trip: the answer may be a moment old, as those to cached reads.
+ */
+import { Buffer } from 'node:buffer';
+import { LIMITS } from '../../platform/limits.ts';
+import { holdersOf, queueLength } from '../../lock/lock-view.ts';
+import type { Slot } from '../../lock/slot.ts';
+import { latin1 } from '../../lock/table/latin1.ts';
+import { MODE_NAMES, type Op } from '../../platform/op.ts';
+import { Answer, Section, writeAnswer } from '../../protocol/binary/response.ts';
+import { decodeText } from '../../protocol/field-checks.ts';
+import type { TopAnswer, TopHolder, TopLock, TopQuestion, TopState } from '../../protocol/binary/top.ts';
+import type { Round } from '../responses/round.ts';
+import type { OwnedSlot } from '../ownership/owned-slot.ts';
+import type { Activity, Events } from './activity.ts';
+import { type BusyNames, Event } from './busy-names.ts';
+import type { ArenaSlots, LongestHeld } from './longest-held.ts';
+
+export interface BusyLane {
+  readonly activity: Activity;
+  readonly longestHeld: LongestHeld;
+  /** The slots that the lane serves, by number, and by arena. */
+  readonly ownedSlots: readonly (OwnedSlot | undefined)[];
+  readonly arenas: readonly ArenaSlots[];
+}
+
+const answer = new Answer();
+
+/** Writes the answer to `op`, which asks `question`, into `round`. */
+export function answerTop(round: Round, op: Op, question: TopQuestion, lane: BusyLane, now: number): void {
+  const prefix = op.bytes.subarray(op.keyAt, op.keyAt + op.keyLength);
+  const locks =
+    question.by === 'held' ? heldLocks(lane, prefix, now) : countedLocks(lane, prefix, question, now);
+  const minute = Math.floor(lane.activity.minutesAt(now));
+  const found: TopAnswer = { minute, locks: firstOf(locks, question.limit) };
+  answer.id = op.id;
+  answer.status = 200;
+  answer.code = 0;
+  answer.sections = Section.detail;
+  answer.detailBytes = Buffer.from(JSON.stringify(found));
+  answer.detailAt = 0;
+  answer.detailLength = answer.detailBytes.length;
+  round.add(op, 0, 0, writeAnswer(round.answers, answer));
+}
+
+/** The first `limit` locks. */
+function firstOf(locks: Iterable<TopLock>, limit: number): TopLock[] {
+  const first: TopLock[] = [];
+  for (const lock of locks) if (first.push(lock) >= limit) break;
+  return first;
+}
+
+/** The locks that have been held longest, and what else is known of them. */
+function* heldLocks(lane: BusyLane, prefix: Uint8Array, now: number): IterableIterator<TopLock> {
+  const { activity, longestHeld, ownedSlots, arenas } = lane;
+  const seen = new Set<string>();
+  for (const { slot: number, row, fencingToken } of longestHeld.find(prefix, arenas)) {
+    const slot = ownedSlots[number]?.slot;
+    if (slot === undefined || !slot.hasNumber(row, fencingToken)) continue;
+    const key = latin1(slot.bytes, slot.keyAt(row), slot.keyLength(row));
+    const isKnown = seen.has(key);
+    seen.add(key);
+    if (isKnown || !isVisible(key, prefix.length)) continue;
+    yield withState(key, activity.recent(number, slot.hash(row), now), stateOf(slot, row, now));
+  }
+}
+
+/** The locks with most events of the kind that `by` names, most first. */
+function* countedLocks(
+  { activity, ownedSlots }: BusyLane,
+  prefix: Uint8Array,
+  { by, isHistory }: TopQuestion,
+  now: number,
+): IterableIterator<TopLock> {
+  const [names, event] = by === 'rate' ? [activity.taken, Event.grant] : [activity.contended, Event.wait];
+  const start = Buffer.from(prefix).toString('latin1');
+  const passed = activity.minutesAt(now) % 1;
+  const found: { place: number; counts: readonly number[]; sum: number }[] = [];
+  for (const place of names.places()) {
+    const key = names.keyOf(place);
+    if (!key.startsWith(start) || !isVisible(key, start.length)) continue;
+    const counts = isHistory ? names.history(place, event) : [names.recent(place, event, passed)];
+    const sum = counts.reduce((all, count) => all + count, 0);
+    if (sum > 0) found.push({ place, counts, sum });
+  }
+  for (const { place, counts } of found.sort((a, b) => b.sum - a.sum)) {
+    const key = names.keyOf(place);
+    const counted = activity.recent(names.slotOf(place), names.hashOf(place), now);
+    if (isHistory) yield { key, ...counted, counts };
+    else yield withState(key, counted, stateNow(ownedSlots[names.slotOf(place)]?.slot, names, place, now));
+  }
+}
+
+/** The grants of its present holders may not have been counted, if the lock had no place yet. */
+function withState(key: string, { waited, taken }: Events, state: TopState | undefined): TopLock {
+  const known = state !== undefined && state.heldMs < LIMITS.topWindowMs ? state.holders.length : 0;
+  return { key, waited, taken: Math.max(taken, known), state };
+}
+
+/** A prefix without a namespace also begins keys of other namespaces, which have a 0 byte behind it. */
+function isVisible(key: string, prefixLength: number): boolean {
+  return !key.includes('\0', prefixLength);
+}
+
+/** undefined: the lane doesn't serve the lock. */
+function stateNow(
+  slot: Slot | undefined,
+  names: BusyNames,
+  place: number,
+  now: number,
+): TopState | undefined {
+  if (slot === undefined) return undefined;
+  const key = Buffer.from(names.keyOf(place), 'latin1');
+  return stateOf(slot, slot.find(key, 0, key.length, names.hashOf(place)), now);
+}
+
+/** The state of the lock of `row`, 0 = nobody holds it. */
+function stateOf(slot: Slot, row: number, now: number): TopState {
+  const holders: TopHolder[] = [];
+  let heldMs = 0;
+  for (const holder of holdersOf(slot, row)) {
+    // Nobody is told of a grant before it is committed.
+    const promisedUntil = slot.promisedUntil(holder);
+    if (promisedUntil === 0) continue;
+    if (holders.length === LIMITS.topHoldersMax) break;
+    if (holders.length === 0) heldMs = Math.max(0, Math.floor(now - slot.grantedAt(holder)));
+    holders.push({
+      owner: decodeText(slot.bytes, slot.ownerAt(holder), slot.ownerLength(holder)),
+      fencingToken: slot.fencingToken(holder),
+      mode: MODE_NAMES[slot.mode(holder)],
+      expiresInMs: Math.max(0, Math.floor(promisedUntil - now)),
+    });
+  }
+  return { heldMs, queueLength: row === 0 ? 0 : queueLength(slot, row), holders };
+}

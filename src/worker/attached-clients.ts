@@ -1,0 +1,117 @@
+/**
+ * The clients that wait for or watch locks in one shard's slots, and the backlog of
+ * grants.
+ *
+ *   an op frees more locks than it may grant at once ──► backlog ──step by step──► all granted
+ *   the slot goes to another owner ──► waiters and watchers get the answer `moving`
+ *
+ * The queue of waiters is part of the slot's stored state. A waiter is *attached*
+ * while a client is connected for it. One without a client is not granted, and its
+ * timer removes it.
+ */
+import { CODES } from '../platform/errors.ts';
+import { LIMITS } from '../platform/limits.ts';
+import { detach, expire, heldFor, grantBacklog } from '../lock/machine.ts';
+import { RowKind } from '../lock/table/row-kinds.ts';
+import { Kind } from '../platform/op.ts';
+import { CachedNames } from './responses/cached-names.ts';
+import { writeRefusal } from './responses/decide.ts';
+import { NotificationWriter, type NotificationHost } from './responses/notification-writer.ts';
+import type { OwnedSlot } from './ownership/owned-slot.ts';
+import type { Round } from './responses/round.ts';
+
+/** Number of grants for one slot before the next slot and other ops get their turn. */
+const GRANTS_AT_ONCE = 256;
+
+/** How much of a round expired claims and the backlog may fill, so that requests have room however many locks come free. */
+const EXPIRY_SHARE = 1 / 3;
+const BACKLOG_SHARE = 1 / 2;
+
+export class AttachedClients {
+  readonly notifications: NotificationWriter;
+  readonly cachedNames: CachedNames;
+  /** Slots that have more locks to grant. */
+  private readonly backlog = new Set<OwnedSlot>();
+
+  constructor(host: NotificationHost & { readonly cacheConnection: number }, openRound: Round) {
+    this.notifications = new NotificationWriter(host, openRound);
+    this.cachedNames = new CachedNames(this.notifications.watches, host.cacheConnection);
+  }
+
+  /** True when states are due for watchers, which need a round trip. */
+  get hasWatchStatesDue(): boolean {
+    return this.notifications.watches.hasDue;
+  }
+
+  get hasBacklog(): boolean {
+    return this.backlog.size > 0;
+  }
+
+  /** To be called after the machine has changed this slot. */
+  slotChanged(owned: OwnedSlot): void {
+    if (owned.slot.hasBacklog) this.backlog.add(owned);
+  }
+
+  /** Grants locks of the backlog, slot by slot, until half of the round is full: the rest is for other ops. */
+  grantBacklog(now: number, changed: (owned: OwnedSlot) => void): void {
+    const { notifications } = this;
+    for (const owned of this.backlog) {
+      if (!notifications.round.isBelow(BACKLOG_SHARE)) return;
+      const { slot } = owned;
+      const before = slot.counter;
+      notifications.now = now;
+      const more = grantBacklog(slot, now, notifications.round.effects, notifications, GRANTS_AT_ONCE);
+      if (slot.counter !== before) changed(owned);
+      this.backlog.delete(owned);
+      if (!more) continue;
+      // The slot goes to the end of the backlog.
+      this.backlog.add(owned);
+      if (slot.counter === before) return;
+    }
+  }
+
+  /** Ends what is in `row` if its time is over. Returns when to check again (monotonic ms), 0: never. */
+  expire(owned: OwnedSlot, row: number, now: number, changed: (owned: OwnedSlot) => void): number {
+    const { notifications } = this;
+    const { slot } = owned;
+    if (!notifications.round.isBelow(EXPIRY_SHARE)) return now + LIMITS.laneTickMs;
+    const before = slot.counter;
+    const isClaim = slot.claims.exists(row) && slot.claims.kind(row) === RowKind.claim;
+    const heldMs = isClaim ? heldFor(slot, row, now) : 0;
+    notifications.now = now;
+    const again = expire(slot, row, now, notifications.round.effects, notifications);
+    if (slot.counter === before) return again;
+    if (heldMs > 0) notifications.counters.recordHold(heldMs);
+    changed(owned);
+    return again;
+  }
+
+  /** Writes the states that are due for watchers into `round`, which is about to be sent. */
+  writeWatchStates(round: Round, now: number): void {
+    this.notifications.watches.writeDue(round, now);
+  }
+
+  /**
+   * The connection has ended. Its watches end. Its waiters keep their places for a
+   * while, but are granted only after their clients have come back.
+   */
+  detach({ slot }: OwnedSlot, connection: number, now: number): void {
+    detach(slot, connection, now, this.notifications);
+    this.notifications.watches.removeOf(slot, connection);
+  }
+
+  /** This lane no longer serves the slot: sends `moving` to its waiters and watchers, which turn to the next owner. */
+  leave(owned: OwnedSlot, round: Round, now: number): void {
+    const { slot } = owned;
+    const code = CODES.moving.wire;
+    const redirect = (kind: Kind, { connection, id }: { connection: number; id: number }): void => {
+      const to = { connection, id, kind, slot: slot.number, receivedAt: now, since: now };
+      round.addFor(to, code, 0, writeRefusal(round, id, code));
+    };
+    this.backlog.delete(owned);
+    if (!slot.hasExtras) return;
+    for (const waiter of slot.extras.attached.values()) redirect(Kind.acquire, waiter);
+    slot.extras.attached.clear();
+    this.notifications.watches.removeAll(slot, (watcher) => redirect(Kind.watch, watcher));
+  }
+}

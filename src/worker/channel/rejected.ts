@@ -1,0 +1,42 @@
+/** Counts refused requests and keeps a few of them, for the audit trail's topic of refusals. */
+import { LIMITS } from '../../platform/limits.ts';
+import type { Op } from '../../platform/op.ts';
+
+export interface RefusedRequest {
+  /** As in a slot: `namespace \0` before the name, outside the namespace `default`. */
+  readonly key: string;
+  readonly principal: string;
+  readonly owner: string;
+}
+
+export interface RefusedRequests {
+  readonly count: number;
+  /** The first of them, at most LIMITS.refusedSamplesMax. */
+  readonly samples: readonly RefusedRequest[];
+}
+
+export class Refused {
+  private count = 0;
+  private samples: RefusedRequest[] = [];
+
+  see({ bytes, keyAt, keyLength, principalAt, principalLength, ownerAt, ownerLength }: Op): void {
+    this.count++;
+    if (this.samples.length === LIMITS.refusedSamplesMax) return;
+    const text = (at: number, length: number): string =>
+      Buffer.from(bytes.buffer, bytes.byteOffset + at, length).toString();
+    this.samples.push({
+      key: text(keyAt, keyLength),
+      principal: text(principalAt, principalLength),
+      owner: text(ownerAt, ownerLength),
+    });
+  }
+
+  /** Returns those since the last call; undefined: there were none. */
+  take(): RefusedRequests | undefined {
+    if (this.count === 0) return undefined;
+    const { count, samples } = this;
+    this.count = 0;
+    this.samples = [];
+    return { count, samples };
+  }
+}

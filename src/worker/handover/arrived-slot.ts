@@ -1,0 +1,36 @@
+/**
+ * A slot that came from another shard, read back from the checkpoint that left it. So it is
+ * the same as after a hand-over to another lane: claims keep the time that they have left, and
+ * clients who wait come back to their places.
+ */
+import { loadCheckpoint } from '../../lock/journal/checkpoint.ts';
+import { Slot } from '../../lock/slot.ts';
+import type { Arena } from '../../lock/table/arena.ts';
+import type { MovingSlot, OwnedSlot } from '../ownership/owned-slot.ts';
+
+/**
+ * @param now monotonic ms
+ * @param endedKeepMs how long ended tokens are remembered
+ */
+export function arrivedSlot(
+  { slot: number, record, chunks, frozenAt }: MovingSlot,
+  now: number,
+  endedKeepMs: number,
+  arena: Arena,
+): OwnedSlot {
+  const slot = new Slot(number, endedKeepMs, arena);
+  if (chunks.length > 0) loadCheckpoint(slot, chunks, now, true);
+  return {
+    slot,
+    record: { epoch: record.epoch, owner: record.term, next: null, checkpoint: null, segments: [] },
+    shard: undefined,
+    frozenAt,
+    announcement: 0,
+    dirtySince: 0,
+    changedIn: 0,
+    dirtyAtBytes: 0,
+    inherited: false,
+    checkpointCounter: slot.counter,
+    checkpointBytes: chunks.reduce((sum, chunk) => sum + chunk.length, 0),
+  };
+}

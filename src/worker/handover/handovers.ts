@@ -1,0 +1,77 @@
+/**
+ * The slots of one shard that this lane hands over to other terms.
+ *
+ *   planned ──a commit has room──► frozen ──its record names `next`──► handed over ──claimed──► done
+ *      └─ dropped when the                  (in the same commit)         └─ if `next` is over,
+ *         plan changes                                                      its heir claims the slot
+ *
+ * The number of slots that are handed over and not yet claimed is bounded,
+ * because nobody serves them until the new owner claims them. A leaving process
+ * may have more of them, so that it can stop sooner.
+ */
+import { LIMITS } from '../../platform/limits.ts';
+import type { SlotRecord } from '../../storage/slots/records.ts';
+
+export class HandOvers {
+  /** By slot: the term that should own it. */
+  private planned = new Map<number, string>();
+  /** Frozen or handed over, and not known to be claimed. By slot: its new term. */
+  private readonly open = new Map<number, string>();
+  private openMax: number = LIMITS.handoversOpenMax;
+
+  /** Replaces the plan; slots that are frozen already stay frozen. `openMax`: how many may be open at a time. */
+  plan(moves: Map<number, string>, openMax: number): void {
+    this.planned = moves;
+    this.openMax = openMax;
+  }
+
+  /** True when a slot can be frozen now. */
+  get isDue(): boolean {
+    return this.planned.size > 0 && this.open.size < this.openMax;
+  }
+
+  /** Number of slots that are frozen or handed over, and not known to be claimed. */
+  get openCount(): number {
+    return this.open.size;
+  }
+
+  /** Returns the next slot to freeze, with its new term. Slots that may not leave yet stay planned. */
+  next(mayLeave: (slot: number) => boolean): { slot: number; next: string } | undefined {
+    if (!this.isDue) return undefined;
+    for (const [slot, next] of this.planned) {
+      if (!mayLeave(slot)) continue;
+      this.planned.delete(slot);
+      this.open.set(slot, next);
+      return { slot, next };
+    }
+    return undefined;
+  }
+
+  /** True while the slot is being handed over: this lane no longer serves it, and no other term has claimed it. */
+  isOpen(slot: number): boolean {
+    return this.open.has(slot);
+  }
+
+  /** Takes note of a record as it is in the shard. Returns true when another slot can be handed over for it. */
+  recordChanged(slot: number, { owner, next }: SlotRecord, me: string): boolean {
+    const to = this.open.get(slot);
+    if (to === undefined || owner === me || (owner === null && next === to)) return false;
+    this.open.delete(slot);
+    return true;
+  }
+
+  /** This term owns the slot again. */
+  forget(slot: number): void {
+    this.open.delete(slot);
+  }
+
+  /** Keeps only the open slots for which `isOpen` is true: not handed over yet, or handed to a living term. */
+  forgetDead(isOpen: (slot: number, next: string) => boolean): void {
+    for (const [slot, next] of this.open) if (!isOpen(slot, next)) this.open.delete(slot);
+  }
+
+  clear(): void {
+    this.planned = new Map();
+    this.open.clear();
+  }
+}

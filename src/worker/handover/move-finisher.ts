@@ -1,0 +1,155 @@
+/**
+ * Finishes moves of slots to other shards whose owner died or lost its state in between.
+ *
+ *   record deleted here, move pending ──the owner creates the record there──► moved
+ *        │                                                                      │
+ *        ├── its term there is over: anybody copies the slot's checkpoint       ▼
+ *        │   and creates the record in that term's name; its heir takes over   the checkpoint here
+ *        └── its term there lives, but the lane has lost the state:            is deleted
+ *            that lane does the same
+ *
+ * A slot's epoch rises with each move, and its new shard always has a newer record of the
+ * slot, or of its next move, once it has had the slot. So a move can't be finished twice.
+ */
+import { LIMITS } from '../../platform/limits.ts';
+import {
+  type Change,
+  type Compare,
+  getMany,
+  newestReader,
+  prefixEnd,
+  type ShardStore,
+} from '../../storage/store.ts';
+import {
+  checkpointKey,
+  checkpointPrefix,
+  decodeMovedRecord,
+  encodeRecord,
+  movedKey,
+  type MovedRecord,
+  slotKey,
+  type SlotRecord,
+  termKey,
+} from '../../storage/slots/records.ts';
+import { CheckpointReads } from '../takeover/checkpoint-reads.ts';
+import type { SeenMove, SlotView } from '../ownership/slot-view.ts';
+import type { Term } from '../ownership/term.ts';
+
+export interface FinisherHost {
+  /** The lane's work on the shard with this name. undefined: this process doesn't know the shard. */
+  shardNamed(
+    name: string,
+  ): { readonly store: ShardStore; readonly currentTerm: Term | undefined } | undefined;
+  /** The lane serves the slot, or has its state in memory while it moves. */
+  keepsSlot(slot: number): boolean;
+}
+
+interface Pending extends SeenMove {
+  readonly slot: number;
+}
+
+/** Each move needs three reads: the slot's two records, and its owner's term. */
+const MOVES_A_READ = Math.floor(LIMITS.txnOpsMax / 3);
+
+export class MoveFinisher {
+  private readonly store: ShardStore;
+  private readonly view: SlotView;
+  private readonly host: FinisherHost;
+
+  /** @param store the shard that the slots left, and `view` what is known of its records */
+  constructor(store: ShardStore, view: SlotView, host: FinisherHost) {
+    this.store = store;
+    this.view = view;
+    this.host = host;
+  }
+
+  /** @param deletes whether this lane deletes what finished moves left in the shard. @throws ShardError */
+  async finish(deletes: boolean): Promise<void> {
+    const byShard = new Map<string, Pending[]>();
+    for (const [slot, move] of this.view.moved) {
+      if (!move.record.pending) continue;
+      const others = byShard.get(move.record.shard) ?? [];
+      byShard.set(move.record.shard, others);
+      others.push({ slot, ...move });
+    }
+    for (const [shard, moves] of byShard)
+      for (let at = 0; at < moves.length; at += MOVES_A_READ)
+        await this.finishSome(shard, moves.slice(at, at + MOVES_A_READ), deletes);
+  }
+
+  private async finishSome(shard: string, moves: readonly Pending[], deletes: boolean): Promise<void> {
+    const target = this.host.shardNamed(shard);
+    if (target === undefined) return;
+    const keys = moves.flatMap(({ slot, record }) => [slotKey(slot), movedKey(slot), termKey(record.term)]);
+    const entries = await getMany(target.store, [...new Set(keys)]);
+    const found = new Map(entries.map((entry) => [entry.key, entry]));
+    const done: Pending[] = [];
+    for (const move of moves) {
+      const { slot, record } = move;
+      const movedOn = found.get(movedKey(slot));
+      if (found.has(slotKey(slot)) || (movedOn && decodeMovedRecord(movedOn.value).epoch > record.epoch)) {
+        done.push(move);
+        continue;
+      }
+      const lives = found.has(termKey(record.term));
+      const isOwn = target.currentTerm?.id === record.term && !this.host.keepsSlot(slot);
+      if (!lives || isOwn) await this.create(target.store, move, movedOn?.modRevision ?? 0, lives);
+    }
+    if (deletes) await this.forget(done);
+  }
+
+  /** Creates the slot's record in its new shard, from the checkpoint in this one. */
+  private async create(to: ShardStore, move: Pending, movedRevision: number, lives: boolean): Promise<void> {
+    const { slot, record } = move;
+    const { checkpoint, epoch, term } = record;
+    const chunks = await new CheckpointReads(newestReader(this.store), [move]).chunksOf(slot);
+    // Somebody else has finished the move meanwhile.
+    if (chunks.length !== (checkpoint?.chunks ?? 0)) return;
+    const isAbsent = { key: slotKey(slot), modRevision: 0 };
+    // Names the chunks, so that the janitor doesn't delete them before the record does.
+    const mark = encodeRecord({ ...record, pending: false });
+    const marked = await to.txn({
+      compares: [isAbsent, { key: movedKey(slot), modRevision: movedRevision }],
+      changes: [{ put: movedKey(slot), value: mark }],
+    });
+    if (!marked.succeeded) return;
+    for (const [i, value] of chunks.entries())
+      await to.txn({ compares: [], changes: [{ put: checkpointKey(slot, checkpoint!, i), value }] });
+    const compares: Compare[] = [isAbsent, { key: movedKey(slot), modRevision: marked.revision }];
+    if (!lives) compares.push({ key: termKey(term), modRevision: 0 });
+    // If the term lives, it will write effects for the slot.
+    const created: SlotRecord = {
+      epoch,
+      owner: term,
+      next: null,
+      checkpoint,
+      segments: [{ term, from: 1, to: null }],
+      notesTtls: record.ttls === undefined ? undefined : term,
+    };
+    const changes: Change[] = [
+      { put: slotKey(slot), value: encodeRecord(created) },
+      { delete: movedKey(slot) },
+    ];
+    await to.txn({ compares, changes });
+  }
+
+  /** Deletes the checkpoints of finished moves. What is left says where the slots went. */
+  private async forget(done: readonly Pending[]): Promise<void> {
+    if (done.length === 0) return;
+    const compares: Compare[] = [];
+    const changes: Change[] = [];
+    const written: [number, MovedRecord][] = [];
+    for (const { slot, record, modRevision } of done) {
+      const after = { ...record, checkpoint: null, pending: false };
+      written.push([slot, after]);
+      compares.push({ key: movedKey(slot), modRevision });
+      changes.push({ put: movedKey(slot), value: encodeRecord(after) });
+      if (record.checkpoint === null) continue;
+      const prefix = checkpointPrefix(slot, record.checkpoint);
+      changes.push({ delete: prefix, upTo: prefixEnd(prefix) });
+    }
+    const { succeeded, revision } = await this.store.txn({ compares, changes });
+    if (succeeded) this.view.movesWritten(written, revision);
+    else this.view.distrust();
+  }
+}

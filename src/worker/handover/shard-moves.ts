@@ -1,0 +1,113 @@
+/**
+ * Picks the slots of one shard that this lane moves to other shards.
+ *
+ *   its home is another shard ──the rate allows it, and that shard is ready──► due
+ *     ──a commit has room──► frozen (slot-freezer.ts)
+ *
+ * A move is a hand-over from this lane to itself: from its term on one shard to its term on
+ * another. One commit in the old shard carries the slot's whole state, deletes its record and
+ * writes where it is now. That commit decides. Then the lane goes on in the new shard, whose
+ * next commit creates the record there. If the lane dies in between, move-finisher.ts does that.
+ */
+import { LIMITS } from '../../platform/limits.ts';
+import { writableFormats } from '../../storage/slots/formats.ts';
+import type { HomePlan } from '../../storage/slots/home-plan.ts';
+import type { ShardStore } from '../../storage/store.ts';
+import type { TermRecord } from '../../storage/slots/records.ts';
+import type { OwnedSlot } from '../ownership/owned-slot.ts';
+import type { Term } from '../ownership/term.ts';
+
+/** The lane's work on a shard that gives slots away or takes them. */
+export interface MovingShard {
+  readonly store: ShardStore;
+  readonly currentTerm: Term | undefined;
+  readonly ownedSlots: ReadonlyMap<number, Pick<OwnedSlot, 'lacksRecord'>>;
+  /** The living terms of the shard, as this lane read them last. */
+  readonly living: ReadonlyMap<string, TermRecord>;
+  /** The shard answers and has space, and no slot waits for a commit there. */
+  readonly isReadyForSlots: boolean;
+}
+
+/** The lane, which moves slots between its shards. */
+export interface MovesHost {
+  readonly homes: HomePlan;
+  shardNamed(name: string): MovingShard | undefined;
+}
+
+export interface ShardMove {
+  readonly slot: number;
+  readonly shard: string;
+  /** The lane's term on that shard. */
+  readonly term: string;
+}
+
+export class ShardMoves {
+  private readonly shard: MovingShard;
+  private readonly host: MovesHost;
+  private due: ShardMove[] = [];
+  /** Nothing was to be moved at this time (monotonic ms). */
+  private emptyAt = -Infinity;
+
+  constructor(shard: MovingShard, host: MovesHost) {
+    this.shard = shard;
+    this.host = host;
+  }
+
+  /** True when a slot can be frozen now. */
+  get isDue(): boolean {
+    return this.due.length > 0;
+  }
+
+  /** Looks for slots to move. To be called every few tens of milliseconds. */
+  refill(now: number): void {
+    const { homes } = this.host;
+    this.due = [];
+    if (!homes.isMoving || now - this.emptyAt < LIMITS.homesCheckMs) return;
+    const wanted = Math.min(LIMITS.movesAtOnceMax, homes.allowance(now, this.shard.living.size));
+    const ready = new Map<string, boolean>();
+    let isEmpty = true;
+    for (const slot of wanted > 0 ? this.shard.ownedSlots.keys() : []) {
+      const home = homes.homeOf(slot);
+      if (home === this.shard.store.name) continue;
+      isEmpty = false;
+      const target = this.host.shardNamed(home);
+      if (!ready.has(home)) ready.set(home, target !== undefined && mayMove(this.shard, target));
+      if (!ready.get(home)) continue;
+      this.due.push({ slot, shard: home, term: target!.currentTerm!.id });
+      if (this.due.length >= wanted) break;
+    }
+    if (isEmpty && wanted > 0) this.emptyAt = now;
+  }
+
+  /** Looks again at once: the plan or the slots are others now. */
+  reset(): void {
+    this.due = [];
+    this.emptyAt = -Infinity;
+  }
+
+  /** Returns the next slot to freeze. */
+  next(): ShardMove | undefined {
+    for (let move = this.due.shift(); move !== undefined; move = this.due.shift()) {
+      const owned = this.shard.ownedSlots.get(move.slot);
+      if (owned === undefined || owned.lacksRecord) continue;
+      if (this.host.shardNamed(move.shard)?.currentTerm?.id !== move.term) continue;
+      this.host.homes.moved();
+      return move;
+    }
+    return undefined;
+  }
+}
+
+/**
+ * Slots may move only if every process of the old shard can serve them in the new one, and
+ * if every process knows such moves: an older one would look for them in the old shard.
+ */
+function mayMove(from: MovingShard, to: MovingShard): boolean {
+  if (from.currentTerm === undefined || to.currentTerm === undefined || !to.isReadyForSlots) return false;
+  const own = [from, to].map(({ living, currentTerm }) => living.get(currentTerm!.id));
+  if (own.some((term) => term?.state !== 'serving')) return false;
+  const terms = [...from.living.values(), ...to.living.values()];
+  if (writableFormats(terms).moves === 0) return false;
+  const there = new Set([...to.living.values()].map(({ process }) => process));
+  return terms.every(({ process, state }) => there.has(process) || state === 'leaving');
+}

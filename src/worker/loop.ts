@@ -1,0 +1,543 @@
+/**
+ * A lane: the loop of one worker thread. It passes each op of a batch to the
+ * ShardLane that serves the op's slot, and runs the timing wheel that ends claims.
+ *
+ * It sends ops back to the front if it doesn't serve their slot, or if they were
+ * routed before the front knew that it does. Otherwise an op could overtake an older
+ * one for the same lock that is on its way back.
+ */
+import type { Clock, Timer } from '../platform/clock.ts';
+import { LIMITS } from '../platform/limits.ts';
+import type { Arena } from '../lock/table/arena.ts';
+import type { ClaimTable } from '../lock/table/claim-table.ts';
+import { SOCKETS, type Usage } from '../lock/table/usage.ts';
+import { rearm } from '../lock/journal/replay.ts';
+import { TimingWheel } from '../lock/table/timing-wheel.ts';
+import type { Slot } from '../lock/slot.ts';
+import { Kind, Op } from '../platform/op.ts';
+import type { LaneCounters } from '../platform/metrics/counters.ts';
+import { readTopQuestion } from '../protocol/binary/top.ts';
+import { HomePlan, type HomeWishes } from '../storage/slots/home-plan.ts';
+import type { PlaceRegions } from '../storage/slots/places.ts';
+import type { LeaseKeeper, ShardStore } from '../storage/store.ts';
+import { Buffers } from './channel/buffers.ts';
+import { Delivery } from './responses/delivery.ts';
+import type { MovingSlot, OwnedSlot, ServingShard } from './ownership/owned-slot.ts';
+import { list } from './responses/listing.ts';
+import { Activity } from './activity/activity.ts';
+import { type ArenaSlots, LongestHeld } from './activity/longest-held.ts';
+import { answerTop } from './activity/top-response.ts';
+import type { LaneMessage, LaneQuotas, ProcessIdentity, SocketCounts } from './channel/messages.ts';
+import type { UndecidedOps } from './undecided-ops.ts';
+import { Refused } from './channel/rejected.ts';
+import { BatchBytes, readRecord, recordBytes, writeRecord } from './channel/op-record.ts';
+import type { LaneHost } from './worker-host.ts';
+import { Quotas } from './quotas.ts';
+import { ShardLane } from './shard-worker.ts';
+import { LaneTtls } from '../cluster/longest-ttl/worker-tracker.ts';
+import type { ShardPositions } from './maintenance/shard-positions.ts';
+import { UsageExchange } from './maintenance/usage-exchange.ts';
+
+export interface LaneDependencies {
+  readonly lane: number;
+  readonly lanes: number;
+  readonly process: ProcessIdentity;
+  /** In the order of shards.yaml. */
+  readonly stores: readonly ShardStore[];
+  readonly positions?: ShardPositions;
+  /** By shard; undefined: there are no places. */
+  readonly places?: ReadonlyMap<string, PlaceRegions> | undefined;
+  readonly slots: number;
+  readonly clock: Clock;
+  readonly keeper: LeaseKeeper;
+  readonly counters: LaneCounters;
+  readonly requestTimeoutMs: number;
+  /** See LaneStart. */
+  readonly cacheConnection?: number;
+  /** Whether commits carry the records of the audit trail. */
+  readonly hasTrail: boolean;
+  /** See LaneStart. */
+  readonly trailsRenewals?: boolean;
+  randomHex(bytes: number): string;
+  emit(message: LaneMessage): void;
+  /** Called while the lane makes progress, at least every LIMITS.laneIdleTickMs. */
+  onProgress(): void;
+  /** A number that rises while the main thread makes progress. All requests come through that thread. */
+  mainHeartbeat(): number;
+}
+
+/** Entries of the timing wheel handled at once, before requests get their turn. */
+const EXPIRY_BUDGET = 1_024;
+
+export class Lane implements LaneHost {
+  readonly lane: number;
+  readonly lanes: number;
+  readonly process: ProcessIdentity;
+  readonly clock: Clock;
+  readonly keeper: LeaseKeeper;
+  readonly positions: ShardPositions | undefined;
+  readonly counters: LaneCounters;
+  readonly requestTimeoutMs: number;
+  readonly cacheConnection: number;
+  readonly hasTrail: boolean;
+  readonly trailsRenewals: boolean;
+  /** Requests that were refused with `lock_held`. */
+  readonly refused = new Refused();
+  readonly activity: Activity;
+  readonly delivery: Delivery;
+  readonly buffers = new Buffers();
+  readonly homes = new HomePlan();
+  readonly ttls: LaneTtls = new LaneTtls(this);
+
+  private readonly dependencies: LaneDependencies;
+  readonly shards: ShardLane[];
+  /** The slots that this lane serves, by number. */
+  private readonly ownedSlots: (OwnedSlot | undefined)[];
+  /** Slots given to other terms, until the last answers about them have left. */
+  private readonly frozen = new Map<number, { readonly owned: OwnedSlot; readonly shard: ServingShard }>();
+  /** By the number that the timing wheel has for the arena. */
+  private readonly slotsByArena = new Map<
+    number,
+    ArenaSlots & { readonly ownedSlots: (OwnedSlot | undefined)[] }
+  >();
+  private readonly wheel: TimingWheel;
+  private readonly op = new Op();
+  private lastTable = 0;
+  /** The timers up to this time have fired (monotonic ms). */
+  private advancedTo = 0;
+  private timer: Timer | undefined;
+  /** A batch has come since the last tick. */
+  private hadBatch = false;
+  /** Ops of all batches. */
+  private received = 0;
+  /** The next tick is later than LIMITS.laneTickMs, because there was nothing to do. */
+  private resting = false;
+  private bounced: BatchBytes | undefined;
+  /** Number of the last announcement to the front. */
+  private announcements = 0;
+  /** The oldest announcement of lost slots after which ops may still be sent back; 0: none. */
+  private unsettled = 0;
+  /** The last announcement of lost slots. */
+  private lastLoss = 0;
+  private waitedFor: ReadonlySet<number> = new Set();
+  /** See LaneSilent. */
+  silent: ReadonlySet<string> = new Set();
+  /** undefined: there are none, and nothing is counted. */
+  quotas: Quotas | undefined;
+  private readonly exchange: UsageExchange;
+  private readonly longestHeld = new LongestHeld();
+  private alive = true;
+  private toldRefusedAt = 0;
+
+  constructor(dependencies: LaneDependencies) {
+    this.dependencies = dependencies;
+    this.lane = dependencies.lane;
+    this.lanes = dependencies.lanes;
+    this.process = dependencies.process;
+    this.clock = dependencies.clock;
+    this.keeper = dependencies.keeper;
+    this.positions = dependencies.positions;
+    this.counters = dependencies.counters;
+    this.requestTimeoutMs = dependencies.requestTimeoutMs;
+    this.cacheConnection = dependencies.cacheConnection ?? 0;
+    this.hasTrail = dependencies.hasTrail;
+    this.trailsRenewals = dependencies.trailsRenewals ?? false;
+    this.ownedSlots = new Array<OwnedSlot | undefined>(dependencies.slots).fill(undefined);
+    this.wheel = new TimingWheel(this.clock.now());
+    this.activity = new Activity(this.clock);
+    this.delivery = new Delivery(this);
+    this.exchange = new UsageExchange(this);
+    this.shards = dependencies.stores.map((store, index) => new ShardLane(store, index, this));
+  }
+
+  start(): void {
+    for (const shard of this.shards) shard.start();
+    this.schedule(LIMITS.laneTickMs);
+  }
+
+  /**
+   * Takes a batch of `length` bytes, and keeps its buffer.
+   * @param seen number of the last announcement that the front knew when it routed the ops
+   */
+  submit(buffer: ArrayBuffer, length: number, seen: number): void {
+    if (!this.alive) return;
+    this.hadBatch = true;
+    const batch = new BatchBytes(buffer, length);
+    const now = this.clock.now();
+    const { op } = this;
+    let isFree = true;
+    for (let at = 0; at < length;) {
+      if (this.keepRest(batch, at, seen)) {
+        isFree = false;
+        break;
+      }
+      at = readRecord(batch, at, op);
+      this.received++;
+      if (op.kind === Kind.list) {
+        this.takeList(now);
+        continue;
+      }
+      const owned = this.ownedSlots[op.slot];
+      if (owned === undefined || owned.announcement > seen) this.bounceOne(op);
+      else owned.shard!.intake.take(op, owned, now);
+    }
+    if (isFree) this.buffers.give(buffer);
+    for (const shard of this.shards) shard.sendDue();
+    this.tellDecided();
+    this.flushBounced();
+    if (this.unsettled !== 0 && seen >= this.unsettled) {
+      this.emit({ kind: 'returnsDone', announcement: seen });
+      this.unsettled = this.lastLoss > seen ? seen + 1 : 0;
+    }
+    this.dependencies.onProgress();
+  }
+
+  tellDecided(): void {
+    let waiting = 0;
+    for (const { intake } of this.shards) waiting += intake.waiting;
+    this.counters.setDecided(this.received - waiting);
+  }
+
+  /** Answers `op`, which asks for a page of a listing, or for the busiest locks. */
+  private takeList(now: number): void {
+    const { op, activity, longestHeld, ownedSlots } = this;
+    const { intake, ownedSlots: ofShard } = this.shards[op.hash];
+    const question = readTopQuestion(op);
+    if (question === undefined)
+      return intake.takeList(op, now, (round) => list(round, op, ofShard, ownedSlots.length, now));
+    const arenas = [...this.slotsByArena.values()];
+    answerTop(intake.refusals, op, question, { activity, longestHeld, ownedSlots, arenas }, now);
+  }
+
+  /**
+   * If ops wait undecided, the rest of the batch has to wait behind them. It is kept
+   * as it is, without copying, on three conditions: there is only one shard, no op may
+   * have to go back to the front, and the batch fills enough of its buffer.
+   */
+  private keepRest(batch: BatchBytes, at: number, seen: number): boolean {
+    const { intake } = this.shards[0];
+    if (!intake.isBehind || this.shards.length > 1 || seen < this.announcements) return false;
+    if (batch.length - at < LIMITS.waitingBatchBytesMin) return false;
+    const { waiting } = intake;
+    if (!intake.keepRest(batch, at)) return false;
+    this.received += intake.waiting - waiting;
+    return true;
+  }
+
+  /** Requests wait for these slots, so they are taken over first. */
+  want(slots: Uint16Array): void {
+    this.waitedFor = new Set(slots);
+  }
+
+  setSilent(processes: readonly string[]): void {
+    this.silent = new Set(processes);
+  }
+
+  setQuotas(quotas: LaneQuotas['quotas']): void {
+    const elsewhere = this.quotas?.elsewhere;
+    this.quotas = quotas.length === 0 ? undefined : new Quotas(quotas, elsewhere);
+    for (const owned of this.ownedSlots) owned?.slot.claims.countIn(this.quotas?.usage);
+    if (this.quotas === undefined) this.exchange.stop();
+    else this.exchange.start();
+  }
+
+  setSockets({ principals, namespaces }: SocketCounts): void {
+    this.quotas?.usage.setSockets('principals', principals);
+    this.quotas?.usage.setSockets('namespaces', namespaces);
+  }
+
+  /** The connection has ended. Its waits can go on by another connection; its watches end. */
+  disconnected(connection: number): void {
+    if (!this.alive) return;
+    const now = this.clock.now();
+    for (const shard of this.shards) shard.detach(connection, now);
+  }
+
+  /** While other processes can't reach this one, its slots go to them. With places, those of one place. */
+  setReachable(reachable: boolean, place?: string): void {
+    for (const shard of this.shards)
+      if (this.placeOf(shard.store.name)?.name === place) shard.setState(reachable ? 'serving' : 'isolated');
+  }
+
+  /** Begins to work on another shard, the last one from now on. */
+  addShard(store: ShardStore): void {
+    const shard = new ShardLane(store, this.shards.length, this);
+    this.shards.push(shard);
+    if (this.alive) shard.start();
+  }
+
+  /** Ends the work on a shard that has no slots any more. */
+  async removeShard(name: string): Promise<void> {
+    await this.shardNamed(name)?.stop();
+  }
+
+  /** Slots are to move to the shards where these wishes have them. */
+  setHomes(wishes: HomeWishes): void {
+    this.homes.update(wishes, this.clock.now());
+    for (const shard of this.shards) shard.moves.reset();
+    this.endRest();
+  }
+
+  /** Hands all slots over to other processes, if there are any. Takes no longer than the request time-out. */
+  async leave(): Promise<void> {
+    for (const shard of this.shards) shard.setState('leaving');
+    await this.until(() => this.shards.every((shard) => shard.isHandedOver));
+  }
+
+  /** Answers the ops that are under way, for no longer than the request time-out, and ends the terms. */
+  async stop(): Promise<void> {
+    for (const shard of this.shards) shard.drain();
+    await this.until(() => this.shards.every((shard) => shard.isQuiet));
+    await Promise.all(this.shards.map((shard) => shard.stop()));
+    this.kill();
+  }
+
+  /** Stops at once, as if the process had died. */
+  kill(): void {
+    this.alive = false;
+    this.exchange.stop();
+    this.timer?.cancel();
+    for (const shard of this.shards) shard.kill();
+  }
+
+  /** Resolves when `done` returns true, or after the request time-out. */
+  private async until(done: () => boolean): Promise<void> {
+    const end = this.clock.now() + this.requestTimeoutMs;
+    while (!done() && this.clock.now() < end && this.alive) {
+      await new Promise<void>((resolve) => this.clock.after(5, resolve));
+    }
+  }
+
+  // ---- time
+
+  private tick(): void {
+    if (!this.alive) return;
+    this.resting = false;
+    const now = this.clock.now();
+    this.advancedTo = now;
+    const more = this.wheel.advance(now, EXPIRY_BUDGET, (table, row) => this.timerFired(table, row, now));
+    for (const shard of this.shards) shard.sweep(now);
+    this.activity.tick(now);
+    this.tellDecided();
+    this.tellRefused(now);
+    this.dependencies.onProgress();
+    this.schedule(more ? 0 : this.restMs(now));
+    this.hadBatch = false;
+  }
+
+  private tellRefused(now: number): void {
+    if (!this.hasTrail || now - this.toldRefusedAt < LIMITS.refusedEveryMs) return;
+    this.toldRefusedAt = now;
+    const refused = this.refused.take();
+    if (refused !== undefined) this.emit({ kind: 'refused', refused });
+  }
+
+  /** Time until the next tick. Waking the thread costs more than the tick itself, so an idle lane ticks rarely. */
+  private restMs(now: number): number {
+    if (this.hadBatch || !this.shards.every((shard) => shard.isIdle)) return LIMITS.laneTickMs;
+    const restMs = Math.min(LIMITS.laneIdleTickMs, this.wheel.nextAt() - now);
+    this.resting = restMs > LIMITS.laneTickMs;
+    return this.resting ? restMs : LIMITS.laneTickMs;
+  }
+
+  /** Makes the next tick come soon, because something may be due before it. */
+  private endRest(): void {
+    if (!this.resting) return;
+    this.resting = false;
+    this.timer?.cancel();
+    this.schedule(LIMITS.laneTickMs);
+  }
+
+  private schedule(delayMs: number): void {
+    if (this.alive) this.timer = this.clock.after(delayMs, () => this.tick());
+  }
+
+  /** The wheel may have old entries for a block of memory: only the one for its `timerAt` counts. */
+  private timerFired(table: number, row: number, now: number): void {
+    const arenaSlots = this.slotsByArena.get(table);
+    const at = arenaSlots?.arena.timerAt(row);
+    if (arenaSlots === undefined || at === undefined || !(at > 0 && at <= now)) return;
+    arenaSlots.arena.setTimerAt(row, 0);
+    // The block may belong to another slot by now.
+    const owned = arenaSlots.ownedSlots[arenaSlots.arena.tableOf(row)];
+    if (owned === undefined) return;
+    const again = owned.shard!.expire(owned, row, now);
+    if (again !== 0 && again !== Infinity) this.scheduleRow(owned, row, again);
+  }
+
+  /** Sets the timer of the row to `freeAt`, unless it is set to an earlier time. */
+  private scheduleRow(owned: OwnedSlot, row: number, freeAt: number): void {
+    const { claims } = owned.slot;
+    const at = claims.timerAt(row);
+    // A timer that fired while none of its arena's slots was served is still set in its block.
+    if (at > this.advancedTo && at <= freeAt) return;
+    claims.setTimerAt(row, freeAt);
+    this.endRest();
+    this.wheel.schedule(claims.arena.wheelTable, row, freeAt);
+  }
+
+  // ---- called by the exchange of counts
+
+  get exchangeShard(): ShardLane | undefined {
+    return this.shards.find(({ currentTerm }) => currentTerm !== undefined);
+  }
+
+  exchanged(elsewhere: Usage): void {
+    if (this.lane !== 0) return;
+    const { principals, namespaces } = elsewhere;
+    const of = (all: Usage['principals']): Map<string, number> =>
+      new Map(Array.from(all, ([name, counts]) => [name, counts[SOCKETS]]));
+    this.emit({ kind: 'socketsElsewhere', principals: of(principals), namespaces: of(namespaces) });
+  }
+
+  // ---- called by shards and delivery
+
+  get wanted(): ReadonlySet<number> {
+    return this.waitedFor;
+  }
+
+  /**
+   * If the slot was given away, answers under way are about its old state, even if the lane
+   * serves it again, perhaps in another shard.
+   */
+  slotOf(slot: number, shard: number): Slot | undefined {
+    if (this.frozen.size > 0) {
+      const frozen = this.frozen.get(slot);
+      if (frozen?.shard.index === shard) return frozen.owned.slot;
+    }
+    const owned = this.ownedSlots[slot];
+    return owned !== undefined && owned.shard!.index === shard ? owned.slot : undefined;
+  }
+
+  scheduleExpiry(slot: Slot, row: number, at: number): void {
+    const owned = this.ownedSlots[slot.number];
+    if (owned?.slot === slot) this.scheduleRow(owned, row, at);
+  }
+
+  randomHex(bytes: number): string {
+    return this.dependencies.randomHex(bytes);
+  }
+
+  mainHeartbeat(): number {
+    return this.dependencies.mainHeartbeat();
+  }
+
+  emit(message: LaneMessage): void {
+    if (this.alive) this.dependencies.emit(message);
+  }
+
+  serve(shard: ServingShard, ownedSlots: readonly OwnedSlot[]): void {
+    for (const { slot } of ownedSlots) {
+      const before = this.ownedSlots[slot.number]?.shard;
+      // Others have moved the slot on: the term there is over, and the lane has not heard of it yet.
+      if (before !== undefined && before !== shard) before.loseTerm();
+    }
+    const now = this.clock.now();
+    const announcement = ++this.announcements;
+    let arena: Arena | undefined;
+    let rows: readonly (readonly number[])[] = [];
+    for (const owned of ownedSlots) {
+      const { slot } = owned;
+      // Slots that were taken over together share arenas: one search through each finds all rows.
+      if (slot.arena !== arena) rows = slot.arena.rowsByTable();
+      ({ arena } = slot);
+      owned.announcement = announcement;
+      this.ownedSlots[slot.number] = owned;
+      owned.shard = shard;
+      slot.servedFrom = slot.counter;
+      slot.claims.countIn(this.quotas?.usage);
+      this.setArenaSlot(slot.claims, owned);
+      const visit = (row: number): void => {
+        this.counters.sawTtl(slot.ttlMs(row));
+        this.scheduleRow(owned, row, slot.freeAt(row));
+      };
+      rearm(slot, now, visit, rows[slot.tableIndex]);
+      if (slot.hasExtras && slot.extras.lockDelays.size > 0) this.ttls.sawLockDelay();
+    }
+    const slots = Uint16Array.from(ownedSlots, (owned) => owned.slot.number);
+    const term = shard.currentTerm!.id;
+    this.emit({ kind: 'owned', announcement, shard: shard.store.name, term, slots });
+  }
+
+  /** Lets the timing wheel find the slot of a row. */
+  private setArenaSlot({ arena, tableIndex }: ClaimTable, owned: OwnedSlot | undefined): void {
+    if (arena.wheelTable === 0) arena.wheelTable = ++this.lastTable;
+    const arenaSlots = this.slotsByArena.get(arena.wheelTable) ?? { arena, ownedSlots: [] };
+    arenaSlots.ownedSlots[tableIndex] = owned;
+    if (arenaSlots.ownedSlots.some((other) => other !== undefined))
+      this.slotsByArena.set(arena.wheelTable, arenaSlots);
+    else this.slotsByArena.delete(arena.wheelTable);
+  }
+
+  freeze(shard: ServingShard, ownedSlots: readonly OwnedSlot[]): void {
+    for (const owned of ownedSlots) this.frozen.set(owned.slot.number, { owned, shard });
+    this.announceLoss(shard, shard.currentTerm!.id, ownedSlots);
+  }
+
+  moveIn(moving: readonly MovingSlot[]): void {
+    for (const shard of this.shards) shard.moveIn(moving);
+  }
+
+  shardNamed(name: string): ShardLane | undefined {
+    return this.shards.findLast((shard) => shard.store.name === name);
+  }
+
+  placeOf(shard: string): PlaceRegions | undefined {
+    return this.dependencies.places?.get(shard);
+  }
+
+  async giveUp(shard: string): Promise<void> {
+    await this.shardNamed(shard)?.giveUp();
+  }
+
+  keepsSlot(slot: number): boolean {
+    if (this.ownedSlots[slot] !== undefined || this.frozen.has(slot)) return true;
+    return this.shards.some((shard) => shard.isArriving(slot));
+  }
+
+  forget(owned: OwnedSlot): void {
+    if (this.frozen.get(owned.slot.number)?.owned === owned) this.frozen.delete(owned.slot.number);
+    owned.slot.claims.dispose();
+  }
+
+  dropTerm(shard: ServingShard, term: string): void {
+    for (const [slot, { shard: of }] of this.frozen) if (of === shard) this.frozen.delete(slot);
+    this.announceLoss(shard, term, [...shard.ownedSlots.values()]);
+  }
+
+  private announceLoss(shard: ServingShard, term: string, ownedSlots: readonly OwnedSlot[]): void {
+    for (const owned of ownedSlots) {
+      this.ownedSlots[owned.slot.number] = undefined;
+      this.setArenaSlot(owned.slot.claims, undefined);
+      owned.slot.claims.countIn(undefined);
+    }
+    const announcement = ++this.announcements;
+    this.lastLoss = announcement;
+    if (this.unsettled === 0) this.unsettled = announcement;
+    const slots = Uint16Array.from(ownedSlots, (owned) => owned.slot.number);
+    this.emit({ kind: 'lost', announcement, shard: shard.store.name, term, slots });
+  }
+
+  bounceAll(undecided: UndecidedOps): void {
+    undecided.takeAll((chunk) => {
+      const buffer = chunk.bytes.slice(chunk.at, chunk.length).buffer;
+      this.emit({ kind: 'bounced', buffer, length: buffer.byteLength });
+    });
+  }
+
+  bounceOne(op: Op): void {
+    const bytes = recordBytes(op);
+    if (this.bounced !== undefined && this.bounced.length + bytes > this.bounced.bytes.length)
+      this.flushBounced();
+    this.bounced ??= new BatchBytes(this.buffers.take(bytes));
+    writeRecord(this.bounced, op);
+  }
+
+  flushBounced(): void {
+    if (this.bounced === undefined) return;
+    const { bytes, length } = this.bounced;
+    this.bounced = undefined;
+    this.emit({ kind: 'bounced', buffer: bytes.slice(0, length).buffer, length });
+    this.buffers.give(bytes.buffer as ArrayBuffer);
+  }
+}

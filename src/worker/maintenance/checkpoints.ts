@@ -1,0 +1,375 @@
+/**
+ * Keeps the journal of a term short: writes checkpoints of slots, those with the
+ * oldest effects first, and deletes journal entries that no slot needs. All of
+ * these changes are part of normal commits.
+ *
+ *   effect on a slot ──► the slot is dirty, and queued with the seq of the entry
+ *   journal since the first dirty slot > budget ──► a checkpoint of that slot:
+ *     its state at this entry is encoded in chunks. The commit with the last chunk
+ *     also changes the slot record: it names the checkpoint, and no longer the
+ *     journal before it
+ *   entries older than all dirty slots ──► deleted
+ *
+ * Slots that come from another shard are first: the commit with their last chunk also
+ * creates their record here. If they are small, that is the next commit, so the lane serves
+ * them already: whatever it decides on them is in the same commit or later ones. Next are
+ * slots that are handed over. They stay frozen, and
+ * the commit with the last chunk names the new owner in their record. If the slot moves to
+ * another shard, that commit deletes the record and writes where the slot is now. Then come
+ * slots that were taken over, whatever the length of the journal: the journals of dead
+ * terms must be kept until no record names them.
+ */
+import { LIMITS } from '../../platform/limits.ts';
+import { encodeCheckpoint } from '../../lock/journal/checkpoint.ts';
+import type { Change } from '../../storage/store.ts';
+import {
+  checkpointKey,
+  checkpointPrefix,
+  encodeRecord,
+  journalKey,
+  movedKey,
+  slotKey,
+  type CheckpointRef,
+  type MovedRecord,
+  type Position,
+  type SlotRecord,
+} from '../../storage/slots/records.ts';
+import { prefixEnd } from '../../storage/store.ts';
+import type { OwnedSlot } from '../ownership/owned-slot.ts';
+import type { StorageSpace } from './storage-space.ts';
+
+/** A slot needs up to four changes (chunk, record, its deletion, deletion of old chunks); a commit has at most txnOpsMax. */
+const CHANGES_MAX = 96;
+/** So many slots from other shards certainly fit into the next commit. */
+const ARRIVED_MAX = CHANGES_MAX / 4;
+
+/** A slot that is handed over to the term `next`. */
+export interface Leaving {
+  readonly owned: OwnedSlot;
+  readonly next: string;
+  /** For the slot's record. */
+  readonly notesTtls?: string | undefined;
+  /** The shard of that term, if it is another one: the slot moves there. */
+  readonly toShard?: string;
+}
+
+/** The slots whose owner changes with the planned commit. */
+export interface Changing {
+  /** Their records name another term then, or are gone. */
+  readonly left: OwnedSlot[];
+  /** They came from another shard, and have a record here then. */
+  readonly arrived: OwnedSlot[];
+}
+
+/** A checkpoint that is being written. Without `next` the slot stays. */
+interface Writing extends Partial<Leaving> {
+  readonly owned: OwnedSlot;
+  /** The slot comes from another shard and has no record here yet. */
+  readonly arrives: boolean;
+  readonly position: Position;
+  readonly chunks: readonly Uint8Array[];
+  readonly counter: number;
+  readonly begunAt: number;
+  chunksPut: number;
+}
+
+/** A slot that comes from another shard, and its checkpoint. */
+interface Arriving {
+  readonly owned: OwnedSlot;
+  readonly chunks: readonly Uint8Array[];
+}
+
+export class Checkpoints {
+  private readonly term: string;
+  private readonly space: Pick<StorageSpace, 'state' | 'shareBytes'>;
+  private readonly nextLeaving: () => Leaving | undefined;
+  /** Dirty slots, those with the oldest effects first. */
+  private queue: OwnedSlot[] = [];
+  /** Slots that were taken over, and whose records still name other terms. */
+  private inherited: OwnedSlot[] = [];
+  private writing: Writing | undefined;
+  /** Slots from other shards that are served already: the next commit creates their records. */
+  private arrived: Arriving[] = [];
+  private arrivedBytes = 0;
+  /** Slots from other shards that are too large for that. */
+  private readonly arriving: Arriving[] = [];
+  /** Bytes of all journal entries of the term. */
+  private written = 0;
+  /** Entries before these seqs are deleted, and needed by no slot; `written` when that was looked up. */
+  private deletedTo = 1;
+  private unneededTo = 1;
+  private searchedAtBytes = 0;
+  /** Total size of the last checkpoints of all slots. */
+  private stateBytes = 0;
+
+  /** @param nextLeaving freezes the next slot that is to be handed over: nothing changes it any more */
+  constructor(
+    term: string,
+    space: Pick<StorageSpace, 'state' | 'shareBytes'>,
+    nextLeaving: () => Leaving | undefined,
+  ) {
+    this.term = term;
+    this.space = space;
+    this.nextLeaving = nextLeaving;
+  }
+
+  /** The lane serves this slot from now on. */
+  add(owned: OwnedSlot): void {
+    this.stateBytes += owned.checkpointBytes;
+    if (owned.record.segments.every((segment) => segment.term === this.term)) return;
+    owned.inherited = true;
+    this.inherited.push(owned);
+  }
+
+  /**
+   * The slot comes from another shard. Returns true when the next commit will create its
+   * record, so that the lane can serve it at once. If not, the lane serves it as soon as the
+   * record is planned.
+   */
+  arrive(owned: OwnedSlot, chunks: readonly Uint8Array[]): boolean {
+    const bytes = this.arrivedBytes + bytesOf(chunks);
+    const fits = bytes <= LIMITS.arrivedBytesMax && this.arrived.length < ARRIVED_MAX;
+    if (fits) this.arrivedBytes = bytes;
+    owned.lacksRecord = fits;
+    (fits ? this.arrived : this.arriving).push({ owned, chunks });
+    return fits;
+  }
+
+  /** True while the slot comes from another shard and its record is not planned yet. */
+  isArriving(slot: number): boolean {
+    const isIt = ({ owned }: Pick<Arriving, 'owned'>): boolean => owned.slot.number === slot;
+    return this.arriving.some(isIt) || (this.writing?.arrives === true && isIt(this.writing));
+  }
+
+  /** An effect of the slot was added to the journal entry `seq`. */
+  markDirty(owned: OwnedSlot, seq: number): void {
+    if (owned.dirtySince !== 0) return;
+    owned.dirtySince = seq;
+    owned.dirtyAtBytes = this.written;
+    this.queue.push(owned);
+  }
+
+  /** True when a commit should be made only for checkpoints. */
+  get isUrgent(): boolean {
+    if (this.writing !== undefined || this.inherited.length > 0) return true;
+    return this.space.state === 'low' && (this.queue.length > 0 || this.deletedTo < this.unneededTo);
+  }
+
+  /** True while a slot needs a commit soon: it comes from another shard, or is handed over only in part. */
+  get isSlotWaiting(): boolean {
+    if (this.arrived.length > 0 || this.arriving.length > 0) return true;
+    return this.writing !== undefined && isUnserved(this.writing);
+  }
+
+  /** Number of slots whose records still name other terms. */
+  get inheritedLeft(): number {
+    return this.inherited.length;
+  }
+
+  /**
+   * Returns the changes to commit together with the journal entry `seq`, which is
+   * `entryBytes` long and whose effects are in the slots already. Adds the slots
+   * whose owner changes with this commit to `changing`. To be called once per entry.
+   *
+   * @param roomBytes how many more bytes the commit can carry
+   */
+  plan(seq: number, entryBytes: number, roomBytes: number, now: number, changing: Changing): Change[] {
+    this.written += entryBytes;
+    const changes: Change[] = [];
+    const { arrived } = this;
+    let room = roomBytes - this.putArrived(seq, now, changes, changing);
+    let share = Math.min(room, Math.max(LIMITS.checkpointShareBytes, entryBytes));
+    while (changes.length < CHANGES_MAX) {
+      if (share > 0) this.writing ??= this.beginNext(seq, now);
+      if (this.writing === undefined) break;
+      // If nobody serves the slot meanwhile, its chunks may fill the whole commit.
+      if ((isUnserved(this.writing) ? room : share) <= 0) break;
+      const bytes = this.putNext(this.writing, changes, changing);
+      if (isWritten(this.writing)) this.writing = undefined;
+      share -= bytes;
+      room -= bytes;
+    }
+    // Until here they could not leave again: a commit changes a record only once.
+    for (const { owned } of arrived) owned.lacksRecord = false;
+    this.truncate(seq, changes);
+    return changes;
+  }
+
+  /** Creates the records of the slots that are served without one. Returns their size in bytes. */
+  private putArrived(seq: number, now: number, changes: Change[], changing: Changing): number {
+    let bytes = 0;
+    for (const slot of this.arrived) {
+      const writing = this.beginArriving(slot, seq, now);
+      do bytes += this.putNext(writing, changes, changing);
+      while (!isWritten(writing));
+    }
+    this.arrived = [];
+    this.arrivedBytes = 0;
+    return bytes;
+  }
+
+  private beginArriving({ owned, chunks }: Arriving, seq: number, now: number): Writing {
+    return {
+      owned,
+      arrives: true,
+      position: { term: this.term, seq },
+      chunks,
+      counter: owned.checkpointCounter,
+      begunAt: now,
+      chunksPut: 0,
+    };
+  }
+
+  private beginNext(seq: number, now: number): Writing | undefined {
+    const arriving = this.arriving.shift();
+    if (arriving !== undefined) return this.beginArriving(arriving, seq, now);
+    const leaving = this.nextLeaving();
+    const owned = leaving?.owned ?? this.nextInherited() ?? this.nextDirty();
+    if (owned === undefined) return undefined;
+    const { counter, claims } = owned.slot;
+    owned.dirtySince = 0;
+    owned.slot.forgetEnded(now);
+    // A slot that is handed over needs a checkpoint with the remaining times, if it has a claim.
+    // Another shard needs one in any case.
+    const isCurrent = counter === owned.checkpointCounter && (leaving === undefined || claims.count === 0);
+    const kept = isCurrent && (leaving?.toShard === undefined || counter === 0);
+    const handOverAt = leaving === undefined ? undefined : now;
+    const chunks = kept ? [] : encodeCheckpoint(owned.slot, LIMITS.checkpointChunkBytes, handOverAt);
+    const position = { term: this.term, seq };
+    return { ...leaving, owned, arrives: false, position, chunks, counter, begunAt: now, chunksPut: 0 };
+  }
+
+  private nextInherited(): OwnedSlot | undefined {
+    for (;;) {
+      const owned = this.inherited.pop();
+      if (owned === undefined || owned.inherited) return owned;
+    }
+  }
+
+  private nextDirty(): OwnedSlot | undefined {
+    const budget = this.journalBudget();
+    while (this.queue.length > 0) {
+      const head = this.queue[0];
+      if (head.dirtySince !== 0 && this.written - head.dirtyAtBytes < budget) return undefined;
+      // The commit creates its record, and can't write it a second time. Those behind it are as new.
+      if (head.lacksRecord) return undefined;
+      this.queue.shift();
+      if (head.dirtySince !== 0) return head;
+    }
+    return undefined;
+  }
+
+  /** How many bytes of journal may follow a slot's last checkpoint before it gets another one. */
+  private journalBudget(): number {
+    if (this.space.state === 'low') return 0;
+    const wanted = Math.max(LIMITS.journalBytesMax / 2, this.stateBytes);
+    // The journal grows to twice the budget, and history that is not compacted yet needs space as well.
+    const fits = (this.space.shareBytes - this.stateBytes) / 4;
+    return Math.min(wanted, Math.max(LIMITS.laneRoomBytesMin / 4, fits));
+  }
+
+  /** Adds the next chunk to `changes`, and the slot's record with the last one. Returns their size in bytes. */
+  private putNext(writing: Writing, changes: Change[], { left, arrived }: Changing): number {
+    const { owned, position, chunks } = writing;
+    let bytes = 0;
+    if (writing.chunksPut < chunks.length) {
+      const value = chunks[writing.chunksPut];
+      changes.push({ put: checkpointKey(owned.slot.number, position, writing.chunksPut), value });
+      bytes += value.length + 100;
+      writing.chunksPut++;
+    }
+    if (writing.chunksPut < chunks.length) return bytes;
+    const { number } = owned.slot;
+    const old = owned.record.checkpoint;
+    let value: Uint8Array;
+    if (writing.toShard === undefined) {
+      owned.record = this.recordAfter(writing);
+      value = encodeRecord(owned.record);
+      changes.push({ put: slotKey(number), value });
+      if (writing.arrives) changes.push({ delete: movedKey(number) });
+    } else {
+      const record = movedRecordOf(writing, writing.toShard);
+      owned.moving = { slot: number, record, chunks, frozenAt: writing.begunAt };
+      value = encodeRecord(record);
+      changes.push({ delete: slotKey(number) }, { put: movedKey(number), value });
+    }
+    if (old !== null && chunks.length > 0) {
+      const prefix = checkpointPrefix(number, old);
+      changes.push({ delete: prefix, upTo: prefixEnd(prefix) });
+    }
+    this.account(writing);
+    if (writing.next !== undefined) {
+      this.stateBytes -= owned.checkpointBytes;
+      left.push(owned);
+    }
+    if (writing.arrives && !owned.lacksRecord) arrived.push(owned);
+    return bytes + value.length + 100;
+  }
+
+  private recordAfter(writing: Writing): SlotRecord {
+    const { owned, next, notesTtls, position, chunks, arrives } = writing;
+    const checkpoint = chunks.length === 0 ? owned.record.checkpoint : refOf(writing);
+    if (next !== undefined)
+      return { ...owned.record, owner: null, next, checkpoint, segments: [], notesTtls };
+    // The entry of this commit may have effects that are not in the checkpoint of a slot that has just come.
+    const from = arrives ? position.seq : position.seq + 1;
+    return { ...owned.record, checkpoint, segments: [{ term: this.term, from, to: null }] };
+  }
+
+  private account(writing: Writing): void {
+    const { owned, chunks } = writing;
+    owned.inherited = false;
+    owned.checkpointCounter = writing.counter;
+    if (chunks.length === 0) return;
+    const bytes = bytesOf(chunks);
+    this.stateBytes += bytes - owned.checkpointBytes;
+    owned.checkpointBytes = bytes;
+  }
+
+  /** Deletes journal entries that no slot needs, a few with each commit. */
+  private truncate(seq: number, changes: Change[]): void {
+    const isLow = this.space.state === 'low';
+    if (isLow || this.written - this.searchedAtBytes >= LIMITS.journalTrimBytes) this.findUnneeded(seq);
+    const to = isLow
+      ? this.unneededTo
+      : Math.min(this.unneededTo, this.deletedTo + LIMITS.journalTrimEntries);
+    if (to <= this.deletedTo) return;
+    changes.push({ delete: journalKey(this.term, this.deletedTo), upTo: journalKey(this.term, to) });
+    this.deletedTo = to;
+  }
+
+  /** Dirty slots need their entries, and so does one whose checkpoint is being written. The entry `seq` stays. */
+  private findUnneeded(seq: number): void {
+    this.searchedAtBytes = this.written;
+    if (this.writing !== undefined) return;
+    let bound = seq;
+    for (const owned of this.queue) {
+      if (owned.dirtySince !== 0) bound = Math.min(bound, owned.dirtySince);
+    }
+    this.unneededTo = bound;
+  }
+}
+
+/** To be asked after something of it was put: the slot's record comes with the last chunk. */
+function isWritten({ chunksPut, chunks }: Writing): boolean {
+  return chunksPut === chunks.length;
+}
+
+/** Nobody serves the slot until its checkpoint is written. */
+function isUnserved({ next, arrives }: Writing): boolean {
+  return arrives || next !== undefined;
+}
+
+function refOf({ position, chunks }: Writing): CheckpointRef {
+  return { ...position, chunks: chunks.length, bytes: bytesOf(chunks) };
+}
+
+function movedRecordOf(writing: Writing, shard: string): MovedRecord {
+  const { owned, next, chunks } = writing;
+  const checkpoint = chunks.length === 0 ? null : refOf(writing);
+  return { epoch: owned.record.epoch + 1, shard, term: next!, checkpoint, pending: true, ttls: 1 };
+}
+
+function bytesOf(chunks: readonly Uint8Array[]): number {
+  return chunks.reduce((sum, chunk) => sum + chunk.length, 0);
+}

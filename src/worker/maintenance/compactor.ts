@@ -1,0 +1,113 @@
+/**
+ * Compacts the history of a store. Every commit overwrites keys, and etcd keeps
+ * the old values until it is compacted. A compaction reads the whole database, however little it
+ * deletes, and commits wait meanwhile. So it is made only when the database has grown by a good part.
+ *
+ *   compacting ──permission denied──► does anybody else compact? ── yes ──► fine
+ *       │                                       └─ no: old revisions stay readable ─┐
+ *       └── any other failure ──────────────────────────────────────────────────────┴─► the task fails
+ *
+ * In etcd only users with the role root may compact. If Holdfast's user doesn't
+ * have it, etcd has to compact by itself (docs/operating/etcd.md).
+ */
+import type { Clock } from '../../platform/clock.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { ShardError, type ShardStatus, type ShardStore } from '../../storage/store.ts';
+import { CLUSTER_KEY } from '../../storage/slots/records.ts';
+import type { BackgroundTasks } from './background-tasks.ts';
+
+/** Of the quota: well below the half at which acquires are refused. */
+const TIGHT_SHARE = 0.25;
+/** The first revision of every store. */
+const FIRST_REVISION = 1;
+
+const NOBODY_COMPACTS =
+  'the history of this etcd is not compacted: Holdfast has no permission, and nobody else does it. ' +
+  'The database grows until every acquire is refused. Start etcd with ' +
+  '--auto-compaction-mode=periodic --auto-compaction-retention=1m, or give the user the role root ' +
+  '(docs/operating/etcd.md, "An etcd user of its own")';
+
+type Tasks = Pick<BackgroundTasks, 'failed' | 'succeeded'>;
+type CompactedStore = Pick<ShardStore, 'status' | 'compact' | 'range'>;
+
+export class Compactor {
+  private readonly store: CompactedStore;
+  private readonly clock: Clock;
+  private readonly tasks: Tasks;
+  /** The store's revision at the last call: the next call compacts the history before it. */
+  private next = 0;
+  private compacted = 0;
+  private compactedAt = -Infinity;
+  /** The smallest size of the store since the last compaction. */
+  private leastBytes = Infinity;
+  private isBusy = false;
+  /** Others compact the store if this revision can't be read historyMsMax later. */
+  private probe = { revision: FIRST_REVISION, at: -Infinity };
+
+  constructor(store: CompactedStore, clock: Clock, tasks: Tasks) {
+    this.store = store;
+    this.clock = clock;
+    this.tasks = tasks;
+  }
+
+  /** Deletes the history before the last call, if that is worth it. Never rejects. */
+  async compact(): Promise<void> {
+    // etcd would queue further compactions, each of which reads everything again, and never catch up.
+    if (this.isBusy) return;
+    this.isBusy = true;
+    try {
+      await this.compactIfWorthIt();
+    } catch (error) {
+      this.tasks.failed('compaction', error);
+    }
+    this.isBusy = false;
+  }
+
+  private async compactIfWorthIt(): Promise<void> {
+    const status = await this.store.status();
+    const { revision, bytesInUse } = status;
+    this.leastBytes = Math.min(this.leastBytes, bytesInUse);
+    const upTo = this.next;
+    this.next = revision;
+    if (upTo <= this.compacted) return this.tasks.succeeded('compaction');
+    if (!this.isWorthIt(status)) return;
+    try {
+      await this.store.compact(upTo);
+    } catch (error) {
+      if (!(error instanceof ShardError) || !error.message.includes('permission denied')) throw error;
+      return this.checkOthers(revision, error);
+    }
+    this.compacted = upTo;
+    this.compactedAt = this.clock.now();
+    this.leastBytes = bytesInUse;
+    this.tasks.succeeded('compaction');
+  }
+
+  private isWorthIt({ bytesInUse, quotaBytes, noSpace }: ShardStatus): boolean {
+    // A quota that is not known is 0, so it counts as tight.
+    const isTight = noSpace || bytesInUse >= TIGHT_SHARE * quotaBytes;
+    const hasGrown = bytesInUse >= LIMITS.compactAtGrowth * this.leastBytes;
+    return isTight || hasGrown || this.clock.now() - this.compactedAt >= LIMITS.compactAfterMsMax;
+  }
+
+  /** The task fails if nobody else compacts the store either. */
+  private async checkOthers(revision: number, cause: ShardError): Promise<void> {
+    const now = this.clock.now();
+    if (now - this.probe.at >= LIMITS.historyMsMax) {
+      if (await this.isKept(this.probe.revision))
+        return this.tasks.failed('compaction', cause, NOBODY_COMPACTS);
+      this.probe = { revision, at: now };
+    }
+    this.tasks.succeeded('compaction');
+  }
+
+  private async isKept(revision: number): Promise<boolean> {
+    try {
+      await this.store.range(CLUSTER_KEY, `${CLUSTER_KEY}\0`, { limit: 1, keysOnly: true, revision });
+      return true;
+    } catch (error) {
+      if (error instanceof ShardError && error.message.includes('compacted')) return false;
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,81 @@
+/**
+ * Keeps the leader of a shard over several regions where the owners of its slots are. Each commit
+ * goes by the leader, so one elsewhere costs every commit another round trip between regions.
+ */
+import { LIMITS } from '../../platform/limits.ts';
+import type { ShardStore } from '../../storage/store.ts';
+import type { TermRecord } from '../../storage/slots/records.ts';
+import type { ShardReport } from '../shard-report.ts';
+import type { SeenRecord } from '../ownership/slot-view.ts';
+
+export class LeaderPlace {
+  private readonly store: Pick<ShardStore, 'leader'>;
+  /** Of the shard's place. */
+  private readonly regions: readonly string[];
+  private readonly report: Pick<ShardReport, 'log' | 'leaderSeen' | 'tasks'>;
+  private checkedAt = -Infinity;
+  private isBusy = false;
+  private hasWarned = false;
+
+  constructor(
+    store: Pick<ShardStore, 'leader'>,
+    regions: readonly string[],
+    report: Pick<ShardReport, 'log' | 'leaderSeen' | 'tasks'>,
+  ) {
+    this.store = store;
+    this.regions = regions;
+    this.report = report;
+  }
+
+  /** @param owners the region of the owners; undefined: there are none, or another lane takes care */
+  async check(owners: string | undefined, now: number): Promise<void> {
+    const { leader } = this.store;
+    if (leader === undefined) return;
+    if (owners === undefined) {
+      this.report.tasks.clear('leader_check');
+      return this.report.leaderSeen(0, false);
+    }
+    if (this.isBusy || now - this.checkedAt < LIMITS.leaderCheckMs) return;
+    this.checkedAt = now;
+    this.isBusy = true;
+    try {
+      let regions = await leader.regions();
+      if (!regions.includes(owners)) {
+        await this.move(owners, regions);
+        regions = await leader.regions();
+      }
+      const isThere = regions.includes(owners);
+      this.report.leaderSeen(this.regions.indexOf(isThere ? owners : regions[0]) + 1, !isThere);
+      this.report.tasks.succeeded('leader_check');
+    } catch (error) {
+      this.report.leaderSeen(0, false);
+      this.report.tasks.failed('leader_check', error);
+    }
+    this.isBusy = false;
+  }
+
+  private async move(owners: string, [from]: readonly string[]): Promise<void> {
+    try {
+      await this.store.leader!.moveTo(owners);
+      this.hasWarned = false;
+      this.report.log('info', `the leader of etcd was moved from ${from} to ${owners}, where the slots are`);
+    } catch (error) {
+      const text = `the leader of etcd is in ${from} and can't be moved to ${owners}, where the slots are`;
+      this.report.log(this.hasWarned ? 'debug' : 'warn', text, error);
+      this.hasWarned = true;
+    }
+  }
+}
+
+/** Returns the region whose processes own the most slots; undefined: no slot has an owner. */
+export function regionOfOwners(
+  records: Iterable<Pick<SeenRecord, 'record'>>,
+  living: ReadonlyMap<string, Pick<TermRecord, 'region'>>,
+): string | undefined {
+  const slots = new Map<string, number>();
+  for (const { record } of records) {
+    const region = living.get(record.owner ?? '')?.region;
+    if (region !== undefined) slots.set(region, (slots.get(region) ?? 0) + 1);
+  }
+  return [...slots].sort(([, a], [, b]) => b - a)[0]?.[0];
+}

@@ -1,0 +1,195 @@
+/**
+ * Detects that a shard's store was replaced by an older copy of itself: restored
+ * from a snapshot, or started on a copied data folder. In the copy, locks that
+ * clients hold may be free, and their fencing tokens would be given out again. So
+ * the shard is halted for all processes.
+ *
+ *   served ──an older state is found──► halted: one transaction writes the key
+ *     ▲                                 `halted` and ends all terms; none begins
+ *     │                                                      │ an operator accepts the copy:
+ *     │                                                      ▼ cluster/admin/restored-shard.ts
+ *     └── no lock from before can still be held ◄── counters raised
+ *
+ * It compares only results of linearizable reads and commits, and only with what
+ * was known before they were sent. So a member that lags behind raises no alarm.
+ */
+import type { Clock } from '../../platform/clock.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { eachChangedAfter, type KeyValue, ShardError, type ShardStore } from '../../storage/store.ts';
+import { EMPTY, haltShard } from '../../storage/slots/halt.ts';
+import { isOlder, shardId, type ShardPosition } from '../../storage/slots/positions.ts';
+import {
+  CLUSTER_KEY,
+  decodeHalted,
+  decodeRestores,
+  HALTED_KEY,
+  RESTORES_KEY,
+  SLOT_PREFIX,
+  type TermRecord,
+} from '../../storage/slots/records.ts';
+import type { Term } from '../ownership/term.ts';
+import type { ShardPositions } from './shard-positions.ts';
+import type { SlotView } from '../ownership/slot-view.ts';
+
+/** No term may begin, because the shard is halted. */
+export class ShardHalted extends ShardError {
+  /** Time until the shard is served again. undefined: an operator has to accept its data first. */
+  readonly leftMs: number | undefined;
+
+  constructor(reason: string, leftMs?: number) {
+    super('refused', `halted: ${reason}`, { reason: 'halted' });
+    this.name = 'ShardHalted';
+    this.leftMs = leftMs;
+  }
+}
+
+export class OlderCopyDetector {
+  private readonly store: ShardStore;
+  private readonly view: SlotView;
+  /** The highest revision that the store is known to have had. */
+  private revision = 0;
+  /** Seq of the last journal entry of each living term. */
+  private seqs = new Map<string, number>();
+  /** How an older state was found; undefined: none was, or the shard has been halted for it. */
+  private found: string | undefined;
+  /** Since when this lane has found the shard halted (monotonic ms). Nothing was granted there since. */
+  private haltedSince: number | undefined;
+  /** The same with empty slots in the place of those that were lost. */
+  private emptySince: number | undefined;
+  private readonly clock: Clock;
+  private readonly positions: ShardPositions | undefined;
+  /** What others are to remember of the shard. undefined: it was not compared with that yet. */
+  private position: ShardPosition | undefined;
+  private rememberedAt = -Infinity;
+
+  constructor(store: ShardStore, view: SlotView, clock: Clock, positions: ShardPositions | undefined) {
+    this.store = store;
+    this.view = view;
+    this.clock = clock;
+    this.positions = positions;
+  }
+
+  get isFound(): boolean {
+    return this.found !== undefined;
+  }
+
+  /** Records what this lane's own term has written so far. */
+  recordOwnTerm({ id, seq, keyRevision }: Pick<Term, 'id' | 'seq' | 'keyRevision'>): void {
+    this.revision = Math.max(this.revision, keyRevision);
+    this.seqs.set(id, seq);
+  }
+
+  /** Checks the result of a read that was sent after the last call of `recordOwnTerm`. */
+  check(revision: number, living: ReadonlyMap<string, TermRecord>): void {
+    this.compareRevision(revision);
+    const seqs = new Map<string, number>();
+    for (const [id, { seq }] of living) {
+      const before = this.seqs.get(id) ?? 0;
+      if (seq < before) this.report(`term ${id} went back from entry ${before} to ${seq}`);
+      seqs.set(id, seq);
+    }
+    this.seqs = seqs;
+    this.revision = Math.max(this.revision, revision);
+  }
+
+  /** Something older than before was found, such as the term's own key. The first report counts. */
+  report(how: string): void {
+    this.found ??= how;
+  }
+
+  /**
+   * To be called before a term begins. Halts the shard if its store is an older copy.
+   * @throws ShardHalted, ShardError
+   */
+  async checkBeforeTerm(): Promise<void> {
+    const page = await this.store.range(HALTED_KEY, `${HALTED_KEY}\0`, { limit: 1 });
+    if (page.entries.length > 0) await this.stayHalted(page.entries[0]);
+    this.compareRevision(page.revision);
+    if ((await this.store.get(CLUSTER_KEY)) === undefined) {
+      // It may be new. Until somebody has given it slots, there is nothing to serve.
+      if (this.revision === 0) throw new ShardError('refused', EMPTY);
+      this.found = EMPTY;
+    }
+    if (this.position === undefined && this.positions !== undefined)
+      await this.comparePosition(this.positions);
+    this.haltedSince = undefined;
+    this.emptySince = undefined;
+    if (this.revision > 0 && !this.isFound) await this.compareRecords();
+    if (this.found === undefined) return;
+    await haltShard(this.store, this.found);
+    this.halt(this.found);
+  }
+
+  /** Returns when the shard may be served again. @throws ShardHalted, ShardError */
+  private async stayHalted({ value, modRevision }: KeyValue): Promise<void> {
+    const { reason, waitMs, emptyWaitMs } = decodeHalted(value);
+    const now = this.clock.now();
+    this.haltedSince ??= now;
+    this.emptySince = emptyWaitMs === undefined ? undefined : (this.emptySince ?? now);
+    if (waitMs === undefined && emptyWaitMs === undefined) this.halt(reason);
+    const servedAt = waitMs === undefined ? this.emptySince! + emptyWaitMs! : this.haltedSince + waitMs;
+    const leftMs = servedAt - now;
+    if (leftMs > 0) this.halt(reason, leftMs);
+    const compares = [{ key: HALTED_KEY, modRevision }];
+    await this.store.txn({ compares, changes: [{ delete: HALTED_KEY }] });
+    this.forget();
+  }
+
+  /** Tells others how far the shard is, if there were commits since they were told. */
+  async remember(revision: number, inShards: boolean): Promise<void> {
+    const { position, clock } = this;
+    if (position === undefined || revision <= position.revision || this.isFound) return;
+    if (clock.now() - this.rememberedAt < LIMITS.positionEveryMs) return;
+    this.rememberedAt = clock.now();
+    this.position = { ...position, revision };
+    await this.positions?.write(this.store.name, this.position, inShards);
+  }
+
+  /** Compares the shard with what others remember of it. Their knowledge is read first, so it can't be newer. */
+  private async comparePosition(positions: ShardPositions): Promise<void> {
+    const id = await shardId(this.store, positions.newId());
+    const remembered = await positions.read(this.store.name, id);
+    const { entries, revision } = await this.store.range(RESTORES_KEY, `${RESTORES_KEY}\0`, { limit: 1 });
+    const restores = entries.length === 0 ? 0 : decodeRestores(entries[0].value);
+    const now = { id, restores, revision };
+    const newer = remembered.find((before) => isOlder(now, before));
+    if (newer !== undefined)
+      this.report(`the store is at revision ${revision}, but was at ${newer.revision} before`);
+    this.position = { ...now, revision: 0 };
+  }
+
+  private compareRevision(revision: number): void {
+    if (revision < this.revision)
+      this.report(`the store went back from revision ${this.revision} to ${revision}`);
+  }
+
+  /**
+   * A copy can have a newer revision (`etcdutl snapshot restore --bump-revision`,
+   * or writes since then). Its slot records are still old.
+   */
+  private async compareRecords(): Promise<void> {
+    // The record of a slot that has moved to another shard is gone; in an older copy it is there.
+    const seen = [...this.view.records, ...this.view.moved];
+    const known = new Map(seen.map(([slot, { modRevision }]) => [slot, modRevision]));
+    await eachChangedAfter(this.store, SLOT_PREFIX, 0, ({ key, modRevision }) => {
+      const slot = Number(key.slice(SLOT_PREFIX.length));
+      const before = known.get(slot) ?? 0;
+      if (modRevision < before)
+        this.report(`the record of slot ${slot} went back from revision ${before} to ${modRevision}`);
+    });
+  }
+
+  private halt(reason: string, leftMs?: number): never {
+    this.forget();
+    throw new ShardHalted(reason, leftMs);
+  }
+
+  /** Drops what was known about the store, because the operator decides which data is valid. */
+  private forget(): void {
+    this.revision = 0;
+    this.seqs.clear();
+    this.found = undefined;
+    this.position = undefined;
+    this.view.forget();
+  }
+}

@@ -1,0 +1,80 @@
+/**
+ * Remembers how far each shard is, outside of it: in two other shards, and in files of this
+ * process. So a shard that was restored while all processes were stopped is noticed, too.
+ *
+ * What is remembered is up to LIMITS.positionEveryMs old. A copy that is as new is not noticed.
+ */
+import type { Clock } from '../../platform/clock.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import type { ShardStore } from '../../storage/store.ts';
+import {
+  decodePosition,
+  encodePosition,
+  positionKey,
+  type ShardPosition,
+} from '../../storage/slots/positions.ts';
+
+/** More would cost more writes than they are worth. */
+const SHARDS_THAT_REMEMBER = 2;
+
+export interface PositionFiles {
+  read(id: string): Promise<ShardPosition | undefined>;
+  write(position: ShardPosition): Promise<void>;
+}
+
+export class ShardPositions {
+  private readonly stores: readonly ShardStore[];
+  private readonly files: PositionFiles;
+  private readonly clock: Clock;
+  readonly newId: () => string;
+
+  /**
+   * @param stores of all shards; it may grow
+   * @param newId returns a random id for a shard that has none
+   */
+  constructor(stores: readonly ShardStore[], files: PositionFiles, clock: Clock, newId: () => string) {
+    this.stores = stores;
+    this.files = files;
+    this.clock = clock;
+    this.newId = newId;
+  }
+
+  /** Returns what is remembered of the shard, by all who answer soon. */
+  async read(shard: string, id: string): Promise<ShardPosition[]> {
+    const found: ShardPosition[] = [];
+    const take = (position: ShardPosition | undefined): void => {
+      if (position?.id === id) found.push(position);
+    };
+    const reads = this.othersOf(shard).map(async (store) => {
+      const entry = await store.get(positionKey(shard));
+      if (entry !== undefined) take(decodePosition(entry.value));
+    });
+    const all = Promise.allSettled([...reads, this.files.read(id).then(take)]);
+    // Another shard that is down must not keep this one from being served.
+    await new Promise<void>((resolve) => {
+      const timer = this.clock.after(LIMITS.positionReadMs, resolve);
+      void all.then(() => {
+        timer.cancel();
+        resolve();
+      });
+    });
+    return found;
+  }
+
+  /** @param inShards another lane doesn't write it into the other shards */
+  async write(shard: string, position: ShardPosition, inShards: boolean): Promise<void> {
+    const put = { put: positionKey(shard), value: encodePosition(position) };
+    const stores = inShards ? this.othersOf(shard).slice(0, SHARDS_THAT_REMEMBER) : [];
+    await Promise.allSettled([
+      this.files.write(position),
+      ...stores.map((store) => store.txn({ compares: [], changes: [put] })),
+    ]);
+  }
+
+  /** The next ones by name come first, so that each shard remembers about as many. */
+  private othersOf(shard: string): ShardStore[] {
+    const others = this.stores.filter(({ name }) => name !== shard);
+    const after = (name: string): string => `${name > shard ? 0 : 1}${name}`;
+    return others.sort((a, b) => (after(a.name) < after(b.name) ? -1 : 1));
+  }
+}

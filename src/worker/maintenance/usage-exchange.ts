@@ -1,0 +1,121 @@
+/**
+ * Tells the other lanes and processes what principals and namespaces have in the slots of
+ * this lane, and reads what they tell. Each lane has one key, on the lease of its term.
+ *
+ *   write own counts, if they changed ─► read those of others ─► pause ─┐
+ *     ▲                                                                 │
+ *     └──────────────── every LIMITS.usageEveryMs ──────────────────────┘
+ */
+import { Buffer } from 'node:buffer';
+import { type Clock, sleep } from '../../platform/clock.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { type Counts, Usage } from '../../lock/table/usage.ts';
+import { eachEntry, type ShardStore } from '../../storage/store.ts';
+import { USAGE_PREFIX, usageKey } from '../../storage/slots/records.ts';
+import type { ProcessIdentity } from '../channel/messages.ts';
+import type { Term } from '../ownership/term.ts';
+import type { Quotas } from '../quotas.ts';
+import type { BackgroundTasks } from './background-tasks.ts';
+
+export interface UsageExchangeHost {
+  readonly clock: Clock;
+  readonly lane: number;
+  readonly process: ProcessIdentity;
+  readonly quotas: Quotas | undefined;
+  /** A shard on which this lane has a term, the same for all lanes. */
+  readonly exchangeShard:
+    | {
+        readonly store: ShardStore;
+        readonly currentTerm: Term | undefined;
+        readonly report: { readonly tasks: BackgroundTasks };
+      }
+    | undefined;
+  /** Called with what others have. */
+  exchanged(elsewhere: Usage): void;
+}
+
+type Told = Readonly<Record<'principals' | 'namespaces', readonly (readonly [string, Counts])[]>>;
+
+export class UsageExchange {
+  private readonly host: UsageExchangeHost;
+  private told = '';
+  private isRunning = false;
+
+  constructor(host: UsageExchangeHost) {
+    this.host = host;
+  }
+
+  start(): void {
+    if (this.isRunning) return;
+    this.isRunning = true;
+    void this.run();
+  }
+
+  stop(): void {
+    this.isRunning = false;
+  }
+
+  private async run(): Promise<void> {
+    let tasks: BackgroundTasks | undefined;
+    while (this.isRunning) {
+      const current = this.host.exchangeShard?.report.tasks;
+      if (current !== tasks) tasks?.clear('usage_exchange');
+      tasks = current;
+      try {
+        await this.exchange();
+        tasks?.succeeded('usage_exchange');
+      } catch (error) {
+        // The last counts of others stay in use.
+        tasks?.failed('usage_exchange', error);
+        this.told = '';
+      }
+      await sleep(this.host.clock, LIMITS.usageEveryMs);
+    }
+  }
+
+  private async exchange(): Promise<void> {
+    const { quotas, exchangeShard: shard } = this.host;
+    const term = shard?.currentTerm;
+    if (quotas === undefined || shard === undefined || term === undefined) return;
+    const key = usageKey(this.host.process.id, this.host.lane);
+    const value = JSON.stringify({
+      principals: largest(quotas.usage.principals),
+      namespaces: largest(quotas.usage.namespaces),
+    } satisfies Told);
+    const told = term.id + value;
+    if (told !== this.told) {
+      const change = { put: key, value: Buffer.from(value) };
+      await shard.store.txn({
+        compares: [],
+        changes: [term.lease === '' ? change : { ...change, lease: term.lease }],
+      });
+      this.told = told;
+    }
+    const elsewhere = new Usage();
+    await eachEntry(shard.store, USAGE_PREFIX, {}, (entry) => {
+      if (entry.key !== key) add(elsewhere, JSON.parse(Buffer.from(entry.value).toString()) as Told);
+    });
+    quotas.elsewhere = elsewhere;
+    this.host.exchanged(elsewhere);
+  }
+}
+
+function add(sum: Usage, told: Told): void {
+  for (const scope of ['principals', 'namespaces'] as const) {
+    for (const [name, counts] of told[scope]) {
+      const before = sum[scope].get(name);
+      sum[scope].set(
+        name,
+        before === undefined ? counts : (counts.map((count, i) => count + before[i]) as Counts),
+      );
+    }
+  }
+}
+
+/** Those with most, so that the record stays small. Who has little is far from a quota. */
+function largest(counts: ReadonlyMap<string, Counts>): [string, Counts][] {
+  const all = [...counts];
+  if (all.length <= LIMITS.usageEntriesMax) return all;
+  const total = ([, counts]: [string, Counts]): number => counts.reduce((sum, count) => sum + count, 0);
+  return all.sort((a, b) => total(b) - total(a)).slice(0, LIMITS.usageEntriesMax);
+}

@@ -1,0 +1,162 @@
+/**
+ * Takes the ops on the slots of one shard.
+ *
+ *   op ──► decided into the open round
+ *    │        ▲
+ *    └─► waits ──► refused when its time-out has passed
+ *        (while the shard is in doubt or stalled, or the round is full)
+ *
+ * A waiting op is undecided: nothing has happened for it, so refusing it is correct.
+ */
+import { CODES } from '../platform/errors.ts';
+import { LIMITS } from '../platform/limits.ts';
+import { Kind, type Op, OpFlag } from '../platform/op.ts';
+import type { BatchBytes } from './channel/op-record.ts';
+import { decide, isShed, refuse } from './responses/decide.ts';
+import { writeAgedLock } from './responses/describe.ts';
+import { LargeReads, TOO_MANY_LARGE_READS } from './responses/large-reads.ts';
+import { Round } from './responses/round.ts';
+import type { AttachedClients } from './attached-clients.ts';
+import type { LaneHost } from './worker-host.ts';
+import type { OwnedSlot } from './ownership/owned-slot.ts';
+import type { RoundTrips } from './round-trips.ts';
+import type { UndecidedOps } from './undecided-ops.ts';
+import type { StorageSpace } from './maintenance/storage-space.ts';
+
+export interface IntakeParts {
+  readonly ownedSlots: ReadonlyMap<number, OwnedSlot>;
+  readonly roundTrips: RoundTrips;
+  readonly attached: AttachedClients;
+  readonly undecided: UndecidedOps;
+  readonly space: StorageSpace;
+}
+
+export class OpIntake {
+  /** Refusals and answers to cached reads: they need no round trip. */
+  readonly refusals = new Round();
+  private readonly host: LaneHost;
+  private readonly ownedSlots: ReadonlyMap<number, OwnedSlot>;
+  private readonly roundTrips: RoundTrips;
+  private readonly attached: AttachedClients;
+  private readonly undecided: UndecidedOps;
+  private readonly space: StorageSpace;
+  private readonly largeReads = new LargeReads();
+
+  constructor(host: LaneHost, { ownedSlots, roundTrips, attached, undecided, space }: IntakeParts) {
+    this.host = host;
+    this.ownedSlots = ownedSlots;
+    this.roundTrips = roundTrips;
+    this.attached = attached;
+    this.undecided = undecided;
+    this.space = space;
+  }
+
+  /** Ops wait undecided, so every further op has to wait behind them. */
+  get isBehind(): boolean {
+    return this.undecided.count > 0;
+  }
+
+  /** Ops that wait undecided. */
+  get waiting(): number {
+    return this.undecided.count;
+  }
+
+  /** Decides or refuses an op, or lets it wait, on a slot that this lane serves. */
+  take(op: Op, owned: OwnedSlot, now: number): void {
+    if (op.isCachedRead && this.answerFromMemory(op, owned, now)) return;
+    if (this.undecided.count === 0 && this.roundTrips.acceptsOps(now)) this.decide(op, owned, now);
+    else this.keepWaiting(op, now);
+  }
+
+  /** Takes a request for one page of a listing. It needs a round trip, but no slot. */
+  takeList(op: Op, now: number, write: (round: Round) => void): void {
+    if (this.roundTrips.currentTerm !== undefined && this.roundTrips.acceptsOps(now))
+      write(this.attached.notifications.round);
+    else this.refuse(op, CODES.shard_unavailable.wire);
+  }
+
+  /**
+   * Lets all ops of the batch from `at` on wait, and keeps the batch's buffer.
+   * Returns false when the caller has to pass them one by one.
+   */
+  keepRest(batch: BatchBytes, at: number): boolean {
+    return !this.roundTrips.isInDoubt && this.undecided.addBatch(batch, at);
+  }
+
+  /** Decides waiting ops, oldest first, while the open round accepts them. */
+  decideWaiting(now: number): void {
+    if (this.undecided.count === 0) return;
+    while (this.undecided.count > 0 && this.roundTrips.acceptsOps(now)) {
+      const op = this.undecided.peek()!;
+      const owned = this.ownedSlots.get(op.slot);
+      if (owned === undefined) this.host.bounceOne(op);
+      else this.decide(op, owned, now);
+      this.undecided.shift();
+    }
+    this.host.flushBounced();
+  }
+
+  /** Refuses the waiting ops that were received at or before `before`. */
+  refuseExpired(before: number): void {
+    this.undecided.expire(before, (op) => this.refuse(op, CODES.shard_unavailable.wire));
+  }
+
+  /** Drops undecided waits and watches of a connection that has ended. */
+  dropWaitsOf(connection: number): void {
+    this.undecided.takeMatching(
+      (op) => op.connection === connection && op.attempt !== 0,
+      () => undefined,
+    );
+  }
+
+  sendRefusals(): void {
+    if (this.refusals.count > 0) this.host.delivery.refuse(this.refusals, this.host.clock.now());
+  }
+
+  /** Answers a cached read without a round trip, if the last one is not too long ago. */
+  private answerFromMemory(op: Op, owned: OwnedSlot, now: number): boolean {
+    if (this.host.cacheConnection === 0 || this.largeReads.isOverLimit(op)) return false;
+    // Another process keeps the state for what is left of its time.
+    const isKept = (op.flags & OpFlag.forwarded) !== 0;
+    const ageMs = this.roundTrips.ageMs(owned, now);
+    if (ageMs > (isKept ? LIMITS.cacheFillAgeMsMax : LIMITS.cachedAgeMsMax)) return false;
+    const start = writeAgedLock(this.refusals.answers, owned.slot, op, now, ageMs);
+    this.refusals.add(op, 0, 0, start);
+    this.largeReads.record(op, this.refusals.answers.length - start);
+    this.attached.cachedNames.add(owned.slot, op);
+    // For the other process it is a miss.
+    if (!isKept) this.host.counters.countMemoryRead();
+    return true;
+  }
+
+  private decide(op: Op, owned: OwnedSlot, now: number): void {
+    if (op.isCachedRead) {
+      this.attached.cachedNames.add(owned.slot, op);
+      op.flags &= ~OpFlag.cached;
+    }
+    if (op.lockDelayMs > 0) this.host.ttls.sawLockDelay();
+    // If this process stood still for longer than the time-out, the client may have given up:
+    // it would never learn that it holds the lock.
+    const isTooLate = op.kind === Kind.acquire && now - op.receivedAt > this.host.requestTimeoutMs;
+    const overQuota = this.host.quotas?.refusalOf(owned.slot, op) ?? '';
+    const { round } = this.attached.notifications;
+    const start = round.answers.length;
+    if (isTooLate) this.refuse(op, CODES.shard_unavailable.wire);
+    else if (overQuota !== '') refuse(this.refusals, op, CODES.quota_exceeded.wire, overQuota);
+    else if (this.space.state !== 'enough' && isShed(owned.slot, op)) this.refuse(op, CODES.overloaded.wire);
+    // In the round, so that the rejection follows the responses that used up the limit.
+    else if (this.largeReads.isOverLimit(op)) refuse(round, op, CODES.overloaded.wire, TOO_MANY_LARGE_READS);
+    else if (decide(owned.slot, op, now, this.attached.notifications)) this.roundTrips.slotChanged(owned);
+    this.largeReads.record(op, round.answers.length - start);
+  }
+
+  private keepWaiting(op: Op, now: number): void {
+    if (this.roundTrips.inDoubtMs(now) > this.host.requestTimeoutMs)
+      this.refuse(op, CODES.shard_unavailable.wire);
+    else if (!this.undecided.add(op)) this.refuse(op, CODES.overloaded.wire);
+  }
+
+  private refuse(op: Op, code: number): void {
+    refuse(this.refusals, op, code);
+  }
+}

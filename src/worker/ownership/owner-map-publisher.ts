@@ -1,0 +1,62 @@
+/**
+ * Tells the front of this process which term owns which slots of a shard. It
+ * sends changes only. One lane of each process does this for all its lanes.
+ */
+import { writableFormats } from '../../storage/slots/formats.ts';
+import type { SlotRecord, TermRecord } from '../../storage/slots/records.ts';
+import { decodePlan } from '../../storage/slots/shards-plan.ts';
+import { type LaneMessage, NO_TERM, type TermInfo } from '../channel/messages.ts';
+import type { SlotView } from './slot-view.ts';
+
+export class OwnerMapPublisher {
+  private readonly shard: string;
+  private readonly emit: (message: LaneMessage) => void;
+  /** The terms that were sent last, as JSON. */
+  private lastTerms = '';
+
+  constructor(shard: string, emit: (message: LaneMessage) => void) {
+    this.shard = shard;
+    this.emit = emit;
+  }
+
+  publishTerms(living: ReadonlyMap<string, TermRecord>): void {
+    const terms: TermInfo[] = [];
+    for (const [id, record] of living) {
+      const { process, address, tls, version, region, lane, state } = record;
+      const { moves, forwards } = writableFormats([record]);
+      const knows = { knowsMoves: moves > 0, takesAddresses: forwards > 0 };
+      const own = { ...(tls && { tls }), ...(region !== undefined && { region }) };
+      terms.push({ id, process, address, ...own, version, lane, state, ...knows });
+    }
+    const text = JSON.stringify(terms);
+    if (text === this.lastTerms) return;
+    this.lastTerms = text;
+    this.emit({ kind: 'terms', shard: this.shard, terms });
+  }
+
+  /** An operator has changed the shards. */
+  publishPlan(value: Uint8Array): void {
+    this.emit({ kind: 'plan', plan: decodePlan(value) });
+  }
+
+  publishOwners(slots: readonly number[], view: SlotView): void {
+    const terms: string[] = [];
+    const places = new Map<string, number>();
+    const owners = Uint16Array.from(slots, (slot) => {
+      const record = view.records.get(slot)?.record;
+      const term = record === undefined ? null : ownerOrNext(record);
+      if (term === null) return NO_TERM;
+      const place = places.get(term) ?? terms.push(term) - 1;
+      places.set(term, place);
+      return place;
+    });
+    const epochs = Uint32Array.from(slots, (slot) => {
+      return (view.records.get(slot) ?? view.moved.get(slot))?.record.epoch ?? 0;
+    });
+    this.emit({ kind: 'owners', shard: this.shard, slots: Uint16Array.from(slots), epochs, owners, terms });
+  }
+}
+
+function ownerOrNext(record: SlotRecord): string | null {
+  return record.owner ?? record.next;
+}

@@ -1,0 +1,83 @@
+/**
+ * Plans which slots of this lane go to which other term, and knows which term
+ * may claim slots that nobody serves.
+ */
+import { LIMITS } from '../../platform/limits.ts';
+import { candidates, laneNames, Placement, servingElsewhere } from '../../storage/slots/placement.ts';
+import type { TermRecord, TermState } from '../../storage/slots/records.ts';
+import type { HandOvers } from '../handover/handovers.ts';
+import type { OwnedSlot } from './owned-slot.ts';
+import type { SlotView } from './slot-view.ts';
+
+export interface PlannedShard {
+  readonly ownedSlots: ReadonlyMap<number, OwnedSlot>;
+  readonly handOvers: HandOvers;
+  /** Of its place, the home first; none if there are no places. */
+  readonly regions: readonly string[];
+}
+
+/** What a plan depends on. */
+export interface PlanInputs {
+  /** Id of this lane's term. */
+  readonly term: string;
+  readonly living: ReadonlyMap<string, TermRecord>;
+  readonly state: TermState;
+  /** How often this lane has begun to serve slots. */
+  readonly takeovers: number;
+  readonly now: number;
+}
+
+export class SlotPlanner {
+  /** Says which term may claim a slot that nobody serves. */
+  readonly heirs = new Placement();
+  /** Says which term should own each slot. */
+  private readonly targets = new Placement();
+  private readonly shard: PlannedShard;
+  private readonly process: string;
+  private readonly view: SlotView;
+  /** The inputs of the last plan, as text; '' when there is none. */
+  private plannedFor = '';
+
+  /** @param process id of this lane's process */
+  constructor(shard: PlannedShard, process: string, view: SlotView) {
+    this.shard = shard;
+    this.process = process;
+    this.view = view;
+  }
+
+  /** The next call of `plan` makes a new plan in any case. */
+  reset(): void {
+    this.plannedFor = '';
+  }
+
+  /** Plans anew when something has changed that matters. Returns whether it did. */
+  plan({ term, living, state, takeovers, now }: PlanInputs): boolean {
+    const { ownedSlots, handOvers, regions } = this.shard;
+    const all = candidates(living, regions);
+    const isLeaving = state !== 'serving';
+    const names = laneNames(living);
+    this.heirs.update(all, now, names);
+    this.targets.update(isLeaving ? servingElsewhere(living, this.process, regions) : all, now, names);
+    const goesHome = living.get(all[0])?.region !== living.get(term)?.region;
+    const mayMove = isLeaving || this.targets.isStable(now, goesHome ? LIMITS.homecomingMs : undefined);
+    const plannedFor = `${[...living.keys()].join()} ${all.join()} ${names.size} ${state} ${mayMove} ${ownedSlots.size} ${takeovers}`;
+    if (plannedFor === this.plannedFor) return false;
+    this.plannedFor = plannedFor;
+    handOvers.forgetDead((slot, next) => {
+      return living.has(next) || this.view.records.get(slot)?.record.owner === term;
+    });
+    const moves = new Map<number, string>();
+    for (const slot of mayMove ? ownedSlots.keys() : []) {
+      const to = this.targets.ownerOf(slot);
+      if (to !== undefined && to !== term) moves.set(slot, to);
+    }
+    handOvers.plan(moves, isLeaving ? LIMITS.handoversStoppingMax : LIMITS.handoversOpenMax);
+    return true;
+  }
+
+  /** True when this lane has no slot left that another process could take. */
+  isHandedOver(living: ReadonlyMap<string, TermRecord>): boolean {
+    if (servingElsewhere(living, this.process).length === 0) return true;
+    return this.shard.ownedSlots.size === 0 && this.shard.handOvers.openCount === 0;
+  }
+}

@@ -1,0 +1,174 @@
+/**
+ * A lane's copy of the slot records of one shard. It reads them from time to time
+ * and watches them in between. The copy may be out of date, which is safe: every
+ * claim is a transaction that compares the revision seen here.
+ *
+ *   stale ──read──► fresh ──the watch broke, a claim failed, or recordPollMs passed──► stale
+ *
+ * After the first complete read, each read fetches only records written since. It does
+ * not show deletions. But a slot's record is deleted only by a move to another shard,
+ * which writes a record of the move at the same revision: the newer one of the two counts.
+ */
+import type { Clock } from '../../platform/clock.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import {
+  eachChangedAfter,
+  prefixEnd,
+  type ShardStore,
+  type Watch,
+  type WatchEvent,
+} from '../../storage/store.ts';
+import {
+  decodeMovedRecord,
+  decodeSlotRecord,
+  HOMES_PREFIX,
+  MOVED_PREFIX,
+  type MovedRecord,
+  SLOT_PREFIX,
+  type SlotRecord,
+} from '../../storage/slots/records.ts';
+
+export interface SeenRecord {
+  readonly record: SlotRecord;
+  readonly modRevision: number;
+}
+
+export interface SeenMove {
+  readonly record: MovedRecord;
+  readonly modRevision: number;
+}
+
+/** What lanes hear through the shard, besides the slot records. */
+export interface Notices {
+  /** Slots have another owner or next owner than before, or are gone. */
+  ownersChanged(slots: readonly number[]): void;
+  /** Another key under HOMES_PREFIX was written. */
+  noticed(key: string, value: Uint8Array): void;
+}
+
+export class SlotView {
+  /** The slots of this shard. */
+  readonly records = new Map<number, SeenRecord>();
+  /** Slots that have moved to other shards. */
+  readonly moved = new Map<number, SeenMove>();
+  private readonly store: ShardStore;
+  private readonly clock: Clock;
+  private readonly notices: Notices;
+  private watch: Watch | undefined;
+  /** The records are known as of this revision, or newer. */
+  private known = 0;
+  private readAt = -Infinity;
+  private closed = false;
+
+  constructor(store: ShardStore, clock: Clock, notices: Notices) {
+    this.store = store;
+    this.clock = clock;
+    this.notices = notices;
+  }
+
+  get isStale(): boolean {
+    return this.watch === undefined || this.clock.now() - this.readAt > LIMITS.recordPollMs;
+  }
+
+  /** Makes the copy stale, because it may be wrong. */
+  distrust(): void {
+    this.readAt = -Infinity;
+  }
+
+  /** Drops the copy: the next read fetches all records. */
+  forget(): void {
+    this.watch?.close();
+    this.watch = undefined;
+    this.records.clear();
+    this.moved.clear();
+    this.known = 0;
+  }
+
+  /** Reads the records written since the last read. The pages are not one snapshot. @throws ShardError */
+  async read(): Promise<void> {
+    const readAt = this.clock.now();
+    const changed: number[] = [];
+    // Records written while later pages are read come with the watch, and with the next read.
+    this.known = await eachChangedAfter(this.store, HOMES_PREFIX, this.known, (entry) => {
+      this.decodeAndSet(entry.key, entry.value, entry.modRevision, changed);
+    });
+    this.readAt = readAt;
+    if (!this.closed) this.watch ??= this.open(this.known);
+    this.report(changed);
+  }
+
+  /** Takes records that this lane wrote at `modRevision`. */
+  recordsWritten(records: Iterable<readonly [number, SlotRecord]>, modRevision: number): void {
+    const changed: number[] = [];
+    for (const [slot, record] of records) this.set(slot, record, modRevision, changed);
+    this.report(changed);
+  }
+
+  /** Takes moves to other shards that this lane wrote at `modRevision`. */
+  movesWritten(moves: Iterable<readonly [number, MovedRecord]>, modRevision: number): void {
+    const changed: number[] = [];
+    for (const [slot, record] of moves) this.setMoved(slot, record, modRevision, changed);
+    this.report(changed);
+  }
+
+  close(): void {
+    this.closed = true;
+    this.watch?.close();
+    this.watch = undefined;
+  }
+
+  private open(revision: number): Watch {
+    const watch: Watch = this.store.watch(
+      HOMES_PREFIX,
+      prefixEnd(HOMES_PREFIX),
+      revision,
+      (events) => this.onEvents(events),
+      () => {
+        if (this.watch === watch) this.watch = undefined;
+      },
+    );
+    return watch;
+  }
+
+  private onEvents(events: readonly WatchEvent[]): void {
+    const changed: number[] = [];
+    for (const { key, value, modRevision } of events) {
+      if (value !== undefined) this.decodeAndSet(key, value, modRevision, changed);
+    }
+    this.report(changed);
+  }
+
+  private decodeAndSet(key: string, value: Uint8Array, modRevision: number, changed: number[]): void {
+    if (key.startsWith(SLOT_PREFIX)) {
+      const slot = Number(key.slice(SLOT_PREFIX.length));
+      const before = this.records.get(slot);
+      if (before === undefined || before.modRevision < modRevision)
+        this.set(slot, decodeSlotRecord(value), modRevision, changed);
+    } else if (key.startsWith(MOVED_PREFIX)) {
+      this.setMoved(Number(key.slice(MOVED_PREFIX.length)), decodeMovedRecord(value), modRevision, changed);
+    } else this.notices.noticed(key, value);
+  }
+
+  private set(slot: number, record: SlotRecord, modRevision: number, changed: number[]): void {
+    const before = this.records.get(slot);
+    const movedAt = this.moved.get(slot)?.modRevision ?? 0;
+    if ((before !== undefined && before.modRevision >= modRevision) || movedAt >= modRevision) return;
+    this.records.set(slot, { record, modRevision });
+    this.moved.delete(slot);
+    const { owner, next, epoch } = before?.record ?? {};
+    // With another epoch the slot was in another shard in between.
+    if (owner !== record.owner || next !== record.next || epoch !== record.epoch) changed.push(slot);
+  }
+
+  private setMoved(slot: number, record: MovedRecord, modRevision: number, changed: number[]): void {
+    const recordAt = this.records.get(slot)?.modRevision ?? 0;
+    const movedAt = this.moved.get(slot)?.modRevision ?? 0;
+    if (recordAt > modRevision || movedAt >= modRevision) return;
+    this.moved.set(slot, { record, modRevision });
+    if (this.records.delete(slot)) changed.push(slot);
+  }
+
+  private report(changed: readonly number[]): void {
+    if (changed.length > 0) this.notices.ownersChanged(changed);
+  }
+}

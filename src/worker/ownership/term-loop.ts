@@ -1,0 +1,431 @@
+/**
+ * The background loop of one lane on one shard. It begins a term, reads which
+ * terms are living, has slots claimed and handed over, and begins a new term
+ * when the old one is over. No request passes through here.
+ *
+ *   begin a term ──► read the living terms ──► plan ──► claim slots ──► pause ─┐
+ *     ▲                ▲                                  ▲                     │
+ *     │                └── every termPoll(Alone)Ms ───────┼─────────────────────┤
+ *     │                      a slot was handed to this term ────────────────────┤
+ *     └── the term is over: its key is gone, or a commit failed for that ───────┘
+ */
+import { type Clock, sleep } from '../../platform/clock.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import type { LeaseKeeper, ShardStore } from '../../storage/store.ts';
+import { EMPTY } from '../../storage/slots/halt.ts';
+import {
+  type MovedRecord,
+  PLAN_KEY,
+  type SlotRecord,
+  type TermRecord,
+  type TermState,
+} from '../../storage/slots/records.ts';
+import type { ProcessIdentity } from '../channel/messages.ts';
+import { Janitor } from '../maintenance/janitor.ts';
+import { LeaderPlace, regionOfOwners } from '../maintenance/leader-region.ts';
+import { OlderCopyDetector, ShardHalted } from '../maintenance/older-copy.ts';
+import type { ShardPositions } from '../maintenance/shard-positions.ts';
+import type { StorageSpace } from '../maintenance/storage-space.ts';
+import { TtlKeeper, type TtlKeeperHost } from '../../cluster/longest-ttl/shard-tracker.ts';
+import { endAbandonedTerms } from './abandoned-terms.ts';
+import { type FinisherHost, MoveFinisher } from '../handover/move-finisher.ts';
+import type { OwnedSlot } from './owned-slot.ts';
+import type { OwnerMapPublisher } from './owner-map-publisher.ts';
+import { type QuestionedShard, Questions, type QuestionsHost } from './queries.ts';
+import { type ClaimerHost, type ClaimerShard, SlotClaimer } from '../takeover/slot-claimer.ts';
+import { SlotPlanner } from './slot-planner.ts';
+import { SlotView } from './slot-view.ts';
+import { readTerms } from '../takeover/takeover.ts';
+import { Term, type TermObserver } from './term.ts';
+
+/** What the loop needs of its lane. */
+export interface TermLoopHost extends ClaimerHost, FinisherHost, QuestionsHost, TtlKeeperHost {
+  readonly lane: number;
+  readonly lanes: number;
+  readonly process: ProcessIdentity;
+  readonly keeper: LeaseKeeper;
+  /** undefined: nobody remembers how far the shards are. */
+  readonly positions: ShardPositions | undefined;
+  randomHex(bytes: number): string;
+  /** A number that rises while the main thread makes progress. */
+  mainHeartbeat(): number;
+}
+
+/** The lane's work on the shard, which the loop directs. */
+export interface TermLoopShard extends ClaimerShard, QuestionedShard {
+  /** Publishes the map of owners; undefined when another lane of the process does. */
+  readonly publisher: OwnerMapPublisher | undefined;
+  /** Number of slots whose records still name dead terms. */
+  readonly inheritedLeft: number;
+  readonly observer: TermObserver;
+  begin(term: Term): void;
+  loseTerm(): void;
+  /** Makes a commit, because the term's record has changed. */
+  commitTermRecord(): void;
+  /** Starts a round trip when one is due. */
+  sendDue(): void;
+  /** Counts claims and waiters for the metrics. */
+  countClaims(): void;
+}
+
+/** How long a lane waits for the other lanes of its process, so that all get their share from the start. */
+const LANES_MS = 1_000;
+const LANES_POLL_MS = 20;
+const REST_POLL_MS = 5;
+
+export class TermLoop {
+  private readonly shard: TermLoopShard;
+  private readonly host: TermLoopHost;
+  private readonly store: ShardStore;
+  private readonly clock: Clock;
+  private readonly janitor: Janitor;
+  private readonly leaderPlace: LeaderPlace;
+  private readonly view: SlotView;
+  private readonly olderCopy: OlderCopyDetector;
+  private readonly ttlKeeper: TtlKeeper;
+  private readonly planner: SlotPlanner;
+  private readonly claimer: SlotClaimer;
+  private readonly finisher: MoveFinisher;
+  private readonly questions: Questions;
+  private living: ReadonlyMap<string, TermRecord> = new Map();
+  private state: TermState = 'serving';
+  private stateSetAt = -Infinity;
+  private stopped = false;
+  private endPause: (() => void) | undefined;
+  /** The next pause is left out. */
+  private skipPause = false;
+  private begunAt = 0;
+  /** The main thread's heartbeat when the last term was found to be over; undefined while there is a term. */
+  private heartbeatAtEnd: number | undefined;
+  /** Number of terms begun so far. */
+  private terms = 0;
+  private lastTerm: Term | undefined;
+  private haltReported: 'no' | 'halted' | 'accepted' = 'no';
+  /** When the terms were read last. */
+  private readAt = -Infinity;
+  private tidying = false;
+  private finishing = false;
+  private ended: Promise<void> | undefined;
+
+  constructor(shard: TermLoopShard, host: TermLoopHost) {
+    this.shard = shard;
+    this.host = host;
+    this.store = shard.store;
+    this.clock = host.clock;
+    this.janitor = new Janitor(shard.store, host.clock, shard.report, shard.publisher !== undefined);
+    this.leaderPlace = new LeaderPlace(shard.store, shard.regions, shard.report);
+    this.view = new SlotView(shard.store, host.clock, {
+      ownersChanged: (slots) => this.ownersChanged(slots),
+      noticed: (key, value) => this.noticed(key, value),
+    });
+    this.olderCopy = new OlderCopyDetector(shard.store, this.view, host.clock, host.positions);
+    this.ttlKeeper = new TtlKeeper(shard.store, host, shard.report);
+    this.planner = new SlotPlanner(shard, host.process.id, this.view);
+    this.claimer = new SlotClaimer(shard, host, this.view);
+    this.finisher = new MoveFinisher(shard.store, this.view, host);
+    this.questions = new Questions(shard, host);
+  }
+
+  get space(): StorageSpace {
+    return this.janitor.space;
+  }
+
+  /** The living terms, as they were read last. */
+  get livingTerms(): ReadonlyMap<string, TermRecord> {
+    return this.living;
+  }
+
+  /** The term found that the store was replaced by an older copy. */
+  storeIsOlder(how: string): void {
+    this.olderCopy.report(how);
+  }
+
+  run(): Promise<void> {
+    this.ended = this.loop();
+    return this.ended;
+  }
+
+  /** Reads the terms again at once. */
+  wake(): void {
+    this.readAt = -Infinity;
+    this.goOn();
+  }
+
+  kill(): void {
+    this.stopped = true;
+    this.claimer.stop();
+    this.view.close();
+    this.wake();
+  }
+
+  /** The lane serves other slots now, so their owners have to be planned anew. */
+  slotsChanged(): void {
+    this.planner.reset();
+  }
+
+  /** While the state is not `serving`, this lane's slots go to other processes. `leaving` is final. */
+  setState(state: TermState): void {
+    if (this.state === state || this.state === 'leaving') return;
+    this.state = state;
+    this.stateSetAt = this.clock.now();
+    this.shard.currentTerm?.setState(state);
+    this.shard.commitTermRecord();
+    this.wake();
+  }
+
+  /** True when this lane has no slot left that another process could take. */
+  get isHandedOver(): boolean {
+    if (this.shard.currentTerm === undefined) return true;
+    // Terms that were read earlier may lack a process that has just begun.
+    return this.readAt >= this.stateSetAt && this.planner.isHandedOver(this.living);
+  }
+
+  /** Resolves when this lane finishes no moves out of the shard. */
+  async movesRest(): Promise<void> {
+    while (this.finishing) await sleep(this.clock, REST_POLL_MS);
+  }
+
+  /** Ends the term, so that another process can take over at once. */
+  async stop(): Promise<void> {
+    this.kill();
+    await this.ended;
+    const term = this.shard.currentTerm;
+    if (term === undefined) return;
+    this.shard.loseTerm();
+    await this.deleteTerm(term);
+  }
+
+  /** This lane's own commit wrote the records of these slots. */
+  recordsWritten(ownedSlots: readonly OwnedSlot[], revision: number): void {
+    const records: [number, SlotRecord][] = [];
+    const moves: [number, MovedRecord][] = [];
+    for (const { slot, record, moving } of ownedSlots) {
+      if (moving === undefined) records.push([slot.number, record]);
+      else moves.push([slot.number, moving.record]);
+    }
+    this.view.recordsWritten(records, revision);
+    this.view.movesWritten(moves, revision);
+  }
+
+  private async loop(): Promise<void> {
+    while (!this.stopped) {
+      this.skipPause = false;
+      try {
+        if (this.shard.currentTerm === undefined && this.isMainThreadAlive()) await this.begin();
+        const term = this.shard.currentTerm;
+        if (term !== undefined && this.untilReadMs() <= 0) await this.refreshTerms(term);
+        if (term !== undefined && this.claimer.isDue)
+          await this.ttlKeeper.beforeClaims(this.view.records.values());
+        if (term !== undefined && this.claimer.isDue && this.shard.currentTerm === term && !this.stopped)
+          await this.claimer.claim(term, this.living, this.planner.heirs, this.areLanesMissing());
+      } catch (error) {
+        this.claimer.request();
+        this.readAt = this.clock.now();
+        this.view.distrust();
+        this.shard.report.readFailed(error);
+        if (error instanceof ShardHalted) this.reportHalt(error);
+        else this.shard.report.log('debug', 'the shard could not be read', error);
+      }
+      if (!this.stopped) await this.pause();
+    }
+  }
+
+  /**
+   * A term ends early when the main thread stands still. A new term before that
+   * thread makes progress would take slots from processes that can serve them.
+   */
+  private isMainThreadAlive(): boolean {
+    const heartbeat = this.host.mainHeartbeat();
+    if (this.terms > 0) this.heartbeatAtEnd ??= heartbeat;
+    return heartbeat !== this.heartbeatAtEnd;
+  }
+
+  /** Logs from one lane of the process that the shard is halted, and once more when an operator has accepted its data. */
+  private reportHalt({ message, leftMs }: ShardHalted): void {
+    const { report, publisher, store } = this.shard;
+    const state = leftMs === undefined ? 'halted' : 'accepted';
+    if (this.haltReported === state) return;
+    this.haltReported = state;
+    if (publisher === undefined) return;
+    if (leftMs !== undefined) {
+      const seconds = Math.ceil(leftMs / 1_000);
+      return report.log('info', `the shard was accepted as it is, and will be served in ${seconds} s`);
+    }
+    if (message.includes(EMPTY)) {
+      const hint = 'docs/operating/recovery.md, "A shard that lost its members"';
+      return report.log('error', `the shard is ${message}, so nothing is granted there (${hint})`);
+    }
+    report.log(
+      'error',
+      `the shard is ${message}. It was restored from a backup, or started on an older copy of its data, ` +
+        'so nothing is granted there. If there is no newer data, run: ' +
+        `holdfast shards restored ${store.name} (docs/operating/recovery.md, "A shard that went back in time")`,
+    );
+  }
+
+  private async begin(): Promise<void> {
+    if (this.lastTerm !== undefined) this.olderCopy.recordOwnTerm(this.lastTerm);
+    this.lastTerm = undefined;
+    await this.olderCopy.checkBeforeTerm();
+    // Before the next attempt, so that a disk that stays slow doesn't collect terms.
+    if (this.store.engine === 'embedded') await this.endAbandoned((await readTerms(this.store)).living);
+    const identity = { process: this.host.process, lane: this.host.lane, id: this.host.randomHex(8) };
+    const term = await Term.begin(this.store, this.clock, this.shard.observer, this.host.keeper, identity);
+    this.begunAt = this.clock.now();
+    this.terms++;
+    this.lastTerm = term;
+    this.haltReported = 'no';
+    this.heartbeatAtEnd = undefined;
+    this.readAt = -Infinity;
+    this.claimer.request();
+    this.planner.reset();
+    this.view.distrust();
+    this.ttlKeeper.begin();
+    this.shard.begin(term);
+    if (this.state !== 'serving') {
+      term.setState(this.state);
+      this.shard.commitTermRecord();
+    }
+    this.shard.report.log('info', 'term begun', undefined, { term: term.id });
+  }
+
+  /** Reads which terms are living, and acts on what has changed. */
+  private async refreshTerms(term: Term): Promise<void> {
+    const now = this.clock.now();
+    this.olderCopy.recordOwnTerm(term);
+    const { living, revision, committed } = await readTerms(this.store);
+    this.living = living;
+    this.olderCopy.check(revision, living);
+    this.ttlKeeper.sawTerms(living);
+    this.readAt = now;
+    this.shard.report.readSucceeded();
+    this.shard.countClaims();
+    if (this.shard.currentTerm !== term || this.stopped) return;
+    if (!living.has(term.id) || this.olderCopy.isFound) {
+      this.shard.loseTerm();
+      return;
+    }
+    // A write that timed out may be committed after the next term has begun.
+    if (this.store.engine === 'embedded' && (await this.endAbandoned(living, term))) return this.wake();
+    if (this.shard.currentTerm !== term || this.stopped) return;
+    this.shard.publisher?.publishTerms(living);
+    if (this.shard.publisher !== undefined)
+      void this.olderCopy.remember(committed, oldestOf(living) === term.id);
+    if (this.view.isStale) await this.view.read();
+    this.plan(term, now);
+    this.claimer.prepare(term, living);
+    void this.tidy(term);
+    void this.ttlKeeper.keep(oldestOf(living) === term.id);
+    if (this.shard.regions.length > 1) {
+      const isOldest = oldestOf(living) === term.id;
+      const owners = isOldest ? regionOfOwners(this.view.records.values(), living) : undefined;
+      void this.leaderPlace.check(owners, now);
+    }
+    void this.finishMoves(term);
+  }
+
+  /** Returns true if some of the `living` terms were abandoned, and are gone now. */
+  private async endAbandoned(living: ReadonlyMap<string, TermRecord>, own?: Term): Promise<boolean> {
+    const holder = { process: this.host.process.id, lane: this.host.lane, term: own?.id };
+    const terms = await endAbandonedTerms(this.store, living, holder);
+    if (terms.length > 0) this.shard.report.log('info', 'abandoned terms ended', undefined, { terms });
+    return terms.length > 0;
+  }
+
+  private plan(term: Term, now: number): void {
+    const { living, state } = this;
+    const { takeovers } = this.claimer;
+    if (!this.planner.plan({ term: term.id, living, state, takeovers, now })) return;
+    this.claimer.request();
+    this.shard.sendDue();
+  }
+
+  /** Slot records have a new owner: tells the front, and claims at once what was handed to this term. */
+  private ownersChanged(slots: readonly number[]): void {
+    const { publisher, handOvers, currentTerm } = this.shard;
+    if (this.stopped) return;
+    publisher?.publishOwners(slots, this.view);
+    let hasPlace = false;
+    let wasGivenSlot = false;
+    this.claimer.request();
+    for (const slot of slots) {
+      const record = this.view.records.get(slot)?.record;
+      if (record === undefined || currentTerm === undefined) continue;
+      if (handOvers.recordChanged(slot, record, currentTerm.id)) hasPlace = true;
+      if (record.owner === null && record.next === currentTerm.id) wasGivenSlot = true;
+    }
+    if (wasGivenSlot) this.goOn();
+    if (hasPlace) this.shard.sendDue();
+  }
+
+  private noticed(key: string, value: Uint8Array): void {
+    if (key === PLAN_KEY) this.shard.publisher?.publishPlan(value);
+    else if (!this.stopped) void this.questions.asked(key, value);
+  }
+
+  /** True while other lanes of this process are about to begin their terms: they should get their share of slots. */
+  private areLanesMissing(): boolean {
+    if (this.clock.now() - this.begunAt > LANES_MS) return false;
+    const lanes = new Set<number>();
+    for (const { process, lane } of this.living.values())
+      if (process === this.host.process.id) lanes.add(lane);
+    return lanes.size < this.host.lanes;
+  }
+
+  /** Cleans the shard up. The lane of the oldest term does what is needed only once for the shard. */
+  private async tidy(term: Term): Promise<void> {
+    if (this.tidying) return;
+    this.tidying = true;
+    const isOldest = oldestOf(this.living) === term.id;
+    await this.janitor.tidy(this.living.size, isOldest, this.shard.inheritedLeft === 0);
+    this.tidying = false;
+  }
+
+  private async finishMoves(term: Term): Promise<void> {
+    if (this.finishing) return;
+    this.finishing = true;
+    await this.shard.report.tasks.run('moves', () => this.finisher.finish(oldestOf(this.living) === term.id));
+    this.finishing = false;
+  }
+
+  private async deleteTerm(term: Term): Promise<void> {
+    try {
+      if (term.lease !== '') await this.store.revokeLease(term.lease);
+      else await this.store.txn({ compares: [], changes: [{ delete: term.key }] });
+    } catch (error) {
+      this.shard.report.log('info', 'the lease could not be revoked and will expire', error);
+    }
+  }
+
+  /** Time until the terms are to be read again. */
+  private untilReadMs(): number {
+    const isAlone = [...this.living.values()].every(({ process }) => process === this.host.process.id);
+    // A failed claim is tried again with what is read then.
+    const everyMs = isAlone && !this.claimer.isDue ? LIMITS.termPollAloneMs : LIMITS.termPollMs;
+    return this.readAt + (this.areLanesMissing() ? LANES_POLL_MS : everyMs) - this.clock.now();
+  }
+
+  /** Ends the current pause, or leaves the next one out. */
+  private goOn(): void {
+    this.skipPause = true;
+    this.endPause?.();
+  }
+
+  private async pause(): Promise<void> {
+    if (this.skipPause) return;
+    await new Promise<void>((resolve) => {
+      const waitMs = Math.max(1, Math.ceil(this.untilReadMs()));
+      const timer = this.clock.after(waitMs, () => this.endPause?.());
+      this.endPause = () => {
+        timer.cancel();
+        this.endPause = undefined;
+        resolve();
+      };
+    });
+  }
+}
+
+function oldestOf(living: ReadonlyMap<string, TermRecord>): string | undefined {
+  const ages = [...living].sort(([a, x], [b, y]) => x.born - y.born || (a < b ? -1 : 1));
+  return ages[0]?.[0];
+}

@@ -1,0 +1,331 @@
+/**
+ * A term: one lane's right to write to one shard, from the creation of its key
+ * until that key is gone. Its commits form a chain: each one succeeds only if the
+ * term key still has the revision that the last commit gave it.
+ *
+ * A commit ends in one of three ways:
+ *   committed    the entry is in the journal, so its answers may leave
+ *   lost         the term is over, and the entry is certainly not in the journal
+ *   lostUnknown  the term is over, and the entry may have taken effect
+ *
+ * When a commit has no reply, it may still arrive at the store later. First it is sent
+ * once more: of two commits on the same revision only one succeeds. If that tells nothing,
+ * a transaction puts the term key again if its revision is unchanged. If it
+ * succeeds, the late commit can't succeed any more, and the entry is sent again. If
+ * the revision has changed, the seq in the term key says whether the commit
+ * arrived. Only reading the key would prove nothing, since the commit may arrive
+ * after the read.
+ */
+import type { Clock } from '../../platform/clock.ts';
+import { sleep } from '../../platform/clock.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import type { Change, LeaseKeeper, ShardStore } from '../../storage/store.ts';
+import { CommitTooLarge, ShardError } from '../../storage/store.ts';
+import { READABLE_FORMATS } from '../../storage/slots/formats.ts';
+import {
+  decodeTermRecord,
+  encodeTermRecord,
+  HALTED_KEY,
+  journalKey,
+  patchTermSeq,
+  patchTermState,
+  termKey,
+  type TermRecord,
+  type TermState,
+} from '../../storage/slots/records.ts';
+import { putKeeper } from '../../cluster/longest-ttl/records.ts';
+import type { ProcessIdentity } from '../channel/messages.ts';
+
+export type CommitEnd = 'committed' | 'lost' | 'lostUnknown';
+
+type Resolution = 'committed' | 'gone' | 'resend';
+
+/** The journal entry of a commit: `buffer[at, end)`, with COMMIT_HEADROOM bytes free before `at`. */
+export interface EntryBytes {
+  readonly buffer: Uint8Array;
+  readonly at: number;
+  readonly end: number;
+  readonly changes: readonly Change[];
+}
+
+/** Learns when a commit or read has no answer, so that the lane stops deciding ops. */
+export interface TermObserver {
+  doubt(cause: ShardError): void;
+  resolved(): void;
+  /** The store was replaced by an older copy, so the term is over. */
+  older(how: string): void;
+}
+
+/** Thrown by a term's calls after `abandon`. */
+export class TermAbandoned extends Error {
+  override readonly name = 'TermAbandoned';
+}
+
+export class Term {
+  readonly id: string;
+  readonly key: string;
+  readonly lease: string;
+  /** Seq of the last entry known to be committed. */
+  seq = 0;
+  /** When the last successful round trip was sent (monotonic ms). */
+  sentAt = 0;
+
+  private readonly store: ShardStore;
+  private readonly clock: Clock;
+  private readonly value: Uint8Array;
+  private readonly observer: TermObserver;
+  private revision: number;
+  private abandoned = false;
+  /** True when the term key is known to be gone. */
+  private over = false;
+
+  private constructor(
+    store: ShardStore,
+    clock: Clock,
+    observer: TermObserver,
+    id: string,
+    lease: string,
+    value: Uint8Array,
+    revision: number,
+  ) {
+    this.store = store;
+    this.clock = clock;
+    this.observer = observer;
+    this.id = id;
+    this.key = termKey(id);
+    this.lease = lease;
+    this.value = value;
+    this.revision = revision;
+  }
+
+  /**
+   * Begins a new term. If the reply is lost, a key may be left. It ends with its lease, or in an
+   * embedded shard by abandoned-terms.ts.
+   * @throws ShardError
+   */
+  static async begin(
+    store: ShardStore,
+    clock: Clock,
+    observer: TermObserver,
+    keeper: LeaseKeeper,
+    identity: { process: ProcessIdentity; lane: number; id: string },
+  ): Promise<Term> {
+    const { process, lane, id } = identity;
+    const { revision: born } = await store.range(termKey(''), termKey('0'), { limit: 1, keysOnly: true });
+    const record: TermRecord = {
+      process: process.id,
+      address: process.address,
+      version: process.version,
+      lane,
+      born,
+      formats: READABLE_FORMATS,
+      ...(process.tls && { tls: true }),
+      ...(process.region !== undefined && { region: process.region }),
+      state: 'serving',
+      seq: 0,
+    };
+    const value = encodeTermRecord(record);
+    const lease = await store.grantLease(LIMITS.leaseTtlMs);
+    const key = termKey(id);
+    const result = await store.txn({
+      compares: [
+        { key, modRevision: 0 },
+        { key: HALTED_KEY, modRevision: 0 },
+      ],
+      changes: [lease === '' ? { put: key, value } : { put: key, value, lease }, putKeeper(id)],
+    });
+    if (!result.succeeded)
+      throw new ShardError('refused', `the shard was halted meanwhile, or term ${id} exists already`);
+    if (lease !== '') keeper.keep(store.name, lease);
+    return new Term(store, clock, observer, id, lease, value, result.revision);
+  }
+
+  /** Revision of the term key after the last round trip; 0: the key is gone. */
+  get keyRevision(): number {
+    return this.revision;
+  }
+
+  /** The next commit writes the new state. */
+  setState(state: TermState): void {
+    patchTermState(this.value, state);
+  }
+
+  /** Stops waiting for the shard: pending and later calls reject with TermAbandoned. */
+  abandon(): void {
+    this.abandoned = true;
+  }
+
+  /** Writes one journal entry, and retries until its outcome is known or can't be known any more. */
+  async commit(entry: EntryBytes): Promise<CommitEnd> {
+    let mayHaveArrived = false;
+    /** When the one was sent that may have arrived: times that clients get begin then. */
+    let firstSentAt = 0;
+    for (let attempt = 0; ; attempt++) {
+      this.throwIfAbandoned();
+      if (this.over) return 'lost';
+      patchTermSeq(this.value, this.seq + 1);
+      const sentAt = this.clock.now();
+      try {
+        const result = await this.store.commit({
+          termKey: this.key,
+          expectedRevision: this.revision,
+          termValue: this.value,
+          journalKey: journalKey(this.id, this.seq + 1),
+          buffer: entry.buffer,
+          entryAt: entry.at,
+          entryEnd: entry.end,
+          changes: entry.changes,
+        });
+        if (result.succeeded) {
+          this.advance(result.revision, sentAt, attempt > 0);
+          return 'committed';
+        }
+      } catch (error) {
+        const fault = asShardError(error);
+        this.doubt(fault);
+        if (fault instanceof CommitTooLarge) {
+          if (!mayHaveArrived) firstSentAt = sentAt;
+          mayHaveArrived ||= fault.outcome === 'unknown';
+          await this.resign();
+        } else if (fault.outcome === 'refused') {
+          await this.pause(attempt);
+          continue;
+        } else if (!mayHaveArrived) {
+          mayHaveArrived = true;
+          firstSentAt = sentAt;
+          continue;
+        }
+      }
+      const end = await this.resolveOutcome(mayHaveArrived ? firstSentAt : sentAt);
+      if (end === 'gone') return mayHaveArrived ? 'lostUnknown' : 'lost';
+      if (end === 'committed') return end;
+      mayHaveArrived = false;
+    }
+  }
+
+  /**
+   * Reads the term key linearizably. Returns true when the term still exists.
+   * Repeats until the shard answers; `sentAt` is the time of the successful read.
+   */
+  async confirm(): Promise<boolean> {
+    for (let attempt = 0; ; attempt++) {
+      this.throwIfAbandoned();
+      if (this.over) return false;
+      const sentAt = this.clock.now();
+      try {
+        const revision = await this.store.confirm(this.key);
+        this.sentAt = sentAt;
+        if (attempt > 0) this.resolved();
+        if (revision !== 0) this.reportIfOlder(revision, this.seq);
+        return revision !== 0 && revision === this.revision;
+      } catch (error) {
+        this.doubt(asShardError(error));
+        await this.pause(attempt);
+      }
+    }
+  }
+
+  /**
+   * Deletes the term key, because the next entry can never be written and its effects are in memory
+   * already. If that fails, the commit is sent and rejected once more.
+   */
+  private async resign(): Promise<void> {
+    const compares = [{ key: this.key, modRevision: this.revision }];
+    await this.store.txn({ compares, changes: [{ delete: this.key }] }).catch(() => this.pause(0));
+  }
+
+  private advance(revision: number, sentAt: number, wasInDoubt: boolean): void {
+    this.revision = revision;
+    this.seq++;
+    this.sentAt = sentAt;
+    if (wasInDoubt) this.resolved();
+  }
+
+  /**
+   * Finds out what became of the commit of seq + 1.
+   *   resend  it is not in the journal and never will be
+   *   gone    the term is over, and the entry was not found
+   */
+  private async resolveOutcome(sentAt: number): Promise<Resolution> {
+    for (let attempt = 0; ; attempt++) {
+      this.throwIfAbandoned();
+      try {
+        return await this.resolveOnce(sentAt);
+      } catch (error) {
+        this.doubt(asShardError(error));
+        await this.pause(attempt);
+      }
+    }
+  }
+
+  private async resolveOnce(sentAt: number): Promise<Resolution> {
+    patchTermSeq(this.value, this.seq);
+    const put: Change =
+      this.lease === ''
+        ? { put: this.key, value: this.value }
+        : { put: this.key, value: this.value, lease: this.lease };
+    const result = await this.store.txn({
+      compares: [{ key: this.key, modRevision: this.revision }],
+      changes: [put],
+      orElseGet: [this.key],
+    });
+    if (result.succeeded) {
+      this.revision = result.revision;
+      this.resolved();
+      return 'resend';
+    }
+    const current = result.found[0];
+    const seq = current === undefined ? this.seq : decodeTermRecord(current.value).seq;
+    if (this.reportIfOlder(current?.modRevision ?? result.revision, seq)) return 'gone';
+    if (current === undefined) {
+      const entry = await this.store.get(journalKey(this.id, this.seq + 1));
+      if (entry === undefined) return 'gone';
+      // The entry arrived before the term ended. No later one can.
+      this.advance(0, sentAt, true);
+      this.over = true;
+      return 'committed';
+    }
+    if (seq === this.seq + 1) {
+      this.advance(current.modRevision, sentAt, true);
+      return 'committed';
+    }
+    this.revision = current.modRevision;
+    this.resolved();
+    return 'resend';
+  }
+
+  /** Returns true, and reports it, when the store has an older state than this term left in it. */
+  private reportIfOlder(revision: number, seq: number): boolean {
+    const isOlder = revision < this.revision || seq < this.seq;
+    if (isOlder && !this.abandoned)
+      this.observer.older(
+        `term ${this.id} left entry ${this.seq} at revision ${this.revision}, and found entry ${seq} at revision ${revision}`,
+      );
+    return isOlder;
+  }
+
+  /** Calls of an abandoned term may fail much later: that says nothing about the next term. */
+  private doubt(fault: ShardError): void {
+    this.throwIfAbandoned();
+    this.observer.doubt(fault);
+  }
+
+  private resolved(): void {
+    if (!this.abandoned) this.observer.resolved();
+  }
+
+  private throwIfAbandoned(): void {
+    if (this.abandoned) throw new TermAbandoned(`term ${this.id} was abandoned`);
+  }
+
+  private async pause(attempt: number): Promise<void> {
+    await sleep(this.clock, Math.min(20 * 2 ** attempt, 500));
+    this.throwIfAbandoned();
+  }
+}
+
+function asShardError(error: unknown): ShardError {
+  if (error instanceof ShardError) return error;
+  if (error instanceof TermAbandoned) throw error;
+  return new ShardError('unknown', error instanceof Error ? error.message : String(error), { cause: error });
+}

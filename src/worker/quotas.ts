@@ -1,0 +1,85 @@
+/**
+ * Refuses acquires and sessions of principals and namespaces that have used up a quota.
+ * What this lane has is counted exactly. What other lanes and processes have is known from
+ * their last report (worker/maintenance/usage-exchange.ts).
+ */
+import type { Slot } from '../lock/slot.ts';
+import { findToken } from '../lock/transitions.ts';
+import { type Counts, namespaceOf, principalOf, Usage } from '../lock/table/usage.ts';
+import { Kind, type Op, OpFlag } from '../platform/op.ts';
+import type { LaneQuotas } from './channel/messages.ts';
+
+type Rows = LaneQuotas['quotas'];
+type Quota = Rows[number];
+const SCOPES = ['principals', 'namespaces'] as const;
+type Scope = (typeof SCOPES)[number];
+/** Stands for everybody without a quota of their own. */
+const ANYONE = '*';
+const NONE: Counts = [0, 0, 0, 0];
+
+export class Quotas {
+  /** What is in the slots of this lane. */
+  readonly usage = new Usage();
+  /** What other lanes and processes reported last. */
+  elsewhere: Usage;
+  private readonly limits: Readonly<Record<Scope, ReadonlyMap<string, Quota>>>;
+
+  constructor(rows: Rows, elsewhere = new Usage()) {
+    this.elsewhere = elsewhere;
+    const of = (scope: Scope) =>
+      new Map(rows.filter((row) => row.scope === scope).map((row) => [keyOf(row), row]));
+    this.limits = { principals: of('principals'), namespaces: of('namespaces') };
+  }
+
+  /** Says which quota does not allow the op; '': all do. */
+  refusalOf(slot: Slot, op: Op): string {
+    const isAcquire = op.kind === Kind.acquire;
+    if ((!isAcquire && op.kind !== Kind.sessionOpen) || op.flags & OpFlag.resumed) return '';
+    for (const scope of SCOPES) {
+      const name = scope === 'principals' ? principalOf(op) : namespaceOf(op);
+      const quota = this.limits[scope].get(name) ?? this.limits[scope].get(ANYONE);
+      if (quota === undefined) continue;
+      const used = this.usedBy(scope, name);
+      const over = isAcquire ? overLocks(quota, used, slot, op) : overSessions(quota, used);
+      if (over !== '' && !isRepeat(slot, op)) {
+        const whose = `${scope.slice(0, -1)} ${Buffer.from(name || 'default', 'latin1').toString()}`;
+        return `The ${whose} has used up its quota of ${over}. Nothing was changed.`;
+      }
+    }
+    return '';
+  }
+
+  private usedBy(scope: Scope, name: string): Counts {
+    const [a, b] = [this.usage[scope].get(name) ?? NONE, this.elsewhere[scope].get(name) ?? NONE];
+    return a.map((count, i) => count + b[i]) as Counts;
+  }
+}
+
+function keyOf({ scope, name }: Quota): string {
+  return scope === 'namespaces' && name === 'default' ? '' : Buffer.from(name).toString('latin1');
+}
+
+/** A waiter may get its lock at any time, so it counts as one. */
+function overLocks(quota: Quota, [locks, waiters]: Counts, slot: Slot, op: Op): string {
+  if (quota.locks !== undefined && locks + waiters >= quota.locks) return `locks (${quota.locks})`;
+  if (quota.waiters === undefined || waiters < quota.waiters || op.waitMs === 0) return '';
+  return rowOf(slot, op) === 0 ? '' : `waiters (${quota.waiters})`;
+}
+
+function overSessions(quota: Quota, [, , sessions]: Counts): string {
+  return quota.sessions !== undefined && sessions >= quota.sessions ? `sessions (${quota.sessions})` : '';
+}
+
+/** Whether the op is a repeat of one that had an effect: its answer must tell of that. */
+function isRepeat(slot: Slot, op: Op): boolean {
+  const row = rowOf(slot, op);
+  return (
+    row !== 0 &&
+    (op.kind !== Kind.acquire || findToken(slot, row, op.bytes, op.tokenAt, op.tokenLength) !== 0)
+  );
+}
+
+/** A row of the lock, or of the session; 0 = there is none. */
+function rowOf(slot: Slot, op: Op): number {
+  return slot.claims.find(op.bytes, op.keyAt, op.keyLength, op.hash | 0);
+}

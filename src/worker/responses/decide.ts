@@ -1,0 +1,298 @@
+/**
+ * Decides one op: lets the lock machine apply it, encodes the outcome as an answer,
+ * and tells delivery what to fill in when the answer leaves.
+ */
+import { CODES, codeOfWire } from '../../platform/errors.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { findLock } from '../../lock/lock-view.ts';
+import { apply } from '../../lock/machine.ts';
+import { Outcome } from '../../lock/outcome.ts';
+import type { Slot } from '../../lock/slot.ts';
+import { Kind, Mode, type Op, OpFlag } from '../../platform/op.ts';
+import {
+  Answer,
+  CLAIM_EXPIRES_AT,
+  Event,
+  HOLDER_EXPIRES_AT,
+  Section,
+  STATE_HOLDER_EXPIRES_AT,
+  VERDICT_EXPIRES_AT,
+  writeAnswer,
+} from '../../protocol/binary/response.ts';
+import { GrowingBytes } from '../../protocol/bytes.ts';
+import { addSessionSlot } from '../../protocol/binary/session-slots.ts';
+import type { Activity } from '../activity/activity.ts';
+import { describeClaim, describeDelay, describeHolder, describePlace, writeLock } from './describe.ts';
+import type { NotificationWriter } from './notification-writer.ts';
+import { AnswerFlag, type Round } from './round.ts';
+import { recipientOf } from './watches.ts';
+
+/** Refusals because others hold the lock, or want it too. */
+const CONTENTION: ReadonlySet<number> = new Set([
+  CODES.lock_held.wire,
+  CODES.mode_conflict.wire,
+  CODES.queue_full.wire,
+]);
+
+const outcome = new Outcome();
+const answer = new Answer();
+const detail = new GrowingBytes();
+const encoder = new TextEncoder();
+
+/** Offset in the answer of the `expiresInMs` to be filled in; 0: there is none. */
+let timeAt = 0;
+
+/**
+ * Decides `op` on its slot, and adds its effects and answers to `notifications.round`.
+ * Returns true when an effect was written.
+ */
+export function decide(slot: Slot, op: Op, now: number, notifications: NotificationWriter): boolean {
+  if (op.kind === Kind.watch) {
+    notifications.watches.add(slot, op);
+    return false;
+  }
+  // A cancel without a token ends a watch.
+  if (op.kind === Kind.cancel && op.tokenLength === 0) {
+    cancelWatch(slot, op, now, notifications);
+    return false;
+  }
+  const { round } = notifications;
+  notifications.now = now;
+  round.effects.begins(op);
+  apply(slot, op, now, round.effects, outcome, notifications);
+  round.effects.begins(undefined);
+  answer.id = op.id;
+  answer.status = outcome.status;
+  answer.code = outcome.code;
+  answer.sections = 0;
+  timeAt = 0;
+  const isWhole = (op.flags & OpFlag.waiters) !== 0 || outcome.holders > 1 || outcome.retryAfterMs > 0;
+  if (op.kind === Kind.get && outcome.code === 0 && isWhole) {
+    const row = findLock(slot, op.bytes, op.keyAt, op.keyLength, op.hash);
+    round.add(op, 0, 0, writeLock(round, answer, slot, row, now, (op.flags & OpFlag.waiters) !== 0));
+    return outcome.changed;
+  }
+  let flags: number;
+  if (op.kind === Kind.acquire) count(op, notifications.activity);
+  if (outcome.queued !== 0) flags = describeWait();
+  else if (outcome.code !== 0) {
+    flags = describeRefusal(slot);
+    if (outcome.code === CODES.lock_held.wire) notifications.refusedRequests?.see(op);
+  } else flags = describe(slot, op, notifications);
+  const start = writeAnswer(round.answers, answer);
+  const i = round.add(op, outcome.code, flags, start);
+  if (flags & AnswerFlag.isEvent) round.since[i] = Infinity;
+  round.row[i] = outcome.row;
+  round.fencingToken[i] = outcome.fencingToken;
+  round.ttlMs[i] = outcome.ttlMs;
+  round.expiresAt[i] = start + timeAt;
+  if (flags & AnswerFlag.promisesClaim) round.promisedUntil[i] = slot.claims.promisedUntil(outcome.row);
+  return outcome.changed;
+}
+
+/** Counts an acquire for the lists of busy locks. Repeats and other faults don't count. */
+function count(op: Op, activity: Activity): void {
+  if (outcome.status === 201) activity.granted(op);
+  else if (outcome.queued !== 0) {
+    if ((op.flags & OpFlag.resumed) === 0) activity.waited(op);
+  } else if (CONTENTION.has(outcome.code)) activity.waited(op);
+}
+
+/**
+ * Whether to refuse `op` while the store is low on space. Acquires are refused,
+ * except waits that an earlier owner of the slot had queued: they would lose their place.
+ */
+export function isShed(slot: Slot, op: Op): boolean {
+  if (op.kind !== Kind.acquire) return false;
+  return (op.flags & OpFlag.resumed) === 0 || slot.claims.waiting === 0;
+}
+
+/** Answers `op` with the error `code`; the op has no effect. `why`: more than the code says. */
+export function refuse(round: Round, op: Op, code: number, why = ''): void {
+  round.add(op, code, 0, writeRefusal(round, op.id, code, why));
+}
+
+/** Writes an answer with the error `code`. Returns its offset. */
+export function writeRefusal(round: Round, id: number, code: number, why = ''): number {
+  answer.id = id;
+  answer.status = CODES[codeOfWire(code) ?? 'internal'].status;
+  answer.code = code;
+  answer.sections = Section.queue;
+  answer.queueLength = 0;
+  answer.retryAfterMs = LIMITS.retryAfterMs;
+  if (why !== '') {
+    answer.sections |= Section.detail;
+    answer.detailBytes = encoder.encode(why);
+    answer.detailAt = 0;
+    answer.detailLength = answer.detailBytes.length;
+  }
+  return writeAnswer(round.answers, answer);
+}
+
+/** Describes an op that succeeded. Returns AnswerFlags. */
+function describe(slot: Slot, op: Op, notifications: NotificationWriter): number {
+  switch (op.kind) {
+    case Kind.acquire:
+    case Kind.renew:
+      return (
+        AnswerFlag.hasEffect |
+        describeClaim(answer, slot, outcome.row, op.flags) |
+        (outcome.armable ? AnswerFlag.startsTtl : 0)
+      );
+    case Kind.get:
+      return describeState(slot);
+    case Kind.verify:
+      return describeVerdict();
+    case Kind.release:
+      notifications.counters.recordHold(outcome.heldMs);
+      return AnswerFlag.hasEffect;
+    case Kind.cancel:
+      return AnswerFlag.hasEffect;
+    case Kind.force:
+    case Kind.stubEnd:
+      answer.sections = Section.queue;
+      answer.queueLength = outcome.released;
+      answer.retryAfterMs = 0;
+      return AnswerFlag.hasEffect;
+    default:
+      return describeSession(slot, op);
+  }
+}
+
+/** Describes ops on sessions in their own slots, and on their stubs. */
+function describeSession(slot: Slot, op: Op): number {
+  if (op.kind === Kind.sessionEnd || op.kind === Kind.sessionActivate || op.kind === Kind.confirm)
+    return AnswerFlag.hasEffect | describeSlots();
+  const isRead = op.kind === Kind.sessionGet;
+  let flags = describeClaim(answer, slot, outcome.row, 0);
+  // A session has no fencing token: its row's number is only internal.
+  answer.fencingToken = 0;
+  timeAt = CLAIM_EXPIRES_AT;
+  if (isRead) {
+    flags = AnswerFlag.hasTimes | AnswerFlag.hasWaitedMs;
+    answer.sections |= Section.labels;
+    answer.mode = Mode.exclusive;
+    answer.limit = 0;
+    answer.ownerBytes = slot.claims.bytes;
+    answer.ownerAt = slot.claims.ownerAt(outcome.row);
+    answer.ownerLength = slot.claims.ownerLength(outcome.row);
+    answer.sessionLength = 0;
+  } else {
+    flags |= outcome.armable ? AnswerFlag.hasEffect | AnswerFlag.startsTtl : AnswerFlag.hasEffect;
+  }
+  if (op.kind === Kind.stubRenew) {
+    // The number of locks that the session has in this slot.
+    answer.sections |= Section.queue;
+    answer.queueLength = slot.extras.boundRows.get(outcome.row)?.size ?? 0;
+    answer.retryAfterMs = 0;
+  }
+  if (op.kind === Kind.sessionJoin) {
+    detail.reset();
+    detail.ensure(1);
+    detail.bytes[0] = outcome.slotState;
+    detail.length = 1;
+    attachDetail();
+  }
+  return flags | describeSlots();
+}
+
+/** Adds the slots of a session, if the outcome has them. */
+function describeSlots(): number {
+  if (outcome.sessionSlots === undefined) return 0;
+  detail.reset();
+  for (const [slot, state] of outcome.sessionSlots) addSessionSlot(detail, slot, state);
+  attachDetail();
+  return 0;
+}
+
+function attachDetail(): void {
+  answer.sections |= Section.detail;
+  answer.detailBytes = detail.bytes;
+  answer.detailAt = 0;
+  answer.detailLength = detail.length;
+}
+
+/** Describes a request that waits: its position in the queue. */
+function describeWait(): number {
+  answer.status = Event.queued;
+  answer.code = 0;
+  answer.sections = Section.queue;
+  answer.queueLength = outcome.queued;
+  answer.retryAfterMs = 0;
+  return AnswerFlag.isEvent;
+}
+
+function describeRefusal(slot: Slot): number {
+  const { code } = outcome;
+  answer.queueLength = outcome.queueLength;
+  answer.retryAfterMs = outcome.retryAfterMs || LIMITS.retryAfterMs;
+  if (code === CODES.lock_held.wire) {
+    timeAt = HOLDER_EXPIRES_AT;
+    const flags = describeHolder(answer, slot, outcome.row);
+    if (outcome.retryAfterMs > 0) describeDelay(answer, outcome.retryAfterMs, outcome.row !== 0);
+    return flags;
+  }
+  if (code === CODES.mode_conflict.wire) {
+    const flags = outcome.row === 0 ? 0 : describeHolder(answer, slot, outcome.row);
+    answer.sections &= ~Section.queue;
+    answer.sections |= Section.detail;
+    answer.detailBytes = encoder.encode(describeMode(outcome.mode, outcome.limit));
+    answer.detailAt = 0;
+    answer.detailLength = answer.detailBytes.length;
+    timeAt = HOLDER_EXPIRES_AT;
+    return flags;
+  }
+  if (CODES[codeOfWire(code)!].retryable) answer.sections = Section.queue;
+  return 0;
+}
+
+function describeMode(mode: number, limit: number): string {
+  if (mode === Mode.semaphore) return `The lock is in use as a semaphore with limit ${limit}.`;
+  return 'The lock is in use as an exclusive or shared lock.';
+}
+
+/** Describes the state of a lock with one holder or none, which is nearly every get. */
+function describeState(slot: Slot): number {
+  const { row } = outcome;
+  const { claims } = slot;
+  answer.sections = Section.state;
+  answer.queueLength = outcome.queueLength;
+  answer.revision = slot.counter;
+  answer.holderCount = outcome.holders;
+  answer.mode = row === 0 ? outcome.mode : claims.mode(row);
+  answer.limit = row === 0 ? outcome.limit : claims.limit(row);
+  if (row === 0) return 0;
+  describePlace(answer, slot, row);
+  timeAt = STATE_HOLDER_EXPIRES_AT;
+  return AnswerFlag.hasTimes;
+}
+
+function describeVerdict(): number {
+  answer.sections = Section.verdict;
+  answer.current = outcome.current;
+  answer.fencingToken = outcome.current ? outcome.fencingToken : 0;
+  answer.expiresInMs = 0;
+  timeAt = VERDICT_EXPIRES_AT;
+  return outcome.current ? AnswerFlag.hasTimes : 0;
+}
+
+/** Ends a watch. The watch and the cancel each get an answer. */
+function cancelWatch(slot: Slot, op: Op, now: number, notifications: NotificationWriter): void {
+  const { round } = notifications;
+  const watcher = notifications.watches.end(slot, op);
+  if (watcher !== undefined) {
+    const { wire } = CODES.cancelled;
+    const start = writePlain(round, watcher.id, CODES.cancelled.status, wire);
+    round.addFor(recipientOf(watcher, slot.number, now), wire, 0, start);
+  }
+  const { status, wire } = watcher === undefined ? CODES.not_held : { status: 200, wire: 0 };
+  round.add(op, wire, 0, writePlain(round, op.id, status, wire));
+}
+
+function writePlain(round: Round, id: number, status: number, code: number): number {
+  answer.id = id;
+  answer.status = status;
+  answer.code = code;
+  answer.sections = 0;
+  return writeAnswer(round.answers, answer);
+}

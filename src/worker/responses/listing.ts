@@ -1,0 +1,150 @@
+/**
+ * Writes one page of a listing: the held locks in this lane's slots of one shard,
+ * ordered by slot and name, from a cursor on. A lock is listed when a get would show
+ * a holder. Like any read, the answer leaves after a round trip. The number of rows
+ * read for one page is bounded, not only the number of matches.
+ */
+import { Buffer } from 'node:buffer';
+import { LIMITS } from '../../platform/limits.ts';
+import { heldLocks, holdersOf } from '../../lock/lock-view.ts';
+import type { Slot } from '../../lock/slot.ts';
+import type { Arena } from '../../lock/table/arena.ts';
+import type { Op } from '../../platform/op.ts';
+import { addPlace, Answer, writeAnswer } from '../../protocol/binary/response.ts';
+import { GrowingBytes } from '../../protocol/bytes.ts';
+import { beginListEntry, beginListPage, endListPage } from '../../protocol/binary/page.ts';
+import { describeLock, describePlace } from './describe.ts';
+import type { OwnedSlot } from '../ownership/owned-slot.ts';
+import type { Round } from './round.ts';
+
+const answer = new Answer();
+const page = new GrowingBytes();
+
+/** The fields of a list op (protocol/binary/page.ts). */
+interface Query {
+  readonly fromSlot: number;
+  readonly prefix: Uint8Array;
+  readonly owner: Uint8Array;
+  readonly after: Uint8Array;
+  readonly limit: number;
+  readonly now: number;
+}
+
+/** Writes the page that `op` asks for into `round`. `slots`: how many slots the cluster has. */
+export function list(
+  round: Round,
+  op: Op,
+  ownedSlots: ReadonlyMap<number, OwnedSlot>,
+  slots: number,
+  now: number,
+): void {
+  const query: Query = {
+    fromSlot: op.fencingToken,
+    prefix: op.bytes.subarray(op.keyAt, op.keyAt + op.keyLength),
+    owner: op.bytes.subarray(op.ownerAt, op.ownerAt + op.ownerLength),
+    after: op.bytes.subarray(op.metadataAt, op.metadataAt + op.metadataLength),
+    limit: op.ttlMs,
+    now,
+  };
+  const numbers = [...ownedSlots.keys()].filter((slot) => slot >= query.fromSlot).sort((a, b) => a - b);
+  beginListPage(page);
+  let looked = 0;
+  let left = query.limit;
+  let next = slots;
+  const covered: number[] = [];
+  const tables = new Tables();
+  for (const number of numbers) {
+    if (left <= 0 || looked >= LIMITS.listRowsMax || isFull()) {
+      next = number;
+      break;
+    }
+    covered.push(number);
+    const { slot } = ownedSlots.get(number)!;
+    looked += slot.claims.count;
+    const rows = matchingRows(slot, tables.rowsOf(slot), query);
+    const added = addRows(slot, rows, left, now);
+    if (added < rows.length) {
+      next = number;
+      break;
+    }
+    left -= added;
+  }
+  answer.id = op.id;
+  endListPage(page, next, covered, answer);
+  round.add(op, 0, 0, writeAnswer(round.answers, answer));
+}
+
+/** Reads the rows of slots that share an arena together: their order there is nearly that of their numbers. */
+class Tables {
+  private arena: Arena | undefined;
+  private rows: readonly (readonly number[])[] = [];
+
+  rowsOf({ claims }: Slot): readonly number[] {
+    if (this.arena !== claims.arena) {
+      this.arena = claims.arena;
+      this.rows = claims.arena.rowsByTable();
+    }
+    return this.rows[claims.tableIndex];
+  }
+}
+
+/** Returns one row of each matching lock of the slot, sorted by name, and only those behind the cursor. */
+function matchingRows(slot: Slot, all: readonly number[], query: Query): number[] {
+  const rows: number[] = [];
+  for (const row of heldLocks(slot, all)) {
+    if (hasWantedHolder(slot, row, query) && hasWantedKey(slot, row, query)) rows.push(row);
+  }
+  return rows.sort((a, b) => Buffer.compare(keyOf(slot, a), keyOf(slot, b)));
+}
+
+/** Adds the locks of `rows` while they fit, at most `limit`. Returns how many were added. */
+function addRows(slot: Slot, rows: readonly number[], limit: number, now: number): number {
+  for (const [i, row] of rows.entries()) {
+    if (i === limit || isFull()) return i;
+    addRow(slot, row, now);
+  }
+  return rows.length;
+}
+
+/** Checks the size in bytes, since locks with thousands of holders may fill a page long before its limit. */
+function isFull(): boolean {
+  return page.length >= LIMITS.listPageBytesMax;
+}
+
+function addRow(slot: Slot, row: number, now: number): void {
+  const { claims } = slot;
+  describeLock(answer, slot, row);
+  beginListEntry(page, slot.number, claims.bytes, claims.keyAt(row), claims.keyLength(row), answer);
+  for (const holder of holdersOf(slot, row)) {
+    describePlace(answer, slot, holder);
+    answer.expiresInMs = Math.max(0, Math.floor(claims.promisedUntil(holder) - now));
+    addPlace(page, answer);
+  }
+}
+
+function keyOf(slot: Slot, row: number): Uint8Array {
+  const { claims } = slot;
+  return claims.bytes.subarray(claims.keyAt(row), claims.keyAt(row) + claims.keyLength(row));
+}
+
+function hasWantedKey(slot: Slot, row: number, { prefix, fromSlot, after }: Query): boolean {
+  const { bytes } = slot;
+  const at = slot.keyAt(row);
+  const length = slot.keyLength(row);
+  if (length < prefix.length) return false;
+  for (let i = 0; i < prefix.length; i++) if (bytes[at + i] !== prefix[i]) return false;
+  // A prefix without a namespace also matches keys of other namespaces, which have a 0 byte behind it.
+  for (let i = prefix.length; i < length; i++) if (bytes[at + i] === 0) return false;
+  return slot.number !== fromSlot || after.length === 0 || Buffer.compare(keyOf(slot, row), after) > 0;
+}
+
+function hasWantedHolder(slot: Slot, row: number, query: Query): boolean {
+  if (slot.contendedLockOf(row) === undefined) return isWanted(slot, row, query);
+  for (const holder of holdersOf(slot, row)) if (isWanted(slot, holder, query)) return true;
+  return false;
+}
+
+/** True when the claim in `row` has not ended, and has the owner that the query names, if any. */
+function isWanted(slot: Slot, row: number, { owner, now }: Query): boolean {
+  return slot.freeAt(row) > now && (owner.length === 0 || slot.hasOwner(row, owner, 0, owner.length));
+}

@@ -1,0 +1,115 @@
+/** Reports about one lane's work on one shard: whether the shard answers, log lines, and counts for the metrics. */
+import type { Clock } from '../platform/clock.ts';
+import type { LaneCounters } from '../platform/metrics/counters.ts';
+import { type Outage, outageOf } from '../storage/outage.ts';
+import type { CommitTooLarge } from '../storage/store.ts';
+import type { OwnedSlot } from './ownership/owned-slot.ts';
+import type { LaneLog, LaneMessage } from './channel/messages.ts';
+import { BackgroundTasks } from './maintenance/background-tasks.ts';
+
+interface ReportHost {
+  readonly lane: number;
+  readonly counters: LaneCounters;
+  readonly clock: Clock;
+  emit(message: LaneMessage): void;
+}
+
+export class ShardReport {
+  /** True while the process stops: warnings are left out, since terms are meant to end then. */
+  stopping = false;
+  readonly tasks: BackgroundTasks;
+  private readonly shard: string;
+  private readonly index: number;
+  private readonly host: ReportHost;
+  /** Reads and commits can fail separately, for example when etcd is full or has no quorum. */
+  private readOutage: Outage | undefined;
+  private commitOutage: Outage | undefined;
+  /** The detail that was sent last. */
+  private lastDetail = '';
+
+  /** @param index the shard's place in shards.yaml */
+  constructor(shard: string, index: number, host: ReportHost) {
+    this.shard = shard;
+    this.index = index;
+    this.host = host;
+    this.tasks = new BackgroundTasks({
+      clock: host.clock,
+      log: (...line) => this.log(...line),
+      setFailing: (task, isFailing) => host.counters.setFailing(index, task, isFailing),
+    });
+  }
+
+  /** The shard answered a commit, or a read of the term key. */
+  answered(): void {
+    this.readOutage = undefined;
+    this.commitOutage = undefined;
+    this.sendState();
+  }
+
+  readSucceeded(): void {
+    this.readOutage = undefined;
+    this.sendState();
+  }
+
+  readFailed(error: unknown): void {
+    this.readOutage = outageOf(error);
+    this.sendState();
+  }
+
+  commitFailed(error: unknown): void {
+    this.commitOutage = outageOf(error);
+    this.sendState();
+  }
+
+  commitTooLarge(error: CommitTooLarge): void {
+    this.host.counters.countTooLarge(this.index);
+    const message =
+      `a commit of ${error.bytes} bytes was rejected for its size, so its operations fail and the worker ` +
+      'begins a new term. etcd and every proxy in front of it must accept requests of 1.5 MiB';
+    this.log('error', message, error.message);
+  }
+
+  /** Counts the claims and waiters of these slots for the metrics. */
+  countClaims(ownedSlots: Iterable<OwnedSlot>): void {
+    let held = 0;
+    let waiting = 0;
+    for (const { slot } of ownedSlots) {
+      held += slot.claims.held;
+      waiting += slot.claims.waiting;
+    }
+    this.host.counters.setHeld(this.index, held);
+    this.host.counters.setWaiters(this.index, waiting);
+  }
+
+  /**
+   * Tells the metrics where the leader of the shard is.
+   * @param region its number in the place, from 1 on; 0: another lane knows
+   * @param isAway whether the owners of the slots are elsewhere
+   */
+  leaderSeen(region: number, isAway: boolean): void {
+    this.host.counters.setLeader(this.index, region, isAway);
+  }
+
+  log(level: LaneLog['level'], message: string, error?: unknown, fields: Record<string, unknown> = {}): void {
+    if (this.stopping && level === 'warn') return;
+    const cause = error === undefined ? {} : { error: describe(error, level === 'error') };
+    const all = { shard: this.shard, lane: this.host.lane, ...cause, ...fields };
+    this.host.emit({ kind: 'log', level, message, fields: all });
+  }
+
+  private sendState(): void {
+    const outage = this.readOutage ?? this.commitOutage;
+    const detail = outage?.detail ?? 'answers';
+    if (detail === this.lastDetail) return;
+    this.lastDetail = detail;
+    const up = outage === undefined;
+    this.host.counters.setUp(this.index, up);
+    this.host.emit({ kind: 'shard', shard: this.shard, up, reason: outage?.reason ?? '', detail });
+  }
+}
+
+/** An unexpected error is logged with its stack. For a shard that doesn't answer the message is enough. */
+function describe(error: unknown, withStack: boolean): string {
+  if (!(error instanceof Error)) return String(error);
+  return withStack ? (error.stack ?? error.message) : error.message;
+}

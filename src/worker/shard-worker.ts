@@ -1,0 +1,318 @@
+/**
+ * One lane's work on one shard: its term, and the slots that it serves.
+ *
+ *   without a term ──begin──► serving slots ──the term is over──► without a term
+ *
+ * Ops come in by `op-intake.ts`; commits and answers go out by `round-trips.ts`.
+ * `worker/ownership/term-loop.ts` begins terms and takes slots over.
+ *
+ * A slot that goes to another term is frozen while a round is prepared for
+ * sending. That commit carries the slot's last state and its new record, and no
+ * later op reaches the slot here. A slot that moves to another shard comes back to
+ * the lane's work on that shard (worker/handover/shard-moves.ts).
+ *
+ * When the term is over, everything in memory is dropped. The journal is the
+ * truth, and the next owner of the slots reads it.
+ */
+import { sleep } from '../platform/clock.ts';
+import { LIMITS, type TimeLimits, timeLimits } from '../platform/limits.ts';
+import { TrailWriter } from '../lock/journal/trail-writer.ts';
+import { Arena } from '../lock/table/arena.ts';
+import type { ShardError, ShardStore } from '../storage/store.ts';
+import type { TermRecord, TermState } from '../storage/slots/records.ts';
+import { Round } from './responses/round.ts';
+import { AttachedClients } from './attached-clients.ts';
+import type { LaneHost } from './worker-host.ts';
+import { OpIntake } from './op-intake.ts';
+import { HandOvers } from './handover/handovers.ts';
+import { arrivedSlot } from './handover/arrived-slot.ts';
+import type { MovingSlot, OwnedSlot } from './ownership/owned-slot.ts';
+import { OwnerFollower } from './ownership/owner-follower.ts';
+import { OwnerMapPublisher } from './ownership/owner-map-publisher.ts';
+import { ShardMoves } from './handover/shard-moves.ts';
+import { SlotFreezer } from './handover/slot-freezer.ts';
+import { TermLoop, type TermLoopShard } from './ownership/term-loop.ts';
+import type { Term } from './ownership/term.ts';
+import { RoundTrips, type RoundTripsShard } from './round-trips.ts';
+import { ShardReport } from './shard-report.ts';
+import { UndecidedOps } from './undecided-ops.ts';
+import { Checkpoints } from './maintenance/checkpoints.ts';
+
+const SETTLED_POLL_MS = 5;
+
+export class ShardLane implements TermLoopShard, RoundTripsShard {
+  readonly store: ShardStore;
+  /** The shard's place in shards.yaml. */
+  readonly index: number;
+  readonly regions: readonly string[];
+  readonly limits: TimeLimits;
+  readonly ownedSlots = new Map<number, OwnedSlot>();
+  readonly handOvers = new HandOvers();
+  readonly moves: ShardMoves;
+  readonly report: ShardReport;
+  readonly publisher: OwnerMapPublisher | undefined;
+  readonly intake: OpIntake;
+
+  private readonly host: LaneHost;
+  /** undefined: there is no audit trail. */
+  private readonly trail: TrailWriter | undefined;
+  private readonly termLoop: TermLoop;
+  private readonly undecided: UndecidedOps;
+  private readonly attached: AttachedClients;
+  private readonly freezer: SlotFreezer;
+  private readonly roundTrips: RoundTrips;
+  private follower: OwnerFollower | undefined;
+  private checkpoints: Checkpoints | undefined;
+  /** Memory for slots that come from other shards. */
+  private arena = new Arena();
+
+  constructor(store: ShardStore, index: number, host: LaneHost) {
+    this.store = store;
+    this.index = index;
+    this.host = host;
+    this.regions = host.placeOf(store.name)?.regions ?? [];
+    this.limits = timeLimits(this.regions.length);
+    this.moves = new ShardMoves(this, host);
+    this.undecided = new UndecidedOps(host.buffers);
+    this.trail = host.hasTrail ? new TrailWriter(host.trailsRenewals) : undefined;
+    this.attached = new AttachedClients(host, new Round(this.trail));
+    this.freezer = new SlotFreezer(this, host, this.undecided, this.attached);
+    this.roundTrips = new RoundTrips(this, host, this.attached, this.freezer, this.trail);
+    this.report = new ShardReport(store.name, index, host);
+    this.publisher =
+      host.lane === 0 ? new OwnerMapPublisher(store.name, (message) => host.emit(message)) : undefined;
+    this.termLoop = new TermLoop(this, host);
+    const { ownedSlots, roundTrips, attached, undecided } = this;
+    const { space } = this.termLoop;
+    this.intake = new OpIntake(host, { ownedSlots, roundTrips, attached, undecided, space });
+  }
+
+  start(): void {
+    const { regions, host, publisher } = this;
+    if (regions.length === 0 || regions.includes(host.process.region!)) return void this.termLoop.run();
+    // Only other regions serve this shard. One lane follows its owners for all.
+    if (publisher === undefined) return host.counters.setUp(this.index, true);
+    this.follower = new OwnerFollower(this.store, host.clock, publisher, this.report);
+    void this.follower.run();
+  }
+
+  /** Sends refusals, grants what was put off, and starts a round trip when one is due. */
+  sendDue(): void {
+    this.intake.sendRefusals();
+    if (this.attached.hasBacklog && !this.roundTrips.isInDoubt)
+      this.attached.grantBacklog(this.host.clock.now(), this.roundTrips.slotChanged);
+    this.roundTrips.sendIfDue();
+  }
+
+  // ---- time
+
+  /** True when no tick is needed before the next op or timer. To be asked after `sweep`. */
+  get isIdle(): boolean {
+    const isAtWork = this.intake.isBehind || this.roundTrips.isInFlight || this.attached.hasBacklog;
+    return !isAtWork && !this.moves.isDue;
+  }
+
+  /** Ends what is in `row` if its time is over. Returns when to check again (monotonic ms), 0: never. */
+  expire(owned: OwnedSlot, row: number, now: number): number {
+    if (this.roundTrips.isInDoubt) return now + this.limits.stallMs;
+    return this.attached.expire(owned, row, now, this.roundTrips.slotChanged);
+  }
+
+  /** Ends the requests whose time-out has passed. To be called every few tens of milliseconds. */
+  sweep(now: number): void {
+    const before = now - this.host.requestTimeoutMs;
+    this.intake.refuseExpired(before);
+    this.roundTrips.failExpired(before, now);
+    this.attached.cachedNames.sweep(now);
+    this.moves.refill(now);
+    this.proceed(now);
+  }
+
+  countClaims(): void {
+    this.report.countClaims(this.ownedSlots.values());
+  }
+
+  /** The connection has ended: its waits and watches are detached. */
+  detach(connection: number, now: number): void {
+    this.intake.dropWaitsOf(connection);
+    for (const owned of this.ownedSlots.values()) this.attached.detach(owned, connection, now);
+  }
+
+  // ---- slots that move between shards
+
+  get living(): ReadonlyMap<string, TermRecord> {
+    return this.termLoop.livingTerms;
+  }
+
+  get isReadyForSlots(): boolean {
+    if (this.checkpoints === undefined || this.roundTrips.isInDoubt) return false;
+    return this.termLoop.space.state === 'enough' && !this.checkpoints.isSlotWaiting;
+  }
+
+  isArriving(slot: number): boolean {
+    return this.checkpoints?.isArriving(slot) ?? false;
+  }
+
+  /**
+   * Takes the slots that this lane served on another shard and gave to its term here. If that
+   * is over, their moves are finished without it.
+   */
+  moveIn(moving: readonly MovingSlot[]): void {
+    const served: OwnedSlot[] = [];
+    for (const slot of moving) {
+      if (this.currentTerm?.id !== slot.record.term) continue;
+      if (this.arena.isFull) this.arena = new Arena();
+      const { clock, requestTimeoutMs } = this.host;
+      const owned = arrivedSlot(slot, clock.now(), 2 * requestTimeoutMs, this.arena);
+      if (this.checkpoints!.arrive(owned, slot.chunks)) served.push(owned);
+    }
+    if (served.length > 0) this.serve(served);
+    this.sendDue();
+  }
+
+  // ---- shards that are lost
+
+  /** The shard is lost: no slot that left it in its last moments goes on from here. */
+  async giveUp(): Promise<void> {
+    this.loseTerm();
+    await this.termLoop.movesRest();
+  }
+
+  async settled(): Promise<void> {
+    const term = this.currentTerm;
+    const isTerm = (): boolean => term !== undefined && this.currentTerm === term;
+    while (isTerm() && this.checkpoints!.isSlotWaiting) await sleep(this.host.clock, SETTLED_POLL_MS);
+    const last = this.nextSeq - 1;
+    while (isTerm() && term!.seq < last) await sleep(this.host.clock, SETTLED_POLL_MS);
+  }
+
+  // ---- called by RoundTrips
+
+  gaveAway(slots: readonly OwnedSlot[], revision: number): void {
+    this.termLoop.recordsWritten(slots, revision);
+  }
+
+  proceed(now: number): void {
+    if (this.intake.isBehind) {
+      this.intake.decideWaiting(now);
+      this.host.tellDecided();
+    }
+    this.sendDue();
+  }
+
+  // ---- called by TermLoop
+
+  get nextSeq(): number {
+    return this.roundTrips.nextSeq;
+  }
+
+  get currentTerm(): Term | undefined {
+    return this.roundTrips.currentTerm;
+  }
+
+  get inheritedLeft(): number {
+    return this.checkpoints?.inheritedLeft ?? 0;
+  }
+
+  readonly observer = {
+    doubt: (cause: ShardError): void => {
+      this.roundTrips.beginDoubt(cause);
+      if (cause.noSpace) this.termLoop.space.writeRefused();
+    },
+    resolved: (): void => this.roundTrips.endDoubt(),
+    older: (how: string): void => this.termLoop.storeIsOlder(how),
+  };
+
+  begin(term: Term): void {
+    // The next owner's records must not come before the last ones of this lane.
+    const nextLeaving = () => (this.trail?.isBehind ? undefined : this.freezer.next());
+    this.checkpoints = new Checkpoints(term.id, this.termLoop.space, nextLeaving);
+    this.roundTrips.begin(term, this.checkpoints);
+    this.report.answered();
+  }
+
+  commitTermRecord(): void {
+    this.roundTrips.commitTermRecord();
+    this.sendDue();
+  }
+
+  serve(ownedSlots: readonly OwnedSlot[]): void {
+    for (const owned of ownedSlots) {
+      this.ownedSlots.set(owned.slot.number, owned);
+      this.handOvers.forget(owned.slot.number);
+      this.checkpoints!.add(owned);
+      if (owned.frozenAt === undefined) continue;
+      this.host.counters.recordMove(this.host.clock.now() - owned.frozenAt);
+      owned.frozenAt = undefined;
+    }
+    this.moves.reset();
+    this.termLoop.slotsChanged();
+    this.host.counters.setSlotsOwned(this.index, this.ownedSlots.size);
+    this.host.serve(this, ownedSlots);
+    this.sendDue();
+  }
+
+  /** Ends the term, and drops all slots with their state in memory. */
+  loseTerm(): void {
+    const term = this.currentTerm;
+    if (term === undefined) return;
+    this.report.log('warn', 'term lost', undefined, { term: term.id, slots: this.ownedSlots.size });
+    this.checkpoints = undefined;
+    this.handOvers.clear();
+    this.moves.reset();
+    // Whatever ended the term: if its lease were kept alive, its key would stay, and nobody could take the slots.
+    this.host.keeper.drop(this.store.name, term.lease);
+    this.roundTrips.end();
+    const now = this.host.clock.now();
+    for (const owned of this.ownedSlots.values()) this.attached.leave(owned, this.intake.refusals, now);
+    this.intake.sendRefusals();
+    this.host.dropTerm(this, term.id);
+    this.ownedSlots.clear();
+    this.host.counters.setSlotsOwned(this.index, 0);
+    this.host.bounceAll(this.undecided);
+    this.termLoop.wake();
+  }
+
+  // ---- stop
+
+  get isStopping(): boolean {
+    return this.report.stopping;
+  }
+
+  setState(state: TermState): void {
+    this.termLoop.setState(state);
+  }
+
+  get isHandedOver(): boolean {
+    return this.termLoop.isHandedOver || this.isSilent;
+  }
+
+  /** From now on no commit is made for checkpoints alone. */
+  drain(): void {
+    this.roundTrips.drain();
+    this.report.stopping = true;
+  }
+
+  /** True when nothing is under way and no op waits, or the shard is silent. */
+  get isQuiet(): boolean {
+    return (this.roundTrips.isQuiet && !this.intake.isBehind) || this.isSilent;
+  }
+
+  /** The shard has not answered for so long that a process which stops waits no longer for it. */
+  private get isSilent(): boolean {
+    return this.roundTrips.inDoubtMs(this.host.clock.now()) > LIMITS.stopSilenceMs;
+  }
+
+  async stop(): Promise<void> {
+    this.drain();
+    this.follower?.stop();
+    await this.termLoop.stop();
+  }
+
+  kill(): void {
+    this.drain();
+    this.currentTerm?.abandon();
+    this.follower?.stop();
+    this.termLoop.kill();
+  }
+}

@@ -1,0 +1,95 @@
+/**
+ * Reads the journals that the records of slots name, each once, and sorts their effects by groups of
+ * slots. In a journal the effects of all slots are mixed, so no slot would be complete before its end.
+ */
+import { LIMITS } from '../../platform/limits.ts';
+import type { EffectList } from '../../lock/journal/effect-list.ts';
+import { readEffects } from '../../lock/journal/effects.ts';
+import { type KeyValue, type Page, prefixEnd, type Reader } from '../../storage/store.ts';
+import { journalKey, journalPrefix, type Segment, seqOfJournalKey } from '../../storage/slots/records.ts';
+import type { Claimed } from './takeover.ts';
+
+export interface JournalGroup {
+  readonly claimed: readonly Claimed[];
+  /** Gets those after the checkpoints of its slots. */
+  readonly effects: EffectList;
+}
+
+/** What is needed of one journal. */
+interface Needed {
+  segment: Segment;
+  /** By slot: from which entry on, and where its effects go. */
+  readonly from: number[];
+  readonly lists: (EffectList | undefined)[];
+}
+
+/** Leaves out the journal of `ownTerm`. @throws ShardError, JournalError */
+export async function readJournals(
+  store: Reader,
+  groups: Iterable<JournalGroup>,
+  ownTerm: string,
+): Promise<void> {
+  for (const { segment, from, lists } of neededOf(groups, ownTerm)) {
+    const { term } = segment;
+    const to = segment.to === null ? prefixEnd(journalPrefix(term)) : journalKey(term, segment.to + 1);
+    await eachEntryInPages(store, journalKey(term, segment.from), to, ({ key, value }) => {
+      const seq = seqOfJournalKey(key);
+      readEffects(value, 0, value.length, (effect) => {
+        if (seq >= from[effect.slot]) lists[effect.slot]?.add(effect);
+      });
+    });
+  }
+}
+
+function neededOf(groups: Iterable<JournalGroup>, ownTerm: string): Iterable<Needed> {
+  const byTerm = new Map<string, Needed>();
+  for (const { claimed, effects } of groups) {
+    for (const { slot, record } of claimed) {
+      for (const segment of record.segments) {
+        if (segment.term === ownTerm) continue;
+        const needed = byTerm.get(segment.term) ?? { segment, from: [], lists: [] };
+        byTerm.set(segment.term, needed);
+        needed.segment = widest(needed.segment, segment);
+        needed.from[slot] = Math.min(needed.from[slot] ?? Infinity, segment.from);
+        needed.lists[slot] = effects;
+      }
+    }
+  }
+  return byTerm.values();
+}
+
+function widest(a: Segment, b: Segment): Segment {
+  const to = a.to === null || b.to === null ? null : Math.max(a.to, b.to);
+  return { term: a.term, from: Math.min(a.from, b.from), to };
+}
+
+/** Visits the entries of [from, to), read in pages of about LIMITS.pageBytesMax. */
+async function eachEntryInPages(
+  store: Reader,
+  from: string,
+  to: string,
+  visit: (entry: KeyValue) => void,
+): Promise<void> {
+  let next: Promise<Page> | undefined = readPage(store, from, to, 4);
+  while (next !== undefined) {
+    const { entries, more }: Page = await next;
+    const last = entries.at(-1);
+    const bytes = entries.reduce((sum, entry) => sum + entry.value.length, 1);
+    const fits = Math.floor((entries.length * LIMITS.pageBytesMax) / bytes);
+    const limit = Math.max(1, Math.min(fits, entries.length * 4, 1_000));
+    // The store reads the next page while this one is visited.
+    next = more && last !== undefined ? readPage(store, `${last.key}\0`, to, limit) : undefined;
+    next?.catch(() => undefined);
+    for (const entry of entries) visit(entry);
+  }
+}
+
+async function readPage(store: Reader, from: string, to: string, limit: number): Promise<Page> {
+  try {
+    return await store.range(from, to, { limit });
+  } catch (error) {
+    // Entries differ in size by a factor of 10,000, so a page may be too large for one reply.
+    if (limit === 1) throw error;
+    return readPage(store, from, to, Math.ceil(limit / 8));
+  }
+}

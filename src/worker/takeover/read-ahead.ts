@@ -1,0 +1,164 @@
+/**
+ * Loads the checkpoints of a process that seems to have died, while its leases run out. So its
+ * heir has less to read when it may claim the slots.
+ *
+ *   idle ─ a process is silent, and this term would be its heir ─► reading ─► read
+ *     ▲                                                               │         │
+ *     └──── the slots are taken over, the process is heard again, or its term stays too long
+ *
+ * Nothing is decided on what was read here. A checkpoint never changes, and one is used only if the
+ * record that was claimed still names it. The journal is read after the claim, as always.
+ */
+import type { Clock } from '../../platform/clock.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import type { Arena } from '../../lock/table/arena.ts';
+import { newestReader, type ShardStore } from '../../storage/store.ts';
+import { candidates } from '../../storage/slots/placement.ts';
+import type { SlotRecord, TermRecord } from '../../storage/slots/records.ts';
+import { heirOf } from '../../storage/slots/rendezvous.ts';
+import type { ShardReport } from '../shard-report.ts';
+import { CheckpointReads } from './checkpoint-reads.ts';
+import { heirIn, loadCheckpoints, type Recovered } from './recovery.ts';
+import type { SlotView } from '../ownership/slot-view.ts';
+import type { Claimed } from './takeover.ts';
+
+export interface ReadAheadHost {
+  readonly clock: Clock;
+  readonly requestTimeoutMs: number;
+  /** Ids of processes that have terms, but no link to or from this one. */
+  readonly silent: ReadonlySet<string>;
+}
+
+export interface ReadAheadShard {
+  readonly store: ShardStore;
+  /** Of its place, the home first; none if there are no places. */
+  readonly regions: readonly string[];
+  readonly report: Pick<ShardReport, 'log'>;
+}
+
+/** What is read for one silence. */
+class Reading {
+  /** This lane's term, and those whose slots are read. */
+  readonly term: string;
+  readonly suspects: readonly string[];
+  readonly begunAt: number;
+  readonly slots: ReadonlySet<number>;
+  /** By slot: what is loaded and was not taken. */
+  readonly loaded = new Map<number, Recovered>();
+  /** Those of the slots that were taken. */
+  readonly arenas = new Set<Arena>();
+  isStopped = false;
+  ended = Promise.resolve();
+
+  constructor(term: string, suspects: readonly string[], claims: readonly Claimed[], now: number) {
+    this.term = term;
+    this.suspects = suspects;
+    this.slots = new Set(claims.map(({ slot }) => slot));
+    this.begunAt = now;
+  }
+}
+
+export class ReadAhead {
+  private readonly shard: ReadAheadShard;
+  private readonly host: ReadAheadHost;
+  private readonly view: Pick<SlotView, 'records'>;
+  private reading: Reading | undefined;
+  /** Terms that were read for, and have been silent since. */
+  private tried: readonly string[] = [];
+  private restUntil = -Infinity;
+
+  constructor(shard: ReadAheadShard, host: ReadAheadHost, view: Pick<SlotView, 'records'>) {
+    this.shard = shard;
+    this.host = host;
+    this.view = view;
+  }
+
+  /**
+   * To be called whenever the living terms were read.
+   * @param isClaimDue the lane is about to claim slots, perhaps those that were read
+   */
+  update(term: string, living: ReadonlyMap<string, TermRecord>, isClaimDue: boolean): void {
+    const now = this.host.clock.now();
+    const suspects = this.suspectsOf(term, living);
+    this.tried = this.tried.filter((id) => suspects.includes(id));
+    const { reading } = this;
+    if (reading !== undefined) {
+      const isNeeded = isClaimDue || reading.suspects.some((id) => suspects.includes(id));
+      if (!isNeeded || reading.term !== term || now - reading.begunAt > LIMITS.readAheadKeepMs) this.drop();
+    } else if (now >= this.restUntil && suspects.length > this.tried.length) {
+      const untried = suspects.filter((id) => !this.tried.includes(id));
+      this.tried = suspects;
+      this.begin(term, untried, now);
+    }
+  }
+
+  /** Returns those of the slots that are loaded from the checkpoints that their records name, each only once. */
+  async take(term: string, claimed: readonly Claimed[]): Promise<Recovered[]> {
+    const { reading } = this;
+    if (reading?.term !== term) return [];
+    const wanted = claimed.filter(({ slot, direct }) => !direct && reading.slots.has(slot));
+    if (wanted.length === 0) return [];
+    reading.isStopped = true;
+    await reading.ended;
+    const taken: Recovered[] = [];
+    for (const claim of wanted) {
+      const loaded = reading.loaded.get(claim.slot);
+      if (loaded === undefined || !hasSameCheckpoint(loaded.claimed.record, claim.record)) continue;
+      reading.loaded.delete(claim.slot);
+      reading.arenas.add(loaded.slot.arena);
+      taken.push({ ...loaded, claimed: claim });
+    }
+    return taken;
+  }
+
+  /** Stops reading, and frees what was not taken. */
+  drop(): void {
+    const { reading } = this;
+    if (reading === undefined) return;
+    this.reading = undefined;
+    reading.isStopped = true;
+    // Other arenas go to the garbage collector as a whole.
+    for (const { slot } of reading.loaded.values()) if (reading.arenas.has(slot.arena)) slot.dispose();
+    reading.loaded.clear();
+    if (reading.arenas.size === 0) this.restUntil = this.host.clock.now() + LIMITS.readAheadRestMs;
+  }
+
+  /** The terms of silent processes whose heir `term` is if all of these have died. */
+  private suspectsOf(term: string, living: ReadonlyMap<string, TermRecord>): string[] {
+    const { silent } = this.host;
+    const { regions } = this.shard;
+    // Over several regions these reads would delay the claims, which take the same long way.
+    if (silent.size === 0 || regions.length > 1) return [];
+    const heard = new Map([...living].filter(([, { process }]) => !silent.has(process)));
+    const heirs = candidates(heard, regions);
+    return [...living.keys()].filter((id) => !heard.has(id) && heirOf(id, heirs) === term);
+  }
+
+  private begin(term: string, suspects: readonly string[], now: number): void {
+    const claims: Claimed[] = [];
+    for (const [slot, { record }] of this.view.records) {
+      const isSuspect = record.owner !== null && suspects.includes(record.owner);
+      if (isSuspect && record.checkpoint !== null) claims.push({ slot, record, direct: false });
+    }
+    if (claims.length === 0) return;
+    this.reading = new Reading(term, suspects, claims, now);
+    this.reading.ended = this.read(this.reading, claims);
+  }
+
+  private async read(reading: Reading, claims: readonly Claimed[]): Promise<void> {
+    try {
+      const reads = new CheckpointReads(newestReader(this.shard.store), claims);
+      for await (const loaded of loadCheckpoints(reads, claims, heirIn(reading.term, this.host))) {
+        reading.loaded.set(loaded.claimed.slot, loaded);
+        if (reading.isStopped) return;
+      }
+    } catch (error) {
+      // An owner that lives replaces its checkpoints. Other faults come again in the take-over.
+      this.shard.report.log('debug', 'checkpoints could not be read ahead', error);
+    }
+  }
+}
+
+function hasSameCheckpoint({ checkpoint: a }: SlotRecord, { checkpoint: b }: SlotRecord): boolean {
+  return a?.term === b?.term && a?.seq === b?.seq;
+}

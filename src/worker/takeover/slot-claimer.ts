@@ -1,0 +1,153 @@
+/**
+ * Takes slots over for this lane: claims them, reads their state from the shard,
+ * and lets the lane serve them.
+ */
+import { LIMITS } from '../../platform/limits.ts';
+import type { Placement } from '../../storage/slots/placement.ts';
+import type { TermRecord } from '../../storage/slots/records.ts';
+import { newestReader, type ShardStore } from '../../storage/store.ts';
+import type { ShardReport } from '../shard-report.ts';
+import type { HandOvers } from '../handover/handovers.ts';
+import type { OwnedSlot } from '../ownership/owned-slot.ts';
+import { ReadAhead, type ReadAheadHost } from './read-ahead.ts';
+import { heirIn, type Recovered, recoverInSteps } from './recovery.ts';
+import type { SlotView } from '../ownership/slot-view.ts';
+import { type Claim, type Claimant, claimSlots } from './takeover.ts';
+import type { Term } from '../ownership/term.ts';
+
+export interface ClaimerHost extends ReadAheadHost {
+  /** Slots that requests wait for. */
+  readonly wanted: ReadonlySet<number>;
+  /** The lane serves the slot, or has its state in memory while it moves. */
+  keepsSlot(slot: number): boolean;
+}
+
+export interface ClaimerShard {
+  readonly store: ShardStore;
+  /** Of its place, the home first; none if there are no places. */
+  readonly regions: readonly string[];
+  readonly ownedSlots: ReadonlyMap<number, OwnedSlot>;
+  readonly handOvers: HandOvers;
+  readonly report: ShardReport;
+  readonly currentTerm: Term | undefined;
+  /** The lowest seq that the next effect can have in the journal. */
+  readonly nextSeq: number;
+  /** Lets the lane decide ops on these slots. */
+  serve(ownedSlots: readonly OwnedSlot[]): void;
+}
+
+export class SlotClaimer {
+  /** How often slots were taken over. */
+  takeovers = 0;
+  private readonly shard: ClaimerShard;
+  private readonly host: ClaimerHost;
+  private readonly view: SlotView;
+  private readonly readAhead: ReadAhead;
+  /** There may be slots to claim that were not there before, or a claim has failed. */
+  private due = true;
+  private stopped = false;
+
+  constructor(shard: ClaimerShard, host: ClaimerHost, view: SlotView) {
+    this.shard = shard;
+    this.host = host;
+    this.view = view;
+    this.readAhead = new ReadAhead(shard, host, view);
+  }
+
+  get isDue(): boolean {
+    return this.due;
+  }
+
+  /** Makes a claim due. */
+  request(): void {
+    this.due = true;
+  }
+
+  /** No slot is served from now on, even if its claim is under way. */
+  stop(): void {
+    this.stopped = true;
+    this.readAhead.drop();
+  }
+
+  /** Prepares the take-over of terms that seem to be about to end. To be called whenever the living terms were read. */
+  prepare(term: Term, living: ReadonlyMap<string, TermRecord>): void {
+    if (!this.stopped) this.readAhead.update(term.id, living, this.due);
+  }
+
+  /**
+   * Claims and serves all slots that this lane should have.
+   * @param onlyHandedOver other lanes of the process are about to begin their terms: claims what was handed to this term
+   */
+  async claim(
+    term: Term,
+    living: ReadonlyMap<string, TermRecord>,
+    heirs: Placement,
+    onlyHandedOver: boolean,
+  ): Promise<void> {
+    const { shard, host, view } = this;
+    const claimant: Claimant = {
+      term: term.id,
+      living,
+      placement: heirs,
+      onlyHandedOver,
+      wanted: host.wanted,
+      claimsAtOnce: shard.regions.length > 1 ? LIMITS.farClaimsAtOnce : Infinity,
+      nextSeq: () => shard.nextSeq,
+      isServing: (slot) => shard.ownedSlots.has(slot),
+      isHandingOver: (slot) => shard.handOvers.isOpen(slot) || host.keepsSlot(slot),
+    };
+    this.due = onlyHandedOver;
+    for (let hasMore = true; hasMore;) {
+      const startedAt = host.clock.now();
+      const { claimed, complete, more } = await claimSlots(shard.store, claimant, view);
+      if (!complete) {
+        this.due = true;
+        view.distrust();
+      }
+      // Slots that were handed over need no journal.
+      for (const isDirect of [true, false]) {
+        const group = claimed.filter(({ direct }) => direct === isDirect);
+        if (group.length > 0 && !(await this.recoverAndServe(term, group, startedAt))) return;
+      }
+      hasMore = more && complete;
+    }
+  }
+
+  /** Returns false when the term is over. */
+  private async recoverAndServe(term: Term, claimed: readonly Claim[], startedAt: number): Promise<boolean> {
+    const { shard, host } = this;
+    const revision = Math.max(...claimed.map((claim) => claim.revision));
+    const reader = shard.store.readerFrom?.(revision) ?? newestReader(shard.store);
+    const loaded = await this.readAhead.take(term.id, claimed);
+    const isWanted = (slot: number): boolean => host.wanted.has(slot);
+    let claims = 0;
+    for await (const step of recoverInSteps(reader, claimed, heirIn(term.id, host), loaded, isWanted)) {
+      if (shard.currentTerm !== term || this.stopped) return false;
+      for (const { slot } of step) claims += slot.claims.held;
+      this.takeovers++;
+      shard.serve(step.map(toOwnedSlot));
+    }
+    shard.report.log(claimed[0].direct ? 'debug' : 'info', 'slots taken over', undefined, {
+      slots: claimed.length,
+      claims,
+      ...(loaded.length > 0 && { readAhead: loaded.length }),
+      ms: Math.round(host.clock.now() - startedAt),
+    });
+    return true;
+  }
+}
+
+function toOwnedSlot({ claimed, slot, checkpointCounter, checkpointBytes }: Recovered): OwnedSlot {
+  return {
+    slot,
+    record: claimed.record,
+    shard: undefined,
+    announcement: 0,
+    dirtySince: 0,
+    dirtyAtBytes: 0,
+    changedIn: 0,
+    inherited: false,
+    checkpointCounter,
+    checkpointBytes,
+  };
+}

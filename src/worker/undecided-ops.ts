@@ -1,0 +1,130 @@
+/**
+ * Ops that wait undecided, while the shard is in doubt or the open round is full.
+ * They are kept as records in a FIFO queue of chunks.
+ */
+import { LIMITS } from '../platform/limits.ts';
+import { Kind, Op } from '../platform/op.ts';
+import type { Buffers } from './channel/buffers.ts';
+import {
+  BatchBytes,
+  kindAt,
+  readRecord,
+  receivedAtAt,
+  recordBytes,
+  sizeAt,
+  writeRecord,
+} from './channel/op-record.ts';
+
+export class UndecidedOps {
+  count = 0;
+  private readonly chunks: BatchBytes[] = [];
+  /** Offset where the oldest record ends, once `peek` has read it. */
+  private next = 0;
+  /** When the newest op was received (monotonic ms). */
+  private newest = -Infinity;
+  /** When the oldest of the ops behind a newer one was received. */
+  private oldestBehind = Infinity;
+  private readonly head = new Op();
+  private readonly buffers: Buffers;
+
+  constructor(buffers: Buffers) {
+    this.buffers = buffers;
+  }
+
+  /** Returns false when the queue is full. */
+  add(op: Op): boolean {
+    if (this.count >= LIMITS.waitingOpsMax) return false;
+    let chunk = this.chunks[this.chunks.length - 1];
+    if (chunk === undefined || chunk.length + recordBytes(op) > chunk.bytes.length) {
+      chunk = new BatchBytes(this.buffers.take(LIMITS.batchSealBytes));
+      this.chunks.push(chunk);
+    }
+    writeRecord(chunk, op);
+    this.count++;
+    this.note(op.receivedAt);
+    return true;
+  }
+
+  private note(receivedAt: number): void {
+    if (receivedAt < this.newest) this.oldestBehind = Math.min(this.oldestBehind, receivedAt);
+    else this.newest = receivedAt;
+  }
+
+  /**
+   * Adds all records of `batch` from `at` on without copying them, and keeps the
+   * batch's buffer. Returns false, and adds nothing, when they are too many or one of
+   * them is a listing.
+   */
+  addBatch(batch: BatchBytes, at: number): boolean {
+    let records = 0;
+    for (let next = at; next < batch.length; next += sizeAt(batch, next)) {
+      if (kindAt(batch, next) === Kind.list) return false;
+      records++;
+    }
+    if (this.count + records > LIMITS.waitingOpsMax) return false;
+    for (let next = at; next < batch.length; next += sizeAt(batch, next))
+      this.note(receivedAtAt(batch, next));
+    batch.at = at;
+    this.chunks.push(batch);
+    this.count += records;
+    return true;
+  }
+
+  /** Returns the oldest op, or undefined. The object is valid until the next call. */
+  peek(): Op | undefined {
+    if (this.count === 0) return undefined;
+    this.next = readRecord(this.chunks[0], this.chunks[0].at, this.head);
+    return this.head;
+  }
+
+  /** Removes the op that `peek` has just returned. */
+  shift(): void {
+    const chunk = this.chunks[0];
+    chunk.at = this.next;
+    this.count--;
+    if (chunk.at < chunk.length) return;
+    this.chunks.shift();
+    this.buffers.give(chunk.bytes.buffer as ArrayBuffer);
+  }
+
+  /**
+   * Removes the ops that were received at or before `before`, and calls `visit` for
+   * each. Most are at the front of the queue, but an op that took a longer way here
+   * may be behind newer ones.
+   */
+  expire(before: number, visit: (op: Op) => void): void {
+    for (let op = this.peek(); op !== undefined && op.receivedAt <= before; op = this.peek()) {
+      visit(op);
+      this.shift();
+    }
+    if (this.oldestBehind <= before) this.takeMatching((op) => op.receivedAt <= before, visit);
+  }
+
+  /** Removes the ops that `matches` selects, and calls `visit` for each, in order. */
+  takeMatching(matches: (op: Op) => boolean, visit: (op: Op) => void): void {
+    if (this.count === 0) return;
+    const chunks = this.chunks.splice(0);
+    this.empty();
+    for (const chunk of chunks) {
+      while (chunk.at < chunk.length) {
+        chunk.at = readRecord(chunk, chunk.at, this.head);
+        if (matches(this.head)) visit(this.head);
+        else this.add(this.head);
+      }
+      this.buffers.give(chunk.bytes.buffer as ArrayBuffer);
+    }
+  }
+
+  /** Removes all records, and calls `visit` for each chunk, oldest first. */
+  takeAll(visit: (chunk: BatchBytes) => void): void {
+    for (const chunk of this.chunks) visit(chunk);
+    this.chunks.length = 0;
+    this.empty();
+  }
+
+  private empty(): void {
+    this.count = 0;
+    this.newest = -Infinity;
+    this.oldestBehind = Infinity;
+  }
+}

@@ -1,0 +1,150 @@
+import { describe, expect, it } from 'vitest';
+import type { Clock } from '../../../src/platform/clock.ts';
+import { Overload } from '../../../src/api/admission/overload.ts';
+import { Kind } from '../../../src/platform/op.ts';
+
+const FRAME = 64;
+
+interface Offer {
+  /** Ops a millisecond. */
+  readonly rate: number;
+  readonly kind?: Kind;
+}
+
+/** A lane that decides as many ops a millisecond as it is told to, and the front before it. */
+class Service {
+  now = 0;
+  refused = 0;
+  counted = 0;
+  decided = 0;
+  private sent = 0;
+  private due = 0;
+  private readonly overload = new Overload(
+    [{ sent: () => this.sent, decided: () => this.decided }],
+    { now: () => this.now } as Clock,
+    () => this.counted++,
+  );
+
+  get waiting(): number {
+    return this.sent - this.decided;
+  }
+
+  /** Returns the longest queue. */
+  run(ms: number, speed: number, ...offers: readonly Offer[]): number {
+    let longest = 0;
+    for (const end = this.now + ms; this.now < end; this.now++) {
+      for (const { rate, kind = Kind.acquire } of offers)
+        for (this.due += rate; this.due >= FRAME; this.due -= FRAME) this.offer(kind);
+      longest = Math.max(longest, this.waiting);
+      this.decided += Math.min(speed, this.waiting);
+    }
+    return longest;
+  }
+
+  private offer(kind: Kind): void {
+    const restriction = this.overload.restriction();
+    for (let i = 0; i < FRAME; i++) {
+      if (restriction === undefined || restriction.allows(kind)) this.sent++;
+      else this.refused++;
+    }
+  }
+}
+
+describe('a front whose lane is offered more than it can do', () => {
+  it('refuses what would wait for long, keeps the lane busy, and stops at once when the load falls', () => {
+    const service = new Service();
+    service.run(3_000, 300, { rate: 600 });
+    const before = service.decided;
+    expect(service.run(5_000, 300, { rate: 600 }) / 300).toBeLessThan(25);
+    expect(service.decided - before).toBeGreaterThan(0.99 * 300 * 5_000);
+    expect(service.counted).toBe(service.refused);
+    const { refused } = service;
+    service.run(1, 300);
+    service.run(5_000, 300, { rate: 200 });
+    expect(service.refused).toBe(refused);
+  });
+
+  it('begins to refuse as soon as more than a burst has come', () => {
+    const service = new Service();
+    service.run(1_000, 300, { rate: 66 });
+    expect(service.run(600, 300, { rate: 600 }) / 300).toBeLessThan(250);
+    expect(service.waiting / 300).toBeLessThan(25);
+  });
+
+  it('rejects a heavy load even if the worker has just started', () => {
+    const service = new Service();
+    expect(service.run(1_000, 60, { rate: 600 })).toBeLessThan(140_000);
+  });
+
+  it('follows a lane that becomes slower', () => {
+    const service = new Service();
+    service.run(3_000, 300, { rate: 600 });
+    service.run(1_000, 100, { rate: 600 });
+    expect(service.run(2_000, 100, { rate: 600 }) / 100).toBeLessThan(25);
+  });
+
+  it('accepts renewals behind a burst of releases, while refusing acquires is enough', () => {
+    const service = new Service();
+    service.run(4_000, 300, { rate: 600 });
+    service.run(1, 300, { rate: 15_000, kind: Kind.release });
+    expect(service.waiting / 300).toBeGreaterThan(60);
+    const { refused } = service;
+    service.run(100, 300, { rate: 100, kind: Kind.renew });
+    expect(service.refused).toBe(refused);
+  });
+
+  it.each([
+    ['reads', Kind.get, 30],
+    ['renewals', Kind.renew, 35],
+  ])('keeps the queue short when %s are too many', (_, kind, waitMs) => {
+    const service = new Service();
+    service.run(4_000, 300, { rate: 600, kind });
+    expect(service.run(2_000, 300, { rate: 600, kind }) / 300).toBeCloseTo(waitMs, 0);
+  });
+
+  it('never refuses releases', () => {
+    const service = new Service();
+    service.run(3_000, 300, { rate: 600 });
+    const { refused } = service;
+    service.run(1_000, 300, { rate: 400, kind: Kind.release });
+    expect(service.refused).toBe(refused);
+  });
+});
+
+describe('a front whose lane keeps up', () => {
+  it.each([
+    ['stands still for half a second, because its shard does not answer', 500, 66],
+    ['gets a burst', 1, 40_000],
+    ['gets a burst of nearly all that a socket may have open', 125, 1_024],
+    ['is not warm yet', 900, 100],
+  ])('refuses nothing when the lane %s', (_, ms, rate) => {
+    const service = new Service();
+    service.run(1_000, 300, { rate: 66 });
+    service.run(ms, rate === 66 ? 0 : 60, { rate });
+    service.run(3_000, 300, { rate: 66 });
+    expect(service.refused).toBe(0);
+  });
+
+  it('rejects nothing of a light load while a new worker is slow for seconds', () => {
+    const service = new Service();
+    service.run(3_000, 2, { rate: 5 });
+    service.run(3_000, 300, { rate: 5 });
+    expect([service.refused, service.waiting]).toEqual([0, 0]);
+  });
+
+  it('refuses nothing when a busy lane catches up after a pause', () => {
+    const service = new Service();
+    service.run(1_000, 800, { rate: 600 });
+    service.run(300, 0, { rate: 600 });
+    service.run(3_000, 850, { rate: 600 });
+    expect(service.refused).toBe(0);
+  });
+
+  it('refuses nothing when a busy lane falls a little further behind after a pause', () => {
+    const service = new Service();
+    service.run(200, 0, { rate: 600 });
+    service.run(400, 550, { rate: 600 });
+    service.run(3_000, 1_000, { rate: 600 });
+    expect(service.refused).toBe(0);
+  });
+});

@@ -1,0 +1,92 @@
+/** The scripts on a real Redis: whatever order writes arrive in, entries never get older. */
+import fc from 'fast-check';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { ENTRY_HEAD_BYTES, entryOf, sinceOf } from '../../../../src/api/cache/entries.ts';
+import { connectRedis, type RedisLink } from '../../../../src/api/cache/redis-link.ts';
+import type { RedisServer } from '../../../../src/cli/dev/servers/redis.ts';
+import { parseRedisUrl } from '../../../../src/platform/config/urls/redis-url.ts';
+import { pause, temporaryFolder } from '../../../servers/holdfast.ts';
+import { redisMissing } from '../../../servers/missing/redis.ts';
+import { onRedis, startRedis } from '../../../servers/redis.ts';
+
+interface Write {
+  readonly revision: number;
+  /** 0: a change that an owner reports. */
+  readonly since: number;
+}
+
+describe.skipIf(redisMissing)('entries in Redis', () => {
+  let folder: Awaited<ReturnType<typeof temporaryFolder>>;
+  let server: RedisServer;
+  let link: RedisLink;
+  let keys = 0;
+
+  beforeAll(async () => {
+    folder = await temporaryFolder();
+    server = await startRedis(folder.path, ['--requirepass', 'p@ss/word']);
+    const url = `redis://:${encodeURIComponent('p@ss/word')}@127.0.0.1:${server.port}`;
+    link = connectRedis(parseRedisUrl(url)!);
+    while ((await link.probe('probe').catch(() => '')) !== 'OK') await pause(10);
+  });
+
+  afterAll(async () => {
+    link?.close();
+    await server?.stop();
+    await folder.remove();
+  });
+
+  function write(key: string, { revision, since }: Write): Promise<unknown> {
+    const state = Buffer.from(`state ${revision}`);
+    return link.write([key], [entryOf(revision, since, state, 0, state.length)]);
+  }
+
+  async function read(key: string): Promise<Write & { state: string }> {
+    const [entry] = await link.read([key]);
+    const revision = Number(entry!.toString('latin1', 0, 16));
+    return { revision, since: sinceOf(entry!), state: entry!.toString('latin1', ENTRY_HEAD_BYTES) };
+  }
+
+  test('reordered and repeated writes never bring back an older state, or make one look newer', async () => {
+    const since = fc.oneof(fc.constant(0), fc.integer({ min: 1, max: 9 }));
+    const writes = fc.array(fc.record({ revision: fc.integer({ min: 1, max: 12 }), since }), {
+      minLength: 1,
+      maxLength: 12,
+    });
+    await fc.assert(
+      fc.asyncProperty(writes, async (all) => {
+        const key = `order-${keys++}`;
+        let before: Write = { revision: 0, since: 0 };
+        for (const [i, one] of all.entries()) {
+          await write(key, one);
+          const now = await read(key);
+          expect(now.revision).toBeGreaterThanOrEqual(before.revision);
+          expect(now.since).toBeGreaterThanOrEqual(before.since);
+          expect(now.state).toBe(`state ${now.revision}`);
+          // A state is true since the time of any older one, never since that of a newer one.
+          const older = all.slice(0, i + 1).filter(({ revision }) => revision <= now.revision);
+          expect(now.since).toBeLessThanOrEqual(Math.max(...older.map((write) => write.since)));
+          before = now;
+        }
+        expect(before.revision).toBe(Math.max(...all.map(({ revision }) => revision)));
+      }),
+      { numRuns: 150 },
+    );
+  });
+
+  test('they end by themselves', async () => {
+    const key = 'ends';
+    await write(key, { revision: 1, since: 1 });
+    const leftMs = await onRedis(server.port, (redis) => redis.pttl(key), 'p@ss/word');
+    expect(leftMs).toBeGreaterThan(0);
+    expect(leftMs).toBeLessThanOrEqual(900);
+  });
+
+  test('a call with a wrong password fails, and the reason has no password', async () => {
+    const wrong = connectRedis(parseRedisUrl(`redis://:secret@127.0.0.1:${server.port}`)!);
+    await expect
+      .poll(() => wrong.probe('probe').catch((error: Error) => wrong.reasonOf(error)))
+      .toMatch(/WRONGPASS|NOAUTH/);
+    expect(await wrong.probe('p').catch((error: Error) => wrong.reasonOf(error))).not.toContain('secret');
+    wrong.close();
+  });
+});

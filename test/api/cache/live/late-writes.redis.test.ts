@@ -1,0 +1,156 @@
+/** Writes that reach Redis long after their state was true: nobody may be shown it. */
+import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
+import { RedisReadCache } from '../../../../src/api/cache/read-cache.ts';
+import { connectRedis, type RedisLink } from '../../../../src/api/cache/redis-link.ts';
+import type { RedisServer } from '../../../../src/cli/dev/servers/redis.ts';
+import { systemClock } from '../../../../src/platform/clock.ts';
+import { parseRedisUrl } from '../../../../src/platform/config/urls/redis-url.ts';
+import { Kind, Op, OpFlag } from '../../../../src/platform/op.ts';
+import { readAge } from '../../../../src/protocol/binary/aged-response.ts';
+import {
+  Answer,
+  AnswerBytes,
+  readAnswer,
+  Section,
+  writeAnswer,
+} from '../../../../src/protocol/binary/response.ts';
+import { pause, temporaryFolder } from '../../../servers/holdfast.ts';
+import { redisMissing } from '../../../servers/missing/redis.ts';
+import { startRedis } from '../../../servers/redis.ts';
+
+const CACHE = 1;
+const CLIENT = 2;
+
+describe.skipIf(redisMissing)('a state that reaches Redis late', () => {
+  let folder: Awaited<ReturnType<typeof temporaryFolder>>;
+  let server: RedisServer;
+  let link: RedisLink;
+  let cache: RedisReadCache;
+  /** Ids of the reads that the owner has been asked to answer. */
+  const asked: number[] = [];
+  /** The answers to clients: how old each is. */
+  const answers: (number | undefined)[] = [];
+
+  beforeAll(async () => {
+    folder = await temporaryFolder();
+    server = await startRedis(folder.path);
+    link = connectRedis(parseRedisUrl(`redis://127.0.0.1:${server.port}`)!);
+    cache = new RedisReadCache({
+      link,
+      cluster: 'test',
+      clock: systemClock,
+      askOwner: ({ id }) => asked.push(id),
+      deliver: (_connection, source, at, end) => {
+        const answer = new Answer();
+        for (let next = at; next < end;) {
+          next = readAnswer(source, next, answer);
+          answers.push(readAge(answer));
+        }
+      },
+      refuse: () => {},
+      checker: undefined,
+      log: { info: () => {}, warn: () => {}, error: () => {} },
+    });
+    cache.connection = CACHE;
+    await vi.waitFor(() => expect(cache.isUp).toBe(true));
+  });
+
+  beforeEach(() => {
+    asked.length = 0;
+    answers.length = 0;
+  });
+
+  afterAll(async () => {
+    cache?.shutDown();
+    server?.resume();
+    await server?.stop();
+    await folder.remove();
+  });
+
+  function read(name: string): void {
+    const op = new Op();
+    op.kind = Kind.get;
+    op.flags = OpFlag.cached;
+    op.bytes = Buffer.from(name);
+    op.keyLength = op.bytes.length;
+    op.connection = CLIENT;
+    expect(cache.take(op)).toBe(true);
+  }
+
+  function ownerAnswers(id: number): void {
+    const answer = new Answer();
+    answer.id = id;
+    answer.status = 200;
+    answer.sections = Section.state;
+    answer.revision = 7;
+    const out = new AnswerBytes();
+    writeAnswer(out, answer);
+    cache.answers(out, 0, out.length);
+  }
+
+  test('is shown while it is new', async () => {
+    read('new');
+    await vi.waitFor(() => expect(asked).toHaveLength(1));
+    ownerAnswers(asked[0]);
+    read('new');
+    await vi.waitFor(() => expect(answers).toEqual([undefined, expect.any(Number)]));
+  });
+
+  test('is asked for again once when it is read late in its time, so that it never runs out', async () => {
+    read('popular');
+    await vi.waitFor(() => expect(asked).toHaveLength(1));
+    ownerAnswers(asked[0]);
+    await pause(600);
+    read('popular');
+    read('popular');
+    await vi.waitFor(() => expect(asked).toHaveLength(2));
+    ownerAnswers(asked[1]);
+    await pause(600);
+    read('popular');
+    // The owner's second answer was for nobody: these are one from it, and three from Redis.
+    await vi.waitFor(() => expect(answers).toHaveLength(4));
+    expect(answers[0]).toBe(undefined);
+    expect(Math.max(...answers.slice(1).map(Number))).toBeLessThan(900);
+    expect(asked).toHaveLength(3);
+  });
+
+  test('because this process stood still between the answer and its write', async () => {
+    read('stood-still');
+    await vi.waitFor(() => expect(asked).toHaveLength(1));
+    await pause(1_000);
+    ownerAnswers(asked[0]);
+    read('stood-still');
+    await vi.waitFor(() => expect(asked).toHaveLength(2));
+    expect(answers).toEqual([undefined]);
+  });
+
+  test('because Redis stood still', async () => {
+    read('frozen');
+    await vi.waitFor(() => expect(asked).toHaveLength(1));
+    server.pause();
+    ownerAnswers(asked[0]);
+    await pause(1_000);
+    server.resume();
+    await vi.waitFor(() => expect(cache.isUp).toBe(true));
+    read('frozen');
+    await vi.waitFor(() => expect(asked).toHaveLength(2));
+    expect(answers).toEqual([undefined]);
+  });
+
+  test('and an answer of Redis that was under way for too long', async () => {
+    const readAt = performance.now();
+    read('slow-reply');
+    await vi.waitFor(() => expect(asked).toHaveLength(1));
+    ownerAnswers(asked[0]);
+    await pause(readAt + 850 - performance.now());
+    server.pause();
+    read('slow-reply');
+    await pause(10);
+    // Redis replies now, while this process can't read it.
+    server.resume();
+    const until = performance.now() + 80;
+    while (performance.now() < until);
+    await vi.waitFor(() => expect(asked).toHaveLength(2));
+    expect(answers).toEqual([undefined]);
+  });
+});

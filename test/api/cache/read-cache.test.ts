@@ -1,0 +1,293 @@
+/** Which entries a read uses, and what happens when Redis fails, with a link that the test controls. */
+import { expect, test, vi } from 'vitest';
+import { entryOf, sinceOf } from '../../../src/api/cache/entries.ts';
+import { RedisReadCache } from '../../../src/api/cache/read-cache.ts';
+import type { RedisLink } from '../../../src/api/cache/redis-link.ts';
+import { systemClock } from '../../../src/platform/clock.ts';
+import { LIMITS } from '../../../src/platform/limits.ts';
+import { Kind, Op, OpFlag } from '../../../src/platform/op.ts';
+import { endAged, readAge } from '../../../src/protocol/binary/aged-response.ts';
+import {
+  Answer,
+  AnswerBytes,
+  Event,
+  readAnswer,
+  Section,
+  writeAnswer,
+} from '../../../src/protocol/binary/response.ts';
+
+const CLIENT = 7;
+
+class Started {
+  /** Keys of each call that reads. */
+  readonly calls: string[][] = [];
+  /** Names in each call that writes. */
+  readonly written: string[][] = [];
+  readonly entries: Buffer[] = [];
+  /** Flags of the reads that went to owners. */
+  readonly asked: number[] = [];
+  /** The id of the last one. */
+  askedId = 0;
+  readonly log: string[] = [];
+  /** Stands still, however busy the machine is. */
+  now = systemClock.now();
+  /** The time of Redis, for the calls that ask for it. */
+  redisMs = 1_000_000;
+  /** How many did. */
+  timesAsked = 0;
+  /** How old the states in the answers to clients may be. */
+  readonly agesMs: (number | undefined)[] = [];
+  /** The revisions that they had. */
+  readonly revisions: number[] = [];
+  read: RedisLink['read'] = async (keys) => keys.map(() => null);
+  readonly cache: RedisReadCache;
+
+  constructor(isCluster: boolean) {
+    this.cache = new RedisReadCache({
+      link: {
+        isCluster,
+        read: (keys) => {
+          this.calls.push(keys.map(String));
+          return this.read(keys);
+        },
+        readWithTime: async (keys) => {
+          this.calls.push(keys.map(String));
+          this.timesAsked++;
+          const { redisMs } = this;
+          return [redisMs, ...(await this.read(keys))];
+        },
+        write: async (keys, entries) => {
+          this.entries.push(...entries);
+          this.written.push(keys.map((key) => String(key).replace(/.*:/, '')));
+        },
+        probe: async () => 'OK',
+        reasonOf: ({ message }) => message,
+        close: () => {},
+      },
+      cluster: 'c1',
+      clock: { ...systemClock, now: () => this.now },
+      askOwner: ({ flags, id }) => {
+        this.asked.push(flags);
+        this.askedId = id;
+      },
+      deliver: (_connection, source, at) => {
+        const answer = new Answer();
+        readAnswer(source, at, answer);
+        this.agesMs.push(readAge(answer));
+        this.revisions.push(answer.revision);
+      },
+      refuse: () => {},
+      checker: undefined,
+      log: {
+        info: (line) => this.log.push(line),
+        warn: (line) => this.log.push(line),
+        error: (line) => this.log.push(line),
+      },
+    });
+    this.cache.connection = CLIENT + 1;
+  }
+
+  static async up(isCluster = false): Promise<Started> {
+    const started = new Started(isCluster);
+    await vi.waitFor(() => expect(started.cache.isUp).toBe(true));
+    return started;
+  }
+
+  /** A read of another process's slot, or with `isOwn` of one of a lane here. */
+  take(key: string, hash = 0, isOwn = false): boolean {
+    const op = new Op();
+    op.kind = Kind.get;
+    op.flags = OpFlag.cached;
+    op.bytes = Buffer.from(key);
+    op.keyLength = op.bytes.length;
+    op.hash = hash;
+    op.connection = CLIENT;
+    if (!isOwn) return this.cache.take(op);
+    const isAnswered = this.cache.takeOwn(op);
+    if (!isAnswered) this.askedId = op.id;
+    return isAnswered;
+  }
+
+  /** The owner answers the last read from memory. */
+  ownerRemembers(ageMs: number, revision = 0): void {
+    const out = new AnswerBytes();
+    const answer = new Answer();
+    answer.id = this.askedId;
+    answer.status = 200;
+    answer.sections = Section.state;
+    answer.revision = revision;
+    writeAnswer(out, answer);
+    endAged(out, 0, 0, ageMs);
+    this.cache.answers(out, 0, out.length);
+  }
+
+  /** A lane reports a changed lock: its key, and its state. */
+  change(key: string, revision = 0): void {
+    const out = new AnswerBytes();
+    const answer = new Answer();
+    answer.status = Event.changed;
+    answer.sections = Section.detail;
+    answer.detailBytes = Buffer.from(key);
+    answer.detailLength = answer.detailBytes.length;
+    writeAnswer(out, answer);
+    answer.sections = Section.state;
+    answer.revision = revision;
+    writeAnswer(out, answer);
+    this.cache.answers(out, 0, out.length);
+  }
+}
+
+/** A state that was true at `sinceMs` on the clock of Redis. */
+function entryFrom(sinceMs: number): Buffer {
+  const state = new AnswerBytes();
+  const answer = new Answer();
+  answer.status = 200;
+  answer.sections = Section.state;
+  writeAnswer(state, answer);
+  return entryOf(1, sinceMs, state.bytes, 0, state.length);
+}
+
+test('changes are written at once, and then with all others of the next milliseconds', async () => {
+  const started = await Started.up();
+  started.change('one');
+  await vi.waitFor(() => expect(started.written).toEqual([['one']]), { interval: 1 });
+  for (const key of ['two', 'three']) {
+    started.change(key);
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+  await vi.waitFor(() => expect(started.written).toHaveLength(2), { interval: 1 });
+  expect(started.written[1]).toEqual(['two', 'three']);
+  started.cache.shutDown();
+});
+
+test('what an owner remembers is kept as a state from before it was asked', async () => {
+  const started = await Started.up();
+  started.take('one');
+  await vi.waitFor(() => expect(started.asked).toHaveLength(1));
+  started.ownerRemembers(70);
+  await vi.waitFor(() => expect(started.entries.map(sinceOf)).toEqual([1_000_000 - 70]));
+  started.cache.shutDown();
+});
+
+test('the time that Redis told is counted on for a moment, from before it was asked', async () => {
+  const started = await Started.up();
+  const entry = entryFrom(started.redisMs - 300);
+  const wayMs = 40;
+  started.read = async (keys) => {
+    started.now += wayMs;
+    return keys.map(() => entry);
+  };
+  const read = async (): Promise<void> => {
+    const answers = started.agesMs.length;
+    // Another name each time, because the first answer is remembered.
+    started.take(`name-${answers}`);
+    await vi.waitFor(() => expect(started.agesMs).toHaveLength(answers + 1), { interval: 1 });
+  };
+  await read();
+  started.now += 50;
+  await read();
+  expect(started.timesAsked).toBe(1);
+  started.now += LIMITS.cacheClockMs;
+  started.redisMs += 2 * wayMs + 50 + LIMITS.cacheClockMs;
+  await read();
+  expect(started.timesAsked).toBe(2);
+  const errorMs = 2;
+  expect(started.agesMs.map((ageMs) => ageMs! - errorMs)).toEqual([
+    300 + wayMs,
+    350 + 2 * wayMs,
+    350 + 3 * wayMs + LIMITS.cacheClockMs,
+  ]);
+  started.cache.shutDown();
+});
+
+test('what Redis told a moment ago is told again without a call, as a state that has grown older', async () => {
+  const started = await Started.up();
+  const entry = entryFrom(started.redisMs - 100);
+  started.read = async (keys) => keys.map(() => entry);
+  started.take('one');
+  await vi.waitFor(() => expect(started.agesMs).toHaveLength(1), { interval: 1 });
+  started.now += LIMITS.cacheRecentMs - 1;
+  expect(started.take('one')).toBe(true);
+  // The answers of an owner that come in the same turn lie in another buffer.
+  started.ownerRemembers(0);
+  const errorMs = 2;
+  expect(started.agesMs).toEqual([100 + errorMs, 100 + errorMs + LIMITS.cacheRecentMs - 1]);
+  expect(started.calls).toHaveLength(1);
+  started.now++;
+  started.take('one');
+  await vi.waitFor(() => expect(started.calls).toHaveLength(2), { interval: 1 });
+  expect(started.cache.hits).toBe(2);
+  expect(started.cache.recentHits).toBe(1);
+  started.cache.shutDown();
+});
+
+test('a state that is to be asked for again is not told from memory', async () => {
+  const started = await Started.up();
+  const entry = entryFrom(started.redisMs - LIMITS.cacheRenewMs);
+  started.read = async (keys) => keys.map(() => entry);
+  for (const calls of [1, 2]) {
+    started.take('one');
+    await vi.waitFor(() => expect(started.agesMs).toHaveLength(calls), { interval: 1 });
+    expect(started.calls).toHaveLength(calls);
+  }
+  started.cache.shutDown();
+});
+
+test('what a lane here has told is told again until it reports a change, and then the new state', async () => {
+  const started = await Started.up();
+  expect(started.take('one', 0, true)).toBe(false);
+  started.ownerRemembers(5, 10);
+  started.now += 2 * LIMITS.cacheRecentMs;
+  const read = async (): Promise<void> => {
+    const answers = started.agesMs.length;
+    expect(started.take('one', 0, true)).toBe(true);
+    await vi.waitFor(() => expect(started.agesMs).toHaveLength(answers + 1), { interval: 1 });
+  };
+  await read();
+  started.change('one', 12);
+  // Reports that wait for room in a round may come late.
+  started.change('one', 11);
+  await read();
+  expect(started.revisions).toEqual([10, 10, 12]);
+  // The state may have changed right after the lane was asked, so its age counts from then.
+  expect(started.agesMs).toEqual([5, 5 + 2 * LIMITS.cacheRecentMs, 5 + 2 * LIMITS.cacheRecentMs]);
+  started.now += LIMITS.cacheRenewMs;
+  expect(started.take('one', 0, true)).toBe(false);
+  expect(started.calls).toHaveLength(0);
+  started.cache.shutDown();
+});
+
+test('locks of the same name in two namespaces have two entries, read with one call', async () => {
+  const started = await Started.up();
+  started.take('name');
+  started.take('billing\0name');
+  await vi.waitFor(() => expect(started.asked).toHaveLength(2));
+  expect(started.calls).toEqual([['holdfast1:c1:{0}:name', 'holdfast1:c1:{0}:billing\0name']]);
+  started.cache.shutDown();
+});
+
+test('in a Redis cluster each call has keys of one tag', async () => {
+  const started = await Started.up(true);
+  for (const hash of [1, 2, 65]) started.take(`name-${hash}`, hash);
+  await vi.waitFor(() => expect(started.asked).toHaveLength(3));
+  expect(started.calls).toEqual([
+    ['holdfast1:c1:{1}:name-1', 'holdfast1:c1:{1}:name-65'],
+    ['holdfast1:c1:{2}:name-2'],
+  ]);
+  started.cache.shutDown();
+});
+
+test('a Redis that does not answer gets no more calls, and the reads go to the owners as strong ones', async () => {
+  const started = await Started.up();
+  started.read = () => new Promise(() => {});
+  const from = performance.now();
+  started.take('one');
+  await vi.waitFor(() => expect(started.asked).toEqual([0]));
+  expect(performance.now() - from).toBeGreaterThanOrEqual(LIMITS.cacheCallMsMax - 1);
+  expect(started.take('two')).toBe(false);
+  expect(started.cache.failedReads).toBe(1);
+  expect(started.log.at(-1)).toContain('no answer in 100 ms');
+  // A probe is answered, so it is used again.
+  await vi.waitFor(() => expect(started.take('three')).toBe(true));
+  started.cache.shutDown();
+});

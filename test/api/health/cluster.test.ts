@@ -1,0 +1,25 @@
+/** When a process that starts says that it is ready. */
+import { expect, test } from 'vitest';
+import type { ShardSettings } from '../../../src/platform/config/shards.ts';
+import { ClusterView } from '../../../src/api/health/cluster.ts';
+import { Outages } from '../../../src/api/health/outages.ts';
+import { LIMITS } from '../../../src/platform/limits.ts';
+import type { Routing } from '../../../src/cluster/routing/routing.ts';
+
+test('it waits only a little for a shard of which nothing is known', () => {
+  let now = 0;
+  const clock = { now: () => now, wallMs: () => 0, after: () => ({ cancel() {} }) };
+  const log = { info: () => {}, warn: () => {} };
+  const shards = ['near', 'far'].map((name) => ({ name }) as ShardSettings);
+  const unowned = { groups: [], shardFailed: () => {} };
+  const routing = { lacksOwner: () => true, shardDown: () => {}, unowned } as unknown as Routing;
+  const identity = { id: 'p', address: 'a:1', version: '1', startedAt: 0 };
+  const view = new ClusterView(identity, shards, 1, routing, new Outages(log, clock), clock, () => []);
+  expect(view.readiness().ready).toBe(false);
+  view.shardState(0, { kind: 'shard', shard: 'near', up: true, reason: '', detail: 'answers' });
+  expect(view.readiness().ready).toBe(false);
+  now += LIMITS.openingReadMs - 1;
+  expect(view.readiness().ready).toBe(false);
+  now += 1;
+  expect(view.readiness().ready).toBe(true);
+});

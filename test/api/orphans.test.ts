@@ -1,0 +1,124 @@
+/** Claims with a generated token whose client disconnected before it got the answer. */
+import { connect, type Socket } from 'node:net';
+import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
+import { call, expectQuiet, fresh, TOKEN } from './rig/calls.ts';
+import { raw, type Rig, startRig } from './rig/rig.ts';
+import { Client } from './rig/sockets.ts';
+
+const SOON = { interval: 5 };
+let rig: Rig;
+
+beforeAll(async () => {
+  rig = await startRig({ requestTimeoutMs: 300 });
+});
+
+afterEach(() => {
+  rig.lane.onOp = () => {};
+  rig.lane.claims.clear();
+  expectQuiet(rig);
+});
+
+afterAll(() => rig.stop());
+
+function post(path: string, body: object, headers = ''): string {
+  const text = JSON.stringify(body);
+  return `POST ${path} HTTP/1.1\r\nHost: x\r\n${headers}Content-Length: ${text.length}\r\n\r\n${text}`;
+}
+
+/** A client whose `request` has reached the lane, but is not answered. */
+async function asking(request: string): Promise<Socket> {
+  rig.lane.silent = true;
+  const { open } = rig.front.connections;
+  const socket = connect(rig.port, '127.0.0.1', () => socket.write(request));
+  await vi.waitFor(() => expect(rig.front.connections.open).toBeGreaterThan(open), SOON);
+  return socket;
+}
+
+const settled = (): Promise<void> => vi.waitFor(() => expect(rig.front.connections.open).toBe(0), SOON);
+
+const names = ['a', 'b'].map((name) => ({ op: 'acquire', name }));
+
+test.each([
+  ['a try', () => post(fresh(), {})],
+  ['a wait', () => post(fresh(), { waitMs: 5_000 })],
+  ['a batch', () => post('/v1/batch', { ops: names })],
+  ['pipelined tries', () => post(fresh(), {}) + post(fresh(), {})],
+])('of %s are released', async (_, request) => {
+  const before = rig.lane.ops;
+  const socket = await asking(request());
+  socket.destroy();
+  // The front notices the disconnect before the lane answers.
+  await raw(rig.port, 'GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n');
+  rig.lane.speak();
+  await vi.waitFor(() => expect(rig.lane.ops).toBeGreaterThan(before + 1), SOON);
+  await settled();
+  expect(rig.lane.claims.size).toBe(0);
+});
+
+test.each([
+  ['a lock token of its own', () => post(fresh(), { lockToken: TOKEN })],
+  ['an Idempotency-Key', () => post(fresh(), {}, 'Idempotency-Key: "k"\r\n')],
+  ['tokens in a batch', () => post('/v1/batch', { ops: [{ ...names[0], lockToken: TOKEN }] })],
+])('but with %s a repeat finds the claim', async (_, request) => {
+  const text = request();
+  const socket = await asking(text);
+  socket.destroy();
+  await raw(rig.port, 'GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n');
+  rig.lane.speak();
+  await vi.waitFor(() => expect(rig.lane.claims.size).toBe(1), SOON);
+  await settled();
+  expect((await raw(rig.port, text)).text).toMatch(/HTTP\/1.1 200|"status":200/);
+});
+
+test('a client that closes its connection while the answer is on its way to it', async () => {
+  const socket = await asking(post(fresh(), {}));
+  // Both in one turn, so the front has not polled its sockets in between.
+  socket.destroy();
+  rig.lane.speak();
+  await settled();
+  expect(rig.lane.claims.size).toBe(0);
+});
+
+test('of a WebSocket that closes with requests under way are released, but not with tokens of its own', async () => {
+  const client = await Client.open(rig.url, 'holdfast.v1.json');
+  rig.lane.silent = true;
+  const requests = [{ name: 'made' }, { name: 'own', lockToken: TOKEN }];
+  client.ws.send(JSON.stringify(requests.map((request, id) => ({ id, op: 'acquire', ...request }))));
+  await vi.waitFor(() => expect(rig.front.connections.open).toBe(2), SOON);
+  client.ws.terminate();
+  await vi.waitFor(() => expect(rig.front.sockets).toBe(0), SOON);
+  rig.lane.speak();
+  await vi.waitFor(
+    () => expect([...rig.lane.claims.keys()]).toEqual([Buffer.from('own').toString('hex')]),
+    SOON,
+  );
+  await settled();
+});
+
+test('a client that stays is told, and keeps its claim', async () => {
+  const path = fresh();
+  const { status, body } = await call(rig, 'POST', path, {});
+  expect([status, rig.lane.claims.size]).toEqual([201, 1]);
+  const headers = { 'holdfast-lock-token': String(body.lockToken) };
+  expect((await call(rig, 'DELETE', path, undefined, headers)).status).toBe(204);
+});
+
+test('a lane that answers long after the time-out', async () => {
+  const socket = await asking(post(fresh(), {}));
+  socket.destroy();
+  // The front gives up with outcome_unknown, which no client receives.
+  await vi.waitFor(() => expect(rig.front.connections.size).toBe(2), SOON);
+  rig.lane.speak();
+  await vi.waitFor(() => expect(rig.lane.ops).toBeGreaterThan(1), SOON);
+  await settled();
+  await vi.waitFor(() => expect(rig.lane.claims.size).toBe(0), SOON);
+});
+
+test('an outcome that a lost link leaves unknown is told with the token', async () => {
+  rig.lane.onOp = ({ connection, id }) => rig.front.connections.refuse(connection, id, 'outcome_unknown');
+  const { status, body } = await call(rig, 'POST', fresh(), {});
+  expect([status, body.code, body.lockToken]).toEqual([504, 'outcome_unknown', expect.any(String)]);
+  const batch = await call(rig, 'POST', '/v1/batch', { ops: names });
+  const results = batch.body.results as Record<string, unknown>[];
+  for (const result of results) expect(result).toMatchObject({ status: 504, lockToken: expect.any(String) });
+});

@@ -1,0 +1,12 @@
+/** Listeners of the kind that this run tests. */
+import type { Certificate } from '../../../src/platform/config/certificate.ts';
+import { chooseListener } from '../../../src/api/server/choose-listener.ts';
+import type { Listener, RequestHandler } from '../../../src/api/server/listener.ts';
+import { TEST_FRONT } from '../../servers/front.ts';
+
+export function newListener(
+  handler: RequestHandler = (response) => void response.close(),
+  certificate?: Certificate,
+): Listener {
+  return chooseListener(TEST_FRONT, handler, certificate).listener;
+}

@@ -1,0 +1,296 @@
+/** A real front on a free port over a TinyLane, and clients for it. */
+import { randomFillSync } from 'node:crypto';
+import { connect } from 'node:net';
+import { Collector } from '../../../src/worker/pool/collector.ts';
+import { Routing } from '../../../src/cluster/routing/routing.ts';
+import { systemClock } from '../../../src/platform/clock.ts';
+import { Authenticator } from '../../../src/api/auth/auth.ts';
+import { SlotDemand } from '../../../src/api/slot-demand.ts';
+import { Front, type FrontDependencies, type FrontSettings } from '../../../src/api/front.ts';
+import type { Listener } from '../../../src/api/server/listener.ts';
+import { Outages } from '../../../src/api/health/outages.ts';
+import { Buffers } from '../../../src/worker/channel/buffers.ts';
+import { NO_TERM, type TermInfo } from '../../../src/worker/channel/messages.ts';
+import type { PeerIdentity, RandomBytes } from '../../../src/cluster/peers/handshake.ts';
+import type { PeerLog } from '../../../src/cluster/peers/link.ts';
+import { Peers } from '../../../src/cluster/peers/peers.ts';
+import type { Deliver } from '../../../src/cluster/peers/response-groups.ts';
+import { openWebSocket } from '../../../src/cluster/peers/wire.ts';
+import { KeyedTokens } from '../../../src/protocol/keyed-token.ts';
+import { newListener } from './listener.ts';
+import { TinyLane } from './tiny-worker.ts';
+
+export const SLOTS = 4_096;
+
+const SHARDS = [
+  { name: 's0', engine: 'embedded', endpoints: [], weight: 1 },
+  { name: 's1', engine: 'embedded', endpoints: [], weight: 2 },
+] as const;
+
+/** The slots of shard `i`. */
+export function slotsOf(i: number): Uint16Array {
+  return Uint16Array.from({ length: SLOTS / 2 }, (_, slot) => slot + (i * SLOTS) / 2);
+}
+
+export interface Rig {
+  readonly front: Front;
+  readonly lane: TinyLane;
+  readonly routing: Routing;
+  readonly port: number;
+  readonly url: string;
+  readonly logged: string[];
+  /** Lines of the level `info`, with their fields. */
+  readonly told: Readonly<Record<string, unknown>>[];
+  /** Id of the process. */
+  readonly id: string;
+  /** The reachability that was reported to the lanes. */
+  readonly reached: boolean[];
+  /** Each list of slots in demand that its lanes got. */
+  lanesHear: number[][];
+  /** Gives all slots to the lane, or takes them away. */
+  own(owned: boolean): void;
+  /** Announces slots of shard `i` as owned or lost, on behalf of its lane. */
+  announce(i: number, kind: 'owned' | 'lost', slots: Uint16Array): void;
+  stop(): void;
+}
+
+export interface RigOptions extends Partial<FrontSettings> {
+  port?: number;
+  lanes?: number;
+  owned?: boolean;
+  /** Whether its shards answer. Otherwise the process stays in its start. */
+  ready?: boolean;
+  metrics?: () => Promise<string>;
+  shardOperations?: FrontDependencies['shardOperations'];
+  /** Number of the process in the cluster. */
+  process?: number;
+  key?: Buffer;
+  /** undefined: the service has no keys. */
+  auth?: Authenticator;
+  listener?: Listener;
+  traces?: FrontDependencies['traces'];
+}
+
+const NO_OPERATIONS: FrontDependencies['shardOperations'] = {
+  status: () => Promise.reject(new Error('no shards')),
+  plan: () => Promise.reject(new Error('no shards')),
+  planBalance: () => Promise.reject(new Error('no shards')),
+  apply: () => Promise.reject(new Error('no shards')),
+  setPaused: () => Promise.reject(new Error('no shards')),
+  undo: () => Promise.reject(new Error('no shards')),
+  restored: () => Promise.reject(new Error('no shards')),
+  lost: () => Promise.reject(new Error('no shards')),
+};
+
+/** The term of a process on shard `i`. */
+export function termOf(process: string, i: number): string {
+  return `${process.slice(1).padStart(15, '0')}${i}`;
+}
+
+export async function startRig(options: RigOptions = {}): Promise<Rig> {
+  const {
+    lanes = 1,
+    owned = true,
+    ready = true,
+    metrics = noMetrics,
+    shardOperations = NO_OPERATIONS,
+    process = 1,
+    key,
+    auth,
+    traces,
+    listener = newListener(),
+    ...settings
+  } = options;
+  const port = await listener.listen('127.0.0.1', options.port ?? 0);
+  const id = `p${process}`;
+  const requestTimeoutMs = settings.requestTimeoutMs ?? 2_000;
+  const lane = new TinyLane(SLOTS, systemClock.now);
+  const buffers = new Buffers();
+  const routing = routingOf(new Collector(lanes, lane, buffers), requestTimeoutMs, id);
+  const { log, ...lines } = startLog();
+  const reached: boolean[] = [];
+  const deliver: Deliver = (...answers) => front.connections.deliver(...answers);
+  const links = linksOf(routing, { cluster: 'c', process: id, key }, requestTimeoutMs, deliver, log);
+  const front: Front = new Front({
+    settings: { allowOrigins: [], ...settings, requestTimeoutMs },
+    listener,
+    outages: new Outages({ info() {}, warn() {} }, systemClock),
+    auth: auth ?? new Authenticator(undefined),
+    routing,
+    lanes,
+    clock: systemClock,
+    buffers,
+    keyedTokens: new KeyedTokens(Buffer.from('a secret of the cluster')),
+    identity: { id, address: '127.0.0.1:1', version: '9.9.9' },
+    shards: SHARDS,
+    ...{ metrics, shardOperations, log, traces, activity: () => JSON.stringify({ process: id }) },
+    network: { ...links, isOpen: () => true, setReachable: (is) => void reached.push(is) },
+  });
+  lane.onAnswers = (from, message) => front.laneMessage(from, message);
+  const announce = announcer(front, lane, lanes, id);
+  const own = (now: boolean): void => {
+    for (const i of SHARDS.keys()) announce(i, now ? 'owned' : 'lost', slotsOf(i));
+    shardsAnswer(front, lanes, now);
+  };
+  if (owned) own(true);
+  else if (ready) {
+    own(true);
+    front.cluster.readiness();
+    for (const i of SHARDS.keys()) announce(i, 'lost', slotsOf(i));
+  }
+  front.serve();
+  return {
+    front,
+    lane,
+    routing,
+    port,
+    url: `http://127.0.0.1:${port}`,
+    ...lines,
+    id,
+    reached,
+    lanesHear: links.lanesHear,
+    own,
+    announce,
+    stop: () => {
+      links.links.close();
+      void front.close();
+    },
+  };
+}
+
+/** Returns a function that announces which slots a lane owns or has lost. */
+function announcer(front: Front, lane: TinyLane, lanes: number, id: string): Rig['announce'] {
+  const announcements: number[] = [0, 0];
+  return (i, kind, slots) => {
+    if (kind === 'lost') lane.lose(i % lanes, slots);
+    const announcement = ++announcements[i % lanes];
+    const shard = SHARDS[i].name;
+    front.laneMessage(i % lanes, { kind, announcement, shard, term: termOf(id, i), slots });
+    if (kind === 'lost') front.laneMessage(i % lanes, { kind: 'returnsDone', announcement });
+  };
+}
+
+/** Reports the state of the shards on behalf of the lanes. */
+function shardsAnswer(front: Front, lanes: number, up: boolean): void {
+  const state = { up, reason: up ? '' : 'no answer', detail: up ? '' : 'gone' };
+  for (const [i, { name }] of SHARDS.entries())
+    front.laneMessage(i % lanes, { kind: 'shard', shard: name, ...state });
+}
+
+function routingOf(collector: Collector, requestTimeoutMs: number, process: string): Routing {
+  return new Routing(collector, {
+    slots: SLOTS,
+    hashKey: { k0: 1, k1: 2 },
+    shards: SHARDS.map(({ name }) => name),
+    requestTimeoutMs,
+    process,
+    clock: systemClock,
+  });
+}
+
+function startLog(): Pick<Rig, 'logged' | 'told'> & { log: FrontDependencies['log'] } {
+  const logged: string[] = [];
+  const told: Rig['told'] = [];
+  const log: FrontDependencies['log'] = {
+    info: (fields, message) => void told.push({ ...fields, message }),
+    warn: (_, message) => void logged.push(message),
+    error: (fields, message) => void logged.push(`${message}: ${String(fields.err)}`),
+  };
+  return { log, logged, told };
+}
+
+function linksOf(
+  routing: Routing,
+  identity: PeerIdentity,
+  requestTimeoutMs: number,
+  deliver: Deliver,
+  log: PeerLog,
+): { links: Peers; identity: PeerIdentity; randomBytes: RandomBytes } & WantedShare {
+  const randomBytes = (bytes: Uint8Array): void => void randomFillSync(bytes);
+  const links = new Peers({
+    identity,
+    requestTimeoutMs,
+    clock: systemClock,
+    open: openWebSocket,
+    routing,
+    deliver,
+    defer: (run) => void setImmediate(run),
+    random: Math.random,
+    randomBytes,
+    log,
+  });
+  routing.forwardTo(links);
+  return { links, identity, randomBytes, ...shareWanted(routing, links, identity.process) };
+}
+
+/** What lanes are told so that they can prepare take-overs. */
+interface WantedShare {
+  lanesHear: number[][];
+  setSilent(): void;
+  peerWants(process: string, slots: Uint16Array): void;
+}
+
+/** Connects the demand for slots as main.ts does. */
+function shareWanted(routing: Routing, links: Peers, id: string): WantedShare {
+  const lanesHear: number[][] = [];
+  const demand = new SlotDemand(SLOTS, (slots) => void lanesHear.push([...slots]));
+  routing.onWantedSlots((slots) => {
+    demand.update(id, slots);
+    links.setWantedSlots(slots);
+  });
+  return { lanesHear, setSilent: () => {}, peerWants: (process, slots) => demand.update(process, slots) };
+}
+
+/** Makes the processes of `rigs` known to each other. */
+export function introduce(...rigs: readonly Rig[]): void {
+  for (const [i, shard] of SHARDS.entries()) {
+    const terms = rigs.map(({ id, port }): TermInfo => {
+      const address = `127.0.0.1:${port}`;
+      return { id: termOf(id, i), process: id, address, version: '9.9.9', lane: 0, state: 'serving' };
+    });
+    for (const { front } of rigs) front.laneMessage(0, { kind: 'terms', shard: shard.name, terms });
+  }
+}
+
+/** Tells every process of `rigs` that `owner` owns the slots of shard `i`, or only `slots`. */
+export function give(rigs: readonly Rig[], i: number, owner: Rig | undefined, slots = slotsOf(i)): void {
+  const owners = new Uint16Array(slots.length).fill(owner === undefined ? NO_TERM : 0);
+  const terms = owner === undefined ? [] : [termOf(owner.id, i)];
+  const shard = SHARDS[i].name;
+  const epochs = new Uint32Array(slots.length).fill(1);
+  for (const { front } of rigs) front.laneMessage(0, { kind: 'owners', shard, slots, epochs, owners, terms });
+}
+
+const noMetrics = (): Promise<string> => Promise.resolve('holdfast_sockets 0\n');
+
+/**
+ * Sends raw bytes. Resolves with everything received until the server closed the
+ * connection, or sent nothing more for `waitMs` after its first bytes.
+ */
+export function raw(
+  port: number,
+  bytes: string | Buffer,
+  waitMs = 150,
+): Promise<{ text: string; closed: boolean }> {
+  return new Promise((resolve, reject) => {
+    const socket = connect(port, '127.0.0.1', () => socket.write(bytes));
+    let text = '';
+    let timer: NodeJS.Timeout | undefined;
+    function end(closed: boolean): void {
+      clearTimeout(timer);
+      socket.destroy();
+      resolve({ text, closed });
+    }
+    socket.on('data', (data) => {
+      text += data.toString('latin1');
+      clearTimeout(timer);
+      // After a pause of this process, timers run before sockets are read.
+      const { length } = text;
+      timer = setTimeout(() => setImmediate(() => text.length === length && end(false)), waitMs);
+    });
+    socket.on('close', () => end(true));
+    socket.on('error', (error: NodeJS.ErrnoException) =>
+      error.code === 'ECONNRESET' ? end(true) : reject(error),
+    );
+  });
+}

@@ -1,0 +1,41 @@
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { RequestTable } from '../../../src/api/sockets/request-table.ts';
+import { KeptRequest } from '../../../src/protocol/json/kept-request.ts';
+
+const CLIENT_IDS = [...Array(40).keys(), 2 ** 31 - 1, 2 ** 31, 2 ** 32, 2 ** 32 + 1, '0', '1', 'a'];
+
+test('the table is the same as a map, and an id that was removed finds nothing again', () => {
+  const property = fc.property(fc.array(fc.constantFrom(...CLIENT_IDS), { size: 'large' }), (steps) => {
+    const table = new RequestTable();
+    const model = new Map<number | string, KeptRequest>();
+    const removed: number[] = [];
+    for (const clientId of steps) {
+      const open = model.get(clientId);
+      if (open === undefined) {
+        model.set(clientId, new KeptRequest(clientId, false, 0));
+        table.add(model.get(clientId)!);
+      } else {
+        expect(table.remove(open.id)).toBe(open);
+        model.delete(clientId);
+        removed.push(open.id);
+      }
+    }
+    for (const id of removed) expect(table.remove(id)).toBeUndefined();
+    expect(CLIENT_IDS.filter((id) => table.has(id))).toEqual(CLIENT_IDS.filter((id) => model.has(id)));
+    expect(new Set(table.all())).toEqual(new Set(model.values()));
+    expect(table.size).toBe(model.size);
+  });
+  fc.assert(property, { seed: 1, numRuns: 300 });
+});
+
+test('it works again after it was large and empty', () => {
+  const table = new RequestTable();
+  for (const count of [5_000, 3]) {
+    const requests = Array.from({ length: count }, (_, i) => new KeptRequest(i << 16, true, 0));
+    for (const request of requests) table.add(request);
+    expect(requests.every(({ clientId }) => table.has(clientId))).toBe(true);
+    expect(requests.every((request) => table.remove(request.id) === request)).toBe(true);
+    expect([table.size, table.has(0)]).toEqual([0, false]);
+  }
+});

@@ -1,0 +1,104 @@
+import * as https from 'node:https';
+import type { TLSSocket } from 'node:tls';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { WebSocket } from 'ws';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type Authority, createAuthority } from '../../src/cli/dev/local-authority.ts';
+import { type Certificate, readCertificate } from '../../src/platform/config/certificate.ts';
+import type { Listener } from '../../src/api/server/listener.ts';
+import { newListener } from './rig/listener.ts';
+import { type Rig, startRig } from './rig/rig.ts';
+
+const SOCKETS = 200;
+
+describe('a front with TLS', () => {
+  let authority: Authority;
+  let rig: Rig;
+  let listener: Listener;
+  let first: Certificate;
+  let second: Certificate;
+
+  beforeAll(async () => {
+    authority = await createAuthority(Date.now());
+    [first, second] = [await certificate(), await certificate()];
+    listener = newListener(undefined, first);
+    rig = await startRig({ listener });
+  });
+  afterAll(() => rig.stop());
+
+  async function certificate(): Promise<Certificate> {
+    const folder = mkdtempSync(join(tmpdir(), 'holdfast-tls-test-'));
+    const files = { cert: join(folder, 'cert.pem'), key: join(folder, 'key.pem') };
+    const { cert, key } = await authority.issue();
+    writeFileSync(files.cert, cert);
+    writeFileSync(files.key, key);
+    const read = readCertificate(files, Date.now());
+    rmSync(folder, { recursive: true });
+    return read;
+  }
+
+  /** Resolves with the status and the certificate that the client was shown, or with the error. */
+  function get(
+    options: https.RequestOptions = {},
+  ): Promise<{ status?: number; shown?: string; error?: string }> {
+    return new Promise((resolve) => {
+      const all = { ca: authority.cert, agent: false, ...options } as const;
+      const request = https.get(`https://127.0.0.1:${rig.port}/healthz`, all, (answer) => {
+        answer.resume();
+        resolve({ status: answer.statusCode!, shown: shownTo(answer.socket as TLSSocket) });
+      });
+      request.on('error', (error: NodeJS.ErrnoException) => resolve({ error: error.code ?? error.message }));
+    });
+  }
+
+  const shownTo = (socket: TLSSocket): string => socket.getPeerX509Certificate()!.fingerprint256;
+  const textOf = ({ fingerprint }: Certificate): string =>
+    Buffer.from(fingerprint).toString('hex').toUpperCase().match(/../g)!.join(':');
+
+  function open(): Promise<WebSocket> {
+    const socket = new WebSocket(`wss://127.0.0.1:${rig.port}/v1/ws`, { ca: authority.cert });
+    return new Promise((resolve, reject) => socket.once('open', () => resolve(socket)).once('error', reject));
+  }
+
+  function ping(socket: WebSocket): Promise<string> {
+    const answer = new Promise<string>((resolve) => socket.once('message', (data) => resolve(String(data))));
+    socket.send('{"id":1,"op":"ping"}');
+    return answer;
+  }
+
+  test('answers over TLS 1.2 and 1.3, and not over less', async () => {
+    expect(await get()).toEqual({ status: 200, shown: textOf(first) });
+    expect((await get({ maxVersion: 'TLSv1.2' })).status).toBe(200);
+    const old = { minVersion: 'TLSv1.1', maxVersion: 'TLSv1.1', ciphers: 'DEFAULT@SECLEVEL=0' } as const;
+    expect((await get(old)).error).toBe('EPROTO');
+    const withoutForwardSecrecy = {
+      maxVersion: 'TLSv1.2',
+      ciphers: 'AES128-SHA:ECDHE-ECDSA-AES128-SHA',
+    } as const;
+    expect((await get(withoutForwardSecrecy)).error).toBe('EPROTO');
+    await expect(fetch(`http://127.0.0.1:${rig.port}/healthz`)).rejects.toThrow();
+  });
+
+  test('gives new connections a new certificate, and keeps the open ones', async () => {
+    const sockets = await Promise.all(Array.from({ length: SOCKETS }, open));
+    let closed = 0;
+    for (const socket of sockets) socket.on('close', () => closed++);
+    const asked = sockets.map(ping);
+    await listener.replaceCertificate(second);
+    expect(await get()).toEqual({ status: 200, shown: textOf(second) });
+    expect(new Set(await Promise.all(asked))).toEqual(new Set(['{"id":1,"status":200}']));
+    expect(new Set(await Promise.all(sockets.map(ping)))).toEqual(new Set(['{"id":1,"status":200}']));
+    const late = await open();
+    expect(await ping(late)).toBe('{"id":1,"status":200}');
+    expect([rig.front.sockets, closed]).toEqual([SOCKETS + 1, 0]);
+    for (const socket of [...sockets, late]) socket.terminate();
+  });
+
+  test('nobody else can listen on the port', async () => {
+    const other = newListener(undefined, second);
+    await expect(other.listen('127.0.0.1', rig.port)).rejects.toThrow(/the port is in use/);
+    await other.close();
+  });
+});

@@ -1,0 +1,109 @@
+/**
+ * Names, owners and errors with characters beyond ASCII, over each protocol.
+ * uWebSockets.js behaves as on Node 22 and later here: it sends strings as Latin-1,
+ * which is not valid UTF-8.
+ */
+import { Buffer } from 'node:buffer';
+import { once } from 'node:events';
+import type { HttpResponse, us_listen_socket, WebSocket as UwsSocket } from 'uWebSockets.js';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { WebSocket } from 'ws';
+import { loadUws } from '../../src/api/server/load-uws.ts';
+import { UwsListener } from '../../src/api/server/uws-listener.ts';
+import { Kind } from '../../src/platform/op.ts';
+import { newListener } from './rig/listener.ts';
+import { type Rig, startRig } from './rig/rig.ts';
+import { binaryAnswers, Client, frameOf, jsonAnswers } from './rig/sockets.ts';
+
+const NAME = 'Müller & Söhne/Größe';
+/** Text with characters that Latin-1 has, and text with others. */
+const OWNERS = ['José Weiß', 'Łukasz 東京 🔒'];
+
+let rig: Rig;
+
+beforeAll(async () => {
+  const listener = newListener();
+  if (listener instanceof UwsListener) await sendStringsAsLatin1();
+  rig = await startRig({ listener, allowOrigins: ['*'] });
+});
+afterAll(() => rig.stop());
+
+/**
+ * All responses and sockets of a thread share their methods, so it is enough to patch
+ * those of a separate server.
+ */
+async function sendStringsAsLatin1(): Promise<void> {
+  const asLatin1 = (value: unknown): unknown =>
+    typeof value === 'string' && /^[\0-\xff]*$/.test(value) ? Buffer.from(value, 'latin1') : value;
+  const change = (object: HttpResponse | UwsSocket<unknown>, names: readonly string[]): void => {
+    const methods = Object.getPrototypeOf(object) as Record<string, (...values: unknown[]) => unknown>;
+    for (const name of names) {
+      const own = methods[name];
+      methods[name] = function (this: unknown, ...values: unknown[]) {
+        return own.apply(this, values.map(asLatin1));
+      };
+    }
+  };
+  const uws = loadUws();
+  const app = uws.App();
+  app.any('/*', (res) => {
+    change(res, ['writeStatus', 'writeHeader', 'end']);
+    res.end('ü');
+  });
+  const opened = new Promise<void>((resolve) => {
+    app.ws('/socket', {
+      open: (ws) => {
+        change(ws, ['send', 'end']);
+        resolve();
+      },
+    });
+  });
+  const listening = await new Promise<us_listen_socket | false>((resolve) => {
+    app.listen('127.0.0.1', 0, resolve);
+  });
+  const address = `127.0.0.1:${uws.us_socket_local_port(listening as us_listen_socket)}`;
+  const body = await (await fetch(`http://${address}/`)).arrayBuffer();
+  expect([...new Uint8Array(body)]).toEqual([0xfc]);
+  const client = new WebSocket(`ws://${address}/socket`);
+  await Promise.all([opened, once(client, 'open')]);
+  client.terminate();
+  app.close();
+}
+
+test.each(OWNERS)('over HTTP, owner %s', async (owner) => {
+  const url = `${rig.url}/v1/locks/${encodeURIComponent(`http ${NAME} ${owner}`)}`;
+  const ask = async (method: string, body?: unknown): Promise<Record<string, unknown>> => {
+    const headers = { 'content-type': 'application/json', origin: 'http://x.example' };
+    const answer = await fetch(url, {
+      method,
+      headers,
+      body: body === undefined ? null : JSON.stringify(body),
+    });
+    const text = new TextDecoder('utf-8', { fatal: true }).decode(await answer.arrayBuffer());
+    return JSON.parse(text) as Record<string, unknown>;
+  };
+  expect(await ask('POST', { owner })).toMatchObject({ name: `http ${NAME} ${owner}`, owner });
+  expect(await ask('POST', {})).toMatchObject({ code: 'lock_held', holder: { owner } });
+  expect(await ask('POST', { größe: 1 })).toMatchObject({ errors: [{ pointer: '/größe' }] });
+});
+
+test.each(OWNERS)('over holdfast.v1.json, owner %s', async (owner) => {
+  const client = await Client.open(rig.url, 'holdfast.v1.json');
+  const name = `json ${NAME} ${owner}`;
+  client.ws.send(JSON.stringify([{ id: 'für', op: 'acquire', name, owner }]));
+  expect(await jsonAnswers(client, 1)).toMatchObject([{ id: 'für', status: 201, name, owner }]);
+  client.ws.send(JSON.stringify({ id: 2, op: 'acquire', name }));
+  expect(await jsonAnswers(client, 1)).toMatchObject([{ id: 2, status: 409, holder: { owner } }]);
+  client.ws.close();
+});
+
+test.each(OWNERS)('over holdfast.v1.bin, owner %s', async (owner) => {
+  const client = await Client.open(rig.url, 'holdfast.v1.bin');
+  const name = `bin ${NAME} ${owner}`;
+  const acquire = { kind: Kind.acquire, name, ttlMs: 30_000 };
+  client.ws.send(frameOf({ ...acquire, id: 1, owner, token: Buffer.alloc(16, 1) }));
+  expect(await binaryAnswers(client, 1)).toMatchObject([{ id: 1, status: 201 }]);
+  client.ws.send(frameOf({ ...acquire, id: 2, token: Buffer.alloc(16, 2) }));
+  expect(await binaryAnswers(client, 1)).toMatchObject([{ id: 2, status: 409, owner }]);
+  client.ws.close();
+});

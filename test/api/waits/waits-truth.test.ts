@@ -1,0 +1,120 @@
+/** Whatever the lane and the link do, each wait gets exactly one final answer, and a true one. */
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { OpFlag } from '../../../src/platform/op.ts';
+import { TruthLane } from './waits-worker.ts';
+import { StandingRig, type Told } from './waits-rig.ts';
+
+const WAIT_MS = 4_000;
+
+interface Run {
+  readonly rig: StandingRig;
+  readonly lane: TruthLane;
+  readonly told: Told;
+  isLeft: boolean;
+  /** The true state at the time of the final answer. */
+  truth: string | undefined;
+}
+
+/** The possible steps, by number. Deliveries are the most frequent. */
+const STEPS: readonly ((run: Run, random: number) => void)[] = [
+  ({ lane }) => lane.arrive(false),
+  ({ lane }) => lane.arrive(false),
+  ({ lane }) => lane.arrive(true),
+  ({ lane }) => lane.deliver(),
+  ({ lane }) => lane.deliver(),
+  ({ lane }) => lane.deliver(),
+  ({ lane }) => lane.free(),
+  ({ lane }) => lane.timeOut(),
+  ({ lane }) => lane.move(),
+  ({ lane }) => lane.giveUp(),
+  ({ lane }, random) => lane.refuse(random % 2 === 0 ? 'moving' : 'shard_unavailable'),
+  ({ lane }, random) => lane.cut(() => random % 3 === 0, random % 2 === 0),
+  ({ rig }, random) => rig.pass(20 * (1 + (random % 10))),
+  ({ rig }, random) => rig.pass(20 * (1 + (random % 3))),
+  ({ told }, random) => {
+    if (random % 4 === 0) told.handle!.cancel();
+  },
+  (run, random) => {
+    if (random % 16 !== 0) return;
+    run.isLeft = true;
+    run.told.handle!.leave();
+  },
+  ({ rig }, random) => {
+    if (random % 16 === 0) rig.waits.drain();
+  },
+];
+
+/** Ends the run: nothing more is lost, and the time of the wait passes. */
+function settle(run: Run): void {
+  const { rig, lane } = run;
+  for (let i = 0; i < 800 && rig.waits.size > 0; i++) {
+    for (let k = 0; k < 4; k++) {
+      lane.arrive(false);
+      lane.deliver();
+      observe(run);
+    }
+    lane.timeOut();
+    rig.pass(20);
+    observe(run);
+  }
+}
+
+function observe(run: Run): void {
+  if (run.told.finals.length > 0) run.truth ??= run.lane.state;
+}
+
+test('every wait gets exactly one last word, and what it says is so', () => {
+  const words = new Map<string, number>();
+  fc.assert(
+    fc.property(
+      fc.array(fc.tuple(fc.nat(STEPS.length - 1), fc.nat(47)), { maxLength: 80, size: 'max' }),
+      fc.boolean(),
+      (steps, isMade) => {
+        const rig = new StandingRig();
+        const lane = new TruthLane(rig);
+        const told = rig.wait(WAIT_MS, { flags: isMade ? OpFlag.madeToken : 0 });
+        const run: Run = { rig, lane, told, isLeft: false, truth: undefined };
+        for (const [step, random] of steps) {
+          STEPS[step](run, random);
+          observe(run);
+        }
+        const wordsBefore = told.finals.length;
+        settle(run);
+        check(run, wordsBefore);
+        const word = told.finals[0] ?? 'none';
+        words.set(word, (words.get(word) ?? 0) + 1);
+      },
+    ),
+    { numRuns: Number(process.env['STANDING_RUNS'] ?? 4_000) },
+  );
+  // Make sure that the runs cover all outcomes.
+  for (const word of [
+    'final 201',
+    'final 409 wait_timeout',
+    'final 409 cancelled',
+    'refused cancelled',
+    'refused draining',
+    'refused outcome_unknown',
+    'none',
+  ]) {
+    expect(words.get(word), word).toBeGreaterThan(0);
+  }
+});
+
+function check({ rig, lane, told, isLeft, truth }: Run, wordsBefore: number): void {
+  const { finals } = told;
+  expect([rig.waits.size, rig.connections.open]).toEqual([0, 0]);
+  if (isLeft) expect(finals.length).toBeLessThanOrEqual(1);
+  else expect(finals).toHaveLength(1);
+  expect(finals.length).toBeGreaterThanOrEqual(wordsBefore);
+  if (finals.length === 0 || finals[0].endsWith('outcome_unknown')) return;
+  if (finals[0] === 'final 201') expect(truth).toBe('held');
+  // A wait that was not granted by now must never be granted: nobody would know about the claim.
+  else
+    expect([finals[0], truth, lane.state]).toEqual([
+      finals[0],
+      expect.not.stringMatching('held'),
+      expect.not.stringMatching('held'),
+    ]);
+}

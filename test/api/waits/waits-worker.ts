@@ -1,0 +1,135 @@
+/**
+ * The lane side of one wait, with changing owners and a connection that breaks now and
+ * then. It keeps the true state, which the answers to the client must not contradict.
+ */
+import { Kind } from '../../../src/platform/op.ts';
+import type { Sent, StandingRig } from './waits-rig.ts';
+
+type State = 'none' | 'waiting' | 'held';
+
+export class TruthLane {
+  state: State = 'none';
+  /** The op that is attached to the wait; undefined: its front has not sent it again. */
+  private attached: Sent | undefined;
+  private readonly rig: StandingRig;
+  private arrived = 0;
+  /** Answers that were sent but have not arrived. */
+  private back: (() => void)[] = [];
+  /** Ops without a final answer. */
+  private open: Sent[] = [];
+
+  constructor(rig: StandingRig) {
+    this.rig = rig;
+  }
+
+  /** Delivers the next op. `isFree`: nobody else has the lock. */
+  arrive(isFree: boolean): void {
+    const op = this.rig.sent[this.arrived];
+    if (op === undefined) return;
+    this.arrived++;
+    this.open.push(op);
+    if (op.kind === Kind.acquire) this.acquire(op, isFree);
+    else if (op.kind === Kind.cancel) this.cancel(op);
+    else this.release(op);
+  }
+
+  /** Delivers an answer. */
+  deliver(): void {
+    this.back.shift()?.();
+  }
+
+  /** The lock becomes free. */
+  free(): void {
+    const { attached } = this;
+    if (this.state !== 'waiting' || attached === undefined) return;
+    this.state = 'held';
+    this.answer(attached, () => this.rig.grants(attached));
+    this.attached = undefined;
+  }
+
+  timeOut(): void {
+    const { attached } = this;
+    if (this.state !== 'waiting' || attached === undefined) return;
+    if (this.rig.clock.now() < attached.receivedAt + attached.waitMs) return;
+    this.state = 'none';
+    this.answer(attached, () => this.rig.fails(attached, 'wait_timeout'));
+    this.attached = undefined;
+  }
+
+  /** Moves the slot to another owner, which keeps the place. */
+  move(): void {
+    const { attached } = this;
+    if (attached !== undefined) this.answer(attached, () => this.rig.fails(attached, 'moving'));
+    this.attached = undefined;
+  }
+
+  /** Removes the place of a front that does not come back. */
+  giveUp(): void {
+    if (this.state === 'waiting' && this.attached === undefined) this.state = 'none';
+  }
+
+  /** Refuses the op because the slot has no owner. */
+  refuse(code: 'moving' | 'shard_unavailable'): void {
+    const op = this.rig.sent[this.arrived];
+    if (op === undefined) return;
+    this.arrived++;
+    this.back.push(() => this.rig.fails(op, code));
+  }
+
+  /** Breaks the connection. Ops on their way may still arrive, but are no longer answered. */
+  cut(arrives: () => boolean, isFree: boolean): void {
+    const under = this.rig.sent.slice(this.arrived);
+    while (this.arrived < this.rig.sent.length) {
+      if (arrives()) this.arrive(isFree);
+      else this.arrived++;
+    }
+    const unanswered = new Set([...this.open, ...under]);
+    this.back = [];
+    this.open = [];
+    this.attached = undefined;
+    for (const op of unanswered) this.rig.fails(op, 'outcome_unknown');
+  }
+
+  private acquire(op: Sent, isFree: boolean): void {
+    if (this.state === 'held') return this.answer(op, () => this.rig.grants(op, 200));
+    if (this.state === 'none' && isFree) {
+      this.state = 'held';
+      return this.answer(op, () => this.rig.grants(op));
+    }
+    const { attached } = this;
+    if (attached !== undefined) this.answer(attached, () => this.rig.fails(attached, 'cancelled'));
+    this.state = 'waiting';
+    this.attached = op;
+    this.back.push(() => this.rig.queued(op));
+  }
+
+  private cancel(op: Sent): void {
+    const { attached } = this;
+    // A wait without an attached front belongs to any op with its token.
+    if (this.state !== 'waiting' || (attached !== undefined && attached.attempt !== op.attempt)) {
+      return this.answer(op, () => this.rig.fails(op, 'not_held'));
+    }
+    this.state = 'none';
+    this.attached = undefined;
+    if (attached !== undefined) this.answer(attached, () => this.rig.fails(attached, 'cancelled'));
+    this.answer(op, () => this.rig.says(op, 200));
+  }
+
+  private release(op: Sent): void {
+    this.state = 'none';
+    this.answer(op, () => this.rig.says(op, 204));
+  }
+
+  private answer(op: Sent, say: () => void): void {
+    this.open = this.open.filter((other) => other !== op);
+    this.back.push(say);
+    // A break loses the op until it has arrived.
+    this.open.push(op);
+    const index = this.back.length - 1;
+    const tell = this.back[index];
+    this.back[index] = () => {
+      this.open = this.open.filter((other) => other !== op);
+      tell();
+    };
+  }
+}

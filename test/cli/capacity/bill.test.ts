@@ -1,0 +1,127 @@
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { fit } from '../../../bench/scale/fit.ts';
+import { medians } from '../../../bench/scale/medians.ts';
+import { modelPoints } from '../../../bench/scale/measure/observe.ts';
+import type { Measured } from '../../../bench/scale/report.ts';
+import { Chain } from '../../../src/audit/chain.ts';
+import { billFor } from '../../../src/cli/capacity/bill.ts';
+import { COSTS, EVENT_BYTES, MEASURED_AT } from '../../../src/cli/capacity/measured.ts';
+import { predict } from '../../../src/cli/capacity/model.ts';
+import { readPrices } from '../../../src/cli/capacity/prices.ts';
+import { Entries } from '../../audit/entries.ts';
+import { holdfast } from '../command.ts';
+import { temporaryFolder } from '../../servers/holdfast.ts';
+
+const PRICES = 'deploy/prices.yaml';
+const LOAD = { opsPerSecond: 66_667, locks: 10_000_000, regions: 3 };
+
+let folder: Awaited<ReturnType<typeof temporaryFolder>>;
+beforeAll(async () => void (folder = await temporaryFolder()));
+afterAll(() => folder.remove());
+
+describe('what was measured', () => {
+  it('has the costs that the points of the benchmark give', () => {
+    const measured = JSON.parse(readFileSync('bench/scale/reference.json', 'utf8')) as Measured;
+    expect(measured.at.slice(0, 10)).toBe(MEASURED_AT);
+    const costs = fit(modelPoints(medians(measured.samples), measured.cores));
+    const setting = {
+      ...{ opsPerSecond: 66_667, opsPerFrame: 64, processes: 2, lanes: 1, shards: 1, forwarded: 0.5 },
+      ...{ isLocal: false, distanceMs: 0.5, sendTicks: Infinity, wait: 0.5, sharedCores: undefined },
+      extraCores: 0,
+    };
+    const [known, fitted] = [predict(COSTS, setting, 4), predict(costs, setting, 4)];
+    expect(known.p50Ms / fitted.p50Ms).toBeCloseTo(1, 2);
+    for (const part of ['front', 'lanes', 'other', 'etcd', 'load'] as const)
+      expect(known.cores[part] / fitted.cores[part]).toBeCloseTo(1, 2);
+  });
+
+  it('has the size of an event of the audit trail', () => {
+    const entries = new Entries();
+    const chain = new Chain({ cluster: '6e1f0c7e-7a0e-4c29-9f3d-0c5b5a1e8a11', secret: '00ff' }, new Map());
+    const name = 'load/0000000000012345';
+    const events = Array.from({ length: 20 }, (_, i) => `uuid:${i}`).flatMap((token) =>
+      [entries.run({ kind: 'acquire', name, token }), entries.run({ kind: 'release', name, token })].flatMap(
+        (entry) => chain.add('s0', entry),
+      ),
+    );
+    const mean = events.reduce((sum, { from, to }) => sum + to - from, 0) / events.length;
+    expect(Math.abs(mean / EVENT_BYTES - 1)).toBeLessThan(0.05);
+  });
+});
+
+describe('the bill', () => {
+  it('is the sum of its lines, each a count times a price, and grows with the load', () => {
+    const prices = readPrices(PRICES);
+    const bill = billFor(LOAD, prices);
+    for (const { count, eachMonthly, monthly } of bill.lines)
+      expect(monthly).toBeCloseTo(count * eachMonthly);
+    expect(bill.monthly).toBeCloseTo(bill.lines.reduce((sum, { monthly }) => sum + monthly, 0));
+    const counts = Object.fromEntries(bill.lines.map(({ what, count }) => [what, count]));
+    expect(counts).toMatchObject({ Redis: 3, 'Kafka brokers': 9 });
+    expect(counts['etcd members'] % 9).toBe(0);
+    expect(billFor({ ...LOAD, opsPerSecond: 10_000_000 }, prices).monthly).toBeGreaterThan(20 * bill.monthly);
+    expect(billFor({ ...LOAD, locks: 1e9 }, prices).monthly).toBeGreaterThan(bill.monthly);
+    const dearer = {
+      ...prices,
+      machines: prices.machines.map((one) => ({ ...one, hourly: 2 * one.hourly })),
+    };
+    expect(billFor(LOAD, dearer).monthly).toBeGreaterThan(1.1 * bill.monthly);
+    const small = { ...prices, machines: prices.machines.slice(0, 1) };
+    expect(() => billFor(LOAD, small)).toThrow(/no machine in the price list has 3 processors and .* GiB/);
+  });
+});
+
+describe('a price list', () => {
+  const yaml = readFileSync(PRICES, 'utf8');
+  const json = JSON.stringify(readPrices(PRICES), undefined, 2);
+  const read = (text: string | Buffer) => {
+    const path = join(folder.path, 'prices');
+    writeFileSync(path, text);
+    return readPrices(path);
+  };
+
+  it.each([
+    ['Windows', `\ufeff${yaml.replaceAll('\n', '\r\n')}`],
+    ['Windows Unicode', Buffer.from(`\ufeff${yaml}`, 'utf16le')],
+    ['JSON', json],
+    [
+      'JSON with comments',
+      `// ours, see http://prices\n${json.replace('{', '{ /* a */').replace(',', ', // date')}`,
+    ],
+    ['JSON with quoted numbers', json.replaceAll(/: ([\d.]+)/g, ': "$1"')],
+  ])('is read as people save it: %s', (_, text) => expect(read(text)).toEqual(readPrices(PRICES)));
+
+  it.each([
+    [yaml.replace('hourly: 0.0816', 'hourly: 0,0816'), /has 0,0816 in line 7; allowed: numbers with a point/],
+    [json.replace('"diskGibMonthly": 0.08', '"diskGibMonthly": "0,08"'), /has 0,08 in line \d+; allowed/],
+    [yaml.replace('date: 2026-06-17', 'date: 17.6.2026'), /date is .*; allowed: a date such as/],
+    [yaml.replace('currency', 'curency'), /currency|curency is not a setting/],
+    ['', /allowed: settings date, currency/],
+  ])('is refused with the cause', (text, cause) => expect(() => read(text)).toThrow(cause));
+});
+
+describe('holdfast capacity', () => {
+  it('prints a table or JSON', async () => {
+    const args = ['capacity', '--ops', '66667', '--locks', '10M', '--regions', '3'];
+    const { stdout } = await holdfast(args, folder.path);
+    expect(stdout).toMatch(/^together +[\d,]+$/m);
+    expect(stdout).toContain('10,500 USD a month');
+    const { monthly } = billFor(LOAD, readPrices(PRICES));
+    const answer = JSON.parse((await holdfast([...args, '--json'], folder.path)).stdout) as object;
+    expect(answer).toMatchObject({ load: LOAD, monthly, currency: 'USD', published: { monthly: 10_500 } });
+  });
+
+  it.each([
+    [['--ops', '66,667'], /allowed: a number 1–1,000,000,000, written as/],
+    [['--ops', '0'], /allowed: a number/],
+    [[], /required option '--ops/],
+    [['--ops', '1', '--regions', '0'], /allowed: an integer 1–50/],
+    [['--ops', '1', '--prices', 'none.yaml'], /the price list cannot be read/],
+  ])('refuses %j', async (args, cause) => {
+    const { code, stderr } = await holdfast(['capacity', ...args], folder.path);
+    expect(code).toBeGreaterThan(0);
+    expect(stderr).toMatch(cause);
+  });
+});

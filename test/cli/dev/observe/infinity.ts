@@ -1,0 +1,47 @@
+/** Reads the answers of Holdfast as Grafana's data source Infinity does for the panels of deploy/grafana. */
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
+import { unpackPackage } from '../../../../src/cli/dev/programs/debian-package.ts';
+import { cacheFolder, sayOnStderr, works } from '../../../../src/cli/dev/programs/provide.ts';
+
+export interface InfinityTarget {
+  readonly url: string;
+  /** `backend`: the root is a path. `jq-backend`: it is a program of jq. */
+  readonly parser: 'backend' | 'jq-backend';
+  readonly root_selector: string;
+  readonly columns: readonly {
+    readonly selector: string;
+    readonly text: string;
+    readonly type: 'string' | 'number' | 'timestamp_epoch';
+  }[];
+}
+
+export type Row = Readonly<Record<string, unknown>>;
+
+/** The rows that a panel shows, by the names of its columns. */
+export async function askInfinity(service: string, target: InfinityTarget): Promise<Row[]> {
+  const response = await fetch(`${service}${target.url}`);
+  const text = await response.text();
+  if (!response.ok) throw new Error(`${target.url}: ${text}`);
+  const root =
+    target.parser === 'jq-backend'
+      ? JSON.parse(
+          execFileSync(await provideJq(), ['-c', target.root_selector], { input: text, encoding: 'utf8' }),
+        )
+      : at(JSON.parse(text), target.root_selector);
+  return (root as unknown[]).map((row) =>
+    Object.fromEntries(target.columns.map(({ selector, text }) => [text, at(row, selector)])),
+  );
+}
+
+/** @param path such as `holders.0.owner` */
+function at(value: unknown, path: string): unknown {
+  return path.split('.').reduce<any>((inner, key) => inner?.[key], value);
+}
+
+async function provideJq(): Promise<string> {
+  if (await works('jq', ['--version'])) return 'jq';
+  const target = join(cacheFolder('jq'), 'jq');
+  await unpackPackage({ name: 'jq', program: 'usr/bin/jq', target }, sayOnStderr);
+  return target;
+}

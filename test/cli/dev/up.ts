@@ -1,0 +1,91 @@
+/** Runs `holdfast up` as a child process, like users. */
+import { execFile, spawn, type ChildProcess } from 'node:child_process';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { isFree } from '../../../src/cli/dev/local-shards.ts';
+import { ROOT } from '../../servers/holdfast.ts';
+
+/** Below the ports that the system gives to connections. */
+const [FIRST_PORT, BLOCK, BLOCKS] = [20_000, 10, 1_200];
+
+/**
+ * Returns a free port for `holdfast up` in `folder`, and plans ports beside it for
+ * two shards. Without this, a test that runs beside this one, and starts etcd on
+ * its usual ports too, takes them while nothing listens between two runs.
+ */
+export async function planPorts(folder: string): Promise<number> {
+  for (let block = process.pid % BLOCKS; ; block = (block + 1) % BLOCKS) {
+    const ports = Array.from({ length: BLOCK }, (_, i) => FIRST_PORT + block * BLOCK + i);
+    if (!(await Promise.all(ports.map(isFree))).every(Boolean)) continue;
+    const shards = ['s0', 's1'].map((name, i) => ({
+      name,
+      client: ports[6 + 2 * i],
+      peer: ports[7 + 2 * i],
+    }));
+    mkdirSync(join(folder, 'up'), { recursive: true, mode: 0o700 });
+    writeFileSync(join(folder, 'up', 'up.json'), JSON.stringify({ shards }));
+    return ports[0];
+  }
+}
+
+/** What a user's shell exports for other servers. `--full` must not apply it to its own. */
+const OWN_SERVERS = {
+  AWS_REGION: 'eu-central-1',
+  AWS_EC2_METADATA_DISABLED: 'true',
+  PGSSLMODE: 'verify-full',
+};
+
+/** One run of `holdfast up`. */
+export class Up {
+  output = '';
+  readonly child: ChildProcess;
+  readonly ended: Promise<number | null>;
+
+  constructor(folder: string, port: number, more: readonly string[] = []) {
+    const main = join(ROOT, 'dist', 'cli', 'main.js');
+    // Passes only the etcd and HAProxy that the setup found from this environment.
+    const args = [main, 'up', '--port', String(port), '--data', 'up', ...more];
+    const env = { ...process.env, ...OWN_SERVERS };
+    this.child = spawn(process.execPath, args, { cwd: folder, env, stdio: ['ignore', 'pipe', 'pipe'] });
+    for (const stream of [this.child.stdout!, this.child.stderr!]) {
+      stream.setEncoding('utf8').on('data', (text: string) => (this.output += text));
+    }
+    this.ended = new Promise((resolve) => this.child.once('close', resolve));
+  }
+
+  async says(words: string): Promise<void> {
+    const until = Date.now() + 100_000;
+    while (!this.output.includes(words)) {
+      if (this.child.exitCode !== null || Date.now() > until)
+        throw new Error(`no «${words}» in: ${this.output}`);
+      await new Promise((resolve) => setTimeout(resolve, 50));
+    }
+  }
+
+  /** Returns the pid of the child whose command line contains `text`. */
+  async childWith(text: string): Promise<number> {
+    const { stdout } = await promisify(execFile)('ps', [
+      '-A',
+      '-ww',
+      '-o',
+      'ppid=',
+      '-o',
+      'pid=',
+      '-o',
+      'args=',
+    ]);
+    const rows = stdout
+      .split('\n')
+      .filter((row) => row.includes(text))
+      .map((row) => row.trim().split(/\s+/, 2).map(Number));
+    const own = rows.find(([parent]) => parent === this.child.pid);
+    if (own === undefined) throw new Error(`holdfast up has no child with ${text}`);
+    return own[1];
+  }
+
+  async stop(): Promise<number | null> {
+    this.child.kill('SIGINT');
+    return this.ended;
+  }
+}

@@ -1,0 +1,126 @@
+/** A holder that lost its lock writes late to a real Redis. */
+import { Redis } from 'ioredis';
+import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import type { RedisServer } from '../../../../src/cli/dev/servers/redis.ts';
+import { fencedCommand, RedisTokens } from '../../../../src/client/fence/index.ts';
+import { temporaryFolder } from '../../../servers/holdfast.ts';
+import { redisMissing } from '../../../servers/missing/redis.ts';
+import { startRedis } from '../../../servers/redis.ts';
+
+const PROVISION_MS = 10 * 60_000;
+let folder: Awaited<ReturnType<typeof temporaryFolder>>;
+let server: RedisServer | undefined;
+let redis: Redis;
+
+beforeAll(async () => {
+  folder = await temporaryFolder();
+  if (redisMissing) return;
+  server = await startRedis(folder.path);
+  redis = new Redis({ port: server.port, host: '127.0.0.1', protocol: 2 });
+}, PROVISION_MS);
+
+afterAll(async () => {
+  redis?.disconnect();
+  await server?.stop();
+  await folder.remove();
+});
+
+beforeEach(async ({ skip }) => {
+  skip(server === undefined, 'no Redis');
+  await redis.flushall();
+});
+
+test('without the fence a late writer corrupts the data', async () => {
+  await redis.set('account', 'new');
+  await redis.set('account', 'late');
+  expect(await redis.get('account')).toBe('late');
+});
+
+test('with it the late writer is refused', async () => {
+  const write = (token: number, name: string): Promise<unknown> =>
+    fencedCommand(redis, 'fence:account', token, ['SET', 'account', name]);
+  expect(await write(10, 'new')).toBe('OK');
+  await expect(write(9, 'late')).rejects.toMatchObject({ code: 'stale_fencing_token', highestToken: 10 });
+  expect(await redis.get('account')).toBe('new');
+  expect(await write(10, 'same holder')).toBe('OK');
+});
+
+test('replies come back as those of the command', async () => {
+  expect(await fencedCommand(redis, 'fence', 1, ['RPUSH', 'list', 'a', 'b'])).toBe(2);
+  expect(await fencedCommand(redis, 'fence', 1, ['LPOP', 'nothing'])).toBeNull();
+  await expect(fencedCommand(redis, 'fence', 1, ['INCR', 'list'])).rejects.toThrow('WRONGTYPE');
+});
+
+test('it keeps tokens for the HTTP middleware, to the last digit', async () => {
+  const tokens = new RedisTokens(redis);
+  expect(await tokens.raise('account', Number.MAX_SAFE_INTEGER)).toBe(Number.MAX_SAFE_INTEGER);
+  expect(await tokens.raise('account', Number.MAX_SAFE_INTEGER - 1)).toBe(Number.MAX_SAFE_INTEGER);
+  await expect(tokens.raise('account', 0)).rejects.toThrow(RangeError);
+});
+
+const numbers = (count: number): number[] => Array.from({ length: count }, (_, i) => i + 1);
+const ITEMS = numbers(9_000);
+const PAIRS = ITEMS.flatMap((i) => [i % 7, `m${i % 8_500}`]);
+const FIELDS = ITEMS.flatMap((i) => [`f${i % 8_500}`, i]);
+
+test.for<[name: string, values: (string | number)[], before: [string, ...(string | number)[]][]]>([
+  ['SADD', numbers(7_997), []],
+  ['SADD', numbers(7_998), []],
+  ['sadd', numbers(100_000), [['SADD', 5]]],
+  ['SREM', ITEMS, [['SADD', ...numbers(9_100)]]],
+  ['RPUSH', numbers(12_000), [['RPUSH', 'first']]],
+  ['LPUSH', ITEMS, []],
+  ['RPUSHX', ITEMS, []],
+  ['LPUSHX', ITEMS, [['RPUSH', 'first']]],
+  ['HSET', FIELDS, []],
+  ['HMSET', FIELDS, []],
+  ['HDEL', ITEMS, [['HSET', 1, 'a', 8_999, 'b', 'other', 'c']]],
+  ['ZADD', PAIRS, []],
+  ['ZADD', ['GT', 'ch', '-inf', 'least', ...PAIRS], [['ZADD', 3, 'm8000']]],
+  ['ZREM', ITEMS, [['ZADD', 1, 1, 2, 8_999, 3, 'other']]],
+  ['GEOADD', ['NX', ...ITEMS.flatMap((i) => [i / 100, i / 200, `m${i}`])], []],
+  ['PFADD', ITEMS, []],
+  [
+    'XDEL',
+    ITEMS,
+    [
+      ['XADD', 8_999, 'a', 1],
+      ['XADD', 9_500, 'a', 1],
+    ],
+  ],
+])('a long %s (%#) has the same reply and effect as without the fence', async ([name, values, before]) => {
+  for (const key of ['plain', 'fenced'])
+    for (const [command, ...rest] of before) await redis.call(command, [key, ...rest]);
+  const reply = await redis.call(name, ['plain', ...values]);
+  expect(await fencedCommand(redis, 'fence', 2, [name, 'fenced', ...values])).toEqual(reply);
+  await expect(fencedCommand(redis, 'fence', 1, [name, 'fenced', ...values])).rejects.toThrow('too late');
+  expect(await contentOf('fenced')).toEqual(await contentOf('plain'));
+});
+
+async function contentOf(key: string): Promise<unknown> {
+  const readers: Record<string, () => Promise<unknown>> = {
+    none: async () => null,
+    set: async () => (await redis.smembers(key)).sort().join(),
+    list: () => redis.lrange(key, 0, -1),
+    hash: () => redis.hgetall(key),
+    zset: () => redis.call('ZRANGE', key, 0, -1, 'WITHSCORES'),
+    string: () => redis.pfcount(key),
+    stream: () => redis.xrange(key, '-', '+'),
+  };
+  return readers[await redis.type(key)]();
+}
+
+test.for<[string, (string | number)[], RegExp]>([
+  ['XADD', ['*', ...FIELDS], /XADD can have at most 7997 values, not 18001/],
+  ['SADD', numbers(100_001), /at most 100000 values/],
+  ['HSET', [...FIELDS, 'odd'], /groups of 2/],
+  ['ZADD', [...PAIRS, 'high', 'last'], /"high"/],
+])('a long %s that could not be written whole writes nothing', async ([name, values, message]) => {
+  await expect(fencedCommand(redis, 'fence', 1, [name, 'key', ...values])).rejects.toThrow(message);
+  expect(await redis.dbsize()).toBe(0);
+});
+
+test('a token that is a string is named as one', async () => {
+  const writing = fencedCommand(redis, 'fence', '7' as unknown as number, ['SET', 'key', 1]);
+  await expect(writing).rejects.toThrow('not the string "7"');
+});

@@ -1,0 +1,110 @@
+/** A holder that lost its lock writes late to a real S3 server. */
+import { S3 } from '@aws-sdk/client-s3';
+import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import { works } from '../../../../src/cli/dev/programs/provide.ts';
+import { fencedPut, type S3Client } from '../../../../src/client/fence/index.ts';
+import { temporaryFolder } from '../../../servers/holdfast.ts';
+import { startIfInstalled } from '../../../servers/installed.ts';
+import { startS3, type S3Server } from '../../../servers/s3.ts';
+
+const PROVISION_MS = 10 * 60_000;
+const ACCOUNT = { Bucket: 'accounts', Key: 'account 1.json' };
+let folder: Awaited<ReturnType<typeof temporaryFolder>>;
+let server: S3Server | undefined;
+let s3: S3;
+
+beforeAll(async () => {
+  folder = await temporaryFolder();
+  server = await startIfInstalled(
+    'GO, which builds an S3 server',
+    () => works('go', ['version']),
+    () => startS3(folder.path),
+  );
+  if (server === undefined) return;
+  s3 = new S3(server.client);
+  await s3.createBucket({ Bucket: ACCOUNT.Bucket });
+}, PROVISION_MS);
+
+afterAll(async () => {
+  s3?.destroy();
+  await server?.stop();
+  await folder.remove();
+});
+
+beforeEach(async ({ skip }) => {
+  skip(server === undefined, 'no S3 server');
+  await s3.deleteObject(ACCOUNT);
+});
+
+async function account(): Promise<unknown> {
+  const { Body } = await s3.getObject(ACCOUNT);
+  return JSON.parse(await Body!.transformToString());
+}
+
+/** A client that stalls between its read and its write, while `meanwhile` runs. */
+function stalled(meanwhile: () => Promise<void>): S3Client {
+  let hasStalled = false;
+  return {
+    async headObject(input) {
+      const head = await s3.headObject(input);
+      if (!hasStalled) await meanwhile();
+      hasStalled = true;
+      return head;
+    },
+    putObject: (input) => s3.putObject(input),
+  };
+}
+
+test('without the fence a late writer corrupts the object', async () => {
+  await s3.putObject({ ...ACCOUNT, Body: '{"owner":"new"}' });
+  await s3.putObject({ ...ACCOUNT, Body: '{"owner":"late"}' });
+  expect(await account()).toEqual({ owner: 'late' });
+});
+
+test('with it the late writer is refused, and the holder can go on', async () => {
+  await fencedPut(s3, ACCOUNT, 10, { owner: 'new' });
+  const late = fencedPut(s3, ACCOUNT, 9, { owner: 'late' });
+  await expect(late).rejects.toMatchObject({ code: 'stale_fencing_token', highestToken: 10 });
+  expect(await account()).toEqual({ owner: 'new', fencingToken: 10 });
+  await fencedPut(s3, ACCOUNT, 10, { owner: 'same holder' });
+  expect(await account()).toEqual({ owner: 'same holder', fencingToken: 10 });
+});
+
+test('a writer that stalls between its check and its write is refused too', async () => {
+  await fencedPut(s3, ACCOUNT, 8, { owner: 'nobody' });
+  const client = stalled(() => fencedPut(s3, ACCOUNT, 10, { owner: 'new' }));
+  await expect(fencedPut(client, ACCOUNT, 9, { owner: 'late' })).rejects.toMatchObject({ highestToken: 10 });
+  expect(await account()).toEqual({ owner: 'new', fencingToken: 10 });
+});
+
+test('also when the state came back to what the late writer had read', async () => {
+  await fencedPut(s3, ACCOUNT, 8, { owner: 'nobody' });
+  const client = stalled(async () => {
+    await fencedPut(s3, ACCOUNT, 10, { owner: 'new' });
+    await fencedPut(s3, ACCOUNT, 10, { owner: 'nobody' });
+  });
+  await expect(fencedPut(client, ACCOUNT, 9, { owner: 'late' })).rejects.toMatchObject({ highestToken: 10 });
+  expect(await account()).toEqual({ owner: 'nobody', fencingToken: 10 });
+});
+
+test('a holder that another write overtakes tries again, also where there was no object', async () => {
+  let tries = 0;
+  const racing: S3Client = {
+    async headObject(input) {
+      const head = s3.headObject(input);
+      await head.catch(() => undefined);
+      if (++tries === 1) await fencedPut(s3, ACCOUNT, 9, { owner: 'before' });
+      return head;
+    },
+    putObject: (input) => s3.putObject(input),
+  };
+  await fencedPut(racing, ACCOUNT, 10, { owner: 'new' });
+  expect(await account()).toEqual({ owner: 'new', fencingToken: 10 });
+  expect(tries).toBe(2);
+});
+
+test('other errors of S3 reach the caller', async () => {
+  const nowhere = { Bucket: 'nowhere', Key: 'x' };
+  await expect(fencedPut(s3, nowhere, 1, {})).rejects.toMatchObject({ name: 'NoSuchBucket' });
+  await expect(fencedPut(s3, ACCOUNT, 0, {})).rejects.toThrow(RangeError);
+});

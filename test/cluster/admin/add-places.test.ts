@@ -1,0 +1,52 @@
+import { expect, it } from 'vitest';
+import { LIMITS } from '../../../src/platform/limits.ts';
+import { addPlaces } from '../../../src/cluster/admin/add-places.ts';
+import { CLUSTER_KEY, decodeClusterRecord, type ClusterRecord } from '../../../src/storage/slots/records.ts';
+import { acquire, LaneRig } from '../../worker/rig.ts';
+import { Domain } from '../../sim/world/scheduler.ts';
+
+const home = { name: 'home', regions: ['eu'] };
+const FILE = {
+  slots: 4_096,
+  places: [home],
+  shards: [{ name: 's0', engine: 'etcd', endpoints: [], weight: 1, place: home }],
+} as const;
+
+it('adds places once nobody serves the cluster, and no lock is held whose name would belong to one', async () => {
+  const rig = await LaneRig.begin();
+  const domain = new Domain('operator');
+  const { connection, clock } = rig.connect('operator', domain);
+  const record = (): ClusterRecord => decodeClusterRecord(rig.store.get(CLUSTER_KEY)!.value);
+  const born = record();
+  /** Returns why it was refused; ''. */
+  const add = async (): Promise<string> => {
+    const added = addPlaces([connection], FILE, clock.for(domain)).then(
+      () => '',
+      ({ message }: Error) => message,
+    );
+    await rig.run(LIMITS.leaseTtlMs + 2_000);
+    return added;
+  };
+  const first = rig.start('a');
+  await rig.run(1_000);
+  await first.ask(acquire(7, 'kept'));
+  await first.ask(acquire(9, 'token', { name: '@home:order-7', ttlMs: 600_000 }));
+  expect(await add()).toContain('a:1 serves the cluster without them: stop all processes first');
+  first.killWithLease();
+  expect(await add()).toContain('while the lock "@home:order-7" is held');
+  expect(record()).toEqual(born);
+
+  const second = rig.start('b');
+  await rig.run(1_000);
+  const released = await second.ask({ kind: 'release', slot: 9, name: '@home:order-7', token: 'token' });
+  expect(released.code).toBe('');
+  second.killWithLease();
+  expect(await add()).toBe('');
+  const { slots, birth } = born;
+  expect(record()).toEqual({
+    ...born,
+    format: 3,
+    place: 'home',
+    places: [{ name: 'home', slots, birth, born: true }],
+  });
+});

@@ -1,0 +1,106 @@
+/** For how long the slots of a lost shard are not served, as the other shards know it. */
+import { randomBytes } from 'node:crypto';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { LIMITS } from '../../../src/platform/limits.ts';
+import { waitForLocks } from '../../../src/cluster/admin/lost-locks.ts';
+import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
+import type { ShardStore } from '../../../src/storage/store.ts';
+import { openCluster } from '../../../src/storage/slots/bootstrap.ts';
+import { READABLE_FORMATS } from '../../../src/storage/slots/formats.ts';
+import {
+  encodeRecord,
+  encodeTermRecord,
+  NEW_SLOT,
+  slotKey,
+  termKey,
+} from '../../../src/storage/slots/records.ts';
+import {
+  changeNote,
+  classOf,
+  keptMsMax,
+  noteTtl,
+  promisedMs,
+  putKeeper,
+  readNote,
+  untilFreeMs,
+} from '../../../src/cluster/longest-ttl/records.ts';
+
+const HOUR_MS = 3_600_000;
+const UNNOTED = { waitMs: keptMsMax(), waitFrom: 'unnoted' };
+
+let folder: string;
+/** The empty one, and those that are left. */
+let lost: ShardStore;
+let others: ShardStore[];
+
+beforeEach(async () => {
+  folder = mkdtempSync(join(tmpdir(), 'holdfast-lost-locks-'));
+  const open = (name: string): ShardStore => openEmbeddedStore({ name, folder: join(folder, name) });
+  lost = open('s0');
+  others = [open('s1'), open('s2')];
+  const shards = others.map(({ name }) => ({ name, engine: 'embedded', endpoints: [], weight: 1 }) as const);
+  await openCluster(others, { slots: LIMITS.slots, shards }, (bytes) => randomBytes(bytes).toString('hex'));
+});
+
+afterEach(async () => {
+  await Promise.all([lost, ...others].map((store) => store.close()));
+  rmSync(folder, { recursive: true, force: true });
+});
+
+it('is short where nobody has asked for a long TTL', async () => {
+  const wait = await waitForLocks(lost, others, undefined);
+  expect(wait).toEqual({ waitMs: untilFreeMs(LIMITS.ttlUnnotedMs), waitFrom: 'noted' });
+});
+
+it('is the longest TTL that was noted, which the shard gets to know again', async () => {
+  await noteTtl([others], HOUR_MS);
+  const known = { askedMs: classOf(HOUR_MS), notedMs: classOf(HOUR_MS), keptMs: keptMsMax() };
+  expect(await waitForLocks(lost, others, undefined)).toEqual({
+    waitMs: promisedMs(known),
+    waitFrom: 'noted',
+  });
+  expect((await readNote(lost)).note).toEqual(known);
+});
+
+it('is what the operator says, also if that is shorter', async () => {
+  await noteTtl([others], HOUR_MS);
+  expect(await waitForLocks(lost, others, 5_000)).toEqual({ waitMs: untilFreeMs(5_000), waitFrom: 'stated' });
+});
+
+it('is the longest TTL that is allowed, less the time for which notes were kept', async () => {
+  expect(await waitForLocks(lost, [], undefined)).toEqual(UNNOTED);
+  await changeNote(others[1], (note) => ({ ...note, keptMs: HOUR_MS }));
+  const waitMs = keptMsMax() - HOUR_MS;
+  expect(await waitForLocks(lost, others, undefined)).toEqual({ waitMs, waitFrom: 'unnoted' });
+});
+
+it('trusts no note while a program lives that writes none', async () => {
+  const { ttls: _, ...formats } = READABLE_FORMATS;
+  const record = {
+    process: 'p',
+    address: '',
+    version: '',
+    lane: 0,
+    born: 1,
+    state: 'serving',
+    seq: 0,
+  } as const;
+  const put = (value: Uint8Array) =>
+    others[0].txn({ compares: [], changes: [{ put: termKey('aa'), value }] });
+  await put(encodeTermRecord({ ...record, formats }));
+  expect(await waitForLocks(lost, others, undefined)).toEqual(UNNOTED);
+  await put(encodeTermRecord({ ...record, formats: READABLE_FORMATS }));
+  expect(await waitForLocks(lost, others, undefined)).toMatchObject({ waitFrom: 'noted' });
+});
+
+it('trusts no note while slots were last served by such a program', async () => {
+  const [store] = others;
+  const value = encodeRecord({ ...NEW_SLOT, owner: 'bb' });
+  await store.txn({ compares: [], changes: [{ put: slotKey(1), value }] });
+  expect(await waitForLocks(lost, others, undefined)).toEqual(UNNOTED);
+  await store.txn({ compares: [], changes: [putKeeper('bb')] });
+  expect(await waitForLocks(lost, others, undefined)).toMatchObject({ waitFrom: 'noted' });
+});

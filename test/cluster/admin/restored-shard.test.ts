@@ -1,0 +1,217 @@
+/** A shard that went back in time, from the moment an operator accepts its data until it is served again. */
+import { expect, it } from 'vitest';
+import { LIMITS } from '../../../src/platform/limits.ts';
+import { Term, type TermObserver } from '../../../src/worker/ownership/term.ts';
+import { acceptRestored, hasData } from '../../../src/cluster/admin/restored-shard.ts';
+import type { ShardStore } from '../../../src/storage/store.ts';
+import {
+  CLUSTER_KEY,
+  decodeMovedRecord,
+  decodeSlotRecord,
+  encodeRecord,
+  HALTED_KEY,
+  movedKey,
+  type MovedRecord,
+  NEW_SLOT,
+  RESTORES_KEY,
+  slotKey,
+} from '../../../src/storage/slots/records.ts';
+import { acquire, LaneRig, type RigLane, SLOTS, SOON_MS } from '../../worker/rig.ts';
+import { CALM, ModelConnection } from '../../sim/world/model-connection.ts';
+import { ModelStore } from '../../sim/world/model-store.ts';
+import { Random } from '../../sim/world/random.ts';
+import { Domain } from '../../sim/world/scheduler.ts';
+import { SimClock } from '../../sim/world/sim-clock.ts';
+
+const WAIT_MS = 60_000;
+const RAISE = 2 ** 32;
+const HALTED_MS = LIMITS.termPollAloneMs + SOON_MS;
+/** A lane without others takes over all slots of dead terms. */
+const SERVED_MS = 2 * LIMITS.rebalanceDelayMs + SOON_MS;
+
+/** Another shard of the cluster. It has no lanes. */
+function otherShard(rig: LaneRig): { store: ModelStore; connection: ShardStore } {
+  const random = new Random(7);
+  const store = new ModelStore(rig.scheduler, random.fork('store'), 's1');
+  const domain = new Domain('other');
+  const clock = new SimClock(rig.scheduler, random.fork('clock'), 1);
+  const host = { domain, clock: clock.for(domain) };
+  const connection = new ModelConnection(rig.scheduler, random, store, 'other', host, { ...CALM });
+  return { store, connection };
+}
+
+async function accept(rig: LaneRig, others: readonly ShardStore[] = [], waitMs = WAIT_MS): Promise<number> {
+  const { connection } = rig.connect('operator', new Domain('operator'));
+  const id = `0operator${rig.now}`;
+  const accepted = acceptRestored(connection, others, {
+    waitMs,
+    restoresKnown: 0,
+    id,
+    now: () => rig.now,
+  });
+  let done = false;
+  accepted.then(
+    () => (done = true),
+    () => (done = true),
+  );
+  await rig.until(() => done, 10_000);
+  return accepted;
+}
+
+const isHalted = (rig: LaneRig): boolean => rig.store.get(HALTED_KEY) !== undefined;
+
+const ownerOf = (lanes: readonly RigLane[], slot: number): RigLane =>
+  lanes.find(({ served }) => served.has(slot))!;
+
+/** Takes a lock of its own in the slot and returns its fencing token. */
+async function take(lanes: readonly RigLane[], slot: number, name: string): Promise<number> {
+  const said = await ownerOf(lanes, slot).ask(acquire(slot, `${name}-0123456789`, { name }));
+  expect(said.status).toBe(201);
+  return said.fencingToken;
+}
+
+function end({ lanes, scheduler }: LaneRig): void {
+  expect(scheduler.crashes).toEqual([]);
+  for (const lane of lanes) lane.kill();
+}
+
+it('grants nothing before the longest TTL has passed, and then only higher fencing tokens', async () => {
+  const { rig, lanes } = await LaneRig.resolved('a', 'b');
+  const slots = [lanes[0], lanes[1]].map(({ served }) => [...served][0]);
+  for (const slot of slots) await take(lanes, slot, `kept ${slot}`);
+  const restore = rig.store.snapshot();
+  const lost: number[] = [];
+  for (const slot of slots) lost.push(await take(lanes, slot, `lost ${slot}`));
+  restore();
+  expect(await rig.until(() => isHalted(rig), HALTED_MS)).toBe(true);
+  const haltedAt = rig.now;
+  await rig.run(HALTED_MS);
+
+  expect(await accept(rig)).toBe(SLOTS);
+  await rig.run(haltedAt + WAIT_MS - SOON_MS - rig.now);
+  expect([isHalted(rig), rig.terms().size]).toEqual([true, 0]);
+  await rig.run(HALTED_MS + SERVED_MS + SOON_MS);
+  for (const [i, slot] of slots.entries()) {
+    const other = acquire(slot, 'somebody-else-0123456789', { name: `kept ${slot}` });
+    expect((await ownerOf(lanes, slot).ask(other)).status).toBe(409);
+    expect(await take(lanes, slot, `lost ${slot}`)).toBeGreaterThan(lost[i] + RAISE - 2);
+  }
+  end(rig);
+});
+
+it('raises the tokens above those of an earlier restore, though the copy is from before it', async () => {
+  const { rig, lanes } = await LaneRig.resolved('a', 'b');
+  const other = otherShard(rig);
+  const restore = rig.store.snapshot();
+  const tokens: number[] = [];
+  for (let time = 0; time < 3; time++) {
+    tokens.push(await take(lanes, 5, `lock ${time}`));
+    restore();
+    expect(await rig.until(() => isHalted(rig), HALTED_MS)).toBe(true);
+    await accept(rig, [other.connection], 0);
+    expect(await rig.until(() => lanes.some(({ served }) => served.has(5)), HALTED_MS + SERVED_MS)).toBe(
+      true,
+    );
+    await rig.run(SERVED_MS);
+  }
+  expect(tokens.map((token) => Math.floor(token / RAISE))).toEqual([0, 1, 2]);
+  end(rig);
+});
+
+it('follows slots that have moved between the shards since the copy', async () => {
+  const { rig, lanes } = await LaneRig.resolved('a', 'b');
+  const { store, connection } = otherShard(rig);
+  const put = (key: string, record: Parameters<typeof encodeRecord>[0]) => ({
+    put: key,
+    value: encodeRecord(record),
+  });
+  const moved: MovedRecord = { epoch: 3, shard: 's0', term: 'dead', checkpoint: null, pending: false };
+  const [gone, came, cameBack] = [1, 2, 3];
+  const { owner } = rig.record(gone);
+  expect(owner).not.toBeNull();
+  rig.store.txn(
+    { compares: [], changes: [{ put: HALTED_KEY, value: encodeRecord({ reason: 'test' }) }] },
+    'test',
+  );
+  for (const lane of lanes) lane.killWithLease();
+  rig.store.txn({ compares: [], changes: [{ delete: slotKey(came) }] }, 'test');
+  const changes = [
+    put(slotKey(gone), { ...NEW_SLOT, epoch: 2 }),
+    put(movedKey(came), moved),
+    put(movedKey(cameBack), moved),
+  ];
+  store.txn({ compares: [], changes }, 'test');
+
+  expect(await accept(rig, [connection], 0)).toBe(SLOTS - 1);
+  expect(rig.store.get(slotKey(gone))).toBeUndefined();
+  expect(decodeMovedRecord(rig.store.get(movedKey(gone))!.value)).toMatchObject({
+    epoch: 2,
+    shard: 's1',
+    pending: false,
+  });
+  expect(decodeSlotRecord(store.get(slotKey(gone))!.value).epoch).toBe(2);
+  for (const slot of [came, cameBack]) expect(rig.record(slot)).toMatchObject({ epoch: 3, owner: null });
+  const later = rig.start('c');
+  await rig.run(SERVED_MS + HALTED_MS);
+  expect(later.served.size).toBe(SLOTS - 1);
+  for (const slot of [came, cameBack]) expect(await take([later], slot, 'lock')).toBe(RAISE + 1);
+  end(rig);
+});
+
+it('writes nothing when somebody else changes the shard meanwhile', async () => {
+  const { rig, lanes } = await LaneRig.resolved('a', 'b');
+  await expect(accept(rig)).rejects.toThrow('is not halted');
+  for (const lane of lanes) lane.killWithLease();
+  const halt = { put: HALTED_KEY, value: encodeRecord({ reason: 'test' }) };
+  rig.store.txn({ compares: [], changes: [halt] }, 'test');
+  const watcher = (): void => {
+    if (rig.store.get(RESTORES_KEY) === undefined) return;
+    rig.store.watchers.delete(watcher);
+    rig.store.txn({ compares: [], changes: [halt] }, 'somebody else');
+  };
+  rig.store.watchers.add(watcher);
+  await expect(accept(rig)).rejects.toThrow('was changed at the same time');
+  for (let slot = 0; slot < SLOTS; slot++) expect(rig.record(slot).checkpoint).toBeNull();
+  end(rig);
+});
+
+it('lets no term begin that was under way when the shard was halted', async () => {
+  const rig = await LaneRig.begin();
+  const domain = new Domain('late');
+  const { connection, clock } = rig.connect('late', domain);
+  rig.store.txn(
+    { compares: [], changes: [{ put: HALTED_KEY, value: encodeRecord({ reason: 'test' }) }] },
+    'test',
+  );
+  const nothing = (): void => undefined;
+  const identity = {
+    process: { id: 'late', address: 'late:1', version: 'test' },
+    lane: 0,
+    id: '0123456789abcdef',
+  };
+  const observer = { ended: nothing, sent: nothing } as unknown as TermObserver;
+  const begun = Term.begin(
+    connection,
+    clock.for(domain),
+    observer,
+    { keep: nothing, drop: nothing },
+    identity,
+  );
+  const refused = expect(begun).rejects.toThrow('halted meanwhile');
+  await rig.run(SOON_MS);
+  await refused;
+  expect(rig.terms().size).toBe(0);
+});
+
+it('tells an empty store from one with the data of the shard', async () => {
+  const rig = await LaneRig.begin();
+  const { connection } = rig.connect('operator', new Domain('operator'));
+  const ask = async (): Promise<boolean> => {
+    const answer = hasData(connection);
+    await rig.run(SOON_MS);
+    return answer;
+  };
+  expect(await ask()).toBe(true);
+  rig.store.txn({ compares: [], changes: [{ delete: CLUSTER_KEY }] }, 'test');
+  expect(await ask()).toBe(false);
+});

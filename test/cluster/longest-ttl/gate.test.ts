@@ -1,0 +1,137 @@
+/** Ops with TTLs that the shards don't know yet: what they wait for, and who waits behind them. */
+import { setImmediate as turn } from 'node:timers/promises';
+import fc from 'fast-check';
+import { beforeEach, expect, test } from 'vitest';
+import { LIMITS } from '../../../src/platform/limits.ts';
+import { Kind, type Op } from '../../../src/platform/op.ts';
+import { ALL, FOREIGN, ids, opOf, Rig, termOf } from '../routing/rig.ts';
+
+const SHORT_MS = LIMITS.ttlUnnotedMs;
+const HOUR_MS = 3_600_000;
+
+let rig: Rig;
+/** What a lane was asked to note. */
+let asked: number[];
+
+beforeEach(() => {
+  rig = new Rig();
+  asked = [];
+  rig.routing.noteTtlsBy((ttlMs) => void asked.push(ttlMs));
+});
+
+function acquire(key: string, id: number, ttlMs: number, more: Partial<Op> = {}): number {
+  const op = Object.assign(opOf(key, id), { kind: Kind.acquire, ttlMs, ...more });
+  rig.routing.submit(op);
+  return op.slot;
+}
+
+test('an op with a long TTL waits until it is noted, with all that came later for its slot', async () => {
+  rig.own(0, ALL);
+  acquire('a', 1, SHORT_MS);
+  acquire('a', 2, SHORT_MS + 1);
+  acquire('a', 3, SHORT_MS);
+  rig.submit('a', 4);
+  acquire('b', 5, SHORT_MS);
+  await turn();
+  expect([ids(rig.sent), asked]).toEqual([[1, 5], [SHORT_MS + 1]]);
+  rig.routing.noted(5 * SHORT_MS);
+  acquire('a', 6, 5 * SHORT_MS);
+  await turn();
+  expect(ids(rig.sent)).toEqual([1, 5, 2, 3, 4, 6]);
+  expect([asked.length, rig.refused]).toEqual([1, []]);
+});
+
+test("it is refused if the shards can't note it, and the others go on", async () => {
+  rig.own(0, ALL);
+  acquire('a', 1, HOUR_MS);
+  acquire('a', 2, 0);
+  acquire('b', 3, 2 * SHORT_MS);
+  rig.routing.noted(0);
+  await turn();
+  expect(ids(rig.sent)).toEqual([2]);
+  expect(rig.refused.map(({ id, code }) => [id, code])).toEqual([
+    [1, 'shard_unavailable'],
+    [3, 'shard_unavailable'],
+  ]);
+  acquire('a', 4, HOUR_MS);
+  expect(asked).toEqual([HOUR_MS, HOUR_MS]);
+});
+
+test('a longer one is noted after the one that is under way', async () => {
+  rig.own(0, ALL);
+  acquire('a', 1, 2 * SHORT_MS);
+  acquire('b', 2, HOUR_MS);
+  rig.routing.noted(5 * SHORT_MS);
+  await turn();
+  expect([ids(rig.sent), asked]).toEqual([[1], [2 * SHORT_MS, HOUR_MS]]);
+  rig.routing.noted(2 * HOUR_MS);
+  await turn();
+  expect(ids(rig.sent)).toEqual([1, 2]);
+});
+
+test('an op for another process waits as well', () => {
+  rig.terms(termOf(FOREIGN, 'other'));
+  const slot = acquire('a', 1, HOUR_MS);
+  rig.give(slot, FOREIGN);
+  expect([rig.forwarded, asked]).toEqual([[], [HOUR_MS]]);
+  rig.routing.noted(2 * HOUR_MS);
+  expect(ids(rig.forwarded)).toEqual([1]);
+});
+
+test('one without an owner is not noted yet: no lane may be there to do it', () => {
+  acquire('a', 1, HOUR_MS);
+  expect(asked).toEqual([]);
+  rig.own(0, ALL);
+  expect(asked).toEqual([HOUR_MS]);
+});
+
+test('a lock delay comes on top of any TTL, so it needs a note', async () => {
+  rig.own(0, ALL);
+  acquire('a', 1, 0, { lockDelayMs: 1 });
+  expect(asked).toEqual([2 * SHORT_MS]);
+  rig.routing.noted(2 * SHORT_MS);
+  acquire('b', 2, SHORT_MS, { lockDelayMs: LIMITS.lockDelayMsMax });
+  await turn();
+  expect([ids(rig.sent), asked.length]).toEqual([[1, 2], 1]);
+});
+
+test('ops on one lock keep their order, and none passes before its TTL is noted', async () => {
+  const ttl = fc.constantFrom(0, 1_000, SHORT_MS, SHORT_MS + 1, HOUR_MS, LIMITS.ttlMsMax);
+  const step = fc.oneof(
+    { weight: 5, arbitrary: fc.record({ name: fc.integer({ min: 0, max: 3 }), ttlMs: ttl }) },
+    { weight: 1, arbitrary: fc.boolean() },
+  );
+  await fc.assert(
+    fc.asyncProperty(fc.array(step, { maxLength: 60 }), async (steps) => {
+      rig = new Rig();
+      asked = [];
+      const ttls: number[] = [];
+      let notedMs: number = SHORT_MS;
+      rig.routing.noteTtlsBy((ttlMs) => void asked.push(ttlMs));
+      rig.own(0, ALL);
+      const answer = async (isDone: boolean): Promise<void> => {
+        const ttlMs = asked.pop();
+        if (ttlMs === undefined) return;
+        if (isDone) notedMs = Math.max(notedMs, ttlMs);
+        rig.routing.noted(isDone ? ttlMs : 0);
+      };
+      const check = async (): Promise<void> => {
+        await turn();
+        for (const { id } of rig.sent) expect(ttls[id]).toBeLessThanOrEqual(notedMs);
+      };
+      for (const next of steps) {
+        if (typeof next === 'boolean') await answer(next);
+        else acquire(`lock-${next.name}`, ttls.push(next.ttlMs) - 1, next.ttlMs);
+        await check();
+      }
+      while (asked.length > 0) await answer(true);
+      await check();
+      expect(rig.sent.length + rig.refused.length).toBe(ttls.length);
+      for (const { key } of rig.sent) {
+        const of = ids(rig.sent.filter((one) => one.key === key));
+        expect(of).toEqual([...of].sort((a, b) => a - b));
+      }
+    }),
+    { numRuns: 200 },
+  );
+});

@@ -1,0 +1,177 @@
+/** Tests quotas: exact in one lane, and within what others report every half second elsewhere. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { makeKey } from '../../../src/platform/config/access/keys.ts';
+import type { HoldfastServer } from '../../servers/holdfast.ts';
+import { etcdMissing } from '../../servers/missing/etcd.ts';
+import { PROVISION_MS } from '../../servers/etcd.ts';
+import { HttpClient } from '../http.ts';
+import { BinarySocket, JsonSocket } from '../sockets.ts';
+import { Stage } from '../stores.ts';
+
+const START_MS = 90_000;
+/** Longer than others need to hear of a claim, on a busy machine. */
+const TOLD = { interval: 100 };
+
+const made = { small: makeKey(), other: makeKey(), tenant: makeKey(), second: makeKey(), admin: makeKey() };
+type Who = keyof typeof made;
+const NAMESPACES: Partial<Record<Who, string>> = { tenant: 't', second: 't' };
+
+const keys = Object.entries(made).map(([who, { id, hash }]) => {
+  const rights = [who === 'admin' ? 'admin' : 'lock'];
+  return { id, hash, principal: who, namespace: NAMESPACES[who as Who] ?? 'default', rights };
+});
+const limits = [
+  { principal: 'small', locks: 5, waiters: 2, sessions: 2, sockets: 2 },
+  { namespace: 't', locks: 4 },
+  { principal: 'admin', locks: 1_000_000 },
+];
+
+describe.skipIf(etcdMissing)('quotas', () => {
+  const stage = new Stage('etcd');
+  beforeAll(() => stage.open(), PROVISION_MS);
+  afterAll(() => stage.close());
+
+  const as = (who: Who, server = stage.server) => new HttpClient(server.url, made[who].key);
+  const bearer = (who: Who) => ({ authorization: `Bearer ${made[who].key}` });
+  const save = (some: readonly object[]) =>
+    writeFileSync(join(stage.folder, 'keys.yaml'), JSON.stringify({ keys, limits: some }));
+  const options = () => ({ args: ['--keys', join(stage.folder, 'keys.yaml')], apiKey: made.admin.key });
+
+  const end = async (...names: readonly string[]): Promise<void> => {
+    for (const name of names) await as('admin').call('DELETE', `/v1/locks/${name}?force=true&reason=x`);
+  };
+
+  test(
+    'locks: the next one is refused and named, a repeat is not, and a release makes room',
+    async () => {
+      save(limits);
+      await stage.start(options());
+      const small = as('small');
+      const taken = [];
+      for (let i = 0; i < 5; i++) taken.push((await small.acquire(`q${i}`)).body);
+      const refused = await small.acquire('q5');
+      expect([refused.status, refused.body.code]).toEqual([429, 'quota_exceeded']);
+      expect(refused.body.detail).toBe(
+        'The principal small has used up its quota of locks (5). Nothing was changed.',
+      );
+      expect(refused.body.retryAfterMs).toBeGreaterThan(0);
+      expect((await small.acquire('q0', { lockToken: taken[0].lockToken })).status).toBe(200);
+      expect((await small.renew('q0', taken[0].lockToken)).status).toBe(200);
+      expect((await as('other').acquire('q5')).status).toBe(201);
+      const socket = await BinarySocket.open(stage.server.wsUrl, bearer('small'));
+      expect(await socket.ask({ op: 'acquire', name: 'q6' })).toMatchObject({ status: 429 });
+      socket.close();
+      expect((await small.release('q0', taken[0].lockToken)).status).toBe(204);
+      expect((await small.acquire('q6')).status).toBe(201);
+      await end('q1', 'q2', 'q3', 'q4', 'q5', 'q6');
+      expect((await small.acquire('q7', { ttlMs: 1_000 })).status).toBe(201);
+    },
+    START_MS,
+  );
+
+  test('waiters and sessions have quotas of their own', async () => {
+    const small = as('small');
+    const { lockToken } = (await as('other').acquire('w')).body;
+    const waits = [small.acquire('w', { waitMs: 20_000 }), small.acquire('w', { waitMs: 20_000 })];
+    await vi.waitFor(async () => expect((await small.get('w')).body.queueLength).toBe(2), TOLD);
+    const third = await small.acquire('w', { waitMs: 20_000 });
+    expect([third.status, third.body.detail]).toEqual([429, expect.stringContaining('quota of waiters (2)')]);
+    expect((await small.acquire('w')).body.code).toBe('lock_held');
+    expect((await as('other').release('w', lockToken)).status).toBe(204);
+    const first = await Promise.race(waits);
+    await small.release('w', first.body.lockToken);
+    for (const wait of waits) expect((await wait).status).toBe(201);
+    await end('w');
+
+    const open = () => small.call('POST', '/v1/sessions', { body: { ttlMs: 60_000 } });
+    const sessions = [await open(), await open()];
+    expect(sessions.map(({ status }) => status)).toEqual([201, 201]);
+    const refused = await open();
+    expect([refused.status, refused.body.detail]).toEqual([
+      429,
+      expect.stringContaining('quota of sessions (2)'),
+    ]);
+    await small.call('DELETE', `/v1/sessions/${sessions[0].body.sessionId}`);
+    expect((await open()).status).toBe(201);
+  });
+
+  test('a namespace has one for all its principals', async () => {
+    const statuses = [];
+    for (let i = 0; i < 6; i++)
+      statuses.push((await as(i % 2 ? 'tenant' : 'second').acquire(`n${i}`)).status);
+    expect(statuses).toEqual([201, 201, 201, 201, 429, 429]);
+  });
+
+  test('sockets', async () => {
+    const open = () => JsonSocket.open(stage.server.wsUrl, { headers: bearer('small') });
+    const sockets = [await open(), await open()];
+    await expect(open()).rejects.toThrow('refused with 429');
+    sockets[0].close();
+    await sockets[0].closed;
+    const third = await vi.waitFor(open, TOLD);
+    for (const socket of [third, sockets[1]]) socket.close();
+  });
+
+  test(
+    'hold again after a restart, and change with the keys file',
+    async () => {
+      await stage.server.stop();
+      await stage.start(options());
+      expect((await as('tenant').acquire('n9')).status).toBe(429);
+      save([{ namespace: '*', locks: 6 }]);
+      stage.server.signal('SIGHUP');
+      await vi.waitFor(async () => expect((await as('tenant').acquire('n9')).status).toBe(201), TOLD);
+      expect((await as('tenant').acquire('n10')).status).toBe(201);
+      expect((await as('tenant').acquire('n11')).status).toBe(429);
+      save(limits);
+      stage.server.signal('SIGHUP');
+      await vi.waitFor(() => expect(stage.server.output.match(/API keys reloaded/g)).toHaveLength(2), TOLD);
+    },
+    START_MS,
+  );
+
+  test(
+    'hold across processes, but for what was granted elsewhere in the last moment',
+    async () => {
+      const second = await another(stage, options());
+      const small = as('small', second);
+      // Names with one {tag} are in one lane. Of many tags, some are in that of the other process.
+      for (let i = 0; i < 5; i++)
+        expect((await small.acquire(`{a}${i}`, { ttlMs: 60_000 })).status).toBe(201);
+      await vi.waitFor(async () => {
+        for (let i = 0; i < 16; i++) {
+          const { status, body } = await small.acquire(`{b${i}}`);
+          if (status === 201) await small.release(`{b${i}}`, body.lockToken);
+          expect(status).toBe(429);
+        }
+      }, TOLD);
+      const sockets = [
+        await JsonSocket.open(second.wsUrl, { headers: bearer('small') }),
+        await JsonSocket.open(second.wsUrl, { headers: bearer('small') }),
+      ];
+      await vi.waitFor(async () => {
+        const socket = JsonSocket.open(stage.server.wsUrl, { headers: bearer('small') });
+        await expect(socket.then((one) => one.close())).rejects.toThrow('refused with 429');
+      }, TOLD);
+      for (const socket of sockets) socket.close();
+    },
+    START_MS,
+  );
+});
+
+/** Starts another process and waits until it has its part of the slots. */
+async function another(stage: Stage, options: { args: string[]; apiKey: string }): Promise<HoldfastServer> {
+  const server = await stage.spawn(options);
+  await server.listening();
+  await vi.waitFor(
+    async () => {
+      const { body } = await new HttpClient(server.url, options.apiKey).call('GET', '/metrics');
+      const owned = [...String(body).matchAll(/^holdfast_slots_owned\{.*\} (\d+)$/gm)];
+      expect(owned.reduce((sum, [, count]) => sum + Number(count), 0)).toBeGreaterThan(1_000);
+    },
+    { timeout: 30_000, interval: 100 },
+  );
+  return server;
+}

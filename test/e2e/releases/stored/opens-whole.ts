@@ -1,0 +1,50 @@
+/** Tests that this version reads all data that a released version wrote. */
+import { writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { dumpJournal } from '../../../../src/cli/journal.ts';
+import { PROVISION_MS, shardOn, type EtcdCluster } from '../../../servers/etcd.ts';
+import { spawnHoldfast, temporaryFolder, type HoldfastServer } from '../../../servers/holdfast.ts';
+import { HttpClient } from '../../http.ts';
+import { restore } from './fixture.ts';
+import { comeBack, expectClaims, expectGoesOn, expectQueue, listed } from './locks.ts';
+
+/** @param startStore undefined: embedded shards */
+export function opensWhole(release: string, startStore?: () => Promise<EtcdCluster>): void {
+  let folder: Awaited<ReturnType<typeof temporaryFolder>>;
+  let etcd: EtcdCluster | undefined;
+  let server: HoldfastServer | undefined;
+  let before: unknown[];
+  beforeAll(async () => {
+    folder = await temporaryFolder();
+    etcd = await startStore?.();
+    before = await restore(release, { folder: folder.path, ...(etcd && { etcd }) });
+  }, PROVISION_MS);
+  afterAll(async () => {
+    await server?.kill();
+    await etcd?.stop();
+    await folder?.remove();
+  });
+
+  it('has checkpoints and a journal behind them', async () => {
+    const lines: string[] = [];
+    const shards = join(folder.path, 'shards.json');
+    if (etcd !== undefined) await writeFile(shards, JSON.stringify({ shards: [shardOn(etcd)] }));
+    const data = join(folder.path, 'data');
+    const where = etcd === undefined ? { data } : { data, shards };
+    expect(await dumpJournal({ ...where, json: true }, (line) => lines.push(line))).toBe(0);
+    const kinds = lines.map((line) => (JSON.parse(line) as { kind: string }).kind);
+    expect(new Set(kinds)).toEqual(new Set(['checkpoint', 'entry']));
+  });
+
+  it('is served: claims, queues, sessions, delays and tokens that have ended', async () => {
+    server = await spawnHoldfast({ folder: folder.path, ...(etcd && { etcd: [etcd.endpoints] }) });
+    await server.listening();
+    const http = new HttpClient(server.url);
+    const waiters = comeBack(http);
+    expect(await listed(http)).toEqual(before);
+    await expectQueue(http, waiters);
+    await expectClaims(http);
+    await expectGoesOn(http);
+  });
+}

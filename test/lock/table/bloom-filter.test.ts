@@ -1,0 +1,37 @@
+import { createHash } from 'node:crypto';
+import { describe, expect, it } from 'vitest';
+import { addTo, emptyFilter, mayHave, NO_FILTER, roomOf } from '../../../src/lock/table/bloom-filter.ts';
+
+function fingerprints(seed: string, count: number): [low: number, high: number][] {
+  const bytes = createHash('shake128', { outputLength: 8 * count })
+    .update(seed)
+    .digest();
+  return Array.from({ length: count }, (_, i) => [bytes.readInt32LE(8 * i), bytes.readInt32LE(8 * i + 4)]);
+}
+
+function fullFilter(entries: number) {
+  const filter = emptyFilter(entries, NO_FILTER);
+  const added = fingerprints('added', roomOf(filter));
+  for (const one of added) addTo(filter, ...one);
+  return { filter, added };
+}
+
+describe('a Bloom filter', () => {
+  it.each([0, 17, 30_000])('for %i entries has all that were added', (entries) => {
+    const { filter, added } = fullFilter(entries);
+    expect(added.length).toBeGreaterThanOrEqual(Math.max(1, entries));
+    expect(added.filter((one) => !mayHave(filter, ...one))).toEqual([]);
+  });
+
+  it('that is full has fewer than 1 in 200 of the others', () => {
+    const { filter } = fullFilter(30_000);
+    const found = fingerprints('others', 100_000).filter((one) => mayHave(filter, ...one));
+    expect(found.length).toBeLessThan(500);
+  });
+
+  it('is used again, empty, if its size is right', () => {
+    const { filter, added } = fullFilter(100);
+    expect(emptyFilter(110, filter)).toBe(filter);
+    expect(added.filter((one) => mayHave(filter, ...one) || mayHave(NO_FILTER, ...one))).toEqual([]);
+  });
+});

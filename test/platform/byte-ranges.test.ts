@@ -1,0 +1,40 @@
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import { copyWords, equalWords, skipWordsWithout, viewOf } from '../../src/platform/byte-ranges.ts';
+
+const offset = fc.nat(9);
+
+it('copies exactly the bytes of a range, and notices a difference in any of them', () => {
+  const property = fc.property(
+    fc.uint8Array({ maxLength: 70, size: 'max' }),
+    offset,
+    offset,
+    (text, at, toAt) => {
+      // In the middle of their buffer.
+      const from = viewOf(Uint8Array.of(9, ...new Uint8Array(at), ...text).subarray(1));
+      const bytes = new Uint8Array(toAt + text.length + 4).fill(7);
+      const expected = bytes.slice();
+      expected.set(text, toAt);
+      const to = viewOf(bytes);
+      expect(copyWords(from, at, text.length, to, toAt)).toBe(toAt + text.length);
+      expect(bytes).toEqual(expected);
+      for (let i = 0; i < bytes.length; i++) {
+        bytes[i] ^= 0x80;
+        expect(equalWords(from, at, to, toAt, text.length)).toBe(i < toAt || i >= toAt + text.length);
+        bytes[i] ^= 0x80;
+      }
+    },
+  );
+  fc.assert(property, { seed: 1 });
+});
+
+it('skips to the word with the first such byte, or to the last bytes', () => {
+  // Neighbours of the byte, and those that borrow or differ in the top bit, are the likely false hits.
+  const text = fc.array(fc.constantFrom(0x7b, 0x7a, 0x7c, 0xfb, 0, 0x80, 0xff, 0x61), { maxLength: 24 });
+  const property = fc.property(text, offset, (bytes, at) => {
+    const view = viewOf(Uint8Array.of(...new Uint8Array(at).fill(0x7b), ...bytes, 0x7b));
+    const found = bytes.includes(0x7b) ? bytes.indexOf(0x7b) : bytes.length;
+    expect(skipWordsWithout(0x7b, view, at, at + bytes.length)).toBe(at + (found & ~3));
+  });
+  fc.assert(property, { seed: 1, numRuns: 1_000 });
+});

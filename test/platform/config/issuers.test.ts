@@ -1,0 +1,102 @@
+import { generateKeyPairSync } from 'node:crypto';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { ConfigError } from '../../../src/platform/config/error.ts';
+import type { Issuer } from '../../../src/platform/config/access/issuers.ts';
+import { readKeysFile } from '../../../src/platform/config/access/keys.ts';
+
+let folder: string;
+let file: string;
+const KEY = generateKeyPairSync('ec', { namedCurve: 'P-256' }).publicKey.export({ format: 'jwk' });
+const PUBLIC = { keys: [{ ...KEY, kid: 'ü' }] };
+const GOOD = {
+  issuer: 'https://id.example.com',
+  audience: 'holdfast',
+  jwks: 'https://id.example.com/jwks',
+  rules: [{ rights: ['lock'] }],
+};
+
+beforeAll(() => {
+  folder = mkdtempSync(join(tmpdir(), 'holdfast-issuers-'));
+  file = join(folder, 'keys.yaml');
+  writeFileSync(
+    join(folder, 'jwks.json'),
+    `\ufeff${JSON.stringify(PUBLIC, undefined, 2).replaceAll('\n', '\r\n')}`,
+  );
+  writeFileSync(join(folder, 'secret.json'), '{"keys":[{"kty":"oct","k":"AAAA"}]}');
+  writeFileSync(join(folder, 'private.json'), '{"keys":[{"kty":"RSA","n":"AQAB","e":"AQAB","d":"AQAB"}]}');
+  writeFileSync(join(folder, 'key.json'), '{"kty":"RSA"}');
+  writeFileSync(join(folder, 'typo.json'), JSON.stringify({ keys: [{ ...KEY, kty: 'ec' }, { kty: 'new' }] }));
+});
+afterAll(() => rmSync(folder, { recursive: true }));
+
+function read(...issuers: readonly object[]): readonly Issuer[] {
+  writeFileSync(file, JSON.stringify({ keys: [], issuers }));
+  return readKeysFile(file).issuers;
+}
+
+function refusal(...issuers: readonly object[]): string {
+  try {
+    read(...issuers);
+  } catch (error) {
+    expect(error).toBeInstanceOf(ConfigError);
+    return (error as Error).message.replaceAll(`${folder}/`, '');
+  }
+  throw new Error('was accepted');
+}
+
+describe('issuers in the keys file', () => {
+  test('need little', () => {
+    const [issuer] = read(GOOD);
+    expect(issuer).toMatchObject({
+      audience: ['holdfast'],
+      jwks: new URL('https://id.example.com/jwks'),
+      leewayMs: 30_000,
+      principal: '${sub}',
+      rules: [{ claims: {}, namespace: 'default', rights: ['lock'] }],
+    });
+    expect(issuer.algorithms).toContain('ES256');
+    expect(issuer.algorithms.some((name) => name.startsWith('HS') || name === 'none')).toBe(false);
+  });
+
+  test('may have their keys in a file beside it', () => {
+    expect(read({ ...GOOD, jwks: 'jwks.json' })[0].jwks).toEqual(PUBLIC);
+    writeFileSync(join(folder, 'more.json'), JSON.stringify({ keys: [{ kty: 'new' }, ...PUBLIC.keys] }));
+    expect(read({ ...GOOD, jwks: 'more.json' })[0].jwks).toEqual(PUBLIC);
+    expect(read({ ...GOOD, jwks: 'http://127.0.0.1:8080/jwks' })[0].jwks).toBeInstanceOf(URL);
+  });
+
+  test.each<[object, string]>([
+    [{ jwks: 'http://id.example.com/jwks' }, 'http:// only for loopback addresses'],
+    [
+      { jwks: 'https://u:p@id.example.com/jwks' },
+      'keys.yaml: issuers[0].jwks is "https://***@id.example.com/jwks"',
+    ],
+    [{ jwks: 'ftp://id.example.com' }, 'allowed: an https:// address of a JWKS, or the path of a JWKS file'],
+    [{ jwks: 'none.json' }, 'none.json: the JWKS file cannot be read: ENOENT'],
+    [{ jwks: 'key.json' }, 'key.json: the JWKS file has no list "keys" of JSON Web Keys'],
+    [{ jwks: 'typo.json' }, 'typo.json: the JWKS file has no public key that can be used'],
+    [{ jwks: 'secret.json' }, 'secret.json: the JWKS file has secret keys; allowed: public keys'],
+    [{ jwks: 'private.json' }, 'private.json: the JWKS file has secret keys; allowed: public keys'],
+    [{ algorithms: ['none'] }, 'issuers[0].algorithms[0] is "none"; allowed: a list of one or more of RS256'],
+    [{ algorithms: ['HS256'] }, 'issuers[0].algorithms[0] is "HS256"'],
+    [{ rules: [] }, 'issuers[0].rules is []; allowed: a list of 1–256 rules'],
+    [
+      { rules: [{ rights: ['all'] }] },
+      'issuers[0].rules[0].rights[0] is "all"; allowed: a list of one or more of',
+    ],
+    [{ rules: [{ rights: ['lock'], claims: { a: [1] } }] }, 'issuers[0].rules[0].claims.a is [1]'],
+    [{ audience: [] }, 'issuers[0].audience is []; allowed: the claim aud of the tokens'],
+    [{ leewayMs: 300_001 }, 'issuers[0].leewayMs is 300001; allowed: an integer 0–300000'],
+  ])('%j is refused', (change, message) => {
+    expect(refusal({ ...GOOD, ...change })).toContain(message);
+  });
+
+  test('are listed once', () => {
+    expect(refusal(GOOD, GOOD)).toContain(
+      'issuers[1].issuer is "https://id.example.com"; allowed: an issuer that',
+    );
+  });
+});

@@ -1,0 +1,191 @@
+/** Requests of a real front in the traces that a collector gets. */
+import fc from 'fast-check';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { systemClock } from '../../../src/platform/clock.ts';
+import { readTraces } from '../../../src/platform/config/traces.ts';
+import { OpenSpans } from '../../../src/api/sockets/open-spans.ts';
+import { LIMITS } from '../../../src/platform/limits.ts';
+import { readTraceparent } from '../../../src/platform/traces/span.ts';
+import { Traces } from '../../../src/platform/traces/traces.ts';
+import { call } from '../../api/rig/calls.ts';
+import { type Rig, startRig } from '../../api/rig/rig.ts';
+import { binaryAnswers, Client, frameOf, jsonAnswers } from '../../api/rig/sockets.ts';
+import { Collector } from './collector.ts';
+
+const SOON = { interval: 10 };
+const TRACE = '0af7651916cd43dd8448eb211c80319c';
+const SAMPLED = { traceparent: `00-${TRACE}-b7ad6b7169203331-01`, 'x-request-id': 'mine-1' };
+
+let collector: Collector;
+let url: string;
+let traces: Traces;
+let rig: Rig;
+let lines: string[];
+
+beforeEach(async () => {
+  collector = new Collector();
+  lines = [];
+  const note = (_: unknown, message: string): void => void lines.push(message);
+  url = await collector.listen();
+  const settings = readTraces({
+    OTEL_EXPORTER_OTLP_ENDPOINT: url,
+    OTEL_EXPORTER_OTLP_HEADERS: 'authorization=Bearer%20secret',
+    OTEL_EXPORTER_OTLP_TIMEOUT: '300',
+    OTEL_RESOURCE_ATTRIBUTES: 'deployment.environment=test',
+  });
+  traces = new Traces(settings!, '9.9.9', systemClock, { info: note, warn: note });
+  rig = await startRig({ traces });
+});
+afterEach(async () => {
+  rig.stop();
+  await traces.close();
+  collector.close();
+});
+
+test("a request joins its client's trace, with the id that its error and the log have", async () => {
+  rig.lane.failWith = 'shard_unavailable';
+  const { status } = await call(rig, 'POST', '/v1/locks/order%2F1', {}, SAMPLED);
+  await call(rig, 'GET', '/healthz', undefined, SAMPLED);
+  await vi.waitFor(() => expect(collector.spans).toHaveLength(1), SOON);
+  expect(collector.spans[0]).toMatchObject({
+    traceId: TRACE,
+    parentSpanId: 'b7ad6b7169203331',
+    spanId: expect.stringMatching(/^[\da-f]{16}$/),
+    name: 'POST /v1/locks/{name}',
+    kind: 2,
+    status: { code: 2 },
+    attributes: {
+      'http.response.status_code': String(status),
+      'http.request.method': 'POST',
+      'http.route': '/v1/locks/{name}',
+      'holdfast.lock': 'order/1',
+      'holdfast.request_id': 'mine-1',
+      'error.type': 'shard_unavailable',
+    },
+  });
+  expect(collector.spans[0].ms).toBeGreaterThan(0);
+  expect(rig.told).toMatchObject([{ requestId: 'mine-1', traceId: TRACE }]);
+  expect(collector.resource).toEqual({
+    'service.name': 'holdfast',
+    'service.version': '9.9.9',
+    'deployment.environment': 'test',
+  });
+  expect(collector.headers).toMatchObject({ path: '/v1/traces', authorization: 'Bearer secret' });
+});
+
+test('requests of WebSockets have spans of their own, and secrets are in none', async () => {
+  const session = 'a-secret-id-of-a-session-1';
+  const [json, binary] = [
+    await Client.open(rig.url, 'holdfast.v1.json'),
+    await Client.open(rig.url, 'holdfast.v1.bin'),
+  ];
+  json.ws.send(
+    JSON.stringify([
+      { id: 'a', op: 'acquire', name: 'j', lockToken: session, traceparent: SAMPLED.traceparent },
+      { id: 2, op: 'session.open', sessionId: session, traceparent: 7 },
+    ]),
+  );
+  binary.ws.send(frameOf({ id: 7, name: 'b' }, { id: 8, name: 'b' }));
+  await jsonAnswers(json, 2);
+  await binaryAnswers(binary, 2);
+  await vi.waitFor(() => expect(collector.spans).toHaveLength(4), SOON);
+  const told = collector.spans.map(({ name, attributes }) => [
+    name,
+    attributes['holdfast.lock'],
+    attributes['http.response.status_code'],
+    attributes['holdfast.request_id'].replace(/^[^.]+/, ''),
+    attributes['error.type'],
+  ]);
+  expect(told).toHaveLength(4);
+  expect(told).toEqual(
+    expect.arrayContaining([
+      ['acquire', 'j', '201', '.a', undefined],
+      ['acquire', 'b', '201', '.7', undefined],
+      ['acquire', 'b', '409', '.8', 'lock_held'],
+    ]),
+  );
+  expect(collector.spans.filter(({ traceId }) => traceId === TRACE)).toMatchObject([
+    { parentSpanId: 'b7ad6b7169203331', attributes: { 'holdfast.lock': 'j' } },
+  ]);
+  expect(JSON.stringify(collector.spans)).not.toContain(session);
+  json.ws.close();
+  binary.ws.close();
+});
+
+test('without a collector nothing is done for a request', async () => {
+  const off = await startRig();
+  const done = [
+    vi.spyOn(Traces.prototype, 'begin'),
+    vi.spyOn(OpenSpans.prototype, 'begin'),
+    vi.spyOn(OpenSpans.prototype, 'end'),
+  ];
+  const [json, binary] = [
+    await Client.open(off.url, 'holdfast.v1.json'),
+    await Client.open(off.url, 'holdfast.v1.bin'),
+  ];
+  json.ws.send(JSON.stringify({ id: 1, op: 'acquire', name: 'j', traceparent: SAMPLED.traceparent }));
+  binary.ws.send(frameOf({ id: 7, name: 'b' }));
+  expect(await jsonAnswers(json, 1)).toMatchObject([{ id: 1, status: 201 }]);
+  await binaryAnswers(binary, 1);
+  expect((await call(off, 'POST', '/v1/locks/h', {}, SAMPLED)).status).toBe(201);
+  for (const spy of done) expect(spy).not.toHaveBeenCalled();
+  vi.restoreAllMocks();
+  json.ws.close();
+  binary.ws.close();
+  off.stop();
+});
+
+test('a collector that does not answer costs spans, and no request waits for it', async () => {
+  collector.status = 0;
+  // Requests that wait for long take no room from others.
+  const open = Array.from({ length: 2 * LIMITS.spansQueuedMax }, () => traces.begin('')!);
+  for (const span of open) span.end('x', { status: 200, attributes: {} });
+  expect(traces.begin('')).toBeUndefined();
+  expect(traces.begin(SAMPLED.traceparent)).toBeUndefined();
+  await vi.waitFor(() => expect(collector.messages).toBeGreaterThan(0), SOON);
+  expect((await call(rig, 'POST', '/v1/locks/a', {})).status).toBe(201);
+  await vi.waitFor(
+    () => expect(lines).toEqual([expect.stringMatching(/^traces can't be sent and are dropped: /)]),
+    SOON,
+  );
+  collector.status = 200;
+  // Those that could not be sent have made room.
+  await vi.waitFor(async () => {
+    await call(rig, 'GET', '/v1/locks/a');
+    expect(collector.spans.map(({ name }) => name)).toContain('GET /v1/locks/{name}');
+  }, SOON);
+  expect(lines.at(-1)).toBe('traces are sent again');
+});
+
+test('the client decides about its own traces, the ratio about others', async () => {
+  const never = readTraces({
+    OTEL_EXPORTER_OTLP_ENDPOINT: url,
+    OTEL_TRACES_SAMPLER_ARG: '0',
+  });
+  const some = new Traces(never!, '1', systemClock, { info() {}, warn() {} });
+  expect(some.begin('')).toBeUndefined();
+  expect(some.begin('nonsense')).toBeUndefined();
+  expect(some.begin(SAMPLED.traceparent)?.traceId).toBe(TRACE);
+  expect(traces.begin(SAMPLED.traceparent.replace(/01$/, '00'))).toBeUndefined();
+});
+
+test('only a valid traceparent counts', () => {
+  const hex = (length: number) =>
+    fc.string({ unit: fc.constantFrom(...'0123456789abcdef'), minLength: length, maxLength: length });
+  fc.assert(
+    fc.property(hex(32), hex(16), fc.nat(255), (traceId, spanId, flags) => {
+      const header = `00-${traceId}-${spanId}-${flags.toString(16).padStart(2, '0')}`;
+      const isValid = /[^0]/.test(traceId) && /[^0]/.test(spanId);
+      const expected = isValid ? { traceId, spanId, isSampled: flags % 2 === 1 } : undefined;
+      expect(readTraceparent(header)).toEqual(expected);
+      expect(readTraceparent(header.replace(/^00/, '01') + '-more')).toEqual(expected);
+      for (const wrong of [`${header}-more`, header.replace(/^00/, 'ff'), header.slice(1), ` ${header}`])
+        expect(readTraceparent(wrong)).toBeUndefined();
+    }),
+  );
+  fc.assert(
+    fc.property(fc.string({ unit: 'binary' }), (text) => {
+      expect(readTraceparent(text)).toBeUndefined();
+    }),
+  );
+});

@@ -1,0 +1,98 @@
+/** Frequent answers that are written as bytes, compared with those that are rendered as strings. */
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { LIMITS } from '../../../src/platform/limits.ts';
+import { Kind } from '../../../src/platform/op.ts';
+import { Answer, AnswerBytes } from '../../../src/protocol/binary/response.ts';
+import { renderOutcome } from '../../../src/protocol/json/response.ts';
+import { FREQUENT_BYTES_MAX, KeptRequest } from '../../../src/protocol/json/kept-request.ts';
+import { TextWriter } from '../../../src/platform/text-writer.ts';
+import { PACKED, TOKEN } from '../building.ts';
+
+const text = (maxLength: number) => fc.string({ unit: 'grapheme', maxLength });
+/** Around each power of ten, where the number of digits changes. */
+const edge = fc.tuple(fc.nat(15), fc.constantFrom(-1, 0, 1)).map(([power, more]) => 10 ** power + more);
+const number = fc.oneof(edge, fc.maxSafeNat(), fc.nat(), fc.constant(Number.MAX_SAFE_INTEGER));
+const request = fc.record({
+  kind: fc.constantFrom<number>(Kind.acquire, Kind.renew, Kind.release),
+  quotedName: text(40).map((name) => JSON.stringify(name)),
+  lockToken: fc.uuid(),
+  madeToken: fc.boolean(),
+  sessionId: fc.constant(''),
+});
+const fields = fc.record({
+  status: fc.constantFrom(200, 201, 204),
+  fencingToken: number,
+  ttlMs: number,
+  expiresInMs: number,
+  waitedMs: number,
+  mode: fc.nat(2),
+  limit: fc.nat(3),
+  sessionLength: fc.constantFrom(0, PACKED.length),
+});
+
+function answerOf(more: Partial<Answer>, owner: string): Answer {
+  const ownerBytes = Buffer.from(owner);
+  return Object.assign(new Answer(), more, {
+    ownerBytes,
+    ownerLength: ownerBytes.length,
+    sessionBytes: PACKED,
+  });
+}
+
+function written(kept: KeptRequest, answer: Answer): string {
+  const out = new TextWriter(FREQUENT_BYTES_MAX);
+  kept.writeFrequent(out, answer);
+  return Buffer.from(out.part(0)).toString();
+}
+
+test('a frequent answer is the same text as one that is rendered', () => {
+  const id = fc.oneof(number, text(8));
+  const property = fc.property(id, request, fields, text(8), (clientId, asked, more, owner) => {
+    const kept = new KeptRequest(clientId, false, 0);
+    kept.keep(asked);
+    const answer = answerOf(more, owner);
+    const members = renderOutcome(new AnswerBytes(), answer, asked);
+    const head = `{"id":${JSON.stringify(clientId)},"status":${answer.status}`;
+    expect(kept.isFrequent(answer)).toBe(true);
+    expect(written(kept, answer)).toBe(`${head}${members && ','}${members}}`);
+  });
+  fc.assert(property, { seed: 1, numRuns: 2_000 });
+});
+
+test('the longest answer has room', () => {
+  const [id, name, owner] = [
+    '\u0001'.repeat(64),
+    '"'.repeat(LIMITS.nameBytesMax),
+    '"'.repeat(LIMITS.ownerBytesMax),
+  ];
+  const lockToken = 't'.repeat(LIMITS.tokenBytesMax);
+  const kept = new KeptRequest(id, false, 0);
+  kept.keep({
+    kind: Kind.acquire,
+    quotedName: JSON.stringify(name),
+    lockToken,
+    madeToken: false,
+    sessionId: '',
+  });
+  const answer = answerOf({ status: 201, sessionLength: PACKED.length }, owner);
+  expect(JSON.parse(written(kept, answer))).toMatchObject({ id, name, owner, lockToken, sessionId: TOKEN });
+});
+
+test('a request keeps its name and token however many come after it', () => {
+  const requests = Array.from({ length: 10_000 }, (_, i) => {
+    const kept = new KeptRequest(i, false, 0);
+    kept.keep({
+      kind: Kind.renew,
+      quotedName: `"ü${i}"`,
+      lockToken: `${TOKEN}${i}`,
+      madeToken: false,
+      sessionId: '',
+    });
+    return kept;
+  });
+  const changed = requests.filter(
+    (one, i) => one.quotedName !== `"ü${i}"` || one.lockToken !== `${TOKEN}${i}`,
+  );
+  expect(changed).toEqual([]);
+});

@@ -1,2 +1,0 @@
-/** For `describe.skipIf(haproxyMissing)`: true if setup.ts found no HAProxy. */
-export const haproxyMissing = (process.env['HOLDFAST_HAPROXY_MISSING'] ?? '') !== '';

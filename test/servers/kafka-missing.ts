@@ -1,2 +1,0 @@
-/** For `describe.skipIf(kafkaMissing)`: true if setup.ts found no Kafka. */
-export const kafkaMissing = (process.env['HOLDFAST_KAFKA_SERVER_MISSING'] ?? '') !== '';

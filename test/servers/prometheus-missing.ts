@@ -1,4 +1,0 @@
-/** For `describe.skipIf(prometheusMissing)`: true if setup.ts found no Prometheus or no Alertmanager. */
-export const prometheusMissing =
-  (process.env['HOLDFAST_PROMETHEUS_MISSING'] ?? '') !== '' ||
-  (process.env['HOLDFAST_ALERTMANAGER_MISSING'] ?? '') !== '';

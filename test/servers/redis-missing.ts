@@ -1,2 +1,0 @@
-/** For `describe.skipIf(redisMissing)`: true if setup.ts found no redis-server. */
-export const redisMissing = (process.env['HOLDFAST_REDIS_SERVER_MISSING'] ?? '') !== '';

@@ -1,2 +1,0 @@
-/** For `describe.skipIf(releaseMissing)`: true if setup.ts could not build the released version. */
-export const releaseMissing = (process.env['HOLDFAST_RELEASE_MISSING'] ?? '') !== '';

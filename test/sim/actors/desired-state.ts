@@ -1,0 +1,46 @@
+/**
+ * The locks of a run and the options with which clients acquire them: with or
+ * without a wait, the mode, and the lock delay.
+ */
+import { PLAIN, type Wish } from '../checks/history.ts';
+import type { Random } from '../world/random.ts';
+
+/** Locks that many clients use, and locks that few use. The latter are mostly granted and released. */
+export const HOT = ['alpha', 'order-12345', '{cart}/7', '{cart}/8', 'grüße', 'job:nightly'];
+export const COOL = Array.from({ length: 16 }, (_, i) => `cool/${i}`);
+/**
+ * Locks that several clients may hold at once: for readers and writers, and
+ * semaphores with the limit in their name.
+ */
+export const CROWDS = ['rw/1', 'rw/2', 'places/2', 'places/3'];
+/** Locks for sessions, in many slots. */
+export const OF_SESSIONS = [
+  ...Array.from({ length: 8 }, (_, i) => `part/${i}`),
+  'order-12345',
+  'job:nightly',
+];
+export const NAMES = [...new Set([...HOT, ...COOL, ...CROWDS, ...OF_SESSIONS])];
+/** Locks whose claims are sometimes ended by force. */
+export const FORCED = ['grüße', 'rw/2', 'places/3'];
+
+const WAITS_MS = [200, 800, 2_500, 5_000, 12_000];
+const LOCK_DELAYS_MS = [100, 400, 1_000];
+
+/** The longest wait of any client. */
+export const WAIT_MS_MAX = Math.max(...WAITS_MS);
+
+/** `waits`: the share of claims that wait. */
+export function wishesFor(name: string, waits: number): (random: Random) => Wish {
+  const isCrowd = CROWDS.includes(name);
+  if (waits === 0 && !isCrowd) return () => PLAIN;
+  return (random) => {
+    const waitMs = random.chance(waits) ? random.pick(WAITS_MS) : 0;
+    if (!isCrowd) return { ...PLAIN, waitMs };
+    const lockDelayMs = random.chance(0.1) ? random.pick(LOCK_DELAYS_MS) : 0;
+    // Sometimes a client uses another mode than all others.
+    const isOdd = random.chance(0.03);
+    if (name.startsWith('places/') === isOdd)
+      return { ...PLAIN, mode: random.chance(0.35) ? 'exclusive' : 'shared', waitMs, lockDelayMs };
+    return { ...PLAIN, mode: 'semaphore', limit: Number(name.slice(-1)), waitMs, lockDelayMs };
+  };
+}

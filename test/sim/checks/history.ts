@@ -1,0 +1,170 @@
+/**
+ * Records what the clients of a run did and saw. The checker knows only this and the
+ * writes of the stores. Times are true times in ms.
+ */
+import type { ErrorCode } from '../../../src/platform/errors.ts';
+
+export type OpName = 'acquire' | 'renew' | 'release' | 'get' | 'verify' | 'force';
+/** Requests about a session itself. */
+export type SessionOpName = 'open' | 'keepalive' | 'end';
+export type ModeName = 'exclusive' | 'shared' | 'semaphore';
+
+/** A claim as answers to other clients show it: its owner label and fencing token. */
+export interface Shown {
+  readonly owner: string;
+  readonly fencingToken: number;
+}
+
+/** The parts of an answer that the checks need. */
+export interface Seen {
+  readonly status: number;
+  readonly code: ErrorCode | '';
+  /** Acquire and renew: the token of the claim. Verify: the token of the current claim, 0 = not shown. */
+  readonly fencingToken: number;
+  /** Verify: whether the claim is current. Get: whether the lock is held. */
+  readonly yes: boolean;
+  /** The holders that the answer showed. A get shows all, a refusal only the oldest. */
+  readonly holders: readonly Shown[];
+  /** Force: how many claims it ended. */
+  readonly released: number;
+}
+
+/** The options of an acquire. */
+export interface Wish {
+  readonly mode: ModeName;
+  /** For a semaphore, else 0. */
+  readonly limit: number;
+  /** 0: do not wait. */
+  readonly waitMs: number;
+  readonly lockDelayMs: number;
+  /** Id of the session that the claim shall belong to, '' = none. */
+  readonly session: string;
+}
+
+export const PLAIN: Wish = { mode: 'exclusive', limit: 0, waitMs: 0, lockDelayMs: 0, session: '' };
+
+export interface OpRecord {
+  readonly id: number;
+  readonly client: string;
+  readonly name: string;
+  readonly op: OpName;
+  /** The lock token; '' if the request has none (get, verify by fencing token). */
+  readonly token: string;
+  /** For a verify by fencing token and the forced release of one claim, else 0. */
+  readonly fencingToken: number;
+  /** For an acquire, else PLAIN. */
+  readonly wish: Wish;
+  readonly sentAt: number;
+  /** How long the client waits for the answer. */
+  readonly patienceMs: number;
+  /** Infinity: there was no answer, or it said that the outcome is unknown. */
+  endedAt: number;
+  seen: Seen | undefined;
+  /** The previous op of this client on the same lock and connection, 0 = none. That op takes effect first. */
+  readonly after: number;
+  /** The connection that the request used, 0 = the request was lost. */
+  readonly wire: number;
+  /** Number of extra copies that the network may deliver. */
+  copies: number;
+  /** When an answer was lost, came too late, or said that the outcome is unknown. Infinity: never. */
+  unheardAt: number;
+  /**
+   * For a wait: when the client was first told that it is in the queue, and when it
+   * cancelled the wait. Infinity: never.
+   */
+  queuedAt: number;
+  cancelledAt: number;
+}
+
+/** A request about a session. These are recorded separately from requests about locks. */
+export interface SessionRecord {
+  readonly client: string;
+  readonly session: string;
+  readonly op: SessionOpName;
+  readonly sentAt: number;
+  readonly patienceMs: number;
+  endedAt: number;
+  status: number;
+  code: ErrorCode | '';
+}
+
+/** Everything known about one token: a claim that its client tried to get. */
+export interface Claim {
+  readonly token: string;
+  /** The owner label of the claim. It is unique, so answers to other clients identify the claim. */
+  readonly owner: string;
+  readonly name: string;
+  readonly client: string;
+  readonly mode: ModeName;
+  readonly limit: number;
+  readonly session: string;
+  /** The server created the token for a wait, so the client knows it only from the answer. */
+  readonly isMade: boolean;
+  readonly firstSentAt: number;
+  /** The fencing token, once an answer contained it. */
+  fencingToken: number;
+  /** Until when the server must keep the claim if nobody releases it. 0 until an answer promised a time. */
+  promisedUntil: number;
+  /** Like `promisedUntil`, but assumes that requests without an answer took effect. */
+  ownedUntilAtLeast: number;
+  /**
+   * When the first release was sent, or the first forced release that may have ended
+   * this claim. Infinity: never.
+   */
+  releaseSentAt: number;
+  /** When the client relied on the claim. */
+  beliefs: { from: number; until: number }[];
+}
+
+export class History {
+  readonly ops: OpRecord[] = [];
+  readonly sessionOps: SessionRecord[] = [];
+  readonly claims = new Map<string, Claim>();
+  /** Closed connections of clients, and when they closed: by the client, or because the process ended. */
+  readonly closedAt: ReadonlyMap<number, number>;
+  /** Only those whose process is dead. */
+  readonly killedAt: ReadonlyMap<number, number>;
+  readonly #owners = new Map<string, Claim>();
+
+  constructor(
+    closedAt: ReadonlyMap<number, number> = new Map(),
+    killedAt: ReadonlyMap<number, number> = new Map(),
+  ) {
+    this.closedAt = closedAt;
+    this.killedAt = killedAt;
+  }
+
+  claimOfOwner(owner: string): Claim | undefined {
+    return this.#owners.get(owner);
+  }
+
+  addClaim(claim: Claim): void {
+    this.claims.set(claim.token, claim);
+    this.#owners.set(claim.owner, claim);
+  }
+}
+
+export type Rule =
+  | 'exclusion'
+  | 'fencing'
+  | 'linearizability'
+  | 'stale token'
+  | 'repeat'
+  | 'refused'
+  | 'queue'
+  | 'delay'
+  | 'live client'
+  | 'freed early'
+  | 'freed late'
+  | 'one owner'
+  | 'one home'
+  | 'durability'
+  | 'audit trail'
+  | 'answered'
+  | 'liveness'
+  | 'defect';
+
+export interface Violation {
+  readonly rule: Rule;
+  readonly text: string;
+}

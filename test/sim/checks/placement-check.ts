@@ -1,0 +1,70 @@
+/**
+ * Checks the slots when nothing has changed for long enough: each must be with its
+ * planned owner and be served, and no hand-over may be unfinished.
+ */
+import { Buffer } from 'node:buffer';
+import { candidates, laneNames, Placement } from '../../../src/storage/slots/placement.ts';
+import { decodeTermRecord } from '../../../src/storage/slots/records.ts';
+import type { Cluster } from '../cluster.ts';
+import type { ModelStore } from '../world/model-store.ts';
+
+interface SlotText {
+  readonly owner: string | null;
+  readonly next: string | null;
+}
+
+/** Reports every slot that is not with its planned owner, and everything that is unfinished. */
+export function checkAtRest(cluster: Cluster): void {
+  for (const store of cluster.stores) checkPlaces(store, cluster);
+  checkServed(cluster);
+  // A client may have just sent a request.
+  if (cluster.processes.some(({ front }) => front.unanswered.length > 0)) return;
+  for (const { id, front } of cluster.processes) {
+    const { open } = front.connections;
+    if (open !== 0) cluster.violate('answered', `${id}: ${open} requests are open and nobody sent one`);
+    if (front.waits.size !== 0)
+      cluster.violate('answered', `${id}: ${front.waits.size} waits stand and nobody waits`);
+    if (front.underWay !== 0) cluster.violate('answered', `${id}: ${front.underWay} forwards are under way`);
+  }
+}
+
+/** A record that names an owner is not enough: a lane must serve the slot, and every front must know it. */
+function checkServed(cluster: Cluster): void {
+  const shards = cluster.processes.flatMap(({ lanes }) => lanes.flatMap(({ lane }) => lane.shards));
+  for (let slot = 0; slot < cluster.options.slots; slot++) {
+    const { length } = shards.filter(({ ownedSlots }) => ownedSlots.has(slot));
+    if (length !== 1) cluster.violate('liveness', `slot ${slot} is served by ${length} lanes`);
+  }
+  for (const { id, front } of cluster.processes)
+    if (front.lacksOwner) cluster.violate('liveness', `${id} knows no owner for some slots`);
+}
+
+function checkPlaces(store: ModelStore, cluster: Cluster): void {
+  const { entries } = store.range('holdfast/term/', 'holdfast/term0', Infinity, false);
+  const terms = new Map(
+    entries.map(({ key, value }) => [key.slice('holdfast/term/'.length), decodeTermRecord(value)]),
+  );
+  const placement = new Placement();
+  const regions = cluster.options.places?.get(store.name)?.regions;
+  placement.update(candidates(terms, regions), 0, laneNames(terms));
+  if ([...terms.values()].some(({ state }) => state !== 'serving'))
+    cluster.violate('liveness', `${store.name}: not all terms serve`);
+  for (const [id, { pending }] of read<{ readonly pending: boolean }>(store, 'holdfast/slot-moved/'))
+    if (pending) cluster.violate('liveness', `the move of slot ${id} from ${store.name} was not finished`);
+  for (const [id, { owner, next }] of read<SlotText>(store, 'holdfast/slot/')) {
+    const home = cluster.homeOf(Number(id));
+    if (home !== store.name) cluster.violate('liveness', `slot ${id} is in ${store.name}, not in ${home}`);
+    const planned = placement.ownerOf(Number(id));
+    if (owner === planned) continue;
+    const text = `slot ${id} of ${store.name} should be ${planned}'s, and is ${owner ?? 'nobody'}'s`;
+    cluster.violate('liveness', next === null ? text : `${text}, for ${next}`);
+  }
+}
+
+function read<T>(store: ModelStore, prefix: string): [string, T][] {
+  const { entries } = store.range(prefix, `${prefix.slice(0, -1)}0`, Infinity, false);
+  return entries.map(({ key, value }) => [
+    key.slice(prefix.length),
+    JSON.parse(Buffer.from(value).toString()) as T,
+  ]);
+}

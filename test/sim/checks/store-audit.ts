@@ -1,0 +1,400 @@
+/**
+ * Checks the writes of the stores, in the order in which they were applied:
+ *
+ *   one home    a slot has a record in one store at most. It leaves a store in one write
+ *               of its owner, which says where it goes, and comes there once
+ *               A store that has lost everything gets the slots back that no other has
+ *   one owner   only the term in a slot's record writes effects for the slot, and
+ *               only while the term's key exists. The owner changes only when the
+ *               key of the last owner is gone, or by its own commit, which names
+ *               the next owner: no other term owns the slot while that one lives.
+ *               Journals and effects have no gaps
+ *   exclusion   holders and waiters are compatible (journal-state.ts)
+ *   durability  what an answer acknowledged was written before
+ *   audit trail each commit has the records of its effects, of all and no others
+ *   refused     what an answer refused was not written, not even later
+ *   freed early no claim expires while its client was promised more time
+ *   freed late  without faults, a claim expires soon after its TTL. A hand-over
+ *               does not restart the TTL, and no session outlives its client
+ *               for long
+ *   delay       without faults, a lock delay is as long as requested
+ */
+import { Buffer } from 'node:buffer';
+import type { AuditOptions } from './audit-options.ts';
+import { describe } from './checker.ts';
+import type { Claim, History, OpRecord, Rule, Violation } from './history.ts';
+import { readJournalEntry, type JournalEffect } from './journal-reader.ts';
+import { type Grant, JournalState } from './journal-state.ts';
+import { type Applied, LOSS, type ModelStore } from '../world/model-store.ts';
+import { readTrail } from '../../../src/lock/journal/trail.ts';
+import { SLOT_PREFIX } from '../../../src/storage/slots/records.ts';
+import { tokenHex } from '../actors/request.ts';
+import { checkWaits } from './waits-audit.ts';
+
+/** The parts of a store that the audit needs. */
+export type AuditedStore = Pick<ModelStore, 'name' | 'log'>;
+
+interface Ownership {
+  readonly owner: string | null;
+  readonly next: string | null;
+}
+
+/** What the old store says about a slot that has left it. */
+interface Move {
+  readonly epoch: number;
+  readonly shard: string;
+  readonly term: string;
+}
+
+function said({ owner, next }: Ownership): string {
+  return owner ?? (next === null ? 'nobody' : `nobody, for ${next}`);
+}
+
+/**
+ * Time from the end of a TTL until the claim is gone: safety margins, ticks, a
+ * commit, and perhaps a hand-over of the slot.
+ */
+const FREED_MS = 600;
+/** A lock delay counts from the decision, not from the commit. */
+const DELAY_SLACK_MS = 60;
+
+export function checkStores(
+  stores: readonly AuditedStore[],
+  history: History,
+  options: AuditOptions,
+): Violation[] {
+  const { honestClocks, prompt } = options;
+  const violations: Violation[] = [];
+  const locks = new StoreAudit(violations).run(stores);
+  const grants = new Map<string, Grant>();
+  for (const grant of locks.grants) grants.set(`${grant.name} ${grant.fencingToken}`, grant);
+  for (const op of history.ops) checkAcknowledged(op, grants, history, violations);
+  checkRefused(grants, history, violations);
+  for (const claim of history.claims.values()) if (honestClocks) checkPromise(claim, grants, violations);
+  if (prompt) checkPrompt(grants, history, violations);
+  if (prompt) checkDelays(locks.delays, violations);
+  for (const { of, closedAt } of locks.stubs) {
+    if (closedAt <= (options.restAt ?? Infinity)) continue;
+    violations.push({
+      rule: 'freed late',
+      text: `session ${JSON.stringify(of)} ended at ${closedAt.toFixed(1)}`,
+    });
+  }
+  checkWaits(locks.waits, locks.idles, [...grants.values()], history, options, violations);
+  return violations;
+}
+
+class StoreAudit {
+  readonly #violations: Violation[];
+  readonly #terms = new Map<string, { readonly store: string; seq: number }>();
+  /** The store that has the slot's record. */
+  readonly #homes = new Map<number, string>();
+  /** Slots between two stores. */
+  readonly #moving = new Map<number, Move>();
+  readonly #owners = new Map<number, Ownership & { since: number }>();
+  readonly #counters = new Map<number, number>();
+  /** Stores that have lost everything: the slots that have records there meanwhile. */
+  readonly #lost = new Map<string, Set<number>>();
+  /** Those of them that are halted. Until then a term can begin there, which the halt ends: there are no slots. */
+  readonly #halted = new Set<string>();
+  /** Slots that were made anew, and have no effect yet. */
+  readonly #raised = new Set<number>();
+  readonly #locks: JournalState;
+  #store = '';
+  #applied: Applied | undefined;
+
+  constructor(violations: Violation[]) {
+    this.#violations = violations;
+    this.#locks = new JournalState((rule, text) => this.#violate(rule, this.#applied!, text));
+  }
+
+  run(stores: readonly AuditedStore[]): JournalState {
+    const all = stores.flatMap(({ name, log }) => log.map((applied) => ({ name, applied })));
+    for (const { name, applied } of all.sort((a, b) => a.applied.at - b.applied.at)) {
+      this.#store = name;
+      this.#apply(applied);
+    }
+    this.#locks.finish(this.#applied?.at ?? 0);
+    return this.#locks;
+  }
+
+  #apply(applied: Applied): void {
+    this.#applied = applied;
+    if (applied.by === LOSS) return this.#lose();
+    const made = this.#lost.get(this.#store);
+    if (made !== undefined) return this.#replace(made, applied);
+    this.#trail(applied);
+    // A slot that comes from another store may have its first effects in the same write.
+    const comes = ({ key, value }: Applied['changes'][number]): boolean =>
+      value !== undefined &&
+      key.startsWith(SLOT_PREFIX) &&
+      this.#homes.get(Number(key.slice(SLOT_PREFIX.length))) !== this.#store;
+    const coming = new Set(applied.changes.filter(comes));
+    for (const { key, value } of new Set([...coming, ...applied.changes])) {
+      const [, kind, id, seq] = key.split('/');
+      if (kind === 'term') this.#term(id, value);
+      if (kind === 'slot' && value !== undefined) this.#slot(Number(id), value, applied);
+      if (kind === 'slot' && value === undefined) this.#leave(Number(id), applied);
+      // Entry 0 is written when the term begins, and has no effects.
+      if (kind === 'journal' && value !== undefined && Number(seq) > 0)
+        this.#entry(id, Number(seq), value, applied);
+    }
+  }
+
+  #lose(): void {
+    for (const [slot, home] of this.#homes) if (home === this.#store) this.#homes.delete(slot);
+    for (const [term, { store }] of this.#terms) if (store === this.#store) this.#terms.delete(term);
+    this.#lost.set(this.#store, new Set());
+    this.#halted.delete(this.#store);
+  }
+
+  /** Nobody serves the store until its record says that it is born. The slots that it has then are empty. */
+  #replace(made: Set<number>, applied: Applied): void {
+    for (const { key, value } of applied.changes) {
+      const [, kind, id, seq] = key.split('/');
+      if (kind === 'slot' && value === undefined) made.delete(Number(id));
+      else if (kind === 'slot') made.add(Number(id));
+      else if (kind === 'halted') this.#halted.add(this.#store);
+      // Entry 0 comes with the record of a slot whose move to the store is finished.
+      else if (
+        (kind === 'journal' && Number(seq) > 0) ||
+        (kind === 'term' && value !== undefined && this.#halted.has(this.#store))
+      )
+        this.#violate('one owner', applied, `${key} was written while nobody may serve the store`);
+      if (kind !== 'cluster' || !Buffer.from(value!).includes('"born":true')) continue;
+      this.#lost.delete(this.#store);
+      for (const slot of made) {
+        const home = this.#homes.get(slot);
+        if (home !== undefined)
+          this.#violate('one home', applied, `slot ${slot} was made anew here, and is in ${home}`);
+        this.#homes.set(slot, this.#store);
+        this.#moving.delete(slot);
+        this.#owners.delete(slot);
+        this.#raised.add(slot);
+        this.#locks.lose(slot, applied.at);
+      }
+    }
+  }
+
+  #trail(applied: Applied): void {
+    const effects: string[] = [];
+    const records = new Set<string>();
+    for (const { key, value } of applied.changes) {
+      const [, kind] = key.split('/');
+      if (value === undefined) continue;
+      if (kind === 'journal')
+        for (const { slot, number } of readJournalEntry(value)) effects.push(`${slot}/${number}`);
+      if (kind === 'trail') readTrail(value, ({ slot, number }) => records.add(`${slot}/${number}`));
+    }
+    if (effects.join() === [...records].join()) return;
+    this.#violate('audit trail', applied, `records of ${[...records].join()}, effects ${effects.join()}`);
+  }
+
+  #term(id: string, value: Uint8Array | undefined): void {
+    if (value === undefined) this.#terms.delete(id);
+    else if (!this.#terms.has(id)) this.#terms.set(id, { store: this.#store, seq: 0 });
+  }
+
+  /** The slot's record is deleted: it goes to another store, where only the named term may own it. */
+  #leave(slot: number, applied: Applied): void {
+    const id = String(slot).padStart(5, '0');
+    const { owner = null } = this.#owners.get(slot) ?? {};
+    const moved = applied.changes.find(({ key }) => key === `holdfast/slot-moved/${id}`)?.value;
+    const isOwn = applied.changes.some(({ key }) => key === `holdfast/term/${owner}`);
+    if (moved === undefined || !isOwn)
+      return this.#violate(
+        'one home',
+        applied,
+        `slot record ${slot} was deleted, but not by its owner ${owner}`,
+      );
+    const move = JSON.parse(Buffer.from(moved).toString()) as Move;
+    this.#homes.delete(slot);
+    this.#moving.set(slot, move);
+    this.#owners.set(slot, { owner: null, next: move.term, since: applied.at });
+  }
+
+  /** The slot has a record in this store, and had none before. */
+  #enter(slot: number, epoch: number, applied: Applied): void {
+    const home = this.#homes.get(slot);
+    const move = this.#moving.get(slot);
+    if (home !== undefined)
+      this.#violate('one home', applied, `slot ${slot} has a record here, and one in ${home}`);
+    if (epoch > 1 && (move?.shard !== this.#store || move.epoch !== epoch))
+      this.#violate('one home', applied, `slot ${slot} came with epoch ${epoch}, but nobody had sent it`);
+    this.#moving.delete(slot);
+    this.#homes.set(slot, this.#store);
+  }
+
+  #slot(slot: number, value: Uint8Array, applied: Applied): void {
+    const now = JSON.parse(Buffer.from(value).toString()) as Ownership & { readonly epoch: number };
+    if (this.#homes.get(slot) !== this.#store) this.#enter(slot, now.epoch, applied);
+    const before = this.#owners.get(slot) ?? { owner: null, next: null, since: 0 };
+    this.#owners.set(slot, { ...now, since: now.owner === before.owner ? before.since : applied.at });
+    const text = `slot ${slot} went from ${said(before)} to ${said(now)}`;
+    if (before.owner !== null && before.owner !== now.owner && this.#terms.has(before.owner)) {
+      const own = applied.changes.some(({ key }) => key === `holdfast/term/${before.owner}`);
+      if (!own || now.owner !== null || now.next === null)
+        this.#violate('one owner', applied, `${text} while its owner lived`);
+    }
+    const isDirect = before.owner === null && before.next === now.owner;
+    if (now.owner !== null && now.owner !== before.owner) this.#locks.takenOver(slot, applied.at, isDirect);
+    if (before.owner === null && before.next !== null && this.#terms.has(before.next)) {
+      if (now.owner !== before.next)
+        this.#violate('one owner', applied, `${text} while the term that it was given to lived`);
+    }
+  }
+
+  #entry(term: string, seq: number, value: Uint8Array, applied: Applied): void {
+    const living = this.#terms.get(term);
+    if (living === undefined)
+      return this.#violate('one owner', applied, `term ${term} wrote entry ${seq} after its end`);
+    if (seq !== living.seq + 1)
+      this.#violate('durability', applied, `term ${term}: entry ${seq} after ${living.seq}`);
+    living.seq = seq;
+    let effects: JournalEffect[];
+    try {
+      effects = readJournalEntry(value);
+    } catch (error) {
+      return this.#violate('durability', applied, `entry ${term}/${seq} can't be read: ${String(error)}`);
+    }
+    for (const effect of effects) this.#effect(term, effect, applied);
+  }
+
+  #effect(term: string, effect: JournalEffect, applied: Applied): void {
+    const { slot, number } = effect;
+    const { owner, since } = this.#owners.get(slot) ?? { owner: undefined, since: 0 };
+    if (owner !== term) {
+      this.#violate(
+        'one owner',
+        applied,
+        `term ${term} wrote effect ${number} of slot ${slot}, whose owner is ${String(owner)}`,
+      );
+    }
+    const last = this.#counters.get(slot) ?? 0;
+    const isRaised = this.#raised.delete(slot) && number > last;
+    if (number !== last + 1 && !isRaised) {
+      this.#violate('durability', applied, `slot ${slot}: effect ${number} of term ${term} follows ${last}`);
+    }
+    this.#counters.set(slot, number);
+    this.#locks.apply(effect, { at: applied.at, term, since });
+  }
+
+  #violate(rule: Rule, { at, revision, by }: Applied, text: string): void {
+    this.#violations.push({
+      rule,
+      text: `${this.#store} revision ${revision} by ${by} at ${at.toFixed(1)}: ${text}`,
+    });
+  }
+}
+
+/** An answer that reports success must leave only after the change is written. */
+function checkAcknowledged(
+  op: OpRecord,
+  grants: ReadonlyMap<string, Grant>,
+  history: History,
+  violations: Violation[],
+): void {
+  if (op.seen === undefined || op.seen.status >= 300) return;
+  const claim = history.claims.get(op.token);
+  if (claim === undefined || op.op === 'verify' || op.op === 'force') return;
+  const fencingToken = op.op === 'release' ? claim.fencingToken : op.seen.fencingToken;
+  // No client ever learned the fencing token of this claim, so it can't be found.
+  if (fencingToken === 0) return;
+  const grant = grants.get(`${op.name} ${fencingToken}`);
+  if (grant === undefined || grant.grantedAt > op.endedAt || grant.token !== tokenHex(op.token)) {
+    violations.push({
+      rule: 'durability',
+      text: `answered before, or without, being written: ${describe(op)}`,
+    });
+  } else if (op.op === 'release' && (grant.reason !== 'released' || grant.endedAt > op.endedAt)) {
+    violations.push({
+      rule: 'durability',
+      text: `released, but the journal does not say so: ${describe(op)}`,
+    });
+  }
+}
+
+/** Each grant and release must belong to a request that was sent and not refused. */
+function checkRefused(grants: ReadonlyMap<string, Grant>, history: History, violations: Violation[]): void {
+  // Tests of single lanes have no history of requests.
+  if (history.ops.length === 0) return;
+  const asked = new Map<string, OpRecord[]>();
+  for (const op of history.ops) {
+    if (op.op !== 'acquire' && op.op !== 'release') continue;
+    const key = `${op.op} ${op.name} ${tokenHex(op.token)}`;
+    const ops = asked.get(key);
+    if (ops === undefined) asked.set(key, [op]);
+    else ops.push(op);
+  }
+  const opsOf = (op: string, { name, token }: Grant) => asked.get(`${op} ${name} ${token}`) ?? [];
+  const judge = (op: 'acquire' | 'release', grant: Grant, at: number): void => {
+    const { name, fencingToken } = grant;
+    const ops = opsOf(op, grant).filter(({ sentAt }) => sentAt <= at);
+    if (ops.some(mayHaveWorked)) return;
+    // A process releases what it acquired for a client that is gone.
+    if (op === 'release' && opsOf('acquire', grant).some(({ wire }) => history.closedAt.has(wire))) return;
+    const told = ops.length === 0 ? 'nobody had asked' : ops.map(describe).join('; ');
+    const text = `${name}: ${op} of claim ${fencingToken} was written at ${at.toFixed(1)}, but ${told}`;
+    violations.push({ rule: 'refused', text });
+  };
+  for (const grant of grants.values()) {
+    judge('acquire', grant, grant.grantedAt);
+    if (grant.reason === 'released') judge('release', grant, grant.endedAt);
+  }
+}
+
+/**
+ * A request with a wait or a session may be answered 410 because its claim was
+ * granted and has ended already.
+ */
+function mayHaveWorked({ seen, copies, wish }: OpRecord): boolean {
+  if (seen === undefined || copies > 0 || seen.status < 300) return true;
+  return seen.status === 410 && (wish.waitMs > 0 || wish.session !== '');
+}
+
+function checkPromise(claim: Claim, grants: ReadonlyMap<string, Grant>, violations: Violation[]): void {
+  const grant = grants.get(`${claim.name} ${claim.fencingToken}`);
+  const isOver =
+    grant?.reason === 'expired' || (grant?.reason === 'session' && grant.endedAt < claim.releaseSentAt);
+  if (grant === undefined || !isOver || grant.endedAt >= claim.promisedUntil) return;
+  const text =
+    `${claim.name}: claim ${claim.owner} (${claim.fencingToken}) was ended at ${grant.endedAt.toFixed(1)}, ` +
+    `promised until ${claim.promisedUntil.toFixed(1)}`;
+  violations.push({ rule: 'freed early', text });
+}
+
+/** A renewal that does not change the TTL is not in the journal. So this uses what the client saw. */
+function checkPrompt(grants: ReadonlyMap<string, Grant>, history: History, violations: Violation[]): void {
+  const renewedAt = new Map<string, number>();
+  for (const op of history.ops) {
+    if (op.op !== 'acquire' && op.op !== 'renew') continue;
+    const token = tokenHex(op.token);
+    const refused = op.seen !== undefined && op.seen.status >= 300;
+    if (!refused) renewedAt.set(token, Math.max(op.endedAt, renewedAt.get(token) ?? 0));
+  }
+  for (const {
+    name,
+    token,
+    fencingToken,
+    grantedAt,
+    takenOverAt,
+    endedAt,
+    reason,
+    ttlMs,
+  } of grants.values()) {
+    if (reason !== 'expired') continue;
+    const from = Math.max(grantedAt, takenOverAt, renewedAt.get(token) ?? 0);
+    const lateMs = endedAt - from - ttlMs;
+    if (lateMs <= FREED_MS) continue;
+    const text = `${name}: claim ${fencingToken} had ${ttlMs} ms from ${from.toFixed(1)} and was ended ${lateMs.toFixed(0)} ms later`;
+    violations.push({ rule: 'freed late', text });
+  }
+}
+
+function checkDelays(delays: JournalState['delays'], violations: Violation[]): void {
+  for (const { name, ms, lastedMs } of delays) {
+    if (lastedMs >= ms - DELAY_SLACK_MS) continue;
+    const text = `${name}: a delay of ${ms} ms was over after ${lastedMs.toFixed(0)} ms`;
+    violations.push({ rule: 'delay', text });
+  }
+}

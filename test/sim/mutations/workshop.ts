@@ -1,0 +1,131 @@
+/** Tests mutations in a copy of the source tree in a temporary folder, by running seeds or tests there. */
+import { execFile } from 'node:child_process';
+import { cp, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { execPath } from 'node:process';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import type { Mutation } from './mutations.ts';
+import type { ProfileName } from '../profiles.ts';
+
+const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
+const execute = promisify(execFile);
+/** The flags of a normal build, but without type checks, because a mutation may break the types. */
+const COMPILER_FLAGS = [
+  [
+    '--ignoreConfig',
+    '--noCheck',
+    '--skipLibCheck',
+    '--rewriteRelativeImportExtensions',
+    '--verbatimModuleSyntax',
+  ],
+  ['--target', 'ES2023', '--lib', 'ES2023,ESNext.Disposable', '--module', 'nodenext', '--types', 'node'],
+].flat();
+
+export interface Finding {
+  /** The rules that were broken. Empty: the mutation was not detected. */
+  readonly rules: readonly string[];
+  /** What had run by then. */
+  readonly after: string;
+}
+
+/** The parts of vitest's JSON report that are used here. */
+interface TestReport {
+  readonly testResults: readonly {
+    readonly assertionResults: readonly { readonly status: string; readonly title: string }[];
+  }[];
+}
+
+/** The longest time for one seed. */
+export const SEED_MS = 5_000;
+
+const PARTS = ['src', 'test', 'package.json', 'vitest.config.ts'];
+
+export class Workshop {
+  readonly #folder: string;
+
+  private constructor(folder: string) {
+    this.#folder = folder;
+  }
+
+  static async open(): Promise<Workshop> {
+    const folder = await mkdtemp(join(tmpdir(), 'holdfast-mutations-'));
+    for (const part of PARTS) {
+      await cp(join(ROOT, part), join(folder, 'tree', part), { recursive: true });
+    }
+    await mkdir(join(folder, 'built'), { recursive: true });
+    await cp(join(ROOT, 'package.json'), join(folder, 'built', 'package.json'));
+    for (const place of ['tree', 'built']) {
+      await symlink(join(ROOT, 'node_modules'), join(folder, place, 'node_modules'));
+    }
+    return new Workshop(folder);
+  }
+
+  async close(): Promise<void> {
+    await rm(this.#folder, { recursive: true, force: true });
+  }
+
+  /** @throws Error unless the text of the mutation is in its file exactly once */
+  async try(mutation: Mutation): Promise<Finding> {
+    const path = join(this.#folder, 'tree', mutation.file);
+    const original = await readFile(path, 'utf8');
+    await writeFile(path, mutated(original, mutation));
+    try {
+      if ('tests' in mutation) return await this.#runTests(mutation.tests);
+      return await this.run(mutation.profile, mutation.seeds);
+    } finally {
+      await writeFile(path, original);
+    }
+  }
+
+  /** Compiles the current tree and runs seeds until one fails. */
+  async run(profile: ProfileName, seeds: number): Promise<Finding> {
+    const tree = join(this.#folder, 'tree');
+    const built = join(this.#folder, 'built');
+    const compiler = join(ROOT, 'node_modules/typescript/bin/tsc');
+    const compile = [
+      compiler,
+      ...COMPILER_FLAGS,
+      '--rootDir',
+      tree,
+      '--outDir',
+      built,
+      join(tree, 'test/sim/command.ts'),
+    ];
+    await execute(execPath, compile, { cwd: tree });
+    const command = join(built, 'test/sim/command.js');
+    // The time-out stops endless loops that a mutation causes.
+    const options = { timeout: seeds * SEED_MS };
+    const { stdout } = await execute(execPath, [command, '0', String(seeds), profile], options);
+    const lines = stdout.trim().split('\n');
+    const failure = JSON.parse(lines[0]) as { rules?: string[] };
+    const total = JSON.parse(lines[lines.length - 1]) as { seeds: number };
+    return { rules: failure.rules ?? [], after: `${total.seeds} seeds` };
+  }
+
+  /** Uses the titles of failed tests as the names of the rules. */
+  async #runTests(file: string): Promise<Finding> {
+    const command = [join(ROOT, 'node_modules/vitest/vitest.mjs'), 'run', '--reporter', 'json', file];
+    const { stdout } = await execute(execPath, command, { cwd: join(this.#folder, 'tree') }).catch(
+      (error: { stdout?: string }) => ({ stdout: error.stdout ?? '' }),
+    );
+    const report = JSON.parse(stdout.slice(stdout.indexOf('{'))) as TestReport;
+    const tests = report.testResults.flatMap(({ assertionResults }) => assertionResults);
+    const failed = tests.filter(({ status }) => status === 'failed').map(({ title }) => `«${title}»`);
+    return { rules: failed, after: `${tests.length} tests of ${file}` };
+  }
+}
+
+/** @throws Error unless each text to replace exists exactly once */
+function mutated(original: string, mutation: Mutation): string {
+  let text = original;
+  for (const { find, replace } of [mutation, ...(mutation.also === undefined ? [] : [mutation.also])]) {
+    const places = text.split(find).length - 1;
+    if (places !== 1)
+      throw new Error(`«${mutation.name}»: its text stands ${places} times in ${mutation.file}`);
+    // Use a function, because `$&` and similar patterns have a meaning in a replacement text.
+    text = text.replace(find, () => replace);
+  }
+  return text;
+}

@@ -1,0 +1,67 @@
+/** Watches the system calls of a process that commits. It needs strace, and so Linux. */
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { expect, it, onTestFinished } from 'vitest';
+import { unpackPackage } from '../../../src/cli/dev/programs/debian-package.ts';
+import { cacheFolder, sayOnStderr } from '../../../src/cli/dev/programs/provide.ts';
+import { compileScript } from './compile.ts';
+
+const canTrace = (program: string): boolean =>
+  spawnSync(program, ['-f', '-o', '/dev/null', 'true']).status === 0;
+
+async function provideStrace(): Promise<string> {
+  if (canTrace('strace')) return 'strace';
+  const target = join(cacheFolder('strace'), 'strace');
+  await unpackPackage({ name: 'strace', program: 'usr/bin/strace', target }, sayOnStderr);
+  if (!canTrace(target)) throw new Error('strace may not trace processes here');
+  return target;
+}
+
+const strace = await provideStrace().catch((error: Error) => {
+  if (process.env['CI'] === 'true') throw error;
+  process.stderr.write(`\n!! NO strace: the test of durability is SKIPPED. ${error.message}\n\n`);
+  return undefined;
+});
+
+it.skipIf(strace === undefined)(
+  'each response comes after the pages were flushed and the meta page was written through',
+  async () => {
+    const committer = compileScript('committer');
+    const folder = mkdtempSync(join(tmpdir(), 'holdfast-traced-'));
+    onTestFinished(() => {
+      committer.remove();
+      rmSync(folder, { recursive: true });
+    });
+    const trace = join(folder, 'trace');
+    const calls = 'trace=openat,pwrite64,writev,pwritev,fdatasync,write';
+    const args = ['-f', '-e', calls, '-o', trace, process.execPath, committer.path];
+    const child = spawn(strace!, [...args, join(folder, 's0')], {
+      stdio: ['ignore', 'pipe', 'ignore'],
+      detached: true,
+    });
+    for await (const line of createInterface(child.stdout)) if (line === '20') break;
+    process.kill(-child.pid!, 'SIGKILL');
+    await once(child, 'close');
+
+    const lines = readFileSync(trace, 'utf8').split('\n');
+    const opened = lines.filter((line) => line.includes('/data.mdb"'));
+    const throughMeta = /= (\d+)$/.exec(opened.find((line) => line.includes('O_DSYNC'))!)![1];
+    const data = /= (\d+)$/.exec(opened.filter((line) => !line.includes('O_DSYNC')).at(-1)!)![1];
+    // The order must be: write the pages, flush, write the meta page, answer.
+    const steps = lines.flatMap((line) => {
+      if (/ write\(1, "\d+\\n"/.test(line)) return ['answer'];
+      if (new RegExp(`fdatasync\\(${data}\\)? .*= 0`).test(line)) return ['flush'];
+      if (new RegExp(`pwrite64\\(${throughMeta},`).test(line)) return ['meta'];
+      if (new RegExp(` (writev|pwritev|pwrite64)\\(${data},`).test(line)) return ['pages'];
+      return [];
+    });
+    const upTo = steps.lastIndexOf('answer');
+    const order = steps.slice(steps.indexOf('answer') + 1, upTo + 1).join(' ');
+    expect(order).toMatch(/^((pages )+flush meta answer ?){15,}$/);
+  },
+  60_000,
+);

@@ -1,0 +1,342 @@
+/** Tests the connection with servers that misbehave in ways that a real etcd cannot be made to. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { constants, type ServerHttp2Stream } from 'node:http2';
+import { connect, createServer } from 'node:net';
+import type { Socket } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import type { ShardSettings } from '../../../src/platform/config/shards.ts';
+import { Channel } from '../../../src/storage/etcd/grpc/channel.ts';
+import { readAccess } from '../../../src/storage/etcd/grpc/credentials.ts';
+import { openFrameConnection } from '../../../src/storage/etcd/http2/connection.ts';
+import { openNodeHttp2 } from './http2/node-http2.ts';
+import { grpcPieces } from '../../../src/storage/etcd/grpc/messages.ts';
+import type { OpenTransport } from '../../../src/storage/etcd/grpc/transport.ts';
+import { setLimits } from '../../worker/rig.ts';
+import { failureOf } from '../conformance/scene.ts';
+import { answer, ANSWER, answerWith, listen, startMember } from './fake-member.ts';
+
+/** The two that exist. Whatever a member does, both must say the same about a call. */
+const TRANSPORTS = [
+  ['frames', openFrameConnection],
+  ['node:http2', openNodeHttp2],
+] as const;
+let openTransport: OpenTransport = openFrameConnection;
+
+function channelTo(
+  ports: readonly number[],
+  timeoutMs: number,
+  auth?: ShardSettings['auth'],
+  near = 0,
+): Channel {
+  const endpoints = ports.map((port) => `http://127.0.0.1:${port}`);
+  const settings = { name: 's0', engine: 'etcd', endpoints, weight: 1, near, ...(auth && { auth }) } as const;
+  const channel = new Channel(readAccess(settings), timeoutMs, undefined, openTransport);
+  onTestFinished(() => channel.close());
+  return channel;
+}
+
+const message = (bytes: number) => new Uint8Array(bytes).fill(0x41);
+
+describe.each(TRANSPORTS)('a call over %s', (_, open) => {
+  beforeEach(() => void (openTransport = open));
+
+  it('that timed out sends nothing of what the caller writes into its buffer afterwards', async () => {
+    const port = await startMember((stream) => stream.resume());
+    let client: Socket | undefined;
+    let stalled = false;
+    const received: Buffer[] = [];
+    const relay = createServer((socket) => {
+      client = socket;
+      const server = connect(port, '127.0.0.1');
+      for (const one of [socket, server]) one.on('error', () => undefined);
+      server.on('data', (bytes) => socket.write(bytes));
+      socket.on('data', (bytes) => {
+        received.push(bytes);
+        server.write(bytes);
+        // Let the call start, then read nothing until it has failed.
+        if (bytes.includes(0x41) && !stalled) {
+          stalled = true;
+          socket.pause();
+        }
+      });
+      socket.on('close', () => server.destroy());
+    });
+    const channel = channelTo([await listen(relay)], 600);
+    const buffer = message(64 * 1024 * 1024);
+    expect((await failureOf(channel.call('/x/y', [buffer]))).outcome).toBe('unknown');
+    buffer.fill(0x42);
+    const ended = new Promise((resolve) => client?.once('close', resolve));
+    client?.resume();
+    await ended;
+    const all = Buffer.concat(received);
+    expect(stalled).toBe(true);
+    expect(all.length).toBeGreaterThan(100_000);
+    expect(all.length).toBeLessThan(buffer.length);
+    expect(all.includes(Buffer.alloc(16, 0x42))).toBe(false);
+  }, 20_000);
+
+  it('leaves at once when it is connected', async () => {
+    const port = await startMember((stream) => answer(stream));
+    const sent: string[] = [];
+    openTransport = (...parts) => {
+      const transport = open(...parts);
+      const request: typeof transport.request = (one, receiver) => {
+        sent.push(one.path);
+        transport.request(one, receiver);
+      };
+      return new Proxy(transport, {
+        get: (of, name) => {
+          const value: unknown = name === 'request' ? request : Reflect.get(of, name, of);
+          return typeof value === 'function' ? value.bind(of) : value;
+        },
+      });
+    };
+    const channel = channelTo([port], 1_000);
+    await channel.call('/x/first', [message(10)]);
+    const call = channel.call('/x/second', [message(10)]);
+    expect(sent.at(-1)).toBe('/x/second');
+    expect(await call).toEqual(ANSWER);
+  });
+
+  it('gets an answer that is larger than the window of its stream', async () => {
+    const answerBytes = Buffer.alloc(20 * 1024 * 1024, 7);
+    const port = await startMember((stream) => {
+      stream.resume();
+      stream.respond({ ':status': 200 });
+      stream.end(Buffer.concat(grpcPieces(answerBytes)));
+    });
+    const received = await channelTo([port], 5_000).call('/x/y', [message(10)]);
+    expect(Buffer.compare(received, answerBytes)).toBe(0);
+  });
+
+  it('whose stream is refused has no effect; one that is reset may have', async () => {
+    let code: number = constants.NGHTTP2_REFUSED_STREAM;
+    const port = await startMember((stream) => stream.close(code));
+    const channel = channelTo([port], 1_000);
+    expect((await failureOf(channel.call('/x/y', [message(10)]))).outcome).toBe('refused');
+    code = constants.NGHTTP2_INTERNAL_ERROR;
+    expect((await failureOf(channel.call('/x/y', [message(10)]))).outcome).toBe('unknown');
+  });
+
+  it('goes to a new connection after GOAWAY, and one under way still gets its answer', async () => {
+    let sessions = 0;
+    const seen = new Set<unknown>();
+    const port = await startMember((stream) => {
+      if (!seen.has(stream.session)) sessions = seen.add(stream.session).size;
+      stream.session?.goaway(constants.NGHTTP2_NO_ERROR);
+      setTimeout(() => answer(stream), 50);
+    });
+    const channel = channelTo([port], 1_000);
+    for (let i = 1; i <= 3; i++) {
+      expect(await channel.call('/x/y', [message(10)])).toEqual(ANSWER);
+      expect(sessions).toBe(i);
+    }
+  });
+
+  it('is not cut while the member answers pings, but ends at its deadline', async () => {
+    const port = await startMember((stream) => stream.resume());
+    const channel = channelTo([port], 600);
+    const started = performance.now();
+    expect((await failureOf(channel.call('/x/y', [message(10)]))).outcome).toBe('unknown');
+    expect(performance.now() - started).toBeGreaterThan(550);
+  });
+
+  it('outlasts a thread that is busy beyond the deadline while the answer arrives', async () => {
+    const port = await startMember((stream) => setTimeout(() => answer(stream), 20));
+    const channel = channelTo([port], 500);
+    const call = channel.call('/x/y', [message(10)]);
+    // Server and client share this thread, so let the request arrive and the answer leave first.
+    await channel.call('/x/y', [message(10)]);
+    expect(await call).toEqual(ANSWER);
+    const late = channel.call('/x/y', [message(10)]);
+    for (const until = performance.now() + 450; performance.now() < until;);
+    expect(await late).toEqual(ANSWER);
+  });
+
+  it('passes by a member that accepts connections and never speaks', async () => {
+    const silent = createServer((socket) => void onTestFinished(() => void socket.destroy()));
+    const ports = [await listen(silent), await startMember(answer)];
+    const channel = channelTo(ports, 1_000);
+    expect(await channel.call('/x/y', [message(10)])).toEqual(ANSWER);
+  });
+
+  it('ends refused and in time when nobody is there, and is not tried in a tight loop', async () => {
+    let attempts = 0;
+    const rude = createServer((socket) => {
+      attempts++;
+      socket.destroy();
+    });
+    const channel = channelTo([await listen(rude)], 500);
+    const started = performance.now();
+    let calls = 0;
+    for (; performance.now() - started < 1_500; calls++) {
+      expect((await failureOf(channel.call('/x/y', [message(10)]))).outcome).toBe('refused');
+    }
+    expect(attempts).toBeLessThan(20);
+    expect(calls).toBeLessThan(20);
+  });
+
+  it('answers that are not gRPC end in a failure', async () => {
+    const bodies: Buffer[] = [
+      Buffer.from([1, 0, 0, 0, 0]),
+      Buffer.from([0, 255, 0, 0, 0]),
+      Buffer.from([0, 0]),
+    ];
+    const port = await startMember((stream) => {
+      const body = bodies.shift();
+      stream.resume();
+      stream.respond({ ':status': body === undefined ? 404 : 200 });
+      stream.end(body);
+    });
+    const channel = channelTo([port], 1_000);
+    for (let i = 0; i < 4; i++)
+      expect((await failureOf(channel.call('/x/y', [message(10)]))).outcome).toBe('unknown');
+  });
+});
+
+/** An AuthenticateResponse { token=2 }. */
+const TOKEN = Buffer.from([0x12, 1, 0x41]);
+
+describe.each(TRANSPORTS)('a member behind %s', (_, open) => {
+  beforeEach(() => void (openTransport = open));
+  const ask = (channel: Channel) => channel.call('/x/y', [message(10)]);
+
+  it('that is a learner, of another cluster or without a leader is passed by for one that serves', async () => {
+    const asked: string[] = [];
+    const start = (name: string, state: object) =>
+      startMember((stream) => {
+        asked.push(name);
+        answer(stream);
+      }, state);
+    const learner = await start('learner', { isLearner: true });
+    const leaderless = await start('leaderless', { hasLeader: false });
+    const channel = channelTo([learner, leaderless, await start('fit', {})], 1_000);
+    await ask(channel);
+    expect(asked).toEqual(['fit']);
+    await ask(channelTo([learner, leaderless], 1_000));
+    expect(asked).toEqual(['fit', 'leaderless']);
+    const failure = await failureOf(ask(channelTo([learner], 1_000)));
+    expect(failure).toMatchObject({ outcome: 'refused', reason: 'learner' });
+  });
+
+  it('that is near is used first, and again once it serves', async () => {
+    setLimits({ nearCheckMs: 100 });
+    let asked = '';
+    const state = { isLearner: false };
+    const start = (name: string, its?: object) =>
+      startMember((stream) => {
+        asked = name;
+        if (state.isLearner && name === 'near') stream.session?.destroy();
+        else answer(stream);
+      }, its);
+    const ports = [await start('near', state), await start('far'), await start('farther')];
+    const channel = channelTo(ports, 1_000, undefined, 1);
+    await ask(channel);
+    expect([asked, channel.member]).toEqual(['near', 0]);
+    state.isLearner = true;
+    await failureOf(ask(channel));
+    await ask(channel);
+    expect([asked, channel.member]).toEqual(['far', 1]);
+    state.isLearner = false;
+    await expect.poll(() => channel.member).toBe(0);
+    await ask(channel);
+    expect(asked).toBe('near');
+  });
+
+  it('whose leader changed may have lost a write, which ends long before its time-out', async () => {
+    const state = { term: 1 };
+    let isLost = true;
+    const port = await startMember((stream) => {
+      if (!isLost) return answer(stream);
+      isLost = false;
+      stream.resume();
+      setTimeout(() => state.term++, 500);
+    }, state);
+    const channel = channelTo([port, await startMember((stream) => stream.session?.destroy())], 5_000);
+    const from = performance.now();
+    const failure = await failureOf(ask(channel));
+    expect(failure).toMatchObject({ outcome: 'unknown', reason: 'no_quorum' });
+    expect(performance.now() - from).toBeGreaterThan(450);
+    expect(failure.message).toContain('leader changed before it answered');
+    // The member itself is fine, and a call that may be repeated is sent to it again.
+    expect(await ask(channel)).toEqual(ANSWER);
+    isLost = true;
+    expect(await channel.ask('repeatable', '/any', ANSWER, (answer) => answer)).toEqual(ANSWER);
+    expect(isLost).toBe(false);
+    expect(channel.member).toBe(0);
+  });
+
+  it('that drops a write is left only if it knows no leader', async () => {
+    const state = { hasLeader: true };
+    const drop = (stream: ServerHttp2Stream) => {
+      stream.resume();
+      stream.respond({ 'grpc-status': '2', 'grpc-message': 'raft proposal dropped' });
+      stream.end();
+    };
+    const channel = channelTo([await startMember(drop, state), await startMember(answer)], 1_000);
+    for (let i = 0; i < 3; i++) expect(await failureOf(ask(channel))).toMatchObject({ outcome: 'refused' });
+    expect(channel.member).toBe(0);
+    state.hasLeader = false;
+    await failureOf(ask(channel));
+    await expect.poll(() => ask(channel).catch(() => undefined)).toEqual(ANSWER);
+  });
+
+  it('of another cluster than before is not used', async () => {
+    const state = { cluster: 1 };
+    const channel = channelTo([await startMember((stream) => stream.session?.destroy(), state)], 1_000);
+    expect(await failureOf(ask(channel))).toMatchObject({ outcome: 'unknown' });
+    state.cluster = 2;
+    expect(await failureOf(ask(channel))).toMatchObject({ outcome: 'refused', reason: 'wrong_cluster' });
+  });
+
+  it('that knows no leader and lets a call run into its deadline has no quorum', async () => {
+    const port = await startMember((stream) => stream.resume(), { hasLeader: false });
+    expect(await failureOf(ask(channelTo([port], 300)))).toMatchObject({ reason: 'no_quorum' });
+  });
+
+  it('that says so only when it is called is left for the next one', async () => {
+    const learner = await startMember((stream) => {
+      stream.resume();
+      stream.respond({ 'grpc-status': '14', 'grpc-message': 'etcdserver: rpc not supported for learner' });
+      stream.end();
+    });
+    expect(await ask(channelTo([learner, await startMember(answer)], 1_000))).toEqual(ANSWER);
+  });
+
+  it('is sent one ping for all calls that wait', async () => {
+    let pings = 0;
+    const sessions = new Set<unknown>();
+    const port = await startMember((stream) => {
+      if (!sessions.has(stream.session)) stream.session?.on('ping', () => pings++);
+      sessions.add(stream.session);
+      stream.resume();
+    });
+    const channel = channelTo([port], 900);
+    const calls: Promise<unknown>[] = [];
+    for (let i = 0; i < 20; i++) {
+      calls.push(failureOf(ask(channel)));
+      await new Promise((resolve) => setTimeout(resolve, 20));
+    }
+    await Promise.all(calls);
+    expect(pings).toBe(1);
+  });
+
+  it('that takes long to check a password does so once, while calls that wait for it give up', async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'holdfast-test-login-'));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    const passwordFile = join(folder, 'password');
+    writeFileSync(passwordFile, 'open sesame');
+    let logins = 0;
+    const port = await startMember((stream, headers) => {
+      if (!String(headers[':path']).endsWith('/Authenticate')) answer(stream);
+      else if (++logins === 1) setTimeout(() => answerWith(stream, TOKEN), 1_000);
+    });
+    const channel = channelTo([port], 300, { username: 'holdfast', passwordFile });
+    const early = await Promise.all([1, 2, 3].map(() => failureOf(ask(channel))));
+    expect(early.map(({ outcome }) => outcome)).toEqual(['refused', 'refused', 'refused']);
+    await expect.poll(() => ask(channel).catch(() => undefined), { timeout: 5_000 }).toEqual(ANSWER);
+    expect(logins).toBe(1);
+  });
+});

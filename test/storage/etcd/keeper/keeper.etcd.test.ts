@@ -1,0 +1,204 @@
+/** Tests on a real etcd which leases the keeper renews. */
+import { MessageChannel } from 'node:worker_threads';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { LIMITS } from '../../../../src/platform/limits.ts';
+import { KeeperLoop } from '../../../../src/storage/etcd/keeper/loop.ts';
+import { PortKeeper } from '../../../../src/storage/etcd/keeper/keeper.ts';
+import type * as Keeper from '../../../../src/storage/etcd/keeper/start.ts';
+import { openEtcdStore } from '../../../../src/storage/etcd/store.ts';
+import type { EtcdStore } from '../../../../src/storage/etcd/store.ts';
+import { PROVISION_MS, shardOn, startTestShards } from '../../../servers/etcd.ts';
+import type { EtcdCluster } from '../../../servers/etcd.ts';
+import { answerWith, startMember } from '../fake-member.ts';
+import { etcdMissing } from '../../../servers/missing/etcd.ts';
+
+const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
+/**
+ * A lease without renewals is deleted within this time: etcd checks every 500
+ * ms, and revoking takes a commit.
+ */
+const GONE_MS = LIMITS.leaseTtlMs + 2_000;
+/** For conditions that must come true at some time. */
+const PATIENCE_MS = 30_000;
+
+/** The tests mostly wait for leases, so they run side by side, each with leases of its own. */
+const TOGETHER = { concurrent: true };
+
+let clusters: EtcdCluster[] = [];
+let stores: EtcdStore[] = [];
+let keys = 0;
+
+beforeAll(async () => {
+  if (etcdMissing) return;
+  clusters = await startTestShards([1, 1, 1]);
+  stores = clusters.map((cluster, i) => openEtcdStore(shardOn(cluster, `s${i}`)));
+}, PROVISION_MS);
+afterAll(async () => {
+  for (const store of stores) await store.close();
+  for (const cluster of clusters) await cluster.stop();
+});
+
+/** A key with its own lease. */
+async function leased(store: EtcdStore): Promise<{ lease: string; key: string }> {
+  const lease = await store.grantLease(LIMITS.leaseTtlMs);
+  const key = `holdfast/term/${++keys}`;
+  await store.txn({ compares: [], changes: [{ put: key, value: new Uint8Array(1), lease }] });
+  return { lease, key };
+}
+
+const lives = async (store: EtcdStore, key: string) => (await store.confirm(key)) > 0;
+
+describe.skipIf(etcdMissing)('the loop', TOGETHER, () => {
+  const shards = () => clusters.map((cluster, i) => shardOn(cluster, `s${i}`));
+
+  /**
+   * `moving` says whether a lane makes progress. It is called for each lane, and
+   * for the main thread as lane `lanes`.
+   */
+  function start(lanes: number, moving: (lane: number) => boolean) {
+    const progress = new Int32Array(new SharedArrayBuffer(4 * (lanes + 1)));
+    const logs: string[] = [];
+    const loop = new KeeperLoop(shards(), progress, (_level, message, fields) =>
+      logs.push(`${message} ${fields['shard']}`),
+    );
+    const timer = setInterval(() => {
+      for (let lane = 0; lane <= lanes; lane++) if (moving(lane)) Atomics.add(progress, lane, 1);
+    }, 50);
+    const stop = () => {
+      clearInterval(timer);
+      loop.close();
+    };
+    return { loop, logs, stop };
+  }
+
+  it('keeps the leases of lanes that move, not of one that stands still, and lets go of dropped ones', async ({
+    expect,
+  }) => {
+    const { loop, logs, stop } = start(3, (lane) => lane !== 1);
+    const [kept, still, dropped, gone] = await Promise.all([0, 1, 2, 3].map(() => leased(stores[0])));
+    const other = await leased(stores[1]);
+    loop.handle({ kind: 'keep', lane: 0, shard: 's0', lease: kept.lease });
+    loop.handle({ kind: 'keep', lane: 0, shard: 's1', lease: other.lease });
+    loop.handle({ kind: 'keep', lane: 1, shard: 's0', lease: still.lease });
+    loop.handle({ kind: 'keep', lane: 0, shard: 's0', lease: dropped.lease });
+    loop.handle({ kind: 'keep', lane: 2, shard: 's0', lease: gone.lease });
+    loop.handle({ kind: 'drop', lane: 0, shard: 's0', lease: dropped.lease });
+    loop.dropLane(2);
+    await sleep(GONE_MS + LIMITS.leaseTtlMs / 2);
+    expect(await lives(stores[0], kept.key)).toBe(true);
+    expect(await lives(stores[1], other.key)).toBe(true);
+    for (const { key } of [still, dropped, gone])
+      await expect.poll(() => lives(stores[0], key), { timeout: PATIENCE_MS }).toBe(false);
+    await stores[0].revokeLease(kept.lease);
+    await expect.poll(() => logs, { timeout: PATIENCE_MS }).toContain('a lease has ended s0');
+    stop();
+    await expect.poll(() => lives(stores[1], other.key), { timeout: PATIENCE_MS }).toBe(false);
+  }, 90_000);
+
+  it('keeps no lease while the main thread stands still', async ({ expect }) => {
+    const { loop, stop } = start(1, (lane) => lane === 0);
+    const { lease, key } = await leased(stores[0]);
+    loop.handle({ kind: 'keep', lane: 0, shard: 's0', lease });
+    await sleep(LIMITS.leaseTtlMs / 2);
+    expect(await lives(stores[0], key)).toBe(true);
+    await expect.poll(() => lives(stores[0], key), { timeout: PATIENCE_MS }).toBe(false);
+    stop();
+  }, 90_000);
+
+  it('a lane that moves again before its lease ends keeps it', async () => {
+    let paused = false;
+    const { loop, stop } = start(1, () => !paused);
+    const { lease, key } = await leased(stores[0]);
+    loop.handle({ kind: 'keep', lane: 0, shard: 's0', lease });
+    for (let i = 0; i < 2; i++) {
+      await sleep(1_000);
+      paused = true;
+      await sleep(LIMITS.leaseTtlMs * 0.6);
+      paused = false;
+    }
+    await sleep(1_000);
+    expect(await lives(stores[0], key)).toBe(true);
+    stop();
+  }, 90_000);
+
+  it('a frozen shard does not disturb another, and is kept again when it is back', async ({ expect }) => {
+    const { loop, logs, stop } = start(1, () => true);
+    const [one, two] = [await leased(stores[2]), await leased(stores[1])];
+    loop.handle({ kind: 'keep', lane: 0, shard: 's2', lease: one.lease });
+    loop.handle({ kind: 'keep', lane: 0, shard: 's1', lease: two.lease });
+    await sleep(1_000);
+    clusters[2].members[0].pause();
+    await sleep(GONE_MS);
+    expect(await lives(stores[1], two.key)).toBe(true);
+    expect(logs).toContain('cannot renew a lease; trying again s2');
+    expect(logs.filter((line) => line.endsWith('s1'))).toEqual([]);
+    clusters[2].members[0].resume();
+    await expect
+      .poll(async () => stores[2].confirm('holdfast/x').catch(() => -1), { timeout: PATIENCE_MS })
+      .toBe(0);
+    const again = await leased(stores[2]);
+    loop.handle({ kind: 'keep', lane: 0, shard: 's2', lease: again.lease });
+    await sleep(GONE_MS);
+    expect(await lives(stores[2], again.key)).toBe(true);
+    stop();
+  }, 60_000);
+});
+
+it.concurrent('leases that etcd makes last longer than asked are kept by what was granted', async () => {
+  const sentAt: number[] = [];
+  const logs: string[] = [];
+  const progress = new Int32Array(new SharedArrayBuffer(8));
+  // The lane and the main thread.
+  const timer = setInterval(() => [0, 1].forEach((lane) => Atomics.add(progress, lane, 1)), 50);
+  let loop: KeeperLoop | undefined;
+  await new Promise<void>((resolve, reject) => {
+    const port = startMember((stream) => {
+      // A LeaseKeepAliveResponse { TTL=3 }: 8 s.
+      answerWith(stream, Buffer.from([0x18, 8]));
+      if (sentAt.push(performance.now()) === 3) resolve();
+    });
+    port.then((number) => {
+      const endpoints = [`http://127.0.0.1:${number}`];
+      const shards = [{ name: 's0', engine: 'etcd', endpoints, weight: 1 }] as const;
+      loop = new KeeperLoop(shards, progress, (_level, message) => logs.push(message));
+      loop.handle({ kind: 'keep', lane: 0, shard: 's0', lease: '1' });
+    }, reject);
+  });
+  loop?.close();
+  clearInterval(timer);
+  // The first keep-alive waited for the connection.
+  expect(sentAt[2] - sentAt[1]).toBeGreaterThan(1_200);
+  expect(logs).toEqual([expect.stringContaining('extends leases to 8 s')]);
+});
+
+/** Starts the compiled thread, because Node cannot start a worker from TypeScript. */
+const built = new URL('../../../../dist/storage/etcd/keeper/start.js', import.meta.url);
+
+describe.skipIf(etcdMissing)('the thread', TOGETHER, () => {
+  it('keeps what lanes tell it to keep, and stops', async ({ expect }) => {
+    const { startKeeper } = (await import(built.href)) as typeof Keeper;
+    const progress = new SharedArrayBuffer(8);
+    const failures: Error[] = [];
+    const thread = startKeeper({
+      shards: [shardOn(clusters[0])],
+      progress,
+      onLog: () => undefined,
+      onFailure: (error) => failures.push(error),
+    });
+    const { port1, port2 } = new MessageChannel();
+    thread.addLane(0, port1);
+    const keeper = new PortKeeper(port2, 0);
+    const { lease, key } = await leased(stores[0]);
+    keeper.keep('s0', lease);
+    await sleep(100);
+    for (const until = performance.now() + GONE_MS; performance.now() < until;) {
+      Atomics.add(new Int32Array(progress), 0, 1);
+      await sleep(50);
+    }
+    expect(await lives(stores[0], key)).toBe(true);
+    port2.close();
+    await expect.poll(() => lives(stores[0], key), { timeout: PATIENCE_MS }).toBe(false);
+    await thread.stop();
+    expect(failures).toEqual([]);
+  }, 90_000);
+});

@@ -1,0 +1,150 @@
+/** Tests the store with members that behave like other versions of etcd, or like proxies. */
+import type { IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { Channel } from '../../../src/storage/etcd/grpc/channel.ts';
+import { readAccess } from '../../../src/storage/etcd/grpc/credentials.ts';
+import { encodeKeepAlive } from '../../../src/storage/etcd/grpc/messages.ts';
+import { Method } from '../../../src/storage/etcd/grpc/methods.ts';
+import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
+import { COMMIT_HEADROOM, CommitTooLarge } from '../../../src/storage/store.ts';
+import { failureOf } from '../conformance/scene.ts';
+import { answerWith, type MemberState, rejectWith, startMember } from './fake-member.ts';
+
+const PATIENT = { timeout: 20_000 };
+
+function shardAt(ports: readonly number[]) {
+  const endpoints = ports.map((port) => `http://127.0.0.1:${port}`);
+  return { name: 's0', engine: 'etcd', endpoints, weight: 1 } as const;
+}
+
+function open(...ports: number[]) {
+  const store = openEtcdStore(shardAt(ports));
+  onTestFinished(() => store.close());
+  return store;
+}
+
+function commitOf(bytes: number) {
+  const buffer = new Uint8Array(COMMIT_HEADROOM + bytes);
+  const entry = { buffer, entryAt: COMMIT_HEADROOM, entryEnd: buffer.length };
+  return {
+    termKey: 't',
+    expectedRevision: 1,
+    termValue: Buffer.of(1),
+    journalKey: 'j',
+    ...entry,
+    changes: [],
+  };
+}
+
+describe('members that deny their status', () => {
+  /** Responds to everything with a header that has the revision 9. */
+  function start(state: MemberState, onCommit: () => void = () => undefined): Promise<number> {
+    const respond = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void => {
+      if (state.isLearner) return rejectWith(stream, 9, 'etcdserver: rpc not supported for learner');
+      if (state.hasLeader === false && headers['hasleader'] === 'true')
+        return rejectWith(stream, 14, 'etcdserver: no leader');
+      if (headers[':path'] === Method.txn) onCommit();
+      answerWith(stream, Buffer.from([0x0a, 4, 0x08, state.cluster ?? 1, 0x18, 9]));
+    };
+    return startMember(respond, { deniesStatus: true });
+  }
+
+  it('serve, and the status says that sizes are unknown', async () => {
+    const store = open(await start({}));
+    expect((await store.commit(commitOf(10))).revision).toBe(9);
+    expect(await store.status()).toMatchObject({ isDenied: true, revision: 9, noSpace: false });
+  });
+
+  it('are passed by if they are learners or have no leader', async () => {
+    const used: string[] = [];
+    const learner = await start({ isLearner: true });
+    const leaderless = await start({ hasLeader: false }, () => used.push('leaderless'));
+    await open(learner, leaderless, await start({}, () => used.push('fit'))).commit(commitOf(10));
+    await open(learner, leaderless).commit(commitOf(10));
+    expect(used).toEqual(['fit', 'leaderless']);
+    expect(await failureOf(open(learner).confirm('t'))).toMatchObject({ reason: 'learner' });
+  });
+
+  it('are not used if they belong to another cluster', async () => {
+    const used: string[] = [];
+    const own = await start({ hasLeader: false }, () => used.push('own'));
+    await open(own, await start({ cluster: 2 }, () => used.push('other'))).commit(commitOf(10));
+    expect(used).toEqual(['own']);
+  });
+
+  it('and every key say that the user lacks rights', async () => {
+    const deny = (stream: ServerHttp2Stream) => rejectWith(stream, 7, 'etcdserver: permission denied');
+    const store = open(await startMember(deny, { deniesStatus: true }));
+    expect(await failureOf(store.status())).toMatchObject({ outcome: 'refused', reason: 'not_allowed' });
+  });
+});
+
+describe('a commit that is too large', () => {
+  it.each([
+    ['etcd', 3, 'etcdserver: request is too large', 'refused'],
+    ['etcd behind grpc-proxy', 2, 'etcdserver: request is too large', 'refused'],
+    // The message that was too large could also have been the response.
+    ['gRPC', 8, 'trying to send message larger than max (5050 vs. 4096)', 'unknown'],
+    ['an HTTP proxy', 413, '', 'refused'],
+  ])('for %s is reported with its size', async (_, status, text, outcome) => {
+    const port = await startMember((stream) => {
+      if (status === 413) stream.resume().respond({ ':status': status }, { endStream: true });
+      else rejectWith(stream, status, text);
+    });
+    const failure = await failureOf(open(port).commit(commitOf(5_000)));
+    expect(failure).toBeInstanceOf(CommitTooLarge);
+    expect(failure).toMatchObject({ outcome, reason: 'too_large', bytes: expect.closeTo(5_000, -3) });
+  });
+});
+
+it('a keep-alive closes its side of the stream only after the response', async () => {
+  const ended = vi.fn();
+  const port = await startMember((stream) => {
+    stream.once('data', () => {
+      // Whatever was sent with the request arrives before the response to a ping.
+      stream.session!.ping(() => {
+        const seconds = ended.mock.calls.length === 0 ? 4 : 0;
+        stream.respond({ ':status': 200 });
+        stream.write(Buffer.from([0, 0, 0, 0, 2, 0x18, seconds]));
+      });
+    });
+    stream.on('end', ended);
+  });
+  const channel = new Channel(readAccess(shardAt([port])), 20_000);
+  onTestFinished(() => channel.close());
+  expect([...(await channel.call(Method.leaseKeepAlive, [encodeKeepAlive('1')]))]).toEqual([0x18, 4]);
+  await expect.poll(() => ended.mock.calls.length, PATIENT).toBe(1);
+});
+
+describe('a watch', () => {
+  /** Sends a WatchResponse and keeps the stream open. */
+  function respond(stream: ServerHttp2Stream, ...message: number[]): void {
+    stream.respond({ ':status': 200 });
+    stream.write(Buffer.from([0, 0, 0, 0, message.length, ...message]));
+  }
+  const CREATED = [0x18, 1];
+
+  it('needs a leader, and the store knows why it fails until it is connected', async () => {
+    let hasLeader = false;
+    const port = await startMember((stream, headers) => {
+      if (!hasLeader && headers['hasleader'] === 'true') rejectWith(stream, 14, 'etcdserver: no leader');
+      else respond(stream, ...CREATED);
+    });
+    const store = open(port);
+    store.watch('a', 'b', 0, vi.fn(), vi.fn());
+    await expect.poll(() => store.watchFailure?.reason, PATIENT).toBe('no_quorum');
+    hasLeader = true;
+    await expect.poll(() => store.watchFailure, PATIENT).toBeUndefined();
+  });
+
+  it('that etcd cancels counts as failing until another one is created', async () => {
+    let isAllowed = false;
+    const cancelled = [0x20, 1, 0x32, 6, ...Buffer.from('denied')];
+    const store = open(await startMember((stream) => respond(stream, ...(isAllowed ? CREATED : cancelled))));
+    await new Promise((resolve) => store.watch('a', 'b', 0, vi.fn(), resolve));
+    isAllowed = true;
+    store.watch('a', 'b', 0, vi.fn(), vi.fn());
+    expect(store.watchFailure?.message).toContain('denied');
+    await expect.poll(() => store.watchFailure, PATIENT).toBeUndefined();
+  });
+});

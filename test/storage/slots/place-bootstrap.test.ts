@@ -1,0 +1,146 @@
+import { randomBytes } from 'node:crypto';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
+import { eachEntry, type ShardStore } from '../../../src/storage/store.ts';
+import {
+  answeredSoon,
+  ClusterMismatch,
+  ClusterUnreachable,
+  openCluster,
+} from '../../../src/storage/slots/bootstrap.ts';
+import { openPlaces, type PlacedFile } from '../../../src/storage/slots/place-bootstrap.ts';
+import { SLOT_PREFIX } from '../../../src/storage/slots/records.ts';
+import { setLimits } from '../../worker/rig.ts';
+
+const randomHex = (bytes: number): string => randomBytes(bytes).toString('hex');
+
+const PLACES = [
+  { name: 'global', regions: ['us', 'eu'] },
+  { name: 'eu', regions: ['eu'] },
+  { name: 'us', regions: ['us'] },
+];
+
+/** One shard for each place, with its name. */
+function fileOf(...names: string[]): PlacedFile {
+  const places = names.map((name) => PLACES.find((place) => place.name === name)!);
+  const shards = places.map((place) => {
+    return { name: place.name, engine: 'etcd', endpoints: [], weight: 1, place } as const;
+  });
+  return { slots: 4_096, places, shards };
+}
+
+async function slotsIn(store: ShardStore): Promise<number[]> {
+  const slots: number[] = [];
+  await eachEntry(store, SLOT_PREFIX, { keysOnly: true }, ({ key }) => {
+    slots.push(Number(key.slice(SLOT_PREFIX.length)));
+  });
+  return slots;
+}
+
+describe('the birth of places', () => {
+  let folder: string;
+  const opened: ShardStore[] = [];
+
+  function open(name: string, at = name): ShardStore {
+    const store = openEmbeddedStore({ name, folder: join(folder, at) });
+    opened.push(store);
+    return store;
+  }
+
+  beforeEach(() => (folder = mkdtempSync(join(tmpdir(), 'holdfast-place-birth-'))));
+  afterEach(async () => {
+    await Promise.all(opened.splice(0).map((store) => store.close()));
+    rmSync(folder, { recursive: true, force: true });
+  });
+
+  it('creates the first place and those of the own region, each with its slots', async () => {
+    const [global, eu, us] = ['global', 'eu', 'us'].map((name) => open(name));
+    const file = fileOf('global', 'eu', 'us');
+    const cluster = await openPlaces([global, eu, us], file, 'eu', randomHex);
+    expect(await slotsIn(global)).toEqual(Array.from({ length: 512 }, (_, i) => i));
+    expect(await slotsIn(eu)).toEqual(Array.from({ length: 4_096 }, (_, i) => 4_096 + i));
+    expect(await slotsIn(us)).toEqual([]);
+    const again = await openPlaces([global, eu, us], file, 'us', randomHex);
+    expect(again.id).toBe(cluster.id);
+    expect(Math.min(...(await slotsIn(us)))).toBe(8_192);
+  });
+
+  it('refuses a place that has lost all its data', async () => {
+    const global = open('global');
+    await openPlaces([global, open('eu')], fileOf('global', 'eu'), 'eu', randomHex);
+    const empty = open('eu', 'empty');
+    const opening = openPlaces([global, empty], fileOf('global', 'eu'), 'eu', randomHex);
+    await expect(opening).rejects.toThrow(ClusterMismatch);
+    await expect(opening).rejects.toThrow(/shard eu belongs to cluster .* but is empty/);
+    expect(await slotsIn(empty)).toEqual([]);
+  });
+
+  it('opens the places of a region without the first one, if they were born', async () => {
+    const [global, eu, us] = ['global', 'eu', 'us'].map((name) => open(name));
+    const { id } = await openPlaces([global, eu], fileOf('global', 'eu'), 'eu', randomHex);
+    await global.close();
+    const alone = await openPlaces([global, eu], fileOf('global', 'eu'), 'eu', randomHex);
+    expect(alone.id).toBe(id);
+    expect(alone.places!.map(({ slots }) => slots)).toEqual([512, 4_096]);
+    const file = fileOf('global', 'eu', 'us');
+    await expect(openPlaces([global, eu, us], file, 'us', randomHex)).rejects.toThrow(ClusterUnreachable);
+  });
+
+  it('waits only a little for the first place when its etcd says nothing', async () => {
+    const [global, eu] = [open('global'), open('eu')];
+    const { id } = await openPlaces([global, eu], fileOf('global', 'eu'), 'eu', randomHex);
+    setLimits({ openingReadMs: 50 });
+    const silent = { ...global, name: 'global', range: () => new Promise<never>(() => {}) } as ShardStore;
+    expect((await openPlaces([silent, eu], fileOf('global', 'eu'), 'eu', randomHex)).id).toBe(id);
+  });
+
+  it('waits longer for a silent shard the first time than soon after', async () => {
+    setLimits({ openingReadMs: 400 });
+    const silent = { name: 'global' } as ShardStore;
+    const never = new Promise<never>(() => {});
+    vi.useFakeTimers();
+    onTestFinished(() => void vi.useRealTimers());
+    const from = performance.now();
+    for (let i = 0; i < 5; i++) {
+      const rejected = expect(answeredSoon(silent, never)).rejects.toThrow('no answer within');
+      await Promise.all([rejected, vi.runAllTimersAsync()]);
+    }
+    expect(performance.now() - from).toBeGreaterThan(550);
+    expect(performance.now() - from).toBeLessThan(1_600);
+    expect(await answeredSoon(silent, Promise.resolve('back'))).toBe('back');
+  });
+
+  it('appends places, and refuses to remove or reorder them', async () => {
+    const [global, eu, us] = ['global', 'eu', 'us'].map((name) => open(name));
+    await openPlaces([global, eu], fileOf('global', 'eu'), 'eu', randomHex);
+    const { places } = await openPlaces([global, eu, us], fileOf('global', 'eu', 'us'), 'eu', randomHex);
+    expect(places!.map(({ name }) => name)).toEqual(['global', 'eu', 'us']);
+    const refused = [fileOf('global', 'eu'), fileOf('global', 'us', 'eu'), fileOf('eu', 'global', 'us')];
+    for (const file of refused) {
+      const stores = [global, eu, us].filter(({ name }) => file.shards.some((shard) => shard.name === name));
+      await expect(openPlaces(stores, file, 'eu', randomHex)).rejects.toThrow(
+        /was removed or has moved in the shards file: the cluster has global, eu, us, in this order/,
+      );
+    }
+  });
+
+  it('refuses processes without places', async () => {
+    const global = open('global');
+    await openPlaces([global], fileOf('global'), 'eu', randomHex);
+    const opening = openCluster([global], fileOf('global'), randomHex);
+    await expect(opening).rejects.toThrow('the cluster has the places global, the shards file has none');
+  });
+
+  it('waits for the first place in a region that has no part in it', async () => {
+    const [eu, us] = [open('eu'), open('us')];
+    const opening = openPlaces([eu, us], fileOf('eu', 'us'), 'us', randomHex);
+    await expect(opening).rejects.toMatchObject({
+      failures: new Map([
+        ['eu', expect.objectContaining({ message: expect.stringContaining('start a process in eu') })],
+      ]),
+    });
+  });
+});

@@ -1,0 +1,124 @@
+/**
+ * Cached reads at the lane that owns the slot: from memory for this process, and for the
+ * caches of others, which then learn of changes.
+ */
+import { describe, expect, it, vi } from 'vitest';
+import { LIMITS } from '../../src/platform/limits.ts';
+import { alone, claim, holdUp, PEER, release, SLOT } from './attached-clients-rig.ts';
+import { CACHE, LaneRig, type RigLane } from './rig.ts';
+import type { LaneOp, Said } from './words.ts';
+
+const get = (more: Partial<LaneOp> = {}): LaneOp => ({ kind: 'get', slot: SLOT, name: 'lock', ...more });
+const cached = (): LaneOp => get({ flags: ['cached'] });
+const forOther = (): LaneOp => get({ flags: ['cached', 'forwarded'], connection: PEER });
+
+/** From memory: the answer has an age. */
+const isAged = ({ sections }: Said): boolean => sections.includes('detail');
+
+/** What the cache was told: the keys, and who held them. */
+function reports(a: RigLane): (string | string[])[] {
+  return a.events
+    .filter(({ connection }) => connection === CACHE)
+    .map(({ sections, detail, places }) =>
+      sections.includes('state') ? places.map(({ owner }) => owner) : detail,
+    );
+}
+
+describe('a cached read of this process', () => {
+  it('is answered at once from memory, with the holder and the time that is left', async () => {
+    const { rig, a } = await alone();
+    const { fencingToken } = await a.ask(claim('first'));
+    await rig.run(200);
+    const trips = vi.spyOn(a.connection, 'confirm');
+    const [id] = a.send([cached()]);
+    const said = a.answers.get(id)!;
+    expect(said).toMatchObject({ status: 200, places: [{ owner: 'first', fencingToken }] });
+    expect(isAged(said)).toBe(true);
+    expect(said.places[0].expiresInMs).toBeLessThanOrEqual(29_800);
+    expect(trips).not.toHaveBeenCalled();
+    rig.checkRun();
+  });
+
+  it('shows nothing that is not committed: it waits with the change', async () => {
+    const { rig, a } = await alone();
+    await a.ask(claim('first'));
+    const go = holdUp(a);
+    a.send([release('first')]);
+    const [id] = a.send([cached()]);
+    await rig.run(100);
+    expect(a.answers.has(id)).toBe(false);
+    go();
+    await rig.run(20);
+    expect(a.answers.get(id)).toMatchObject({ status: 200, places: [] });
+    expect(isAged(a.answers.get(id)!)).toBe(false);
+    rig.checkRun();
+  });
+
+  it('is a strong one when the last round trip is too long ago', async () => {
+    const { rig, a } = await alone();
+    await a.ask(get());
+    await rig.run(LIMITS.cachedAgeMsMax + 100);
+    const [late] = a.send([cached()]);
+    expect(a.answers.has(late)).toBe(false);
+    await rig.run(20);
+    expect(isAged(a.answers.get(late)!)).toBe(false);
+    expect(isAged(await a.ask(cached()))).toBe(true);
+    rig.checkRun();
+  });
+
+  it('never has a state that a later owner may have changed a second ago', async () => {
+    const { rig, a } = await alone();
+    await a.ask(claim('first'));
+    // The shard does not answer any more, so the lane can't know whether its term still exists.
+    vi.spyOn(a.connection, 'confirm').mockReturnValue(new Promise(() => {}));
+    await rig.run(LIMITS.cachedAgeMsMax + 1);
+    const [id] = a.send([cached()]);
+    await rig.run(100);
+    expect(a.answers.has(id)).toBe(false);
+  });
+});
+
+describe('a read for the cache of another process', () => {
+  it.each([
+    ['from memory, if that was true a moment ago', 0, true],
+    ['after a round trip, if the last one is longer ago', LIMITS.cacheFillAgeMsMax + 1, false],
+  ])(
+    'is answered %s, and then this process’s cache learns of changes',
+    async (_how, waitMs, isFromMemory) => {
+      const { rig, a } = await alone();
+      await a.ask(claim('before'));
+      await a.ask(release('before'));
+      expect(reports(a)).toEqual([]);
+      await rig.run(waitMs);
+      expect(isAged(await a.ask(forOther()))).toBe(isFromMemory);
+      await a.ask(claim('first'));
+      await a.ask(claim('other', { name: 'other lock' }));
+      await a.ask(release('first'));
+      expect(reports(a)).toEqual(['lock', ['first'], 'lock', []]);
+      rig.checkRun();
+    },
+  );
+
+  it('is forgotten when no entry can be left', async () => {
+    const { rig, a } = await alone();
+    await a.ask(forOther());
+    await rig.run(3 * LIMITS.cachedAgeMsMax);
+    await a.ask(claim('first'));
+    expect(reports(a)).toEqual([]);
+    rig.checkRun();
+  });
+
+  it('is not reported by the next owner, whose cache never heard of it', async () => {
+    const { rig, lanes } = await LaneRig.resolved('a', 'b');
+    const owner = lanes.find((lane) => lane.served.has(SLOT))!;
+    const other = lanes.find((lane) => lane !== owner)!;
+    await owner.ask(forOther());
+    void owner.lane.leave();
+    await rig.until(() => other.served.has(SLOT), 10_000);
+    await other.ask(claim('first'));
+    expect([...reports(owner), ...reports(other)]).toEqual([]);
+    // Watchers are told to go to the next owner; the cache has nothing to do there.
+    expect(owner.answers.size).toBe(1);
+    rig.checkRun();
+  });
+});

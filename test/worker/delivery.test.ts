@@ -1,0 +1,94 @@
+/** The answers of a round on their way from a lane to the connections of the front. */
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { CODES } from '../../src/platform/errors.ts';
+import { Connections } from '../../src/api/connections.ts';
+import { refuse } from '../../src/worker/responses/decide.ts';
+import { Delivery } from '../../src/worker/responses/delivery.ts';
+import { Round } from '../../src/worker/responses/round.ts';
+import { LIMITS } from '../../src/platform/limits.ts';
+import { LaneCounters } from '../../src/platform/metrics/counters.ts';
+import { Kind, Op } from '../../src/platform/op.ts';
+import { ANSWER_ID_AT } from '../../src/protocol/binary/response.ts';
+import { Buffers } from '../../src/worker/channel/buffers.ts';
+
+const CLIENTS = 3;
+
+/** `count` answers in a row for one client, each with `padding` further bytes. */
+type Run = readonly [client: number, count: number, padding: number];
+
+/** Returns the ids that each client is to get and those that it got, and the size of each message. */
+function deliver(runs: readonly Run[]) {
+  const connections = new Connections();
+  const got = Array.from({ length: CLIENTS }, (): number[] => []);
+  const numbers = got.map((ids) => listen(connections, ids));
+  const wanted = got.map((): number[] => []);
+  const round = new Round();
+  const op = Object.assign(new Op(), { kind: Kind.get });
+  for (const [client, count, padding] of runs) {
+    op.connection = numbers[client];
+    for (let i = 0; i < count; i++) {
+      wanted[client].push(++op.id);
+      refuse(round, op, CODES.overloaded.wire);
+      padLastAnswer(round, padding);
+    }
+  }
+  const sizes: number[] = [];
+  const buffers = new Buffers();
+  const delivery = new Delivery({
+    buffers,
+    counters: new LaneCounters(new SharedArrayBuffer(LaneCounters.bytes(1)), ['s0']),
+    slotOf: () => undefined,
+    scheduleExpiry: () => undefined,
+    emit(message) {
+      if (message.kind !== 'answers') return;
+      sizes.push(message.length);
+      connections.answers(message.buffer, message.length);
+      buffers.give(message.buffer);
+    },
+  });
+  delivery.refuse(round, 0);
+  return { wanted, got, sizes };
+}
+
+function listen(connections: Connections, ids: number[]): number {
+  return connections.add({
+    answers({ view }, at, end) {
+      for (; at < end; at += view.getUint32(at, true)) ids.push(view.getUint32(at + ANSWER_ID_AT, true));
+      expect(at).toBe(end);
+    },
+    refuse() {},
+    flush() {},
+    sweep() {},
+    shutDown() {},
+  });
+}
+
+function padLastAnswer({ answers, start, end, count }: Round, bytes: number): void {
+  answers.ensure(bytes);
+  answers.length += bytes;
+  end[count - 1] = answers.length;
+  answers.view.setUint32(start[count - 1], answers.length - start[count - 1], true);
+}
+
+describe('the answers of a round', () => {
+  it('arrive whole and in order, in messages that fit into shared memory', () => {
+    const run = fc.tuple(fc.nat(CLIENTS - 1), fc.nat(300), fc.nat(2_000));
+    const property = fc.property(fc.array(run), (runs) => {
+      const { wanted, got, sizes } = deliver(runs);
+      expect(got).toEqual(wanted);
+      expect(Math.max(...sizes)).toBeLessThanOrEqual(LIMITS.batchSealBytes);
+    });
+    fc.assert(property, { seed: 1 });
+  });
+
+  it('are one message if they are few', () => {
+    expect(deliver([0, 1, 0, 2].map((client) => [client, 64, 0])).sizes).toHaveLength(1);
+  });
+
+  it('keep their order around one that is too large for shared memory', () => {
+    const { wanted, got, sizes } = deliver([0, LIMITS.batchSealBytes, 0].map((padding) => [0, 1, padding]));
+    expect(got).toEqual(wanted);
+    expect(sizes.map((size) => size > LIMITS.batchSealBytes)).toEqual([false, true, false]);
+  });
+});

@@ -1,0 +1,252 @@
+/** Owners that must give up their slots, because their process is stopping or others can't reach it. */
+import { describe, expect, it } from 'vitest';
+import { LIMITS, ttlPadMs } from '../../../src/platform/limits.ts';
+import {
+  acquire,
+  allSlots,
+  LaneRig,
+  REQUEST_TIMEOUT_MS,
+  type RigLane,
+  setLimits,
+  SLOTS,
+  SOON_MS,
+} from '../rig.ts';
+
+/** Resolves with the time that it took. */
+async function leave(rig: LaneRig, lane: RigLane): Promise<number> {
+  const began = rig.now;
+  let left = false;
+  void lane.lane.leave().then(() => (left = true));
+  expect(await rig.until(() => left, 2 * REQUEST_TIMEOUT_MS)).toBe(true);
+  return rig.now - began;
+}
+
+/**
+ * Acquires and releases one lock again and again, one op at a time. It sends each op
+ * to the last known owner of its slot. When an op comes back, it looks for the owner
+ * again.
+ */
+class Client {
+  readonly tokens: number[] = [];
+  bounces = 0;
+  private readonly slot: number;
+  private readonly lanes: readonly RigLane[];
+  private open: { lane: RigLane; id: number } | undefined;
+  private known: { lane: RigLane; seen: number } | undefined;
+  private turn = 0;
+
+  constructor(slot: number, lanes: readonly RigLane[]) {
+    this.slot = slot;
+    this.lanes = lanes;
+  }
+
+  step(): void {
+    if (this.open !== undefined) {
+      const { lane, id } = this.open;
+      const said = lane.answers.get(id);
+      if (said !== undefined) this.answered(said.status, said.fencingToken);
+      else if (lane.bounced.includes(id)) this.cameBack();
+      else return;
+      this.open = undefined;
+    }
+    const found = this.lanes.find(({ served }) => served.has(this.slot));
+    if (this.known === undefined && found !== undefined) this.known = { lane: found, seen: found.seen };
+    if (this.known === undefined) return;
+    const { lane, seen } = this.known;
+    const op = acquire(this.slot, `uuid:${this.turn >> 1}`);
+    const [id] = lane.send([this.turn % 2 === 0 ? op : { ...op, kind: 'release' }], seen);
+    this.open = { lane, id };
+  }
+
+  private cameBack(): void {
+    this.bounces++;
+    this.known = undefined;
+  }
+
+  private answered(status: number, fencingToken: number): void {
+    expect(status).toBe(this.turn % 2 === 0 ? 201 : 204);
+    if (this.turn % 2 === 0) this.tokens.push(fencingToken);
+    this.turn++;
+  }
+}
+
+describe('a lane that leaves', () => {
+  it('has given everything to others, and they serve it, before it says so', async () => {
+    const { rig, lanes } = await LaneRig.resolved('a', 'b', 'c');
+    const [a, b, c] = lanes;
+    const aTerm = a.term;
+    const took = await leave(rig, a);
+    expect(took).toBeLessThan(SOON_MS);
+    expect(a.served.size).toBe(0);
+    for (const slot of allSlots()) expect([b.term, c.term]).toContain(rig.record(slot).owner);
+    expect(rig.terms().get(aTerm)).toMatchObject({ state: 'leaving' });
+    await rig.run(20);
+    expect(b.served.size + c.served.size).toBe(SLOTS);
+    expect(Math.min(b.served.size, c.served.size)).toBeGreaterThan(SLOTS / 4);
+    // It gets no slots back, not even those of a dead process.
+    await rig.run(2 * LIMITS.rebalanceDelayMs);
+    c.killWithLease();
+    await rig.run(SOON_MS);
+    expect([a.served.size, b.served.size]).toEqual([0, SLOTS]);
+    rig.check();
+  });
+
+  it('gives many slots away at a time', async () => {
+    const { rig, lanes } = await LaneRig.resolved('a', 'b');
+    setLimits({ handoversOpenMax: 1 });
+    const [a] = lanes;
+    const slots = a.served.size;
+    const took = await leave(rig, a);
+    // One slot at a time would be slower: each takes a commit, a claim and the time between them.
+    expect(took).toBeLessThan(slots);
+    rig.check();
+  });
+
+  it('alone keeps all, and is not held up', async () => {
+    const rig = await LaneRig.begin();
+    const a = rig.start('a');
+    await rig.run(1_000);
+    const took = await leave(rig, a);
+    expect(took).toBeLessThan(LIMITS.termPollMs);
+    expect(rig.owned(a.term)).toEqual(allSlots());
+    expect(await a.ask(acquire(3, 'uuid:1'))).toMatchObject({ status: 201 });
+    rig.check();
+  });
+
+  it('gives its slots to a process that has begun since it last looked', async () => {
+    const rig = await LaneRig.begin();
+    const a = rig.start('a');
+    await rig.run(2.25 * LIMITS.termPollAloneMs);
+    const b = rig.start('b');
+    await rig.run(LIMITS.termPollMs);
+    await leave(rig, a);
+    expect(rig.owned(b.term)).toEqual(allSlots());
+    rig.check();
+  });
+
+  it('keeps all where the others leave too', async () => {
+    const { rig, lanes } = await LaneRig.resolved('a', 'b');
+    const [a, b] = lanes;
+    await leave(rig, a);
+    expect(b.served.size).toBe(SLOTS);
+    expect(await leave(rig, b)).toBeLessThan(SOON_MS);
+    expect(b.served.size).toBe(SLOTS);
+    rig.check();
+  });
+
+  it('is not held up by one that does not come to take what it is given, beyond the request time-out', async () => {
+    const { rig, lanes } = await LaneRig.resolved('a', 'b');
+    const [a, b] = lanes;
+    rig.scheduler.pause(b.domain);
+    const took = await leave(rig, a);
+    expect(took).toBeGreaterThan(REQUEST_TIMEOUT_MS - 50);
+    expect(took).toBeLessThan(REQUEST_TIMEOUT_MS + 50);
+    rig.scheduler.resume(b.domain);
+    expect(await rig.until(() => b.served.size === SLOTS, SOON_MS)).toBe(true);
+    rig.check();
+  });
+
+  it('stops afterwards without a loss, and the others never notice', async () => {
+    const { rig, lanes } = await LaneRig.resolved('a', 'b');
+    const [a, b] = lanes;
+    await leave(rig, a);
+    const { length } = b.announcements;
+    let stopped = false;
+    void a.lane.stop().then(() => (stopped = true));
+    expect(await rig.until(() => stopped, 500)).toBe(true);
+    await rig.run(2 * LIMITS.rebalanceDelayMs);
+    expect(b.announcements).toHaveLength(length);
+    expect(rig.terms().size).toBe(1);
+    rig.check();
+  });
+});
+
+describe('a lane that others do not reach', () => {
+  it('hands its slots over at once, and gets its part back once it is reached again', async () => {
+    const { rig, lanes } = await LaneRig.resolved('a', 'b');
+    const [a, b] = lanes;
+    const before = [...a.served].sort();
+    a.lane.setReachable(false);
+    await rig.run(SOON_MS);
+    expect([a.served.size, b.served.size]).toEqual([0, SLOTS]);
+    expect(rig.terms().get(a.term)).toMatchObject({ state: 'isolated' });
+    await rig.run(2 * LIMITS.rebalanceDelayMs);
+    expect(a.served.size).toBe(0);
+    a.lane.setReachable(true);
+    await rig.run(LIMITS.rebalanceDelayMs - 100);
+    expect(a.served.size).toBe(0);
+    await rig.run(100 + LIMITS.termPollMs + SOON_MS);
+    expect([...a.served].sort()).toEqual(before);
+    rig.check();
+  });
+
+  it('keeps its slots where no other is reached either', async () => {
+    const { rig, lanes } = await LaneRig.resolved('a', 'b');
+    for (const { lane } of lanes) lane.setReachable(false);
+    await rig.run(3 * LIMITS.rebalanceDelayMs);
+    // One lane may hear too late that the other can't be reached either, and hand
+    // over its first slots. But every slot stays served.
+    expect(lanes[0].served.size + lanes[1].served.size).toBe(SLOTS);
+    const { length } = rig.heard.filter(({ kind }) => kind === 'owned' || kind === 'lost');
+    await rig.run(3 * LIMITS.rebalanceDelayMs);
+    expect(rig.heard.filter(({ kind }) => kind === 'owned' || kind === 'lost')).toHaveLength(length);
+    rig.check();
+  });
+});
+
+describe('slots that go to and fro between two terms', () => {
+  it('keep their claims about as long as they had left, and number on', async () => {
+    const { rig, lanes } = await LaneRig.resolved('a', 'b');
+    const [a, b] = lanes;
+    const [slot] = a.served;
+    const kept = { ...acquire(slot, 'uuid:kept'), name: 'kept' };
+    const granted = await a.ask(kept);
+    // The second claim is in a slot where nothing else happens, so a hand-over of
+    // that slot has no effects to write.
+    const [quietSlot] = [...a.served].slice(5);
+    const quiet = acquire(quietSlot, 'uuid:quiet');
+    await a.ask(quiet);
+    const promisedUntil = granted.at + granted.expiresInMs;
+    const clients = [new Client(slot, lanes), new Client([...b.served][0], lanes)];
+    const hops = 8;
+    for (let hop = 0; hop < hops; hop++) {
+      const [from, to] = hop % 2 === 0 ? [a, b] : [b, a];
+      to.lane.setReachable(true);
+      from.lane.setReachable(false);
+      const end = rig.now + 600;
+      await rig.until(() => {
+        for (const client of clients) client.step();
+        return rig.now >= end;
+      }, 700);
+      expect([from.served.size, to.served.size]).toEqual([0, SLOTS]);
+    }
+    for (const { tokens } of clients) {
+      expect(tokens.length).toBeGreaterThan(500);
+      expect(tokens.every((token, i) => i === 0 || token > tokens[i - 1])).toBe(true);
+    }
+    expect(clients[0].bounces).toBeGreaterThanOrEqual(hops);
+    const holder = hops % 2 === 0 ? a : b;
+    const others = [kept, quiet].map((op) => ({ ...op, token: 'uuid:other' }));
+    await rig.run(promisedUntil - rig.now - 10);
+    for (const other of others) expect(await holder.ask(other)).toMatchObject({ code: 'lock_held' });
+    await rig.run(ttlPadMs(30_000) + 2 * LIMITS.laneTickMs + hops * 40);
+    for (const other of others) expect(await holder.ask(other)).toMatchObject({ status: 201 });
+    rig.check();
+  });
+
+  it('write no checkpoint where nothing has happened', async () => {
+    const { rig, lanes } = await LaneRig.resolved('a', 'b');
+    const [a, b] = lanes;
+    for (let hop = 0; hop < 4; hop++) {
+      const [from, to] = hop % 2 === 0 ? [a, b] : [b, a];
+      to.lane.setReachable(true);
+      from.lane.setReachable(false);
+      await rig.run(SOON_MS + LIMITS.termPollMs);
+      expect(to.served.size).toBe(SLOTS);
+    }
+    const written = rig.store.log.flatMap(({ changes }) => changes.map(({ key }) => key));
+    expect(written.filter((key) => key.includes('/checkpoint/'))).toEqual([]);
+    for (const slot of allSlots()) expect(rig.record(slot)).toMatchObject({ checkpoint: null, next: null });
+    rig.check();
+  });
+});

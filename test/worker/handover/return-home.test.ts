@@ -1,0 +1,37 @@
+import { expect, it } from 'vitest';
+import { LIMITS } from '../../../src/platform/limits.ts';
+import { HandOvers } from '../../../src/worker/handover/handovers.ts';
+import type { OwnedSlot } from '../../../src/worker/ownership/owned-slot.ts';
+import { SlotPlanner } from '../../../src/worker/ownership/slot-planner.ts';
+import type { SlotView } from '../../../src/worker/ownership/slot-view.ts';
+import type { TermRecord } from '../../../src/storage/slots/records.ts';
+
+const HOME = 'a'.repeat(16);
+const AWAY = 'b'.repeat(16);
+
+function term(process: string, region: string): TermRecord {
+  return { process, region, address: '', version: '', lane: 0, born: 1, state: 'serving', seq: 0 };
+}
+
+it('gives slots back to their home region after its terms were steady for a minute', () => {
+  const handOvers = new HandOvers();
+  const ownedSlots = new Map([[7, {} as OwnedSlot]]);
+  const planner = new SlotPlanner({ ownedSlots, handOvers, regions: ['us', 'eu'] }, 'away', {
+    records: new Map(),
+  } as unknown as SlotView);
+  const plan = (now: number, ...homes: string[]): boolean => {
+    const living = new Map([[AWAY, term('away', 'eu')], ...homes.map((id) => [id, term(id, 'us')] as const)]);
+    planner.plan({ term: AWAY, living, state: 'serving', takeovers: 0, now });
+    return handOvers.isDue;
+  };
+  expect(plan(0)).toBe(false);
+  expect(plan(1_000_000)).toBe(false);
+  // The home is back, but not for long.
+  expect(plan(1_000_001, HOME)).toBe(false);
+  expect(plan(1_050_000, HOME)).toBe(false);
+  expect(plan(1_050_001)).toBe(false);
+  const back = 1_060_000;
+  expect(plan(back, HOME)).toBe(false);
+  expect(plan(back + LIMITS.homecomingMs - 1, HOME)).toBe(false);
+  expect(plan(back + LIMITS.homecomingMs, HOME)).toBe(true);
+});

@@ -1,0 +1,84 @@
+import { expect, it } from 'vitest';
+import { arrivedSlot } from '../../../src/worker/handover/arrived-slot.ts';
+import type { OwnedSlot } from '../../../src/worker/ownership/owned-slot.ts';
+import { Checkpoints } from '../../../src/worker/maintenance/checkpoints.ts';
+import { LIMITS } from '../../../src/platform/limits.ts';
+import { Arena } from '../../../src/lock/table/arena.ts';
+import { JOURNAL_PREFIX, seqOfJournalKey, slotKey } from '../../../src/storage/slots/records.ts';
+
+const SLOT = 7;
+
+// etcd refuses a transaction that writes a key twice, however often it is sent.
+it('writes the record of a slot from another shard only once in a commit', () => {
+  const checkpoints = new Checkpoints('here', { state: 'low', shareBytes: Infinity }, () => undefined);
+  const record = { epoch: 2, shard: 's1', term: 'here', checkpoint: null, pending: true };
+  const owned = arrivedSlot({ slot: SLOT, record, chunks: [], frozenAt: 0 }, 0, 1_000, new Arena());
+  expect(checkpoints.arrive(owned, [])).toBe(true);
+  checkpoints.markDirty(owned, 1);
+  const putsOf = (seq: number): string[] =>
+    checkpoints
+      .plan(seq, 100, 1_000_000, 0, { left: [], arrived: [] })
+      .flatMap((change) => ('put' in change ? [change.put] : []));
+  expect(putsOf(1)).toEqual([slotKey(SLOT)]);
+  expect(putsOf(2)).toEqual([slotKey(SLOT)]);
+  expect(putsOf(3)).toEqual([]);
+});
+
+const SLOTS = 1_000;
+const ENTRY_BYTES = 4_096;
+/** In entries. */
+const BUDGET = LIMITS.journalBytesMax / 2 / ENTRY_BYTES;
+
+/** A lane's checkpoints, and what its commits delete. */
+class Commits {
+  readonly space = { state: 'enough' as 'enough' | 'low', shareBytes: Infinity };
+  readonly checkpoints = new Checkpoints('here', this.space, () => undefined);
+  readonly slots = Array.from({ length: SLOTS }, (_, slot) => {
+    const record = { epoch: 2, shard: 's1', term: 'here', checkpoint: null, pending: true };
+    return arrivedSlot({ slot, record, chunks: [], frozenAt: 0 }, 0, 1_000, new Arena());
+  });
+  seq = 0;
+  firstEntry = 1;
+  readonly most = { deleted: 0, journal: 0 };
+
+  /** Makes `count` commits with effects on the slots `changed`. */
+  run(count: number, changed: readonly OwnedSlot[]): void {
+    const { checkpoints, most } = this;
+    for (let i = 0; i < count; i++) {
+      this.seq++;
+      for (const owned of changed) checkpoints.markDirty(owned, this.seq);
+      const changes = checkpoints.plan(this.seq, ENTRY_BYTES, 1_000_000, 0, { left: [], arrived: [] });
+      for (const change of changes)
+        if ('upTo' in change && change.delete.startsWith(JOURNAL_PREFIX))
+          this.deleted(change.delete, change.upTo!);
+      most.journal = Math.max(most.journal, this.seq - this.firstEntry);
+    }
+  }
+
+  private deleted(from: string, to: string): void {
+    expect(seqOfJournalKey(from)).toBe(this.firstEntry);
+    this.most.deleted = Math.max(this.most.deleted, seqOfJournalKey(to) - this.firstEntry);
+    this.firstEntry = seqOfJournalKey(to);
+    expect(this.slots.filter(({ dirtySince }) => dirtySince !== 0 && dirtySince < this.firstEntry)).toEqual(
+      [],
+    );
+  }
+}
+
+it('under an even load each commit deletes little, and the journal stays short', () => {
+  const commits = new Commits();
+  commits.run(4 * BUDGET, commits.slots);
+  expect(commits.most.deleted).toBe(LIMITS.journalTrimEntries);
+  expect(commits.most.journal).toBeLessThan(1.2 * BUDGET);
+});
+
+it('deletes all that is unneeded at once when space is low, also without another effect', () => {
+  const commits = new Commits();
+  commits.run(1, commits.slots);
+  while (commits.firstEntry === 1) commits.run(1, []);
+  expect(commits.checkpoints.isUrgent).toBe(false);
+  commits.space.state = 'low';
+  expect(commits.checkpoints.isUrgent).toBe(true);
+  commits.run(1, []);
+  expect([commits.firstEntry, commits.checkpoints.isUrgent]).toEqual([commits.seq, false]);
+});

@@ -1,0 +1,89 @@
+import { expect, it, vi } from 'vitest';
+import { systemClock } from '../../../src/platform/clock.ts';
+import { Compactor } from '../../../src/worker/maintenance/compactor.ts';
+import { LIMITS } from '../../../src/platform/limits.ts';
+import { ShardError } from '../../../src/storage/store.ts';
+
+/** A compactor that has just compacted a store of 100 bytes. */
+async function compacted() {
+  const status = { bytes: 0, bytesInUse: 100, quotaBytes: 10_000, noSpace: false, version: '', revision: 0 };
+  const compact = vi.fn(async (_revision: number) => {});
+  const store = { compact, range: vi.fn(), status: async () => ({ ...status, revision: ++status.revision }) };
+  let now = 0;
+  const tasks = { failed: vi.fn(), succeeded: vi.fn() };
+  const compactor = new Compactor(store, { ...systemClock, now: () => now }, tasks);
+  const look = (afterMs: number = LIMITS.compactEveryMs): Promise<void> => {
+    now += afterMs;
+    return compactor.compact();
+  };
+  await look();
+  await look();
+  expect(compact).toHaveBeenCalledExactlyOnceWith(1);
+  compact.mockClear();
+  tasks.succeeded.mockClear();
+  return { status, compact, look, tasks, range: store.range };
+}
+
+it('compacts when the store has grown by half, and keeps the history since its last look', async () => {
+  const { status, compact, look } = await compacted();
+  for (status.bytesInUse of [60, 70, 89]) await look();
+  expect(compact).not.toHaveBeenCalled();
+  status.bytesInUse = 90;
+  await look();
+  expect(compact).toHaveBeenCalledExactlyOnceWith(status.revision - 1);
+});
+
+it('compacts a store that does not grow after a while', async () => {
+  const { compact, look } = await compacted();
+  await look(LIMITS.compactAfterMsMax - 1);
+  expect(compact).not.toHaveBeenCalled();
+  await look(1);
+  expect(compact).toHaveBeenCalledOnce();
+});
+
+it.each([{ quotaBytes: 400 }, { quotaBytes: 0 }, { noSpace: true }])(
+  'compacts at each look where space may be short: %o',
+  async (tight) => {
+    const { status, compact, look } = await compacted();
+    Object.assign(status, tight);
+    await look();
+    await look();
+    expect(compact).toHaveBeenCalledTimes(2);
+  },
+);
+
+it('begins no compaction before the last one has ended, or failed', async () => {
+  const { compact, look } = await compacted();
+  let fail!: (error: Error) => void;
+  compact.mockReturnValueOnce(new Promise((_, reject) => (fail = reject)));
+  const slow = look(LIMITS.compactAfterMsMax);
+  await look(LIMITS.compactAfterMsMax);
+  expect(compact).toHaveBeenCalledOnce();
+  fail(new Error('no answer'));
+  await slow;
+  await look();
+  expect(compact).toHaveBeenCalledTimes(2);
+});
+
+it('reports a failed compaction with its own cause', async () => {
+  const { compact, look, tasks } = await compacted();
+  const error = new ShardError('unknown', 'no answer');
+  compact.mockRejectedValueOnce(error);
+  await look(LIMITS.compactAfterMsMax);
+  expect(tasks.failed).toHaveBeenCalledExactlyOnceWith('compaction', error);
+  expect(tasks.succeeded).not.toHaveBeenCalled();
+  await look();
+  expect(tasks.succeeded).toHaveBeenCalledOnce();
+});
+
+it('without the permission, fails only while nobody else compacts', async () => {
+  const { compact, look, tasks, range } = await compacted();
+  compact.mockRejectedValue(new ShardError('refused', 'permission denied', { reason: 'not_allowed' }));
+  range.mockRejectedValueOnce(new ShardError('refused', 'required revision has been compacted'));
+  await look(LIMITS.compactAfterMsMax);
+  await look(LIMITS.historyMsMax - 1);
+  expect(tasks.failed).not.toHaveBeenCalled();
+  await look(1);
+  const advice = expect.stringContaining('--auto-compaction-mode');
+  expect(tasks.failed).toHaveBeenCalledExactlyOnceWith('compaction', expect.anything(), advice);
+});

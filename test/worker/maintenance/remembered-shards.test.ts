@@ -1,0 +1,149 @@
+/** A shard is restored while no process runs: only others can know that it was further. */
+import { mkdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { type PositionFiles, ShardPositions } from '../../../src/worker/maintenance/shard-positions.ts';
+import { LIMITS } from '../../../src/platform/limits.ts';
+import { PositionFiles as RealFiles } from '../../../src/storage/position-files.ts';
+import type { ShardStore } from '../../../src/storage/store.ts';
+import { isOlder, type ShardPosition } from '../../../src/storage/slots/positions.ts';
+import { HALTED_KEY } from '../../../src/storage/slots/records.ts';
+import { temporaryFolder } from '../../servers/holdfast.ts';
+import { CALM, ModelConnection } from '../../sim/world/model-connection.ts';
+import { ModelStore } from '../../sim/world/model-store.ts';
+import { Random } from '../../sim/world/random.ts';
+import { Domain } from '../../sim/world/scheduler.ts';
+import { SimClock } from '../../sim/world/sim-clock.ts';
+import { acquire, LaneRig, type RigLane, SOON_MS } from '../rig.ts';
+
+const SERVED_MS = LIMITS.leaseTtlMs + 2 * LIMITS.rebalanceDelayMs + SOON_MS;
+
+class Files extends Map<string, ShardPosition> implements PositionFiles {
+  async read(id: string): Promise<ShardPosition | undefined> {
+    return this.get(id);
+  }
+
+  async write(position: ShardPosition): Promise<void> {
+    this.set(position.id, position);
+  }
+}
+
+/** Another shard of the cluster, without lanes. */
+function otherShard(rig: LaneRig): ShardStore {
+  const random = new Random(7);
+  const store = new ModelStore(rig.scheduler, random.fork('store'), 's1');
+  const domain = new Domain('other');
+  const clock = new SimClock(rig.scheduler, random.fork('clock'), 1).for(domain);
+  return new ModelConnection(rig.scheduler, random, store, 'other', { domain, clock }, { ...CALM });
+}
+
+const isHalted = (rig: LaneRig): boolean => rig.store.get(HALTED_KEY) !== undefined;
+
+async function takeSome(lane: RigLane): Promise<void> {
+  const [slot] = lane.served;
+  for (let i = 0; i < 3; i++) {
+    const name = `lock ${i} ${lane.name}`;
+    expect((await lane.ask(acquire(slot, `${name}-0123456789`, { name }))).status).toBe(201);
+  }
+}
+
+/** Stops all lanes after some locks that the copy doesn't have, and starts another one on the copy. */
+async function restart(rig: LaneRig, before: () => void): Promise<RigLane> {
+  const lane = rig.start('a');
+  await rig.run(SERVED_MS);
+  const restore = rig.store.snapshot();
+  await takeSome(lane);
+  await rig.run(LIMITS.positionEveryMs + LIMITS.termPollAloneMs + SOON_MS);
+  lane.killWithLease();
+  restore();
+  before();
+  const later = rig.start('b');
+  await rig.run(SERVED_MS);
+  return later;
+}
+
+function end({ lanes, scheduler }: LaneRig): void {
+  expect(scheduler.crashes).toEqual([]);
+  for (const lane of lanes) lane.kill();
+}
+
+it('is halted if the data folder remembers it', async () => {
+  const rig = await LaneRig.begin();
+  const files = new Files();
+  rig.positionsOf = (store, clock) => new ShardPositions([store], files, clock, () => 'id');
+  const later = await restart(rig, () => undefined);
+  expect([isHalted(rig), later.served.size]).toEqual([true, 0]);
+  expect(later.said('log').some(({ message }) => message.includes('holdfast shards restored s0'))).toBe(true);
+  end(rig);
+});
+
+it('is halted if only another shard remembers it', async () => {
+  const rig = await LaneRig.begin();
+  const other = otherShard(rig);
+  rig.positionsOf = (store, clock) => new ShardPositions([store, other], new Files(), clock, () => 'id');
+  const later = await restart(rig, () => undefined);
+  expect([isHalted(rig), later.served.size]).toEqual([true, 0]);
+  end(rig);
+});
+
+it('is served if others remember another shard of that name', async () => {
+  const rig = await LaneRig.begin();
+  const files = new Files();
+  rig.positionsOf = (store, clock) => new ShardPositions([store], files, clock, () => 'id');
+  const later = await restart(rig, () => {
+    files.set('id', { ...files.get('id')!, id: 'other' });
+  });
+  expect([isHalted(rig), later.served.size > 0]).toEqual([false, true]);
+  end(rig);
+});
+
+it('raises no alarm for commits that were made while others were asked', async () => {
+  const rig = await LaneRig.begin();
+  const files = new Files();
+  rig.positionsOf = (store, clock) => new ShardPositions([store], files, clock, () => 'id');
+  const lane = rig.start('a');
+  await rig.run(SERVED_MS);
+  files.read = async () => {
+    rig.store.txn({ compares: [], changes: [{ put: 'test', value: new Uint8Array(1) }] }, 'test');
+    return { id: 'id', restores: 0, revision: rig.store.revision };
+  };
+  const later = rig.start('b');
+  await rig.run(SERVED_MS);
+  expect([isHalted(rig), lane.served.size > 0, later.served.size > 0]).toEqual([false, true, true]);
+  end(rig);
+});
+
+it('is served although nobody who remembers it answers', async () => {
+  const rig = await LaneRig.begin();
+  const files = new Files();
+  files.read = () => new Promise(() => undefined);
+  rig.positionsOf = (store, clock) => new ShardPositions([store], files, clock, () => 'id');
+  const lane = rig.start('a');
+  await rig.run(LIMITS.positionReadMs + SERVED_MS);
+  expect(lane.served.size).toBeGreaterThan(0);
+  end(rig);
+});
+
+it('compares the restores first, because an accepted copy has lower revisions', () => {
+  const position = (restores: number, revision: number): ShardPosition => ({ id: 'a', restores, revision });
+  expect(isOlder(position(1, 5), position(0, 9))).toBe(false);
+  expect(isOlder(position(0, 9), position(1, 5))).toBe(true);
+  expect(isOlder(position(1, 5), position(1, 6))).toBe(true);
+  expect(isOlder(position(1, 5), position(1, 5))).toBe(false);
+});
+
+it('keeps files that only their owner can read, and takes a damaged one for none', async () => {
+  const folder = await temporaryFolder();
+  try {
+    const files = new RealFiles(folder.path);
+    expect(await files.read('a')).toBeUndefined();
+    await files.write({ id: 'a', restores: 1, revision: 7 });
+    await files.write({ id: 'a', restores: 1, revision: 8 });
+    expect(await new RealFiles(folder.path).read('a')).toEqual({ id: 'a', restores: 1, revision: 8 });
+    await mkdir(join(folder.path, 'positions'), { recursive: true });
+    await writeFile(join(folder.path, 'positions', 'b.json'), '{"id":');
+    expect(await files.read('b')).toBeUndefined();
+  } finally {
+    await folder.remove();
+  }
+});

@@ -1,0 +1,114 @@
+/** How lanes react when a store becomes full. */
+import { expect, it } from 'vitest';
+import { LIMITS } from '../../../src/platform/limits.ts';
+import { prefixEnd, ShardError, type ShardStatus } from '../../../src/storage/store.ts';
+import { JOURNAL_PREFIX } from '../../../src/storage/slots/records.ts';
+import { acquire, LaneRig, setLimits, SOON_MS, type RigLane } from '../rig.ts';
+
+/** Long enough to check how full the store is, delete old journal, and check again. */
+const CUT_MS = 3 * LIMITS.statusEveryMs;
+
+/** Changes the status that the lane gets from its etcd. */
+function report(lane: RigLane, more: Partial<ShardStatus>): void {
+  const status = lane.connection.status.bind(lane.connection);
+  lane.connection.status = async () => ({ ...(await status()), ...more });
+}
+
+const warningsOf = (lane: RigLane): string[] =>
+  lane.said('log').flatMap(({ level, message }) => (level === 'warn' || level === 'error' ? [message] : []));
+
+const journalBytes = ({ store }: LaneRig): number =>
+  store
+    .range(JOURNAL_PREFIX, prefixEnd(JOURNAL_PREFIX), 100_000, false)
+    .entries.reduce((sum, { value }) => sum + value.length, 0);
+
+async function alone(): Promise<{ rig: LaneRig; a: RigLane }> {
+  const { rig, lanes } = await LaneRig.resolved('a');
+  return { rig, a: lanes[0] };
+}
+
+it('a store that its own journal has filled is emptied again, though nobody asks for anything', async () => {
+  const { rig, a } = await alone();
+  const quotaBytes = 2 * rig.store.status().bytesInUse + 200_000;
+  for (let i = 0; i < 150; i++) {
+    const op = { slot: i % 8, name: `lock ${i % 8}`, token: `token-${i}-0123456789abcdef` };
+    expect((await a.ask({ kind: 'acquire', ttlMs: 30_000, metadata: 'x'.repeat(1_000), ...op })).status).toBe(
+      201,
+    );
+    expect((await a.ask({ kind: 'release', ...op })).status).toBe(204);
+  }
+  expect(rig.store.status().bytesInUse).toBeGreaterThan(quotaBytes / 2);
+  report(a, { quotaBytes });
+  expect(await rig.until(() => warningsOf(a).some((line) => line.includes('refused')), CUT_MS, 10)).toBe(
+    true,
+  );
+  expect(await a.ask(acquire(1, 'while-it-is-full-0123456789'))).toMatchObject({ code: 'overloaded' });
+  await rig.run(CUT_MS);
+  expect(journalBytes(rig)).toBeLessThan(1_000);
+  expect((await a.ask(acquire(1, 'once-there-is-room-0123456789'))).status).toBe(201);
+  rig.check();
+});
+
+it('a small quota keeps the journal small before it comes to that', async () => {
+  const KiB = 1_024;
+  setLimits({ journalBytesMax: 4_096 * KiB, journalTrimBytes: 32 * KiB, laneRoomBytesMin: 256 * KiB });
+  const { rig, a } = await alone();
+  report(a, { quotaBytes: 1_600 * KiB, bytesInUse: 0 });
+  await rig.run(LIMITS.statusEveryMs + SOON_MS);
+  let longest = 0;
+  for (let i = 0; i < 20; i++) {
+    const ops = Array.from({ length: 50 }, (_, at) => {
+      return { slot: at % 8, name: `lock ${at}`, token: `token-${i}-${at}-0123456789abcdef` };
+    });
+    const metadata = 'x'.repeat(1_000);
+    const taken = a.send(ops.map((op) => ({ kind: 'acquire', ttlMs: 30_000, metadata, ...op })));
+    const ended = a.send(ops.map((op) => ({ kind: 'release', ...op })));
+    expect(await rig.until(() => [...taken, ...ended].every((id) => a.answers.has(id)), 1_000, 5)).toBe(true);
+    longest = Math.max(longest, journalBytes(rig));
+  }
+  expect(longest).toBeGreaterThan(100 * KiB);
+  expect(longest).toBeLessThan(600 * KiB);
+  rig.check();
+});
+
+it('says once what would end in an outage: a quota that is not told, one that is too small', async () => {
+  for (const [quotaBytes, words] of [
+    [0, /quotaBytes/],
+    [16 * 1024 ** 2, /quota-backend-bytes=/],
+  ] as const) {
+    const { rig, a } = await alone();
+    report(a, { quotaBytes, bytesInUse: 0 });
+    await rig.run(CUT_MS);
+    expect(warningsOf(a).filter((line) => words.test(line))).toHaveLength(1);
+    rig.checkRun();
+  }
+});
+
+it('refuses acquires under the alarm of a full etcd, whatever its quota is, until that is disarmed', async () => {
+  const { rig, a } = await alone();
+  const status = a.connection.status.bind(a.connection);
+  let noSpace = true;
+  a.connection.status = async () => ({ ...(await status()), noSpace });
+  await rig.run(LIMITS.statusEveryMs + SOON_MS);
+  expect(await a.ask(acquire(1, 'while-it-is-full-0123456789'))).toMatchObject({ code: 'overloaded' });
+  expect(warningsOf(a)).toContainEqual(expect.stringMatching(/NOSPACE.*operations\.md/));
+  noSpace = false;
+  await rig.run(LIMITS.statusEveryMs + SOON_MS);
+  expect((await a.ask(acquire(1, 'once-there-is-room-0123456789'))).status).toBe(201);
+});
+
+it('warns once where etcd does not let it forget history, unless somebody else does that', async () => {
+  for (const others of [false, true]) {
+    const rig = await LaneRig.begin();
+    if (others) rig.store.compact(rig.store.revision);
+    const a = rig.start('a');
+    a.connection.compact = () => Promise.reject(new ShardError('refused', 'permission denied'));
+    await rig.run(10 * LIMITS.compactEveryMs);
+    const warnings = () => warningsOf(a).filter((line) => line.includes('auto-compaction'));
+    expect(warnings()).toHaveLength(others ? 0 : 1);
+    // From now on nobody deletes the history. Still, there is only one warning.
+    await rig.run(LIMITS.historyMsMax + 10 * LIMITS.compactEveryMs);
+    expect(warnings()).toHaveLength(1);
+    rig.checkRun();
+  }
+});

@@ -1,0 +1,62 @@
+/** An embedded shard has no leases, so workers end the terms that nobody uses. */
+import { expect, it } from 'vitest';
+import { LIMITS } from '../../../src/platform/limits.ts';
+import { acquire, LaneRig, type RigLane, SLOTS } from '../rig.ts';
+
+async function embeddedRig(): Promise<LaneRig> {
+  const rig = await LaneRig.begin();
+  rig.store.engine = 'embedded';
+  return rig;
+}
+
+async function expectAllServed(rig: LaneRig, lane: RigLane): Promise<void> {
+  await rig.run(3 * LIMITS.callTimeoutMs + LIMITS.rebalanceDelayMs);
+  expect([lane.served.size, rig.terms().size]).toEqual([SLOTS, 1]);
+}
+
+it('collects no terms while every write times out, and serves all slots afterwards', async () => {
+  const rig = await embeddedRig();
+  rig.store.slowWrites = 1;
+  const lane = rig.start('p');
+  const counts = new Set<number>();
+  rig.store.watchers.add(() => counts.add(rig.terms().size));
+  await rig.run(120_000);
+  expect(counts).toContain(1);
+  expect(Math.max(...counts)).toBeLessThanOrEqual(2);
+  rig.store.slowWrites = 0;
+  await expectAllServed(rig, lane);
+  rig.check();
+});
+
+it('ends a term whose first write is committed after the next term has begun', async () => {
+  const rig = await embeddedRig();
+  const lane = rig.start('p');
+  await expectAllServed(rig, lane);
+  const { value } = rig.store.get(`holdfast/term/${lane.term}`)!;
+  rig.store.txn({ compares: [], changes: [{ put: 'holdfast/term/ffffffffffffffff', value }] }, 'late');
+  await expectAllServed(rig, lane);
+  rig.check();
+});
+
+it('takes over from a term that it gave up, and keeps its locks', async () => {
+  const rig = await embeddedRig();
+  const lane = rig.start('p');
+  await expectAllServed(rig, lane);
+  expect((await lane.ask(acquire(3, 'first'))).status).toBe(201);
+  lane.lane.shards[0].loseTerm();
+  await expectAllServed(rig, lane);
+  expect((await lane.ask(acquire(3, 'second'))).status).toBe(409);
+  rig.check();
+});
+
+it('takes over from a process that was killed', async () => {
+  const rig = await embeddedRig();
+  const killed = rig.start('killed');
+  await expectAllServed(rig, killed);
+  expect((await killed.ask(acquire(3, 'first'))).status).toBe(201);
+  killed.kill();
+  const lane = rig.start('p');
+  await expectAllServed(rig, lane);
+  expect((await lane.ask(acquire(3, 'second'))).status).toBe(409);
+  rig.check();
+});

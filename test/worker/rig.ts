@@ -1,0 +1,365 @@
+/**
+ * Runs lanes of several processes on one model store, in virtual time. Each process
+ * has its own clock, connection and lane, and its lease is renewed while it runs.
+ * The test acts as their front: it sends batches and receives all messages of the
+ * lanes.
+ */
+import { expect, onTestFinished } from 'vitest';
+import type { Clock } from '../../src/platform/clock.ts';
+import { Lane } from '../../src/worker/loop.ts';
+import type { ShardPositions } from '../../src/worker/maintenance/shard-positions.ts';
+import type { LaneMessage } from '../../src/worker/channel/messages.ts';
+import { BatchBytes, readRecord, recordBytes, writeRecord } from '../../src/worker/channel/op-record.ts';
+import { LIMITS } from '../../src/platform/limits.ts';
+import { LaneCounters } from '../../src/platform/metrics/counters.ts';
+import { Op } from '../../src/platform/op.ts';
+import { Answer, FINAL_STATUS_MIN, readAnswer } from '../../src/protocol/binary/response.ts';
+import { openCluster } from '../../src/storage/slots/bootstrap.ts';
+import {
+  decodeSlotRecord,
+  decodeTermRecord,
+  slotKey,
+  TERM_PREFIX,
+  type SlotRecord,
+  type TermRecord,
+} from '../../src/storage/slots/records.ts';
+import { ownerOf } from '../../src/storage/slots/rendezvous.ts';
+import { prefixEnd, type ShardStore } from '../../src/storage/store.ts';
+import { History } from '../sim/checks/history.ts';
+import { CALM, ModelConnection } from '../sim/world/model-connection.ts';
+import { ModelStore } from '../sim/world/model-store.ts';
+import { Random } from '../sim/world/random.ts';
+import { Domain, Scheduler } from '../sim/world/scheduler.ts';
+import { SimClock } from '../sim/world/sim-clock.ts';
+import { checkStores } from '../sim/checks/store-audit.ts';
+import { type LaneOp, opOfWords, type Said, saidOf } from './words.ts';
+
+export const SLOTS = 64;
+export const REQUEST_TIMEOUT_MS = 8_000;
+/** The connection of each process's cache. */
+export const CACHE = 99;
+/** Longer than a hand-over of all slots takes in a calm network. */
+export const SOON_MS = 400;
+
+export type SlotOp = LaneOp;
+
+export type Heard = LaneMessage & { readonly by: RigLane; readonly at: number };
+
+type Ownership = Extract<LaneMessage, { readonly kind: 'owned' | 'lost' }>;
+
+let lastId = 0;
+
+export class LaneRig {
+  readonly scheduler: Scheduler;
+  readonly store: ModelStore;
+  readonly lanes: RigLane[] = [];
+  /** All messages of all lanes, oldest first. */
+  readonly heard: Heard[] = [];
+  /** Makes what the lanes that start from now on remember of their shard. */
+  positionsOf: ((store: ShardStore, clock: Clock) => ShardPositions) | undefined;
+  private readonly random: Random;
+
+  private constructor(seed: number) {
+    this.random = new Random(seed);
+    this.scheduler = new Scheduler(this.random.fork('scheduler'));
+    this.store = new ModelStore(this.scheduler, this.random.fork('store'), 's0');
+  }
+
+  /** Creates a cluster of SLOTS slots in one shard. No lane serves it yet. */
+  static async begin(seed = 1): Promise<LaneRig> {
+    const rig = new LaneRig(seed);
+    const birth = rig.connect('birth', new Domain('birth')).connection;
+    const shards = [{ name: 's0', engine: 'etcd', endpoints: [], weight: 1 }] as const;
+    const random = rig.random.fork('birth');
+    const opened = openCluster([birth], { slots: SLOTS, shards }, (bytes) => random.hex(bytes));
+    await rig.run(1_000);
+    await opened;
+    return rig;
+  }
+
+  /** Starts two or more lanes of different processes and waits until the slots are balanced. */
+  static async resolved(...processes: readonly string[]): Promise<{ rig: LaneRig; lanes: RigLane[] }> {
+    const rig = await LaneRig.begin();
+    const lanes = processes.map((process) => rig.start(process));
+    await rig.run(LIMITS.rebalanceDelayMs + 1_000 + SOON_MS);
+    for (const lane of lanes) expect(lane.served.size).toBeGreaterThan(0);
+    return { rig, lanes };
+  }
+
+  /** Starts a process with one lane. */
+  start(process: string): RigLane {
+    const lane = new RigLane(this, process, this.random.fork(process));
+    this.lanes.push(lane);
+    return lane;
+  }
+
+  connect(name: string, domain: Domain): { connection: ModelConnection; clock: SimClock } {
+    const clock = new SimClock(this.scheduler, this.random.fork(`${name} clock`), 1);
+    const host = { domain, clock: clock.for(domain) };
+    const network = this.random.fork(`${name} network`);
+    const connection = new ModelConnection(this.scheduler, network, this.store, name, host, { ...CALM });
+    return { connection, clock };
+  }
+
+  get now(): number {
+    return this.scheduler.now;
+  }
+
+  async run(ms: number): Promise<void> {
+    await this.scheduler.run(this.scheduler.now + ms);
+  }
+
+  /** Runs in steps of `everyMs` until `done` is true. Returns false if that did not happen within `ms`. */
+  async until(done: () => boolean, ms: number, everyMs = 1): Promise<boolean> {
+    for (const end = this.now + ms; !done() && this.now < end;) await this.run(everyMs);
+    return done();
+  }
+
+  record(slot: number): SlotRecord {
+    return decodeSlotRecord(this.store.get(slotKey(slot))!.value);
+  }
+
+  /** The slots whose records name this term as the owner. */
+  owned(term: string): number[] {
+    return allSlots().filter((slot) => this.record(slot).owner === term);
+  }
+
+  terms(): Map<string, TermRecord> {
+    const { entries } = this.store.range(TERM_PREFIX, prefixEnd(TERM_PREFIX), 1_000, false);
+    return new Map(entries.map(({ key, value }) => [key.slice(TERM_PREFIX.length), decodeTermRecord(value)]));
+  }
+
+  /** Calls `then` during the write after which the slot's record first matches `is`. */
+  atRecord(slot: number, is: (record: SlotRecord) => boolean, then: () => void): void {
+    const watcher = (): void => {
+      if (!is(this.record(slot))) return;
+      this.store.watchers.delete(watcher);
+      then();
+    };
+    this.store.watchers.add(watcher);
+  }
+
+  /** Checks the rules that hold in every test. Call it last. */
+  check(): void {
+    expect(checkStores([this.store], new History(), { honestClocks: false, prompt: false })).toEqual([]);
+    this.checkRun();
+  }
+
+  /** Like `check`, but without the content of the store. */
+  checkRun(): void {
+    expect(this.scheduler.crashes).toEqual([]);
+    for (const lane of this.lanes) expect(lane.connection.misuses).toEqual([]);
+    const errors = this.heard.filter((message) => message.kind === 'log' && message.level === 'error');
+    expect(errors).toEqual([]);
+    for (const lane of this.lanes) lane.kill();
+  }
+}
+
+/** The lane that should own the slot when `lanes` are the serving ones. */
+export function plannedLane(slot: number, lanes: readonly RigLane[]): RigLane {
+  const names = lanes.map(({ name }) => `${name}/0`);
+  return lanes[names.indexOf(ownerOf(slot, names)!)];
+}
+
+export class RigLane {
+  readonly name: string;
+  readonly lane: Lane;
+  readonly domain: Domain;
+  readonly connection: ModelConnection;
+  readonly clock: SimClock;
+  readonly counters = new LaneCounters(new SharedArrayBuffer(LaneCounters.bytes(1)), ['s0']);
+  /**
+   * The slots that the lane serves according to its announcements, and the number of
+   * the last announcement.
+   */
+  readonly served = new Set<number>();
+  seen = 0;
+  /** Simulates that the main thread of the process is blocked. */
+  mainStands = false;
+  private heartbeat = 0;
+  /** Final answers, by op id. */
+  readonly answers = new Map<number, Said>();
+  /** Answers that are not final. */
+  readonly events: Said[] = [];
+  readonly bounced: number[] = [];
+  isDead = false;
+  progress = 0;
+  private readonly hearers = new Map<number, (said: Said) => void>();
+  private readonly rig: LaneRig;
+  private readonly leases = new Set<string>();
+  private readonly answer = new Answer();
+
+  constructor(rig: LaneRig, process: string, random: Random) {
+    this.rig = rig;
+    this.name = process;
+    this.domain = new Domain(process);
+    const { connection, clock } = rig.connect(process, this.domain);
+    this.connection = connection;
+    this.clock = clock;
+    this.lane = new Lane({
+      lane: 0,
+      lanes: 1,
+      process: { id: process, address: `${process}:1`, version: 'test' },
+      stores: [connection],
+      ...(rig.positionsOf && { positions: rig.positionsOf(connection, clock.for(this.domain)) }),
+      slots: SLOTS,
+      clock: clock.for(this.domain),
+      keeper: {
+        keep: (_, lease) => void this.leases.add(lease),
+        drop: (_, lease) => void this.leases.delete(lease),
+      },
+      counters: this.counters,
+      requestTimeoutMs: REQUEST_TIMEOUT_MS,
+      hasTrail: true,
+      cacheConnection: CACHE,
+      randomHex: (bytes) => random.hex(bytes),
+      emit: (message) => this.hear(structuredClone(message)),
+      onProgress: () => void this.progress++,
+      mainHeartbeat: () => (this.mainStands ? this.heartbeat : ++this.heartbeat),
+    });
+    this.lane.start();
+    this.beat();
+  }
+
+  /** The lane's living term; '' if it has none. */
+  get term(): string {
+    for (const [id, { process }] of this.rig.terms()) if (process === this.name) return id;
+    return '';
+  }
+
+  get announcements(): Ownership[] {
+    const { heard } = this.rig;
+    return heard.filter(
+      (said) => said.by === this && (said.kind === 'owned' || said.kind === 'lost'),
+    ) as (Ownership & Heard)[];
+  }
+
+  said<K extends LaneMessage['kind']>(kind: K): (Extract<LaneMessage, { readonly kind: K }> & Heard)[] {
+    return this.rig.heard.filter((said) => said.by === this && said.kind === kind) as (Extract<
+      LaneMessage,
+      { readonly kind: K }
+    > &
+      Heard)[];
+  }
+
+  /**
+   * Sends ops in one batch and returns their ids. The front has heard announcements
+   * up to `seen` and received the ops `ageMs` ago.
+   */
+  send(ops: readonly SlotOp[], seen = this.seen, ageMs = 0): number[] {
+    const ids: number[] = [];
+    const records: Op[] = ops.map((words) => {
+      const op = opOfWords(words);
+      op.id = ++lastId;
+      op.connection = words.connection ?? 1;
+      op.receivedAt = this.clock.now() - ageMs;
+      ids.push(op.id);
+      return op;
+    });
+    const size = records.reduce((sum, op) => sum + recordBytes(op), 0);
+    const batch = new BatchBytes(new ArrayBuffer(size));
+    for (const op of records) writeRecord(batch, op);
+    this.lane.submit(batch.bytes.buffer as ArrayBuffer, batch.length, seen);
+    return ids;
+  }
+
+  /** Calls `hear` with every answer to the op `id`. */
+  hearOf(id: number, hear: (said: Said) => void): void {
+    this.hearers.set(id, hear);
+  }
+
+  /** Sends one op and waits for its answer. */
+  async ask(op: SlotOp): Promise<Said> {
+    const [id] = this.send([op]);
+    const answered = await this.rig.until(() => this.answers.has(id), 2 * REQUEST_TIMEOUT_MS, 0.5);
+    expect(answered, `${op.kind} ${op.name} at ${this.name} was not answered`).toBe(true);
+    return this.answers.get(id)!;
+  }
+
+  /** Simulates kill -9. The lease lasts until it expires. */
+  kill(): void {
+    this.isDead = true;
+    this.lane.kill();
+    this.domain.kill();
+    this.leases.clear();
+  }
+
+  /** Simulates kill -9, and ends the lease at once. */
+  killWithLease(): void {
+    const leases = [...this.leases];
+    this.kill();
+    this.endLeases(leases);
+  }
+
+  endLeases(leases: Iterable<string> = [...this.leases]): void {
+    for (const lease of leases) this.rig.store.endLease(lease, 'test');
+  }
+
+  /** Simulates the keeper thread, which renews leases even while the lane is blocked. */
+  private beat(): void {
+    this.rig.scheduler.after(LIMITS.leaseTtlMs / 4, `${this.name} keeps its lease`, () => {
+      for (const lease of this.leases) this.rig.store.keepAlive(lease);
+      this.beat();
+    });
+  }
+
+  private hear(message: LaneMessage): void {
+    this.rig.heard.push({ ...message, by: this, at: this.rig.now });
+    if (message.kind === 'owned' || message.kind === 'lost') {
+      expect(message.announcement).toBe(this.seen + 1);
+      this.seen = message.announcement;
+      for (const slot of message.slots) {
+        expect(this.served.has(slot), `${message.kind} slot ${slot}`).toBe(message.kind === 'lost');
+        if (message.kind === 'owned') this.served.add(slot);
+        else this.served.delete(slot);
+      }
+    } else if (message.kind === 'bounced') {
+      this.readBounced(message.buffer, message.length);
+    } else if (message.kind === 'answers') {
+      this.readAnswers(message.buffer, message.length);
+    }
+  }
+
+  private readBounced(buffer: ArrayBuffer, length: number): void {
+    const batch = new BatchBytes(buffer, length);
+    const op = new Op();
+    for (let at = 0; at < length;) {
+      at = readRecord(batch, at, op);
+      expect(this.answers.has(op.id)).toBe(false);
+      this.bounced.push(op.id);
+    }
+  }
+
+  private readAnswers(buffer: ArrayBuffer, length: number): void {
+    const bytes = { bytes: new Uint8Array(buffer), view: new DataView(buffer), length };
+    for (let at = 0; at < length;) {
+      const connection = bytes.view.getUint32(at, true);
+      const end = at + 8 + bytes.view.getUint32(at + 4, true);
+      at += 8;
+      while (at < end) {
+        at = readAnswer(bytes, at, this.answer);
+        const said = saidOf(bytes, this.answer, connection, this.rig.now);
+        expect(this.answers.has(said.id), `an answer to op ${said.id} after its last one`).toBe(false);
+        if (said.status < FINAL_STATUS_MIN) this.events.push(said);
+        else this.answers.set(said.id, said);
+        this.hearers.get(said.id)?.(said);
+      }
+    }
+  }
+}
+
+/** Changes limits for the rest of the test. */
+export function setLimits(bounds: Partial<Record<keyof typeof LIMITS, number>>): void {
+  const limits = LIMITS as Record<keyof typeof LIMITS, number>;
+  const before = { ...LIMITS };
+  Object.assign(limits, bounds);
+  onTestFinished(() => void Object.assign(limits, before));
+}
+
+export function allSlots(): number[] {
+  return Array.from({ length: SLOTS }, (_, slot) => slot);
+}
+
+export function acquire(slot: number, token: string, more: Partial<LaneOp> = {}): SlotOp {
+  return { kind: 'acquire', slot, name: `lock ${slot}`, token, ttlMs: 30_000, ...more };
+}

@@ -1,0 +1,176 @@
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { Buffers } from '../../src/worker/channel/buffers.ts';
+import { UndecidedOps } from '../../src/worker/undecided-ops.ts';
+import { BatchBytes, recordBytes, writeRecord } from '../../src/worker/channel/op-record.ts';
+import { LIMITS } from '../../src/platform/limits.ts';
+import { Kind, Op } from '../../src/platform/op.ts';
+import { acquire, LaneRig, REQUEST_TIMEOUT_MS, type RigLane, setLimits, type SlotOp, SLOTS } from './rig.ts';
+
+function opOf(id: number, receivedAt = id, kind: number = Kind.get): Op {
+  const op = new Op();
+  op.kind = kind;
+  op.id = id;
+  op.receivedAt = receivedAt;
+  op.bytes = Buffer.alloc(id % 40, id);
+  op.keyLength = op.bytes.length;
+  return op;
+}
+
+function batchOf(ops: readonly Op[], room = 0): BatchBytes {
+  const size = ops.reduce((sum, op) => sum + recordBytes(op), 0);
+  const batch = new BatchBytes(new ArrayBuffer(size + room));
+  for (const op of ops) writeRecord(batch, op);
+  return batch;
+}
+
+async function serving(seed: number): Promise<{ rig: LaneRig; lane: RigLane }> {
+  const rig = await LaneRig.begin(seed);
+  const lane = rig.start('p');
+  expect(await rig.until(() => lane.served.size === SLOTS, 10_000)).toBe(true);
+  return { rig, lane };
+}
+
+/** Acquires of locks that no other batch uses. */
+function acquiresOf(batch: number): SlotOp[] {
+  return Array.from({ length: 60 }, (_, i) =>
+    acquire(i, `token ${batch} ${i}`.padEnd(22, '-'), { name: `lock ${batch} ${i}` }),
+  );
+}
+
+describe('ops that wait', () => {
+  it('come out as they went in, alone or as the rest of a batch', () => {
+    const step = fc.record({
+      do: fc.constantFrom('add', 'adopt', 'adopt', 'take', 'take', 'leave', 'expire'),
+      ops: fc.integer({ min: 1, max: 9 }),
+      from: fc.nat(8),
+      room: fc.constantFrom(0, 10, 500),
+      late: fc.boolean(),
+    });
+    fc.assert(
+      fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
+        const undecided = new UndecidedOps(new Buffers());
+        let wanted: { readonly id: number; readonly at: number }[] = [];
+        let id = 0;
+        for (const { do: what, ops, from, room, late } of steps) {
+          const made = Array.from({ length: ops }, () => opOf(++id, late ? id - 30 : id));
+          const words = made.map((op) => ({ id: op.id, at: op.receivedAt }));
+          if (what === 'add') {
+            for (const op of made) expect(undecided.add(op)).toBe(true);
+            wanted.push(...words);
+          } else if (what === 'adopt') {
+            const first = Math.min(from, ops - 1);
+            const at = made.slice(0, first).reduce((sum, op) => sum + recordBytes(op), 0);
+            expect(undecided.addBatch(batchOf(made, room), at)).toBe(true);
+            wanted.push(...words.slice(first));
+          } else if (what === 'take') {
+            for (let i = 0; i < ops && wanted.length > 0; i++) {
+              const op = undecided.peek()!;
+              expect([op.id, op.receivedAt, op.bytes[op.keyAt]]).toEqual([
+                wanted[0].id,
+                wanted[0].at,
+                op.keyLength === 0 ? op.bytes[op.keyAt] : op.id & 0xff,
+              ]);
+              undecided.shift();
+              wanted.shift();
+            }
+          } else {
+            const leaves =
+              what === 'leave' ? (of: number) => of % 3 === 0 : (_: number, at: number) => at <= id - 20;
+            const given: number[] = [];
+            if (what === 'leave')
+              undecided.takeMatching(
+                (op) => leaves(op.id, 0),
+                (op) => given.push(op.id),
+              );
+            else undecided.expire(id - 20, (op) => given.push(op.id));
+            const left = wanted.filter((one) => leaves(one.id, one.at)).map((one) => one.id);
+            expect([...given].sort((a, b) => a - b)).toEqual(left.sort((a, b) => a - b));
+            wanted = wanted.filter((one) => !leaves(one.id, one.at));
+          }
+          expect(undecided.count).toBe(wanted.length);
+        }
+        const rest: number[] = [];
+        const heir = new UndecidedOps(new Buffers());
+        undecided.takeAll((chunk) => heir.addBatch(chunk, chunk.at));
+        for (let op = heir.peek(); op !== undefined; op = heir.peek()) {
+          rest.push(op.id);
+          heir.shift();
+        }
+        expect(rest).toEqual(wanted.map((one) => one.id));
+      }),
+      { numRuns: 300 },
+    );
+  });
+
+  it('are taken over as a batch only when all of them may wait', () => {
+    const undecided = new UndecidedOps(new Buffers());
+    expect(undecided.addBatch(batchOf([opOf(1), opOf(2, 2, Kind.list), opOf(3)]), 0)).toBe(false);
+    setLimits({ waitingOpsMax: 3 });
+    expect(undecided.addBatch(batchOf([1, 2, 3, 4].map((id) => opOf(id))), 0)).toBe(false);
+    expect(undecided.count).toBe(0);
+    expect(undecided.addBatch(batchOf([1, 2, 3].map((id) => opOf(id))), 0)).toBe(true);
+    expect(undecided.add(opOf(5))).toBe(false);
+  });
+
+  it('are answered in their order once the round has room again', async () => {
+    setLimits({ entryBytesMax: 9_000, waitingBatchBytesMin: 64 });
+    const { rig, lane } = await serving(3);
+    const ids: number[] = [];
+    for (let batch = 0; batch < 12; batch++) {
+      const ops = Array.from({ length: 40 }, (_, i) => acquire(i, `token ${batch} ${i}`.padEnd(22, '-')));
+      const turned = ops.map((op) => ({ ...op, kind: 'release' as const }));
+      ids.push(...lane.send(ops), ...lane.send(turned));
+    }
+    expect(await rig.until(() => ids.every((id) => lane.answers.has(id)), 5_000)).toBe(true);
+    const wanted = Array.from({ length: 12 }, () => [
+      ...Array<number>(40).fill(201),
+      ...Array<number>(40).fill(204),
+    ]).flat();
+    expect(ids.map((id) => lane.answers.get(id)!.status)).toEqual(wanted);
+    rig.check();
+  });
+
+  it('go back to the front when their slots are lost, also those of a whole batch', async () => {
+    setLimits({ waitingBatchBytesMin: 1, entryBytesMax: 9_000 });
+    const { rig, lane } = await serving(4);
+    lane.connection.partitioned = true;
+    const ids = [0, 1, 2, 3, 4].flatMap((batch) => lane.send(acquiresOf(batch)));
+    lane.endLeases();
+    lane.connection.heal();
+    expect(
+      await rig.until(() => ids.every((id) => lane.answers.has(id) || lane.bounced.includes(id)), 9_000),
+    ).toBe(true);
+    expect(lane.bounced.length).toBeGreaterThan(0);
+    expect(new Set(lane.bounced).size).toBe(lane.bounced.length);
+    rig.checkRun();
+  });
+
+  it('are not those of a batch that was routed without knowing the latest: they go back before it is settled', async () => {
+    setLimits({ waitingBatchBytesMin: 1, entryBytesMax: 9_000 });
+    const { rig, lane } = await serving(5);
+    lane.connection.partitioned = true;
+    for (let batch = 0; batch < 4; batch++) lane.send(acquiresOf(batch));
+    expect(lane.bounced).toEqual([]);
+    const late = lane.send(acquiresOf(4), 0);
+    expect(lane.bounced).toEqual(late);
+    lane.connection.heal();
+    rig.checkRun();
+  });
+});
+
+it('an acquire that is older than the request time-out takes no lock', async () => {
+  const { rig, lane } = await serving(6);
+  const token = (i: number): string => `token ${i}`.padEnd(22, '-');
+  const ids = [
+    ...lane.send([acquire(1, token(1))], lane.seen, REQUEST_TIMEOUT_MS + 1),
+    ...lane.send([acquire(1, token(2))], lane.seen, REQUEST_TIMEOUT_MS - 1),
+  ];
+  expect(await rig.until(() => ids.every((id) => lane.answers.has(id)), 5_000)).toBe(true);
+  expect(ids.map((id) => lane.answers.get(id)!.status)).toEqual([503, 201]);
+  rig.check();
+});
+
+it('the bound is a part of a batch', () => {
+  expect(LIMITS.waitingBatchBytesMin).toBeLessThanOrEqual(LIMITS.batchSealBytes / 4);
+});
