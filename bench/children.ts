@@ -1,7 +1,7 @@
 /**
  * Starts the load driver and the ceiling program as processes of their own, so
  * that they do not share an event loop with what they measure, and samples
- * processor times while they run.
+ * CPU times while they run.
  */
 import { spawn } from 'node:child_process';
 import { readdirSync, statSync } from 'node:fs';

@@ -67,48 +67,48 @@ function readOptions(): Options {
 }
 
 class Bench {
-  readonly #options: Options;
-  readonly #cluster: Cluster;
+  private readonly options: Options;
+  private readonly cluster: Cluster;
   readonly rows: Row[] = [];
   readonly disk: string[] = [];
 
   constructor(options: Options, cluster: Cluster) {
-    this.#options = options;
-    this.#cluster = cluster;
+    this.options = options;
+    this.cluster = cluster;
   }
 
   async run(): Promise<void> {
-    const wanted = this.#options.only.split(',');
+    const wanted = this.options.only.split(',');
     if (wanted.includes('ceiling') || wanted.includes('etcd')) {
-      await this.#startEtcd();
-      for (const rate of this.#options.rates) {
-        if (wanted.includes('ceiling')) await this.#ceiling(rate);
-        if (wanted.includes('etcd')) await this.#holdfast('etcd', this.#cluster, rate);
+      await this.startEtcd();
+      for (const rate of this.options.rates) {
+        if (wanted.includes('ceiling')) await this.ceiling(rate);
+        if (wanted.includes('etcd')) await this.holdfast('etcd', this.cluster, rate);
       }
-      for (const [i, [, pid]] of this.#cluster.etcdPids.entries()) this.#noteDisk(i, pid);
+      for (const [i, [, pid]] of this.cluster.etcdPids.entries()) this.recordDisk(i, pid);
     }
     if (wanted.includes('embedded')) {
-      const withoutEtcd = await this.#cluster.startAnother('embedded');
-      for (const rate of this.#options.rates) await this.#holdfast('embedded', withoutEtcd, rate);
+      const withoutEtcd = await this.cluster.startAnother('embedded');
+      for (const rate of this.options.rates) await this.holdfast('embedded', withoutEtcd, rate);
       const data = folderBytes(join(withoutEtcd.folder, 'data'));
       this.disk.push(`embedded: data folder ${mebibytes(data)}`);
     }
   }
 
-  async #startEtcd(): Promise<void> {
-    await this.#cluster.startShards(this.#options.shards);
-    const { shards, folder } = this.#cluster;
+  private async startEtcd(): Promise<void> {
+    await this.cluster.startShards(this.options.shards);
+    const { shards, folder } = this.cluster;
     say(`${shards.length} etcd ${shards[0].binary.version}, fsync on, data in ${folder}`);
   }
 
-  async #ceiling(rate: number): Promise<void> {
-    say(`ceiling at ${rate} ops/s for ${this.#options.seconds} s`);
-    const { seconds, warmup, opsPerFrame } = this.#options;
-    const shards = this.#cluster.endpoints;
+  private async ceiling(rate: number): Promise<void> {
+    say(`ceiling at ${rate} ops/s for ${this.options.seconds} s`);
+    const { seconds, warmup, opsPerFrame } = this.options;
+    const shards = this.cluster.endpoints;
     const settings = { shards, rate, opsPerFrame, warmupSeconds: warmup, seconds };
-    const { result, cpu } = await runCeilingProgram(settings, new Map(this.#cluster.etcdPids));
+    const { result, cpu } = await runCeilingProgram(settings, new Map(this.cluster.etcdPids));
     const { latency, sendLag } = result;
-    this.#add({
+    this.add({
       ...result,
       what: 'ceiling',
       latency,
@@ -118,24 +118,24 @@ class Bench {
     });
   }
 
-  async #holdfast(store: 'etcd' | 'embedded', cluster: Cluster, rate: number): Promise<void> {
-    say(`Holdfast on ${store} at ${rate} ops/s for ${this.#options.seconds} s`);
-    const { nodeArgs, workers } = this.#options;
+  private async holdfast(store: 'etcd' | 'embedded', cluster: Cluster, rate: number): Promise<void> {
+    say(`Holdfast on ${store} at ${rate} ops/s for ${this.options.seconds} s`);
+    const { nodeArgs, workers } = this.options;
     const server = await cluster.startHoldfast({
       nodeArgs,
       ...(workers === undefined ? {} : { env: { HOLDFAST_WORKERS: workers } }),
     });
-    await this.#load(store, rate, server, cluster.etcdPids);
+    await this.load(store, rate, server, cluster.etcdPids);
     await server.stop();
   }
 
-  async #load(
+  private async load(
     store: 'etcd' | 'embedded',
     rate: number,
     server: HoldfastServer,
     etcdPids: readonly (readonly [string, number])[],
   ): Promise<void> {
-    const { seconds, warmup, workload, names, opsPerFrame } = this.#options;
+    const { seconds, warmup, workload, names, opsPerFrame } = this.options;
     const pids = new Map([['holdfast', server.pid], ...etcdPids]);
     const commits = () => scrapeSum(server.url, 'holdfast_commit_duration_seconds_count');
     const before = await commits();
@@ -145,7 +145,7 @@ class Bench {
     if (Object.keys(errors).length > 0) say(`errors: ${JSON.stringify(errors)}`);
     const { fallingFences } = result.safety;
     if (fallingFences > 0) say(`FALLING FENCING TOKENS: ${fallingFences}`);
-    this.#add({
+    this.add({
       what: `Holdfast, ${store}`,
       offered: result.offered,
       achieved: result.achieved,
@@ -157,8 +157,8 @@ class Bench {
     });
   }
 
-  #noteDisk(shard: number, pid: number): void {
-    const member = join(this.#cluster.dataFolder(shard), 'm0', 'data', 'member');
+  private recordDisk(shard: number, pid: number): void {
+    const member = join(this.cluster.dataFolder(shard), 'm0', 'data', 'member');
     const database = mebibytes(folderBytes(join(member, 'snap')));
     const log = mebibytes(folderBytes(join(member, 'wal')));
     const memory = mebibytes(residentBytes(pid));
@@ -167,7 +167,7 @@ class Bench {
     );
   }
 
-  #add(row: Row): void {
+  private add(row: Row): void {
     const { p50Ms, p95Ms, p99Ms, p999Ms, maxMs, count } = row.latency;
     this.rows.push({ ...row, latency: { count, p50Ms, p95Ms, p99Ms, p999Ms, maxMs } });
     say(`  p50 ${p50Ms.toFixed(2)}  p95 ${p95Ms.toFixed(2)}  p99 ${p99Ms.toFixed(2)} ms`);

@@ -22,51 +22,51 @@ export interface EngineHooks {
 }
 
 export class Clock {
-  readonly #settings: LoadSettings;
-  readonly #recorder: Recorder;
+  private readonly settings: LoadSettings;
+  private readonly recorder: Recorder;
   /** Ops that start with an arrival: in a frame there are many. */
-  readonly #opsAtOnce: number;
-  #endAt = Infinity;
+  private readonly opsAtOnce: number;
+  private endAt = Infinity;
 
   constructor(settings: LoadSettings, recorder: Recorder, opsAtOnce: number) {
-    this.#settings = settings;
-    this.#recorder = recorder;
-    this.#opsAtOnce = opsAtOnce;
+    this.settings = settings;
+    this.recorder = recorder;
+    this.opsAtOnce = opsAtOnce;
   }
 
   /** The measured time ends now. */
   stop(): void {
     const now = performance.now();
-    this.#recorder.stop(now);
-    this.#endAt = Math.min(this.#endAt, now);
+    this.recorder.stop(now);
+    this.endAt = Math.min(this.endAt, now);
   }
 
   /** Resolves when the last arrival is due. */
   run(startAt: number, handlers: ClockHandlers): Promise<void> {
-    const { stretches, seconds, warmupSeconds, workload, process, processes, isSpinning } = this.#settings;
+    const { stretches, seconds, warmupSeconds, workload, process, processes, isSpinning } = this.settings;
     const first = stretches[0].from;
     const warmup: Stretch = { seconds: warmupSeconds, from: first, to: first };
     const all = warmupSeconds > 0 ? [warmup, ...stretches] : stretches;
-    const opsEach = this.#opsAtOnce * opsOfArrival(workload);
+    const opsEach = this.opsAtOnce * opsOfArrival(workload);
     const arrivals = new Arrivals(all, opsEach, startAt, process / processes);
     const measuredAt = startAt + warmupSeconds * 1000;
-    this.#recorder.start(startAt, measuredAt, measuredAt + seconds * 1000);
-    if (this.#endAt !== Infinity) this.#recorder.stop(performance.now());
-    this.#endAt = Math.min(this.#endAt, measuredAt + seconds * 1000);
+    this.recorder.start(startAt, measuredAt, measuredAt + seconds * 1000);
+    if (this.endAt !== Infinity) this.recorder.stop(performance.now());
+    this.endAt = Math.min(this.endAt, measuredAt + seconds * 1000);
     return new Promise((resolve) => {
       // What was due while every client waited for the server was not late because of the driver.
       let starvedAt = -Infinity;
       const tick = (): void => {
         const now = performance.now();
-        this.#recorder.turn(now);
+        this.recorder.turn(now);
         for (; arrivals.nextAt <= now && handlers.hasFree(); arrivals.shift()) {
           const dueAt = arrivals.nextAt;
-          if (dueAt > starvedAt) this.#recorder.lagged(dueAt, now);
+          if (dueAt > starvedAt) this.recorder.lagged(dueAt, now);
           handlers.arrive(dueAt);
         }
         if (!handlers.hasFree()) starvedAt = now;
         handlers.turn(now);
-        if (now >= this.#endAt) resolve(this.#unsent(arrivals));
+        if (now >= this.endAt) resolve(this.unsent(arrivals));
         else if (isSpinning) setImmediate(tick);
         else setTimeout(tick, 1);
       };
@@ -75,9 +75,9 @@ export class Clock {
   }
 
   /** Arrivals that found no free client to the end are unanswered, not forgotten. */
-  #unsent(arrivals: Arrivals): void {
-    for (; arrivals.nextAt < this.#endAt; arrivals.shift()) {
-      this.#recorder.unsent(arrivals.nextAt, this.#opsAtOnce);
+  private unsent(arrivals: Arrivals): void {
+    for (; arrivals.nextAt < this.endAt; arrivals.shift()) {
+      this.recorder.unsent(arrivals.nextAt, this.opsAtOnce);
     }
   }
 }

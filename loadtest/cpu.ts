@@ -15,28 +15,28 @@ interface Sample {
   readonly ticks: ReadonlyMap<string, number>;
 }
 
-/** Reads processor times again and again, until it is stopped. */
+/** Reads CPU times again and again, until it is stopped. */
 export class TickSampler {
-  readonly #read: () => Map<string, number>;
-  readonly #samples: Sample[] = [];
-  readonly #timer: NodeJS.Timeout;
+  private readonly read: () => Map<string, number>;
+  private readonly samples: Sample[] = [];
+  private readonly timer: NodeJS.Timeout;
 
   constructor(read: () => Map<string, number>) {
-    this.#read = read;
-    this.#sample();
-    this.#timer = setInterval(() => this.#sample(), SAMPLE_MS);
+    this.read = read;
+    this.sample();
+    this.timer = setInterval(() => this.sample(), SAMPLE_MS);
   }
 
   stop(): void {
-    clearInterval(this.#timer);
-    this.#sample();
+    clearInterval(this.timer);
+    this.sample();
   }
 
   /** Cores used between two wall-clock times, by the keys of what was read at the end. */
   between(fromWallMs: number, toWallMs: number): Map<string, number> {
-    const from = this.#samples.findLast((sample) => sample.wallMs <= fromWallMs) ?? this.#samples[0];
+    const from = this.samples.findLast((sample) => sample.wallMs <= fromWallMs) ?? this.samples[0];
     // Not the first one after it: the load driver may have ended by then.
-    const to = this.#samples.findLast((sample) => sample.wallMs <= toWallMs) ?? this.#samples.at(-1)!;
+    const to = this.samples.findLast((sample) => sample.wallMs <= toWallMs) ?? this.samples.at(-1)!;
     const seconds = Math.max(SAMPLE_MS, to.wallMs - from.wallMs) / 1000;
     const cores = new Map<string, number>();
     for (const [key, ticks] of to.ticks)
@@ -44,8 +44,8 @@ export class TickSampler {
     return cores;
   }
 
-  #sample(): void {
-    this.#samples.push({ wallMs: performance.timeOrigin + performance.now(), ticks: this.#read() });
+  private sample(): void {
+    this.samples.push({ wallMs: performance.timeOrigin + performance.now(), ticks: this.read() });
   }
 }
 
@@ -57,24 +57,24 @@ export interface ProcessCpu {
 }
 
 export class CpuSampler {
-  readonly #pids: ReadonlyMap<string, number>;
-  readonly #ticks: TickSampler;
+  private readonly pids: ReadonlyMap<string, number>;
+  private readonly ticks: TickSampler;
 
   /** @param pids by label */
   constructor(pids: ReadonlyMap<string, number>) {
-    this.#pids = pids;
-    this.#ticks = new TickSampler(() => this.#read());
+    this.pids = pids;
+    this.ticks = new TickSampler(() => this.read());
   }
 
   stop(): void {
-    this.#ticks.stop();
+    this.ticks.stop();
   }
 
   /** Cores used between two wall-clock times. */
   between(fromWallMs: number, toWallMs: number): Map<string, ProcessCpu> {
-    const used = this.#ticks.between(fromWallMs, toWallMs);
+    const used = this.ticks.between(fromWallMs, toWallMs);
     const usage = new Map<string, ProcessCpu>();
-    for (const [label, pid] of this.#pids) {
+    for (const [label, pid] of this.pids) {
       let main = 0;
       const others: number[] = [];
       for (const [key, cores] of used) {
@@ -88,10 +88,10 @@ export class CpuSampler {
     return usage;
   }
 
-  /** By «label thread id». */
-  #read(): Map<string, number> {
+  /** By "label thread id". */
+  private read(): Map<string, number> {
     const ticks = new Map<string, number>();
-    for (const [label, pid] of this.#pids) {
+    for (const [label, pid] of this.pids) {
       for (const thread of threadsOf(pid)) {
         const used = ticksOf(`/proc/${pid}/task/${thread}/stat`);
         if (used !== undefined) ticks.set(`${label} ${thread}`, used);

@@ -5,24 +5,24 @@
 import type { WebSocket } from 'uWebSockets.js';
 import { loadUws } from '../src/api/server/load-uws.ts';
 import { Kind } from '../src/platform/op.ts';
-import { Answer, AnswerBytes, Section, writeAnswer } from '../src/protocol/binary/response.ts';
+import { OpResponse, ResponseBytes, Section, writeResponse } from '../src/protocol/binary/response.ts';
 
 const KIND_AT = 2;
 const ID_AT = 4;
-const answer = new Answer();
+const response = new OpResponse();
 /** The answers of this event-loop turn. They leave in one frame for each socket, as Holdfast's do. */
-const unsent = new Map<WebSocket<unknown>, AnswerBytes>();
+const unsent = new Map<WebSocket<unknown>, ResponseBytes>();
 
 function message(socket: WebSocket<unknown>, frame: ArrayBuffer): void {
   const bytes = new Uint8Array(frame);
   const isAcquire = bytes[KIND_AT] === Kind.acquire;
-  answer.id = bytes[ID_AT] | (bytes[ID_AT + 1] << 8) | (bytes[ID_AT + 2] << 16) | (bytes[ID_AT + 3] << 24);
-  answer.status = isAcquire ? 201 : 204;
-  answer.sections = isAcquire ? Section.claim : 0;
-  answer.fencingToken++;
+  response.id = bytes[ID_AT] | (bytes[ID_AT + 1] << 8) | (bytes[ID_AT + 2] << 16) | (bytes[ID_AT + 3] << 24);
+  response.status = isAcquire ? 201 : 204;
+  response.sections = isAcquire ? Section.claim : 0;
+  response.fencingToken++;
   if (unsent.size === 0) setImmediate(send);
-  if (!unsent.has(socket)) unsent.set(socket, new AnswerBytes());
-  writeAnswer(unsent.get(socket)!, answer);
+  if (!unsent.has(socket)) unsent.set(socket, new ResponseBytes());
+  writeResponse(unsent.get(socket)!, response);
 }
 
 function send(): void {

@@ -11,7 +11,7 @@ export interface StepLimits {
   /** Answers of the ops that were due, 0–1. */
   readonly achieved: number;
   /** Refused acquires have no release, so that fewer ops are due than the rate says: those that were sent count. */
-  readonly isRefusable: boolean;
+  readonly isRejectable: boolean;
 }
 
 export interface StepFound {
@@ -26,17 +26,17 @@ export interface StepFound {
 }
 
 export class Knee {
-  readonly #stretches: readonly Stretch[];
-  readonly #limits: StepLimits;
-  readonly #seconds: Second[] = [];
+  private readonly stretches: readonly Stretch[];
+  private readonly limits: StepLimits;
+  private readonly seconds: Second[] = [];
   readonly found: StepFound[] = [];
   /** When the current step began, in seconds of the measured time. */
-  #beganAt = 0;
+  private beganAt = 0;
 
   /** @param stretches each of at least two seconds */
   constructor(stretches: readonly Stretch[], limits: StepLimits) {
-    this.#stretches = stretches;
-    this.#limits = limits;
+    this.stretches = stretches;
+    this.limits = limits;
   }
 
   /** The highest rate that was held, 0 if none. */
@@ -46,27 +46,27 @@ export class Knee {
 
   /** The next second of the measured time, of all processes; returns whether to go on. */
   see(second: Second): boolean {
-    const stretch = this.#stretches[this.found.length];
+    const stretch = this.stretches[this.found.length];
     if (stretch === undefined) return false;
-    const skipped = this.#beganAt + 1;
-    if (second.atSeconds > skipped + 1e-6) this.#seconds.push(second);
-    if (second.atSeconds < this.#beganAt + stretch.seconds - 1e-6) return true;
-    if (this.#seconds.length > 0) this.found.push(this.#judge(stretch, second.atSeconds - skipped));
-    this.#seconds.length = 0;
-    this.#beganAt += stretch.seconds;
+    const skipped = this.beganAt + 1;
+    if (second.atSeconds > skipped + 1e-6) this.seconds.push(second);
+    if (second.atSeconds < this.beganAt + stretch.seconds - 1e-6) return true;
+    if (this.seconds.length > 0) this.found.push(this.judge(stretch, second.atSeconds - skipped));
+    this.seconds.length = 0;
+    this.beganAt += stretch.seconds;
     return this.found.at(-1)?.held ?? true;
   }
 
-  #judge(stretch: Stretch, seconds: number): StepFound {
+  private judge(stretch: Stretch, seconds: number): StepFound {
     const rate = opsUntil([stretch], stretch.seconds) / stretch.seconds;
     const all = addUp(
-      this.#seconds.map((second) => second.histogram),
+      this.seconds.map((second) => second.histogram),
       2,
     );
     const sum = (of: 'sent' | 'answered' | 'errors'): number =>
-      this.#seconds.reduce((n, second) => n + second[of], 0);
+      this.seconds.reduce((n, second) => n + second[of], 0);
     const achieved = sum('answered') / seconds;
-    const due = this.#limits.isRefusable ? sum('sent') / seconds : rate;
+    const due = this.limits.isRejectable ? sum('sent') / seconds : rate;
     const p95Ms = millisecondsAt(all, 95);
     return {
       rate,
@@ -75,7 +75,7 @@ export class Knee {
       p95Ms,
       p99Ms: millisecondsAt(all, 99),
       errors: sum('errors'),
-      held: achieved >= this.#limits.achieved * due && p95Ms <= this.#limits.p95Ms,
+      held: achieved >= this.limits.achieved * due && p95Ms <= this.limits.p95Ms,
     };
   }
 }

@@ -154,7 +154,7 @@ export function readOptions(args: readonly string[]): Options {
   const limits = {
     p95Ms: flags.p95,
     achieved: flags.achieved,
-    isRefusable: workload.expect.length > 0,
+    isRejectable: workload.expect.length > 0,
   };
   return { settings, processes: flags.processes, json: flags.json, limits };
 }

@@ -22,7 +22,7 @@ const STEP_SECONDS_MIN = 2;
 const LOW = 0.1;
 const HIGH = 3;
 
-export interface ProfileWishes {
+export interface ProfileTargets {
   readonly profile: ProfileName;
   /** Ops a second. Of ramp and step it is where they end, unless `to` is given. */
   readonly rate: number;
@@ -33,11 +33,11 @@ export interface ProfileWishes {
 }
 
 /** The measured time of a run. */
-export function stretchesOf(wishes: ProfileWishes): Stretch[] {
-  const { profile, rate, steps = STEPS } = wishes;
-  const seconds = wishes.seconds ?? (profile === 'soak' ? SOAK_SECONDS : SECONDS);
-  const to = wishes.to ?? rate;
-  const from = wishes.from ?? to * LOW;
+export function stretchesOf(targets: ProfileTargets): Stretch[] {
+  const { profile, rate, steps = STEPS } = targets;
+  const seconds = targets.seconds ?? (profile === 'soak' ? SOAK_SECONDS : SECONDS);
+  const to = targets.to ?? rate;
+  const from = targets.from ?? to * LOW;
   const even = (ops: number, part: number): Stretch => ({ seconds: seconds * part, from: ops, to: ops });
   switch (profile) {
     case 'steady':
@@ -46,9 +46,9 @@ export function stretchesOf(wishes: ProfileWishes): Stretch[] {
     case 'ramp':
       return [{ seconds, from, to }];
     case 'peak':
-      return [even(rate, 1 / 3), even(wishes.to ?? rate * HIGH, 1 / 3), even(rate, 1 / 3)];
+      return [even(rate, 1 / 3), even(targets.to ?? rate * HIGH, 1 / 3), even(rate, 1 / 3)];
     case 'step': {
-      const each = Math.max(STEP_SECONDS_MIN, Math.round((wishes.seconds ?? STEP_SECONDS * steps) / steps));
+      const each = Math.max(STEP_SECONDS_MIN, Math.round((targets.seconds ?? STEP_SECONDS * steps) / steps));
       const up = steps === 1 ? 0 : (to - from) / (steps - 1);
       return Array.from({ length: steps }, (_, i) => ({ ...even(from + i * up, 1), seconds: each }));
     }

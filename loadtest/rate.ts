@@ -31,13 +31,13 @@ export function opsUntil(stretches: readonly Stretch[], seconds: number): number
 
 /** The times at which clients arrive, one after the other. */
 export class Arrivals {
-  readonly #stretches: readonly Stretch[];
-  readonly #opsEach: number;
-  #stretch = 0;
+  private readonly stretches: readonly Stretch[];
+  private readonly opsEach: number;
+  private stretch = 0;
   /** When the stretch began (ms), and the arrivals that were due by then. */
-  #beganAt: number;
-  #before = 0;
-  #next: number;
+  private beganAt: number;
+  private before = 0;
+  private next: number;
   /** The next one, in ms; Infinity when there are no more. */
   nextAt = 0;
 
@@ -46,33 +46,33 @@ export class Arrivals {
    * @param phase 0 up to 1: shifts the arrivals between those of other processes of the same rate
    */
   constructor(stretches: readonly Stretch[], opsEach: number, startMs: number, phase = 0) {
-    this.#stretches = stretches;
-    this.#opsEach = opsEach;
-    this.#beganAt = startMs;
-    this.#next = phase;
-    this.nextAt = this.#find();
+    this.stretches = stretches;
+    this.opsEach = opsEach;
+    this.beganAt = startMs;
+    this.next = phase;
+    this.nextAt = this.find();
   }
 
   shift(): void {
-    this.#next++;
-    this.nextAt = this.#find();
+    this.next++;
+    this.nextAt = this.find();
   }
 
-  #find(): number {
-    for (; this.#stretch < this.#stretches.length; this.#stretch++) {
-      const { seconds, from, to } = this.#stretches[this.#stretch];
-      const count = ((from + to) * seconds) / 2 / this.#opsEach;
-      const wanted = this.#next - this.#before;
-      if (wanted < count) return this.#beganAt + 1000 * this.#within(wanted * this.#opsEach);
-      this.#beganAt += seconds * 1000;
-      this.#before += count;
+  private find(): number {
+    for (; this.stretch < this.stretches.length; this.stretch++) {
+      const { seconds, from, to } = this.stretches[this.stretch];
+      const count = ((from + to) * seconds) / 2 / this.opsEach;
+      const wanted = this.next - this.before;
+      if (wanted < count) return this.beganAt + 1000 * this.within(wanted * this.opsEach);
+      this.beganAt += seconds * 1000;
+      this.before += count;
     }
     return Infinity;
   }
 
   /** Seconds into the stretch at which `ops` are due. */
-  #within(ops: number): number {
-    const { seconds, from, to } = this.#stretches[this.#stretch];
+  private within(ops: number): number {
+    const { seconds, from, to } = this.stretches[this.stretch];
     const slope = (to - from) / seconds;
     const root = Math.sqrt(Math.max(0, from * from + 2 * slope * ops));
     return ops === 0 ? 0 : (2 * ops) / (from + root);

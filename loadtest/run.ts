@@ -54,76 +54,76 @@ function runHere(settings: LoadSettings, handlers: RunHandlers): Run {
 
 class Parent implements Run {
   readonly result: Promise<LoadResult>;
-  readonly #handlers: RunHandlers;
-  readonly #children: ChildProcess[];
-  readonly #seconds = new Map<number, Extract<FromChild, { type: 'second' }>[]>();
-  readonly #checker: SafetyChecker;
-  readonly #claims: ClaimEventMerge;
-  #ready = 0;
+  private readonly handlers: RunHandlers;
+  private readonly children: ChildProcess[];
+  private readonly seconds = new Map<number, Extract<FromChild, { type: 'second' }>[]>();
+  private readonly checker: SafetyChecker;
+  private readonly claims: ClaimEventMerge;
+  private ready = 0;
 
   constructor(settings: LoadSettings, processes: number, handlers: RunHandlers) {
-    this.#handlers = handlers;
+    this.handlers = handlers;
     const names = namesOf(settings, settings.names);
-    this.#checker = new SafetyChecker((i) => names.nameOf(i));
-    this.#claims = new ClaimEventMerge(processes, this.#checker);
-    this.#children = share(settings, processes).map((one) => forkChild(one));
-    const results = this.#children.map((child, i) => this.#listen(child, i));
+    this.checker = new SafetyChecker((i) => names.nameOf(i));
+    this.claims = new ClaimEventMerge(processes, this.checker);
+    this.children = share(settings, processes).map((one) => forkChild(one));
+    const results = this.children.map((child, i) => this.listen(child, i));
     this.result = Promise.all(results).then(
       (all) => {
         const merged = mergeResults(all);
-        const safety = mergeSafety([merged.safety, this.#checker.safety]);
+        const safety = mergeSafety([merged.safety, this.checker.safety]);
         return { ...merged, safety };
       },
       (error: unknown) => {
-        for (const child of this.#children) child.kill('SIGKILL');
+        for (const child of this.children) child.kill('SIGKILL');
         throw error;
       },
     );
   }
 
   stop(): void {
-    this.#tell({ type: 'stop' });
+    this.tell({ type: 'stop' });
   }
 
-  #listen(child: ChildProcess, process: number): Promise<LoadResult> {
+  private listen(child: ChildProcess, process: number): Promise<LoadResult> {
     return new Promise((resolve, reject) => {
       let result: LoadResult | undefined;
       child.on('message', (sent) => {
         const message = sent as FromChild;
-        if (message.type === 'ready') this.#oneIsReady();
-        else if (message.type === 'second') this.#see(message);
-        else if (message.type === 'claims') this.#claims.add(process, message.claims);
+        if (message.type === 'ready') this.oneIsReady();
+        else if (message.type === 'second') this.see(message);
+        else if (message.type === 'claims') this.claims.add(process, message.claims);
         else result = message.result;
       });
       child.once('error', reject);
       child.once('exit', (code) => {
-        this.#claims.end(process);
+        this.claims.end(process);
         if (result === undefined) reject(new Error(`a load process ended with ${code} and no result`));
         else resolve(result);
       });
     });
   }
 
-  #oneIsReady(): void {
-    if (++this.#ready < this.#children.length) return;
-    this.#tell({ type: 'go', atShared: performance.now() + sharedClockOffset() + START_MS });
+  private oneIsReady(): void {
+    if (++this.ready < this.children.length) return;
+    this.tell({ type: 'go', atShared: performance.now() + sharedClockOffset() + START_MS });
   }
 
   /** A second is shown when all processes have told of it. */
-  #see(message: Extract<FromChild, { type: 'second' }>): void {
+  private see(message: Extract<FromChild, { type: 'second' }>): void {
     const number = numberOf(message.second);
-    const parts = [...(this.#seconds.get(number) ?? []), message];
-    this.#seconds.set(number, parts);
-    if (parts.length < this.#children.length) return;
-    this.#seconds.delete(number);
+    const parts = [...(this.seconds.get(number) ?? []), message];
+    this.seconds.set(number, parts);
+    if (parts.length < this.children.length) return;
+    this.seconds.delete(number);
     const sum = (of: 'open' | 'errors'): number => parts.reduce((n, part) => n + part[of], 0);
     const second = mergeSideBySide(parts.map((part) => part.second));
-    const goOn = this.#handlers.onSecond(second, sum('open'), sum('errors'));
+    const goOn = this.handlers.onSecond(second, sum('open'), sum('errors'));
     if (!goOn) this.stop();
   }
 
-  #tell(message: ToChild): void {
-    for (const child of this.#children) if (child.connected) child.send(message);
+  private tell(message: ToChild): void {
+    for (const child of this.children) if (child.connected) child.send(message);
   }
 }
 

@@ -45,29 +45,29 @@ export function sharedClockOffset(
 
 /** Collects events until they are taken. */
 export class ClaimEventWriter implements ClaimObserver {
-  readonly #offset = sharedClockOffset();
-  #numbers: number[] = [];
+  private readonly offset = sharedClockOffset();
+  private numbers: number[] = [];
 
   asked(at: number, claim: number, name: number, mode: number, limit: number): void {
-    this.#numbers.push(at + this.#offset, ASKED, claim, name, mode, limit);
+    this.numbers.push(at + this.offset, ASKED, claim, name, mode, limit);
   }
 
   granted(at: number, claim: number, until: number, fencingToken: number): void {
-    this.#numbers.push(at + this.#offset, GRANTED, claim, until + this.#offset, fencingToken, 0);
+    this.numbers.push(at + this.offset, GRANTED, claim, until + this.offset, fencingToken, 0);
   }
 
   renewed(at: number, claim: number, until: number, fencingToken: number): void {
-    this.#numbers.push(at + this.#offset, RENEWED, claim, until + this.#offset, fencingToken, 0);
+    this.numbers.push(at + this.offset, RENEWED, claim, until + this.offset, fencingToken, 0);
   }
 
   ended(at: number, claim: number): void {
-    this.#numbers.push(at + this.#offset, ENDED, claim, 0, 0, 0);
+    this.numbers.push(at + this.offset, ENDED, claim, 0, 0, 0);
   }
 
   take(): ClaimEvents {
-    const events = Float64Array.from(this.#numbers);
-    this.#numbers = [];
-    return { upTo: performance.now() + this.#offset, events };
+    const events = Float64Array.from(this.numbers);
+    this.numbers = [];
+    return { upTo: performance.now() + this.offset, events };
   }
 }
 
@@ -79,34 +79,34 @@ interface Stream {
 }
 
 export class ClaimEventMerge {
-  readonly #observer: ClaimObserver;
-  readonly #streams: Stream[];
+  private readonly observer: ClaimObserver;
+  private readonly streams: Stream[];
 
   constructor(processes: number, observer: ClaimObserver) {
-    this.#observer = observer;
-    this.#streams = Array.from({ length: processes }, () => ({ parts: [], next: 0, upTo: -Infinity }));
+    this.observer = observer;
+    this.streams = Array.from({ length: processes }, () => ({ parts: [], next: 0, upTo: -Infinity }));
   }
 
   add(process: number, { upTo, events }: ClaimEvents): void {
-    const stream = this.#streams[process];
+    const stream = this.streams[process];
     if (events.length > 0) stream.parts.push(events);
     stream.upTo = upTo;
-    this.#flush();
+    this.flush();
   }
 
   /** The process has ended: nobody waits for it any more. */
   end(process: number): void {
-    this.#streams[process].upTo = Infinity;
-    this.#flush();
+    this.streams[process].upTo = Infinity;
+    this.flush();
   }
 
-  #flush(): void {
-    const until = Math.min(...this.#streams.map((stream) => stream.upTo));
-    for (let first = this.#earliest(); first !== undefined; first = this.#earliest()) {
+  private flush(): void {
+    const until = Math.min(...this.streams.map((stream) => stream.upTo));
+    for (let first = this.earliest(); first !== undefined; first = this.earliest()) {
       const [events] = first.parts;
       const at = first.next * NUMBERS_EACH;
       if (events[at] > until) return;
-      this.#tell(events, at);
+      this.tell(events, at);
       if (++first.next * NUMBERS_EACH >= events.length) {
         first.parts.shift();
         first.next = 0;
@@ -114,10 +114,10 @@ export class ClaimEventMerge {
     }
   }
 
-  #earliest(): Stream | undefined {
+  private earliest(): Stream | undefined {
     let earliest: Stream | undefined;
     let at = Infinity;
-    for (const stream of this.#streams) {
+    for (const stream of this.streams) {
       const nextAt = stream.parts[0]?.[stream.next * NUMBERS_EACH] ?? Infinity;
       if (nextAt < at) {
         at = nextAt;
@@ -127,11 +127,11 @@ export class ClaimEventMerge {
     return earliest;
   }
 
-  #tell(events: Float64Array, i: number): void {
+  private tell(events: Float64Array, i: number): void {
     const [at, what, claim, a, b, c] = events.subarray(i, i + NUMBERS_EACH);
-    if (what === ASKED) this.#observer.asked(at, claim, a, b, c);
-    else if (what === GRANTED) this.#observer.granted(at, claim, a, b);
-    else if (what === RENEWED) this.#observer.renewed(at, claim, a, b);
-    else this.#observer.ended(at, claim);
+    if (what === ASKED) this.observer.asked(at, claim, a, b, c);
+    else if (what === GRANTED) this.observer.granted(at, claim, a, b);
+    else if (what === RENEWED) this.observer.renewed(at, claim, a, b);
+    else this.observer.ended(at, claim);
   }
 }

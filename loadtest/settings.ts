@@ -96,22 +96,22 @@ export function opsOfArrival(workload: Workload): number {
 
 /** Which part each arrival is for: their shares are kept at any time, not only on average. */
 export class Mix {
-  readonly #shares: number[];
-  readonly #owed: number[];
+  private readonly shares: number[];
+  private readonly owed: number[];
 
   constructor(workload: Workload) {
     const arrivals = workload.parts.map((part) => part.weight / opsOf(part));
     const all = arrivals.reduce((sum, n) => sum + n, 0);
-    this.#shares = arrivals.map((n) => n / all);
-    this.#owed = arrivals.map(() => 0);
+    this.shares = arrivals.map((n) => n / all);
+    this.owed = arrivals.map(() => 0);
   }
 
   next(): number {
-    const owed = this.#owed;
+    const owed = this.owed;
     if (owed.length === 1) return 0;
     let most = 0;
     for (let i = 0; i < owed.length; i++) {
-      owed[i] += this.#shares[i];
+      owed[i] += this.shares[i];
       if (owed[i] > owed[most]) most = i;
     }
     owed[most]--;

@@ -64,7 +64,7 @@ export interface Workload {
   readonly about: string;
   readonly parts: readonly Part[];
   readonly popularity: Popularity;
-  /** Refusals that belong to it. */
+  /** Rejections that belong to it. */
   readonly expect: readonly string[];
   /** What flags may say otherwise. */
   readonly defaults: Defaults;

@@ -2,13 +2,13 @@
  * Starts and stops a Holdfast process. This is the only file that connects its
  * parts. The start:
  *
- *   lock the data folder ─► threads ─► listen ─► open the shards ─► front ─► lanes
+ *   lock the data folder ─► threads ─► listen ─► open the shards ─► front ─► workers
  *
  * The port is open before the shards are, so that health probes can learn what the
- * start waits for. The front serves requests before the lanes start, because the
- * lanes publish the address at which other processes reach this one. The stop:
+ * start waits for. The front serves requests before the workers start, because the
+ * workers publish the address at which other processes reach this one. The stop:
  *
- *   refuse clients ─► hand slots over ─► answer open requests ─► stop lanes, links, front
+ *   refuse clients ─► hand slots over ─► answer open requests ─► stop workers, links, front
  */
 import { randomBytes, randomFillSync, randomUUID } from 'node:crypto';
 import { extname } from 'node:path';
@@ -16,7 +16,7 @@ import { MessageChannel } from 'node:worker_threads';
 import type { Logger } from 'pino';
 import type { RedisReadCache } from './api/cache/read-cache.ts';
 import { Collector } from './worker/pool/collector.ts';
-import { Lanes, type LaneSetup } from './worker/pool/pool.ts';
+import { WorkerPool, type WorkerSetup } from './worker/pool/pool.ts';
 import { Routing } from './cluster/routing/routing.ts';
 import { AuditThread } from './audit/audit.ts';
 import { sleep, systemClock } from './platform/clock.ts';
@@ -42,11 +42,11 @@ import { Outages } from './api/health/outages.ts';
 import { Overload } from './api/admission/overload.ts';
 import { chooseListener } from './api/server/choose-listener.ts';
 import type { Listener } from './api/server/listener.ts';
-import { answerWhileStarting } from './api/health/starting.ts';
-import type { LaneLog, LaneMessage, ProcessIdentity } from './worker/channel/messages.ts';
+import { respondWhileStarting } from './api/health/starting.ts';
+import type { WorkerLog, WorkerMessage, ProcessIdentity } from './worker/channel/messages.ts';
 import { LIMITS } from './platform/limits.ts';
 import { activityOf } from './platform/metrics/activity.ts';
-import { LaneCounters } from './platform/metrics/counters.ts';
+import { WorkerCounters } from './platform/metrics/counters.ts';
 import { measureEventLoop } from './platform/metrics/event-loop.ts';
 import { Metrics } from './platform/metrics/registry.ts';
 import type { PeerIdentity } from './cluster/peers/handshake.ts';
@@ -102,14 +102,14 @@ export async function serve(
   sizeThreadPool(settings.workers, shardsFile);
   const outages = new Outages(log, systemClock);
   const names = shardsFile.shards.map(({ name }) => name);
-  const hosts = new HostCheck(settings, () => auth.refusals.count('host'));
-  const starting = answerWhileStarting(names, outages, hosts);
+  const hosts = new HostCheck(settings, () => auth.rejections.count('host'));
+  const starting = respondWhileStarting(names, outages, hosts);
   const { listener, notice } = chooseListener(settings.front, starting, certificate);
   let lock = lockData(settings, shardsFile);
   // The threads load their code while the shards are opened.
-  const pool = new Lanes({
-    lanes: settings.workers,
-    worker: new URL(`./worker/thread${extname(import.meta.url)}`, import.meta.url).href,
+  const pool = new WorkerPool({
+    workers: settings.workers,
+    entry: new URL(`./worker/thread${extname(import.meta.url)}`, import.meta.url).href,
     onFailure: failed,
   });
   try {
@@ -142,9 +142,9 @@ export async function serve(
  * thread until it is on disk, and the whole process shares one pool. The size can
  * be set only before the first use of the pool.
  */
-function sizeThreadPool(lanes: number, shardsFile: ShardsFile): void {
+function sizeThreadPool(workers: number, shardsFile: ShardsFile): void {
   const embedded = shardsFile.shards.filter((shard) => shard.engine === 'embedded').length;
-  process.env['UV_THREADPOOL_SIZE'] ??= String(Math.min(1_024, lanes * embedded + 4));
+  process.env['UV_THREADPOOL_SIZE'] ??= String(Math.min(1_024, workers * embedded + 4));
 }
 
 /** Forwarded requests are not authorised again, so only real peers may connect as one. */
@@ -162,7 +162,7 @@ function lockData(settings: Settings, shardsFile: ShardsFile): FolderLock | unde
     : undefined;
 }
 
-/** What other processes learn about this one. The address is set before the lanes publish it. */
+/** What other processes learn about this one. The address is set before the workers publish it. */
 type Identity = { -readonly [K in keyof ProcessIdentity]: ProcessIdentity[K] };
 
 function newIdentity({ tls, region }: Settings): Identity {
@@ -176,7 +176,7 @@ interface EarlyParts {
   readonly hosts: HostCheck;
   readonly port: number;
   readonly outages: Outages;
-  readonly pool: Lanes;
+  readonly pool: WorkerPool;
 }
 
 interface Parts {
@@ -184,7 +184,7 @@ interface Parts {
   /** How many numbers slots have. */
   readonly slots: number;
   readonly keeper: KeeperThread;
-  readonly pool: Lanes;
+  readonly pool: WorkerPool;
   readonly front: Front;
   readonly routing: Routing;
   readonly list: ShardList;
@@ -208,11 +208,11 @@ async function startParts(
   failed: (error: Error) => void,
 ): Promise<Server> {
   const { settings: shards, names } = list;
-  const lanes = settings.workers;
-  const progress = new SharedArrayBuffer((lanes + 1) * Int32Array.BYTES_PER_ELEMENT);
+  const workers = settings.workers;
+  const progress = new SharedArrayBuffer((workers + 1) * Int32Array.BYTES_PER_ELEMENT);
   const counters = Array.from(
-    { length: lanes },
-    () => new SharedArrayBuffer(LaneCounters.bytes(LIMITS.shardsMax)),
+    { length: workers },
+    () => new SharedArrayBuffer(WorkerCounters.bytes(LIMITS.shardsMax)),
   );
   const audit = await startAudit(settings, shards, cluster, auth, log);
   const keeper = startKeeper({
@@ -222,7 +222,7 @@ async function startParts(
     onFailure: failed,
   });
   const traces = settings.traces && new Traces(settings.traces, VERSION, systemClock, log);
-  const writers = [measureEventLoop(), ...counters.map((buffer) => new LaneCounters(buffer, names))];
+  const writers = [measureEventLoop(), ...counters.map((buffer) => new WorkerCounters(buffer, names))];
   const reports = { writers, ...createReports(settings, list, cluster, writers, auth, () => parts), traces };
   const parts: Parts = {
     ...createFront(settings, list, cluster, early, auth, reports, audit, log),
@@ -247,7 +247,7 @@ async function startParts(
       hasTrail: audit !== undefined,
       trailsRenewals: settings.auditRenewals,
     };
-    await startLanes(parts, counters, setup, log);
+    await startWorkers(parts, counters, setup, log);
     front.applyQuotas();
     list.start(shardListHost(settings, parts, lock, log));
     await front.ready();
@@ -265,9 +265,9 @@ async function startParts(
   }
 }
 
-/** What the process tells about its work, and the counters of the front and of each lane. */
+/** What the process tells about its work, and the counters of the front and of each worker. */
 type Reports = Pick<FrontDependencies, 'metrics' | 'activity' | 'traces'> & {
-  readonly writers: readonly LaneCounters[];
+  readonly writers: readonly WorkerCounters[];
 };
 
 /** What the process tells about its work. `parts` are asked for only when somebody wants to know. */
@@ -275,7 +275,7 @@ function createReports(
   settings: Settings,
   { names, settings: shards }: ShardList,
   { slots, places }: ClusterRecord,
-  writers: readonly LaneCounters[],
+  writers: readonly WorkerCounters[],
   auth: Authenticator,
   parts: () => Parts,
 ): Pick<FrontDependencies, 'metrics' | 'activity'> {
@@ -286,7 +286,7 @@ function createReports(
     regionsOf: (shard) => shards.find(({ name }) => name === shard)?.place?.regions ?? [],
     sockets: () => parts().front.sockets,
     unownedSlots: () => parts().routing.unowned.count,
-    refusals: () => auth.refusals.entries(),
+    rejections: () => auth.rejections.entries(),
     cache: settings.redis && (() => parts().cache!),
     audit: (settings.audit ?? settings.kafka) === undefined ? undefined : () => parts().audit!.stages(),
   });
@@ -303,7 +303,7 @@ async function startAudit(
   { audit: folder, auditDays: days, auditMib, kafka, data: dataFolder, requestTimeoutMs }: Settings,
   shards: readonly ShardSettings[],
   { id, secret }: ClusterRecord,
-  { refusals }: Authenticator,
+  { rejections }: Authenticator,
   log: Logger,
 ): Promise<AuditThread | undefined> {
   if (folder === undefined && kafka === undefined) return undefined;
@@ -314,11 +314,11 @@ async function startAudit(
     (level, message, fields) => log[level](fields, message),
     requestTimeoutMs,
   );
-  thread.collectRefused(refusals);
+  thread.collectRejected(rejections);
   return thread;
 }
 
-/** Creates the front, and the parts that it uses: routing, lanes and links. */
+/** Creates the front, and the parts that it uses: routing, workers and links. */
 function createFront(
   settings: Settings,
   list: ShardList,
@@ -329,10 +329,10 @@ function createFront(
   audit: AuditThread | undefined,
   log: Logger,
 ): Pick<Parts, 'identity' | 'slots' | 'pool' | 'front' | 'routing' | 'list' | 'peers' | 'cache'> {
-  const { requestTimeoutMs, workers: lanes } = settings;
+  const { requestTimeoutMs, workers } = settings;
   const identity = newIdentity(settings);
   const { buffers } = pool;
-  const collector = new Collector(lanes, pool, buffers);
+  const collector = new Collector(workers, pool, buffers);
   const routing = newRouting(collector, cluster, list, requestTimeoutMs, identity.id);
   const { slots } = routing;
   routing.unowned.log = log;
@@ -341,14 +341,14 @@ function createFront(
     demand.update(identity.id, slots);
     network.links.setWantedSlots(slots);
   });
-  routing.noteTtlsBy((ttlMs) => pool.noteTtl(ttlMs));
+  routing.recordTtlsWith((ttlMs) => pool.recordTtl(ttlMs));
   const network = createNetwork(
     settings,
     { cluster: cluster.id, process: identity.id, key: settings.clusterKey },
     routing,
     networkHandlers(list, pool, demand),
     log,
-    (...answers) => front.connections.deliver(...answers),
+    (...responses) => front.connections.deliver(...responses),
   );
   const front = new Front({
     settings: { requestTimeoutMs, allowOrigins: allowedOrigins(settings, port), hosts },
@@ -357,7 +357,7 @@ function createFront(
     auth,
     keyedTokens: new KeyedTokens(Buffer.from(cluster.secret, 'hex')),
     routing,
-    lanes,
+    workers,
     clock: systemClock,
     buffers,
     identity,
@@ -366,7 +366,7 @@ function createFront(
     ...reports,
     overload: createOverload(collector, writers),
     log,
-    quotaLanes: pool,
+    quotaWorkers: pool,
     network,
     audit,
   });
@@ -395,9 +395,12 @@ function newRouting(
   });
 }
 
-/** @param writers those of the front and of each lane */
-function createOverload({ sent }: Collector, [front, ...lanes]: readonly LaneCounters[]): Overload {
-  const loads = lanes.map((counters, lane) => ({ sent: () => sent[lane], decided: () => counters.decided }));
+/** @param writers those of the front and of each worker */
+function createOverload({ sent }: Collector, [front, ...workers]: readonly WorkerCounters[]): Overload {
+  const loads = workers.map((counters, worker) => ({
+    sent: () => sent[worker],
+    decided: () => counters.decided,
+  }));
   return new Overload(loads, systemClock, (kind) => front.countOp(kind, CODES.overloaded.wire));
 }
 
@@ -407,7 +410,7 @@ function allowedOrigins({ allowOrigin, tls }: Settings, port: number): string[] 
 
 function networkHandlers(
   list: ShardList,
-  pool: Lanes,
+  pool: WorkerPool,
   demand: SlotDemand,
 ): Pick<FrontNetwork, 'isOpen' | 'setReachable' | 'setSilent' | 'peerWants'> {
   return {
@@ -454,23 +457,23 @@ function createNetwork(
   return { links, identity, randomBytes: randomBytesInto, ...handlers };
 }
 
-async function startLanes(
+async function startWorkers(
   { pool, keeper, front, list, audit }: Parts,
   counters: readonly SharedArrayBuffer[],
-  setup: Omit<LaneSetup, 'keeperPort' | 'counters'>,
+  setup: Omit<WorkerSetup, 'keeperPort' | 'counters'>,
   log: Logger,
 ): Promise<void> {
-  const onMessage = (lane: number, message: LaneMessage): void => {
-    if (message.kind === 'log') logLane(log, message);
+  const onMessage = (worker: number, message: WorkerMessage): void => {
+    if (message.kind === 'log') logWorker(log, message);
     else if (message.kind === 'plan') list.follow(message.plan);
-    else if (message.kind === 'refused') audit?.refused('lock_held', message.refused);
+    else if (message.kind === 'refused') audit?.rejected('lock_held', message.rejected);
     else if (message.kind === 'socketsElsewhere') front.socketQuotas.setElsewhere(message);
-    else front.laneMessage(lane, message);
+    else front.workerMessage(worker, message);
   };
-  const starts = counters.map((buffer, lane) => {
+  const starts = counters.map((buffer, worker) => {
     const { port1, port2 } = new MessageChannel();
-    keeper.addLane(lane, port1);
-    return pool.start(lane, { ...setup, keeperPort: port2, counters: buffer }, onMessage);
+    keeper.addWorker(worker, port1);
+    return pool.start(worker, { ...setup, keeperPort: port2, counters: buffer }, onMessage);
   });
   await Promise.all(starts);
 }
@@ -525,7 +528,7 @@ function createStop(settings: Settings, parts: Parts, lock: FolderLock | undefin
   const stop = async (): Promise<void> => {
     // Load balancers keep idle connections, and send requests over them until their next check.
     const balancersKnow = list.isShared ? sleep(systemClock, LIMITS.balancerCheckMs) : undefined;
-    front.refuseClients();
+    front.rejectClients();
     await pool.handOverSlots();
     await front.drain(settings.requestTimeoutMs + LIMITS.stallMs);
     await stopParts(parts, balancersKnow);
@@ -543,7 +546,7 @@ async function stopParts(parts: Parts, balancersKnow?: Promise<void>): Promise<v
   await Promise.all([front.close(), keeper.stop(), traces?.close()]);
 }
 
-function logLane(log: Logger, message: LaneLog): void {
+function logWorker(log: Logger, message: WorkerLog): void {
   log[message.level](message.fields, message.message);
 }
 

@@ -40,7 +40,7 @@ function moduleOf(path: string): string | undefined {
   return rowsOf(path).find((name) => name in MAY_IMPORT);
 }
 
-/** Imports that the table does not allow, as «file → file». */
+/** Imports that the table does not allow, as "file → file". */
 function wrongImports(sources: readonly Source[]): string[] {
   return sources.flatMap(({ path, imports }) => {
     const row = moduleOf(path);

@@ -1,5 +1,5 @@
 /**
- * Prints «passed failed skipped» for a vitest JSON report. A file that could not
+ * Prints "passed failed skipped" for a vitest JSON report. A file that could not
  * run has no tests in the report and counts as one failure. A missing report
  * counts as one failure, too.
  */

@@ -1,7 +1,7 @@
 /**
  * Moves the code of a bundled module into one function. V8 assumes that the variables and functions
  * at the top of a module may change, and so do its imports: it loads and checks them at each use. In a
- * function it knows which are constant. That saves a lane 9 % of its processor time, and the front 12 %.
+ * function it knows which are constant. That saves a worker 9 % of its CPU time, and the front 12 %.
  *
  *   import { a } from 'x'; …; export { b };
  *   const [b] = (function (a) { …; return [b]; })(a); import { a } from 'x'; export { b };
@@ -23,7 +23,7 @@ export function inFunction(file, code) {
   const imported = imports.flatMap((node) => node.specifiers.map((one) => one.local.name));
   const exported = exports.flatMap((node) => node.specifiers.map((one) => one.local.name));
   const own = [...new Set(exported)].filter((name) => !imported.includes(name));
-  refuseAssignments(file, program, own);
+  rejectAssignments(file, program, own);
 
   const moved = [...imports, ...exports];
   const end = program.body.at(-1)?.end ?? 0;
@@ -42,7 +42,7 @@ export function inFunction(file, code) {
  * @param {import('oxc-parser').Program} program
  * @param {string[]} names
  */
-function refuseAssignments(file, program, names) {
+function rejectAssignments(file, program, names) {
   /** @param {import('oxc-parser').Node} target */
   const check = (target) => {
     if (target.type === 'Identifier' && names.includes(target.name))

@@ -3,22 +3,22 @@ import { readFileSync } from 'node:fs';
 import { TickSampler, ticksOf } from '../../loadtest/cpu.ts';
 
 export class CoresSampler {
-  readonly #ticks: TickSampler;
+  private readonly ticks: TickSampler;
 
   /** @param roots pids by label */
   constructor(roots: ReadonlyMap<string, number>) {
-    this.#ticks = new TickSampler(
+    this.ticks = new TickSampler(
       () => new Map([...roots].map(([label, pid]) => [label, ticksBelow(pid)] as const)),
     );
   }
 
   stop(): void {
-    this.#ticks.stop();
+    this.ticks.stop();
   }
 
   /** Cores by label between two wall-clock times. */
   between(fromWallMs: number, toWallMs: number): Record<string, number> {
-    const used = this.#ticks.between(fromWallMs, toWallMs);
+    const used = this.ticks.between(fromWallMs, toWallMs);
     // Less than before: a process below it has ended.
     return Object.fromEntries([...used].map(([label, cores]) => [label, Math.max(0, cores)]));
   }

@@ -42,7 +42,7 @@ const TARGETS: readonly (readonly [string, number, string])[] = [
   ['node', 0.5, 'holdfast'],
 ];
 
-/** One line for each target, with the processor time of the servers. */
+/** One line for each target, with the CPU time of the servers. */
 export function frontVerdicts(rows: readonly Figures[]): string[] {
   return TARGETS.map(([key, target, than]) => {
     const [row, other] = [key, than].map((wanted) => rows.find((one) => one.key === wanted));

@@ -37,8 +37,8 @@ export interface LoopTime {
 const FAILURES_MAX = 100;
 const MESSAGE_CHARACTERS_MAX = 160;
 const DRAIN_MS = 5_000;
-/** After a refusal a worker of the closed loop waits so long, and then tries the same block again. */
-const REFUSED_PAUSE_MS = 20;
+/** After a rejection a worker of the closed loop waits so long, and then tries the same block again. */
+const REJECTED_PAUSE_MS = 20;
 
 class Measure {
   readonly from: number;
@@ -47,14 +47,14 @@ class Measure {
   failed = 0;
   refused = 0;
   offered = 0;
-  readonly #latency: Histogram = newHistogram();
-  readonly #locks: number;
-  #onTime = 0;
+  private readonly latency: Histogram = newHistogram();
+  private readonly locks: number;
+  private onTime = 0;
 
   constructor(time: LoopTime, locksPerBlock: number) {
     this.from = performance.now() + time.warmupMs;
     this.to = this.from + time.ms;
-    this.#locks = locksPerBlock;
+    this.locks = locksPerBlock;
   }
 
   get goesOn(): boolean {
@@ -64,9 +64,9 @@ class Measure {
   /** One block was answered now. `since`: its intended time. */
   answered(since: number): void {
     const now = performance.now();
-    if (now >= this.from && now < this.to) this.#onTime += this.#locks;
+    if (now >= this.from && now < this.to) this.onTime += this.locks;
     if (since < this.from || since >= this.to) return;
-    this.#latency.recordValueWithCount(Math.max(0, Math.round((now - since) * 1000)), this.#locks);
+    this.latency.recordValueWithCount(Math.max(0, Math.round((now - since) * 1000)), this.locks);
   }
 
   fail(error: unknown): void {
@@ -77,10 +77,10 @@ class Measure {
 
   result(offered: number | undefined, unanswered: number): LoopResult {
     const seconds = (this.to - this.from) / 1000;
-    const { histogram: _, ...latency } = latencyOf(this.#latency);
+    const { histogram: _, ...latency } = latencyOf(this.latency);
     return {
-      opsPerSecond: this.#onTime / seconds,
-      offeredPerSecond: (offered ?? this.#onTime) / seconds,
+      opsPerSecond: this.onTime / seconds,
+      offeredPerSecond: (offered ?? this.onTime) / seconds,
       latency,
       failures: this.failures,
       refused: this.refused,
@@ -113,7 +113,7 @@ async function worker(client: LockClient, shape: Shape, measure: Measure, first:
     } catch (error) {
       if (error instanceof Overloaded) {
         measure.refused += shape.locksPerBlock;
-        await pause(REFUSED_PAUSE_MS);
+        await pause(REJECTED_PAUSE_MS);
         continue;
       }
       measure.fail(error);

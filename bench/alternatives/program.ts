@@ -75,9 +75,9 @@ export async function startProgram(options: ProgramOptions): Promise<Program> {
 function takesConnections(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ port, host: '127.0.0.1' });
-    const done = (answer: boolean): void => {
+    const done = (response: boolean): void => {
       socket.destroy();
-      resolve(answer);
+      resolve(response);
     };
     socket.once('connect', () => done(true));
     socket.once('error', () => done(false));

@@ -66,81 +66,81 @@ export function concurrencyAt(p95Ms: number, sweep: readonly SweepStep[]): numbe
   return Math.round(from.concurrency + part * (to.concurrency - from.concurrency));
 }
 
-function lineOf({ opsPerSecond, latency, refused }: Measured): string {
-  const overload = refused === 0 ? '' : `, ${refused} acquires refused for overload`;
+function lineOf({ opsPerSecond, latency, refused: rejected }: Measured): string {
+  const overload = rejected === 0 ? '' : `, ${rejected} acquires refused for overload`;
   return `${opsPerSecond.toFixed(0)} ops/s, P50 ${latency.p50Ms.toFixed(2)} P95 ${latency.p95Ms.toFixed(2)} ms${overload}`;
 }
 
 export class Session {
-  readonly #times: Times;
-  readonly #say: (line: string) => void;
-  readonly #ending = new AbortController();
-  #running: RunningPeer | undefined;
-  #folder = '';
+  private readonly times: Times;
+  private readonly say: (line: string) => void;
+  private readonly ending = new AbortController();
+  private running: RunningPeer | undefined;
+  private folder = '';
 
   constructor(times: Times, say: (line: string) => void) {
-    this.#times = times;
-    this.#say = say;
+    this.times = times;
+    this.say = say;
   }
 
   /** Adds a run to `runs`. What can't be had, or breaks, is noted there and not thrown. */
   async run(runs: PeerRuns, folder: string): Promise<void> {
     if (runs.missing !== undefined || this.isEnded) return;
-    this.#folder = folder;
+    this.folder = folder;
     try {
       await mkdir(folder, { recursive: true, mode: 0o755 });
-      this.#running = await runs.peer.start(folder);
-      if (runs.sweep.length === 0) await this.#sweep(runs);
-      await this.#measure(runs);
+      this.running = await runs.peer.start(folder);
+      if (runs.sweep.length === 0) await this.sweep(runs);
+      await this.measure(runs);
     } catch (error) {
       if (this.isEnded) return;
       const { message } = error as Error;
       runs.missing = error instanceof Unavailable ? message : `it failed: ${message}`;
-      this.#say(`!! ${runs.peer.name}: ${runs.missing}`);
+      this.say(`!! ${runs.peer.name}: ${runs.missing}`);
     } finally {
-      await this.#clear();
+      await this.clear();
     }
   }
 
   get isEnded(): boolean {
-    return this.#ending.signal.aborted;
+    return this.ending.signal.aborted;
   }
 
   /** Ends the run that is under way, load first; there is none after it. */
   async end(): Promise<void> {
-    this.#ending.abort();
-    await this.#clear();
+    this.ending.abort();
+    await this.clear();
   }
 
   /** Ends the servers and removes their data. */
-  async #clear(): Promise<void> {
-    const running = this.#running;
-    this.#running = undefined;
+  private async clear(): Promise<void> {
+    const running = this.running;
+    this.running = undefined;
     await running?.stop();
-    if (this.#folder !== '') await rm(this.#folder, { recursive: true, force: true, maxRetries: 3 });
+    if (this.folder !== '') await rm(this.folder, { recursive: true, force: true, maxRetries: 3 });
   }
 
-  async #sweep({ peer, sweep }: PeerRuns): Promise<void> {
-    if (this.#times.sweepSeconds === 0) {
+  private async sweep({ peer, sweep }: PeerRuns): Promise<void> {
+    if (this.times.sweepSeconds === 0) {
       sweep.push({ concurrency: peer.concurrencies[1], opsPerSecond: NaN, p95Ms: NaN });
       return;
     }
     for (const concurrency of peer.concurrencies) {
-      const ms = this.#times.sweepSeconds * 1000;
-      const { opsPerSecond, latency } = await this.#load(peer, { concurrency, ms });
-      this.#say(`  ${concurrency * peer.locksPerBlock} ops in flight: ${opsPerSecond.toFixed(0)} ops/s`);
+      const ms = this.times.sweepSeconds * 1000;
+      const { opsPerSecond, latency } = await this.load(peer, { concurrency, ms });
+      this.say(`  ${concurrency * peer.locksPerBlock} ops in flight: ${opsPerSecond.toFixed(0)} ops/s`);
       sweep.push({ concurrency, opsPerSecond, p95Ms: latency.p95Ms });
     }
   }
 
-  async #measure(runs: PeerRuns): Promise<void> {
+  private async measure(runs: PeerRuns): Promise<void> {
     const { peer, sweep, saturated, paced } = runs;
-    const { seconds, rate, rateSeconds, p95Ms } = this.#times;
+    const { seconds, rate, rateSeconds, p95Ms } = this.times;
     const concurrency = p95Ms === undefined ? bestConcurrency(sweep) : concurrencyAt(p95Ms, sweep);
     runs.concurrency = concurrency;
-    const full = await this.#load(peer, { concurrency, ms: seconds * 1000 });
+    const full = await this.load(peer, { concurrency, ms: seconds * 1000 });
     saturated.push(full);
-    this.#say(`  ${lineOf(full)}`);
+    this.say(`  ${lineOf(full)}`);
     if (rateSeconds === 0) return;
     const order = {
       concurrency: PACED_CONCURRENCY,
@@ -149,20 +149,23 @@ export class Session {
       opsPerSecond: rate,
       ms: rateSeconds * 1000,
     };
-    const calm = await this.#load(peer, order);
+    const calm = await this.load(peer, order);
     paced.push(calm);
-    this.#say(`  at ${rate} ops/s ${lineOf(calm)}`);
+    this.say(`  at ${rate} ops/s ${lineOf(calm)}`);
   }
 
-  #load(peer: Peer, what: Partial<LoadOrder> & { concurrency: number; ms: number }): Promise<Measured> {
+  private load(
+    peer: Peer,
+    what: Partial<LoadOrder> & { concurrency: number; ms: number },
+  ): Promise<Measured> {
     const order: LoadOrder = {
       client: peer.client,
-      target: this.#running!.target,
+      target: this.running!.target,
       names: peer.names ?? NAMES,
       locksPerBlock: peer.locksPerBlock,
-      warmupMs: this.#times.warmupSeconds * 1000,
+      warmupMs: this.times.warmupSeconds * 1000,
       ...what,
     };
-    return runLoad(order, this.#running!.pids, this.#ending.signal);
+    return runLoad(order, this.running!.pids, this.ending.signal);
   }
 }

@@ -34,7 +34,7 @@ const options: Options = new Command('bench:client')
   .parse()
   .opts();
 
-/** Of this process: what `work` used of a core, in microseconds of processor time and in cores. */
+/** Of this process: what `work` used of a core, in microseconds of CPU time and in cores. */
 async function measured(
   work: () => Promise<void>,
 ): Promise<{ cpuUs: number; cores: number; seconds: number }> {

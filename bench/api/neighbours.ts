@@ -23,22 +23,22 @@ const turns = Number(process.argv[2] ?? 3);
 const keys = Array.from({ length: NEIGHBOURS + 1 }, makeKey);
 const [own, ...others] = keys;
 
-interface Answer {
+interface OpResponse {
   readonly status: number;
   readonly lockToken?: string;
 }
 
 /** A socket with one frame of requests under way at a time. */
 class Caller {
-  readonly #socket: WebSocket;
-  #answers: Answer[] = [];
-  #arrived: () => void = () => {};
+  private readonly socket: WebSocket;
+  private responses: OpResponse[] = [];
+  private arrived: () => void = () => {};
 
   private constructor(socket: WebSocket) {
-    this.#socket = socket;
+    this.socket = socket;
     socket.on('message', (data) => {
-      this.#answers.push(...([JSON.parse(String(data))] as (Answer | Answer[])[]).flat());
-      this.#arrived();
+      this.responses.push(...([JSON.parse(String(data))] as (OpResponse | OpResponse[])[]).flat());
+      this.arrived();
     });
   }
 
@@ -48,13 +48,13 @@ class Caller {
     return new Caller(socket);
   }
 
-  async ask(...requests: readonly object[]): Promise<readonly Answer[]> {
-    this.#answers = [];
-    this.#socket.send(JSON.stringify(requests.map((request, id) => ({ id, ...request }))));
-    while (this.#answers.length < requests.length) {
-      await new Promise<void>((resolve) => (this.#arrived = resolve));
+  async ask(...requests: readonly object[]): Promise<readonly OpResponse[]> {
+    this.responses = [];
+    this.socket.send(JSON.stringify(requests.map((request, id) => ({ id, ...request }))));
+    while (this.responses.length < requests.length) {
+      await new Promise<void>((resolve) => (this.arrived = resolve));
     }
-    return this.#answers;
+    return this.responses;
   }
 }
 
@@ -68,14 +68,14 @@ await runWithCluster('neighbours', async (cluster) => {
   const sockets = [];
   for (const other of others) sockets.push(await Caller.open(server.wsUrl, other));
   const mine = await Caller.open(server.wsUrl, own);
-  let [asked, refused] = [0, 0];
+  let [asked, rejected] = [0, 0];
   const flood = async (until: number, socket: Caller, i: number): Promise<void> => {
     await pause((i * FRAME_EVERY_MS) / NEIGHBOURS);
     while (performance.now() < until) {
       const frame = Array.from({ length: FRAME }, () => ({ op: 'get', name: `n${i}` }));
-      const answers = await socket.ask(...frame);
+      const responses = await socket.ask(...frame);
       asked += FRAME;
-      refused += answers.filter(({ status }) => status === 429).length;
+      rejected += responses.filter(({ status }) => status === 429).length;
       await pause(FRAME_EVERY_MS);
     }
   };
@@ -94,7 +94,7 @@ await runWithCluster('neighbours', async (cluster) => {
     }
     await Promise.all(floods);
   }
-  console.log(`the others: ${asked} requests, ${refused} refused`);
+  console.log(`the others: ${asked} requests, ${rejected} refused`);
   for (const [kind, histogram] of Object.entries(measured)) {
     const { p50Ms, p95Ms, p99Ms } = latencyOf(histogram);
     console.log(`${kind}: P50 ${p50Ms.toFixed(2)}  P95 ${p95Ms.toFixed(2)}  P99 ${p99Ms.toFixed(2)} ms`);

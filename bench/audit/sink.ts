@@ -76,7 +76,7 @@ killAtExit(sink);
 
 /** How many events PostgreSQL has got. */
 async function moved(): Promise<number> {
-  const text = await fetch(`http://${metrics}/metrics`).then((answer) => answer.text(), String);
+  const text = await fetch(`http://${metrics}/metrics`).then((response) => response.text(), String);
   return Number(/^holdfast_sink_events_total (\d+)/m.exec(text)?.[1] ?? 0);
 }
 

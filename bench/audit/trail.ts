@@ -25,7 +25,7 @@ const numbers = new Float64Array(SLOTS);
 const fences = new Float64Array(NAMES);
 let count = 0;
 
-/** Acquires of 48 locks, and their releases, as a lane writes them. */
+/** Acquires of 48 locks, and their releases, as a worker writes them. */
 function nextEntry(): Uint8Array {
   const out = new ByteWriter(new Uint8Array(8_192), 0);
   const now = Date.now();
@@ -57,7 +57,7 @@ function nextEntry(): Uint8Array {
 
 type Deliver = (chained: readonly ChainedEvent[], chain: Chain, round: number) => void;
 
-/** Returns the processor time of an event, in µs. `end` is called after each second's events. */
+/** Returns the CPU time of an event, in µs. `end` is called after each second's events. */
 async function measure(deliver: Deliver, end: (round: number) => Promise<void>): Promise<number> {
   const chain = new Chain(IDENTITY, new Map());
   numbers.fill(0);

@@ -45,15 +45,15 @@ interface Turn {
   /** Of acquires and releases. */
   readonly p50Ms: number;
   readonly p95Ms: number;
-  /** Processor time of an op, in µs: main threads of Holdfast, its other threads, etcd, Redis. */
+  /** CPU time of an op, in µs: main threads of Holdfast, its other threads, etcd, Redis. */
   readonly costs: readonly number[];
 }
 
 class Half {
   readonly name: string;
-  readonly #processes: Processes;
-  readonly #pids: ReadonlyMap<string, number>;
-  readonly #namesFile: string;
+  private readonly processes: Processes;
+  private readonly pids: ReadonlyMap<string, number>;
+  private readonly namesFile: string;
 
   private constructor(
     name: string,
@@ -62,9 +62,9 @@ class Half {
     namesFile: string,
   ) {
     this.name = name;
-    this.#namesFile = namesFile;
-    this.#processes = processes;
-    this.#pids = new Map([
+    this.namesFile = namesFile;
+    this.processes = processes;
+    this.pids = new Map([
       ...pids,
       ...processes.places.map((place) => [place.name, place.server.pid] as const),
     ]);
@@ -82,11 +82,11 @@ class Half {
   }
 
   async load({ rate, reads, readNames }: LocksOptions, seconds: number): Promise<Turn> {
-    const url = this.#processes.places.map(({ wsUrl }) => wsUrl).join(',');
-    const all = { url, namesFile: this.#namesFile, seconds, warmupSeconds: 1, sockets: SOCKETS };
+    const url = this.processes.places.map(({ wsUrl }) => wsUrl).join(',');
+    const all = { url, namesFile: this.namesFile, seconds, warmupSeconds: 1, sockets: SOCKETS };
     const read = { workload: READS, rate: reads, names: readNames, opsPerFrame: READS_PER_FRAME };
     const [{ result, cpu }] = await Promise.all([
-      runLoadDriver({ ...all, workload: 'acquire-release', rate, names: NAMES }, this.#pids),
+      runLoadDriver({ ...all, workload: 'acquire-release', rate, names: NAMES }, this.pids),
       ...(reads > 0 ? [runLoadDriver({ ...all, ...read }, new Map())] : []),
     ]);
     return turnOf(result, cpu);
@@ -95,7 +95,7 @@ class Half {
   /** Part of the cached reads that no owner answered. */
   async hits(): Promise<number> {
     const sum = async (name: string): Promise<number> => {
-      const counts = await Promise.all(this.#processes.places.map(({ url }) => scrapeSum(url, name)));
+      const counts = await Promise.all(this.processes.places.map(({ url }) => scrapeSum(url, name)));
       return counts.reduce((total, count) => total + count, 0);
     };
     const hits = await sum('holdfast_cache_hits_total');

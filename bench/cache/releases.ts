@@ -12,26 +12,26 @@ export class Releases {
   readonly staleMs: number[] = [];
   /** Requests that failed while servers did. */
   failures = 0;
-  #isRunning = true;
-  readonly #urls: readonly string[];
-  readonly #loop: Promise<void>;
+  private isRunning = true;
+  private readonly urls: readonly string[];
+  private readonly loop: Promise<void>;
 
   constructor(urls: readonly string[]) {
-    this.#urls = urls;
-    this.#loop = this.#run();
+    this.urls = urls;
+    this.loop = this.run();
   }
 
   async stop(): Promise<void> {
-    this.#isRunning = false;
-    await this.#loop;
+    this.isRunning = false;
+    await this.loop;
   }
 
-  async #run(): Promise<void> {
+  private async run(): Promise<void> {
     let i = 0;
-    while (this.#isRunning) {
+    while (this.isRunning) {
       i++;
       try {
-        this.staleMs.push(await this.#release(`staleness-${i}`, i));
+        this.staleMs.push(await this.release(`staleness-${i}`, i));
       } catch {
         this.failures++;
       }
@@ -39,8 +39,8 @@ export class Releases {
     }
   }
 
-  async #release(name: string, turn: number): Promise<number> {
-    const urls = this.#urls.map((url) => `${url}/v1/locks/${name}`);
+  private async release(name: string, turn: number): Promise<number> {
+    const urls = this.urls.map((url) => `${url}/v1/locks/${name}`);
     const body = JSON.stringify({ ttlMs: 10_000 });
     const headers = { 'content-type': 'application/json' };
     const lock = await json(urls[turn % urls.length], { method: 'POST', headers, body });
@@ -70,8 +70,8 @@ async function isHeld(url: string): Promise<boolean> {
 }
 
 async function json(url: string, request?: RequestInit): Promise<Record<string, unknown>> {
-  const answer = await fetch(url, { signal: AbortSignal.timeout(20_000), ...request });
-  const text = await answer.text();
-  if (!answer.ok) throw new Error(`${answer.status} ${text}`);
+  const response = await fetch(url, { signal: AbortSignal.timeout(20_000), ...request });
+  const text = await response.text();
+  if (!response.ok) throw new Error(`${response.status} ${text}`);
   return text === '' ? {} : (JSON.parse(text) as Record<string, unknown>);
 }

@@ -24,116 +24,116 @@ export interface Arrivals {
 
 /** One shard's chain of commits. */
 export class Chain {
-  readonly #store: ShardStore;
-  readonly #id = randomBytes(8).toString('hex');
-  readonly #key = `${PREFIX}term/${this.#id}`;
-  readonly #journal = `${PREFIX}journal/${this.#id}/`;
-  readonly #value = Buffer.from(
-    JSON.stringify({ process: 'ceiling', address: '', version: '', lane: 0, seq: 0 }),
+  private readonly store: ShardStore;
+  private readonly id = randomBytes(8).toString('hex');
+  private readonly key = `${PREFIX}term/${this.id}`;
+  private readonly journal = `${PREFIX}journal/${this.id}/`;
+  private readonly value = Buffer.from(
+    JSON.stringify({ process: 'ceiling', address: '', version: '', worker: 0, seq: 0 }),
   );
-  readonly #bytesPerOp: number;
-  readonly #entry: Uint8Array;
-  readonly #arrivals: Arrivals;
-  #lease = '';
-  #revision = 0;
-  #seq = 0;
-  #keptFrom = 1;
-  #keptBytes = 0;
+  private readonly bytesPerOp: number;
+  private readonly entry: Uint8Array;
+  private readonly arrivals: Arrivals;
+  private lease = '';
+  private revision = 0;
+  private seq = 0;
+  private keptFrom = 1;
+  private keptBytes = 0;
   /** Arrivals in order: tag and ops of each. */
-  #waiting: number[] = [];
-  #waitingOps: number[] = [];
-  #isBusy = false;
-  #compaction: NodeJS.Timeout | undefined;
+  private waiting: number[] = [];
+  private waitingOps: number[] = [];
+  private isBusy = false;
+  private compaction: NodeJS.Timeout | undefined;
 
   constructor(store: ShardStore, arrivals: Arrivals) {
-    this.#store = store;
-    this.#arrivals = arrivals;
+    this.store = store;
+    this.arrivals = arrivals;
     const template = entryTemplate();
-    this.#bytesPerOp = template.bytesPerOp;
-    this.#entry = new Uint8Array(COMMIT_HEADROOM + LIMITS.entryBytesMax);
-    for (let at = COMMIT_HEADROOM; at < this.#entry.length; at += template.bytes.length) {
-      this.#entry.set(template.bytes.subarray(0, this.#entry.length - at), at);
+    this.bytesPerOp = template.bytesPerOp;
+    this.entry = new Uint8Array(COMMIT_HEADROOM + LIMITS.entryBytesMax);
+    for (let at = COMMIT_HEADROOM; at < this.entry.length; at += template.bytes.length) {
+      this.entry.set(template.bytes.subarray(0, this.entry.length - at), at);
     }
   }
 
   async begin(leaseMs: number): Promise<void> {
-    this.#lease = await this.#store.grantLease(leaseMs);
-    const put: Change = { put: this.#key, value: this.#value, lease: this.#lease };
-    const result = await this.#store.txn({ compares: [{ key: this.#key, modRevision: 0 }], changes: [put] });
-    this.#revision = result.revision;
-    const compactor = new Compactor(this.#store, systemClock, {
-      failed: (_task, error) => this.#arrivals.failed(error),
+    this.lease = await this.store.grantLease(leaseMs);
+    const put: Change = { put: this.key, value: this.value, lease: this.lease };
+    const result = await this.store.txn({ compares: [{ key: this.key, modRevision: 0 }], changes: [put] });
+    this.revision = result.revision;
+    const compactor = new Compactor(this.store, systemClock, {
+      failed: (_task, error) => this.arrivals.failed(error),
       succeeded: () => undefined,
     });
-    this.#compaction = setInterval(() => void compactor.compact(), LIMITS.compactEveryMs).unref();
+    this.compaction = setInterval(() => void compactor.compact(), LIMITS.compactEveryMs).unref();
   }
 
   /** @param tag is passed to `committed` when these ops are on disk */
   arrived(tag: number, ops: number): void {
-    this.#waiting.push(tag);
-    this.#waitingOps.push(ops);
-    if (!this.#isBusy) void this.#drive();
+    this.waiting.push(tag);
+    this.waitingOps.push(ops);
+    if (!this.isBusy) void this.drive();
   }
 
   get idle(): boolean {
-    return !this.#isBusy;
+    return !this.isBusy;
   }
 
   async end(): Promise<void> {
-    clearInterval(this.#compaction);
-    await this.#store.txn({ compares: [], changes: [{ delete: PREFIX, upTo: prefixEnd(PREFIX) }] });
-    await this.#store.revokeLease(this.#lease);
-    await this.#store.close();
+    clearInterval(this.compaction);
+    await this.store.txn({ compares: [], changes: [{ delete: PREFIX, upTo: prefixEnd(PREFIX) }] });
+    await this.store.revokeLease(this.lease);
+    await this.store.close();
   }
 
-  async #drive(): Promise<void> {
-    this.#isBusy = true;
+  private async drive(): Promise<void> {
+    this.isBusy = true;
     try {
-      while (this.#waiting.length > 0) await this.#commit();
+      while (this.waiting.length > 0) await this.commit();
     } catch (error) {
-      this.#arrivals.failed(error);
+      this.arrivals.failed(error);
     }
-    this.#isBusy = false;
+    this.isBusy = false;
   }
 
-  async #commit(): Promise<void> {
-    const { tags, ops, total } = this.#take();
-    const bytes = Math.ceil(total * this.#bytesPerOp);
-    this.#seq++;
-    const result = await this.#store.commit({
-      termKey: this.#key,
-      expectedRevision: this.#revision,
-      termValue: this.#value,
-      journalKey: this.#journal + String(this.#seq).padStart(12, '0'),
-      buffer: this.#entry,
+  private async commit(): Promise<void> {
+    const { tags, ops, total } = this.take();
+    const bytes = Math.ceil(total * this.bytesPerOp);
+    this.seq++;
+    const result = await this.store.commit({
+      termKey: this.key,
+      expectedRevision: this.revision,
+      termValue: this.value,
+      journalKey: this.journal + String(this.seq).padStart(12, '0'),
+      buffer: this.entry,
       entryAt: COMMIT_HEADROOM,
       entryEnd: COMMIT_HEADROOM + bytes,
-      changes: this.#truncation(bytes),
+      changes: this.truncation(bytes),
     });
     if (!result.succeeded) throw new Error('the term of the ceiling was ended by somebody else');
-    this.#revision = result.revision;
+    this.revision = result.revision;
     const now = performance.now();
-    for (let i = 0; i < tags.length; i++) this.#arrivals.committed(tags[i], now, ops[i]);
-    this.#arrivals.wrote(now, bytes);
+    for (let i = 0; i < tags.length; i++) this.arrivals.committed(tags[i], now, ops[i]);
+    this.arrivals.wrote(now, bytes);
   }
 
-  #take(): { tags: number[]; ops: number[]; total: number } {
-    const opsMax = LIMITS.entryBytesMax / this.#bytesPerOp;
+  private take(): { tags: number[]; ops: number[]; total: number } {
+    const opsMax = LIMITS.entryBytesMax / this.bytesPerOp;
     let count = 0;
     let total = 0;
-    while (count < this.#waiting.length && total + this.#waitingOps[count] <= opsMax)
-      total += this.#waitingOps[count++];
-    return { tags: this.#waiting.splice(0, count), ops: this.#waitingOps.splice(0, count), total };
+    while (count < this.waiting.length && total + this.waitingOps[count] <= opsMax)
+      total += this.waitingOps[count++];
+    return { tags: this.waiting.splice(0, count), ops: this.waitingOps.splice(0, count), total };
   }
 
   /** Deletes old entries once there is as much as Holdfast keeps in its journal. */
-  #truncation(bytes: number): Change[] {
-    this.#keptBytes += bytes;
-    if (this.#keptBytes < LIMITS.journalBytesMax) return [];
-    const key = (seq: number): string => this.#journal + String(seq).padStart(12, '0');
-    const change: Change = { delete: key(this.#keptFrom), upTo: key(this.#seq) };
-    this.#keptFrom = this.#seq;
-    this.#keptBytes = 0;
+  private truncation(bytes: number): Change[] {
+    this.keptBytes += bytes;
+    if (this.keptBytes < LIMITS.journalBytesMax) return [];
+    const key = (seq: number): string => this.journal + String(seq).padStart(12, '0');
+    const change: Change = { delete: key(this.keptFrom), upTo: key(this.seq) };
+    this.keptFrom = this.seq;
+    this.keptBytes = 0;
     return [change];
   }
 }

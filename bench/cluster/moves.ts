@@ -50,15 +50,15 @@ function boundsOf(before: Times, after: Times): string {
 }
 
 async function call(url: string, path: string, body?: object): Promise<{ slotsToMove: number }> {
-  const answer = await fetch(`${url}/v1/shards${path}`, {
+  const response = await fetch(`${url}/v1/shards${path}`, {
     method: body === undefined ? 'GET' : 'POST',
     ...(body !== undefined && {
       headers: { 'content-type': 'application/json' },
       body: JSON.stringify(body),
     }),
   });
-  if (!answer.ok) throw new Error(await answer.text());
-  return (await answer.json()) as { slotsToMove: number };
+  if (!response.ok) throw new Error(await response.text());
+  return (await response.json()) as { slotsToMove: number };
 }
 
 async function run({ rates, speed, seconds }: Options, cluster: Cluster): Promise<void> {
@@ -83,8 +83,8 @@ async function run({ rates, speed, seconds }: Options, cluster: Cluster): Promis
     const after = await timesOf(url);
     const times = [boundsOf(before.still, after.still), boundsOf(before.commits, after.commits)];
     const slots = String(after.still.get(Infinity)! - before.still.get(Infinity)!);
-    const answers = [p50Ms.toFixed(1), p99Ms.toFixed(1), String(failuresOf(result))];
-    rows.push([String(rate), slots, ...times, ...answers]);
+    const responses = [p50Ms.toFixed(1), p99Ms.toFixed(1), String(failuresOf(result))];
+    rows.push([String(rate), slots, ...times, ...responses]);
   }
   process.stdout.write(`${aligned(rows)}\n${processors()}\n`);
 }

@@ -41,7 +41,7 @@ interface Row {
   readonly p50Ms: number;
   readonly p95Ms: number;
   readonly p99Ms: number;
-  /** Processor time of an op, in µs: main threads, and all other threads, of all processes; etcd; the load itself. */
+  /** CPU time of an op, in µs: main threads, and all other threads, of all processes; etcd; the load itself. */
   readonly frontUs: number;
   readonly restUs: number;
   readonly etcdUs: number;
@@ -80,39 +80,39 @@ function readOptions(): Options {
 
 class Bench {
   readonly rows: Row[] = [];
-  readonly #options: Options;
-  readonly #cluster: Cluster;
+  private readonly options: Options;
+  private readonly cluster: Cluster;
 
   constructor(options: Options, cluster: Cluster) {
-    this.#options = options;
-    this.#cluster = cluster;
+    this.options = options;
+    this.cluster = cluster;
   }
 
   async run(): Promise<void> {
-    await this.#cluster.startShards(this.#options.shards);
-    for (const count of this.#options.processes) {
-      const processes = await this.#cluster.startProcesses(count);
-      await this.#rates(processes, 'local');
-      if (count > 1) await this.#rates(processes, 'forwarded');
+    await this.cluster.startShards(this.options.shards);
+    for (const count of this.options.processes) {
+      const processes = await this.cluster.startProcesses(count);
+      await this.rates(processes, 'local');
+      if (count > 1) await this.rates(processes, 'forwarded');
       await processes.stop();
     }
   }
 
-  async #rates(processes: Processes, kind: Kind): Promise<void> {
-    const { rate, ladder, seconds, ladderSeconds } = this.#options;
-    const files = await this.#writeNames(processes, kind);
-    await this.#measure(processes, kind, files, rate, seconds);
+  private async rates(processes: Processes, kind: Kind): Promise<void> {
+    const { rate, ladder, seconds, ladderSeconds } = this.options;
+    const files = await this.writeNames(processes, kind);
+    await this.measure(processes, kind, files, rate, seconds);
     for (const step of ladder) {
-      const { achieved, offered, bad } = await this.#measure(processes, kind, files, step, ladderSeconds);
+      const { achieved, offered, bad } = await this.measure(processes, kind, files, step, ladderSeconds);
       if (bad > 0 || achieved < HELD * offered) return;
     }
   }
 
   /** Writes a file of names for each contacted process. */
-  async #writeNames(processes: Processes, kind: Kind): Promise<string[]> {
+  private async writeNames(processes: Processes, kind: Kind): Promise<string[]> {
     const { places } = processes;
-    const wanted = this.#namesEach(places.length);
-    const owners = await Owners.read(this.#cluster.endpoints);
+    const wanted = this.namesEach(places.length);
+    const owners = await Owners.read(this.cluster.endpoints);
     const lists = places.map((): string[] => []);
     const run = Math.random().toString(36).slice(2, 8).padEnd(6, '0');
     for (let i = 0; lists.some((list) => list.length < wanted); i++) {
@@ -123,32 +123,32 @@ class Bench {
       const contacted = kind === 'local' ? owner : (owner + 1 + (i % (places.length - 1))) % places.length;
       if (lists[contacted].length < wanted) lists[contacted].push(name);
     }
-    const files = lists.map((_, i) => join(this.#cluster.folder, `${kind}-${i}.txt`));
+    const files = lists.map((_, i) => join(this.cluster.folder, `${kind}-${i}.txt`));
     for (const [i, list] of lists.entries()) await writeFile(files[i], `${list.join('\n')}\n`);
     return files;
   }
 
   /** Names for each process, rounded up to whole frames. */
-  #namesEach(processes: number): number {
-    const { names, opsPerFrame } = this.#options;
+  private namesEach(processes: number): number {
+    const { names, opsPerFrame } = this.options;
     return Math.ceil(names / processes / opsPerFrame) * opsPerFrame;
   }
 
-  async #measure(
+  private async measure(
     processes: Processes,
     kind: Kind,
     files: readonly string[],
     rate: number,
     seconds: number,
   ): Promise<Row> {
-    const { warmup, opsPerFrame } = this.#options;
+    const { warmup, opsPerFrame } = this.options;
     const { places } = processes;
     say(`${places.length} processes, ${kind}, ${rate} ops/s for ${seconds} s`);
-    const before = await Owners.read(this.#cluster.endpoints);
+    const before = await Owners.read(this.cluster.endpoints);
     const servers = new Map(places.map((place) => [place.name, place.server.pid]));
-    const sampler = new CpuSampler(new Map([...servers, ...this.#cluster.etcdPids]));
+    const sampler = new CpuSampler(new Map([...servers, ...this.cluster.etcdPids]));
     const runs = places.map((place, i) => {
-      const where = { url: place.wsUrl, namesFile: files[i], names: this.#namesEach(places.length) };
+      const where = { url: place.wsUrl, namesFile: files[i], names: this.namesEach(places.length) };
       const what = { workload: 'acquire-release', rate: rate / places.length, seconds } as const;
       const how = { warmupSeconds: warmup, opsPerFrame, sockets: Math.ceil(SOCKETS / places.length) };
       return runLoadDriver({ ...where, ...what, ...how }, new Map());
@@ -156,16 +156,16 @@ class Bench {
     const result = mergeResults((await Promise.all(runs)).map((run) => run.result));
     sampler.stop();
     const cpu = sampler.between(result.fromWallMs, result.toWallMs);
-    const moved = before.moved(await Owners.read(this.#cluster.endpoints));
+    const moved = before.moved(await Owners.read(this.cluster.endpoints));
     const coresOf = (labels: Iterable<string>, of: 'main' | 'total'): number =>
       [...labels].reduce((sum, label) => sum + (cpu.get(label)?.[of] ?? 0), 0);
     const front = coresOf(servers.keys(), 'main');
     const total = coresOf(servers.keys(), 'total');
-    const etcdCores = coresOf(new Map(this.#cluster.etcdPids).keys(), 'total');
-    return this.#add(places.length, kind, result, moved, { front, rest: total - front, etcd: etcdCores });
+    const etcdCores = coresOf(new Map(this.cluster.etcdPids).keys(), 'total');
+    return this.add(places.length, kind, result, moved, { front, rest: total - front, etcd: etcdCores });
   }
 
-  #add(
+  private add(
     processes: number,
     kind: Kind,
     result: LoadResult,

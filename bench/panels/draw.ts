@@ -34,7 +34,7 @@ export interface Span {
   readonly window: string;
 }
 
-interface Answer {
+interface OpResponse {
   readonly error?: string;
   readonly data?: {
     readonly result: readonly {
@@ -103,7 +103,7 @@ export async function drawGraph({ title, fieldConfig, targets }: Graph, span: Sp
 async function ask(
   query: string,
   { prometheus, from, to, window }: Span,
-): Promise<NonNullable<Answer['data']>['result']> {
+): Promise<NonNullable<OpResponse['data']>['result']> {
   const form = new URLSearchParams({
     query: query.replaceAll('$__rate_interval', window),
     start: String(from),
@@ -111,7 +111,7 @@ async function ask(
     step: String(Math.max(1, Math.round((to - from) / POINTS))),
   });
   const response = await fetch(`${prometheus}/api/v1/query_range`, { method: 'POST', body: form });
-  const { data, error } = (await response.json()) as Answer;
+  const { data, error } = (await response.json()) as OpResponse;
   if (data === undefined) throw new Error(`${query}: ${error}`);
   return data.result;
 }

@@ -35,18 +35,16 @@ export class Steady {
   /** The longest time that one of them had to wait, in ms. */
   slowestMs = 0;
   readonly errors: string[] = [];
-  readonly #over = new AbortController();
-  readonly #callers: Promise<void>[];
+  private readonly over = new AbortController();
+  private readonly callers: Promise<void>[];
 
   constructor(holdfast: Holdfast, prefix: string, callers = 8) {
-    this.#callers = Array.from({ length: callers }, (_, caller) =>
-      this.#work(holdfast, `${prefix}${caller}-`),
-    );
+    this.callers = Array.from({ length: callers }, (_, caller) => this.work(holdfast, `${prefix}${caller}-`));
   }
 
   async stop(): Promise<void> {
-    this.#over.abort();
-    await Promise.all(this.#callers);
+    this.over.abort();
+    await Promise.all(this.callers);
   }
 
   /** The longest time without a grant after `from`, in ms. */
@@ -55,8 +53,8 @@ export class Steady {
     return Math.max(...times.slice(1).map((at, i) => at - times[i]));
   }
 
-  async #work(holdfast: Holdfast, prefix: string): Promise<void> {
-    const { signal } = this.#over;
+  private async work(holdfast: Holdfast, prefix: string): Promise<void> {
+    const { signal } = this.over;
     for (let i = 0; !signal.aborted; i++) {
       const from = performance.now();
       try {
@@ -75,20 +73,20 @@ export class Steady {
 /** Clients that compete for a few locks. What they held can be checked afterwards. */
 export class Rivals {
   readonly held: Held[] = [];
-  #isOver = false;
-  readonly #clients: Promise<void>[];
+  private isOver = false;
+  private readonly clients: Promise<void>[];
 
   constructor(clients: readonly (readonly [string, Holdfast])[], names: readonly string[]) {
-    this.#clients = clients.map(([client, holdfast]) => this.#work(client, holdfast, names));
+    this.clients = clients.map(([client, holdfast]) => this.work(client, holdfast, names));
   }
 
   async stop(): Promise<void> {
-    this.#isOver = true;
-    await Promise.all(this.#clients);
+    this.isOver = true;
+    await Promise.all(this.clients);
   }
 
-  async #work(client: string, holdfast: Holdfast, names: readonly string[]): Promise<void> {
-    while (!this.#isOver) {
+  private async work(client: string, holdfast: Holdfast, names: readonly string[]): Promise<void> {
+    while (!this.isOver) {
       const name = names[Math.floor(Math.random() * names.length)];
       const askedAt = performance.now();
       try {

@@ -66,28 +66,28 @@ export function missing(): string | undefined {
 }
 
 export class Network {
-  readonly #folder: string;
-  readonly #programs: string;
-  readonly #namespaces = new Map<Region, Namespace>();
-  readonly #switches: Child[] = [];
-  /** By «us-east us-west». A line that is cut has no process. */
-  readonly #lines = new Map<string, Child>();
+  private readonly folder: string;
+  private readonly programs: string;
+  private readonly namespaces = new Map<Region, Namespace>();
+  private readonly switches: Child[] = [];
+  /** By "us-east us-west". A line that is cut has no process. */
+  private readonly lines = new Map<string, Child>();
 
   private constructor(folder: string, programs: string) {
-    this.#folder = folder;
-    this.#programs = programs;
+    this.folder = folder;
+    this.programs = programs;
   }
 
   /** @param folder for the sockets of the lines */
   static async make(folder: string): Promise<Network> {
     const network = new Network(folder, await provideVde());
     for (const region of REGIONS) {
-      network.#namespaces.set(region, Namespace.make());
+      network.namespaces.set(region, Namespace.make());
       network.run(region, `ip addr add ${addressOf(region)}/32 dev lo`);
     }
     for (const [one, other] of DISTANCES) {
-      await network.#plug(one, other);
-      await network.#plug(other, one);
+      await network.plug(one, other);
+      await network.plug(other, one);
     }
     network.heal();
     return network;
@@ -95,12 +95,12 @@ export class Network {
 
   /** Where this machine reaches a region at once, whatever is cut. */
   nearAddress(region: Region): string {
-    return this.#namespaces.get(region)!.address;
+    return this.namespaces.get(region)!.address;
   }
 
   /** The command that runs another one in a region. */
   inside(region: Region): readonly string[] {
-    return this.#namespaces.get(region)!.command;
+    return this.namespaces.get(region)!.command;
   }
 
   run(region: Region, command: string): void {
@@ -110,9 +110,9 @@ export class Network {
 
   /** Separates a region from both others. */
   async cut(region: Region): Promise<void> {
-    const lines = [...this.#lines].filter(([key]) => key.split(' ').includes(region));
+    const lines = [...this.lines].filter(([key]) => key.split(' ').includes(region));
     for (const [key, child] of lines) {
-      this.#lines.delete(key);
+      this.lines.delete(key);
       await child.stop(STOP_MS, 'SIGKILL');
     }
   }
@@ -121,9 +121,9 @@ export class Network {
   heal(): void {
     for (const [one, other, ms] of DISTANCES) {
       const key = `${one} ${other}`;
-      if (this.#lines.has(key)) continue;
-      const ends = `${this.#socket(one, other)}:${this.#socket(other, one)}`;
-      this.#lines.set(key, this.#start(['wirefilter', '-v', ends, '-d', String(ms / 2)]));
+      if (this.lines.has(key)) continue;
+      const ends = `${this.socket(one, other)}:${this.socket(other, one)}`;
+      this.lines.set(key, this.start(['wirefilter', '-v', ends, '-d', String(ms / 2)]));
     }
   }
 
@@ -135,17 +135,17 @@ export class Network {
   }
 
   async stop(): Promise<void> {
-    const all = [...this.#lines.values(), ...this.#switches];
+    const all = [...this.lines.values(), ...this.switches];
     await Promise.all(all.map((child) => child.stop(STOP_MS)));
-    for (const namespace of this.#namespaces.values()) namespace.remove();
+    for (const namespace of this.namespaces.values()) namespace.remove();
   }
 
   /** Gives `region` its end of the line to `other`. */
-  async #plug(region: Region, other: Region): Promise<void> {
+  private async plug(region: Region, other: Region): Promise<void> {
     const device = `to-${other}`;
-    const socket = this.#socket(region, other);
-    const { command } = this.#namespaces.get(region)!;
-    this.#switches.push(this.#start(['vde_switch', '-s', socket, '-tap', device], command));
+    const socket = this.socket(region, other);
+    const { command } = this.namespaces.get(region)!;
+    this.switches.push(this.start(['vde_switch', '-s', socket, '-tap', device], command));
     const until = Date.now() + READY_MS;
     while (!existsSync(join(socket, 'ctl'))) {
       if (Date.now() > until) throw new Error(`vde_switch made no device ${device}: is there /dev/net/tun?`);
@@ -155,15 +155,15 @@ export class Network {
     this.run(region, `ip route add ${addressOf(other)}/32 dev ${device} src ${addressOf(region)}`);
   }
 
-  #socket(region: Region, other: Region): string {
-    return join(this.#folder, `${region}-${other}`);
+  private socket(region: Region, other: Region): string {
+    return join(this.folder, `${region}-${other}`);
   }
 
   /** These programs end when their standard input does, so they never outlive this process. */
-  #start([name, ...args]: readonly string[], prefix: readonly string[] = []): Child {
-    const [command, ...rest] = [...prefix, join(this.#programs, 'usr/bin', name), ...args];
+  private start([name, ...args]: readonly string[], prefix: readonly string[] = []): Child {
+    const [command, ...rest] = [...prefix, join(this.programs, 'usr/bin', name), ...args];
     const libraries = join(
-      this.#programs,
+      this.programs,
       'usr/lib',
       `${process.arch === 'arm64' ? 'aarch64' : 'x86_64'}-linux-gnu`,
     );

@@ -14,16 +14,16 @@ const GOOD_MS = 2_000;
 const PATIENT = { timeoutMs: 180_000 };
 
 export class Offered {
-  readonly #clients: readonly (readonly [Region, Holdfast])[];
-  readonly #lost = new Map<Region, number>(REGIONS.map((region) => [region, 0]));
-  readonly #timer: NodeJS.Timeout;
-  readonly #prefix = fresh('offered');
-  #asked = 0;
+  private readonly clients: readonly (readonly [Region, Holdfast])[];
+  private readonly lost = new Map<Region, number>(REGIONS.map((region) => [region, 0]));
+  private readonly timer: NodeJS.Timeout;
+  private readonly prefix = fresh('offered');
+  private asked = 0;
 
   constructor(service: RegionalService) {
-    this.#clients = REGIONS.map((region) => [region, service.client(region, PATIENT)]);
-    this.#timer = setInterval(() => {
-      for (const [region, client] of this.#clients) void this.#ask(region, client);
+    this.clients = REGIONS.map((region) => [region, service.client(region, PATIENT)]);
+    this.timer = setInterval(() => {
+      for (const [region, client] of this.clients) void this.ask(region, client);
     }, EVERY_MS);
   }
 
@@ -33,10 +33,10 @@ export class Offered {
    * @param lost the region whose clients are listed apart, because the region itself is gone
    */
   async stop(fault: string, timesAMonth: number, lost?: Region): Promise<Figure[]> {
-    clearInterval(this.#timer);
+    clearInterval(this.timer);
     await new Promise((resolve) => setTimeout(resolve, GOOD_MS));
-    await Promise.all(this.#clients.map(([, client]) => client.close()));
-    const seconds = (region: Region): number => (this.#lost.get(region)! * EVERY_MS) / 1_000;
+    await Promise.all(this.clients.map(([, client]) => client.close()));
+    const seconds = (region: Region): number => (this.lost.get(region)! * EVERY_MS) / 1_000;
     const others = REGIONS.filter((region) => region !== lost).map(seconds);
     const unit = 's';
     const figures: Figure[] = [
@@ -49,10 +49,10 @@ export class Offered {
     return figures;
   }
 
-  async #ask(region: Region, client: Holdfast): Promise<void> {
-    const late = setTimeout(() => this.#lost.set(region, this.#lost.get(region)! + 1), GOOD_MS);
+  private async ask(region: Region, client: Holdfast): Promise<void> {
+    const late = setTimeout(() => this.lost.set(region, this.lost.get(region)! + 1), GOOD_MS);
     try {
-      const lock = await client.acquire(`${this.#prefix}${this.#asked++}`, { maxHoldMs: 0 });
+      const lock = await client.acquire(`${this.prefix}${this.asked++}`, { maxHoldMs: 0 });
       clearTimeout(late);
       void lock.release().catch(() => {});
     } catch {

@@ -15,10 +15,10 @@ async function agree(service: RegionalService): Promise<Figure[]> {
   let wrong = 0;
   for (let i = 0; i < 30; i++) {
     const all = await Promise.allSettled(clients.map((client) => client.acquire(`${prefix}${i}`)));
-    const refused = all.filter(({ status, reason }: { status: string; reason?: unknown }) => {
+    const rejected = all.filter(({ status, reason }: { status: string; reason?: unknown }) => {
       return status === 'rejected' && reason instanceof LockHeldError;
     });
-    if (refused.length !== clients.length - 1) wrong++;
+    if (rejected.length !== clients.length - 1) wrong++;
   }
   await Promise.all(clients.map((client) => client.close()));
   return [
@@ -94,12 +94,12 @@ async function remote(service: RegionalService): Promise<Figure[]> {
 async function session(service: RegionalService): Promise<Figure[]> {
   const headers = { authorization: `Bearer ${service.apiKey}`, 'content-type': 'application/json' };
   const call = async (method: string, path: string, body: object) => {
-    const answer = await fetch(`${service.url(HOME)}/v1/${path}`, {
+    const response = await fetch(`${service.url(HOME)}/v1/${path}`, {
       method,
       headers,
       body: JSON.stringify(body),
     });
-    return { status: answer.status, body: (await answer.json()) as { expiresInMs?: number } };
+    return { status: response.status, body: (await response.json()) as { expiresInMs?: number } };
   };
   const sessionId = `session-${fresh('over-two-places')}`.padEnd(32, '0');
   await call('POST', 'sessions', { sessionId, ttlMs: 60_000 });

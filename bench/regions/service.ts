@@ -36,27 +36,27 @@ interface ShardReport {
 export class RegionalService {
   readonly network: Network;
   readonly apiKey: string;
-  readonly #folder: string;
-  readonly #etcd: EtcdBinary;
-  /** By «us-east holdfast». */
-  readonly #children = new Map<string, Child>();
+  private readonly folder: string;
+  private readonly etcd: EtcdBinary;
+  /** By "us-east holdfast". */
+  private readonly children = new Map<string, Child>();
 
   private constructor(folder: string, network: Network, etcd: EtcdBinary) {
-    this.#folder = folder;
+    this.folder = folder;
     this.network = network;
-    this.#etcd = etcd;
-    const keys = ['keys', 'create', '--file', this.#path('keys.yaml'), '--principal', 'bench', ...RIGHTS];
+    this.etcd = etcd;
+    const keys = ['keys', 'create', '--file', this.path('keys.yaml'), '--principal', 'bench', ...RIGHTS];
     this.apiKey = execFileSync(process.execPath, [MAIN, ...keys], { encoding: 'utf8', stdio: 'pipe' }).trim();
-    writeFileSync(this.#path('cluster-key'), 'a key for this benchmark alone', { mode: 0o600 });
-    writeFileSync(this.#path('shards.yaml'), JSON.stringify(shardsFile()));
+    writeFileSync(this.path('cluster-key'), 'a key for this benchmark alone', { mode: 0o600 });
+    writeFileSync(this.path('shards.yaml'), JSON.stringify(shardsFile()));
   }
 
   static async start(folder: string): Promise<RegionalService> {
     const service = new RegionalService(folder, await Network.make(folder), await provideEtcd());
-    for (const region of REGIONS) service.#startEtcds(region);
+    for (const region of REGIONS) service.startEtcds(region);
     // The first process at home creates the cluster.
     for (const region of REGIONS) {
-      service.#startHoldfast(region);
+      service.startHoldfast(region);
       await service.serving(region);
     }
     await service.settled();
@@ -74,10 +74,10 @@ export class RegionalService {
 
   /** Kills all that runs in a region, as if its power had failed. */
   async lose(region: Region): Promise<void> {
-    const inside = [...this.#children].filter(([key]) => key.startsWith(region));
+    const inside = [...this.children].filter(([key]) => key.startsWith(region));
     for (const [key, child] of inside) {
       child.process.kill('SIGKILL');
-      this.#children.delete(key);
+      this.children.delete(key);
     }
     await this.network.cut(region);
     await Promise.all(inside.map(([, child]) => child.ended));
@@ -85,16 +85,16 @@ export class RegionalService {
 
   /** Kills one program of a region: `holdfast`, or the member of the global etcd. */
   async killOne(region: Region, name: 'holdfast' | 'global'): Promise<void> {
-    const child = this.#children.get(`${region} ${name}`)!;
-    this.#children.delete(`${region} ${name}`);
+    const child = this.children.get(`${region} ${name}`)!;
+    this.children.delete(`${region} ${name}`);
     child.process.kill('SIGKILL');
     await child.ended;
   }
 
   /** Starts what is not running there. */
   start(region: Region): void {
-    this.#startEtcds(region);
-    if (!this.#children.has(`${region} holdfast`)) this.#startHoldfast(region);
+    this.startEtcds(region);
+    if (!this.children.has(`${region} holdfast`)) this.startHoldfast(region);
   }
 
   async bringBack(region: Region): Promise<void> {
@@ -105,18 +105,18 @@ export class RegionalService {
 
   /** Stops a process in the middle of everything: it accepts connections and says nothing. */
   freeze(region: Region, signal: 'SIGSTOP' | 'SIGCONT'): void {
-    this.#children.get(`${region} holdfast`)!.process.kill(signal);
+    this.children.get(`${region} holdfast`)!.process.kill(signal);
   }
 
   /** The address of a process without places, on an etcd of its own, to compare with. It is started on first use. */
   async plainUrl(region: Region): Promise<string> {
     const url = `http://${this.network.nearAddress(region)}:${PLAIN_HTTP_PORT}`;
-    if (this.#children.has(`${region} plain`)) return url;
+    if (this.children.has(`${region} plain`)) return url;
     const shards = [{ name: 's0', engine: 'etcd', endpoints: [`http://${addressOf(region)}:${PLAIN_PORT}`] }];
-    writeFileSync(this.#path('plain.yaml'), JSON.stringify({ shards }));
-    this.#startEtcd(region, 'plain etcd', PLAIN_PORT, [region]);
-    this.#startProcess(region, 'plain', ['--shards', this.#path('plain.yaml')], PLAIN_HTTP_PORT);
-    await this.#answering(url, `${region} plain`);
+    writeFileSync(this.path('plain.yaml'), JSON.stringify({ shards }));
+    this.startEtcd(region, 'plain etcd', PLAIN_PORT, [region]);
+    this.startProcess(region, 'plain', ['--shards', this.path('plain.yaml')], PLAIN_HTTP_PORT);
+    await this.answering(url, `${region} plain`);
     return url;
   }
 
@@ -139,31 +139,31 @@ export class RegionalService {
   /** Brings back whatever is cut off, frozen or killed. */
   async repair(): Promise<void> {
     for (const region of REGIONS) {
-      if (this.#children.has(`${region} holdfast`)) this.freeze(region, 'SIGCONT');
+      if (this.children.has(`${region} holdfast`)) this.freeze(region, 'SIGCONT');
       await this.bringBack(region);
     }
   }
 
   /** Resolves when the region's process says that it can be used. */
   async serving(region: Region): Promise<void> {
-    await this.#answering(this.url(region), `${region} holdfast`);
+    await this.answering(this.url(region), `${region} holdfast`);
   }
 
   /** Resolves when the home owns all global slots and has the leader, which is moved if need be. */
   async settled(): Promise<void> {
     await waitFor('the slots to be home', 180_000, async () => (await this.ownerOfGlobal()) === HOME);
-    await this.#moveLeaderHome();
+    await this.moveLeaderHome();
     await waitFor('the leader to be home', 30_000, async () => (await this.leader()) === HOME);
   }
 
   /** The region that owns all global slots, or undefined while several do, none, or regions disagree. */
   async ownerOfGlobal(): Promise<Region | undefined> {
-    const owners = await Promise.all(REGIONS.map((region) => this.#ownerSeenFrom(region)));
+    const owners = await Promise.all(REGIONS.map((region) => this.ownerSeenFrom(region)));
     return owners.every((owner) => owner === owners[0]) ? owners[0] : undefined;
   }
 
-  async #ownerSeenFrom(asked: Region): Promise<Region | undefined> {
-    const cluster = await this.#json<{ shards: ShardReport[] }>(`${this.url(asked)}/v1/cluster`, {});
+  private async ownerSeenFrom(asked: Region): Promise<Region | undefined> {
+    const cluster = await this.json<{ shards: ShardReport[] }>(`${this.url(asked)}/v1/cluster`, {});
     const global = cluster?.shards.find(({ name }) => name === 'g0');
     if (global?.slots !== GLOBAL_SLOTS || global.owners.length !== 1) return undefined;
     return REGIONS.find((region) => global.owners[0].address.startsWith(`${addressOf(region)}:`));
@@ -172,99 +172,99 @@ export class RegionalService {
   /** Where the leader of the global etcd is. */
   async leader(): Promise<Region | undefined> {
     for (const region of REGIONS) {
-      const status = await this.#status(region);
+      const status = await this.status(region);
       if (status !== undefined && status.leader === status.header.member_id) return region;
     }
     return undefined;
   }
 
   /** As an operator does it with `etcdctl move-leader`. */
-  async #moveLeaderHome(): Promise<void> {
-    const [from, home] = [await this.leader(), await this.#status(HOME)];
+  private async moveLeaderHome(): Promise<void> {
+    const [from, home] = [await this.leader(), await this.status(HOME)];
     if (from === undefined || from === HOME || home === undefined) return;
     const body = JSON.stringify({ targetID: home.header.member_id });
     const url = `http://${this.network.nearAddress(from)}:${GLOBAL_PORT}/v3/maintenance/transfer-leadership`;
-    await this.#json(url, { method: 'POST', body });
+    await this.json(url, { method: 'POST', body });
   }
 
   async stop(): Promise<void> {
-    await Promise.all([...this.#children.values()].map((child) => child.stop(STOP_MS, 'SIGKILL')));
+    await Promise.all([...this.children.values()].map((child) => child.stop(STOP_MS, 'SIGKILL')));
     await this.network.stop();
   }
 
-  #status(region: Region) {
+  private status(region: Region) {
     const url = `http://${this.network.nearAddress(region)}:${GLOBAL_PORT}/v3/maintenance/status`;
     type Status = { readonly leader: string; readonly header: { readonly member_id: string } };
-    return this.#json<Status>(url, { method: 'POST', body: '{}' });
+    return this.json<Status>(url, { method: 'POST', body: '{}' });
   }
 
-  async #json<T>(url: string, request: RequestInit): Promise<T | undefined> {
+  private async json<T>(url: string, request: RequestInit): Promise<T | undefined> {
     const headers = { authorization: `Bearer ${this.apiKey}` };
     try {
-      const answer = await fetch(url, { ...request, headers, signal: AbortSignal.timeout(2_000) });
-      return answer.ok ? ((await answer.json()) as T) : undefined;
+      const response = await fetch(url, { ...request, headers, signal: AbortSignal.timeout(2_000) });
+      return response.ok ? ((await response.json()) as T) : undefined;
     } catch {
       return undefined;
     }
   }
 
-  async #answering(url: string, name: string): Promise<void> {
+  private async answering(url: string, name: string): Promise<void> {
     const until = Date.now() + READY_MS;
-    while ((await this.#json(`${url}/readyz`, {})) === undefined) {
-      if (!this.#children.get(name)!.isRunning || Date.now() > until) {
+    while ((await this.json(`${url}/readyz`, {})) === undefined) {
+      if (!this.children.get(name)!.isRunning || Date.now() > until) {
         throw new Error(
-          `${name} does not serve: ${readFileSync(this.#path(`${name}.log`), 'utf8').slice(-4_000)}`,
+          `${name} does not serve: ${readFileSync(this.path(`${name}.log`), 'utf8').slice(-4_000)}`,
         );
       }
       await pause(50);
     }
   }
 
-  #path(name: string): string {
-    return join(this.#folder, name);
+  private path(name: string): string {
+    return join(this.folder, name);
   }
 
-  #startEtcds(region: Region): void {
-    const isRunning = (name: string): boolean => this.#children.has(`${region} ${name}`);
-    if (!isRunning('global')) this.#startEtcd(region, 'global', GLOBAL_PORT, REGIONS);
-    if (!isRunning('regional')) this.#startEtcd(region, 'regional', REGIONAL_PORT, [region]);
+  private startEtcds(region: Region): void {
+    const isRunning = (name: string): boolean => this.children.has(`${region} ${name}`);
+    if (!isRunning('global')) this.startEtcd(region, 'global', GLOBAL_PORT, REGIONS);
+    if (!isRunning('regional')) this.startEtcd(region, 'regional', REGIONAL_PORT, [region]);
   }
 
-  #startEtcd(region: Region, name: string, port: number, members: readonly Region[]): void {
+  private startEtcd(region: Region, name: string, port: number, members: readonly Region[]): void {
     const peer = (of: Region): string => `http://${addressOf(of)}:${port + 1}`;
     const client = `http://${addressOf(region)}:${port}`;
     const args = [
-      ...[`--name=${region}`, `--data-dir=${this.#path(`${region}-${name}`)}`],
+      ...[`--name=${region}`, `--data-dir=${this.path(`${region}-${name}`)}`],
       ...[`--initial-cluster=${members.map((member) => `${member}=${peer(member)}`).join(',')}`],
       ...[`--listen-peer-urls=${peer(region)}`, `--initial-advertise-peer-urls=${peer(region)}`],
       ...[`--listen-client-urls=http://0.0.0.0:${port}`, `--advertise-client-urls=${client}`],
       ...(members.length > 1 ? ['--heartbeat-interval=150', '--election-timeout=1500'] : []),
       ...['--quota-backend-bytes=8589934592', '--log-level=warn'],
     ];
-    this.#launch(region, name, [this.#etcd.path, ...args]);
+    this.launch(region, name, [this.etcd.path, ...args]);
   }
 
-  #startHoldfast(region: Region): void {
+  private startHoldfast(region: Region): void {
     const advertise = `${addressOf(region)}:${HTTP_PORT}`;
-    const more = ['--region', region, '--advertise', advertise, '--cluster-key', this.#path('cluster-key')];
-    this.#startProcess(region, 'holdfast', ['--shards', this.#path('shards.yaml'), ...more], HTTP_PORT);
+    const more = ['--region', region, '--advertise', advertise, '--cluster-key', this.path('cluster-key')];
+    this.startProcess(region, 'holdfast', ['--shards', this.path('shards.yaml'), ...more], HTTP_PORT);
   }
 
-  #startProcess(region: Region, name: string, more: readonly string[], port: number): void {
-    const own = ['--host', '0.0.0.0', '--port', String(port), '--data', this.#path(`${region}-${name}`)];
-    const args = [MAIN, 'serve', ...own, '--keys', this.#path('keys.yaml'), '--workers', '1', ...more];
-    this.#launch(region, name, [process.execPath, ...args]);
+  private startProcess(region: Region, name: string, more: readonly string[], port: number): void {
+    const own = ['--host', '0.0.0.0', '--port', String(port), '--data', this.path(`${region}-${name}`)];
+    const args = [MAIN, 'serve', ...own, '--keys', this.path('keys.yaml'), '--workers', '1', ...more];
+    this.launch(region, name, [process.execPath, ...args]);
   }
 
-  #launch(region: Region, name: string, program: readonly string[]): void {
+  private launch(region: Region, name: string, program: readonly string[]): void {
     const [command, ...args] = [...this.network.inside(region), ...program];
-    const cwd = this.#path(region);
+    const cwd = this.path(region);
     mkdirSync(cwd, { recursive: true });
-    const log = openSync(this.#path(`${region} ${name}.log`), 'a');
+    const log = openSync(this.path(`${region} ${name}.log`), 'a');
     const env = Object.fromEntries(
       Object.entries(process.env).filter(([key]) => !key.startsWith('HOLDFAST_')),
     );
-    this.#children.set(
+    this.children.set(
       `${region} ${name}`,
       new Child({ command, args, cwd, env, stdio: ['ignore', log, log] }),
     );

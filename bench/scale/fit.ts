@@ -31,7 +31,7 @@ export interface Checked<T extends Observation> {
   readonly unseen: Prediction;
 }
 
-/** In µs: so little processor time that its relative error says nothing. */
+/** In µs: so little CPU time that its relative error says nothing. */
 const CORES_MIN = 0.02;
 const MS_MIN = 0.2;
 const MICRO = 1e6;
@@ -47,13 +47,13 @@ export function fit(observations: readonly Observation[]): Coefficients {
     ...[ops(o), frames(o), o.commitsPerSecond],
     ...[ops(o) * o.setting.forwarded, o.setting.processes],
   ]);
-  const lanes = cost('lanes', (o) => [ops(o), o.commitsPerSecond, o.setting.processes * o.setting.lanes]);
+  const workers = cost('lanes', (o) => [ops(o), o.commitsPerSecond, o.setting.processes * o.setting.lanes]);
   const other = cost('other', (o) => [ops(o), o.setting.processes]);
   const etcd = cost('etcd', (o) => [ops(o), o.commitsPerSecond, o.setting.shards]);
   const load = cost('load', (o) => [ops(o), frames(o), 1]);
   return {
     front: { op: front[0], frame: front[1], round: front[2], forward: front[3], second: front[4] },
-    lanes: { op: lanes[0], commit: lanes[1], second: lanes[2] },
+    lanes: { op: workers[0], commit: workers[1], second: workers[2] },
     other: { op: other[0], second: other[1] },
     etcd: { op: etcd[0], commit: etcd[1], second: etcd[2] },
     load: { op: load[0], frame: load[1], second: load[2] },
@@ -67,9 +67,9 @@ function fitRoundTrip(observations: readonly Observation[]): Coefficients['round
     .filter(({ commitsPerSecond }) => commitsPerSecond > 0)
     .map(({ setting, commitMs, commitsPerSecond, cores }) => {
       const neighbours = chainsOf(setting) / setting.shards - 1;
-      const opsOfLane = (setting.opsPerSecond / commitsPerSecond) * setting.shards;
+      const opsOfWorker = (setting.opsPerSecond / commitsPerSecond) * setting.shards;
       const queue = queueing(utilizationOf(setting, cores, 1));
-      return relative([1, opsOfLane, neighbours, queue], commitMs - setting.distanceMs, MS_MIN);
+      return relative([1, opsOfWorker, neighbours, queue], commitMs - setting.distanceMs, MS_MIN);
     });
   if (equations.length === 0) throw new Error('no measured point has commits');
   const [baseMs, perOpMs, perNeighbourMs, queueMs] = fitNonNegative(equations);
@@ -131,6 +131,6 @@ export function errorsOf(checked: readonly Checked<Observation>[], of: 'fitted' 
 }
 
 /** Without the load. */
-export function productCores({ front, lanes, other, etcd }: Cores): number {
-  return front + lanes + other + etcd;
+export function productCores({ front, lanes: workers, other, etcd }: Cores): number {
+  return front + workers + other + etcd;
 }

@@ -1,6 +1,6 @@
 /**
- * `npm run bench:scale`: measures how rate, latency, processor time and memory
- * change with the number of shards, lanes, processes, clients, held names, ops in
+ * `npm run bench:scale`: measures how rate, latency, CPU time and memory
+ * change with the number of shards, workers, processes, clients, held names, ops in
  * a frame and waiters, and with the distance to etcd. A model is fitted to the
  * figures, which tells how many servers a rate needs.
  *

@@ -1,4 +1,4 @@
-/** What a dimension's figures look like: latency, and processor time of an op, over its axis. */
+/** What a dimension's figures look like: latency, and CPU time of an op, over its axis. */
 import { lineChart, type Series } from '../../loadtest/report/charts.ts';
 import type { Checked } from './fit.ts';
 import type { ModelPoint } from './measure/observe.ts';

@@ -91,7 +91,7 @@ export interface Memory {
 }
 
 export interface CoresByPart {
-  /** Main threads of Holdfast, its lanes, its other threads. */
+  /** Main threads of Holdfast, its workers, its other threads. */
   readonly front: number;
   readonly lanes: number;
   readonly other: number;
@@ -118,7 +118,7 @@ export interface LoadSample extends SampleBase {
   readonly maxMs: number;
   /** How late the driver itself was. */
   readonly sendLagP50Ms: number;
-  /** Of all lanes and shards together. */
+  /** Of all workers and shards together. */
   readonly commitsPerSecond: number;
   /** Mean round trip of a commit. */
   readonly commitMs: number;
@@ -127,7 +127,7 @@ export interface LoadSample extends SampleBase {
   /** Errors, unanswered, cut and unsent ops, and falling fencing tokens. */
   readonly failed: number;
   readonly errors: Readonly<Record<string, number>>;
-  /** Part of the answers that are refusals, where those belong to the workload. */
+  /** Part of the answers that are rejections, where those belong to the workload. */
   readonly refused: number;
 }
 

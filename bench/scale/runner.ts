@@ -24,40 +24,40 @@ export interface RunnerOptions {
 export class Runner {
   readonly samples: Sample[] = [];
   readonly failures: Failure[] = [];
-  readonly #options: RunnerOptions;
-  #running: RunningSystem | undefined;
-  #cluster: Cluster | undefined;
+  private readonly options: RunnerOptions;
+  private running: RunningSystem | undefined;
+  private cluster: Cluster | undefined;
   /** Names that are held in the one that runs. */
-  #held = 0;
-  #started = 0;
+  private held = 0;
+  private started = 0;
 
   constructor(options: RunnerOptions) {
-    this.#options = options;
+    this.options = options;
   }
 
   /** All points once, then all again: what changes on the machine meanwhile meets all of them. */
   async run(dimensions: readonly Dimension[]): Promise<void> {
-    for (let run = 0; run < this.#options.runs; run++) {
+    for (let run = 0; run < this.options.runs; run++) {
       for (const dimension of dimensions) {
-        for (const point of dimension.points(this.#options.settings)) await this.#try(dimension, point, run);
+        for (const point of dimension.points(this.options.settings)) await this.try(dimension, point, run);
         await this.stop();
       }
     }
   }
 
   async stop(): Promise<void> {
-    const cluster = this.#cluster;
-    this.#cluster = undefined;
-    this.#running = undefined;
+    const cluster = this.cluster;
+    this.cluster = undefined;
+    this.running = undefined;
     await cluster?.stop();
   }
 
   /** Reports a point that can't be measured; the others are measured all the same. */
-  async #try(dimension: Dimension, point: Point, run: number): Promise<void> {
-    const { say } = this.#options;
+  private async try(dimension: Dimension, point: Point, run: number): Promise<void> {
+    const { say } = this.options;
     say(`${dimension.title}: ${point.x} ${dimension.axis.label}, ${point.series} (run ${run + 1})`);
     try {
-      const sample = await this.#measure(dimension.name, point, run);
+      const sample = await this.measure(dimension.name, point, run);
       this.samples.push(sample);
       say(`  ${summaryOf(sample)}`);
     } catch (error) {
@@ -68,36 +68,36 @@ export class Runner {
     }
   }
 
-  async #measure(dimension: string, point: Point, run: number): Promise<Sample> {
-    const { settings } = this.#options;
-    const running = await this.#systemFor(point);
+  private async measure(dimension: string, point: Point, run: number): Promise<Sample> {
+    const { settings } = this.options;
+    const running = await this.systemFor(point);
     switch (point.kind) {
       case 'idle':
         return { dimension, run, ...(await measureIdle(running, point, settings)) };
       case 'queue':
         return { dimension, run, ...(await measureQueue(running, point, settings)) };
       case 'load':
-        await this.#fillUp(running, point.held ?? 0);
-        return { dimension, run, ...(await measureLoad(running, point, settings, this.#cluster!.folder)) };
+        await this.fillUp(running, point.held ?? 0);
+        return { dimension, run, ...(await measureLoad(running, point, settings, this.cluster!.folder)) };
     }
   }
 
-  async #systemFor(point: Point): Promise<RunningSystem> {
-    const isSame = JSON.stringify(this.#running?.system) === JSON.stringify(point.system);
+  private async systemFor(point: Point): Promise<RunningSystem> {
+    const isSame = JSON.stringify(this.running?.system) === JSON.stringify(point.system);
     const held = point.kind === 'load' ? (point.held ?? 0) : 0;
     // Idle is what it is after a start, not after load.
     const isFresh = point.kind !== 'idle' || point.sockets > 0;
-    if (this.#running !== undefined && isSame && isFresh && this.#held <= held) return this.#running;
+    if (this.running !== undefined && isSame && isFresh && this.held <= held) return this.running;
     await this.stop();
-    this.#cluster = await this.#options.cluster.startAnother(`system-${this.#started++}`);
-    this.#held = 0;
-    this.#running = await RunningSystem.start(point.system, this.#cluster);
-    return this.#running;
+    this.cluster = await this.options.cluster.startAnother(`system-${this.started++}`);
+    this.held = 0;
+    this.running = await RunningSystem.start(point.system, this.cluster);
+    return this.running;
   }
 
-  async #fillUp(running: RunningSystem, held: number): Promise<void> {
-    if (held > this.#held) await fill(running, held - this.#held);
-    this.#held = held;
+  private async fillUp(running: RunningSystem, held: number): Promise<void> {
+    if (held > this.held) await fill(running, held - this.held);
+    this.held = held;
   }
 }
 

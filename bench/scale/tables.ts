@@ -36,7 +36,7 @@ export function tableOf(dimension: Dimension, samples: readonly Sample[]): Table
 function loadTable(dimension: Dimension, samples: readonly LoadSample[]): Table {
   const hasRelay = samples.some(({ cores }) => cores.relay > 0);
   const hasDistance = samples.some(({ distanceMs }) => distanceMs > 0);
-  const hasRefusals = samples.some(({ refused }) => refused > 0);
+  const hasRejections = samples.some(({ refused: rejected }) => rejected > 0);
   return {
     head: [
       ...[dimension.axis.label, '', 'offered/s', 'achieved/s', 'P50 / P95 / P99 ms', 'commits/s'],
@@ -45,7 +45,7 @@ function loadTable(dimension: Dimension, samples: readonly LoadSample[]): Table 
         'commit ms',
         `cores: front / lanes / other / etcd / load${hasRelay ? ' / relay' : ''}`,
       ],
-      ...['Holdfast MB', 'etcd MB', 'failed', ...(hasRefusals ? ['refused %'] : [])],
+      ...['Holdfast MB', 'etcd MB', 'failed', ...(hasRejections ? ['refused %'] : [])],
       ...(hasDistance ? ['ms added, as measured'] : []),
     ],
     rows: samples.map((sample) => [
@@ -56,7 +56,7 @@ function loadTable(dimension: Dimension, samples: readonly LoadSample[]): Table 
       sample.commitMs.toFixed(2),
       cores(sample, hasRelay),
       ...[megabytes(sample.memory.holdfast), megabytes(sample.memory.etcd), whole(sample.failed)],
-      ...(hasRefusals ? [(100 * sample.refused).toFixed(1)] : []),
+      ...(hasRejections ? [(100 * sample.refused).toFixed(1)] : []),
       ...(hasDistance ? [sample.distanceMs.toFixed(2)] : []),
     ]),
   };
@@ -152,7 +152,7 @@ export function errorTable(checked: readonly Checked<ModelPoint>[]): Table {
 export function coefficientTable(costs: Coefficients): Table {
   const us = (value: number): string => `${value.toPrecision(3)} µs`;
   const percent = (value: number): string => `${(value / 1e4).toFixed(2)} % of a core`;
-  const { front, lanes, other, etcd, load, roundTrip, answering } = costs;
+  const { front, lanes: workers, other, etcd, load, roundTrip, answering } = costs;
   return {
     head: ['cost', 'an op', 'a frame', 'a commit', 'more', 'all the time'],
     rows: [
@@ -160,7 +160,7 @@ export function coefficientTable(costs: Coefficients): Table {
         ...['front', us(front.op), us(front.frame), us(front.round)],
         ...[`${us(front.forward)} a forwarded op (both fronts)`, `${percent(front.second)} a process`],
       ],
-      ['lane', us(lanes.op), '', us(lanes.commit), '', `${percent(lanes.second)} a lane`],
+      ['lane', us(workers.op), '', us(workers.commit), '', `${percent(workers.second)} a lane`],
       ['other threads', us(other.op), '', '', '', `${percent(other.second)} a process`],
       ['etcd', us(etcd.op), '', us(etcd.commit), '', `${percent(etcd.second)} a shard`],
       ['load driver', us(load.op), us(load.frame), '', '', percent(load.second)],

@@ -16,10 +16,10 @@ export async function etcdLock(connection: GrpcConnection, name: string, lease: 
   const request = framed(fieldBytes(bytes.length) + 1 + varintBytes(lease));
   request.field(0x0a, bytes);
   request.number(0x10, lease);
-  const answer = new WireReader(await connection.call('/v3lockpb.Lock/Lock', request.bytes));
-  while (answer.next()) {
-    const { at, end } = answer.span();
-    if (answer.number === 2) return answer.bytes.slice(at, end);
+  const response = new WireReader(await connection.call('/v3lockpb.Lock/Lock', request.bytes));
+  while (response.next()) {
+    const { at, end } = response.span();
+    if (response.number === 2) return response.bytes.slice(at, end);
   }
   throw new Error('a lock without a key');
 }

@@ -16,17 +16,17 @@ export function framed(messageBytes: number): WireWriter {
 }
 
 export class GrpcConnection {
-  readonly #session: ClientHttp2Session;
+  private readonly session: ClientHttp2Session;
 
   constructor(endpoint: string) {
-    this.#session = connect(endpoint);
+    this.session = connect(endpoint);
     // Every call that is under way tells its own error.
-    this.#session.on('error', () => {});
+    this.session.on('error', () => {});
   }
 
   /** `request` is a message behind its prefix. Resolves with the answer without it; rejects on any other status than OK. */
   call(path: string, request: Uint8Array): Promise<Uint8Array> {
-    const stream = this.#session.request({
+    const stream = this.session.request({
       [constants.HTTP2_HEADER_METHOD]: 'POST',
       [constants.HTTP2_HEADER_PATH]: path,
       'content-type': 'application/grpc',
@@ -53,6 +53,6 @@ export class GrpcConnection {
   }
 
   close(): void {
-    this.#session.close();
+    this.session.close();
   }
 }

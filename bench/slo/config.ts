@@ -57,7 +57,7 @@ const profileSchema = strict({
   ...sizeShape,
   seconds: seconds.optional(),
   warmupSeconds: seconds.optional(),
-  /** Lanes of Holdfast, `--workers`; without it as many as it takes by itself. */
+  /** Workers of Holdfast, `--workers`; without it as many as it takes by itself. */
   workers: count.max(LIMITS.workersMax, `at most ${LIMITS.workersMax}`).optional(),
   /** Holdfast processes on the same etcd, which share the sockets of the load; without it one. */
   servers: count.max(9, 'at most 9').default(1),

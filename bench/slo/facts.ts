@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 
 export interface Versions {
   readonly holdfast: string;
-  /** Of git, with «+ changes» where files differ from it; «unknown» outside of a repository. */
+  /** Of git, with "+ changes" where files differ from it; "unknown" outside of a repository. */
   readonly commit: string;
   readonly node: string;
   readonly etcd: string;

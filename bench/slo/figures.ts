@@ -215,7 +215,7 @@ function secondsOf({ timeline }: LoadResult) {
 }
 
 function latency(found: ProfileRuns, { result }: Measurement): string {
-  const each = secondsOf(result).filter(({ answered }) => answered > 0);
+  const each = secondsOf(result).filter(({ answered: responded }) => responded > 0);
   const line = (name: string, of: 'p50Ms' | 'p95Ms' | 'p99Ms' | 'maxMs'): Series => ({
     name,
     points: each.map((second) => [second.atSeconds, second[of]]),
@@ -266,10 +266,10 @@ function partsOf(
   { fromWallMs, toWallMs }: Pick<LoadResult, 'fromWallMs' | 'toWallMs'>,
 ): number[] {
   const { main = 0, others = [], total = 0 } = cpu['holdfast'] ?? {};
-  const lane = others[0] ?? 0;
+  const worker = others[0] ?? 0;
   // The driver knows that of all its processes.
   const load = loadCpuSeconds / ((toWallMs - fromWallMs) / 1000);
-  return [main, lane, Math.max(0, total - main - lane), cpu['etcd']?.total ?? 0, load];
+  return [main, worker, Math.max(0, total - main - worker), cpu['etcd']?.total ?? 0, load];
 }
 
 function footprint(profiles: readonly ProfileRuns[]): string {

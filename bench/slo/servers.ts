@@ -18,15 +18,15 @@ import type { Profile } from './config.ts';
 import type { Counters, Footprint } from './records.ts';
 
 export class Servers {
-  readonly #cluster: Cluster;
-  readonly #etcd: EtcdCluster;
-  readonly #nodeArgs: readonly string[];
-  #redis: RedisServer | undefined;
+  private readonly cluster: Cluster;
+  private readonly etcd: EtcdCluster;
+  private readonly nodeArgs: readonly string[];
+  private redis: RedisServer | undefined;
 
   private constructor(cluster: Cluster, nodeArgs: readonly string[]) {
-    this.#cluster = cluster;
-    this.#etcd = cluster.shards[0];
-    this.#nodeArgs = nodeArgs;
+    this.cluster = cluster;
+    this.etcd = cluster.shards[0];
+    this.nodeArgs = nodeArgs;
   }
 
   /** Starts etcd in `cluster`, which ends everything. */
@@ -41,22 +41,22 @@ export class Servers {
   }
 
   get etcdVersion(): string {
-    return this.#etcd.binary.version;
+    return this.etcd.binary.version;
   }
 
   get endpoints(): readonly string[] {
-    return this.#etcd.endpoints;
+    return this.etcd.endpoints;
   }
 
   get etcdPid(): number {
-    const { pid } = this.#etcd.members[0];
+    const { pid } = this.etcd.members[0];
     if (pid === undefined) throw new Error('etcd has ended');
     return pid;
   }
 
   /** Throws when one of them has ended, with its last words. */
   checkAlive(holdfasts: readonly HoldfastServer[]): void {
-    if (this.#etcd.members[0].pid === undefined) throw new Error('etcd ended during the run');
+    if (this.etcd.members[0].pid === undefined) throw new Error('etcd ended during the run');
     const ended = holdfasts.find((holdfast) => !holdfast.isRunning);
     if (ended === undefined) return;
     const words = ended.output.trim().split('\n').slice(-3).join(' · ');
@@ -65,24 +65,24 @@ export class Servers {
 
   /** A member that died is started again, so that one bad run does not end all that follow. */
   async mend(): Promise<void> {
-    await this.#etcd.members[0].start();
+    await this.etcd.members[0].start();
   }
 
   /** The first of them has the figures of the report. */
   async startHoldfasts({ workers, servers, redis }: Profile): Promise<HoldfastServer[]> {
     const env: Record<string, string> = {};
     if (workers !== undefined) env['HOLDFAST_WORKERS'] = String(workers);
-    if (redis) env['HOLDFAST_REDIS'] = await this.#redisUrl();
-    const options = { nodeArgs: this.#nodeArgs, env };
-    if (servers === 1) return [await this.#cluster.startHoldfast(options)];
-    const { places } = await this.#cluster.startProcesses(servers, options);
+    if (redis) env['HOLDFAST_REDIS'] = await this.redisUrl();
+    const options = { nodeArgs: this.nodeArgs, env };
+    if (servers === 1) return [await this.cluster.startHoldfast(options)];
+    const { places } = await this.cluster.startProcesses(servers, options);
     return places.map(({ server }) => server);
   }
 
   /** One Redis serves all runs. */
-  async #redisUrl(): Promise<string> {
-    this.#redis ??= this.#cluster.stopLater(await startRedis(this.#cluster.folder));
-    return `redis://127.0.0.1:${this.#redis.port}`;
+  private async redisUrl(): Promise<string> {
+    this.redis ??= this.cluster.stopLater(await startRedis(this.cluster.folder));
+    return `redis://127.0.0.1:${this.redis.port}`;
   }
 
   /**
@@ -98,7 +98,7 @@ export class Servers {
     const run = randomBytes(3).toString('hex');
     const names = Array.from({ length: count }, (_, i) => `slo-${run}-${String(i).padStart(8, '0')}`);
     const [namesFile, ownersFile] = ['names', 'owners'].map((what) =>
-      join(this.#cluster.folder, `${what}-${run}.txt`),
+      join(this.cluster.folder, `${what}-${run}.txt`),
     );
     const places = names.map((name) => addresses.indexOf(owners.addressOf(name)));
     if (places.includes(-1)) throw new Error('a name has no owner among the processes that were started');
@@ -108,7 +108,7 @@ export class Servers {
   }
 
   footprint(holdfast?: HoldfastServer): Footprint {
-    const member = join(this.#cluster.dataFolder(0), 'm0', 'data', 'member');
+    const member = join(this.cluster.dataFolder(0), 'm0', 'data', 'member');
     return {
       databaseBytes: folderBytes(join(member, 'snap')),
       logBytes: folderBytes(join(member, 'wal')),
@@ -123,11 +123,11 @@ export class Servers {
     hasCache: boolean,
   ): Promise<() => Promise<Counters>> {
     const [holdfast] = holdfasts;
-    const from = await this.#counts(holdfast);
+    const from = await this.counts(holdfast);
     const readsBefore = await cachedReads(holdfasts);
     const fromMs = performance.now();
     return async () => {
-      const to = await this.#counts(holdfast);
+      const to = await this.counts(holdfast);
       const grown = (name: keyof typeof to): number => to[name] - from[name];
       return {
         commitsPerSecond: grown('commits') / ((performance.now() - fromMs) / 1000),
@@ -139,7 +139,7 @@ export class Servers {
     };
   }
 
-  async #counts(holdfast: HoldfastServer) {
+  private async counts(holdfast: HoldfastServer) {
     const [etcd, own] = [this.endpoints[0], holdfast.url];
     const fsync = 'etcd_disk_wal_fsync_duration_seconds';
     const collection = 'nodejs_gc_duration_seconds';

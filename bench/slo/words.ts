@@ -20,7 +20,7 @@ export function targetName(target: TargetName): string {
   return NAMES[target];
 }
 
-/** «2.34 ms», «99.8 %». */
+/** "2.34 ms", "99.8 %". */
 export function valueText(target: TargetName, value: number | undefined): string {
   if (value === undefined) return 'not measured';
   if (target === 'achieved' || target === 'cacheHits') return percent(value);
@@ -29,7 +29,7 @@ export function valueText(target: TargetName, value: number | undefined): string
   return `${ms(value)} ms`;
 }
 
-/** «P95 ≤ 6 ms». */
+/** "P95 ≤ 6 ms". */
 export function targetText({ target, bound }: Pick<Check, 'target' | 'bound'>): string {
   if (target === 'errorRate' && bound === 0) return 'no errors';
   const sign = isLeast(target) ? '≥' : '≤';
@@ -49,7 +49,7 @@ export function missedText({ checks, died, unsafe }: Verdict): string[] {
   ];
 }
 
-/** «met», «MISSED»; of a quick run «works», «BROKEN». */
+/** "met", "MISSED"; of a quick run "works", "BROKEN". */
 export function verdictText(verdict: Verdict, isQuick: boolean): string {
   if (isQuick) return verdict.worked ? 'works' : 'BROKEN';
   return verdict.met ? 'met' : 'MISSED';
@@ -100,12 +100,12 @@ export function ms(value: number): string {
   return value.toFixed(2);
 }
 
-/** «2026-01-31 12:00:00 UTC». */
+/** "2026-01-31 12:00:00 UTC". */
 export function timeText(iso: string): string {
   return iso.replace('T', ' ').replace(/(\.\d+)?Z$/, ' UTC');
 }
 
-/** «66,667». */
+/** "66,667". */
 export function grouped(value: number): string {
   return Math.round(value).toLocaleString('en-US');
 }

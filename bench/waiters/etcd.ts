@@ -10,47 +10,47 @@ const LEASE_SECONDS = 600;
 export class EtcdLockService implements LockService {
   readonly name = "etcd's lock service";
   readonly durability = 'yes (etcd, fsync)';
-  readonly #connection: GrpcConnection;
-  readonly #etcd: Etcd3;
+  private readonly connection: GrpcConnection;
+  private readonly etcd: Etcd3;
 
   constructor(endpoint: string) {
-    this.#connection = new GrpcConnection(endpoint);
-    this.#etcd = new Etcd3({ hosts: endpoint });
+    this.connection = new GrpcConnection(endpoint);
+    this.etcd = new Etcd3({ hosts: endpoint });
   }
 
   async run(clients: number, holdMs: number): Promise<readonly Turn[]> {
-    const first = await this.#lock();
+    const first = await this.lock();
     const turns: Promise<Turn>[] = [];
     for (let i = 0; i < clients; i++) {
       const place = i + 1;
-      const lease = await etcdLease(this.#etcd, LEASE_SECONDS);
-      const locked = etcdLock(this.#connection, NAME, lease);
-      turns.push(locked.then((key) => this.#turn(key, place, holdMs)));
-      await this.#waiters(i + 2);
+      const lease = await etcdLease(this.etcd, LEASE_SECONDS);
+      const locked = etcdLock(this.connection, NAME, lease);
+      turns.push(locked.then((key) => this.turn(key, place, holdMs)));
+      await this.waiters(i + 2);
     }
-    await etcdUnlock(this.#connection, first);
+    await etcdUnlock(this.connection, first);
     return Promise.all(turns);
   }
 
   async stop(): Promise<void> {
-    this.#connection.close();
-    this.#etcd.close();
+    this.connection.close();
+    this.etcd.close();
   }
 
-  async #lock(): Promise<Uint8Array> {
-    return etcdLock(this.#connection, NAME, await etcdLease(this.#etcd, LEASE_SECONDS));
+  private async lock(): Promise<Uint8Array> {
+    return etcdLock(this.connection, NAME, await etcdLease(this.etcd, LEASE_SECONDS));
   }
 
   /** Waits until so many clients are in the queue, the holder included. */
-  async #waiters(count: number): Promise<void> {
-    while (Number(await this.#etcd.getAll().prefix(`${NAME}/`).count()) < count);
+  private async waiters(count: number): Promise<void> {
+    while (Number(await this.etcd.getAll().prefix(`${NAME}/`).count()) < count);
   }
 
-  async #turn(key: Uint8Array, place: number, holdMs: number): Promise<Turn> {
+  private async turn(key: Uint8Array, place: number, holdMs: number): Promise<Turn> {
     const grantedAt = performance.now();
     await hold(holdMs);
     const releasedAt = performance.now();
-    await etcdUnlock(this.#connection, key);
+    await etcdUnlock(this.connection, key);
     return { place, grantedAt, releasedAt };
   }
 }

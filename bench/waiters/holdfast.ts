@@ -19,16 +19,16 @@ type Listener = (message: Message) => void;
 
 /** One JSON WebSocket that many clients share. */
 class SharedSocket {
-  readonly #socket: WebSocket;
-  readonly #answers = new Map<number, Listener>();
-  readonly #queued = new Map<number, Listener>();
-  #next = 1;
+  private readonly socket: WebSocket;
+  private readonly responses = new Map<number, Listener>();
+  private readonly queued = new Map<number, Listener>();
+  private next = 1;
 
   private constructor(socket: WebSocket) {
-    this.#socket = socket;
+    this.socket = socket;
     socket.on('message', (data) => {
       const message = JSON.parse(String(data)) as Message | Message[];
-      for (const one of Array.isArray(message) ? message : [message]) this.#take(one);
+      for (const one of Array.isArray(message) ? message : [message]) this.take(one);
     });
   }
 
@@ -39,22 +39,22 @@ class SharedSocket {
   }
 
   /** `queued` resolves with the client's place once the request waits in the queue. */
-  ask(request: object): { readonly answer: Promise<Message>; readonly queued: Promise<number> } {
-    const id = this.#next++;
-    const answer = new Promise<Message>((resolve) => this.#answers.set(id, resolve));
+  ask(request: object): { readonly response: Promise<Message>; readonly queued: Promise<number> } {
+    const id = this.next++;
+    const response = new Promise<Message>((resolve) => this.responses.set(id, resolve));
     const queued = new Promise<number>((resolve) =>
-      this.#queued.set(id, ({ position }) => resolve(position!)),
+      this.queued.set(id, ({ position }) => resolve(position!)),
     );
-    this.#socket.send(JSON.stringify({ id, ...request }));
-    return { answer, queued };
+    this.socket.send(JSON.stringify({ id, ...request }));
+    return { response, queued };
   }
 
   close(): void {
-    this.#socket.close();
+    this.socket.close();
   }
 
-  #take(message: Message): void {
-    const open = message.event === 'queued' ? this.#queued : this.#answers;
+  private take(message: Message): void {
+    const open = message.event === 'queued' ? this.queued : this.responses;
     const listener = open.get(message.id);
     open.delete(message.id);
     listener?.(message);
@@ -64,38 +64,38 @@ class SharedSocket {
 export class HoldfastService implements LockService {
   readonly name: string;
   readonly durability = 'yes (etcd, fsync)';
-  readonly #wsUrls: readonly string[];
+  private readonly wsUrls: readonly string[];
 
   /** @param wsUrls of the processes that the clients are spread over */
   constructor(wsUrls: readonly string[]) {
-    this.#wsUrls = wsUrls;
+    this.wsUrls = wsUrls;
     this.name = `Holdfast, ${wsUrls.length === 1 ? 'one process' : `${wsUrls.length} processes`}`;
   }
 
   async run(clients: number, holdMs: number): Promise<readonly Turn[]> {
     const sockets: SharedSocket[] = [];
     for (let i = 0; i < SOCKETS_A_PROCESS; i++)
-      for (const wsUrl of this.#wsUrls) sockets.push(await SharedSocket.open(wsUrl));
-    const first = await sockets[0].ask({ op: 'acquire', name: NAME }).answer;
+      for (const wsUrl of this.wsUrls) sockets.push(await SharedSocket.open(wsUrl));
+    const first = await sockets[0].ask({ op: 'acquire', name: NAME }).response;
     const turns: Promise<Turn>[] = [];
     for (let i = 0; i < clients; i++) {
       const socket = sockets[i % sockets.length];
-      const { answer, queued } = socket.ask({ op: 'acquire', name: NAME, waitMs: WAIT_MS });
+      const { response, queued } = socket.ask({ op: 'acquire', name: NAME, waitMs: WAIT_MS });
       const place = await queued;
-      turns.push(answer.then((claim) => this.#turn(socket, claim, place, holdMs)));
+      turns.push(response.then((claim) => this.turn(socket, claim, place, holdMs)));
     }
-    await sockets[0].ask({ op: 'release', name: NAME, lockToken: first.lockToken }).answer;
+    await sockets[0].ask({ op: 'release', name: NAME, lockToken: first.lockToken }).response;
     const ended = await Promise.all(turns);
     for (const socket of sockets) socket.close();
     return ended;
   }
 
-  async #turn(socket: SharedSocket, claim: Message, place: number, holdMs: number): Promise<Turn> {
+  private async turn(socket: SharedSocket, claim: Message, place: number, holdMs: number): Promise<Turn> {
     if (claim.status !== 201) throw new Error(`a wait ended with ${JSON.stringify(claim)}`);
     const grantedAt = performance.now();
     await hold(holdMs);
     const releasedAt = performance.now();
-    await socket.ask({ op: 'release', name: NAME, lockToken: claim.lockToken }).answer;
+    await socket.ask({ op: 'release', name: NAME, lockToken: claim.lockToken }).response;
     return { place, grantedAt, releasedAt };
   }
 }

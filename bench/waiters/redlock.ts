@@ -14,12 +14,12 @@ const TTL_MS = 30_000;
 export class RedlockService implements LockService {
   readonly name = 'redlock, polling';
   readonly durability = 'yes (appendfsync always)';
-  readonly #server: RedisServer;
-  readonly #redis: Redis;
+  private readonly server: RedisServer;
+  private readonly redis: Redis;
 
   private constructor(server: RedisServer) {
-    this.#server = server;
-    this.#redis = new Redis({ port: server.port, host: '127.0.0.1' });
+    this.server = server;
+    this.redis = new Redis({ port: server.port, host: '127.0.0.1' });
   }
 
   static async start(folder: string): Promise<RedlockService> {
@@ -27,7 +27,7 @@ export class RedlockService implements LockService {
   }
 
   async run(clients: number, holdMs: number): Promise<readonly Turn[]> {
-    const locks = new Redlock([this.#redis], { retryCount: -1, automaticExtensionThreshold: 0 });
+    const locks = new Redlock([this.redis], { retryCount: -1, automaticExtensionThreshold: 0 });
     locks.on('error', () => {});
     const first = await locks.acquire([NAME], TTL_MS);
     const turns = Array.from({ length: clients }, async (_, i): Promise<Turn> => {
@@ -43,7 +43,7 @@ export class RedlockService implements LockService {
   }
 
   async stop(): Promise<void> {
-    this.#redis.disconnect();
-    await this.#server.stop();
+    this.redis.disconnect();
+    await this.server.stop();
   }
 }

@@ -11,7 +11,7 @@ import { CLAIM } from '../../src/client/protocol/wire.ts';
 const HEAD_BYTES = 12;
 const CLAIM_BYTES = 20;
 /** More than all callers of a benchmark get in one turn. */
-const ANSWERS_BYTES = 4 * 1024 * 1024;
+const RESPONSES_BYTES = 4 * 1024 * 1024;
 const TTL_MS = 30_000;
 
 export function hostWithoutService(): Host {
@@ -19,35 +19,35 @@ export function hostWithoutService(): Host {
 }
 
 const openSocket: OpenSocket = (_url, _apiKey, events) => {
-  const answers = new Answers(events);
+  const responses = new Responses(events);
   setImmediate(() => events.opened());
-  return { send: (frame) => answers.to(frame), close() {}, keepProcess() {} };
+  return { send: (frame) => responses.to(frame), close() {}, keepProcess() {} };
 };
 
-class Answers {
-  readonly #events: SocketEvents;
-  readonly #bytes = new Uint8Array(ANSWERS_BYTES);
-  readonly #view = new DataView(this.#bytes.buffer);
-  #length = 0;
+class Responses {
+  private readonly events: SocketEvents;
+  private readonly bytes = new Uint8Array(RESPONSES_BYTES);
+  private readonly view = new DataView(this.bytes.buffer);
+  private length = 0;
 
   constructor(events: SocketEvents) {
-    this.#events = events;
+    this.events = events;
   }
 
   to(requests: Uint8Array): void {
-    if (this.#length === 0) setImmediate(() => this.#deliver());
+    if (this.length === 0) setImmediate(() => this.deliver());
     const view = new DataView(requests.buffer, requests.byteOffset, requests.length);
     for (let at = 0; at < requests.length; at += view.getUint16(at, true)) {
-      this.#answer(view.getUint8(at + 2), view.getUint32(at + 4, true));
+      this.respond(view.getUint8(at + 2), view.getUint32(at + 4, true));
     }
   }
 
-  #answer(op: number, id: number): void {
-    const view = this.#view;
-    const start = this.#length;
+  private respond(op: number, id: number): void {
+    const view = this.view;
+    const start = this.length;
     const isClaim = op === Op.acquire || op === Op.renew;
-    this.#length += HEAD_BYTES + (isClaim ? CLAIM_BYTES : 0);
-    view.setUint32(start, this.#length - start, true);
+    this.length += HEAD_BYTES + (isClaim ? CLAIM_BYTES : 0);
+    view.setUint32(start, this.length - start, true);
     view.setUint32(start + 4, id, true);
     view.setUint16(start + 8, 200, true);
     view.setUint8(start + 10, 0);
@@ -59,9 +59,9 @@ class Answers {
     view.setUint32(start + HEAD_BYTES + 16, TTL_MS, true);
   }
 
-  #deliver(): void {
-    const frame = this.#bytes.slice(0, this.#length);
-    this.#length = 0;
-    this.#events.received(frame);
+  private deliver(): void {
+    const frame = this.bytes.slice(0, this.length);
+    this.length = 0;
+    this.events.received(frame);
   }
 }

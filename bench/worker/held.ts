@@ -55,7 +55,7 @@ async function run({ locks, shards, readSeconds, release }: Options, cluster: Cl
   const killedAt = performance.now();
   first.signal('SIGKILL');
   const { askedMs, halfMs, allMs } = await served(standby, killedAt);
-  // A lane counts its claims when the take-over is over, and after its pause.
+  // A worker counts its claims when the takeover is over, and after its pause.
   await reaches(standby, 'holdfast_held', heldNow, killedAt);
   const kept = await scrapeSum(standby.url, 'holdfast_held');
   say(`after kill -9 the standby served a lock that was asked for after ${askedMs} ms,`);

@@ -1,8 +1,8 @@
 /**
- * `npm run bench:lane`: measures the processor time of a lane for each op,
+ * `npm run bench:lane`: measures the CPU time of a worker for each op,
  * without sockets and without a real store. One thread makes batches of ops on
  * random locks (acquires and releases, renewals, or reads) and hands them to the
- * lane as fast as it answers. Commits are not written but take a fixed time, so
+ * worker as fast as it answers. Commits are not written but take a fixed time, so
  * that batches are as large as they are over etcd.
  *
  *   npm run bench:lane -- [pairs|renew|get] [seconds] [open ops] [commit ms] [--audit] [--events]
@@ -12,11 +12,11 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { systemClock } from '../../src/platform/clock.ts';
-import { Lane } from '../../src/worker/loop.ts';
-import type { LaneMessage } from '../../src/worker/channel/messages.ts';
+import { WorkerLoop } from '../../src/worker/loop.ts';
+import type { WorkerMessage } from '../../src/worker/channel/messages.ts';
 import { BatchBytes, writeRecord } from '../../src/worker/channel/op-record.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
-import { LaneCounters } from '../../src/platform/metrics/counters.ts';
+import { WorkerCounters } from '../../src/platform/metrics/counters.ts';
 import { Kind, Op, OpFlag } from '../../src/platform/op.ts';
 import { openStore } from '../../src/storage/open.ts';
 import type { ShardStore } from '../../src/storage/store.ts';
@@ -28,7 +28,7 @@ const NAMES = 131_072;
 const NAME_BYTES = 21;
 const TOKEN_BYTES = 16;
 const OPS_A_BATCH = 64;
-/** Longer than a lane remembers ended tokens, so that it has as many of them as in service. */
+/** Longer than a worker remembers ended tokens, so that it has as many of them as in service. */
 const WARM_UP_S = 18;
 
 const shard = { name: 's0', engine: 'embedded', endpoints: [], weight: 1 } as const;
@@ -117,9 +117,9 @@ function withoutJournal(store: ShardStore, commitMs: number): ShardStore {
 }
 
 class Bed {
-  lane!: Lane;
+  worker!: WorkerLoop;
   owned = 0;
-  private answers = 0;
+  private responses = 0;
   private feed!: Feed;
   private sent = 0;
   private readonly openOps: number;
@@ -134,15 +134,15 @@ class Bed {
       randomBytes(bytes).toString('hex'),
     );
     this.feed = new Feed(parseHashKey(cluster.hashKey));
-    this.lane = new Lane({
-      lane: 0,
-      lanes: 1,
+    this.worker = new WorkerLoop({
+      worker: 0,
+      workers: 1,
       process: { id: 'bench', address: '', version: '0' },
       stores: [withoutJournal(store, commitMs)],
       slots: LIMITS.slots,
       clock: systemClock,
       keeper: { keep() {}, drop() {} },
-      counters: new LaneCounters(new SharedArrayBuffer(LaneCounters.bytes(1)), ['s0']),
+      counters: new WorkerCounters(new SharedArrayBuffer(WorkerCounters.bytes(1)), ['s0']),
       requestTimeoutMs: LIMITS.requestTimeoutMsDefault,
       hasTrail: process.argv.includes('--audit'),
       randomHex: (bytes) => randomBytes(bytes).toString('hex'),
@@ -150,42 +150,42 @@ class Bed {
       onProgress() {},
       mainHeartbeat: () => systemClock.now(),
     });
-    this.lane.start();
+    this.worker.start();
     while (this.owned < LIMITS.slots) await sleep(20);
   }
 
-  private hear(message: LaneMessage): void {
+  private hear(message: WorkerMessage): void {
     if (message.kind === 'owned') this.owned += message.slots.length;
-    if (message.kind !== 'answers') return;
-    this.lane.buffers.give(message.buffer);
+    if (message.kind !== 'responses') return;
+    this.worker.buffers.give(message.buffer);
     const view = new DataView(message.buffer);
     for (let at = 0; at < message.length;) {
       const end = at + 8 + view.getUint32(at + 4, true);
-      for (at += 8; at < end; at += view.getUint16(at, true)) this.answers++;
+      for (at += 8; at < end; at += view.getUint16(at, true)) this.responses++;
     }
   }
 
   send(kind: Kind, n: number): void {
-    const buffer = this.lane.buffers.take(LIMITS.batchSealBytes);
+    const buffer = this.worker.buffers.take(LIMITS.batchSealBytes);
     const batch = new BatchBytes(buffer);
     this.feed.write(batch, kind, n);
-    this.lane.submit(buffer, batch.length, Number.MAX_SAFE_INTEGER);
+    this.worker.submit(buffer, batch.length, Number.MAX_SAFE_INTEGER);
   }
 
-  /** Keeps `openOps` ops in flight; `next(i)` sends batch i. Returns answered ops a second, and µs of processor time for each. */
+  /** Keeps `openOps` ops in flight; `next(i)` sends batch i. Returns answered ops a second, and µs of CPU time for each. */
   async run(seconds: number, next: (i: number) => void): Promise<{ rate: number; cpuUs: number }> {
     const started = systemClock.now();
-    const before = this.answers;
+    const before = this.responses;
     const cpu = process.cpuUsage();
     while (systemClock.now() < started + 1_000 * seconds) {
-      for (let i = 0; i < 16 && this.sent - this.answers < this.openOps; i++) {
+      for (let i = 0; i < 16 && this.sent - this.responses < this.openOps; i++) {
         next(this.sent / OPS_A_BATCH);
         this.sent += OPS_A_BATCH;
       }
       await new Promise<void>((resolve) => setImmediate(resolve));
     }
     const used = process.cpuUsage(cpu);
-    const ops = this.answers - before;
+    const ops = this.responses - before;
     return { rate: ops / seconds, cpuUs: (used.user + used.system) / ops };
   }
 }
@@ -211,6 +211,6 @@ await runWithCluster('lane', async ({ folder }) => {
   await bed.run(kind === 'pairs' ? WARM_UP_S : 3, next);
   const { rate, cpuUs } = await bed.run(Number(seconds), next);
   console.log(`${kind}: ${Math.round(rate)} ops/s, ${cpuUs.toFixed(2)} µs of processor time an op`);
-  bed.lane.kill();
+  bed.worker.kill();
 });
 process.exit(0);

@@ -24,7 +24,7 @@ const BATCHES = 101;
 /** Nobody waits here, and nobody listens. */
 export const DEAF: MachineObserver = {
   granted() {},
-  refused() {},
+  rejected() {},
   lost() {},
   contended() {},
   changed() {},
@@ -48,7 +48,7 @@ export interface MachineReport {
   readonly maxPauseMs: number;
 }
 
-/** All slots and their claims, driven as a lane drives them. */
+/** All slots and their claims, driven as a worker drives them. */
 class Bed {
   readonly slots: Slot[];
   readonly wheel = new TimingWheel(0);

@@ -1,5 +1,5 @@
 /**
- * `npm run bench:rounds`: the processor time that Holdfast takes for one round, which is a
+ * `npm run bench:rounds`: the CPU time that Holdfast takes for one round, which is a
  * frame of 64 acquires or releases with its commit, beside that of the released version.
  *
  * Each version has an etcd of its own. They get their load in turns, and the next frame
@@ -33,11 +33,11 @@ interface Options {
   readonly program: readonly string[];
 }
 
-/** µs of processor time for each round. */
+/** µs of CPU time for each round. */
 interface Cost {
   readonly front: number;
   /** The busiest other thread. */
-  readonly lane: number;
+  readonly worker: number;
   readonly others: number;
   readonly etcd: number;
   /** Frames for each commit. */
@@ -46,7 +46,7 @@ interface Cost {
   readonly latency: Latency | undefined;
 }
 
-/** Processor time of each thread, in ns. */
+/** CPU time of each thread, in ns. */
 function threadTimes(pid: number): Map<string, number> {
   const times = new Map<string, number>();
   for (const thread of readdirSync(`/proc/${pid}/task`)) {
@@ -69,16 +69,16 @@ const sum = (values: Iterable<number>): number => [...values].reduce((total, val
 class Version {
   readonly name: string;
   readonly costs: Cost[] = [];
-  readonly #server: HoldfastServer;
-  readonly #etcd: number;
-  readonly #client: LockClient;
-  #next = 0;
+  private readonly server: HoldfastServer;
+  private readonly etcd: number;
+  private readonly client: LockClient;
+  private next = 0;
 
   private constructor(name: string, server: HoldfastServer, etcd: number, client: LockClient) {
     this.name = name;
-    this.#server = server;
-    this.#etcd = etcd;
-    this.#client = client;
+    this.server = server;
+    this.etcd = etcd;
+    this.client = client;
   }
 
   static async start(
@@ -100,9 +100,9 @@ class Version {
 
   /** Sends `frames`. Returns their latency if they are sent at a rate. */
   async load(frames: number, { sockets, ops, rate }: Options): Promise<Latency | undefined> {
-    if (rate === undefined) return this.#loop(frames, sockets).then(() => undefined);
+    if (rate === undefined) return this.loop(frames, sockets).then(() => undefined);
     const times = { rate, seconds: (frames * ops) / rate, warmupSeconds: 0 };
-    const run = { url: this.#server.wsUrl, workload: 'acquire-release', sockets, opsPerFrame: ops, ...times };
+    const run = { url: this.server.wsUrl, workload: 'acquire-release', sockets, opsPerFrame: ops, ...times };
     const { result } = await runLoadDriver(run, new Map());
     const failures = failuresOf(result);
     if (failures > 0) process.stderr.write(`${this.name}: ${failures} ops failed\n`);
@@ -110,40 +110,42 @@ class Version {
   }
 
   /** Each socket takes and releases the locks of one frame after the other, until `frames` have their answers. */
-  async #loop(frames: number, sockets: number): Promise<void> {
-    const end = this.#next + frames / 2;
+  private async loop(frames: number, sockets: number): Promise<void> {
+    const end = this.next + frames / 2;
     const loop = async (): Promise<void> => {
-      while (this.#next < end) {
-        const block = this.#next++ % BLOCKS;
-        await this.#client.acquire(block);
-        await this.#client.release(block);
+      while (this.next < end) {
+        const block = this.next++ % BLOCKS;
+        await this.client.acquire(block);
+        await this.client.release(block);
       }
     };
     await Promise.all(Array.from({ length: sockets }, loop));
   }
 
   close(): Promise<void> {
-    return this.#client.close();
+    return this.client.close();
   }
 
   async measure(options: Options): Promise<void> {
-    const commits = () => scrapeSum(this.#server.url, 'holdfast_commit_duration_seconds_count');
-    const { pid } = this.#server;
+    const commits = () => scrapeSum(this.server.url, 'holdfast_commit_duration_seconds_count');
+    const { pid } = this.server;
     const commitsBefore = await commits();
     const before = threadTimes(pid);
-    const etcdBefore = threadTimes(this.#etcd);
+    const etcdBefore = threadTimes(this.etcd);
     const latency = await this.load(options.frames, options);
     const used = usedSince(before, pid);
-    const etcd = sum(usedSince(etcdBefore, this.#etcd).values());
+    const etcd = sum(usedSince(etcdBefore, this.etcd).values());
     const rounds = (await commits()) - commitsBefore;
     const front = used.get(String(pid))!;
     used.delete(String(pid));
-    const lane = Math.max(...used.values());
-    const others = sum(used.values()) - lane;
-    const [frontUs, laneUs, othersUs, etcdUs] = [front, lane, others, etcd].map((ns) => ns / 1e3 / rounds);
+    const worker = Math.max(...used.values());
+    const others = sum(used.values()) - worker;
+    const [frontUs, workerUs, othersUs, etcdUs] = [front, worker, others, etcd].map(
+      (ns) => ns / 1e3 / rounds,
+    );
     this.costs.push({
       front: frontUs,
-      lane: laneUs,
+      worker: workerUs,
       others: othersUs,
       etcd: etcdUs,
       frames: options.frames / rounds,
@@ -173,7 +175,7 @@ function table(versions: readonly Version[]): string {
     'ratio for a frame',
     'P50 / P95 ms',
   ];
-  const totalOf = ({ front, lane, others }: Cost): number => front + lane + others;
+  const totalOf = ({ front, worker, others }: Cost): number => front + worker + others;
   const frameOf = (cost: Cost): number => totalOf(cost) / cost.frames;
   const last = versions.at(-1)!;
   const rows = versions.map(({ name, costs }) => {
@@ -181,7 +183,7 @@ function table(versions: readonly Version[]): string {
     const ratio = (read: (cost: Cost) => number): string =>
       median(costs.map((cost, turn) => read(cost) / read(last.costs[turn]))).toFixed(2);
     const frames = median(costs.map((cost) => cost.frames)).toFixed(2);
-    const parts = [of((cost) => cost.front), of((cost) => cost.lane), of((cost) => cost.others)];
+    const parts = [of((cost) => cost.front), of((cost) => cost.worker), of((cost) => cost.others)];
     return [
       name,
       ...parts,

@@ -5,7 +5,7 @@
 import * as http from 'node:http';
 import * as https from 'node:https';
 
-const ANSWER_MS = 2_000;
+const RESPONSE_MS = 2_000;
 
 const { HOLDFAST_HOST, HOLDFAST_PORT, HOLDFAST_TLS_CERT } = process.env;
 const request = (HOLDFAST_TLS_CERT ? https : http).get({
@@ -13,7 +13,7 @@ const request = (HOLDFAST_TLS_CERT ? https : http).get({
   host: HOLDFAST_HOST || '127.0.0.1',
   port: HOLDFAST_PORT || 7420,
   path: process.argv[2],
-  timeout: ANSWER_MS,
+  timeout: RESPONSE_MS,
   // The certificate names the service, not this address.
   rejectUnauthorized: false,
 });

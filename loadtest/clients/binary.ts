@@ -2,9 +2,9 @@
 import { codeOfWire } from '../../src/platform/errors.ts';
 import { Kind, Op, OpFlag, SESSION_KEY } from '../../src/platform/op.ts';
 import {
-  ANSWER_HEAD_BYTES,
-  ANSWER_ID_AT,
-  ANSWER_STATUS_AT,
+  RESPONSE_HEAD_BYTES,
+  RESPONSE_ID_AT,
+  RESPONSE_STATUS_AT,
   CLAIM_EXPIRES_AT,
   CLAIM_WAITED_AT,
   Event,
@@ -35,27 +35,27 @@ const SESSION_PREFIX = Buffer.from([SESSION_KEY]);
 export class BinaryCodec implements Codec {
   readonly subprotocol = 'holdfast.v1.bin';
   readonly opcode = BINARY;
-  readonly #op = new Op();
-  readonly #bytes = Buffer.alloc(1024);
+  private readonly op = new Op();
+  private readonly bytes = Buffer.alloc(1024);
 
   write(payload: GrowingBytes, id: number, call: Call): void {
-    const op = this.#op;
+    const op = this.op;
     op.clear();
     op.kind = KINDS[call.kind];
     if (call.kind === 'cached') op.flags = OpFlag.cached;
     op.id = id;
-    op.bytes = this.#bytes;
+    op.bytes = this.bytes;
     const { session, name } = call;
     if (call.kind.startsWith('session.')) {
       // The key of a session is its id behind one byte.
-      op.keyLength = this.#put(0, Buffer.concat([SESSION_PREFIX, session!]));
+      op.keyLength = this.put(0, Buffer.concat([SESSION_PREFIX, session!]));
       op.ttlMs = call.kind === 'session.open' ? call.ttlMs : 0;
     } else {
       const token = call.token ?? NO_BYTES;
-      op.keyLength = this.#bytes.write(name, 0);
+      op.keyLength = this.bytes.write(name, 0);
       op.tokenAt = op.keyLength;
-      op.tokenLength = this.#put(op.tokenAt, token);
-      if (call.kind === 'acquire') this.#fillAcquire(op, call);
+      op.tokenLength = this.put(op.tokenAt, token);
+      if (call.kind === 'acquire') this.fillAcquire(op, call);
     }
     writeRequest(payload, op);
   }
@@ -64,10 +64,10 @@ export class BinaryCodec implements Codec {
 
   read(view: DataView, at: number, end: number, find: (id: number) => Call | undefined, done: OnDone): void {
     for (let next = at; next < end; next += view.getUint32(next, true)) {
-      const id = view.getUint32(next + ANSWER_ID_AT, true);
+      const id = view.getUint32(next + RESPONSE_ID_AT, true);
       const call = find(id);
       if (call === undefined) continue;
-      const status = view.getUint16(next + ANSWER_STATUS_AT, true);
+      const status = view.getUint16(next + RESPONSE_STATUS_AT, true);
       if (status < FINAL_STATUS_MIN) {
         if (status === Event.queued) call.wasQueued = true;
         continue;
@@ -76,7 +76,7 @@ export class BinaryCodec implements Codec {
       call.status = status;
       call.code = code === 0 ? '' : (codeOfWire(code) ?? `status ${status}`);
       if (view.getUint8(next + 11) & Section.claim) {
-        call.fencingToken = readU64(view, next + ANSWER_HEAD_BYTES);
+        call.fencingToken = readU64(view, next + RESPONSE_HEAD_BYTES);
         call.waitedMs = view.getUint32(next + CLAIM_WAITED_AT, true);
         call.expiresInMs = view.getUint32(next + CLAIM_EXPIRES_AT, true);
       }
@@ -84,7 +84,7 @@ export class BinaryCodec implements Codec {
     }
   }
 
-  #fillAcquire(op: Op, call: Call): void {
+  private fillAcquire(op: Op, call: Call): void {
     op.mode = call.mode;
     op.limit = call.limit;
     op.waitMs = call.waitMs;
@@ -92,12 +92,12 @@ export class BinaryCodec implements Codec {
       op.ttlMs = call.ttlMs;
     } else {
       op.sessionAt = op.tokenAt + op.tokenLength;
-      op.sessionLength = this.#put(op.sessionAt, call.session);
+      op.sessionLength = this.put(op.sessionAt, call.session);
     }
   }
 
   /** Returns its length. */
-  #put(at: number, bytes: Buffer): number {
-    return bytes.copy(this.#bytes, at);
+  private put(at: number, bytes: Buffer): number {
+    return bytes.copy(this.bytes, at);
   }
 }

@@ -49,4 +49,4 @@ export interface Transport {
 }
 
 /** Hears of each call's end once. */
-export type OnAnswer = (call: Call) => void;
+export type OnResponse = (call: Call) => void;

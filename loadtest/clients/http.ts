@@ -3,14 +3,14 @@
  * requests that have no answer yet. Acquires name their lock token, so that all
  * of them may be sent again and pipelined.
  *
- * undici's dispatch costs 20 µs of processor time a request, node:http's agent 43.
+ * undici's dispatch costs 20 µs of CPU time a request, node:http's agent 43.
  */
 import { Client, type Dispatcher } from 'undici';
-import { tokenText, type Call, type OnAnswer, type Transport } from './call.ts';
-import { acquireFields, noteAnswer } from './json.ts';
+import { tokenText, type Call, type OnResponse, type Transport } from './call.ts';
+import { acquireFields, recordResponse } from './json.ts';
 
 /** An answer that takes longer than a wait may is none. */
-const ANSWER_MS = 320_000;
+const RESPONSE_MS = 320_000;
 
 interface Request {
   readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
@@ -20,22 +20,22 @@ interface Request {
 }
 
 export class HttpTransport implements Transport {
-  readonly #clients: Client[];
-  readonly #onAnswer: OnAnswer;
-  readonly #authorization: string | undefined;
+  private readonly clients: Client[];
+  private readonly onResponse: OnResponse;
+  private readonly authorization: string | undefined;
 
-  constructor(url: string, sockets: number, pipelining: number, onAnswer: OnAnswer) {
+  constructor(url: string, sockets: number, pipelining: number, onResponse: OnResponse) {
     const { protocol, host, password } = new URL(url);
     const origin = `${protocol.replace('ws', 'http')}//${host}`;
-    this.#authorization = password === '' ? undefined : `Bearer ${decodeURIComponent(password)}`;
-    this.#onAnswer = onAnswer;
-    const times = { headersTimeout: ANSWER_MS, bodyTimeout: ANSWER_MS, keepAliveTimeout: ANSWER_MS };
-    this.#clients = Array.from({ length: sockets }, () => new Client(origin, { pipelining, ...times }));
+    this.authorization = password === '' ? undefined : `Bearer ${decodeURIComponent(password)}`;
+    this.onResponse = onResponse;
+    const times = { headersTimeout: RESPONSE_MS, bodyTimeout: RESPONSE_MS, keepAliveTimeout: RESPONSE_MS };
+    this.clients = Array.from({ length: sockets }, () => new Client(origin, { pipelining, ...times }));
   }
 
   /** Connections open when they are first used; whether the server is there is asked once. */
   async open(): Promise<void> {
-    const { body } = await this.#clients[0].request({ method: 'GET', path: '/readyz' });
+    const { body } = await this.clients[0].request({ method: 'GET', path: '/readyz' });
     await body.dump();
   }
 
@@ -44,50 +44,50 @@ export class HttpTransport implements Transport {
     const headers: string[] = [];
     if (body !== undefined) headers.push('content-type', 'application/json');
     if (token !== undefined) headers.push('holdfast-lock-token', token);
-    if (this.#authorization !== undefined) headers.push('authorization', this.#authorization);
+    if (this.authorization !== undefined) headers.push('authorization', this.authorization);
     const options = { method, path, headers, body: body ?? null, idempotent: true, blocking: false };
-    this.#clients[call.socket].dispatch(options, new Answer(call, this.#onAnswer));
+    this.clients[call.socket].dispatch(options, new OpResponse(call, this.onResponse));
   }
 
   flush(): void {}
 
   end(): void {
-    for (const client of this.#clients) void client.destroy();
+    for (const client of this.clients) void client.destroy();
   }
 }
 
-class Answer implements Dispatcher.DispatchHandler {
-  readonly #call: Call;
-  readonly #onAnswer: OnAnswer;
-  #status = 0;
-  #chunks: Buffer[] = [];
+class OpResponse implements Dispatcher.DispatchHandler {
+  private readonly call: Call;
+  private readonly onResponse: OnResponse;
+  private status = 0;
+  private chunks: Buffer[] = [];
 
-  constructor(call: Call, onAnswer: OnAnswer) {
-    this.#call = call;
-    this.#onAnswer = onAnswer;
+  constructor(call: Call, onResponse: OnResponse) {
+    this.call = call;
+    this.onResponse = onResponse;
   }
 
   onRequestStart(): void {}
 
   onResponseStart(_controller: Dispatcher.DispatchController, status: number): void {
-    this.#status = status;
+    this.status = status;
   }
 
   onResponseData(_controller: Dispatcher.DispatchController, chunk: Buffer): void {
-    this.#chunks.push(chunk);
+    this.chunks.push(chunk);
   }
 
   onResponseEnd(): void {
-    const chunks = this.#chunks;
+    const chunks = this.chunks;
     const text = chunks.length === 1 ? chunks[0].toString() : Buffer.concat(chunks).toString();
-    noteAnswer(this.#call, this.#status, text === '' ? {} : (JSON.parse(text) as object));
-    this.#onAnswer(this.#call);
+    recordResponse(this.call, this.status, text === '' ? {} : (JSON.parse(text) as object));
+    this.onResponse(this.call);
   }
 
   onResponseError(): void {
-    this.#call.status = 0;
-    this.#call.code = 'cut';
-    this.#onAnswer(this.#call);
+    this.call.status = 0;
+    this.call.code = 'cut';
+    this.onResponse(this.call);
   }
 }
 

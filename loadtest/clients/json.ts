@@ -31,12 +31,12 @@ export function acquireFields(call: Call): Record<string, unknown> {
 }
 
 /** Notes what an answer in JSON says. */
-export function noteAnswer(call: Call, status: number, answer: Message): void {
+export function recordResponse(call: Call, status: number, response: Message): void {
   call.status = status;
-  call.code = answer.code ?? (status >= 400 ? `status ${status}` : '');
-  call.fencingToken = answer.fencingToken ?? 0;
-  call.waitedMs = answer.waitedMs ?? 0;
-  call.expiresInMs = answer.expiresInMs ?? 0;
+  call.code = response.code ?? (status >= 400 ? `status ${status}` : '');
+  call.fencingToken = response.fencingToken ?? 0;
+  call.waitedMs = response.waitedMs ?? 0;
+  call.expiresInMs = response.expiresInMs ?? 0;
 }
 
 export class JsonCodec implements Codec {
@@ -66,7 +66,7 @@ export class JsonCodec implements Codec {
       const call = find(id);
       if (call === undefined) continue;
       if (message.event === undefined) {
-        noteAnswer(call, message.status!, message);
+        recordResponse(call, message.status!, message);
         done(id, call);
       } else if (message.event === 'queued') {
         call.wasQueued = true;

@@ -1,7 +1,7 @@
 /** What the general engine's latencies are told apart by. */
 import type { Call, Workload } from '../workload.ts';
 
-const REFUSED = 'acquire, refused';
+const REJECTED = 'acquire, refused';
 /** It was granted, or given up, after it had waited for another client: how long that takes is not the service's doing. */
 const WAITED = 'acquire, waited';
 /** A read of a lock that another server owns than the one that was asked. */
@@ -15,7 +15,7 @@ export class Labels {
   constructor({ parts, expect }: Workload, areOwnersKnown = false) {
     const steps = parts.flatMap(({ cycle }) => cycle);
     const calls = new Set<string>(steps.map(({ call }) => call).filter((call) => call !== 'hold'));
-    if (expect.some((code) => code !== 'wait_timeout')) calls.add(REFUSED);
+    if (expect.some((code) => code !== 'wait_timeout')) calls.add(REJECTED);
     if (steps.some((step) => step.call !== 'hold' && step.waitMs > 0)) calls.add(WAITED);
     if (areOwnersKnown)
       for (const call of ['get', 'cached']) if (calls.has(call)) calls.add(call + OF_OTHERS);
@@ -30,7 +30,7 @@ export class Labels {
     const { labels } = this;
     const plain = labels.indexOf(call);
     if (call !== 'acquire') return plain;
-    const special = hasWaited ? labels.indexOf(WAITED) : isGood ? plain : labels.indexOf(REFUSED);
+    const special = hasWaited ? labels.indexOf(WAITED) : isGood ? plain : labels.indexOf(REJECTED);
     return special < 0 ? plain : special;
   }
 }

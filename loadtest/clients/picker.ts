@@ -8,21 +8,21 @@ const TRIES = 64;
 
 export class Picker {
   /** Undefined: each client has names of its own. */
-  readonly #zipf: Zipf | undefined;
-  readonly #namesEach: number;
+  private readonly zipf: Zipf | undefined;
+  private readonly namesEach: number;
 
   /** @param names at least as many as clients, if each has its own */
   constructor(popularity: Popularity, names: number, clients: number) {
     if (popularity === 'own') {
-      this.#namesEach = Math.floor(names / clients);
+      this.namesEach = Math.floor(names / clients);
     } else {
-      this.#namesEach = 0;
-      this.#zipf = new Zipf(names, popularity === 'uniform' ? 0 : popularity.zipf);
+      this.namesEach = 0;
+      this.zipf = new Zipf(names, popularity === 'uniform' ? 0 : popularity.zipf);
     }
   }
 
   firstNameOf(client: number): number {
-    return client * this.#namesEach;
+    return client * this.namesEach;
   }
 
   /** Different ones, none of which it holds; fewer than `times` when chance finds no more. */
@@ -32,9 +32,9 @@ export class Picker {
       names.includes(name) || [...client.held.values()].some((held) => held.name === name);
     for (let i = 0; names.length < times && i < TRIES * times; i++) {
       const name =
-        this.#zipf === undefined
-          ? client.firstName + (client.usedNames++ % this.#namesEach)
-          : this.#zipf.pick(Math.random());
+        this.zipf === undefined
+          ? client.firstName + (client.usedNames++ % this.namesEach)
+          : this.zipf.pick(Math.random());
       if (!isTaken(name)) names.push(name);
     }
     return names;

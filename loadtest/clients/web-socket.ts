@@ -6,7 +6,7 @@ import { GrowingBytes } from '../../src/protocol/bytes.ts';
 import type { Subprotocol } from '../transport/connection.ts';
 import { maskedHeaderBytes, writeMaskedHeader } from '../transport/masked.ts';
 import { Sockets } from '../transport/sockets.ts';
-import type { Call, OnAnswer, Transport } from './call.ts';
+import type { Call, OnResponse, Transport } from './call.ts';
 
 /** One of the two subprotocols. */
 export interface Codec {
@@ -28,91 +28,91 @@ interface Outgoing {
 }
 
 export class WebSocketTransport implements Transport {
-  readonly #codec: Codec;
-  readonly #count: number;
-  readonly #opsPerFrame: number;
-  readonly #onAnswer: OnAnswer;
-  readonly #sockets: Sockets;
-  readonly #outgoing: Outgoing[] = [];
+  private readonly codec: Codec;
+  private readonly count: number;
+  private readonly opsPerFrame: number;
+  private readonly onResponse: OnResponse;
+  private readonly sockets: Sockets;
+  private readonly outgoing: Outgoing[] = [];
   /** Sockets with a frame that is not sent yet. */
-  #touched: number[] = [];
+  private touched: number[] = [];
   /** Open calls by id, and ids that are free. */
-  readonly #calls: (Call | undefined)[] = [];
-  readonly #free: number[] = [];
-  readonly #find = (id: number): Call | undefined => this.#calls[id];
-  readonly #done: OnDone;
+  private readonly calls: (Call | undefined)[] = [];
+  private readonly free: number[] = [];
+  private readonly find = (id: number): Call | undefined => this.calls[id];
+  private readonly done: OnDone;
 
-  constructor(url: string, sockets: number, opsPerFrame: number, codec: Codec, onAnswer: OnAnswer) {
-    this.#codec = codec;
-    this.#count = sockets;
-    this.#opsPerFrame = opsPerFrame;
-    this.#onAnswer = onAnswer;
-    this.#done = (id, call) => {
-      this.#calls[id] = undefined;
-      this.#free.push(id);
-      this.#onAnswer(call);
+  constructor(url: string, sockets: number, opsPerFrame: number, codec: Codec, onResponse: OnResponse) {
+    this.codec = codec;
+    this.count = sockets;
+    this.opsPerFrame = opsPerFrame;
+    this.onResponse = onResponse;
+    this.done = (id, call) => {
+      this.calls[id] = undefined;
+      this.free.push(id);
+      this.onResponse(call);
     };
-    this.#sockets = new Sockets(url, codec.subprotocol, {
-      onAnswers: (view, at, end) => {
-        codec.read(view, at, end, this.#find, this.#done);
+    this.sockets = new Sockets(url, codec.subprotocol, {
+      onResponses: (view, at, end) => {
+        codec.read(view, at, end, this.find, this.done);
         this.flush();
       },
-      onCut: (socket) => this.#cut(socket),
+      onCut: (socket) => this.cut(socket),
     });
   }
 
   open(): Promise<void> {
-    return this.#sockets.open(this.#count);
+    return this.sockets.open(this.count);
   }
 
   send(call: Call): void {
     const { socket } = call;
-    const id = this.#free.pop() ?? this.#calls.length;
-    this.#calls[id] = call;
-    const outgoing = (this.#outgoing[socket] ??= { payload: new GrowingBytes(new ArrayBuffer(256)), ops: 0 });
-    if (outgoing.ops === 0) this.#touched.push(socket);
-    this.#codec.write(outgoing.payload, id, call, outgoing.ops === 0);
-    if (++outgoing.ops >= this.#opsPerFrame) this.#sendFrame(socket, outgoing);
+    const id = this.free.pop() ?? this.calls.length;
+    this.calls[id] = call;
+    const outgoing = (this.outgoing[socket] ??= { payload: new GrowingBytes(new ArrayBuffer(256)), ops: 0 });
+    if (outgoing.ops === 0) this.touched.push(socket);
+    this.codec.write(outgoing.payload, id, call, outgoing.ops === 0);
+    if (++outgoing.ops >= this.opsPerFrame) this.sendFrame(socket, outgoing);
   }
 
   flush(): void {
-    const touched = this.#touched;
-    this.#touched = [];
+    const touched = this.touched;
+    this.touched = [];
     for (const socket of touched) {
-      const outgoing = this.#outgoing[socket];
-      if (outgoing.ops > 0) this.#sendFrame(socket, outgoing);
+      const outgoing = this.outgoing[socket];
+      if (outgoing.ops > 0) this.sendFrame(socket, outgoing);
     }
-    this.#sockets.flush();
+    this.sockets.flush();
   }
 
   end(): void {
-    this.#sockets.end();
+    this.sockets.end();
   }
 
-  #sendFrame(socket: number, outgoing: Outgoing): void {
+  private sendFrame(socket: number, outgoing: Outgoing): void {
     const { payload } = outgoing;
-    this.#codec.finish(payload, outgoing.ops);
+    this.codec.finish(payload, outgoing.ops);
     const headBytes = maskedHeaderBytes(payload.length);
     const frame = Buffer.allocUnsafe(headBytes + payload.length);
-    writeMaskedHeader(frame, payload.length, this.#codec.opcode);
+    writeMaskedHeader(frame, payload.length, this.codec.opcode);
     frame.set(payload.bytes.subarray(0, payload.length), headBytes);
     payload.reset();
     outgoing.ops = 0;
-    this.#sockets.send(socket, frame);
+    this.sockets.send(socket, frame);
   }
 
   /** What was asked on it is not answered any more; what was about to be is not asked. */
-  #cut(socket: number): void {
-    const outgoing = this.#outgoing[socket];
+  private cut(socket: number): void {
+    const outgoing = this.outgoing[socket];
     if (outgoing !== undefined) {
       outgoing.payload.reset();
       outgoing.ops = 0;
     }
-    const lost = [...this.#calls.entries()].filter(([, call]) => call?.socket === socket);
+    const lost = [...this.calls.entries()].filter(([, call]) => call?.socket === socket);
     for (const [id, call] of lost) {
       call!.status = 0;
       call!.code = 'cut';
-      this.#done(id, call!);
+      this.done(id, call!);
     }
   }
 }

@@ -26,12 +26,12 @@ export interface FrameSettings {
 
 /** The frames of one kind, one a block. */
 export class Frames {
-  readonly #bytes: Buffer;
-  readonly #frameBytes: number;
-  readonly #headerBytes: number;
-  readonly #requestBytes: number;
-  readonly #tokenAt: number;
-  readonly #frames: Buffer[] = [];
+  private readonly bytes: Buffer;
+  private readonly frameBytes: number;
+  private readonly headerBytes: number;
+  private readonly requestBytes: number;
+  private readonly tokenAt: number;
+  private readonly frames: Buffer[] = [];
 
   constructor(kind: FrameKind, settings: FrameSettings) {
     const { blocks, opsPerFrame } = settings;
@@ -45,39 +45,39 @@ export class Frames {
       }
     };
     write(0);
-    this.#requestBytes = payload.length / opsPerFrame;
+    this.requestBytes = payload.length / opsPerFrame;
     // The token is the last field of a request without owner and metadata.
-    this.#tokenAt = kind === 'get' || kind === 'cached' ? -1 : this.#requestBytes - TOKEN_BYTES;
-    this.#headerBytes = maskedHeaderBytes(payload.length);
-    this.#frameBytes = this.#headerBytes + payload.length;
-    this.#bytes = Buffer.alloc(this.#frameBytes * blocks);
+    this.tokenAt = kind === 'get' || kind === 'cached' ? -1 : this.requestBytes - TOKEN_BYTES;
+    this.headerBytes = maskedHeaderBytes(payload.length);
+    this.frameBytes = this.headerBytes + payload.length;
+    this.bytes = Buffer.alloc(this.frameBytes * blocks);
     for (let block = 0; block < blocks; block++) {
-      const frame = this.#bytes.subarray(block * this.#frameBytes, (block + 1) * this.#frameBytes);
-      this.#frames.push(frame);
+      const frame = this.bytes.subarray(block * this.frameBytes, (block + 1) * this.frameBytes);
+      this.frames.push(frame);
       write(block);
       writeMaskedHeader(frame, payload.length, BINARY);
-      frame.set(payload.bytes.subarray(0, payload.length), this.#headerBytes);
+      frame.set(payload.bytes.subarray(0, payload.length), this.headerBytes);
     }
   }
 
   of(block: number): Buffer {
-    return this.#frames[block];
+    return this.frames[block];
   }
 
   /** Puts the token `seed ‖ count` (12 random bytes, 4 counted) into op `i` of `block`. */
   setToken(block: number, i: number, seed: Buffer, count: number): void {
-    if (this.#tokenAt < 0) return;
-    const at = block * this.#frameBytes + this.#headerBytes + i * this.#requestBytes + this.#tokenAt;
-    seed.copy(this.#bytes, at);
-    this.#bytes.writeUInt32LE(count, at + seed.length);
+    if (this.tokenAt < 0) return;
+    const at = block * this.frameBytes + this.headerBytes + i * this.requestBytes + this.tokenAt;
+    seed.copy(this.bytes, at);
+    this.bytes.writeUInt32LE(count, at + seed.length);
   }
 
   /** Only the counted part of every token of `block`. */
   countTokens(block: number, opsPerFrame: number, count: number): void {
-    if (this.#tokenAt < 0) return;
-    const bytes = this.#bytes;
-    let at = block * this.#frameBytes + this.#headerBytes + this.#tokenAt + 12;
-    for (let i = 0; i < opsPerFrame; i++, at += this.#requestBytes) {
+    if (this.tokenAt < 0) return;
+    const bytes = this.bytes;
+    let at = block * this.frameBytes + this.headerBytes + this.tokenAt + 12;
+    for (let i = 0; i < opsPerFrame; i++, at += this.requestBytes) {
       bytes[at] = count;
       bytes[at + 1] = count >>> 8;
       bytes[at + 2] = count >>> 16;

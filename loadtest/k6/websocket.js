@@ -96,7 +96,7 @@ class Client {
     const { socket } = this;
     socket.addEventListener('message', ({ data }) => {
       const parsed = JSON.parse(data);
-      for (const answer of Array.isArray(parsed) ? parsed : [parsed]) this.answered(answer);
+      for (const response of Array.isArray(parsed) ? parsed : [parsed]) this.answered(response);
     });
     // Sockets begin one after the other, evenly spread.
     this.dueAt = Date.now() + EVERY_MS * Math.random();
@@ -137,15 +137,15 @@ class Client {
     failed.add(true);
   }
 
-  answered(answer) {
-    const request = this.open.get(answer.id);
-    if (request === undefined || answer.event !== undefined) return;
-    this.open.delete(answer.id);
+  answered(response) {
+    const request = this.open.get(response.id);
+    if (request === undefined || response.event !== undefined) return;
+    this.open.delete(response.id);
     const now = Date.now();
     const { op, name, dueAt } = request;
-    const isGood = answer.status === (op === 'acquire' ? 201 : 204);
+    const isGood = response.status === (op === 'acquire' ? 201 : 204);
     failed.add(!isGood);
-    if (isGood && op === 'acquire') this.granted(answer, name, now - dueAt);
+    if (isGood && op === 'acquire') this.granted(response, name, now - dueAt);
     else if (isGood) release.add(now - dueAt);
     if (!isGood || op === 'release') this.busy.delete(name);
   }

@@ -1,14 +1,14 @@
 /** Axes of charts: where they begin and end, where their ticks stand, and what is written there. */
 
 export interface Axis {
-  /** With its unit: «latency, ms». */
+  /** With its unit: "latency, ms". */
   readonly label: string;
   readonly log?: boolean;
   readonly min?: number;
   readonly max?: number;
   /** Instead of the ticks that fit. */
   readonly ticks?: readonly number[];
-  /** Of a tick; 66,700 is «66.7 k» without it. */
+  /** Of a tick; 66,700 is "66.7 k" without it. */
   readonly format?: (value: number) => string;
 }
 
@@ -72,7 +72,7 @@ function logSteps(min: number, max: number): number[] {
   return steps;
 }
 
-/** Three digits and the unit's prefix: 66,667 is «66.7 k», 1,000,000 «1 M». */
+/** Three digits and the unit's prefix: 66,667 is "66.7 k", 1,000,000 "1 M". */
 export function shortNumber(value: number): string {
   const units: readonly [number, string][] = [
     [1e9, ' G'],

@@ -183,7 +183,7 @@ export function barChart(chart: BarChart): string {
   });
 }
 
-/** Horizontal bars of parts that add up, such as processor time by process. */
+/** Horizontal bars of parts that add up, such as CPU time by process. */
 export function stackedBarChart(chart: StackedBarChart): string {
   const { title, rows, marks = [], width = WIDTH } = chart;
   const names = rows.map((row) => row.name);

@@ -20,12 +20,12 @@ export function machine(folder: string): [name: string, value: string][] {
   ];
 }
 
-/** «2 cores of …». */
+/** "2 cores of …". */
 export function processors(): string {
   return `${cpus().length} cores of ${cpus()[0].model.trim()}`;
 }
 
-/** «ext4 on /dev/vda, relatime»: the mount that the folder lies below, and how it is mounted. */
+/** "ext4 on /dev/vda, relatime": the mount that the folder lies below, and how it is mounted. */
 function filesystemOf(folder: string): string {
   const path = resolve(folder);
   let best = { at: '', shown: 'not known' };

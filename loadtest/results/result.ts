@@ -35,7 +35,7 @@ export interface LoadResult {
   readonly cut: number;
   readonly unsent: number;
   readonly errors: Readonly<Record<string, number>>;
-  /** Refusals that the workload expects, such as `lock_held`, by code: part of `answered`. */
+  /** Rejections that the workload expects, such as `lock_held`, by code: part of `answered`. */
   readonly refusals: Readonly<Record<string, number>>;
   readonly safety: Safety;
   readonly latency: Latency;

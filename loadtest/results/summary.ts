@@ -6,7 +6,7 @@ const ms = (value: number): string => value.toFixed(2);
 const whole = (value: number): string => value.toFixed(0);
 
 export function reportOf(result: LoadResult): string {
-  const { latency, sendLag, handOff, failures, safety, refusals } = result;
+  const { latency, sendLag, handOff, failures, safety, refusals: rejections } = result;
   const lines = [
     `offered ${whole(result.offered)} ops/s, achieved ${whole(result.achieved)} ops/s over ${result.seconds} s ` +
       `(${result.workload}, ${result.protocol}, ${result.sockets} sockets, ${opsText(result)})`,
@@ -22,7 +22,7 @@ export function reportOf(result: LoadResult): string {
     lines.push(
       `errors took p50 ${ms(failures.p50Ms)}  p95 ${ms(failures.p95Ms)}  p99 ${ms(failures.p99Ms)} ms`,
     );
-  if (Object.keys(refusals).length > 0) lines.push(`refusals, as expected: ${JSON.stringify(refusals)}`);
+  if (Object.keys(rejections).length > 0) lines.push(`refusals, as expected: ${JSON.stringify(rejections)}`);
   if (handOff.count > 0) {
     lines.push(
       `${handOff.count} hand-offs, from a release to the next grant: p50 ${ms(handOff.p50Ms)}  ` +

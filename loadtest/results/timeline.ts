@@ -38,24 +38,24 @@ export function secondsEach(seconds: number): number {
 
 /** The second that is running. */
 export class RunningSecond {
-  readonly #histogram = newHistogram(DIGITS);
+  private readonly histogram = newHistogram(DIGITS);
   sent = 0;
   errors = 0;
-  #answered = 0;
+  private currentAnswered = 0;
 
   /** `isApart`: their latency does not count. */
   answered(us: number, ops: number, isApart = false): void {
-    this.#answered += ops;
-    if (!isApart) this.#histogram.recordValueWithCount(us, ops);
+    this.currentAnswered += ops;
+    if (!isApart) this.histogram.recordValueWithCount(us, ops);
   }
 
   /** What it was, and starts the next one. */
   end(atSeconds: number): Second {
-    const counts = { sent: this.sent, answered: this.#answered, errors: this.errors };
-    const second = secondOf(atSeconds, counts, this.#histogram);
-    this.#histogram.reset();
+    const counts = { sent: this.sent, answered: this.currentAnswered, errors: this.errors };
+    const second = secondOf(atSeconds, counts, this.histogram);
+    this.histogram.reset();
     this.sent = 0;
-    this.#answered = 0;
+    this.currentAnswered = 0;
     this.errors = 0;
     return second;
   }

@@ -8,28 +8,28 @@ const OPEN_MS = 10_000;
 
 export interface SocketHandlers {
   /** Payload of one frame: view[at, end), valid during the call only. */
-  onAnswers(view: DataView, at: number, end: number): void;
+  onResponses(view: DataView, at: number, end: number): void;
   /** An open socket was cut: nothing that was asked on it will be answered. It opens again by itself. */
   onCut(socket: number): void;
 }
 
 export class Sockets {
-  readonly #urls: readonly URL[];
-  readonly #handlers: SocketHandlers;
-  readonly #subprotocol: Subprotocol;
-  readonly #connections: Connection[] = [];
-  #touched: Connection[] = [];
-  #opened = 0;
+  private readonly urls: readonly URL[];
+  private readonly handlers: SocketHandlers;
+  private readonly subprotocol: Subprotocol;
+  private readonly connections: Connection[] = [];
+  private touched: Connection[] = [];
+  private opened = 0;
 
   /** @param urls of servers, with commas between them: each gets its share of the sockets */
   constructor(urls: string, subprotocol: Subprotocol, handlers: SocketHandlers) {
-    this.#urls = urls.split(',').map((url) => new URL(url));
-    this.#subprotocol = subprotocol;
-    this.#handlers = handlers;
+    this.urls = urls.split(',').map((url) => new URL(url));
+    this.subprotocol = subprotocol;
+    this.handlers = handlers;
   }
 
   get count(): number {
-    return this.#connections.length;
+    return this.connections.length;
   }
 
   /** Resolves when `count` of them are open. */
@@ -37,46 +37,46 @@ export class Sockets {
     return new Promise((resolve, reject) => {
       const late = (): void => {
         this.end();
-        reject(new Error(`nobody answers at ${this.#hosts}: ${this.#opened} of ${count} sockets are open`));
+        reject(new Error(`nobody answers at ${this.hosts}: ${this.opened} of ${count} sockets are open`));
       };
       let timer = setTimeout(late, OPEN_MS);
       const onOpen = (): void => {
-        if (++this.#opened > count) return;
+        if (++this.opened > count) return;
         clearTimeout(timer);
-        if (this.#opened === count) return resolve();
+        if (this.opened === count) return resolve();
         timer = setTimeout(late, OPEN_MS);
-        if (this.#connections.length < count) this.#connect(onOpen);
+        if (this.connections.length < count) this.connect(onOpen);
       };
-      while (this.#connections.length < Math.min(count, OPENING_MAX)) this.#connect(onOpen);
+      while (this.connections.length < Math.min(count, OPENING_MAX)) this.connect(onOpen);
     });
   }
 
   /** `frame` must stay as it is until its answers have come. */
   send(socket: number, frame: Buffer): void {
-    const connection = this.#connections[socket];
-    if (connection.send(frame)) this.#touched.push(connection);
+    const connection = this.connections[socket];
+    if (connection.send(frame)) this.touched.push(connection);
   }
 
   /** Hands everything sent since the last flush to the kernel. */
   flush(): void {
-    if (this.#touched.length === 0) return;
-    for (const connection of this.#touched) connection.flush();
-    this.#touched = [];
+    if (this.touched.length === 0) return;
+    for (const connection of this.touched) connection.flush();
+    this.touched = [];
   }
 
   end(): void {
-    for (const connection of this.#connections) connection.end();
+    for (const connection of this.connections) connection.end();
   }
 
-  #connect(onOpen: () => void): void {
-    const socket = this.#connections.length;
-    const { onAnswers, onCut } = this.#handlers;
-    const handlers = { onAnswers, onOpen, onCut: () => onCut(socket) };
-    const url = this.#urls[socket % this.#urls.length];
-    this.#connections.push(new Connection(url, handlers, this.#subprotocol));
+  private connect(onOpen: () => void): void {
+    const socket = this.connections.length;
+    const { onResponses, onCut } = this.handlers;
+    const handlers = { onResponses, onOpen, onCut: () => onCut(socket) };
+    const url = this.urls[socket % this.urls.length];
+    this.connections.push(new Connection(url, handlers, this.subprotocol));
   }
 
-  get #hosts(): string {
-    return this.#urls.map(({ host }) => host).join(', ');
+  private get hosts(): string {
+    return this.urls.map(({ host }) => host).join(', ');
   }
 }

@@ -1,6 +1,6 @@
 /**
  * Everything that waits for answers: client sockets, links from other processes and HTTP
- * requests. Each has a number, which its ops carry to the lanes and back.
+ * requests. Each has a number, which its ops carry to the workers and back.
  *
  * A number is not reused until the 32-bit counter wraps around. Answers to a number that
  * no longer exists are dropped.
@@ -11,21 +11,21 @@
 import type { ErrorCode } from '../platform/errors.ts';
 import { LIMITS } from '../platform/limits.ts';
 import type { Op } from '../platform/op.ts';
-import { AnswerBytes } from '../protocol/binary/response.ts';
-import type { Refuser } from '../cluster/routing/rejecter.ts';
+import { ResponseBytes } from '../protocol/binary/response.ts';
+import type { Rejecter } from '../cluster/routing/rejecter.ts';
 import { GROUP_HEAD_BYTES } from '../worker/channel/messages.ts';
 
 export interface Connection {
   /** Receives complete answers, one after another in source[at, end). */
-  answers(source: AnswerBytes, at: number, end: number): void;
-  /** Answers an op that never reached a lane. The answer is buffered until `flush`. */
-  refuse(id: number, code: ErrorCode): void;
+  responses(source: ResponseBytes, at: number, end: number): void;
+  /** Answers an op that never reached a worker. The answer is buffered until `flush`. */
+  reject(id: number, code: ErrorCode): void;
   flush(): void;
   /** Only for links from other processes: see Refuser.notOwner. */
   notOwner?(op: Op): void;
   /** Only for the connection of waits and watches: see Refuser.isCancelled. */
   isCancelled?(id: number): boolean;
-  /** Finds requests that a lane left unanswered: those received before `overdue` are late. */
+  /** Finds requests that a worker left unanswered: those received before `overdue` are late. */
   sweep(now: number, overdue: number): void;
   /**
    * Only for clients' sockets: closes the socket if no request is open, or if the time for
@@ -36,7 +36,7 @@ export interface Connection {
   shutDown(): void;
 }
 
-export class Connections implements Refuser {
+export class Connections implements Rejecter {
   /** Number of open requests. */
   open = 0;
   /** Bytes of large lock states that open batches hold. */
@@ -86,9 +86,9 @@ export class Connections implements Refuser {
     return this.open + more > LIMITS.processRequestsMax;
   }
 
-  /** Passes on the answers of a lane, which are grouped by connection (worker/channel/messages.ts, LaneAnswers). */
-  answers(buffer: ArrayBuffer, length: number): void {
-    const source = new AnswerBytes(buffer, length);
+  /** Passes on the answers of a worker, which are grouped by connection (worker/channel/messages.ts, WorkerResponses). */
+  responses(buffer: ArrayBuffer, length: number): void {
+    const source = new ResponseBytes(buffer, length);
     for (let at = 0; at < length;) {
       const number = source.view.getUint32(at, true);
       const from = at + GROUP_HEAD_BYTES;
@@ -98,17 +98,17 @@ export class Connections implements Refuser {
   }
 
   /** Passes on complete answers, one after another in source[at, end). */
-  deliver(connection: number, source: AnswerBytes, at: number, end: number): void {
+  deliver(connection: number, source: ResponseBytes, at: number, end: number): void {
     try {
-      this.byNumber.get(connection)?.answers(source, at, end);
+      this.byNumber.get(connection)?.responses(source, at, end);
     } catch (error) {
       this.onError(error);
     }
   }
 
-  refuse(connection: number, id: number, code: ErrorCode): void {
+  reject(connection: number, id: number, code: ErrorCode): void {
     try {
-      this.byNumber.get(connection)?.refuse(id, code);
+      this.byNumber.get(connection)?.reject(id, code);
     } catch (error) {
       this.onError(error);
     }
@@ -122,7 +122,7 @@ export class Connections implements Refuser {
     return this.byNumber.get(connection)?.isCancelled?.(id) ?? false;
   }
 
-  /** Calls `flush` at the end of the turn, so that many refusals leave as one message. */
+  /** Calls `flush` at the end of the turn, so that many rejections leave as one message. */
   flushLater(connection: Connection): void {
     if (this.unflushed.length === 0) this.defer(this.flushAll);
     this.unflushed.push(connection);

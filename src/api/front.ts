@@ -17,7 +17,7 @@ import type { Quota } from '../platform/config/access/allowances.ts';
 import type { Callers } from '../platform/config/access/keys.ts';
 import type { ShardSettings } from '../platform/config/shards.ts';
 import type { Buffers } from '../worker/channel/buffers.ts';
-import type { LaneMessage, ProcessIdentity, SocketCounts } from '../worker/channel/messages.ts';
+import type { WorkerMessage, ProcessIdentity, SocketCounts } from '../worker/channel/messages.ts';
 import { LIMITS } from '../platform/limits.ts';
 import type { PeerIdentity, RandomBytes } from '../cluster/peers/handshake.ts';
 import type { Peers } from '../cluster/peers/peers.ts';
@@ -35,7 +35,7 @@ import { Http, type HttpSettings } from './http/http.ts';
 import type { ShardOperations } from './http/handlers/shards.ts';
 import { type FailureLog, Failures } from './failures.ts';
 import type { HostCheck } from './auth/host-check.ts';
-import { dispatchLaneMessage, type LaneMessageReceivers } from './worker-messages.ts';
+import { dispatchWorkerMessage, type WorkerMessageReceivers } from './worker-messages.ts';
 import type { Listener } from './server/listener.ts';
 import { InboundPeers, PeerSocket } from './sockets/peer-socket.ts';
 import type { Outages } from './health/outages.ts';
@@ -67,7 +67,7 @@ export interface FrontDependencies {
   /** Derives lock tokens from Idempotency-Keys. */
   readonly keyedTokens: KeyedTokens;
   readonly routing: Routing;
-  readonly lanes: number;
+  readonly workers: number;
   readonly clock: Clock;
   /** Takes back the buffers of answers after they were sent. */
   readonly buffers: Buffers;
@@ -82,8 +82,8 @@ export interface FrontDependencies {
   readonly shardOperations: ShardOperations;
   readonly log: FrontLog;
   /** Told what principals and namespaces may have, and who has sockets open. */
-  readonly quotaLanes?: QuotaLanes;
-  /** Says what is refused while the lanes are offered too much. */
+  readonly quotaWorkers?: QuotaWorkers;
+  /** Says what is refused while the workers are offered too much. */
   readonly overload?: Overload;
   /** Links to other processes; undefined for a process that runs alone. */
   readonly network?: FrontNetwork;
@@ -93,7 +93,7 @@ export interface FrontDependencies {
   readonly traces?: Traces | undefined;
 }
 
-export interface QuotaLanes {
+export interface QuotaWorkers {
   setQuotas(quotas: readonly Quota[]): void;
   setSockets(sockets: SocketCounts): void;
 }
@@ -114,8 +114,8 @@ export interface FrontNetwork {
 }
 
 /**
- * A lane answers within the request time-out. When an answer is later than this beyond
- * it, the lane is stuck.
+ * A worker answers within the request timeout. When an answer is later than this beyond
+ * it, the worker is stuck.
  */
 const WEDGED_MS = 1_000;
 const SWEEP_MS_MAX = 100;
@@ -128,7 +128,7 @@ export class Front {
   private readonly coordinators: ReturnType<typeof createCoordinators>;
   readonly cluster: ClusterView;
   private readonly dependencies: FrontDependencies;
-  private readonly laneMessageReceivers: LaneMessageReceivers;
+  private readonly workerMessageReceivers: WorkerMessageReceivers;
   private readonly http: Http;
   private readonly httpSettings: HttpSettings;
   private readonly webSockets: WebSockets;
@@ -145,12 +145,12 @@ export class Front {
   private requestIds = 0;
 
   constructor(dependencies: FrontDependencies) {
-    const { identity, shards, lanes, routing, clock, settings, log, network, outages } = dependencies;
+    const { identity, shards, workers, routing, clock, settings, log, network, outages } = dependencies;
     this.dependencies = dependencies;
     this.cluster = new ClusterView(
       identity,
       shards,
-      lanes,
+      workers,
       routing,
       outages,
       clock,
@@ -162,15 +162,15 @@ export class Front {
       (reachable, place) => this.reachableChanged(reachable, place),
     );
     this.silent = new SilentProcesses((processes) => network?.setSilent(processes));
-    this.laneMessageReceivers = {
+    this.workerMessageReceivers = {
       connections: this.connections,
       buffers: dependencies.buffers,
       routing,
       clock,
       termsChanged: () => network?.links.update(this.otherProcesses()),
-      shardState: (lane, state) => this.cluster.shardState(lane, state),
+      shardState: (worker, state) => this.cluster.shardState(worker, state),
     };
-    routing.answerWith(this.connections);
+    routing.respondWith(this.connections);
     const { places } = routing;
     if (places !== undefined) checkPlacesWith((bytes, at, length) => places.check(bytes, at, length));
     const { connections } = this;
@@ -186,11 +186,11 @@ export class Front {
 
   private createHttpSettings(): HttpSettings {
     const { dependencies } = this;
-    const { identity, auth, lanes, routing, clock, settings, metrics, log, overload } = dependencies;
+    const { identity, auth, workers, routing, clock, settings, metrics, log, overload } = dependencies;
     return {
       requestTimeoutMs: settings.requestTimeoutMs,
       hosts: settings.hosts,
-      lanes,
+      workers,
       process: identity.id,
       connections: this.connections,
       routing,
@@ -205,7 +205,7 @@ export class Front {
       version: identity.version,
       metrics,
       activity: dependencies.activity,
-      audit: dependencies.audit?.answers,
+      audit: dependencies.audit?.responses,
       hasTrail: dependencies.audit !== undefined,
       shardOperations: dependencies.shardOperations,
       newRequestId: () => `${this.requestIdPrefix}-${(this.requestIds++).toString(36)}`,
@@ -233,7 +233,7 @@ export class Front {
     const { listener, clock } = this.dependencies;
     listener.admitsConnection = () => this.admitsConnection();
     listener.setHandler((res, request) => this.http.handle(res, request));
-    this.stalls.noteTurn(clock.now());
+    this.stalls.recordTurn(clock.now());
     this.sweepLater();
   }
 
@@ -250,29 +250,29 @@ export class Front {
     return changes;
   }
 
-  /** To be called once the lanes have started. */
+  /** To be called once the workers have started. */
   applyQuotas(): void {
-    const { auth, quotaLanes } = this.dependencies;
+    const { auth, quotaWorkers } = this.dependencies;
     this.socketQuotas.setQuotas(auth.quotas);
-    quotaLanes?.setQuotas(auth.quotas);
+    quotaWorkers?.setQuotas(auth.quotas);
   }
 
-  /** Handles a message of a lane. Its log messages are handled by the caller. */
-  laneMessage(lane: number, message: LaneMessage): void {
+  /** Handles a message of a worker. Its log messages are handled by the caller. */
+  workerMessage(worker: number, message: WorkerMessage): void {
     try {
-      dispatchLaneMessage(this.laneMessageReceivers, lane, message);
+      dispatchWorkerMessage(this.workerMessageReceivers, worker, message);
     } catch (error) {
       this.dependencies.log.error(
-        { err: error, lane, kind: message.kind },
+        { err: error, lane: worker, kind: message.kind },
         'unexpected error while handling a message of a lane',
       );
     }
   }
 
   /** Refuses new requests and connections of clients. Forwards of other processes are still accepted. */
-  refuseClients(): void {
+  rejectClients(): void {
     this.restriction ??= DRAINING;
-    this.dependencies.listener.refuseConnections();
+    this.dependencies.listener.rejectConnections();
     this.coordinators.waits.drain();
   }
 
@@ -282,9 +282,9 @@ export class Front {
    */
   async drain(timeoutMs: number): Promise<void> {
     const { clock, routing } = this.dependencies;
-    this.refuseClients();
+    this.rejectClients();
     this.restriction = CLOSING;
-    routing.refuseForwarded();
+    routing.rejectForwarded();
     const from = clock.now();
     for (;;) {
       const passedMs = clock.now() - from;
@@ -308,7 +308,7 @@ export class Front {
 
   /** Closes everything. WebSockets are closed with 1012, and open HTTP requests get a last answer. */
   close(): Promise<void> {
-    this.refuseClients();
+    this.rejectClients();
     this.timer?.cancel();
     this.connections.shutDown();
     this.dependencies.auth.close();
@@ -369,7 +369,7 @@ export class Front {
     const everyMs = Math.min(SWEEP_MS_MAX, settings.requestTimeoutMs / 4);
     this.timer = clock.after(everyMs, () => {
       const now = clock.now();
-      this.stalls.noteTurn(now);
+      this.stalls.recordTurn(now);
       this.failures.sweep(now);
       routing.sweep(now);
       if (network !== undefined) {
@@ -381,7 +381,7 @@ export class Front {
         this.dependencies.outages.remind();
         this.webSockets.reauthenticate();
         const sockets = this.socketQuotas.takeChanges();
-        if (sockets !== undefined) this.dependencies.quotaLanes?.setSockets(sockets);
+        if (sockets !== undefined) this.dependencies.quotaWorkers?.setSockets(sockets);
       }
       this.sweepLater();
     });

@@ -16,7 +16,7 @@ import { BatchBytes, readRecord, recordBytes, writeRecord } from '../worker/chan
 import { CODES } from '../platform/errors.ts';
 import { LIMITS } from '../platform/limits.ts';
 import { Kind, Op } from '../platform/op.ts';
-import type { Answer } from '../protocol/binary/response.ts';
+import type { OpResponse } from '../protocol/binary/response.ts';
 import type { CallerBytes } from '../protocol/caller.ts';
 import { Place } from '../protocol/json/fields.ts';
 import { type JsonRequest, OpBuilder } from '../protocol/json/request.ts';
@@ -42,7 +42,7 @@ export class Orphans {
    *
    * @param acquires the acquires that got their lock, or may have
    */
-  answerOrRelease(exchange: Exchange, acquires: readonly JsonRequest[], send: () => void): void {
+  respondOrRelease(exchange: Exchange, acquires: readonly JsonRequest[], send: () => void): void {
     const tokens = acquires.filter(({ madeToken }) => madeToken);
     // During shutdown the sockets are closed right after this.
     if (tokens.length === 0 || this.calls.isClosed) return send();
@@ -72,15 +72,15 @@ export class Orphans {
     const { calls } = this;
     readRecord(record, 0, op);
     op.receivedAt = calls.clock.now();
-    calls.callAt(slot, op, RetryOn.never, ({ answer }) => {
-      if (answer.code === 0 || delayMs > LIMITS.orphanRetryMsMax || calls.isClosed) return;
+    calls.callAt(slot, op, RetryOn.never, ({ response }) => {
+      if (response.code === 0 || delayMs > LIMITS.orphanRetryMsMax || calls.isClosed) return;
       calls.clock.after(delayMs, () => this.send(record, slot, delayMs * 2));
     });
   }
 }
 
 /** Whether the acquire with this answer got its lock, or may have. */
-export function mayHoldLock({ code }: Answer): boolean {
+export function mayHoldLock({ code }: OpResponse): boolean {
   return code === 0 || code === CODES.outcome_unknown.wire;
 }
 

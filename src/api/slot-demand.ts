@@ -1,5 +1,5 @@
 /**
- * The slots that requests are waiting for, in this process or in others. When the lanes
+ * The slots that requests are waiting for, in this process or in others. When the workers
  * of this process take over slots, they recover these first, because clients of all
  * processes wait for them.
  */

@@ -3,10 +3,10 @@ import { extname } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import type { ShardSettings } from '../platform/config/shards.ts';
 import { LIMITS } from '../platform/limits.ts';
-import type { RefusedRequests } from '../worker/channel/rejected.ts';
+import type { RejectedRequests } from '../worker/channel/rejected.ts';
 import { AuditLog } from './log/log.ts';
-import { type AuditAnswers, type AuditTrail, AuditUnavailable, type Found, type Question } from './query.ts';
-import type { RefusalCode } from './kafka/rejections.ts';
+import { type AuditResponses, type AuditTrail, AuditUnavailable, type Found, type Query } from './query.ts';
+import type { RejectionCode } from './kafka/rejections.ts';
 import type { StageName, StageUpdate } from './stage.ts';
 import type { AuditReport, AuditTask, AuditThreadData } from './thread.ts';
 
@@ -17,8 +17,8 @@ export type AuditLogger = (
 ) => void;
 
 /** What the front has refused so far. */
-interface FrontRefusals {
-  readonly requests: { take(): RefusedRequests | undefined };
+interface FrontRejections {
+  readonly requests: { take(): RejectedRequests | undefined };
   of(cause: 'rate'): number;
 }
 
@@ -34,7 +34,7 @@ interface StageState {
   stuckSince: number | undefined;
 }
 
-export class AuditThread implements AuditTrail, AuditAnswers {
+export class AuditThread implements AuditTrail, AuditResponses {
   private data: AuditThreadData;
   private readonly log: AuditLogger;
   private readonly asked = new Map<number, Asked>();
@@ -67,11 +67,11 @@ export class AuditThread implements AuditTrail, AuditAnswers {
     return thread;
   }
 
-  get answers(): AuditAnswers | undefined {
+  get responses(): AuditResponses | undefined {
     return this.data.log === undefined ? undefined : this;
   }
 
-  ask(question: Question): Promise<Found> {
+  ask(query: Query): Promise<Found> {
     return new Promise((resolve, reject) => {
       if (this.worker === undefined) throw new AuditUnavailable('the audit thread is starting again');
       if (this.asked.size >= LIMITS.auditQueriesMax)
@@ -80,7 +80,7 @@ export class AuditThread implements AuditTrail, AuditAnswers {
       // A query that timed out stays in `asked`: the thread still works on it, so it counts towards the limit.
       const timer = setTimeout(() => reject(new AuditUnavailable(late)), this.queryMs);
       this.asked.set(++this.lastId, { resolve, reject, timer });
-      this.send({ kind: 'ask', id: this.lastId, question });
+      this.send({ kind: 'ask', id: this.lastId, query });
     });
   }
 
@@ -95,19 +95,19 @@ export class AuditThread implements AuditTrail, AuditAnswers {
   }
 
   /** Passes on what the front refuses, once a second. */
-  collectRefused(front: FrontRefusals): void {
+  collectRejected(front: FrontRejections): void {
     let rate = front.of('rate');
     const collect = (): void => {
-      this.refused('forbidden', front.requests.take());
+      this.rejected('forbidden', front.requests.take());
       const now = front.of('rate');
-      if (now > rate) this.refused('rate_limited', { count: now - rate, samples: [] });
+      if (now > rate) this.rejected('rate_limited', { count: now - rate, samples: [] });
       rate = now;
     };
-    setInterval(collect, LIMITS.refusedEveryMs).unref();
+    setInterval(collect, LIMITS.rejectedEveryMs).unref();
   }
 
-  refused(code: RefusalCode, refused: RefusedRequests | undefined): void {
-    if (refused !== undefined) this.send({ kind: 'refused', code, refused });
+  rejected(code: RejectionCode, rejected: RejectedRequests | undefined): void {
+    if (rejected !== undefined) this.send({ kind: 'refused', code, rejected });
   }
 
   /** Operators have added or removed shards. */
@@ -149,9 +149,9 @@ export class AuditThread implements AuditTrail, AuditAnswers {
   private heard(report: AuditReport): void {
     if (report.kind === 'log') return this.log(report.level, report.message, report.fields);
     if (report.kind === 'stage') return this.update(report);
-    const question = this.takeAsked(report.id);
-    if (report.kind === 'found') question?.resolve(report.found);
-    else question?.reject(report.kind === 'failed' ? report.error : new AuditUnavailable(report.why));
+    const query = this.takeAsked(report.id);
+    if (report.kind === 'found') query?.resolve(report.found);
+    else query?.reject(report.kind === 'failed' ? report.error : new AuditUnavailable(report.why));
   }
 
   private takeAsked(id: number): Asked | undefined {

@@ -176,7 +176,7 @@ export class Chain {
   private appendNote(note: Note, time: Phrase, shard: string, unfinished: boolean): ChainedEvent {
     const { out } = this;
     const { slot, number, place, event } = note;
-    out.makeRoom(EVENT_BYTES_MAX + ESCAPED_BYTES_MAX * (note.shard?.length ?? 0));
+    out.ensureCapacity(EVENT_BYTES_MAX + ESCAPED_BYTES_MAX * (note.shard?.length ?? 0));
     const from = out.at;
     const membersFrom = this.writePlace(slot, number, place, time, event);
     if (note.why !== undefined) out.ascii(`,"why":"${note.why}","from":${note.from}`);
@@ -194,7 +194,7 @@ export class Chain {
     const { slot, number, kind, bytes, keyAt, keyLength, isUnfinished: unfinished } = record;
     const { ownerLength, principalLength, sessionLength, reasonLength, byLength } = record;
     const texts = keyLength + ownerLength + principalLength + reasonLength + byLength;
-    out.makeRoom(EVENT_BYTES_MAX + ESCAPED_BYTES_MAX * texts);
+    out.ensureCapacity(EVENT_BYTES_MAX + ESCAPED_BYTES_MAX * texts);
     const from = out.at;
     const membersFrom = this.writePlace(slot, number, place, time, KINDS[kind as keyof typeof KINDS]);
     const isSession = kind === TrailKind.sessionOpened || kind === TrailKind.sessionEnded;

@@ -95,7 +95,7 @@ export type AuditEvent = z.infer<typeof schema>;
 export type EventKind = AuditEvent['event'];
 
 /** Where an event stands. */
-export interface EventPlace {
+export interface EventPosition {
   /** Of the schema. */
   readonly version: number;
   readonly cluster: string;
@@ -107,7 +107,7 @@ export interface EventPlace {
 }
 
 /** @param members all of an event but its place in the chain, as JSON without braces */
-export function eventText(of: EventPlace, members: string): string {
+export function eventText(of: EventPosition, members: string): string {
   const end = of.previous === undefined ? '}' : `${PREVIOUS}${of.previous}"}`;
   return `{"version":${of.version},"id":"${of.cluster}/${of.slot}/${of.number}/${of.place}",${members}${end}`;
 }

@@ -75,7 +75,7 @@ export class Follower {
   private readonly clock: Clock;
   private readonly stage: Stage;
   private stopped = false;
-  private notedAt = -Infinity;
+  private recordedAt = -Infinity;
   private running: Promise<void> = Promise.resolve();
   private next: Promise<void> | undefined;
   private endPause: (() => void) | undefined;
@@ -126,7 +126,7 @@ export class Follower {
 
   /** Delivers what was committed so far, if that is soon possible, and ends `run`. */
   async stop(): Promise<void> {
-    this.notedAt = -Infinity;
+    this.recordedAt = -Infinity;
     await Promise.race([this.catchUp(), sleep(this.clock, LIMITS.auditStopMs / 2)]).catch(() => undefined);
     this.stopped = true;
     this.endPause?.();
@@ -170,8 +170,8 @@ export class Follower {
   /** Tells the shards which entries are no longer needed. */
   private async note(outboxes: readonly Outbox[]): Promise<void> {
     const now = this.clock.now();
-    if (now - this.notedAt < LIMITS.trailPollMs) return;
-    this.notedAt = now;
+    if (now - this.recordedAt < LIMITS.trailPollMs) return;
+    this.recordedAt = now;
     const settled = await this.sink.settle();
     for (const outbox of outboxes) {
       const { name } = outbox.store;

@@ -1,7 +1,7 @@
 /** Questions that the log of a process answers. */
 import type { AuditEvent } from './event.ts';
 
-export interface Question {
+export interface Query {
   /** Of one lock with its slot, or of one principal. */
   readonly about: { readonly slot: number; readonly lock: string } | { readonly principal: string };
   /** Events of other namespaces are left out; undefined: `default`. */
@@ -35,19 +35,19 @@ export class AuditUnavailable extends Error {
 }
 
 /** Whoever answers them. */
-export interface AuditAnswers {
+export interface AuditResponses {
   /** @throws AuditUnavailable */
-  ask(question: Question): Promise<Found>;
+  ask(query: Query): Promise<Found>;
 }
 
 /** The audit trail, as the front sees it. */
 export interface AuditTrail {
   /** undefined: this process keeps no log. */
-  readonly answers: AuditAnswers | undefined;
+  readonly responses: AuditResponses | undefined;
 }
 
 /** Whether the answer has this event. Gaps and moves concern every lock of their slot. */
-export function matches({ about, namespace, prefixes, from, to }: Question, event: AuditEvent): boolean {
+export function matches({ about, namespace, prefixes, from, to }: Query, event: AuditEvent): boolean {
   if ((from !== undefined && event.time < from) || (to !== undefined && event.time > to)) return false;
   if (event.event === 'gap' || event.event === 'moved') return 'lock' in about;
   if (event.namespace !== namespace) return false;

@@ -9,7 +9,7 @@ export type Report = (
   fields: Record<string, unknown>,
 ) => void;
 
-/** `log`: the audit log. The others are Kafka's topics of events, signed heads and refusals. */
+/** `log`: the audit log. The others are Kafka's topics of events, signed heads and rejections. */
 export type StageName = 'log' | 'kafka' | 'heads' | 'refusals';
 
 export interface StageUpdate {

@@ -9,7 +9,7 @@ import { systemClock } from '../platform/clock.ts';
 import type { KafkaSettings } from '../platform/config/kafka.ts';
 import type { ShardSettings } from '../platform/config/shards.ts';
 import { LIMITS } from '../platform/limits.ts';
-import type { RefusedRequests } from '../worker/channel/rejected.ts';
+import type { RejectedRequests } from '../worker/channel/rejected.ts';
 import { openStore } from '../storage/open.ts';
 import type { ShardStore } from '../storage/store.ts';
 import type { ChainIdentity } from './chain.ts';
@@ -17,8 +17,8 @@ import { History } from './log/history.ts';
 import { AuditLog, type Retention } from './log/log.ts';
 import { yieldToOtherThreads } from './priority.ts';
 import { type EventProducer, Publisher } from './kafka/publisher.ts';
-import { type RefusalCode, Refusals, REFUSALS_TOPIC } from './kafka/rejections.ts';
-import { AuditUnavailable, type Found, type Question } from './query.ts';
+import { type RejectionCode, Rejections, REJECTIONS_TOPIC } from './kafka/rejections.ts';
+import { AuditUnavailable, type Found, type Query } from './query.ts';
 import { type Report, Stage, type StageName, type StageUpdate } from './stage.ts';
 
 export interface AuditThreadData {
@@ -34,9 +34,9 @@ export interface AuditThreadData {
 
 /** main → audit thread. */
 export type AuditTask =
-  | { readonly kind: 'ask'; readonly id: number; readonly question: Question }
+  | { readonly kind: 'ask'; readonly id: number; readonly query: Query }
   | { readonly kind: 'shards'; readonly shards: readonly ShardSettings[] }
-  | { readonly kind: 'refused'; readonly code: RefusalCode; readonly refused: RefusedRequests }
+  | { readonly kind: 'refused'; readonly code: RejectionCode; readonly rejected: RejectedRequests }
   | { readonly kind: 'stop' };
 
 /** audit thread → main. */
@@ -58,7 +58,7 @@ async function serve(main: MessagePort, data: AuditThreadData): Promise<void> {
   const stageOf = (name: StageName): Stage =>
     new Stage(name, report, (update) => tell({ kind: 'stage', ...update }));
   const { identity } = data;
-  // Embedded shards have one writer at a time, so lanes would wait for a slow one.
+  // Embedded shards have one writer at a time, so workers would wait for a slow one.
   if (data.shards.every(({ engine }) => engine === 'etcd')) yieldToOtherThreads();
   const opened = new Map<string, ShardStore>();
   const open = (shards: readonly ShardSettings[]): ShardStore[] =>
@@ -76,23 +76,23 @@ async function serve(main: MessagePort, data: AuditThreadData): Promise<void> {
       AuditLog.open(data.log.folder, identity.cluster, data.log.retention),
       stageOf('log'),
     );
-  const { publisher, refusals, lossy } =
+  const { publisher, rejections, lossy } =
     (data.kafka && (await openKafka(data.kafka, stores, identity, stageOf))) ?? {};
-  const timer = setInterval(() => void refusals?.publish(Date.now()), LIMITS.refusedEveryMs);
+  const timer = setInterval(() => void rejections?.publish(Date.now()), LIMITS.rejectedEveryMs);
   const ended = Promise.all([history?.follower.run(), publisher?.run()]);
   main.on('message', (task: AuditTask) => {
-    if (task.kind === 'ask') void answer(task.id, task.question);
+    if (task.kind === 'ask') void respond(task.id, task.query);
     else if (task.kind === 'shards') {
       const now = open(task.shards);
       history?.follower.setStores(now);
       publisher?.setStores(now);
-    } else if (task.kind === 'refused') refusals?.add(task.code, task.refused);
+    } else if (task.kind === 'refused') rejections?.add(task.code, task.rejected);
     else void stop();
   });
 
-  async function answer(id: number, question: Question): Promise<void> {
+  async function respond(id: number, query: Query): Promise<void> {
     try {
-      tell({ kind: 'found', id, found: await history!.find(question) });
+      tell({ kind: 'found', id, found: await history!.find(query) });
     } catch (error) {
       if (error instanceof AuditUnavailable) tell({ kind: 'unavailable', id, why: error.message });
       else tell({ kind: 'failed', id, error: error as Error });
@@ -114,7 +114,7 @@ async function openKafka(
   stores: readonly ShardStore[],
   identity: ChainIdentity,
   stageOf: (name: StageName) => Stage,
-): Promise<{ publisher: Publisher; refusals: Refusals; lossy: EventProducer }> {
+): Promise<{ publisher: Publisher; rejections: Rejections; lossy: EventProducer }> {
   // Only processes that publish load the library of Kafka.
   const { KafkaProducer } = await import('./kafka/producer.ts');
   const stages = { events: stageOf('kafka'), heads: stageOf('heads') };
@@ -123,13 +123,13 @@ async function openKafka(
   const lossy = new KafkaProducer(settings);
   const stage = stageOf('refusals');
   stage.reset();
-  const refusals = new Refusals(randomUUID(), (key, value) =>
-    lossy.sendMessages([{ topic: REFUSALS_TOPIC, key, value }]).then(
+  const rejections = new Rejections(randomUUID(), (key, value) =>
+    lossy.sendMessages([{ topic: REJECTIONS_TOPIC, key, value }]).then(
       () => stage.succeeded('send'),
       (error: unknown) => stage.failed('send', 'counts of rejected requests could not be sent', error),
     ),
   );
-  return { publisher, refusals, lossy };
+  return { publisher, rejections, lossy };
 }
 
 // The bundle allows no top-level await. A rejection ends the thread like an exception.

@@ -2,7 +2,7 @@
  * The errors that calls of the client reject with. Each is a `HoldfastError` with a
  * `code`. Errors that programs often handle separately have their own class.
  */
-import type { Answer, Holder } from './protocol/response.ts';
+import type { OpResponse, Holder } from './protocol/response.ts';
 
 /** Codes of the service, in the order of their numbers in the binary protocol. No code has the number 0. */
 const CODES = (
@@ -59,16 +59,16 @@ export class LockHeldError extends HoldfastError {
   /** What is left of a lock delay, in milliseconds: nobody gets the lock for that long. 0: there is none. */
   readonly delayEndsInMs: number;
 
-  constructor(lock: string, answer: Answer, code = 'lock_held', when = '') {
-    const { holder, retryAfterMs } = answer;
-    const delayEndsInMs = answer.detail === '' ? 0 : retryAfterMs;
+  constructor(lock: string, response: OpResponse, code = 'lock_held', when = '') {
+    const { holder, retryAfterMs } = response;
+    const delayEndsInMs = response.detail === '' ? 0 : retryAfterMs;
     const held = holder?.owner ? `held by ${quote(holder.owner)}` : 'held';
     const why = delayEndsInMs && !holder ? `delayed for ${delayEndsInMs} ms` : held;
     super(code, `The lock ${quote(lock)} is ${why}${when}`, { retryable: true });
     this.delayEndsInMs = delayEndsInMs;
     this.lock = lock;
     this.holder = holder;
-    this.queueLength = answer.queueLength;
+    this.queueLength = response.queueLength;
     this.retryAfterMs = retryAfterMs;
   }
 }
@@ -77,8 +77,8 @@ export class LockHeldError extends HoldfastError {
 export class WaitTimeoutError extends LockHeldError {
   override name = 'WaitTimeoutError';
 
-  constructor(lock: string, answer: Answer, waitMs: number) {
-    super(lock, answer, 'wait_timeout', `, also after ${waitMs} ms`);
+  constructor(lock: string, response: OpResponse, waitMs: number) {
+    super(lock, response, 'wait_timeout', `, also after ${waitMs} ms`);
   }
 }
 
@@ -115,13 +115,13 @@ export class UnavailableError extends HoldfastError {
 }
 
 /** Converts an answer with an error code to an error. */
-export function errorOf(answer: Answer, name: string): HoldfastError {
-  const { code, status } = answer;
-  if (code === 'lock_held') return new LockHeldError(name, answer);
+export function errorOf(response: OpResponse, name: string): HoldfastError {
+  const { code, status } = response;
+  if (code === 'lock_held') return new LockHeldError(name, response);
   const held = code === 'mode_conflict' ? `The lock ${quote(name)} is in use in another mode` : code;
-  const message = answer.detail === '' ? held : `${code}: ${answer.detail}`;
+  const message = response.detail === '' ? held : `${code}: ${response.detail}`;
   const error = new HoldfastError(code, message, { retryable: isRetryable(code, status) });
-  error.requestId = answer.requestId;
+  error.requestId = response.requestId;
   return error;
 }
 

@@ -140,7 +140,7 @@ export class Holdfast extends Locks implements AsyncDisposable {
     checkOptions('session', options, ['ttlMs', 'owner']);
     const { ttlMs, terms } = this.#defaults;
     const owner = ownerOf(options.owner ?? terms.owner);
-    const question = {
+    const query = {
       op: Op.sessionOpen,
       name: '',
       token: makeToken(),
@@ -149,8 +149,8 @@ export class Holdfast extends Locks implements AsyncDisposable {
     };
     const held = await ask(
       this.#keeper,
-      question,
-      (answer, call) => new HeldLock(this.#keeper, call, answer, FOR_EVER),
+      query,
+      (response, call) => new HeldLock(this.#keeper, call, response, FOR_EVER),
     );
     return new Session(this.#keeper, held, { ...this.#defaults, terms: { ...terms, owner } });
   }
@@ -173,14 +173,14 @@ export class Holdfast extends Locks implements AsyncDisposable {
       );
     }
     const { lockToken = '', fencingToken } = typeof token === 'number' ? { fencingToken: token } : token;
-    const question = {
+    const query = {
       op: Op.verify,
       name,
       token: tokenOf(lockToken),
       // The service needs only one token, and the lock token identifies the claim more exactly.
       fencingToken: lockToken === '' ? fencingTokenOf(fencingToken) : 0,
     };
-    return ask(this.#keeper, question, ({ verdict }) => verdict!);
+    return ask(this.#keeper, query, ({ verdict }) => verdict!);
   }
 
   /**
@@ -210,14 +210,14 @@ export class Holdfast extends Locks implements AsyncDisposable {
    */
   async renew(name: string, lockToken: string, options: RenewOptions = {}): Promise<Renewed> {
     checkOptions('renew', options, ['ttlMs', 'metadata']);
-    const question = {
+    const query = {
       op: Op.renew,
       name,
       token: tokenOf(lockToken),
       ttlMs: ttlOf(options.ttlMs),
       metadata: metadataText(options.metadata),
     };
-    return ask(this.#keeper, question, ({ fencingToken, ttlMs, expiresInMs }) => ({
+    return ask(this.#keeper, query, ({ fencingToken, ttlMs, expiresInMs }) => ({
       fencingToken,
       ttlMs,
       expiresInMs,
@@ -233,13 +233,13 @@ export class Holdfast extends Locks implements AsyncDisposable {
   async forceRelease(name: string, options: ForceOptions): Promise<number> {
     checkOptions('forceRelease', options, ['reason', 'fencingToken']);
     const { reason, fencingToken } = options;
-    const question = {
+    const query = {
       op: Op.force,
       name,
       reason: textOf('reason', reason, OWNER_CHARACTERS_MAX),
       fencingToken: fencingTokenOf(fencingToken),
     };
-    return ask(this.#keeper, question, ({ queueLength }) => queueLength);
+    return ask(this.#keeper, query, ({ queueLength }) => queueLength);
   }
 
   /** Releases all held locks and sessions, whose signals abort, and closes the connection. */

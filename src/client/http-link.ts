@@ -11,12 +11,12 @@ import { type ApiKey, currentKey } from './transport/api-key.ts';
 import type { Call } from './transport/call.ts';
 import * as Op from './protocol/ops.ts';
 import type { HoldfastError } from './errors.ts';
-import { callHttp, answerOf, type JsonAnswer } from './transport/http.ts';
+import { callHttp, responseOf, type JsonResponse } from './transport/http.ts';
 import { BATCH_OPS_MAX, REQUEST_MS, REQUEST_MS_MAX, TICK_MS, WATCH_MS } from './limits.ts';
 import type { Link, LinkEvents, OpenTransport } from './transport/link.ts';
 import type { Host } from './host.ts';
 import { Silence } from './transport/silence.ts';
-import { isProblem, jsonOf, refusalOf } from './transport/socket.ts';
+import { isProblem, jsonOf, rejectionOf } from './transport/socket.ts';
 import type { Timer } from './timers.ts';
 
 interface HttpRequest {
@@ -24,11 +24,11 @@ interface HttpRequest {
   readonly path: string;
   readonly body?: unknown;
   /** A field that Holdfast's successful response has, unlike the 200 of a proxy. None: the response is a 204. */
-  readonly field?: keyof JsonAnswer;
+  readonly field?: keyof JsonResponse;
 }
 
 /** Receives Holdfast's response to a request. */
-type Receiver = (status: number, json: JsonAnswer) => void;
+type Receiver = (status: number, json: JsonResponse) => void;
 
 /** A request that waits for its response. */
 interface Flight {
@@ -40,8 +40,8 @@ interface Flight {
 
 const JSON_HEADERS = { 'content-type': 'application/json' };
 const PING: HttpRequest = { method: 'GET', path: '/readyz', field: 'ready' };
-const LOST: JsonAnswer = { code: 'outcome_unknown', detail: 'The HTTP request got no response.' };
-const BAD_NAME: JsonAnswer = { code: 'bad_request', detail: 'A name must not be empty, "." or "..".' };
+const LOST: JsonResponse = { code: 'outcome_unknown', detail: 'The HTTP request got no response.' };
+const BAD_NAME: JsonResponse = { code: 'bad_request', detail: 'A name must not be empty, "." or "..".' };
 
 const BATCHED: Readonly<Record<number, string>> = {
   [Op.acquire]: 'acquire',
@@ -79,7 +79,7 @@ class HttpLink implements Link {
     this.#events = events;
     this.#request(PING, Infinity, (status, json) => {
       if (status === 200) events.opened(this);
-      else this.#fail(refusalOf(url, status, JSON.stringify(json)));
+      else this.#fail(rejectionOf(url, status, JSON.stringify(json)));
     });
   }
 
@@ -132,11 +132,11 @@ class HttpLink implements Link {
     }
     const body = { ops: batch.map((call) => ({ op: BATCHED[call.op], ...fieldsOf(call) })) };
     const request: HttpRequest = { method: 'POST', path: '/v1/batch', body, field: 'results' };
-    this.#request(request, limitMsOf(batch[0]), (status, json) => this.#batchAnswered(batch, status, json));
+    this.#request(request, limitMsOf(batch[0]), (status, json) => this.#batchCompleted(batch, status, json));
     if (ready.length > batch.length) this.#sendDelayed();
   }
 
-  #batchAnswered(batch: readonly Call[], status: number, json: JsonAnswer): void {
+  #batchCompleted(batch: readonly Call[], status: number, json: JsonResponse): void {
     const wrong = new Map(json.errors?.map(({ pointer, detail }) => [Number(pointer.split('/')[2]), detail]));
     const isItemWrong = batch.some((_, i) => wrong.has(i));
     const later = [...this.#delayed];
@@ -146,9 +146,9 @@ class HttpLink implements Link {
     for (const call of later) this.#delayed.add(call);
     for (const [i, { id }] of batch.entries()) {
       const result = json.results?.[i];
-      if (result) this.#answer(id, result.status ?? 0, result);
-      else if (wrong.has(i)) this.#answer(id, status, { ...json, detail: wrong.get(i)! });
-      else if (!isItemWrong) this.#answer(id, json.results ? 504 : status, json.results ? LOST : json);
+      if (result) this.#respond(id, result.status ?? 0, result);
+      else if (wrong.has(i)) this.#respond(id, status, { ...json, detail: wrong.get(i)! });
+      else if (!isItemWrong) this.#respond(id, json.results ? 504 : status, json.results ? LOST : json);
     }
     for (const { name } of batch) this.#busy.delete(name);
     this.#sendDelayed();
@@ -159,7 +159,7 @@ class HttpLink implements Link {
     const { id, op, name } = call;
     if (op < Op.sessionOpen && /^\.{0,2}$/.test(name)) {
       // In a path these would name another resource.
-      return this.#host.atTurnEnd(() => this.#answer(id, 400, BAD_NAME));
+      return this.#host.atTurnEnd(() => this.#respond(id, 400, BAD_NAME));
     }
     if (op === Op.watch) return this.#watch(call, -1);
     // The earlier request keeps the position in the queue until this one has arrived.
@@ -167,7 +167,7 @@ class HttpLink implements Link {
     if (earlier) earlier.leftMs = REQUEST_MS;
     const flight = this.#request(requestOf(call), limitMsOf(call), (status, json) => {
       if (this.#alone.get(call) === flight) this.#alone.delete(call);
-      this.#answer(id, status, json);
+      this.#respond(id, status, json);
     });
     this.#alone.set(call, flight);
   }
@@ -178,20 +178,20 @@ class HttpLink implements Link {
     const flight = this.#request(request, limitMsOf(call), (status, json) => {
       const { code, revision = -1 } = json;
       this.forget(call);
-      if (code) return this.#answer(call.id, status, json);
+      if (code) return this.#respond(call.id, status, json);
       const timer = this.#host.after(WATCH_MS, () => this.#watch(call, revision));
       this.#pauses.set(call, timer);
-      if (revision !== reported) this.#answer(call.id, 101, json);
+      if (revision !== reported) this.#respond(call.id, 101, json);
     });
     this.#alone.set(call, flight);
   }
 
-  #answer(id: number, status: number, json: JsonAnswer): void {
+  #respond(id: number, status: number, json: JsonResponse): void {
     if (this.#isClosed) return;
-    const answer = answerOf(status, json);
-    answer.receivedAt = this.#host.now();
-    if (status < 500) answer.requestId = '';
-    this.#events.answered(id, answer);
+    const response = responseOf(status, json);
+    response.receivedAt = this.#host.now();
+    if (status < 500) response.requestId = '';
+    this.#events.responded(id, response);
   }
 
   /** `receive` is not called if the request is aborted, or if it fails and so closes the link. */
@@ -206,7 +206,7 @@ class HttpLink implements Link {
   }
 
   /** Rejects unless Holdfast itself responds and accepts the key. */
-  async #fetch(request: HttpRequest, signal: AbortSignal): Promise<[number, JsonAnswer]> {
+  async #fetch(request: HttpRequest, signal: AbortSignal): Promise<[number, JsonResponse]> {
     const { url } = this;
     const { method, path, body, field } = request;
     if (request !== PING || !this.#lastKey) this.#lastKey = await currentKey(this.#apiKey);
@@ -220,7 +220,7 @@ class HttpLink implements Link {
     );
     const json = jsonOf(text);
     const isSuccess = status < 300 && (field ? json?.[field] !== undefined : status === 204);
-    if (!json || !(isSuccess || (isProblem(json) && status !== 401))) throw refusalOf(url, status, text);
+    if (!json || !(isSuccess || (isProblem(json) && status !== 401))) throw rejectionOf(url, status, text);
     this.#silence.heard();
     return [status, json];
   }

@@ -55,7 +55,7 @@ export const JITTER = 0.1;
 // ---- the connection
 
 /** How much of a refused handshake is read to find its reason. */
-export const REFUSAL_CHARACTERS_MAX = 10_000;
+export const REJECTION_CHARACTERS_MAX = 10_000;
 
 /** How often the connection checks for calls that took too long and for a silent server. */
 export const TICK_MS = 250;

@@ -1,5 +1,5 @@
 /** Reports the changes of a lock as they happen. */
-import type { Answer, LockState } from './protocol/response.ts';
+import type { OpResponse, LockState } from './protocol/response.ts';
 import { Call } from './transport/call.ts';
 import * as Op from './protocol/ops.ts';
 import { errorOf } from './errors.ts';
@@ -24,11 +24,11 @@ export async function* watch(
     wake();
   };
   const call = Object.assign(new Call(Op.watch, name, '', Infinity), {
-    answered(answer: Answer) {
-      if (answer.status >= 200) return failed(errorOf(answer, name));
+    responded(response: OpResponse) {
+      if (response.status >= 200) return failed(errorOf(response, name));
       // After a reconnect the state arrives again, perhaps from a server that is slightly behind.
-      if (!answer.state || answer.state.revision < revision) return;
-      newest = { ...answer.state, name };
+      if (!response.state || response.state.revision < revision) return;
+      newest = { ...response.state, name };
       ({ revision } = newest);
       wake();
     },

@@ -22,14 +22,14 @@ const PAGES = [
 
 function App() {
   const [signIns, setSignIns] = useState(0);
-  const { value: caller, refusal } = useLive(`${signIns}`, () => ask<Caller>('caller'), CALLER_EVERY_MS);
+  const { value: caller, rejection } = useLive(`${signIns}`, () => ask<Caller>('caller'), CALLER_EVERY_MS);
   const route = useRoute();
   useEffect(() => {
     addEventListener('keydown', searchOnSlash);
     return () => removeEventListener('keydown', searchOnSlash);
   }, []);
-  if (refusal?.status === 401) return <SignIn onDone={() => setSignIns(signIns + 1)} />;
-  if (caller === undefined) return <main class="alone">{refusal?.message ?? 'Asking the service…'}</main>;
+  if (rejection?.status === 401) return <SignIn onDone={() => setSignIns(signIns + 1)} />;
+  if (caller === undefined) return <main class="alone">{rejection?.message ?? 'Asking the service…'}</main>;
   const signOut = (): void => {
     useKey('');
     setSignIns(signIns + 1);

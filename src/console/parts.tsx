@@ -1,14 +1,14 @@
 /** Small things that several pages show. */
 import type { ComponentChildren } from 'preact';
 import type { Holder } from './state/responses.ts';
-import type { Refusal } from './state/service.ts';
+import type { Rejection } from './state/service.ts';
 import { counted, duration } from './format.ts';
 
 /** Says that what is shown is old, or why there is nothing. */
-export function Refused({ refusal }: { readonly refusal: Refusal | undefined }) {
-  return refusal === undefined ? null : (
+export function Rejected({ rejection }: { readonly rejection: Rejection | undefined }) {
+  return rejection === undefined ? null : (
     <p role="alert" class="bad">
-      {refusal.message}
+      {rejection.message}
     </p>
   );
 }

@@ -25,22 +25,22 @@ export function acquire(decision: Decision, found: number, op: Op, out: Outcome)
     : found;
   const row = endExpired(decision, first, op);
   const known = findToken(slot, row, op.bytes, op.tokenAt, op.tokenLength);
-  if (known !== 0) return repeatAcquire(decision, known, op, out);
-  if (slot.hasEnded(op.hash | 0, op.bytes, op.tokenAt, op.tokenLength, now)) return out.refuse('not_held');
+  if (known !== 0) return retryAcquire(decision, known, op, out);
+  if (slot.hasEnded(op.hash | 0, op.bytes, op.tokenAt, op.tokenLength, now)) return out.reject('not_held');
   const contendedLock = slot.contendedLockOf(row);
   const isUsed = row !== 0 && (contendedLock?.isUsed ?? true);
   if (isUsed && !matchesMode(slot, contendedLock?.oldestRow() ?? row, op.mode, op.limit)) {
-    out.refuse('mode_conflict');
+    out.reject('mode_conflict');
     return reportLock(decision, row, out);
   }
   if (!canBind(decision, op, out)) return;
   if (isGrantable(slot, row, op)) {
-    if ((contendedLock?.holders.size ?? 0) >= LIMITS.holdersMax) return out.refuse('quota_exceeded');
-    if (slot.sizeBytes >= LIMITS.slotBytesMax) return out.refuse('overloaded');
+    if ((contendedLock?.holders.size ?? 0) >= LIMITS.holdersMax) return out.reject('quota_exceeded');
+    if (slot.sizeBytes >= LIMITS.slotBytesMax) return out.reject('overloaded');
     return grantNew(decision, op, out);
   }
   if (op.waitMs > 0 && op.batchLength === 0) return queueNew(decision, row, op, out);
-  out.refuse('lock_held');
+  out.reject('lock_held');
   reportLock(decision, row, out);
 }
 
@@ -60,7 +60,7 @@ export function reportLock({ slot, now }: Decision, row: number, out: Outcome): 
 }
 
 /** Answers an acquire whose token already belongs to a holder or a waiter. */
-function repeatAcquire(decision: Decision, row: number, op: Op, out: Outcome): void {
+function retryAcquire(decision: Decision, row: number, op: Op, out: Outcome): void {
   const { slot } = decision;
   const { claims } = slot;
   if (
@@ -70,7 +70,7 @@ function repeatAcquire(decision: Decision, row: number, op: Op, out: Outcome): v
     !hasSameSession(decision, row, op) ||
     hasOtherOwner(decision, row, op)
   )
-    return out.refuse('idempotency_mismatch');
+    return out.reject('idempotency_mismatch');
   if (claims.kind(row) === RowKind.waiter) {
     if (op.waitMs > 0) return reattach(decision, row, op, out);
   } else if (!claims.isPending(row)) {
@@ -78,7 +78,7 @@ function repeatAcquire(decision: Decision, row: number, op: Op, out: Outcome): v
     out.status = 200;
     return out.setClaim(claims, row);
   }
-  out.refuse('lock_held');
+  out.reject('lock_held');
   reportLock(decision, row, out);
 }
 
@@ -109,7 +109,7 @@ function reattach(decision: Decision, row: number, op: Op, out: Outcome): void {
   const { claims } = slot;
   const before = slot.extras.attached.get(row);
   if (before !== undefined && (before.connection !== op.connection || before.attempt !== op.attempt))
-    observer.refused(slot, before, 'cancelled', row);
+    observer.rejected(slot, before, 'cancelled', row);
   startWaiting(decision, row, op);
   decision.ownWaiter = row;
   const contendedLock = slot.extras.contendedLocks.get(row)!;
@@ -149,10 +149,10 @@ function queueNew(decision: Decision, lock: number, op: Op, out: Outcome): void 
   const { slot, effects, observer } = decision;
   const waiters = slot.contendedLockOf(lock)?.waiters.size ?? 0;
   if (waiters >= LIMITS.waitersMax) {
-    out.refuse('queue_full');
+    out.reject('queue_full');
     return reportLock(decision, lock, out);
   }
-  if (slot.sizeBytes >= LIMITS.slotBytesMax) return out.refuse('overloaded');
+  if (slot.sizeBytes >= LIMITS.slotBytesMax) return out.reject('overloaded');
   const row = addNewRow(decision, op, RowKind.waiter);
   effects.queued(slot, row);
   startWaiting(decision, row, op);

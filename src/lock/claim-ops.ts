@@ -17,8 +17,8 @@ import { type Decision, listen } from './decision.ts';
 export function renew(decision: Decision, found: number, op: Op, out: Outcome): void {
   const { claims } = decision.slot;
   const row = findByToken(decision, found, op);
-  if (row === 0 || claims.kind(row) !== RowKind.claim || claims.isPending(row)) return out.refuse('not_held');
-  if (claims.stub(row) !== 0) return out.refuse('session_bound');
+  if (row === 0 || claims.kind(row) !== RowKind.claim || claims.isPending(row)) return out.reject('not_held');
+  if (claims.stub(row) !== 0) return out.reject('session_bound');
   renewRow(decision, row, op);
   if (op.metadataLength > 0) decision.notifyWatchers(row);
   claims.disarm(row);
@@ -47,7 +47,7 @@ export function release(decision: Decision, found: number, op: Op, out: Outcome)
   const { slot, now } = decision;
   const { claims } = slot;
   const row = findByToken(decision, found, op);
-  if (row === 0 || claims.isPending(row)) return out.refuse('not_held');
+  if (row === 0 || claims.isPending(row)) return out.reject('not_held');
   const contendedLock = slot.contendedLockOf(row);
   if (claims.kind(row) === RowKind.waiter) {
     out.heldMs = 0;
@@ -82,10 +82,10 @@ export function verify(decision: Decision, found: number, op: Op, out: Outcome):
 export function cancel(decision: Decision, found: number, op: Op, out: Outcome): void {
   const { slot } = decision;
   const row = findByToken(decision, found, op);
-  if (row === 0 || slot.claims.kind(row) !== RowKind.waiter) return out.refuse('not_held');
+  if (row === 0 || slot.claims.kind(row) !== RowKind.waiter) return out.reject('not_held');
   const waiter = slot.extras.attached.get(row);
   if (waiter !== undefined && (waiter.connection !== op.connection || waiter.attempt !== op.attempt))
-    return out.refuse('not_held');
+    return out.reject('not_held');
   const contendedLock = slot.extras.contendedLocks.get(row)!;
   leaveQueue(decision, row, WithdrawReason.cancelled, 'cancelled');
   grantWaiting(decision, contendedLock, 0);
@@ -101,7 +101,7 @@ export function force(decision: Decision, found: number, op: Op, out: Outcome): 
   const onlyOne = op.fencingToken > 0;
   const row = onlyOne ? findByFencingToken(decision, found, op) : endExpired(decision, found, op);
   const rows = onlyOne ? visibleHolder(slot, row) : [...holdersOf(slot, row)];
-  if (rows.length === 0 && onlyOne) return out.refuse('not_held');
+  if (rows.length === 0 && onlyOne) return out.reject('not_held');
   out.status = 200;
   out.released = rows.length;
   if (rows.length === 0) return;

@@ -5,7 +5,7 @@ import { endExpiredClaim } from './endings.ts';
 import { finishDelay, grantWaiting } from './queue.ts';
 import type { Decision } from './decision.ts';
 
-/** Holders that one op checks for expiry. Timers end the others, one tick of the lane later. */
+/** Holders that one op checks for expiry. Timers end the others, one tick of the worker later. */
 const HOLDERS_CHECKED_MAX = 64;
 
 /**

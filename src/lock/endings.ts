@@ -71,6 +71,6 @@ function endWaiter(decision: Decision, row: number): void {
   const { slot, observer, now } = decision;
   const waiter = slot.extras.attached.get(row);
   decision.notifyWatchers(row);
-  if (waiter !== undefined) observer.refused(slot, waiter, 'session_ended', row);
+  if (waiter !== undefined) observer.rejected(slot, waiter, 'session_ended', row);
   endBoundRow(slot, row, now);
 }

@@ -1,5 +1,5 @@
 /**
- * How the machine notifies the lane about everything that concerns anyone except
+ * How the machine notifies the worker about everything that concerns anyone except
  * the sender of the op. The calls are synchronous and in the order of the
  * decisions. They must not call the machine.
  */
@@ -16,12 +16,12 @@ export type LostEvent = (typeof LostEvent)[keyof typeof LostEvent];
 export interface MachineObserver {
   /**
    * A waiter was granted the lock. Its TTL starts when the open round has been
-   * committed: the lane then arms the row, as after an op with `armable`. A claim
+   * committed: the worker then arms the row, as after an op with `armable`. A claim
    * that is bound to a session (see `claims.hasOwnTime(row)`) is not armed.
    */
   granted(slot: Slot, row: number, waiter: Waiter): void;
   /** A wait ended without a grant. Called before `row` is removed. */
-  refused(slot: Slot, waiter: Waiter, code: ErrorCode, row: number): void;
+  rejected(slot: Slot, waiter: Waiter, code: ErrorCode, row: number): void;
   /**
    * A claim ended without a release by its holder. Called before the row is
    * removed, and only for claims with a listener.
@@ -33,11 +33,11 @@ export interface MachineObserver {
   changed(slot: Slot, key: string): void;
   /**
    * Another row than the op's needs its TTL started when the open round has been
-   * committed: a new stub, or a confirmed claim of an atomic batch. The lane arms
+   * committed: a new stub, or a confirmed claim of an atomic batch. The worker arms
    * it like a grant, with `claims.ttlMs(row)`, and before it fills the times into
    * the round's answers.
    */
   needsArming(slot: Slot, row: number): void;
-  /** The lane must call `expire` for this row at `at` (monotonic ms). The row is a waiter or a lock delay. */
+  /** The worker must call `expire` for this row at `at` (monotonic ms). The row is a waiter or a lock delay. */
   scheduleExpiry(slot: Slot, row: number, at: number): void;
 }

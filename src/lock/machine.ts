@@ -235,19 +235,19 @@ function acquirePlain(
   const { claims } = slot;
   if (row !== 0 && claims.hasToken(row, op.bytes, op.tokenAt, op.tokenLength)) {
     if (!claims.hasPrincipal(row, op.bytes, op.principalAt, op.principalLength))
-      return out.refuse('idempotency_mismatch');
+      return out.reject('idempotency_mismatch');
     listen(slot, row, op);
     out.status = 200;
     out.setClaim(claims, row);
     return;
   }
-  if (slot.hasEnded(op.hash | 0, op.bytes, op.tokenAt, op.tokenLength, now)) return out.refuse('not_held');
+  if (slot.hasEnded(op.hash | 0, op.bytes, op.tokenAt, op.tokenLength, now)) return out.reject('not_held');
   if (row !== 0) {
-    out.refuse('lock_held');
+    out.reject('lock_held');
     out.setClaim(claims, row);
     return;
   }
-  if (slot.sizeBytes >= LIMITS.slotBytesMax) return out.refuse('overloaded');
+  if (slot.sizeBytes >= LIMITS.slotBytesMax) return out.reject('overloaded');
   slot.counter++;
   const granted = claims.insert(op, slot.counter, op.ttlMs === 0 ? LIMITS.ttlMsDefault : op.ttlMs);
   claims.held++;
@@ -262,7 +262,7 @@ function acquirePlain(
 
 function renewPlain(slot: Slot, row: number, op: Op, effects: EffectWriter, out: Outcome): void {
   const { claims } = slot;
-  if (!hasTokenAndPrincipal(slot, row, op)) return out.refuse('not_held');
+  if (!hasTokenAndPrincipal(slot, row, op)) return out.reject('not_held');
   const ttlMs = op.ttlMs === 0 ? claims.ttlMs(row) : op.ttlMs;
   const withMetadata = op.metadataLength > 0;
   if (withMetadata || ttlMs !== claims.ttlMs(row) || effects.hasAllRenewals) {
@@ -287,7 +287,7 @@ function releasePlain(
   effects: EffectWriter,
   out: Outcome,
 ): void {
-  if (!hasTokenAndPrincipal(slot, row, op)) return out.refuse('not_held');
+  if (!hasTokenAndPrincipal(slot, row, op)) return out.reject('not_held');
   out.heldMs = heldFor(slot, row, now);
   endPlain(slot, row, EndReason.released, now, effects);
   out.status = 204;

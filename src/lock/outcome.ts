@@ -78,7 +78,7 @@ export class Outcome {
     this.slotState = SessionSlot.pending;
   }
 
-  refuse(code: ErrorCode): void {
+  reject(code: ErrorCode): void {
     this.code = CODES[code].wire;
     this.status = CODES[code].status;
   }

@@ -3,7 +3,7 @@
  *
  *    queued ──► attached ──────────── grantable ──► holds the lock
  *                 │  ▲                              (the effect's number is the fencing token)
- *      take-over, │  │ client comes back
+ *      takeover, │  │ client comes back
  *      link cut   ▼  │
  *               detached ── grace period over ──► removed from the queue
  *
@@ -153,7 +153,7 @@ export function leaveQueue(decision: Decision, row: number, reason: WithdrawReas
   decision.nextNumber();
   effects.withdrawn(slot, row, reason);
   decision.notifyWatchers(row);
-  if (waiter !== undefined) observer.refused(slot, waiter, code, row);
+  if (waiter !== undefined) observer.rejected(slot, waiter, code, row);
   withdraw(slot, row, reason === WithdrawReason.released, now);
 }
 

@@ -59,14 +59,14 @@ export function canBind(decision: Decision, op: Op, out: Outcome): boolean {
       bindings.stub === 0 && (op.flags & OpFlag.newStub) !== 0 && !wasClosed(decision, op, STUB_KEY);
     const isOwnStub =
       bindings.stub !== 0 && claims.hasPrincipal(bindings.stub, op.bytes, op.principalAt, op.principalLength);
-    if (!isOwnStub && !bindings.needsStub) out.refuse('session_ended');
+    if (!isOwnStub && !bindings.needsStub) out.reject('session_ended');
     else if (isOwnStub && extras.boundRows.get(bindings.stub)!.size >= LIMITS.sessionLocksMax)
-      out.refuse('quota_exceeded');
+      out.reject('quota_exceeded');
   }
   if (op.batchLength > 0 && out.code === 0) {
     if (!claims.exists(bindings.batch)) bindings.batch = 0;
     bindings.needsBatch = bindings.batch === 0;
-    if (bindings.needsBatch && wasClosed(decision, op, BATCH_KEY)) out.refuse('not_held');
+    if (bindings.needsBatch && wasClosed(decision, op, BATCH_KEY)) out.reject('not_held');
   }
   return out.code === 0;
 }

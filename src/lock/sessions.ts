@@ -24,7 +24,7 @@ export function decideSession(decision: Decision, found: number, op: Op, out: Ou
   const { slot } = decision;
   const row = endIfExpired(decision, found);
   if (op.kind === Kind.sessionOpen) return openSession(decision, row, op, out);
-  if (row === 0 || !hasSamePrincipal(decision, row, op)) return out.refuse('session_ended');
+  if (row === 0 || !hasSamePrincipal(decision, row, op)) return out.reject('session_ended');
   out.status = 200;
   out.setClaim(slot.claims, row);
   switch (op.kind) {
@@ -52,12 +52,12 @@ function openSession(decision: Decision, found: number, op: Op, out: Outcome): v
   const { slot, effects } = decision;
   const { claims } = slot;
   if (found !== 0) {
-    if (!hasSamePrincipal(decision, found, op)) return out.refuse('idempotency_mismatch');
+    if (!hasSamePrincipal(decision, found, op)) return out.reject('idempotency_mismatch');
     out.status = 200;
     return out.setClaim(claims, found);
   }
-  if (slot.hasEndedStub(op.bytes, op.keyAt, op.keyLength, decision.now)) return out.refuse('session_ended');
-  if (slot.sizeBytes >= LIMITS.slotBytesMax) return out.refuse('overloaded');
+  if (slot.hasEndedStub(op.bytes, op.keyAt, op.keyLength, decision.now)) return out.reject('session_ended');
+  if (slot.sizeBytes >= LIMITS.slotBytesMax) return out.reject('overloaded');
   const ttlMs = op.ttlMs === 0 ? LIMITS.ttlMsDefault : op.ttlMs;
   const row = openStub(slot, op, RowKind.session, decision.nextNumber(), ttlMs);
   effects.opened(slot, row);
@@ -91,7 +91,7 @@ function decideStub(decision: Decision, op: Op, out: Outcome): void {
     return;
   }
   if (op.kind === Kind.confirm) return confirm(decision, row, op, out);
-  if (row === 0) return out.refuse('session_ended');
+  if (row === 0) return out.reject('session_ended');
   renewRow(decision, row, op);
   slot.claims.disarm(row);
   out.status = 200;
@@ -103,10 +103,10 @@ function decideStub(decision: Decision, op: Op, out: Outcome): void {
 function confirm(decision: Decision, row: number, op: Op, out: Outcome): void {
   const { slot, effects, observer } = decision;
   const { claims } = slot;
-  if (row === 0) return out.refuse('not_held');
+  if (row === 0) return out.reject('not_held');
   if (slot.extras.boundRows.get(row)!.size !== op.fencingToken) {
     closeWithClaims(decision, row, EndReason.released);
-    return out.refuse('not_held');
+    return out.reject('not_held');
   }
   decision.nextNumber();
   effects.confirmed(slot, row);

@@ -23,7 +23,7 @@ const ENDED_BYTES = 11;
 const FRAME_BYTES = 32;
 
 /**
- * The watched keys (latin1), with the data that the lane keeps for each. `count`
+ * The watched keys (latin1), with the data that the worker keeps for each. `count`
  * costs one memory load, the size of a Map costs more.
  */
 class WatchedKeys extends Map<string, unknown> {
@@ -64,7 +64,7 @@ class Extras {
   // ---- in memory only, not in the journal
   /** Row of a waiter → the client that waits for the answer. A waiter without an entry is detached. */
   readonly attached = new Map<number, Waiter>();
-  /** Managed by the lane. The machine only checks whether a key is present. */
+  /** Managed by the worker. The machine only checks whether a key is present. */
   readonly watched = new WatchedKeys();
   /** Free locks that have yet to be granted to waiters: see `grantBacklog`. */
   readonly backlog = new Set<ContendedLock>();
@@ -74,7 +74,7 @@ export class Slot extends ClaimTable {
   readonly number: number;
   /** The number of the last effect, 0 = none yet. */
   counter = 0;
-  /** The counter when this lane began to serve the slot: it does not know when earlier claims were granted. */
+  /** The counter when this worker began to serve the slot: it does not know when earlier claims were granted. */
   servedFrom = 0;
   /** Shared with the other slots of the arena. This slot's tokens are those of its table. */
   readonly ended: EndedTokens;
@@ -82,7 +82,7 @@ export class Slot extends ClaimTable {
 
   /**
    * @param endedKeepMs how long the token of an ended claim is refused: twice the
-   *   request time-out
+   *   request timeout
    * @param arena memory for the rows, shared with other slots
    */
   constructor(number: number, endedKeepMs: number, arena?: Arena) {

@@ -1,6 +1,6 @@
 /** The clients that are notified about a wait or a claim. Kept in memory only. */
 
-/** The client that waits for a lock. Not in the journal, so the client has to come back after a take-over. */
+/** The client that waits for a lock. Not in the journal, so the client has to come back after a takeover. */
 export interface Waiter {
   readonly connection: number;
   readonly attempt: number;

@@ -23,7 +23,7 @@ export const LIMITS = {
   /** Places of a semaphore, and holders of a shared lock: the answer to a get lists all of them. */
   holdersMax: 10_000,
   /** Bytes of the holders in the answer to a get. Holders beyond this are listed without metadata. */
-  statePlacesBytesMax: 1 * MiB,
+  stateEntriesBytesMax: 1 * MiB,
   /** Waiters for one lock. The whole queue may be searched when the lock becomes free. */
   waitersMax: 1_000,
   /** Waiters that a get lists: the first ones, about 10 KiB. */
@@ -108,9 +108,9 @@ export const LIMITS = {
   standingMax: 131_072,
   socketStandingMax: 16_384,
   /**
-   * New acquires are refused while ops are expected to wait for longer than this before their lane
+   * New acquires are refused while ops are expected to wait for longer than this before their worker
    * decides them; then reads and others, then renewals. The answer then takes up to two
-   * commits, which are long in a busy lane.
+   * commits, which are long in a busy worker.
    */
   overloadAcquiresMs: 20,
   overloadReadsMs: 40,
@@ -120,21 +120,21 @@ export const LIMITS = {
   /** The bounds for reads and renewals in a standing queue, so that answers come within 100 ms. */
   overloadStandingReadsMs: 30,
   overloadStandingRenewalsMs: 35,
-  /** A lane with fewer waiting ops is not full: it decides them in some 10 ms. */
+  /** A worker with fewer waiting ops is not full: it decides them in some 10 ms. */
   overloadOpsMin: 2_048,
-  /** For how long ops must wait without a break until their lane counts as full. Bursts end sooner. */
+  /** For how long ops must wait without a break until their worker counts as full. Bursts end sooner. */
   overloadPatienceMs: 1_000,
   /** Until a worker has decided this many ops, its rate says little about its capacity. */
   overloadWarmOps: 131_072,
-  /** A lane is full sooner if it was sent more than this burst meanwhile: what one socket may have open. */
+  /** A worker is full sooner if it was sent more than this burst meanwhile: what one socket may have open. */
   overloadBurstOps: 131_072,
   /** Then its queue must also have grown by the work of so long a time. A smaller lag may be the machine's. */
   overloadGrowthMs: 100,
-  /** How often the rate of a full lane is measured. */
+  /** How often the rate of a full worker is measured. */
   overloadMeasureMs: 200,
-  /** A lane that decides nothing for this long waits for its shard. */
+  /** A worker that decides nothing for this long waits for its shard. */
   overloadStuckMs: 100,
-  /** A lane with few waiting ops for this long is not full any more. */
+  /** A worker with few waiting ops for this long is not full any more. */
   overloadCalmMs: 1_000,
   /** Delay before a wait or watch is sent again whose owner was lost. It doubles with each failure, up to `resumeMsMax`. */
   resumeMs: 20,
@@ -147,16 +147,16 @@ export const LIMITS = {
   knownSessionSlotsMax: 131_072,
   /** Size at which a batch is sealed before the event-loop turn ends. */
   batchSealBytes: 128 * KiB,
-  /** The same for a lane that has no batch: some 100 ops, which take it longer than the front a further batch. */
-  batchIdleLaneBytes: 8 * KiB,
-  /** Batches under way to a lane. The next one leaves when one is taken, or when it is full: so a busy lane gets few large ones. */
+  /** The same for a worker that has no batch: some 100 ops, which take it longer than the front a further batch. */
+  batchIdleWorkerBytes: 8 * KiB,
+  /** Batches under way to a worker. The next one leaves when one is taken, or when it is full: so a busy worker gets few large ones. */
   batchesInFlightMax: 2,
   /**
-   * How long a lane works on batches before it looks for its shards' replies. An op of a full lane
+   * How long a worker works on batches before it looks for its shards' replies. An op of a full worker
    * waits for two or three such turns; shorter ones make smaller rounds, and lower its rate.
    */
-  laneTurnMs: 10,
-  /** Boxes of `batchSealBytes` in shared memory, for each lane and direction. What finds none free is cloned, which is slower. */
+  workerTurnMs: 10,
+  /** Boxes of `batchSealBytes` in shared memory, for each worker and direction. What finds none free is cloned, which is slower. */
   mailboxes: 16,
   /** Buffers of `batchSealBytes` that a thread keeps for reuse: 4 MiB. */
   spareBuffersMax: 32,
@@ -167,8 +167,8 @@ export const LIMITS = {
    */
   closeGraceMs: 1_000,
 
-  // ---- lane
-  /** Ops that wait: in a lane for one shard that doesn't answer or for room in the journal entry, and in routing for an owner. */
+  // ---- worker
+  /** Ops that wait: in a worker for one shard that doesn't answer or for room in the journal entry, and in routing for an owner. */
   waitingOpsMax: 262_144,
   /** The rest of a batch waits in its own buffer if it has at least this size, else it is copied. This is at most a quarter of a buffer. */
   waitingBatchBytesMin: 16 * KiB,
@@ -176,27 +176,27 @@ export const LIMITS = {
   commitBytesMax: 1_228_800,
   /**
    * Effects in one journal entry. Larger entries would fit, but their rounds don't
-   * fit the processor's caches and so slow down the lane (docs/internals/decisions.md).
+   * fit the processor's caches and so slow down the worker (docs/internals/decisions.md).
    */
   entryBytesMax: 256 * KiB,
   /** Answers of one round, and their bytes. */
-  roundAnswersMax: 65_536,
-  roundAnswerBytesMax: 8 * MiB,
+  roundResponsesMax: 65_536,
+  roundResponseBytesMax: 8 * MiB,
   /** Bytes of lock states for watchers in one round. Watchers beyond this get a later state. */
   roundWatchBytesMax: 4 * MiB,
-  /** How often a lane looks for expired claims and requests: a claim is freed at most this late. */
-  laneTickMs: 20,
-  /** The same for an idle lane with no claim that expires earlier. Far shorter than the lane's lease. */
-  laneIdleTickMs: 200,
+  /** How often a worker looks for expired claims and requests: a claim is freed at most this late. */
+  workerTickMs: 20,
+  /** The same for an idle worker with no claim that expires earlier. Far shorter than the worker's lease. */
+  workerIdleTickMs: 200,
   /** Rows read for one page of a listing. Beyond this the page ends early, with a cursor. */
   listRowsMax: 50_000,
   /** Bytes of one page of a listing. Beyond this the page ends early, with a cursor. */
   listPageBytesMax: 1 * MiB,
-  /** When a commit takes longer than this, the lane decides no more ops: those can then be refused without any effect. */
+  /** When a commit takes longer than this, the worker decides no more ops: those can then be refused without any effect. */
   stallMs: 250,
-  /** Checkpoints and effects that a lane loads at once when it takes slots over: some 50 ms, in which it answers nothing. */
+  /** Checkpoints and effects that a worker loads at once when it takes slots over: some 50 ms, in which it answers nothing. */
   takeOverStepBytes: 2 * MiB,
-  /** Waiters whose client has not come back this long after a take-over lose their place. */
+  /** Waiters whose client has not come back this long after a takeover lose their place. */
   reattachMs: 5_000,
   /** Claims of an atomic batch end after this time if the batch is not confirmed. */
   unconfirmedMs: 10_000,
@@ -205,9 +205,9 @@ export const LIMITS = {
   checkpointChunkBytes: 256 * KiB,
   /** Slots are checkpointed when the journal is larger than this and than the state. */
   journalBytesMax: 64 * MiB,
-  /** Smallest share of a lane in the space of a shard. With less, the lane would trim its journal all the time. */
-  laneRoomBytesMin: 16 * MiB,
-  /** Each time the journal has grown by so much, a lane looks for entries that no slot needs. */
+  /** Smallest share of a worker in the space of a shard. With less, the worker would trim its journal all the time. */
+  workerSpaceBytesMin: 16 * MiB,
+  /** Each time the journal has grown by so much, a worker looks for entries that no slot needs. */
   journalTrimBytes: 2 * MiB,
   /** Entries that one commit deletes: etcd takes some 12 µs for each, and thousands become unneeded at once. */
   journalTrimEntries: 32,
@@ -223,7 +223,7 @@ export const LIMITS = {
 
   // ---- shard
   leaseTtlMs: 4_000,
-  /** How often a lane reads which terms live and which slot records name it. */
+  /** How often a worker reads which terms live and which slot records name it. */
   termPollMs: 200,
   /** The same while there is no other process to take slots from or hand slots to. */
   termPollAloneMs: 1_000,
@@ -237,13 +237,13 @@ export const LIMITS = {
   openingReadMs: 3_200,
   /** How often a process that uses an etcd member in another region tries those in its own again. */
   nearCheckMs: 5_000,
-  /** How often one lane looks in which region the leader of a shard is: a call to each member. */
+  /** How often one worker looks in which region the leader of a shard is: a call to each member. */
   leaderCheckMs: 5_000,
   /** How often it is remembered elsewhere how far a shard is: a small write to each other shard. */
   positionEveryMs: 1_000,
-  /** How often a lane reads what a shard knows of the longest TTLs, and one notes for how long that has been complete. */
-  ttlNotesEveryMs: 60_000,
-  /** How long a lane waits for those who remember it, before it serves a shard for the first time. */
+  /** How often a worker reads what a shard knows of the longest TTLs, and one notes for how long that has been complete. */
+  ttlRecordsEveryMs: 60_000,
+  /** How long a worker waits for those who remember it, before it serves a shard for the first time. */
   positionReadMs: 1_000,
   commitTimeoutMs: 1_500,
   callTimeoutMs: 3_000,
@@ -267,9 +267,9 @@ export const LIMITS = {
   compactionMsMax: 60_000,
   /** Where Holdfast may not compact: it warns when the history is older than this. etcd's own compaction may run every five minutes. */
   historyMsMax: 15 * 60_000,
-  /** How often a lane asks how full the store is. */
+  /** How often a worker asks how full the store is. */
   statusEveryMs: 5_000,
-  /** How often a lane deletes what ended terms left in the store. */
+  /** How often a worker deletes what ended terms left in the store. */
   sweepEveryMs: 30_000,
   /** A background task is reported after this many failures in a row, over this time. An election of etcd is shorter. */
   taskFailuresMin: 3,
@@ -300,9 +300,9 @@ export const LIMITS = {
   /** Entries that an embedded shard keeps for readers that don't follow. etcd: a quarter of its quota. */
   trailBytesMax: 256 * MiB,
 
-  /** How often refusals are published, and how many of each lane are told one by one. */
-  refusedEveryMs: 1_000,
-  refusedSamplesMax: 10,
+  /** How often rejections are published, and how many of each worker are told one by one. */
+  rejectedEveryMs: 1_000,
+  rejectedSamplesMax: 10,
   /** The process that publishes to Kafka says three times in this time that it is there; after it another one takes over. */
   publisherMs: 6_000,
   /** How often the heads of all chains are signed, and how long a sink has to bring the events before them. */
@@ -373,20 +373,20 @@ export const LIMITS = {
   handoversOpenMax: 32,
   /** The same for a process that is stopping. Twice as many would make each slot pause twice as long, and save little time. */
   handoversStoppingMax: 128,
-  /** Slots that a lane freezes at once to move them to another shard. Each stands still for one commit. */
+  /** Slots that a worker freezes at once to move them to another shard. Each stands still for one commit. */
   movesAtOnceMax: 8,
   /** Slots from other shards that are served before they have records. Their checkpoints have to fit into the next commit, whatever else it carries. */
   arrivedBytesMax: 320 * KiB,
-  /** How often a lane looks for slots to move to other shards after it found none. */
+  /** How often a worker looks for slots to move to other shards after it found none. */
   homesCheckMs: 200,
   /** Slots that all processes together move in a second, if the operator says nothing else, and at most. */
   movesPerSecondDefault: 200,
   movesPerSecondMax: 10_000,
   /** For how long the load of slots is measured before weights are proposed. */
   loadMeasuredMs: 5_000,
-  /** How long an operator's command waits for lanes that are to say what their slots hold. */
+  /** How long an operator's command waits for workers that are to say what their slots hold. */
   surveyMs: 2_000,
-  /** How long it waits for lanes that are to give up a lost shard. A call to that shard may have to time out first. */
+  /** How long it waits for workers that are to give up a lost shard. A call to that shard may have to time out first. */
   givenUpMs: 10_000,
   /** How long it waits until it is known where all slots are: after a start they get their owners within 6 s. */
   homesKnownMs: 8_000,
@@ -446,10 +446,10 @@ export const LIMITS = {
   cacheCallNamesMax: 256,
   /** Larger states are not kept. */
   cacheStateBytesMax: 16 * KiB,
-  /** Names of which a lane reports each change to the cache. The entries of further ones are only replaced when they are too old. */
+  /** Names of which a worker reports each change to the cache. The entries of further ones are only replaced when they are too old. */
   cachedNamesMax: 65_536,
 
-  /** How often lanes tell each other what principals have, for quotas; and how many of them, at most: 100 KiB. */
+  /** How often workers tell each other what principals have, for quotas; and how many of them, at most: 100 KiB. */
   usageEveryMs: 500,
   usageEntriesMax: 2_000,
 
@@ -471,22 +471,22 @@ export const LIMITS = {
   /** For how long events count. */
   topWindowMs: 300_000,
   topHistoryMinutes: 60,
-  /** Locks whose events a lane counts, by contention and by rate: 0.5 MiB each. */
+  /** Locks whose events a worker counts, by contention and by rate: 0.5 MiB each. */
   topNamesMax: 1_024,
-  /** Events that a lane counts in a tick before it counts only a sample: each takes about 0.1 µs. */
+  /** Events that a worker counts in a tick before it counts only a sample: each takes about 0.1 µs. */
   topCountedATick: 256,
-  /** Claims that a lane looks at for one question for the longest held locks. */
+  /** Claims that a worker looks at for one question for the longest held locks. */
   topClaimsMax: 50_000,
-  /** Prefixes for which a lane remembers the longest held locks: about 100 KiB each. */
+  /** Prefixes for which a worker remembers the longest held locks: about 100 KiB each. */
   topPrefixesMax: 16,
   /** Holders of a lock in an answer, the oldest. */
   topHoldersMax: 10,
-  /** How long to wait for the answers of all lanes and processes. */
+  /** How long to wait for the answers of all workers and processes. */
   topWaitMs: 1_000,
   /** Answers that several viewers of the console may get: how old, how many, and how long, so at most 32 MiB. */
-  sharedAnswerMs: 30_000,
-  sharedAnswersMax: 64,
-  sharedAnswerCharactersMax: 256 * KiB,
+  sharedResponseMs: 30_000,
+  sharedResponsesMax: 64,
+  sharedResponseCharactersMax: 256 * KiB,
 
   // ---- traces
   /** Spans of requests without an answer, such as long waits: about 5 MiB. Further requests have none. */
@@ -504,12 +504,12 @@ export const LIMITS = {
   settingsFileBytesMax: 1 * MiB,
 
   // ---- slots and shards
-  /** Each lane has a term and counters for every shard. */
+  /** Each worker has a term and counters for every shard. */
   shardsMax: 64,
   slots: 4_096,
   /** Places, each with numbers for 4,096 slots: journals have room for 65,536. */
   placesMax: 16,
-  /** Slots of a new place over several regions. The time of a take-over grows with them, and each claim crosses regions. */
+  /** Slots of a new place over several regions. The time of a takeover grows with them, and each claim crosses regions. */
   slotsOverRegions: 512,
   workersMax: 64,
 } as const;

@@ -1,6 +1,6 @@
 /**
  * The log of a process. `pretty` writes readable lines to standard error, in
- * colour on a terminal, and only the line «listening» to standard output. `json`
+ * colour on a terminal, and only the line "listening" to standard output. `json`
  * (`--log json`) and `ecs` write everything as JSON lines to standard output. Every line
  * is redacted, because errors of libraries and other servers may quote passwords.
  */

@@ -12,7 +12,7 @@ export const Kind = {
   release: 3,
   get: 4,
   verify: 5,
-  /** One page of a listing. Each lane answers it for each of its shards. Not public. */
+  /** One page of a listing. Each worker answers it for each of its shards. Not public. */
   list: 6,
   /** Ends the wait or watch with the same `connection` and `attempt`. */
   cancel: 8,

@@ -38,7 +38,7 @@ export class TextWriter {
   }
 
   /** To be called before a text: all of it stands in one buffer. */
-  makeRoom(bytes: number): void {
+  ensureCapacity(bytes: number): void {
     if (this.at + bytes > this.bytes.length) this.allocate(Math.max(bytes, this.chunkBytes));
   }
 

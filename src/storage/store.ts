@@ -1,13 +1,13 @@
 /**
  * The interface to a shard: an ordered key-value store with revisions,
  * conditional transactions, leases and watches. etcd, LMDB and the model store
- * of the simulation implement it, so lanes run on any of them.
+ * of the simulation implement it, so workers run on any of them.
  *
  * Revisions: every transaction that changes something raises the store's
  * revision by one. The `modRevision` of a key is the revision that last wrote
  * it, or 0 if the key is absent.
  *
- * Every call ends within its time-out. A failed call rejects with a
+ * Every call ends within its timeout. A failed call rejects with a
  * `ShardError`; its `outcome` says whether the call may still take effect.
  */
 
@@ -153,9 +153,9 @@ export interface ShardStore {
   txn(txn: Txn): Promise<TxnResult>;
 
   /**
-   * Commits a journal entry; the most frequent call. It is exactly the Txn «mod
+   * Commits a journal entry; the most frequent call. It is exactly the Txn "mod
    * revision of termKey == expectedRevision → put termKey (ignore_lease), put
-   * journalKey, changes».
+   * journalKey, changes".
    */
   commit(commit: Commit): Promise<CommitResult>;
   /** Reads the mod revision of the term key; 0 = it is gone. Linearizable. */
@@ -359,7 +359,7 @@ export function newestReader(store: ShardStore): Reader {
   };
 }
 
-/** Renews leases from its own thread, but only while the lane's progress counter moves. */
+/** Renews leases from its own thread, but only while the worker's progress counter moves. */
 export interface LeaseKeeper {
   keep(shard: string, lease: string): void;
   drop(shard: string, lease: string): void;

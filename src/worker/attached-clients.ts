@@ -15,7 +15,7 @@ import { detach, expire, heldFor, grantBacklog } from '../lock/machine.ts';
 import { RowKind } from '../lock/table/row-kinds.ts';
 import { Kind } from '../platform/op.ts';
 import { CachedNames } from './responses/cached-names.ts';
-import { writeRefusal } from './responses/decide.ts';
+import { writeRejection } from './responses/decide.ts';
 import { NotificationWriter, type NotificationHost } from './responses/notification-writer.ts';
 import type { OwnedSlot } from './ownership/owned-slot.ts';
 import type { Round } from './responses/round.ts';
@@ -74,7 +74,7 @@ export class AttachedClients {
   expire(owned: OwnedSlot, row: number, now: number, changed: (owned: OwnedSlot) => void): number {
     const { notifications } = this;
     const { slot } = owned;
-    if (!notifications.round.isBelow(EXPIRY_SHARE)) return now + LIMITS.laneTickMs;
+    if (!notifications.round.isBelow(EXPIRY_SHARE)) return now + LIMITS.workerTickMs;
     const before = slot.counter;
     const isClaim = slot.claims.exists(row) && slot.claims.kind(row) === RowKind.claim;
     const heldMs = isClaim ? heldFor(slot, row, now) : 0;
@@ -100,13 +100,13 @@ export class AttachedClients {
     this.notifications.watches.removeOf(slot, connection);
   }
 
-  /** This lane no longer serves the slot: sends `moving` to its waiters and watchers, which turn to the next owner. */
+  /** This worker no longer serves the slot: sends `moving` to its waiters and watchers, which turn to the next owner. */
   leave(owned: OwnedSlot, round: Round, now: number): void {
     const { slot } = owned;
     const code = CODES.moving.wire;
     const redirect = (kind: Kind, { connection, id }: { connection: number; id: number }): void => {
       const to = { connection, id, kind, slot: slot.number, receivedAt: now, since: now };
-      round.addFor(to, code, 0, writeRefusal(round, id, code));
+      round.addFor(to, code, 0, writeRejection(round, id, code));
     };
     this.backlog.delete(owned);
     if (!slot.hasExtras) return;

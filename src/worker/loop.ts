@@ -1,6 +1,6 @@
 /**
- * A lane: the loop of one worker thread. It passes each op of a batch to the
- * ShardLane that serves the op's slot, and runs the timing wheel that ends claims.
+ * A worker: the loop of one worker thread. It passes each op of a batch to the
+ * ShardWorker that serves the op's slot, and runs the timing wheel that ends claims.
  *
  * It sends ops back to the front if it doesn't serve their slot, or if they were
  * routed before the front knew that it does. Otherwise an op could overtake an older
@@ -15,9 +15,9 @@ import { rearm } from '../lock/journal/replay.ts';
 import { TimingWheel } from '../lock/table/timing-wheel.ts';
 import type { Slot } from '../lock/slot.ts';
 import { Kind, Op } from '../platform/op.ts';
-import type { LaneCounters } from '../platform/metrics/counters.ts';
-import { readTopQuestion } from '../protocol/binary/top.ts';
-import { HomePlan, type HomeWishes } from '../storage/slots/home-plan.ts';
+import type { WorkerCounters } from '../platform/metrics/counters.ts';
+import { readTopQuery } from '../protocol/binary/top.ts';
+import { HomePlan, type HomeTargets } from '../storage/slots/home-plan.ts';
 import type { PlaceRegions } from '../storage/slots/places.ts';
 import type { LeaseKeeper, ShardStore } from '../storage/store.ts';
 import { Buffers } from './channel/buffers.ts';
@@ -26,21 +26,21 @@ import type { MovingSlot, OwnedSlot, ServingShard } from './ownership/owned-slot
 import { list } from './responses/listing.ts';
 import { Activity } from './activity/activity.ts';
 import { type ArenaSlots, LongestHeld } from './activity/longest-held.ts';
-import { answerTop } from './activity/top-response.ts';
-import type { LaneMessage, LaneQuotas, ProcessIdentity, SocketCounts } from './channel/messages.ts';
+import { respondWithTop } from './activity/top-response.ts';
+import type { WorkerMessage, WorkerQuotas, ProcessIdentity, SocketCounts } from './channel/messages.ts';
 import type { UndecidedOps } from './undecided-ops.ts';
-import { Refused } from './channel/rejected.ts';
+import { Rejected } from './channel/rejected.ts';
 import { BatchBytes, readRecord, recordBytes, writeRecord } from './channel/op-record.ts';
-import type { LaneHost } from './worker-host.ts';
+import type { WorkerHost } from './worker-host.ts';
 import { Quotas } from './quotas.ts';
-import { ShardLane } from './shard-worker.ts';
-import { LaneTtls } from '../cluster/longest-ttl/worker-tracker.ts';
+import { ShardWorker } from './shard-worker.ts';
+import { WorkerTtls } from '../cluster/longest-ttl/worker-tracker.ts';
 import type { ShardPositions } from './maintenance/shard-positions.ts';
 import { UsageExchange } from './maintenance/usage-exchange.ts';
 
-export interface LaneDependencies {
-  readonly lane: number;
-  readonly lanes: number;
+export interface WorkerDependencies {
+  readonly worker: number;
+  readonly workers: number;
   readonly process: ProcessIdentity;
   /** In the order of shards.yaml. */
   readonly stores: readonly ShardStore[];
@@ -50,17 +50,17 @@ export interface LaneDependencies {
   readonly slots: number;
   readonly clock: Clock;
   readonly keeper: LeaseKeeper;
-  readonly counters: LaneCounters;
+  readonly counters: WorkerCounters;
   readonly requestTimeoutMs: number;
-  /** See LaneStart. */
+  /** See WorkerStart. */
   readonly cacheConnection?: number;
   /** Whether commits carry the records of the audit trail. */
   readonly hasTrail: boolean;
-  /** See LaneStart. */
+  /** See WorkerStart. */
   readonly trailsRenewals?: boolean;
   randomHex(bytes: number): string;
-  emit(message: LaneMessage): void;
-  /** Called while the lane makes progress, at least every LIMITS.laneIdleTickMs. */
+  emit(message: WorkerMessage): void;
+  /** Called while the worker makes progress, at least every LIMITS.workerIdleTickMs. */
   onProgress(): void;
   /** A number that rises while the main thread makes progress. All requests come through that thread. */
   mainHeartbeat(): number;
@@ -69,29 +69,29 @@ export interface LaneDependencies {
 /** Entries of the timing wheel handled at once, before requests get their turn. */
 const EXPIRY_BUDGET = 1_024;
 
-export class Lane implements LaneHost {
-  readonly lane: number;
-  readonly lanes: number;
+export class WorkerLoop implements WorkerHost {
+  readonly worker: number;
+  readonly workers: number;
   readonly process: ProcessIdentity;
   readonly clock: Clock;
   readonly keeper: LeaseKeeper;
   readonly positions: ShardPositions | undefined;
-  readonly counters: LaneCounters;
+  readonly counters: WorkerCounters;
   readonly requestTimeoutMs: number;
   readonly cacheConnection: number;
   readonly hasTrail: boolean;
   readonly trailsRenewals: boolean;
   /** Requests that were refused with `lock_held`. */
-  readonly refused = new Refused();
+  readonly rejected = new Rejected();
   readonly activity: Activity;
   readonly delivery: Delivery;
   readonly buffers = new Buffers();
   readonly homes = new HomePlan();
-  readonly ttls: LaneTtls = new LaneTtls(this);
+  readonly ttls: WorkerTtls = new WorkerTtls(this);
 
-  private readonly dependencies: LaneDependencies;
-  readonly shards: ShardLane[];
-  /** The slots that this lane serves, by number. */
+  private readonly dependencies: WorkerDependencies;
+  readonly shards: ShardWorker[];
+  /** The slots that this worker serves, by number. */
   private readonly ownedSlots: (OwnedSlot | undefined)[];
   /** Slots given to other terms, until the last answers about them have left. */
   private readonly frozen = new Map<number, { readonly owned: OwnedSlot; readonly shard: ServingShard }>();
@@ -110,7 +110,7 @@ export class Lane implements LaneHost {
   private hadBatch = false;
   /** Ops of all batches. */
   private received = 0;
-  /** The next tick is later than LIMITS.laneTickMs, because there was nothing to do. */
+  /** The next tick is later than LIMITS.workerTickMs, because there was nothing to do. */
   private resting = false;
   private bounced: BatchBytes | undefined;
   /** Number of the last announcement to the front. */
@@ -120,19 +120,19 @@ export class Lane implements LaneHost {
   /** The last announcement of lost slots. */
   private lastLoss = 0;
   private waitedFor: ReadonlySet<number> = new Set();
-  /** See LaneSilent. */
+  /** See WorkerSilent. */
   silent: ReadonlySet<string> = new Set();
   /** undefined: there are none, and nothing is counted. */
   quotas: Quotas | undefined;
   private readonly exchange: UsageExchange;
   private readonly longestHeld = new LongestHeld();
   private alive = true;
-  private toldRefusedAt = 0;
+  private toldRejectedAt = 0;
 
-  constructor(dependencies: LaneDependencies) {
+  constructor(dependencies: WorkerDependencies) {
     this.dependencies = dependencies;
-    this.lane = dependencies.lane;
-    this.lanes = dependencies.lanes;
+    this.worker = dependencies.worker;
+    this.workers = dependencies.workers;
     this.process = dependencies.process;
     this.clock = dependencies.clock;
     this.keeper = dependencies.keeper;
@@ -147,12 +147,12 @@ export class Lane implements LaneHost {
     this.activity = new Activity(this.clock);
     this.delivery = new Delivery(this);
     this.exchange = new UsageExchange(this);
-    this.shards = dependencies.stores.map((store, index) => new ShardLane(store, index, this));
+    this.shards = dependencies.stores.map((store, index) => new ShardWorker(store, index, this));
   }
 
   start(): void {
     for (const shard of this.shards) shard.start();
-    this.schedule(LIMITS.laneTickMs);
+    this.schedule(LIMITS.workerTickMs);
   }
 
   /**
@@ -202,11 +202,11 @@ export class Lane implements LaneHost {
   private takeList(now: number): void {
     const { op, activity, longestHeld, ownedSlots } = this;
     const { intake, ownedSlots: ofShard } = this.shards[op.hash];
-    const question = readTopQuestion(op);
-    if (question === undefined)
+    const query = readTopQuery(op);
+    if (query === undefined)
       return intake.takeList(op, now, (round) => list(round, op, ofShard, ownedSlots.length, now));
     const arenas = [...this.slotsByArena.values()];
-    answerTop(intake.refusals, op, question, { activity, longestHeld, ownedSlots, arenas }, now);
+    respondWithTop(intake.rejections, op, query, { activity, longestHeld, ownedSlots, arenas }, now);
   }
 
   /**
@@ -233,7 +233,7 @@ export class Lane implements LaneHost {
     this.silent = new Set(processes);
   }
 
-  setQuotas(quotas: LaneQuotas['quotas']): void {
+  setQuotas(quotas: WorkerQuotas['quotas']): void {
     const elsewhere = this.quotas?.elsewhere;
     this.quotas = quotas.length === 0 ? undefined : new Quotas(quotas, elsewhere);
     for (const owned of this.ownedSlots) owned?.slot.claims.countIn(this.quotas?.usage);
@@ -261,7 +261,7 @@ export class Lane implements LaneHost {
 
   /** Begins to work on another shard, the last one from now on. */
   addShard(store: ShardStore): void {
-    const shard = new ShardLane(store, this.shards.length, this);
+    const shard = new ShardWorker(store, this.shards.length, this);
     this.shards.push(shard);
     if (this.alive) shard.start();
   }
@@ -272,19 +272,19 @@ export class Lane implements LaneHost {
   }
 
   /** Slots are to move to the shards where these wishes have them. */
-  setHomes(wishes: HomeWishes): void {
-    this.homes.update(wishes, this.clock.now());
+  setHomes(targets: HomeTargets): void {
+    this.homes.update(targets, this.clock.now());
     for (const shard of this.shards) shard.moves.reset();
     this.endRest();
   }
 
-  /** Hands all slots over to other processes, if there are any. Takes no longer than the request time-out. */
+  /** Hands all slots over to other processes, if there are any. Takes no longer than the request timeout. */
   async leave(): Promise<void> {
     for (const shard of this.shards) shard.setState('leaving');
     await this.until(() => this.shards.every((shard) => shard.isHandedOver));
   }
 
-  /** Answers the ops that are under way, for no longer than the request time-out, and ends the terms. */
+  /** Answers the ops that are under way, for no longer than the request timeout, and ends the terms. */
   async stop(): Promise<void> {
     for (const shard of this.shards) shard.drain();
     await this.until(() => this.shards.every((shard) => shard.isQuiet));
@@ -300,7 +300,7 @@ export class Lane implements LaneHost {
     for (const shard of this.shards) shard.kill();
   }
 
-  /** Resolves when `done` returns true, or after the request time-out. */
+  /** Resolves when `done` returns true, or after the request timeout. */
   private async until(done: () => boolean): Promise<void> {
     const end = this.clock.now() + this.requestTimeoutMs;
     while (!done() && this.clock.now() < end && this.alive) {
@@ -319,25 +319,25 @@ export class Lane implements LaneHost {
     for (const shard of this.shards) shard.sweep(now);
     this.activity.tick(now);
     this.tellDecided();
-    this.tellRefused(now);
+    this.tellRejected(now);
     this.dependencies.onProgress();
     this.schedule(more ? 0 : this.restMs(now));
     this.hadBatch = false;
   }
 
-  private tellRefused(now: number): void {
-    if (!this.hasTrail || now - this.toldRefusedAt < LIMITS.refusedEveryMs) return;
-    this.toldRefusedAt = now;
-    const refused = this.refused.take();
-    if (refused !== undefined) this.emit({ kind: 'refused', refused });
+  private tellRejected(now: number): void {
+    if (!this.hasTrail || now - this.toldRejectedAt < LIMITS.rejectedEveryMs) return;
+    this.toldRejectedAt = now;
+    const rejected = this.rejected.take();
+    if (rejected !== undefined) this.emit({ kind: 'refused', rejected });
   }
 
-  /** Time until the next tick. Waking the thread costs more than the tick itself, so an idle lane ticks rarely. */
+  /** Time until the next tick. Waking the thread costs more than the tick itself, so an idle worker ticks rarely. */
   private restMs(now: number): number {
-    if (this.hadBatch || !this.shards.every((shard) => shard.isIdle)) return LIMITS.laneTickMs;
-    const restMs = Math.min(LIMITS.laneIdleTickMs, this.wheel.nextAt() - now);
-    this.resting = restMs > LIMITS.laneTickMs;
-    return this.resting ? restMs : LIMITS.laneTickMs;
+    if (this.hadBatch || !this.shards.every((shard) => shard.isIdle)) return LIMITS.workerTickMs;
+    const restMs = Math.min(LIMITS.workerIdleTickMs, this.wheel.nextAt() - now);
+    this.resting = restMs > LIMITS.workerTickMs;
+    return this.resting ? restMs : LIMITS.workerTickMs;
   }
 
   /** Makes the next tick come soon, because something may be due before it. */
@@ -345,7 +345,7 @@ export class Lane implements LaneHost {
     if (!this.resting) return;
     this.resting = false;
     this.timer?.cancel();
-    this.schedule(LIMITS.laneTickMs);
+    this.schedule(LIMITS.workerTickMs);
   }
 
   private schedule(delayMs: number): void {
@@ -378,12 +378,12 @@ export class Lane implements LaneHost {
 
   // ---- called by the exchange of counts
 
-  get exchangeShard(): ShardLane | undefined {
+  get exchangeShard(): ShardWorker | undefined {
     return this.shards.find(({ currentTerm }) => currentTerm !== undefined);
   }
 
   exchanged(elsewhere: Usage): void {
-    if (this.lane !== 0) return;
+    if (this.worker !== 0) return;
     const { principals, namespaces } = elsewhere;
     const of = (all: Usage['principals']): Map<string, number> =>
       new Map(Array.from(all, ([name, counts]) => [name, counts[SOCKETS]]));
@@ -397,7 +397,7 @@ export class Lane implements LaneHost {
   }
 
   /**
-   * If the slot was given away, answers under way are about its old state, even if the lane
+   * If the slot was given away, answers under way are about its old state, even if the worker
    * serves it again, perhaps in another shard.
    */
   slotOf(slot: number, shard: number): Slot | undefined {
@@ -422,14 +422,14 @@ export class Lane implements LaneHost {
     return this.dependencies.mainHeartbeat();
   }
 
-  emit(message: LaneMessage): void {
+  emit(message: WorkerMessage): void {
     if (this.alive) this.dependencies.emit(message);
   }
 
   serve(shard: ServingShard, ownedSlots: readonly OwnedSlot[]): void {
     for (const { slot } of ownedSlots) {
       const before = this.ownedSlots[slot.number]?.shard;
-      // Others have moved the slot on: the term there is over, and the lane has not heard of it yet.
+      // Others have moved the slot on: the term there is over, and the worker has not heard of it yet.
       if (before !== undefined && before !== shard) before.loseTerm();
     }
     const now = this.clock.now();
@@ -478,7 +478,7 @@ export class Lane implements LaneHost {
     for (const shard of this.shards) shard.moveIn(moving);
   }
 
-  shardNamed(name: string): ShardLane | undefined {
+  shardNamed(name: string): ShardWorker | undefined {
     return this.shards.findLast((shard) => shard.store.name === name);
   }
 

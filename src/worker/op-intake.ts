@@ -3,7 +3,7 @@
  *
  *   op ──► decided into the open round
  *    │        ▲
- *    └─► waits ──► refused when its time-out has passed
+ *    └─► waits ──► refused when its timeout has passed
  *        (while the shard is in doubt or stalled, or the round is full)
  *
  * A waiting op is undecided: nothing has happened for it, so refusing it is correct.
@@ -12,12 +12,12 @@ import { CODES } from '../platform/errors.ts';
 import { LIMITS } from '../platform/limits.ts';
 import { Kind, type Op, OpFlag } from '../platform/op.ts';
 import type { BatchBytes } from './channel/op-record.ts';
-import { decide, isShed, refuse } from './responses/decide.ts';
+import { decide, isShed, reject } from './responses/decide.ts';
 import { writeAgedLock } from './responses/describe.ts';
 import { LargeReads, TOO_MANY_LARGE_READS } from './responses/large-reads.ts';
 import { Round } from './responses/round.ts';
 import type { AttachedClients } from './attached-clients.ts';
-import type { LaneHost } from './worker-host.ts';
+import type { WorkerHost } from './worker-host.ts';
 import type { OwnedSlot } from './ownership/owned-slot.ts';
 import type { RoundTrips } from './round-trips.ts';
 import type { UndecidedOps } from './undecided-ops.ts';
@@ -32,9 +32,9 @@ export interface IntakeParts {
 }
 
 export class OpIntake {
-  /** Refusals and answers to cached reads: they need no round trip. */
-  readonly refusals = new Round();
-  private readonly host: LaneHost;
+  /** Rejections and answers to cached reads: they need no round trip. */
+  readonly rejections = new Round();
+  private readonly host: WorkerHost;
   private readonly ownedSlots: ReadonlyMap<number, OwnedSlot>;
   private readonly roundTrips: RoundTrips;
   private readonly attached: AttachedClients;
@@ -42,7 +42,7 @@ export class OpIntake {
   private readonly space: StorageSpace;
   private readonly largeReads = new LargeReads();
 
-  constructor(host: LaneHost, { ownedSlots, roundTrips, attached, undecided, space }: IntakeParts) {
+  constructor(host: WorkerHost, { ownedSlots, roundTrips, attached, undecided, space }: IntakeParts) {
     this.host = host;
     this.ownedSlots = ownedSlots;
     this.roundTrips = roundTrips;
@@ -61,9 +61,9 @@ export class OpIntake {
     return this.undecided.count;
   }
 
-  /** Decides or refuses an op, or lets it wait, on a slot that this lane serves. */
+  /** Decides or refuses an op, or lets it wait, on a slot that this worker serves. */
   take(op: Op, owned: OwnedSlot, now: number): void {
-    if (op.isCachedRead && this.answerFromMemory(op, owned, now)) return;
+    if (op.isCachedRead && this.respondFromMemory(op, owned, now)) return;
     if (this.undecided.count === 0 && this.roundTrips.acceptsOps(now)) this.decide(op, owned, now);
     else this.keepWaiting(op, now);
   }
@@ -72,7 +72,7 @@ export class OpIntake {
   takeList(op: Op, now: number, write: (round: Round) => void): void {
     if (this.roundTrips.currentTerm !== undefined && this.roundTrips.acceptsOps(now))
       write(this.attached.notifications.round);
-    else this.refuse(op, CODES.shard_unavailable.wire);
+    else this.reject(op, CODES.shard_unavailable.wire);
   }
 
   /**
@@ -97,8 +97,8 @@ export class OpIntake {
   }
 
   /** Refuses the waiting ops that were received at or before `before`. */
-  refuseExpired(before: number): void {
-    this.undecided.expire(before, (op) => this.refuse(op, CODES.shard_unavailable.wire));
+  rejectExpired(before: number): void {
+    this.undecided.expire(before, (op) => this.reject(op, CODES.shard_unavailable.wire));
   }
 
   /** Drops undecided waits and watches of a connection that has ended. */
@@ -109,20 +109,20 @@ export class OpIntake {
     );
   }
 
-  sendRefusals(): void {
-    if (this.refusals.count > 0) this.host.delivery.refuse(this.refusals, this.host.clock.now());
+  sendRejections(): void {
+    if (this.rejections.count > 0) this.host.delivery.reject(this.rejections, this.host.clock.now());
   }
 
   /** Answers a cached read without a round trip, if the last one is not too long ago. */
-  private answerFromMemory(op: Op, owned: OwnedSlot, now: number): boolean {
+  private respondFromMemory(op: Op, owned: OwnedSlot, now: number): boolean {
     if (this.host.cacheConnection === 0 || this.largeReads.isOverLimit(op)) return false;
     // Another process keeps the state for what is left of its time.
     const isKept = (op.flags & OpFlag.forwarded) !== 0;
     const ageMs = this.roundTrips.ageMs(owned, now);
     if (ageMs > (isKept ? LIMITS.cacheFillAgeMsMax : LIMITS.cachedAgeMsMax)) return false;
-    const start = writeAgedLock(this.refusals.answers, owned.slot, op, now, ageMs);
-    this.refusals.add(op, 0, 0, start);
-    this.largeReads.record(op, this.refusals.answers.length - start);
+    const start = writeAgedLock(this.rejections.responses, owned.slot, op, now, ageMs);
+    this.rejections.add(op, 0, 0, start);
+    this.largeReads.record(op, this.rejections.responses.length - start);
     this.attached.cachedNames.add(owned.slot, op);
     // For the other process it is a miss.
     if (!isKept) this.host.counters.countMemoryRead();
@@ -135,28 +135,28 @@ export class OpIntake {
       op.flags &= ~OpFlag.cached;
     }
     if (op.lockDelayMs > 0) this.host.ttls.sawLockDelay();
-    // If this process stood still for longer than the time-out, the client may have given up:
+    // If this process stood still for longer than the timeout, the client may have given up:
     // it would never learn that it holds the lock.
     const isTooLate = op.kind === Kind.acquire && now - op.receivedAt > this.host.requestTimeoutMs;
-    const overQuota = this.host.quotas?.refusalOf(owned.slot, op) ?? '';
+    const overQuota = this.host.quotas?.rejectionOf(owned.slot, op) ?? '';
     const { round } = this.attached.notifications;
-    const start = round.answers.length;
-    if (isTooLate) this.refuse(op, CODES.shard_unavailable.wire);
-    else if (overQuota !== '') refuse(this.refusals, op, CODES.quota_exceeded.wire, overQuota);
-    else if (this.space.state !== 'enough' && isShed(owned.slot, op)) this.refuse(op, CODES.overloaded.wire);
+    const start = round.responses.length;
+    if (isTooLate) this.reject(op, CODES.shard_unavailable.wire);
+    else if (overQuota !== '') reject(this.rejections, op, CODES.quota_exceeded.wire, overQuota);
+    else if (this.space.state !== 'enough' && isShed(owned.slot, op)) this.reject(op, CODES.overloaded.wire);
     // In the round, so that the rejection follows the responses that used up the limit.
-    else if (this.largeReads.isOverLimit(op)) refuse(round, op, CODES.overloaded.wire, TOO_MANY_LARGE_READS);
+    else if (this.largeReads.isOverLimit(op)) reject(round, op, CODES.overloaded.wire, TOO_MANY_LARGE_READS);
     else if (decide(owned.slot, op, now, this.attached.notifications)) this.roundTrips.slotChanged(owned);
-    this.largeReads.record(op, round.answers.length - start);
+    this.largeReads.record(op, round.responses.length - start);
   }
 
   private keepWaiting(op: Op, now: number): void {
     if (this.roundTrips.inDoubtMs(now) > this.host.requestTimeoutMs)
-      this.refuse(op, CODES.shard_unavailable.wire);
-    else if (!this.undecided.add(op)) this.refuse(op, CODES.overloaded.wire);
+      this.reject(op, CODES.shard_unavailable.wire);
+    else if (!this.undecided.add(op)) this.reject(op, CODES.overloaded.wire);
   }
 
-  private refuse(op: Op, code: number): void {
-    refuse(this.refusals, op, code);
+  private reject(op: Op, code: number): void {
+    reject(this.rejections, op, code);
   }
 }

@@ -1,15 +1,15 @@
 /**
  * Refuses acquires and sessions of principals and namespaces that have used up a quota.
- * What this lane has is counted exactly. What other lanes and processes have is known from
+ * What this worker has is counted exactly. What other workers and processes have is known from
  * their last report (worker/maintenance/usage-exchange.ts).
  */
 import type { Slot } from '../lock/slot.ts';
 import { findToken } from '../lock/transitions.ts';
 import { type Counts, namespaceOf, principalOf, Usage } from '../lock/table/usage.ts';
 import { Kind, type Op, OpFlag } from '../platform/op.ts';
-import type { LaneQuotas } from './channel/messages.ts';
+import type { WorkerQuotas } from './channel/messages.ts';
 
-type Rows = LaneQuotas['quotas'];
+type Rows = WorkerQuotas['quotas'];
 type Quota = Rows[number];
 const SCOPES = ['principals', 'namespaces'] as const;
 type Scope = (typeof SCOPES)[number];
@@ -18,9 +18,9 @@ const ANYONE = '*';
 const NONE: Counts = [0, 0, 0, 0];
 
 export class Quotas {
-  /** What is in the slots of this lane. */
+  /** What is in the slots of this worker. */
   readonly usage = new Usage();
-  /** What other lanes and processes reported last. */
+  /** What other workers and processes reported last. */
   elsewhere: Usage;
   private readonly limits: Readonly<Record<Scope, ReadonlyMap<string, Quota>>>;
 
@@ -32,7 +32,7 @@ export class Quotas {
   }
 
   /** Says which quota does not allow the op; '': all do. */
-  refusalOf(slot: Slot, op: Op): string {
+  rejectionOf(slot: Slot, op: Op): string {
     const isAcquire = op.kind === Kind.acquire;
     if ((!isAcquire && op.kind !== Kind.sessionOpen) || op.flags & OpFlag.resumed) return '';
     for (const scope of SCOPES) {
@@ -41,7 +41,7 @@ export class Quotas {
       if (quota === undefined) continue;
       const used = this.usedBy(scope, name);
       const over = isAcquire ? overLocks(quota, used, slot, op) : overSessions(quota, used);
-      if (over !== '' && !isRepeat(slot, op)) {
+      if (over !== '' && !isRetry(slot, op)) {
         const whose = `${scope.slice(0, -1)} ${Buffer.from(name || 'default', 'latin1').toString()}`;
         return `The ${whose} has used up its quota of ${over}. Nothing was changed.`;
       }
@@ -71,7 +71,7 @@ function overSessions(quota: Quota, [, , sessions]: Counts): string {
 }
 
 /** Whether the op is a repeat of one that had an effect: its answer must tell of that. */
-function isRepeat(slot: Slot, op: Op): boolean {
+function isRetry(slot: Slot, op: Op): boolean {
   const row = rowOf(slot, op);
   return (
     row !== 0 &&

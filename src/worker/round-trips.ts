@@ -1,5 +1,5 @@
 /**
- * The round trips of one lane to one shard. At most one is under way:
+ * The round trips of one worker to one shard. At most one is under way:
  *
  *   open round ──send──► in flight ──succeeded──► its answers leave
  *                            │                    (the next round is sent first)
@@ -17,8 +17,8 @@ import { CommitTooLarge, type ShardError } from '../storage/store.ts';
 import { trailKey } from '../storage/slots/records.ts';
 import { Round } from './responses/round.ts';
 import type { AttachedClients } from './attached-clients.ts';
-import type { LaneHost } from './worker-host.ts';
-import type { HandOvers } from './handover/handovers.ts';
+import type { WorkerHost } from './worker-host.ts';
+import type { Handovers } from './handover/handovers.ts';
 import type { OwnedSlot } from './ownership/owned-slot.ts';
 import type { ShardMoves } from './handover/shard-moves.ts';
 import type { SlotFreezer } from './handover/slot-freezer.ts';
@@ -26,12 +26,12 @@ import { type CommitEnd, type Term, TermAbandoned } from './ownership/term.ts';
 import type { ShardReport } from './shard-report.ts';
 import type { Checkpoints } from './maintenance/checkpoints.ts';
 
-/** The lane's work on the shard, as its round trips see it. */
+/** The worker's work on the shard, as its round trips see it. */
 export interface RoundTripsShard {
   /** The shard's place in shards.yaml. */
   readonly index: number;
   readonly limits: TimeLimits;
-  readonly handOvers: HandOvers;
+  readonly handovers: Handovers;
   readonly moves: Pick<ShardMoves, 'isDue'>;
   readonly report: ShardReport;
   /** The commit at `revision` gave these slots to other terms. */
@@ -46,7 +46,7 @@ export interface RoundTripsShard {
 
 export class RoundTrips {
   private readonly shard: RoundTripsShard;
-  private readonly host: LaneHost;
+  private readonly host: WorkerHost;
   private readonly attached: AttachedClients;
   private readonly freezer: SlotFreezer;
   private readonly trail: TrailWriter | undefined;
@@ -76,7 +76,7 @@ export class RoundTrips {
 
   constructor(
     shard: RoundTripsShard,
-    host: LaneHost,
+    host: WorkerHost,
     attached: AttachedClients,
     freezer: SlotFreezer,
     trail: TrailWriter | undefined,
@@ -144,7 +144,7 @@ export class RoundTrips {
 
   /** Whether ops may be decided into the open round now. */
   acceptsOps(now: number): boolean {
-    if (this.doubtSince !== 0 || !this.open.hasRoom() || this.trail?.hasRoom === false) return false;
+    if (this.doubtSince !== 0 || !this.open.hasCapacity() || this.trail?.hasCapacity === false) return false;
     return this.inFlight === undefined || now - this.inFlightSince < this.stallMs;
   }
 
@@ -226,8 +226,8 @@ export class RoundTrips {
 
   /** A commit is due even without an effect. */
   private hasChanges(): boolean {
-    const { handOvers, moves } = this.shard;
-    if (this.termRecordChanged || handOvers.isDue || moves.isDue) return true;
+    const { handovers, moves } = this.shard;
+    if (this.termRecordChanged || handovers.isDue || moves.isDue) return true;
     return (this.checkpoints?.isSlotWaiting ?? false) || (this.trail?.isBehind ?? false);
   }
 
@@ -295,7 +295,7 @@ export class RoundTrips {
     if (left.length > 0) this.shard.gaveAway(left, term.keyRevision);
     this.host.counters.recordCommit(this.shard.index, returnedAt - this.inFlightSince, round.count);
     this.inFlight = undefined;
-    this.shard.report.answered();
+    this.shard.report.responded();
     // First, because nobody serves these slots.
     const moving = left.flatMap((owned) => owned.moving ?? []);
     if (moving.length > 0) this.host.moveIn(moving);

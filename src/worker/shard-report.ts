@@ -1,17 +1,17 @@
-/** Reports about one lane's work on one shard: whether the shard answers, log lines, and counts for the metrics. */
+/** Reports about one worker's work on one shard: whether the shard answers, log lines, and counts for the metrics. */
 import type { Clock } from '../platform/clock.ts';
-import type { LaneCounters } from '../platform/metrics/counters.ts';
+import type { WorkerCounters } from '../platform/metrics/counters.ts';
 import { type Outage, outageOf } from '../storage/outage.ts';
 import type { CommitTooLarge } from '../storage/store.ts';
 import type { OwnedSlot } from './ownership/owned-slot.ts';
-import type { LaneLog, LaneMessage } from './channel/messages.ts';
+import type { WorkerLog, WorkerMessage } from './channel/messages.ts';
 import { BackgroundTasks } from './maintenance/background-tasks.ts';
 
 interface ReportHost {
-  readonly lane: number;
-  readonly counters: LaneCounters;
+  readonly worker: number;
+  readonly counters: WorkerCounters;
   readonly clock: Clock;
-  emit(message: LaneMessage): void;
+  emit(message: WorkerMessage): void;
 }
 
 export class ShardReport {
@@ -40,7 +40,7 @@ export class ShardReport {
   }
 
   /** The shard answered a commit, or a read of the term key. */
-  answered(): void {
+  responded(): void {
     this.readOutage = undefined;
     this.commitOutage = undefined;
     this.sendState();
@@ -83,17 +83,22 @@ export class ShardReport {
 
   /**
    * Tells the metrics where the leader of the shard is.
-   * @param region its number in the place, from 1 on; 0: another lane knows
+   * @param region its number in the place, from 1 on; 0: another worker knows
    * @param isAway whether the owners of the slots are elsewhere
    */
   leaderSeen(region: number, isAway: boolean): void {
     this.host.counters.setLeader(this.index, region, isAway);
   }
 
-  log(level: LaneLog['level'], message: string, error?: unknown, fields: Record<string, unknown> = {}): void {
+  log(
+    level: WorkerLog['level'],
+    message: string,
+    error?: unknown,
+    fields: Record<string, unknown> = {},
+  ): void {
     if (this.stopping && level === 'warn') return;
     const cause = error === undefined ? {} : { error: describe(error, level === 'error') };
-    const all = { shard: this.shard, lane: this.host.lane, ...cause, ...fields };
+    const all = { shard: this.shard, lane: this.host.worker, ...cause, ...fields };
     this.host.emit({ kind: 'log', level, message, fields: all });
   }
 

@@ -1,5 +1,5 @@
 /**
- * One lane's work on one shard: its term, and the slots that it serves.
+ * One worker's work on one shard: its term, and the slots that it serves.
  *
  *   without a term ──begin──► serving slots ──the term is over──► without a term
  *
@@ -9,7 +9,7 @@
  * A slot that goes to another term is frozen while a round is prepared for
  * sending. That commit carries the slot's last state and its new record, and no
  * later op reaches the slot here. A slot that moves to another shard comes back to
- * the lane's work on that shard (worker/handover/shard-moves.ts).
+ * the worker's work on that shard (worker/handover/shard-moves.ts).
  *
  * When the term is over, everything in memory is dropped. The journal is the
  * truth, and the next owner of the slots reads it.
@@ -22,9 +22,9 @@ import type { ShardError, ShardStore } from '../storage/store.ts';
 import type { TermRecord, TermState } from '../storage/slots/records.ts';
 import { Round } from './responses/round.ts';
 import { AttachedClients } from './attached-clients.ts';
-import type { LaneHost } from './worker-host.ts';
+import type { WorkerHost } from './worker-host.ts';
 import { OpIntake } from './op-intake.ts';
-import { HandOvers } from './handover/handovers.ts';
+import { Handovers } from './handover/handovers.ts';
 import { arrivedSlot } from './handover/arrived-slot.ts';
 import type { MovingSlot, OwnedSlot } from './ownership/owned-slot.ts';
 import { OwnerFollower } from './ownership/owner-follower.ts';
@@ -40,20 +40,20 @@ import { Checkpoints } from './maintenance/checkpoints.ts';
 
 const SETTLED_POLL_MS = 5;
 
-export class ShardLane implements TermLoopShard, RoundTripsShard {
+export class ShardWorker implements TermLoopShard, RoundTripsShard {
   readonly store: ShardStore;
   /** The shard's place in shards.yaml. */
   readonly index: number;
   readonly regions: readonly string[];
   readonly limits: TimeLimits;
   readonly ownedSlots = new Map<number, OwnedSlot>();
-  readonly handOvers = new HandOvers();
+  readonly handovers = new Handovers();
   readonly moves: ShardMoves;
   readonly report: ShardReport;
   readonly publisher: OwnerMapPublisher | undefined;
   readonly intake: OpIntake;
 
-  private readonly host: LaneHost;
+  private readonly host: WorkerHost;
   /** undefined: there is no audit trail. */
   private readonly trail: TrailWriter | undefined;
   private readonly termLoop: TermLoop;
@@ -66,7 +66,7 @@ export class ShardLane implements TermLoopShard, RoundTripsShard {
   /** Memory for slots that come from other shards. */
   private arena = new Arena();
 
-  constructor(store: ShardStore, index: number, host: LaneHost) {
+  constructor(store: ShardStore, index: number, host: WorkerHost) {
     this.store = store;
     this.index = index;
     this.host = host;
@@ -80,7 +80,7 @@ export class ShardLane implements TermLoopShard, RoundTripsShard {
     this.roundTrips = new RoundTrips(this, host, this.attached, this.freezer, this.trail);
     this.report = new ShardReport(store.name, index, host);
     this.publisher =
-      host.lane === 0 ? new OwnerMapPublisher(store.name, (message) => host.emit(message)) : undefined;
+      host.worker === 0 ? new OwnerMapPublisher(store.name, (message) => host.emit(message)) : undefined;
     this.termLoop = new TermLoop(this, host);
     const { ownedSlots, roundTrips, attached, undecided } = this;
     const { space } = this.termLoop;
@@ -90,15 +90,15 @@ export class ShardLane implements TermLoopShard, RoundTripsShard {
   start(): void {
     const { regions, host, publisher } = this;
     if (regions.length === 0 || regions.includes(host.process.region!)) return void this.termLoop.run();
-    // Only other regions serve this shard. One lane follows its owners for all.
+    // Only other regions serve this shard. One worker follows its owners for all.
     if (publisher === undefined) return host.counters.setUp(this.index, true);
     this.follower = new OwnerFollower(this.store, host.clock, publisher, this.report);
     void this.follower.run();
   }
 
-  /** Sends refusals, grants what was put off, and starts a round trip when one is due. */
+  /** Sends rejections, grants what was put off, and starts a round trip when one is due. */
   sendDue(): void {
-    this.intake.sendRefusals();
+    this.intake.sendRejections();
     if (this.attached.hasBacklog && !this.roundTrips.isInDoubt)
       this.attached.grantBacklog(this.host.clock.now(), this.roundTrips.slotChanged);
     this.roundTrips.sendIfDue();
@@ -118,10 +118,10 @@ export class ShardLane implements TermLoopShard, RoundTripsShard {
     return this.attached.expire(owned, row, now, this.roundTrips.slotChanged);
   }
 
-  /** Ends the requests whose time-out has passed. To be called every few tens of milliseconds. */
+  /** Ends the requests whose timeout has passed. To be called every few tens of milliseconds. */
   sweep(now: number): void {
     const before = now - this.host.requestTimeoutMs;
-    this.intake.refuseExpired(before);
+    this.intake.rejectExpired(before);
     this.roundTrips.failExpired(before, now);
     this.attached.cachedNames.sweep(now);
     this.moves.refill(now);
@@ -154,7 +154,7 @@ export class ShardLane implements TermLoopShard, RoundTripsShard {
   }
 
   /**
-   * Takes the slots that this lane served on another shard and gave to its term here. If that
+   * Takes the slots that this worker served on another shard and gave to its term here. If that
    * is over, their moves are finished without it.
    */
   moveIn(moving: readonly MovingSlot[]): void {
@@ -217,18 +217,18 @@ export class ShardLane implements TermLoopShard, RoundTripsShard {
   readonly observer = {
     doubt: (cause: ShardError): void => {
       this.roundTrips.beginDoubt(cause);
-      if (cause.noSpace) this.termLoop.space.writeRefused();
+      if (cause.noSpace) this.termLoop.space.writeRejected();
     },
     resolved: (): void => this.roundTrips.endDoubt(),
     older: (how: string): void => this.termLoop.storeIsOlder(how),
   };
 
   begin(term: Term): void {
-    // The next owner's records must not come before the last ones of this lane.
+    // The next owner's records must not come before the last ones of this worker.
     const nextLeaving = () => (this.trail?.isBehind ? undefined : this.freezer.next());
     this.checkpoints = new Checkpoints(term.id, this.termLoop.space, nextLeaving);
     this.roundTrips.begin(term, this.checkpoints);
-    this.report.answered();
+    this.report.responded();
   }
 
   commitTermRecord(): void {
@@ -239,7 +239,7 @@ export class ShardLane implements TermLoopShard, RoundTripsShard {
   serve(ownedSlots: readonly OwnedSlot[]): void {
     for (const owned of ownedSlots) {
       this.ownedSlots.set(owned.slot.number, owned);
-      this.handOvers.forget(owned.slot.number);
+      this.handovers.forget(owned.slot.number);
       this.checkpoints!.add(owned);
       if (owned.frozenAt === undefined) continue;
       this.host.counters.recordMove(this.host.clock.now() - owned.frozenAt);
@@ -258,14 +258,14 @@ export class ShardLane implements TermLoopShard, RoundTripsShard {
     if (term === undefined) return;
     this.report.log('warn', 'term lost', undefined, { term: term.id, slots: this.ownedSlots.size });
     this.checkpoints = undefined;
-    this.handOvers.clear();
+    this.handovers.clear();
     this.moves.reset();
     // Whatever ended the term: if its lease were kept alive, its key would stay, and nobody could take the slots.
     this.host.keeper.drop(this.store.name, term.lease);
     this.roundTrips.end();
     const now = this.host.clock.now();
-    for (const owned of this.ownedSlots.values()) this.attached.leave(owned, this.intake.refusals, now);
-    this.intake.sendRefusals();
+    for (const owned of this.ownedSlots.values()) this.attached.leave(owned, this.intake.rejections, now);
+    this.intake.sendRejections();
     this.host.dropTerm(this, term.id);
     this.ownedSlots.clear();
     this.host.counters.setSlotsOwned(this.index, 0);

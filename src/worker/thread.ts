@@ -1,24 +1,24 @@
 /**
  * The entry of a worker thread. Piscina calls the default function with each task:
- * the first one starts the lane, later ones bring notices. Batches come by the lane's channel.
+ * the first one starts the worker, later ones bring notices. Batches come by the worker's channel.
  */
 import { randomBytes } from 'node:crypto';
 import { systemClock } from '../platform/clock.ts';
 import type { PlaceSettings } from '../platform/config/places.ts';
 import type { ShardSettings } from '../platform/config/shards.ts';
-import { LaneCounters } from '../platform/metrics/counters.ts';
+import { WorkerCounters } from '../platform/metrics/counters.ts';
 import { measureEventLoop } from '../platform/metrics/event-loop.ts';
 import { openStore } from '../storage/open.ts';
 import { PortKeeper } from '../storage/etcd/keeper/keeper.ts';
 import { PositionFiles } from '../storage/position-files.ts';
 import type { ShardStore } from '../storage/store.ts';
 import { isServedIn } from '../storage/slots/places.ts';
-import { Lane } from './loop.ts';
+import { WorkerLoop } from './loop.ts';
 import { ShardPositions } from './maintenance/shard-positions.ts';
-import { LaneEnd } from './channel/channel.ts';
-import type { LaneShards, LaneStart, LaneTask } from './channel/messages.ts';
+import { WorkerEnd } from './channel/channel.ts';
+import type { WorkerShards, WorkerStart, WorkerTask } from './channel/messages.ts';
 
-let lane: Lane | undefined;
+let worker: WorkerLoop | undefined;
 const stores: ShardStore[] = [];
 /** Those in whose shards this process takes part: they remember each other. */
 const served: ShardStore[] = [];
@@ -29,26 +29,26 @@ let dataFolder = '';
 
 const randomHex = (bytes: number): string => randomBytes(bytes).toString('hex');
 
-function start(task: LaneStart): void {
+function start(task: WorkerStart): void {
   const progress = new Int32Array(task.progress);
   ({ dataFolder } = task);
-  const counters = new LaneCounters(
+  const counters = new WorkerCounters(
     task.counters,
     task.shards.map((shard) => shard.name),
   );
   measureEventLoop(counters);
   ({ region } = task.process);
   for (const shard of task.shards) open(shard);
-  lane = new Lane({
-    lane: task.lane,
-    lanes: task.lanes,
+  worker = new WorkerLoop({
+    worker: task.worker,
+    workers: task.workers,
     process: task.process,
     stores: [...stores],
     places,
     positions: new ShardPositions(served, new PositionFiles(dataFolder), systemClock, () => randomHex(8)),
     slots: task.slots,
     clock: systemClock,
-    keeper: new PortKeeper(task.keeperPort, task.lane),
+    keeper: new PortKeeper(task.keeperPort, task.worker),
     counters,
     requestTimeoutMs: task.requestTimeoutMs,
     cacheConnection: task.cacheConnection,
@@ -56,11 +56,11 @@ function start(task: LaneStart): void {
     trailsRenewals: task.trailsRenewals === true,
     randomHex,
     emit: (message) => channel.send(message),
-    onProgress: () => void Atomics.add(progress, task.lane, 1),
-    mainHeartbeat: () => Atomics.load(progress, task.lanes),
+    onProgress: () => void Atomics.add(progress, task.worker, 1),
+    mainHeartbeat: () => Atomics.load(progress, task.workers),
   });
-  const channel: LaneEnd = new LaneEnd(task.channel, lane.buffers, lane);
-  lane.start();
+  const channel: WorkerEnd = new WorkerEnd(task.channel, worker.buffers, worker);
+  worker.start();
 }
 
 function open(shard: ShardSettings): ShardStore {
@@ -72,47 +72,47 @@ function open(shard: ShardSettings): ShardStore {
 }
 
 /** Takes the shards as an operator has changed them. */
-async function changeShards({ shards, removed, wishes }: LaneShards): Promise<void> {
+async function changeShards({ shards, removed, targets }: WorkerShards): Promise<void> {
   for (const shard of shards.slice(stores.length)) {
-    lane?.addShard(open(shard));
+    worker?.addShard(open(shard));
   }
-  lane?.setHomes(wishes);
+  worker?.setHomes(targets);
   for (const name of removed) {
-    await lane?.removeShard(name);
+    await worker?.removeShard(name);
     await stores.findLast((store) => store.name === name)?.close();
   }
 }
 
 async function stop(): Promise<void> {
-  await lane?.stop();
-  lane = undefined;
+  await worker?.stop();
+  worker = undefined;
   await Promise.all(stores.map((store) => store.close()));
 }
 
-export default function run(task: LaneTask): Promise<void> | null {
+export default function run(task: WorkerTask): Promise<void> | null {
   switch (task.kind) {
     case 'wanted':
-      lane?.want(task.slots);
+      worker?.want(task.slots);
       return null;
     case 'reachable':
-      lane?.setReachable(task.reachable, task.place);
+      worker?.setReachable(task.reachable, task.place);
       return null;
     case 'silent':
-      lane?.setSilent(task.processes);
+      worker?.setSilent(task.processes);
       return null;
     case 'shards':
       return changeShards(task);
     case 'quotas':
-      lane?.setQuotas(task.quotas);
+      worker?.setQuotas(task.quotas);
       return null;
     case 'sockets':
-      lane?.setSockets(task);
+      worker?.setSockets(task);
       return null;
     case 'note':
-      void lane?.ttls.note(task.ttlMs);
+      void worker?.ttls.note(task.ttlMs);
       return null;
     case 'leave':
-      return lane?.leave() ?? null;
+      return worker?.leave() ?? null;
     case 'start':
       start(task);
       return null;

@@ -1,51 +1,51 @@
-/** What the work on one shard needs of its lane. */
+/** What the work on one shard needs of its worker. */
 import type { Slot } from '../lock/slot.ts';
 import type { PlaceRegions } from '../storage/slots/places.ts';
 import type { Op } from '../platform/op.ts';
-import type { LaneCounters } from '../platform/metrics/counters.ts';
+import type { WorkerCounters } from '../platform/metrics/counters.ts';
 import type { Buffers } from './channel/buffers.ts';
-import type { Refused } from './channel/rejected.ts';
+import type { Rejected } from './channel/rejected.ts';
 import type { Delivery } from './responses/delivery.ts';
 import type { Activity } from './activity/activity.ts';
 import type { MovingSlot, OwnedSlot, ServingShard } from './ownership/owned-slot.ts';
-import type { LaneMessage } from './channel/messages.ts';
+import type { WorkerMessage } from './channel/messages.ts';
 import type { UndecidedOps } from './undecided-ops.ts';
 import type { Quotas } from './quotas.ts';
 import type { MovesHost, MovingShard } from './handover/shard-moves.ts';
 import type { TermLoopHost } from './ownership/term-loop.ts';
 
-export interface LaneHost extends TermLoopHost, MovesHost {
+export interface WorkerHost extends TermLoopHost, MovesHost {
   shardNamed(name: string): MovingShard | undefined;
   /** The place of the shard with this name; undefined: there are no places. */
   placeOf(shard: string): PlaceRegions | undefined;
   readonly delivery: Delivery;
-  readonly counters: LaneCounters;
+  readonly counters: WorkerCounters;
   /** undefined: there are none. */
   readonly quotas: Quotas | undefined;
   readonly buffers: Buffers;
-  /** See LaneStart. */
+  /** See WorkerStart. */
   readonly cacheConnection: number;
   /** Commits carry the records of the audit trail. */
   readonly hasTrail: boolean;
-  /** See LaneStart. */
+  /** See WorkerStart. */
   readonly trailsRenewals: boolean;
   /** Requests that were refused with `lock_held`. */
-  readonly refused: Refused;
+  readonly rejected: Rejected;
   readonly activity: Activity;
   /** Ops that waited were decided or dropped. */
   tellDecided(): void;
-  emit(message: LaneMessage): void;
-  /** The lane serves these slots from now on. */
+  emit(message: WorkerMessage): void;
+  /** The worker serves these slots from now on. */
   serve(shard: ServingShard, ownedSlots: readonly OwnedSlot[]): void;
-  /** The shard's term is over: the lane serves none of its slots any more. */
+  /** The shard's term is over: the worker serves none of its slots any more. */
   dropTerm(shard: ServingShard, term: string): void;
   /** These slots take no more ops, but answers about them may still have to leave. */
   freeze(shard: ServingShard, ownedSlots: readonly OwnedSlot[]): void;
   /** The last answers about a frozen slot have left, so its memory can be freed. */
   forget(owned: OwnedSlot): void;
-  /** The slot has moved from one shard to another, where this lane is to serve it. */
+  /** The slot has moved from one shard to another, where this worker is to serve it. */
   moveIn(moving: readonly MovingSlot[]): void;
-  /** The lane is to call `expire` for this row at `at` (monotonic ms). */
+  /** The worker is to call `expire` for this row at `at` (monotonic ms). */
   scheduleExpiry(slot: Slot, row: number, at: number): void;
   /** Sends ops back to the front, which routes them again. */
   bounceAll(undecided: UndecidedOps): void;

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { Authenticator } from '../../src/api/auth/auth.ts';
 import type { Connection } from '../../src/api/connections.ts';
 import type { ShardOperations } from '../../src/api/http/handlers/shards.ts';
-import { AnswerBytes } from '../../src/protocol/binary/response.ts';
+import { ResponseBytes } from '../../src/protocol/binary/response.ts';
 import { call, expectProblem, fresh } from './rig/calls.ts';
 import { type Rig, startRig } from './rig/rig.ts';
 import { Client } from './rig/sockets.ts';
@@ -42,10 +42,10 @@ test('in a handshake', async () => {
 
 test('in a connection that gets a response, is flushed, or is swept', async () => {
   const { connections } = rig.front;
-  const broken: Connection = { answers: fail, refuse: fail, flush: fail, sweep: fail, shutDown() {} };
+  const broken: Connection = { responses: fail, reject: fail, flush: fail, sweep: fail, shutDown() {} };
   const number = connections.add(broken);
-  connections.deliver(number, new AnswerBytes(), 0, 0);
-  connections.refuse(number, 0, 'overloaded');
+  connections.deliver(number, new ResponseBytes(), 0, 0);
+  connections.reject(number, 0, 'overloaded');
   connections.flushLater(broken);
   await expect.poll(() => rig.logged.length, { timeout: 15_000 }).toBeGreaterThanOrEqual(4);
 });

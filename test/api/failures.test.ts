@@ -6,7 +6,7 @@ import { Failures } from '../../src/api/failures.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { call } from './rig/calls.ts';
 import { type Rig, startRig } from './rig/rig.ts';
-import { binaryAnswers, Client, frameOf, jsonAnswers } from './rig/sockets.ts';
+import { binaryResponses, Client, frameOf, jsonResponses } from './rig/sockets.ts';
 
 let rig: Rig;
 
@@ -20,7 +20,7 @@ const TOKEN = 'a-token-of-a-session-1234';
 test('over HTTP, with the id that the client has sent', async () => {
   expect((await call(rig, 'POST', '/v1/locks/a%22%2Fb', {})).status).toBe(201);
   expect((await call(rig, 'POST', '/v1/locks/a%22%2Fb', {})).status).toBe(409);
-  rig.lane.failWith = 'shard_unavailable';
+  rig.worker.failWith = 'shard_unavailable';
   const failed = await call(rig, 'POST', '/v1/locks/a%22%2Fb', {}, { 'x-request-id': 'mine-7' });
   expect([failed.status, failed.body.requestId]).toEqual([503, 'mine-7']);
   await call(rig, 'PUT', `/v1/sessions/${TOKEN}`, {}, { 'x-request-id': 'mine-8' });
@@ -50,14 +50,14 @@ test('on a WebSocket it is the id of the handshake with that of the request', as
   const json = await open('holdfast.v1.json');
   const binary = await open('holdfast.v1.bin');
   expect(json.id).toMatch(/^[\w-]{5,}$/);
-  rig.lane.failWith = 'outcome_unknown';
+  rig.worker.failWith = 'outcome_unknown';
   json.client.ws.send(JSON.stringify({ id: 'x"y', op: 'acquire', name: 'a' }));
-  const [answer] = await jsonAnswers(json.client, 1);
-  expect(answer).toMatchObject({ id: 'x"y', status: 504, requestId: `${json.id}.x"y` });
+  const [response] = await jsonResponses(json.client, 1);
+  expect(response).toMatchObject({ id: 'x"y', status: 504, requestId: `${json.id}.x"y` });
   binary.client.ws.send(frameOf({ id: 9, name: 'b' }));
-  await binaryAnswers(binary.client, 1);
+  await binaryResponses(binary.client, 1);
   expect(rig.told).toMatchObject([
-    { requestId: answer.requestId, code: 'outcome_unknown', op: 'acquire', lock: 'a' },
+    { requestId: response.requestId, code: 'outcome_unknown', op: 'acquire', lock: 'a' },
     { requestId: `${binary.id}.9`, code: 'outcome_unknown' },
   ]);
 });
@@ -68,16 +68,16 @@ test.each([
 ])("the TypeScript client's error has it over %s", async (_, transport) => {
   const holdfast = new Holdfast({ url: rig.url, timeoutMs: 1_000, transport });
   await holdfast.get('a');
-  rig.lane.failWith = 'shard_unavailable';
+  rig.worker.failWith = 'shard_unavailable';
   const error = await holdfast.get('a').catch((reason: unknown) => reason as HoldfastError);
   expect(error).toMatchObject({ code: 'shard_unavailable', requestId: expect.any(String) });
   const { requestId } = error as HoldfastError;
   expect(rig.told.map((line) => line.requestId)).toContain(requestId);
-  rig.lane.failWith = undefined;
-  const refused = await holdfast
+  rig.worker.failWith = undefined;
+  const rejected = await holdfast
     .release('a', 'a-token-that-holds-nothing')
     .catch((reason: unknown) => reason);
-  expect(refused).toMatchObject({ code: 'not_held', requestId: '' });
+  expect(rejected).toMatchObject({ code: 'not_held', requestId: '' });
   await holdfast.close();
 });
 

@@ -6,7 +6,7 @@ import { CODES } from '../../src/platform/errors.ts';
 import { Kind } from '../../src/platform/op.ts';
 import { problem } from '../../src/protocol/openapi/schemas.ts';
 import { raw, type Rig, startRig } from './rig/rig.ts';
-import { binaryAnswers, Client, frameOf, jsonAnswers } from './rig/sockets.ts';
+import { binaryResponses, Client, frameOf, jsonResponses } from './rig/sockets.ts';
 
 const TOKEN = '00112233-4455-4677-8899-aabbccddeeff';
 const JSON_TYPE = { 'content-type': 'application/json' };
@@ -42,14 +42,14 @@ describe('slots without an owner', () => {
     json.ws.send('{"id":1,"op":"acquire","name":"b"}');
     binary.ws.send(frameOf({ id: 2, name: 'c' }));
     await sleep(150);
-    expect(rig.lane.ops).toBe(0);
+    expect(rig.worker.ops).toBe(0);
     rig.own(true);
     expect((await http).status).toBe(201);
-    expect((await jsonAnswers(json, 1))[0]).toMatchObject({ id: 1, status: 201 });
-    expect((await binaryAnswers(binary, 1))[0]).toMatchObject({ id: 2, status: 201 });
+    expect((await jsonResponses(json, 1))[0]).toMatchObject({ id: 1, status: 201 });
+    expect((await binaryResponses(binary, 1))[0]).toMatchObject({ id: 2, status: 201 });
   });
 
-  test('but not longer than their time-out: then nothing has happened', async () => {
+  test('but not longer than their timeout: then nothing has happened', async () => {
     rig = await startRig({ owned: false, requestTimeoutMs: 300 });
     const [json, binary] = [await open('holdfast.v1.json'), await open('holdfast.v1.bin')];
     const started = performance.now();
@@ -59,10 +59,10 @@ describe('slots without an owner', () => {
     expect(performance.now() - started).toBeGreaterThan(290);
     expect(problem.parse(http.body)).toMatchObject({ code: 'moving', retryable: true, retryAfterMs: 250 });
     expect(http.headers.get('retry-after')).toBe('1');
-    for (const answer of await jsonAnswers(json, 2))
-      expect(answer).toMatchObject({ status: 503, code: 'moving', retryable: true });
-    const answers = await binaryAnswers(binary, 2);
-    expect(answers.map(({ id, code }) => [id, code])).toEqual([
+    for (const response of await jsonResponses(json, 2))
+      expect(response).toMatchObject({ status: 503, code: 'moving', retryable: true });
+    const responses = await binaryResponses(binary, 2);
+    expect(responses.map(({ id, code }) => [id, code])).toEqual([
       [2, CODES.moving.wire],
       [3, CODES.moving.wire],
     ]);
@@ -70,9 +70,9 @@ describe('slots without an owner', () => {
   });
 });
 
-test('what a wedged lane leaves unanswered ends as outcome_unknown, with the token', async () => {
+test('what a wedged worker leaves unanswered ends as outcome_unknown, with the token', async () => {
   rig = await startRig({ requestTimeoutMs: 300 });
-  rig.lane.silent = true;
+  rig.worker.silent = true;
   const [json, binary] = [await open('holdfast.v1.json'), await open('holdfast.v1.bin')];
   json.ws.send(JSON.stringify({ id: 1, op: 'acquire', name: 'b', lockToken: TOKEN }));
   binary.ws.send(frameOf({ id: 2, name: 'c' }));
@@ -84,7 +84,7 @@ test('what a wedged lane leaves unanswered ends as outcome_unknown, with the tok
   const http = await acquire('a');
   expect(http.status).toBe(504);
   expect(problem.parse(http.body)).toMatchObject({ code: 'outcome_unknown', lockToken: TOKEN });
-  expect((await jsonAnswers(json, 1))[0]).toMatchObject({
+  expect((await jsonResponses(json, 1))[0]).toMatchObject({
     id: 1,
     status: 504,
     code: 'outcome_unknown',
@@ -96,11 +96,11 @@ test('what a wedged lane leaves unanswered ends as outcome_unknown, with the tok
   expect((await binary.end()).code).toBe(1011);
   expect(rig.front.connections.open).toBe(0);
   // The late answer is dropped, and the front continues to serve.
-  rig.lane.silent = false;
+  rig.worker.silent = false;
   expect((await acquire('later')).status).toBe(201);
 });
 
-test('a busy binary socket whose lane is fine is left alone', async () => {
+test('a busy binary socket whose worker is fine is left alone', async () => {
   rig = await startRig({ requestTimeoutMs: 100 });
   const binary = await open('holdfast.v1.bin');
   const until = performance.now() + 2_500;
@@ -109,7 +109,7 @@ test('a busy binary socket whose lane is fine is left alone', async () => {
     binary.ws.send(frameOf({ kind: Kind.get, id: id++, name: 'a' }));
     await sleep(5);
   }
-  expect((await binaryAnswers(binary, id)).length).toBe(id);
+  expect((await binaryResponses(binary, id)).length).toBe(id);
   expect(binary.closed).toBeUndefined();
 });
 
@@ -117,7 +117,7 @@ test('a process that no shard has answered yet is not ready, and takes no WebSoc
   rig = await startRig({ owned: false, ready: false });
   await expect(open('holdfast.v1.json')).rejects.toThrow('503');
   for (const shard of ['s0', 's1'])
-    rig.front.laneMessage(0, { kind: 'shard', shard, up: true, reason: '', detail: 'answers' });
+    rig.front.workerMessage(0, { kind: 'shard', shard, up: true, reason: '', detail: 'answers' });
   // The shards answer, but no slot has an owner, so requests would have to wait.
   expect((await fetch(`${rig.url}/readyz`)).status).toBe(503);
   rig.own(true);
@@ -140,7 +140,7 @@ test('a process whose shards are all gone is not ready', async () => {
   expect(await ready()).toEqual([503, { ready: false, shards: shards(false) }]);
   rig.own(true);
   expect(await ready()).toEqual([200, { ready: true, shards: shards(true) }]);
-  rig.front.laneMessage(0, { kind: 'shard', shard: 's0', up: false, reason: 'no answer', detail: 'gone' });
+  rig.front.workerMessage(0, { kind: 'shard', shard: 's0', up: false, reason: 'no answer', detail: 'gone' });
   expect(await ready()).toEqual([
     200,
     {
@@ -166,13 +166,13 @@ test('shutdown: new work is refused, what is in flight is answered, sockets get 
   const drained = rig.front.drain(2_000);
   json.ws.send('{"id":7,"op":"get","name":"b"}');
   binary.ws.send(frameOf({ kind: Kind.get, id: 8, name: 'c' }));
-  expect((await jsonAnswers(json, 1))[0]).toMatchObject({
+  expect((await jsonResponses(json, 1))[0]).toMatchObject({
     id: 7,
     status: 503,
     code: 'draining',
     retryable: true,
   });
-  expect((await binaryAnswers(binary, 1))[0]).toMatchObject({
+  expect((await binaryResponses(binary, 1))[0]).toMatchObject({
     id: 8,
     status: 503,
     code: CODES.draining.wire,
@@ -182,8 +182,8 @@ test('shutdown: new work is refused, what is in flight is answered, sockets get 
   rig.own(true);
   const { status, headers } = await inFlight;
   expect([status, headers.get('connection')]).toEqual([201, 'close']);
-  expect((await jsonAnswers(json, 1))[0]).toMatchObject({ id: 1, status: 201 });
-  expect((await binaryAnswers(binary, 1))[0]).toMatchObject({ id: 2, status: 201 });
+  expect((await jsonResponses(json, 1))[0]).toMatchObject({ id: 1, status: 201 });
+  expect((await binaryResponses(binary, 1))[0]).toMatchObject({ id: 2, status: 201 });
   await drained;
   await rig.front.close();
   expect((await json.end()).code).toBe(1012);
@@ -198,29 +198,29 @@ test('shutdown: who waits or watches is told so, and holds nothing up', async ()
   const http = fetch(`${rig.url}/v1/locks/a`, { method: 'POST', headers, body: '{"waitMs":60000}' });
   json.ws.send('[{"id":1,"op":"acquire","name":"a","waitMs":60000},{"id":2,"op":"watch","name":"a"}]');
   binary.ws.send(frameOf({ id: 3, name: 'a', waitMs: 60_000 }, { kind: Kind.watch, id: 4, name: 'a' }));
-  await binaryAnswers(binary, 2);
+  await binaryResponses(binary, 2);
   await json.until(() => json.frames.length > 1);
-  await expect.poll(() => rig.lane.queues.waiters).toHaveLength(3);
-  await expect.poll(() => rig.lane.queues.watchers).toHaveLength(2);
+  await expect.poll(() => rig.worker.queues.waiters).toHaveLength(3);
+  await expect.poll(() => rig.worker.queues.watchers).toHaveLength(2);
   json.frames.length = 0;
-  rig.front.refuseClients();
+  rig.front.rejectClients();
   expect((await http).status).toBe(503);
   const told: unknown[] = [];
   while (told.length === 0)
-    told.push(...(await jsonAnswers(json, 1)).filter(({ status }) => status !== undefined));
+    told.push(...(await jsonResponses(json, 1)).filter(({ status }) => status !== undefined));
   expect(told).toMatchObject([{ id: 1, status: 503, code: 'draining', retryable: true }]);
-  const answers: (readonly [number, number])[] = [];
-  while (answers.length < 2) {
-    for (const { id, status, code } of await binaryAnswers(binary, 1))
-      if (status >= 200) answers.push([id, code]);
+  const responses: (readonly [number, number])[] = [];
+  while (responses.length < 2) {
+    for (const { id, status, code } of await binaryResponses(binary, 1))
+      if (status >= 200) responses.push([id, code]);
   }
-  expect(answers.sort()).toEqual([
+  expect(responses.sort()).toEqual([
     [3, CODES.draining.wire],
     [4, CODES.draining.wire],
   ]);
   expect(rig.front.connections.open).toBe(0);
   await rig.front.drain(5_000);
-  await expect.poll(() => rig.lane.queues).toMatchObject({ waiters: [], watchers: [] });
+  await expect.poll(() => rig.worker.queues).toMatchObject({ waiters: [], watchers: [] });
 });
 
 test('shutdown: locks are renewed and given back until the slots are handed over', async () => {
@@ -229,18 +229,18 @@ test('shutdown: locks are renewed and given back until the slots are handed over
   const http = connect(rig.port, '127.0.0.1');
   const token = Buffer.from('one token, 16 B.');
   json.ws.send(`{"id":1,"op":"acquire","name":"a","lockToken":"${TOKEN}"}`);
-  await jsonAnswers(json, 1);
+  await jsonResponses(json, 1);
   json.ws.send('{"id":2,"op":"session.open","sessionId":"one-session-of-26-letters."}');
-  await jsonAnswers(json, 1);
+  await jsonResponses(json, 1);
   binary.ws.send(frameOf({ id: 1, name: 'b', token }));
-  await binaryAnswers(binary, 1);
+  await binaryResponses(binary, 1);
 
-  rig.front.refuseClients();
+  rig.front.rejectClients();
   const rest = `"name":"a","lockToken":"${TOKEN}"}`;
   json.ws.send(`[{"id":3,"op":"renew",${rest},{"id":4,"op":"acquire","name":"c"}]`);
   json.ws.send('{"id":5,"op":"session.keepalive","sessionId":"one-session-of-26-letters."}');
-  const answers = await jsonAnswers(json, 3);
-  expect(answers.sort((x, y) => Number(x.id) - Number(y.id))).toMatchObject([
+  const responses = await jsonResponses(json, 3);
+  expect(responses.sort((x, y) => Number(x.id) - Number(y.id))).toMatchObject([
     { id: 3, status: 200 },
     { id: 4, status: 503, code: 'draining' },
     { id: 5, status: 200 },
@@ -250,15 +250,15 @@ test('shutdown: locks are renewed and given back until the slots are handed over
   binary.ws.send(
     frameOf({ kind: Kind.renew, id: 6, name: 'b', token }, { kind: Kind.get, id: 7, name: 'b' }),
   );
-  const packed = await binaryAnswers(binary, 2);
+  const packed = await binaryResponses(binary, 2);
   expect(packed.map(({ id, status }) => [id, status]).sort()).toEqual([
     [6, 200],
     [7, 503],
   ]);
   json.ws.send(`{"id":8,"op":"release",${rest}`);
   binary.ws.send(frameOf({ kind: Kind.release, id: 9, name: 'b', token }));
-  expect((await jsonAnswers(json, 1))[0]).toMatchObject({ id: 8, status: 204 });
-  expect((await binaryAnswers(binary, 1))[0]).toMatchObject({ id: 9, status: 204 });
+  expect((await jsonResponses(json, 1))[0]).toMatchObject({ id: 8, status: 204 });
+  expect((await binaryResponses(binary, 1))[0]).toMatchObject({ id: 9, status: 204 });
 
   await rig.front.drain(5_000);
   expect([(await json.end()).code, (await binary.end()).code]).toEqual([1012, 1012]);
@@ -266,18 +266,22 @@ test('shutdown: locks are renewed and given back until the slots are handed over
 
 test('shutdown: a request that takes long keeps its socket open for a moment only', async () => {
   rig = await startRig({ requestTimeoutMs: 20_000 });
-  rig.lane.silent = true;
+  rig.worker.silent = true;
   const json = await open('holdfast.v1.json');
   json.ws.send(`{"id":1,"op":"acquire","name":"b","lockToken":"${TOKEN}"}`);
   await expect.poll(() => rig.front.connections.open).toBe(1);
   await rig.front.drain(20_000);
-  expect((await jsonAnswers(json, 1))[0]).toMatchObject({ id: 1, code: 'outcome_unknown', lockToken: TOKEN });
+  expect((await jsonResponses(json, 1))[0]).toMatchObject({
+    id: 1,
+    code: 'outcome_unknown',
+    lockToken: TOKEN,
+  });
   expect((await json.end()).code).toBe(1012);
 });
 
 test('shutdown does not wait for ever', async () => {
   rig = await startRig({ requestTimeoutMs: 60_000 });
-  rig.lane.silent = true;
+  rig.worker.silent = true;
   const json = await open('holdfast.v1.json');
   json.ws.send('{"id":1,"op":"get","name":"b"}');
   const http = acquire('a');

@@ -13,8 +13,8 @@ beforeAll(async () => {
 });
 
 afterEach(() => {
-  rig.lane.onOp = () => {};
-  rig.lane.claims.clear();
+  rig.worker.onOp = () => {};
+  rig.worker.claims.clear();
   expectQuiet(rig);
 });
 
@@ -25,9 +25,9 @@ function post(path: string, body: object, headers = ''): string {
   return `POST ${path} HTTP/1.1\r\nHost: x\r\n${headers}Content-Length: ${text.length}\r\n\r\n${text}`;
 }
 
-/** A client whose `request` has reached the lane, but is not answered. */
+/** A client whose `request` has reached the worker, but is not answered. */
 async function asking(request: string): Promise<Socket> {
-  rig.lane.silent = true;
+  rig.worker.silent = true;
   const { open } = rig.front.connections;
   const socket = connect(rig.port, '127.0.0.1', () => socket.write(request));
   await vi.waitFor(() => expect(rig.front.connections.open).toBeGreaterThan(open), SOON);
@@ -44,15 +44,15 @@ test.each([
   ['a batch', () => post('/v1/batch', { ops: names })],
   ['pipelined tries', () => post(fresh(), {}) + post(fresh(), {})],
 ])('of %s are released', async (_, request) => {
-  const before = rig.lane.ops;
+  const before = rig.worker.ops;
   const socket = await asking(request());
   socket.destroy();
-  // The front notices the disconnect before the lane answers.
+  // The front notices the disconnect before the worker answers.
   await raw(rig.port, 'GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n');
-  rig.lane.speak();
-  await vi.waitFor(() => expect(rig.lane.ops).toBeGreaterThan(before + 1), SOON);
+  rig.worker.speak();
+  await vi.waitFor(() => expect(rig.worker.ops).toBeGreaterThan(before + 1), SOON);
   await settled();
-  expect(rig.lane.claims.size).toBe(0);
+  expect(rig.worker.claims.size).toBe(0);
 });
 
 test.each([
@@ -64,8 +64,8 @@ test.each([
   const socket = await asking(text);
   socket.destroy();
   await raw(rig.port, 'GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n');
-  rig.lane.speak();
-  await vi.waitFor(() => expect(rig.lane.claims.size).toBe(1), SOON);
+  rig.worker.speak();
+  await vi.waitFor(() => expect(rig.worker.claims.size).toBe(1), SOON);
   await settled();
   expect((await raw(rig.port, text)).text).toMatch(/HTTP\/1.1 200|"status":200/);
 });
@@ -74,22 +74,22 @@ test('a client that closes its connection while the answer is on its way to it',
   const socket = await asking(post(fresh(), {}));
   // Both in one turn, so the front has not polled its sockets in between.
   socket.destroy();
-  rig.lane.speak();
+  rig.worker.speak();
   await settled();
-  expect(rig.lane.claims.size).toBe(0);
+  expect(rig.worker.claims.size).toBe(0);
 });
 
 test('of a WebSocket that closes with requests under way are released, but not with tokens of its own', async () => {
   const client = await Client.open(rig.url, 'holdfast.v1.json');
-  rig.lane.silent = true;
+  rig.worker.silent = true;
   const requests = [{ name: 'made' }, { name: 'own', lockToken: TOKEN }];
   client.ws.send(JSON.stringify(requests.map((request, id) => ({ id, op: 'acquire', ...request }))));
   await vi.waitFor(() => expect(rig.front.connections.open).toBe(2), SOON);
   client.ws.terminate();
   await vi.waitFor(() => expect(rig.front.sockets).toBe(0), SOON);
-  rig.lane.speak();
+  rig.worker.speak();
   await vi.waitFor(
-    () => expect([...rig.lane.claims.keys()]).toEqual([Buffer.from('own').toString('hex')]),
+    () => expect([...rig.worker.claims.keys()]).toEqual([Buffer.from('own').toString('hex')]),
     SOON,
   );
   await settled();
@@ -98,24 +98,24 @@ test('of a WebSocket that closes with requests under way are released, but not w
 test('a client that stays is told, and keeps its claim', async () => {
   const path = fresh();
   const { status, body } = await call(rig, 'POST', path, {});
-  expect([status, rig.lane.claims.size]).toEqual([201, 1]);
+  expect([status, rig.worker.claims.size]).toEqual([201, 1]);
   const headers = { 'holdfast-lock-token': String(body.lockToken) };
   expect((await call(rig, 'DELETE', path, undefined, headers)).status).toBe(204);
 });
 
-test('a lane that answers long after the time-out', async () => {
+test('a worker that answers long after the timeout', async () => {
   const socket = await asking(post(fresh(), {}));
   socket.destroy();
   // The front gives up with outcome_unknown, which no client receives.
   await vi.waitFor(() => expect(rig.front.connections.size).toBe(2), SOON);
-  rig.lane.speak();
-  await vi.waitFor(() => expect(rig.lane.ops).toBeGreaterThan(1), SOON);
+  rig.worker.speak();
+  await vi.waitFor(() => expect(rig.worker.ops).toBeGreaterThan(1), SOON);
   await settled();
-  await vi.waitFor(() => expect(rig.lane.claims.size).toBe(0), SOON);
+  await vi.waitFor(() => expect(rig.worker.claims.size).toBe(0), SOON);
 });
 
 test('an outcome that a lost link leaves unknown is told with the token', async () => {
-  rig.lane.onOp = ({ connection, id }) => rig.front.connections.refuse(connection, id, 'outcome_unknown');
+  rig.worker.onOp = ({ connection, id }) => rig.front.connections.reject(connection, id, 'outcome_unknown');
   const { status, body } = await call(rig, 'POST', fresh(), {});
   expect([status, body.code, body.lockToken]).toEqual([504, 'outcome_unknown', expect.any(String)]);
   const batch = await call(rig, 'POST', '/v1/batch', { ops: names });

@@ -5,7 +5,7 @@ import { LIMITS } from '../../src/platform/limits.ts';
 import { Kind } from '../../src/platform/op.ts';
 import { call, expectProblem, TOKEN, withToken } from './rig/calls.ts';
 import { give, introduce, raw, type Rig, type RigOptions, slotsOf, startRig } from './rig/rig.ts';
-import { binaryAnswers, Client, frameOf, jsonAnswers } from './rig/sockets.ts';
+import { binaryResponses, Client, frameOf, jsonResponses } from './rig/sockets.ts';
 import { until } from '../patience.ts';
 
 const rigs: Rig[] = [];
@@ -65,7 +65,7 @@ test('any process answers any request, as the owner would', async () => {
   });
   expect(results.body).toMatchObject({ results: [{ status: 201 }, { status: 204 }, { current: true }] });
   expect(owner.front.sockets).toBe(0);
-  expect(front.lane.ops).toBe(0);
+  expect(front.worker.ops).toBe(0);
   expect((await call(front, 'DELETE', '/v1/locks/a', undefined, withToken)).body.code).toBe('not_held');
 });
 
@@ -73,14 +73,14 @@ test('on sockets too, in the order in which a client sent them', async () => {
   const [front] = await start(2);
   const [json, binary] = [await open(front, 'holdfast.v1.json'), await open(front, 'holdfast.v1.bin')];
   json.ws.send(`{"id":"x","op":"acquire","name":"j","lockToken":"${TOKEN}"}`);
-  expect((await jsonAnswers(json, 1))[0]).toMatchObject({ id: 'x', status: 201, lockToken: TOKEN });
+  expect((await jsonResponses(json, 1))[0]).toMatchObject({ id: 'x', status: 201, lockToken: TOKEN });
   const token = Buffer.from(TOKEN.replaceAll('-', ''), 'hex');
   for (let round = 0; round < 50; round++) {
     binary.ws.send(frameOf({ kind: Kind.acquire, id: 2 * round, name: 'k', token }));
     binary.ws.send(frameOf({ kind: Kind.release, id: 2 * round + 1, name: 'k', token }));
   }
-  const answers = await binaryAnswers(binary, 100);
-  const statuses = answers.sort((a, b) => a.id - b.id).map(({ status }) => status);
+  const responses = await binaryResponses(binary, 100);
+  const statuses = responses.sort((a, b) => a.id - b.id).map(({ status }) => status);
   expect(statuses).toEqual(Array.from({ length: 100 }, (_, i) => (i % 2 === 0 ? 201 : 204)));
 });
 
@@ -99,35 +99,35 @@ test('requests wait while a slot is between two processes, and keep their order'
   expect(binary.frames).toEqual([]);
   for (const i of [0, 1]) give([first], i, first);
   first.own(true);
-  const answers = await binaryAnswers(binary, 20);
-  const statuses = answers.sort((a, b) => a.id - b.id).map(({ status }) => status);
+  const responses = await binaryResponses(binary, 20);
+  const statuses = responses.sort((a, b) => a.id - b.id).map(({ status }) => status);
   expect(statuses).toEqual(Array.from({ length: 20 }, (_, i) => (i % 2 === 0 ? 201 : 204)));
-  expect(second.lane.ops).toBe(0);
+  expect(second.worker.ops).toBe(0);
 });
 
-test('the heir of an owner that is gone knows for which slots requests wait in other processes', async () => {
-  const [front, heir, owner] = await start(3);
-  for (const i of [0, 1]) give([front, heir], i, undefined);
-  const waiting = [call(front, 'POST', '/v1/locks/a', {}), call(heir, 'POST', '/v1/locks/b', {})];
-  await until(() => heir.lanesHear.at(-1)?.length === 2);
-  expect(heir.lanesHear.at(-1)).toEqual(
-    [...front.routing.wanted(), ...heir.routing.wanted()].sort((a, b) => a - b),
+test('the successor of an owner that is gone knows for which slots requests wait in other processes', async () => {
+  const [front, successor, owner] = await start(3);
+  for (const i of [0, 1]) give([front, successor], i, undefined);
+  const waiting = [call(front, 'POST', '/v1/locks/a', {}), call(successor, 'POST', '/v1/locks/b', {})];
+  await until(() => successor.workersHear.at(-1)?.length === 2);
+  expect(successor.workersHear.at(-1)).toEqual(
+    [...front.routing.wanted(), ...successor.routing.wanted()].sort((a, b) => a - b),
   );
-  await until(() => front.lanesHear.at(-1)?.length === 2);
-  for (const i of [0, 1]) give([front, heir], i, owner);
+  await until(() => front.workersHear.at(-1)?.length === 2);
+  for (const i of [0, 1]) give([front, successor], i, owner);
   expect((await Promise.all(waiting)).map(({ status }) => status)).toEqual([201, 201]);
-  await until(() => heir.lanesHear.at(-1)?.length === 0);
+  await until(() => successor.workersHear.at(-1)?.length === 0);
 });
 
 test('what the owner leaves unanswered is of unknown outcome, or not there for reads', async () => {
   const [front, owner] = await start(2, { requestTimeoutMs: 300 });
-  owner.lane.silent = true;
-  const answers = await Promise.all([
+  owner.worker.silent = true;
+  const responses = await Promise.all([
     call(front, 'POST', '/v1/locks/a', { lockToken: TOKEN }),
     call(front, 'GET', '/v1/locks/a'),
   ]);
-  expect(answers[0].body).toMatchObject({ code: 'outcome_unknown', lockToken: TOKEN });
-  expectProblem(answers[1], 'shard_unavailable');
+  expect(responses[0].body).toMatchObject({ code: 'outcome_unknown', lockToken: TOKEN });
+  expectProblem(responses[1], 'shard_unavailable');
   expect(front.front.connections.open).toBe(0);
 });
 
@@ -183,8 +183,8 @@ describe('a list over several processes', () => {
 
   test('has every lock once, whoever is asked', async () => {
     const [front, first, second] = await startThree();
-    expect(first.lane.claims.size).toBeGreaterThan(50);
-    expect(first.lane.claims.size + second.lane.claims.size).toBe(NAMES.length);
+    expect(first.worker.claims.size).toBeGreaterThan(50);
+    expect(first.worker.claims.size + second.worker.claims.size).toBe(NAMES.length);
     for (const rig of [front, first, second]) {
       for (const limit of [1_000, 7]) expect((await listAll(rig, limit)).sort()).toEqual([...NAMES].sort());
     }
@@ -193,17 +193,17 @@ describe('a list over several processes', () => {
   test('takes a slot that two speak for from one of them, and does not leave one out', async () => {
     const [front, first, second] = await startThree();
     // A slot moves while the list is made, so the page of the second process includes it too.
-    const [moved] = [...first.lane.claims.values()].map(({ slot }) => slot);
-    second.lane.alsoCovers.add(moved);
-    for (const [key, claim] of first.lane.claims)
-      if (claim.slot === moved) second.lane.claims.set(key, claim);
+    const [moved] = [...first.worker.claims.values()].map(({ slot }) => slot);
+    second.worker.alsoCovers.add(moved);
+    for (const [key, claim] of first.worker.claims)
+      if (claim.slot === moved) second.worker.claims.set(key, claim);
     expect((await listAll(front, 1_000)).sort()).toEqual([...NAMES].sort());
-    first.lane.uncovered.add(moved);
+    first.worker.uncovered.add(moved);
     expect((await listAll(front, 1_000)).sort()).toEqual([...NAMES].sort());
-    second.lane.alsoCovers.clear();
+    second.worker.alsoCovers.clear();
     expectProblem(await call(front, 'GET', '/v1/locks'), 'shard_unavailable');
     // The gap does not matter to a page that ends before it.
-    const [before] = [...first.lane.claims.values()].filter(({ slot }) => slot < moved);
+    const [before] = [...first.worker.claims.values()].filter(({ slot }) => slot < moved);
     if (before !== undefined) expect((await call(front, 'GET', '/v1/locks?limit=1')).status).toBe(200);
   });
 
@@ -249,31 +249,31 @@ describe('peers', () => {
 
   test('shutdown: clients are refused, what others forward is taken until the slots are theirs', async () => {
     const [front, owner] = await start(2);
-    owner.front.refuseClients();
+    owner.front.rejectClients();
     await expect(raw(owner.port, '')).rejects.toThrow(/ECONNREFUSED/);
     expect((await call(front, 'POST', '/v1/locks/a', { lockToken: TOKEN })).status).toBe(201);
-    owner.lane.silent = true;
+    owner.worker.silent = true;
     const inFlight = call(front, 'GET', '/v1/locks/a');
     await until(() => owner.front.connections.open === 1);
     const drained = owner.front.drain(2_000);
-    // After the hand-over the other process serves the slots.
+    // After the handover the other process serves the slots.
     for (const i of [0, 1]) {
       owner.announce(i, 'lost', slotsOf(i));
       give(rigs, i, front);
       front.announce(i, 'owned', slotsOf(i));
     }
     expect((await call(front, 'POST', '/v1/locks/b', { lockToken: TOKEN })).status).toBe(201);
-    expect(front.lane.ops).toBe(1);
-    owner.lane.speak();
+    expect(front.worker.ops).toBe(1);
+    owner.worker.speak();
     expect((await inFlight).body).toMatchObject({ held: true });
     await drained;
   });
 
-  test('after its drain a forward comes back, although the lanes stop without a last word', async () => {
-    const [front, owner] = await start(2, { lanes: 2 });
+  test('after its drain a forward comes back, although the workers stop without a last word', async () => {
+    const [front, owner] = await start(2, { workers: 2 });
     await owner.front.drain(2_000);
     for (const [i, shard] of ['s0', 's1'].entries())
-      owner.front.laneMessage(i, { kind: 'lost', announcement: 2, shard, term: '', slots: slotsOf(i) });
+      owner.front.workerMessage(i, { kind: 'lost', announcement: 2, shard, term: '', slots: slotsOf(i) });
     const asked = call(front, 'POST', '/v1/locks/a', {});
     await sleep(50);
     for (const i of [0, 1]) {
@@ -308,14 +308,14 @@ test('what each process has done, whoever is asked', async () => {
 test('the busiest locks are told without the processes that do not answer in time, or not yet know the question', async () => {
   const [front, owner] = await start(2);
   for (const path of ['/v1/top', '/v1/top/history?by=rate']) {
-    // These lanes answer as those of version 0.1.0, with a page of a listing.
+    // These workers answer as those of version 0.1.0, with a page of a listing.
     expect((await call(front, 'GET', path)).body).toMatchObject({ locks: [], missing: [front.id, owner.id] });
   }
-  owner.lane.silent = true;
+  owner.worker.silent = true;
   const asked = performance.now();
   const { status, body } = await call(front, 'GET', '/v1/top');
   expect([status, new Set(body.missing as string[])]).toEqual([200, new Set([front.id, owner.id])]);
   expect(performance.now() - asked).toBeGreaterThan(LIMITS.topWaitMs - 50);
   expect(front.front.connections.open).toBe(0);
-  owner.lane.speak();
+  owner.worker.speak();
 });

@@ -45,9 +45,9 @@ describe('a front with TLS', () => {
   ): Promise<{ status?: number; shown?: string; error?: string }> {
     return new Promise((resolve) => {
       const all = { ca: authority.cert, agent: false, ...options } as const;
-      const request = https.get(`https://127.0.0.1:${rig.port}/healthz`, all, (answer) => {
-        answer.resume();
-        resolve({ status: answer.statusCode!, shown: shownTo(answer.socket as TLSSocket) });
+      const request = https.get(`https://127.0.0.1:${rig.port}/healthz`, all, (response) => {
+        response.resume();
+        resolve({ status: response.statusCode!, shown: shownTo(response.socket as TLSSocket) });
       });
       request.on('error', (error: NodeJS.ErrnoException) => resolve({ error: error.code ?? error.message }));
     });
@@ -63,9 +63,11 @@ describe('a front with TLS', () => {
   }
 
   function ping(socket: WebSocket): Promise<string> {
-    const answer = new Promise<string>((resolve) => socket.once('message', (data) => resolve(String(data))));
+    const response = new Promise<string>((resolve) =>
+      socket.once('message', (data) => resolve(String(data))),
+    );
     socket.send('{"id":1,"op":"ping"}');
-    return answer;
+    return response;
   }
 
   test('answers over TLS 1.2 and 1.3, and not over less', async () => {

@@ -13,7 +13,7 @@ import { UwsListener } from '../../src/api/server/uws-listener.ts';
 import { Kind } from '../../src/platform/op.ts';
 import { newListener } from './rig/listener.ts';
 import { type Rig, startRig } from './rig/rig.ts';
-import { binaryAnswers, Client, frameOf, jsonAnswers } from './rig/sockets.ts';
+import { binaryResponses, Client, frameOf, jsonResponses } from './rig/sockets.ts';
 
 const NAME = 'Müller & Söhne/Größe';
 /** Text with characters that Latin-1 has, and text with others. */
@@ -74,12 +74,12 @@ test.each(OWNERS)('over HTTP, owner %s', async (owner) => {
   const url = `${rig.url}/v1/locks/${encodeURIComponent(`http ${NAME} ${owner}`)}`;
   const ask = async (method: string, body?: unknown): Promise<Record<string, unknown>> => {
     const headers = { 'content-type': 'application/json', origin: 'http://x.example' };
-    const answer = await fetch(url, {
+    const response = await fetch(url, {
       method,
       headers,
       body: body === undefined ? null : JSON.stringify(body),
     });
-    const text = new TextDecoder('utf-8', { fatal: true }).decode(await answer.arrayBuffer());
+    const text = new TextDecoder('utf-8', { fatal: true }).decode(await response.arrayBuffer());
     return JSON.parse(text) as Record<string, unknown>;
   };
   expect(await ask('POST', { owner })).toMatchObject({ name: `http ${NAME} ${owner}`, owner });
@@ -91,9 +91,9 @@ test.each(OWNERS)('over holdfast.v1.json, owner %s', async (owner) => {
   const client = await Client.open(rig.url, 'holdfast.v1.json');
   const name = `json ${NAME} ${owner}`;
   client.ws.send(JSON.stringify([{ id: 'für', op: 'acquire', name, owner }]));
-  expect(await jsonAnswers(client, 1)).toMatchObject([{ id: 'für', status: 201, name, owner }]);
+  expect(await jsonResponses(client, 1)).toMatchObject([{ id: 'für', status: 201, name, owner }]);
   client.ws.send(JSON.stringify({ id: 2, op: 'acquire', name }));
-  expect(await jsonAnswers(client, 1)).toMatchObject([{ id: 2, status: 409, holder: { owner } }]);
+  expect(await jsonResponses(client, 1)).toMatchObject([{ id: 2, status: 409, holder: { owner } }]);
   client.ws.close();
 });
 
@@ -102,8 +102,8 @@ test.each(OWNERS)('over holdfast.v1.bin, owner %s', async (owner) => {
   const name = `bin ${NAME} ${owner}`;
   const acquire = { kind: Kind.acquire, name, ttlMs: 30_000 };
   client.ws.send(frameOf({ ...acquire, id: 1, owner, token: Buffer.alloc(16, 1) }));
-  expect(await binaryAnswers(client, 1)).toMatchObject([{ id: 1, status: 201 }]);
+  expect(await binaryResponses(client, 1)).toMatchObject([{ id: 1, status: 201 }]);
   client.ws.send(frameOf({ ...acquire, id: 2, token: Buffer.alloc(16, 2) }));
-  expect(await binaryAnswers(client, 1)).toMatchObject([{ id: 2, status: 409, owner }]);
+  expect(await binaryResponses(client, 1)).toMatchObject([{ id: 2, status: 409, owner }]);
   client.ws.close();
 });

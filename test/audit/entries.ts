@@ -1,4 +1,4 @@
-/** Makes trail entries of one slot from ops, as a lane would. */
+/** Makes trail entries of one slot from ops, as a worker would. */
 import { readTrail } from '../../src/lock/journal/trail.ts';
 import { TrailWriter } from '../../src/lock/journal/trail-writer.ts';
 import type { Step } from '../lock/reference/histories.ts';

@@ -8,7 +8,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Chain, type Head } from '../../src/audit/chain.ts';
 import type { AuditEvent } from '../../src/audit/event.ts';
 import { AuditLog, type Retention } from '../../src/audit/log/log.ts';
-import type { Found, Question } from '../../src/audit/query.ts';
+import type { Found, Query } from '../../src/audit/query.ts';
 import { verifySlot } from '../../src/audit/verify.ts';
 import { SLOT } from '../lock/op-words.ts';
 import { Entries, WALL } from './entries.ts';
@@ -46,7 +46,7 @@ async function hold(lock: string, principal: string, at = WALL): Promise<void> {
   await log.write(at);
 }
 
-function ask(about: Question['about'], more: Partial<Question> = {}): Found {
+function ask(about: Query['about'], more: Partial<Query> = {}): Found {
   return log.find({ about, namespace: undefined, limit: 100, ...more });
 }
 

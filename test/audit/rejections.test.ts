@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest';
-import { Refusals } from '../../src/audit/kafka/rejections.ts';
+import { Rejections } from '../../src/audit/kafka/rejections.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
-import { Refused } from '../../src/worker/channel/rejected.ts';
+import { Rejected } from '../../src/worker/channel/rejected.ts';
 import { opOf } from '../lock/op-words.ts';
 
-it('counts all refusals of a second, and tells a few of them', async () => {
-  const refused = new Refused();
+it('counts all rejections of a second, and tells a few of them', async () => {
+  const rejected = new Rejected();
   const op = opOf({
     kind: 'acquire',
     name: 'team\0deploy',
@@ -13,22 +13,22 @@ it('counts all refusals of a second, and tells a few of them', async () => {
     principal: 'ci',
     owner: 'web-1',
   });
-  for (let i = 0; i < 3 * LIMITS.refusedSamplesMax; i++) refused.see(op);
+  for (let i = 0; i < 3 * LIMITS.rejectedSamplesMax; i++) rejected.see(op);
   const sent: string[] = [];
-  const refusals = new Refusals('p', async (_, value) => void sent.push(value));
-  refusals.add('lock_held', refused.take()!);
-  refusals.add('rate_limited', { count: 7, samples: [] });
-  expect(refused.take()).toBeUndefined();
-  await refusals.publish(0);
-  await refusals.publish(1);
+  const rejections = new Rejections('p', async (_, value) => void sent.push(value));
+  rejections.add('lock_held', rejected.take()!);
+  rejections.add('rate_limited', { count: 7, samples: [] });
+  expect(rejected.take()).toBeUndefined();
+  await rejections.publish(0);
+  await rejections.publish(1);
   expect(sent).toHaveLength(1);
   const value = JSON.parse(sent[0]) as { samples: object[] };
   expect(value).toMatchObject({
     lossy: true,
     process: 'p',
-    counts: { lock_held: 3 * LIMITS.refusedSamplesMax, forbidden: 0, rate_limited: 7 },
+    counts: { lock_held: 3 * LIMITS.rejectedSamplesMax, forbidden: 0, rate_limited: 7 },
   });
-  expect(value.samples).toHaveLength(LIMITS.refusedSamplesMax);
+  expect(value.samples).toHaveLength(LIMITS.rejectedSamplesMax);
   expect(value.samples[0]).toEqual({
     code: 'lock_held',
     namespace: 'team',
@@ -40,13 +40,13 @@ it('counts all refusals of a second, and tells a few of them', async () => {
 
 it('drops what can not be sent', async () => {
   let tries = 0;
-  const refusals = new Refusals('p', async () => {
+  const rejections = new Rejections('p', async () => {
     tries++;
     throw new Error('no broker');
   });
   for (let i = 0; i < 2; i++) {
-    refusals.add('forbidden', { count: 1, samples: [] });
-    await refusals.publish(i);
+    rejections.add('forbidden', { count: 1, samples: [] });
+    await rejections.publish(i);
   }
   expect(tries).toBe(2);
 });

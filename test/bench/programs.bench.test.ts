@@ -56,7 +56,7 @@ test.skipIf(etcdMissing)(
   },
 );
 
-test.skipIf(etcdMissing)('held locks and their take-over', SIDE_BY_SIDE, async () => {
+test.skipIf(etcdMissing)('held locks and their takeover', SIDE_BY_SIDE, async () => {
   const { stdout } = await program('bench/held.js', [
     '--locks',
     '5000',
@@ -161,7 +161,7 @@ test.skipIf(etcdMissing || redisMissing)(
   },
 );
 
-test('a lane alone, without sockets and journal', SIDE_BY_SIDE, async () => {
+test('a worker alone, without sockets and journal', SIDE_BY_SIDE, async () => {
   const { stdout } = await program('bench/worker/loop.js', ['renew', '1']);
   expect(Number(/(\d+) ops\/s/.exec(stdout)?.[1])).toBeGreaterThan(0);
 });

@@ -1,12 +1,12 @@
 /**
  * Many clients that compete for a few locks, through lost connections, restarts
- * and take-overs. Each works like a careful client: it repeats a request with an
+ * and takeovers. Each works like a careful client: it repeats a request with an
  * unknown outcome with the same token.
  *
  *   idle ─acquire─► held ─hold, sometimes renew─► released ─► idle
  */
 import { randomBytes } from 'node:crypto';
-import { CutError, type BinaryAnswer, type BinaryRequest } from '../e2e/sockets.ts';
+import { CutError, type BinaryResponse, type BinaryRequest } from '../e2e/sockets.ts';
 import { pause } from '../servers/holdfast.ts';
 import type { Held } from './checker.ts';
 import { Line } from './line.ts';
@@ -19,14 +19,14 @@ export interface ContenderSettings {
   readonly clientsPerSocket: number;
   readonly ttlMs: number;
   /** If an answer takes longer, the client connects again. */
-  readonly answerMs?: number;
+  readonly responseMs?: number;
 }
 
-const REPEAT_MS = 50;
+const RETRY_MS = 50;
 const GIVE_UP_MS = 30_000;
 
 interface Settled {
-  readonly answer: BinaryAnswer;
+  readonly response: BinaryResponse;
   /** When the answered attempt was sent. */
   readonly sentAt: number;
   readonly attempts: number;
@@ -40,41 +40,41 @@ export class Contenders {
   readonly statuses = new Map<number, number>();
   /** The longest time from the first attempt to the final answer. */
   longestMs = 0;
-  readonly #settings: ContenderSettings;
-  readonly #lines: Line[];
-  readonly #clients: Promise<void>[] = [];
-  #stopped = false;
+  private readonly settings: ContenderSettings;
+  private readonly lines: Line[];
+  private readonly clients: Promise<void>[] = [];
+  private stopped = false;
 
   constructor(settings: ContenderSettings) {
-    this.#settings = settings;
-    const { sockets, wsUrl, answerMs } = settings;
-    this.#lines = Array.from({ length: sockets }, (_, socket) => {
+    this.settings = settings;
+    const { sockets, wsUrl, responseMs } = settings;
+    this.lines = Array.from({ length: sockets }, (_, socket) => {
       const where = (tries: number): string => wsUrl(socket, tries);
-      return new Line({ wsUrl: where, ...(answerMs !== undefined && { answerMs }) });
+      return new Line({ wsUrl: where, ...(responseMs !== undefined && { responseMs }) });
     });
   }
 
   start(): void {
-    for (const [i, line] of this.#lines.entries()) {
-      for (let j = 0; j < this.#settings.clientsPerSocket; j++)
-        this.#clients.push(this.#run(line, `client ${i}.${j}`));
+    for (const [i, line] of this.lines.entries()) {
+      for (let j = 0; j < this.settings.clientsPerSocket; j++)
+        this.clients.push(this.run(line, `client ${i}.${j}`));
     }
   }
 
   /** Stops after every client has finished its current lock. */
   async stop(): Promise<void> {
-    this.#stopped = true;
-    await Promise.all(this.#clients);
-    await Promise.all(this.#lines.map((line) => line.close()));
+    this.stopped = true;
+    await Promise.all(this.clients);
+    await Promise.all(this.lines.map((line) => line.close()));
   }
 
-  async #run(line: Line, client: string): Promise<void> {
-    const { names } = this.#settings;
+  private async run(line: Line, client: string): Promise<void> {
+    const { names } = this.settings;
     await pause(Math.random() * 50);
-    while (!this.#stopped) {
+    while (!this.stopped) {
       const name = names[Math.floor(Math.random() * names.length)];
       try {
-        await this.#once(line, client, name);
+        await this.once(line, client, name);
       } catch (error) {
         this.wrong.push(`${client}: ${String(error)}`);
         return;
@@ -83,39 +83,39 @@ export class Contenders {
     }
   }
 
-  async #once(line: Line, client: string, name: string): Promise<void> {
+  private async once(line: Line, client: string, name: string): Promise<void> {
     const token = randomBytes(16);
     const askedAt = performance.now();
-    const { answer, sentAt, attempts } = await this.#settle(line, {
+    const { response, sentAt, attempts } = await this.settle(line, {
       op: 'acquire',
       name,
       token,
-      ttlMs: this.#settings.ttlMs,
+      ttlMs: this.settings.ttlMs,
       owner: client,
     });
     const grantedAt = performance.now();
-    this.statuses.set(answer.status, (this.statuses.get(answer.status) ?? 0) + 1);
-    if (answer.status === 409 || answer.status === 503) return;
+    this.statuses.set(response.status, (this.statuses.get(response.status) ?? 0) + 1);
+    if (response.status === 409 || response.status === 503) return;
     // The first attempt was granted, and its claim ended while the client was disconnected.
-    if (answer.status === 410 && attempts > 1) return;
-    if (answer.status !== 201 && !(answer.status === 200 && attempts > 1)) {
+    if (response.status === 410 && attempts > 1) return;
+    if (response.status !== 201 && !(response.status === 200 && attempts > 1)) {
       this.wrong.push(
-        `${client}: acquire of ${name} answered ${answer.status} at attempt ${attempts}: ${answer.detail}`,
+        `${client}: acquire of ${name} answered ${response.status} at attempt ${attempts}: ${response.detail}`,
       );
       return;
     }
-    let deadline = sentAt + answer.waitedMs + answer.expiresInMs;
+    let deadline = sentAt + response.waitedMs + response.expiresInMs;
     await pause(Math.random() < 0.1 ? Math.random() * 300 : Math.random() * 10);
     if (Math.random() < 0.2)
-      deadline = await this.#renew(line, client, name, token, answer.fencingToken, deadline);
+      deadline = await this.renew(line, client, name, token, response.fencingToken, deadline);
     const releasedAt = performance.now();
     const believedUntil = Math.min(releasedAt, deadline);
-    this.held.push({ name, client, fencingToken: answer.fencingToken, askedAt, grantedAt, believedUntil });
-    await this.#release(line, client, name, token, deadline);
+    this.held.push({ name, client, fencingToken: response.fencingToken, askedAt, grantedAt, believedUntil });
+    await this.release(line, client, name, token, deadline);
   }
 
   /** Renews a claim. A renewal in time must succeed: an acknowledged lock is never lost. */
-  async #renew(
+  private async renew(
     line: Line,
     client: string,
     name: string,
@@ -123,44 +123,50 @@ export class Contenders {
     fencingToken: number,
     deadline: number,
   ): Promise<number> {
-    const { answer, sentAt } = await this.#settle(line, { op: 'renew', name, token });
-    if (answer.status === 503) return deadline;
-    if (answer.status === 200) {
-      if (answer.fencingToken !== fencingToken)
+    const { response, sentAt } = await this.settle(line, { op: 'renew', name, token });
+    if (response.status === 503) return deadline;
+    if (response.status === 200) {
+      if (response.fencingToken !== fencingToken)
         this.wrong.push(`${client}: a renewal of ${name} changed its fencing token`);
-      return sentAt + answer.waitedMs + answer.expiresInMs;
+      return sentAt + response.waitedMs + response.expiresInMs;
     }
     if (sentAt < deadline && performance.now() < deadline) {
-      this.wrong.push(`${client}: lost ${name} (${fencingToken}) before its deadline: ${answer.status}`);
+      this.wrong.push(`${client}: lost ${name} (${fencingToken}) before its deadline: ${response.status}`);
     }
     return Math.min(deadline, sentAt);
   }
 
-  async #release(line: Line, client: string, name: string, token: Buffer, deadline: number): Promise<void> {
-    const { answer, attempts } = await this.#settle(line, { op: 'release', name, token });
-    if (answer.status === 204 || answer.status === 503) return;
-    if (answer.status === 410 && (attempts > 1 || performance.now() > deadline)) return;
-    this.wrong.push(`${client}: release of ${name} answered ${answer.status}`);
+  private async release(
+    line: Line,
+    client: string,
+    name: string,
+    token: Buffer,
+    deadline: number,
+  ): Promise<void> {
+    const { response, attempts } = await this.settle(line, { op: 'release', name, token });
+    if (response.status === 204 || response.status === 503) return;
+    if (response.status === 410 && (attempts > 1 || performance.now() > deadline)) return;
+    this.wrong.push(`${client}: release of ${name} answered ${response.status}`);
   }
 
   /** Repeats a request until its outcome is known. */
-  async #settle(line: Line, request: BinaryRequest): Promise<Settled> {
+  private async settle(line: Line, request: BinaryRequest): Promise<Settled> {
     const startedAt = performance.now();
     for (let attempts = 1; ; attempts++) {
       const sentAt = performance.now();
       try {
-        const { answer } = await line.ask(request);
-        if (answer.status !== 504) {
+        const { response } = await line.ask(request);
+        if (response.status !== 504) {
           this.longestMs = Math.max(this.longestMs, performance.now() - startedAt);
           // A 503 is the answer to this attempt only; an earlier one may have taken effect.
-          if (answer.status !== 503 || attempts === 1) return { answer, sentAt, attempts };
+          if (response.status !== 503 || attempts === 1) return { response, sentAt, attempts };
         }
       } catch (error) {
         if (!(error instanceof CutError)) throw error;
       }
       if (performance.now() - startedAt > GIVE_UP_MS)
         throw new Error(`${request.op} of ${request.name} was never settled`);
-      await pause(REPEAT_MS);
+      await pause(RETRY_MS);
     }
   }
 }

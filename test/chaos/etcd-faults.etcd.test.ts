@@ -6,7 +6,7 @@
 import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { CODES } from '../../src/platform/errors.ts';
-import { BinarySocket, type BinaryAnswer } from '../e2e/sockets.ts';
+import { BinarySocket, type BinaryResponse } from '../e2e/sockets.ts';
 import { Stage } from '../e2e/stores.ts';
 import { until } from '../patience.ts';
 import { pause } from '../servers/holdfast.ts';
@@ -22,7 +22,7 @@ const LONG_TIMEOUT_MS = 60_000;
 interface Asked {
   readonly name: string;
   readonly token: Buffer;
-  readonly answer: BinaryAnswer;
+  readonly response: BinaryResponse;
 }
 
 /** Acquires each name. */
@@ -30,8 +30,8 @@ async function acquireEach(socket: BinarySocket, names: readonly string[]): Prom
   return Promise.all(
     names.map(async (name) => {
       const token = randomBytes(16);
-      const answer = await socket.ask({ op: 'acquire', name, token, ttlMs: 60_000 });
-      return { name, token, answer };
+      const response = await socket.ask({ op: 'acquire', name, token, ttlMs: 60_000 });
+      return { name, token, response };
     }),
   );
 }
@@ -42,26 +42,26 @@ function namesOf(round: string): string[] {
 
 /** Separates served from failed requests, and checks the errors of the failed ones. */
 function judge(asked: readonly Asked[]): { served: Asked[]; failed: Asked[] } {
-  const served = asked.filter(({ answer }) => answer.status === 201);
-  const failed = asked.filter(({ answer }) => answer.status !== 201);
-  for (const { answer } of failed) {
-    expect([CODES.shard_unavailable.wire, CODES.outcome_unknown.wire]).toContain(answer.code);
+  const served = asked.filter(({ response }) => response.status === 201);
+  const failed = asked.filter(({ response }) => response.status !== 201);
+  for (const { response } of failed) {
+    expect([CODES.shard_unavailable.wire, CODES.outcome_unknown.wire]).toContain(response.code);
   }
   return { served, failed };
 }
 
 /** Repeats each request with the same token until every name is acquired. */
-async function repeatUntilTaken(socket: BinarySocket, failed: readonly Asked[]): Promise<number> {
+async function retryUntilAcquired(socket: BinarySocket, failed: readonly Asked[]): Promise<number> {
   const startedAt = performance.now();
   for (const { name, token } of failed) {
     for (;;) {
-      const answer = await socket.ask({ op: 'acquire', name, token, ttlMs: 60_000 });
-      if (answer.status === 200 || answer.status === 201) {
+      const response = await socket.ask({ op: 'acquire', name, token, ttlMs: 60_000 });
+      if (response.status === 200 || response.status === 201) {
         const again = await socket.ask({ op: 'acquire', name, token, ttlMs: 60_000 });
-        expect(again).toMatchObject({ status: 200, fencingToken: answer.fencingToken });
+        expect(again).toMatchObject({ status: 200, fencingToken: response.fencingToken });
         break;
       }
-      expect([503, 504]).toContain(answer.status);
+      expect([503, 504]).toContain(response.status);
       await pause(50);
     }
   }
@@ -110,12 +110,12 @@ describe.skipIf(etcdMissing)('one of two shards', () => {
       expect((await stage.http.call('GET', '/v1/locks')).status).toBe(503);
       await end();
       const failed = [...judge(first).failed, ...judge(second).failed];
-      const tookMs = await repeatUntilTaken(socket, failed);
+      const tookMs = await retryUntilAcquired(socket, failed);
       console.log(
         `shard ${title}: ${failed.length} requests refused, all taken ${tookMs.toFixed(0)} ms after it was back`,
       );
-      for (const { answer } of await acquireEach(socket, namesOf(`${title}/3`)))
-        expect(answer.status).toBe(201);
+      for (const { response } of await acquireEach(socket, namesOf(`${title}/3`)))
+        expect(response.status).toBe(201);
       socket.close();
     },
     120_000,
@@ -189,7 +189,7 @@ describe.skipIf(etcdMissing)('a shard of three members', () => {
     for (const [i, member] of members.entries()) {
       await member.kill();
       const asked = await acquireEach(socket, namesOf(`one/${i}`));
-      const tookMs = await repeatUntilTaken(socket, judge(asked).failed);
+      const tookMs = await retryUntilAcquired(socket, judge(asked).failed);
       console.log(`member ${i} of three killed: everything taken after ${tookMs.toFixed(0)} ms`);
       await member.start();
     }
@@ -202,7 +202,7 @@ describe.skipIf(etcdMissing)('a shard of three members', () => {
     expect(failed.length).toBeGreaterThan(10);
     await pause(OUTAGE_MS);
     await members[1].start();
-    const tookMs = await repeatUntilTaken(socket, failed);
+    const tookMs = await retryUntilAcquired(socket, failed);
     console.log(
       `quorum lost for ${OUTAGE_MS} ms: everything taken ${tookMs.toFixed(0)} ms after it was back`,
     );

@@ -18,7 +18,7 @@ import { Steady } from './steady.ts';
 export interface FaultSettings {
   readonly processes: Processes;
   readonly shards: readonly EtcdCluster[];
-  /** The request time-out of the processes. */
+  /** The request timeout of the processes. */
   readonly requestTimeoutMs: number;
   /** Locks per second that the steady load acquires and releases. */
   readonly rate: number;
@@ -53,9 +53,9 @@ export interface EventReport {
   readonly slots: number;
   /** The longest time without an answer from each process, whichever process owned the slot. */
   readonly processPauseMs: readonly number[];
-  readonly refused: Readonly<Record<string, number>>;
-  /** Refusals by process. */
-  readonly processRefused: readonly number[];
+  readonly rejected: Readonly<Record<string, number>>;
+  /** Rejections by process. */
+  readonly processRejected: readonly number[];
   readonly unknown: number;
   readonly cut: number;
   readonly closed: number;
@@ -70,72 +70,72 @@ export interface EventReport {
 
 const CONTENDER_SOCKETS = 9;
 const TTL_MS = 15_000;
-/** Added to the time-out for a frozen or busy machine. */
+/** Added to the timeout for a frozen or busy machine. */
 const PATIENCE_MS = 4_000;
 
 export class Faults {
   readonly reports: EventReport[] = [];
-  readonly #settings: FaultSettings;
-  readonly #steady: Steady;
-  readonly #contenders: Contenders;
-  #violationsTold = 0;
-  #steps: { name: string; ms: number }[] = [];
+  private readonly settings: FaultSettings;
+  private readonly steady: Steady;
+  private readonly contenders: Contenders;
+  private violationsTold = 0;
+  private steps: { name: string; ms: number }[] = [];
 
   constructor(settings: FaultSettings) {
-    this.#settings = settings;
+    this.settings = settings;
     const urls = settings.processes.places.map((place) => place.wsUrl);
-    const answerMs = settings.requestTimeoutMs + PATIENCE_MS;
+    const responseMs = settings.requestTimeoutMs + PATIENCE_MS;
     const { rate, groups } = settings;
-    this.#steady = new Steady({ processes: urls, rate, groups, ttlMs: 2 * TTL_MS, answerMs });
-    this.#contenders = new Contenders({
+    this.steady = new Steady({ processes: urls, rate, groups, ttlMs: 2 * TTL_MS, responseMs });
+    this.contenders = new Contenders({
       wsUrl: (socket, tries) => urls[(socket + tries) % urls.length],
       names: Array.from({ length: settings.contended }, (_, i) => `contended/${i}`),
       sockets: CONTENDER_SOCKETS,
       clientsPerSocket: Math.ceil(settings.contenders / CONTENDER_SOCKETS),
       ttlMs: TTL_MS,
-      answerMs,
+      responseMs,
     });
   }
 
   /** The number of claims that the contenders held. */
   get claims(): number {
-    return this.#contenders.held.length;
+    return this.contenders.held.length;
   }
 
   async run(): Promise<void> {
-    const { processes, shards, short } = this.#settings;
-    this.#steady.start();
-    this.#contenders.start();
+    const { processes, shards, short } = this.settings;
+    this.steady.start();
+    this.contenders.start();
     try {
-      await pause(this.#settings.calmMs);
-      this.#steady.take();
-      await this.#event('nothing', () => pause(this.#settings.calmMs));
+      await pause(this.settings.calmMs);
+      this.steady.take();
+      await this.event('nothing', () => pause(this.settings.calmMs));
       for (const place of short ? processes.places.slice(0, 1) : processes.places) {
-        await this.#event(`kill -9 of ${place.name}, started again`, () => this.#killProcess(place));
+        await this.event(`kill -9 of ${place.name}, started again`, () => this.killProcess(place));
       }
       const frozen = processes.places[1];
-      await this.#event(`${frozen.name} frozen past its lease`, () => this.#freeze(frozen));
-      await this.#event('kill -9 of the leader of s0, started again', () => this.#killLeader(shards[0]));
+      await this.event(`${frozen.name} frozen past its lease`, () => this.freeze(frozen));
+      await this.event('kill -9 of the leader of s0, started again', () => this.killLeader(shards[0]));
       const last = shards.length - 1;
-      await this.#event(`a member of s${last} away`, () => this.#memberAway(shards[last]));
-      await this.#event('rolling restart', () => this.#rollingRestart());
+      await this.event(`a member of s${last} away`, () => this.memberAway(shards[last]));
+      await this.event('rolling restart', () => this.rollingRestart());
     } finally {
-      await Promise.all([this.#steady.stop(), this.#contenders.stop()]);
+      await Promise.all([this.steady.stop(), this.contenders.stop()]);
     }
-    this.#addViolationsOfTheEnd();
+    this.addViolationsOfTheEnd();
   }
 
-  async #event(name: string, fault: () => Promise<void>): Promise<void> {
-    const { calmMs, groups, processes, say } = this.#settings;
+  private async event(name: string, fault: () => Promise<void>): Promise<void> {
+    const { calmMs, groups, processes, say } = this.settings;
     say(`${name} …`);
-    this.#steps = [];
+    this.steps = [];
     const from = performance.now();
     await fault();
-    await this.#settled();
+    await this.settled();
     await pause(calmMs);
     const to = performance.now();
-    const { settled, refused, refusedBy, unknown, cut, closed, tookMs } = this.#steady.take();
-    const pauses = this.#steady.answers.pauses(from, to, groups, processes.places.length);
+    const { settled, rejected, rejectedBy, unknown, cut, closed, tookMs } = this.steady.take();
+    const pauses = this.steady.responses.pauses(from, to, groups, processes.places.length);
     const report: EventReport = {
       event: name,
       seconds: (to - from) / 1_000,
@@ -146,16 +146,16 @@ export class Faults {
       slotsPausedOver1s: pauses.byGroupMs.filter((ms) => ms > 1_000).length,
       slots: groups,
       processPauseMs: pauses.byProcessMs,
-      refused,
-      processRefused: refusedBy,
+      rejected,
+      processRejected: rejectedBy,
       unknown,
       cut,
       closed,
-      violations: this.#newViolations(),
+      violations: this.newViolations(),
       p50Ms: quantile(tookMs, 0.5),
       p99Ms: quantile(tookMs, 0.99),
       maxMs: quantile(tookMs, 1),
-      steps: this.#steps,
+      steps: this.steps,
     };
     this.reports.push(report);
     say(
@@ -163,72 +163,72 @@ export class Faults {
     );
   }
 
-  #newViolations(): string[] {
-    const { wrong, held } = this.#contenders;
-    const all = [...this.#steady.wrong, ...wrong, ...checkClaims(held)];
-    const fresh = all.slice(this.#violationsTold);
-    this.#violationsTold = all.length;
+  private newViolations(): string[] {
+    const { wrong, held } = this.contenders;
+    const all = [...this.steady.wrong, ...wrong, ...checkClaims(held)];
+    const fresh = all.slice(this.violationsTold);
+    this.violationsTold = all.length;
     return fresh;
   }
 
   /** Adds violations that were found when the last requests ended to the last event. */
-  #addViolationsOfTheEnd(): void {
+  private addViolationsOfTheEnd(): void {
     const last = this.reports.at(-1);
     if (last === undefined) return;
-    const violations = [...last.violations, ...this.#newViolations()];
+    const violations = [...last.violations, ...this.newViolations()];
     this.reports[this.reports.length - 1] = { ...last, violations };
   }
 
-  async #step<T>(name: string, run: () => Promise<T>): Promise<T> {
+  private async step<T>(name: string, run: () => Promise<T>): Promise<T> {
     const from = performance.now();
     const result = await run();
-    this.#steps.push({ name, ms: performance.now() - from });
+    this.steps.push({ name, ms: performance.now() - from });
     return result;
   }
 
   /** Waits until the running processes own all slots again, each its share. */
-  #settled(): Promise<void> {
-    return this.#step('all slots in place', () => this.#settings.processes.settled());
+  private settled(): Promise<void> {
+    return this.step('all slots in place', () => this.settings.processes.settled());
   }
 
-  #started(place: Place): Promise<void> {
-    return this.#step(`${place.name} listens`, () => place.start());
+  private started(place: Place): Promise<void> {
+    return this.step(`${place.name} listens`, () => place.start());
   }
 
-  async #killProcess(place: Place): Promise<void> {
+  private async killProcess(place: Place): Promise<void> {
     await place.kill();
-    await pause(this.#settings.downMs);
-    await this.#started(place);
+    await pause(this.settings.downMs);
+    await this.started(place);
   }
 
-  async #freeze(place: Place): Promise<void> {
+  private async freeze(place: Place): Promise<void> {
     place.freeze();
     await pause(LIMITS.leaseTtlMs + 2_000);
     place.wake();
   }
 
-  async #killLeader(shard: EtcdCluster): Promise<void> {
+  private async killLeader(shard: EtcdCluster): Promise<void> {
     const leader = await leaderOf(shard);
     await leader.kill();
-    await pause(this.#settings.downMs);
+    await pause(this.settings.downMs);
     await leader.start();
   }
 
-  async #memberAway(shard: EtcdCluster): Promise<void> {
+  private async memberAway(shard: EtcdCluster): Promise<void> {
     const leader = await leaderOf(shard);
     const member = shard.members.find((one) => one !== leader)!;
     await member.kill();
-    await pause(this.#settings.memberAwayMs);
+    await pause(this.settings.memberAwayMs);
     await member.start();
   }
 
-  async #rollingRestart(): Promise<void> {
-    for (const place of this.#settings.processes.places) {
-      const { code } = await this.#step(`${place.name} ends`, () => place.stop());
+  private async rollingRestart(): Promise<void> {
+    for (const place of this.settings.processes.places) {
+      const { code } = await this.step(`${place.name} ends`, () => place.stop());
       if (code !== 0)
         throw new Error(`${place.name} ended with ${code} after SIGTERM: ${place.server.output}`);
-      await this.#started(place);
-      await this.#settled();
+      await this.started(place);
+      await this.settled();
     }
   }
 }
@@ -260,7 +260,7 @@ export function faultTable(reports: readonly EventReport[], processNames: readon
     `${one.slotsPausedOver1s} of ${one.slots}`,
     ...one.processPauseMs.map(ms),
     `${one.p50Ms.toFixed(1)} / ${ms(one.p99Ms)} / ${ms(one.maxMs)}`,
-    Object.entries(one.refused)
+    Object.entries(one.rejected)
       .map(([code, count]) => `${code} ${count}`)
       .join(', ') || '0',
     String(one.unknown),

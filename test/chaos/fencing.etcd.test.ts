@@ -1,6 +1,6 @@
 /**
  * Tests an owner that hangs longer than its lease (process frozen, main thread
- * blocked, or lanes blocked) while others take over its slots. When it
+ * blocked, or workers blocked) while others take over its slots. When it
  * continues, it must commit nothing, return no stale answers, and own slots
  * again. Also tests clocks that jump: no lock may be freed early, and nothing
  * may stall.
@@ -12,7 +12,7 @@ import { pathToFileURL } from 'node:url';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import { CODES } from '../../src/platform/errors.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
-import { BinarySocket, CutError, type BinaryAnswer, type BinaryRequest } from '../e2e/sockets.ts';
+import { BinarySocket, CutError, type BinaryResponse, type BinaryRequest } from '../e2e/sockets.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
 import { PROVISION_MS, startTestShards, type EtcdCluster } from '../servers/etcd.ts';
 import { pause, ROOT, temporaryFolder } from '../servers/holdfast.ts';
@@ -42,21 +42,21 @@ async function insist(
   socket: BinarySocket,
   requests: readonly BinaryRequest[],
   wanted: readonly number[],
-): Promise<BinaryAnswer[]> {
-  const answers = await socket.askAll(requests);
+): Promise<BinaryResponse[]> {
+  const responses = await socket.askAll(requests);
   const again: number[] = [];
-  for (const [i, { status }] of answers.entries()) {
+  for (const [i, { status }] of responses.entries()) {
     if (status === 503 || status === 504) again.push(i);
     else expect(wanted, `${requests[i].op} of ${requests[i].name}`).toContain(status);
   }
-  if (again.length === 0) return answers;
+  if (again.length === 0) return responses;
   const repeated = await insist(
     socket,
     again.map((i) => requests[i]),
     [...wanted, 200, 410],
   );
-  for (const [n, i] of again.entries()) answers[i] = repeated[n];
-  return answers;
+  for (const [n, i] of again.entries()) responses[i] = repeated[n];
+  return responses;
 }
 
 /** Two locks in one slot. */
@@ -73,7 +73,7 @@ async function takeAll(
   place: Place,
   pairs: readonly Pair[],
   tokens: readonly Uint8Array[],
-): Promise<{ claims: BinaryAnswer[]; tookMs: number }> {
+): Promise<{ claims: BinaryResponse[]; tookMs: number }> {
   const socket = await BinarySocket.open(place.wsUrl);
   const from = performance.now();
   await insist(
@@ -82,7 +82,7 @@ async function takeAll(
     [204],
   );
   const tookMs = performance.now() - from;
-  const take = (all: readonly string[]): Promise<BinaryAnswer[]> => {
+  const take = (all: readonly string[]): Promise<BinaryResponse[]> => {
     const claim = { op: 'acquire', ttlMs: 120_000, owner: 'new' } as const;
     const requests = all.map((name) => ({ ...claim, name, token: randomBytes(16) }));
     return insist(socket, requests, [201]);
@@ -97,7 +97,7 @@ async function takeAll(
 async function expectNew(
   place: Place,
   pairs: readonly Pair[],
-  claims: readonly BinaryAnswer[],
+  claims: readonly BinaryResponse[],
 ): Promise<void> {
   const socket = await BinarySocket.open(place.wsUrl);
   const shown = await insist(
@@ -105,21 +105,21 @@ async function expectNew(
     pairs.map(({ name }) => ({ op: 'get', name })),
     [200],
   );
-  for (const [i, answer] of shown.entries()) {
-    expect(answer).toMatchObject({ held: true, owner: 'new', fencingToken: claims[i].fencingToken });
+  for (const [i, response] of shown.entries()) {
+    expect(response).toMatchObject({ held: true, owner: 'new', fencingToken: claims[i].fencingToken });
   }
   socket.close();
 }
 
-type Late = readonly [BinaryAnswer, BinaryAnswer, BinaryAnswer, BinaryAnswer | undefined];
+type Late = readonly [BinaryResponse, BinaryResponse, BinaryResponse, BinaryResponse | undefined];
 
 /**
  * The server closes a socket with 1011 if requests stay unanswered far beyond
- * their time-out. That is a correct answer, too.
+ * their timeout. That is a correct answer, too.
  */
 const UNANSWERED = 1_011;
 
-async function askOne(socket: BinarySocket, request: BinaryRequest): Promise<BinaryAnswer> {
+async function askOne(socket: BinarySocket, request: BinaryRequest): Promise<BinaryResponse> {
   try {
     return await socket.ask(request);
   } catch (error) {
@@ -128,7 +128,7 @@ async function askOne(socket: BinarySocket, request: BinaryRequest): Promise<Bin
   }
 }
 
-const UNKNOWN: BinaryAnswer = {
+const UNKNOWN: BinaryResponse = {
   status: 504,
   code: CODES.outcome_unknown.wire,
   fencingToken: 0,
@@ -147,7 +147,7 @@ function askOld(
   socket: BinarySocket,
   pairs: readonly Pair[],
   tokens: readonly Uint8Array[],
-  old: readonly BinaryAnswer[],
+  old: readonly BinaryResponse[],
   withAcquires: boolean,
 ): Promise<Late[]> {
   const asked = pairs.map(({ name, other }, i) =>
@@ -165,8 +165,8 @@ function askOld(
 }
 
 /** Checks that the answers match the current state: the other owner has both locks. */
-function judge(pairs: readonly Pair[], claims: readonly BinaryAnswer[], answers: readonly Late[]): void {
-  for (const [i, [renewed, shown, verified, acquired]] of answers.entries()) {
+function judge(pairs: readonly Pair[], claims: readonly BinaryResponse[], responses: readonly Late[]): void {
+  for (const [i, [renewed, shown, verified, acquired]] of responses.entries()) {
     const { name } = pairs[i];
     expect([410, 503, 504], `renew of ${name}`).toContain(renewed.status);
     expect([200, 503, 504], `get of ${name}`).toContain(shown.status);
@@ -222,7 +222,7 @@ describe.skipIf(etcdMissing)('an owner that stood still', () => {
       sockets: 6,
       clientsPerSocket: 8,
       ttlMs: 10_000,
-      answerMs: LIMITS.requestTimeoutMsDefault + 4_000,
+      responseMs: LIMITS.requestTimeoutMsDefault + 4_000,
     });
     contenders.start();
   }
@@ -303,7 +303,7 @@ describe.skipIf(etcdMissing)('an owner that stood still', () => {
       rate: 120,
       groups: 48,
       ttlMs: 30_000,
-      answerMs: 2 * LIMITS.requestTimeoutMsDefault,
+      responseMs: 2 * LIMITS.requestTimeoutMsDefault,
     });
     contend('clock');
     steady.start();
@@ -325,8 +325,8 @@ describe.skipIf(etcdMissing)('an owner that stood still', () => {
       socket.close();
     }
     await steady.stop();
-    const { refused, unknown, cut } = steady.take();
-    expect([refused, unknown, cut]).toEqual([{}, 0, 0]);
+    const { rejected, unknown, cut } = steady.take();
+    expect([rejected, unknown, cut]).toEqual([{}, 0, 0]);
     expect(await termsOf(places)).toEqual(terms);
     expect(steady.wrong).toEqual([]);
     await expectSound(100);
@@ -348,12 +348,12 @@ async function termsOf(places: readonly Place[]): Promise<string[][]> {
 /** Checks that every lock is held for as long as its holder may believe it. */
 async function expectHeld(socket: BinarySocket, names: readonly string[], until: number): Promise<void> {
   for (let looks = 0; ; looks++) {
-    const answers = await socket.askAll(names.map((name) => ({ op: 'get', name })));
+    const responses = await socket.askAll(names.map((name) => ({ op: 'get', name })));
     if (performance.now() > until) {
       expect(looks).toBeGreaterThan(0);
       return;
     }
-    expect(answers.filter(({ held }) => !held)).toEqual([]);
+    expect(responses.filter(({ held }) => !held)).toEqual([]);
     await pause(100);
   }
 }
@@ -361,6 +361,6 @@ async function expectHeld(socket: BinarySocket, names: readonly string[], until:
 /** Checks that every lock is free for a request that is sent at `time`. */
 async function expectFreeAt(socket: BinarySocket, names: readonly string[], time: number): Promise<void> {
   await pause(time - performance.now());
-  const answers = await socket.askAll(names.map((name) => ({ op: 'acquire', name })));
-  expect(answers.filter(({ status }) => status !== 201)).toEqual([]);
+  const responses = await socket.askAll(names.map((name) => ({ op: 'acquire', name })));
+  expect(responses.filter(({ status }) => status !== 201)).toEqual([]);
 }

@@ -5,7 +5,7 @@
  *   none ─ask─► connecting ─► up ─ cut, or no answer in time ─► none
  *                               └─ left (the server drains): answers still come, new requests go elsewhere
  */
-import { BinarySocket, type BinaryAnswer, type BinaryRequest } from '../e2e/sockets.ts';
+import { BinarySocket, type BinaryResponse, type BinaryRequest } from '../e2e/sockets.ts';
 import { CODES } from '../../src/platform/errors.ts';
 import { pause } from '../servers/holdfast.ts';
 
@@ -16,75 +16,75 @@ export interface LineSettings {
   /** Returns the URL for the n-th try since the last successful connection. */
   readonly wsUrl: (tries: number) => string;
   /** If an answer takes longer, the connection is closed. */
-  readonly answerMs?: number;
+  readonly responseMs?: number;
 }
 
 export interface Reply {
-  readonly answer: BinaryAnswer;
+  readonly response: BinaryResponse;
   /** The URL of the process that answered. */
   readonly url: string;
 }
 
 export class Line {
-  readonly #settings: LineSettings;
-  #socket: Promise<BinarySocket> | undefined;
+  private readonly settings: LineSettings;
+  private socket: Promise<BinarySocket> | undefined;
   /** The URL of the current or last connection. */
   url = '';
-  #isClosed = false;
+  private isClosed = false;
 
   constructor(settings: LineSettings) {
-    this.#settings = settings;
+    this.settings = settings;
   }
 
   /** Sends a request. Rejects with a CutError if the connection ends before the answer. */
   async ask(request: BinaryRequest): Promise<Reply> {
-    const mine = (this.#socket ??= this.#connect());
+    const mine = (this.socket ??= this.connect());
     const socket = await mine.catch((error: unknown) => {
-      if (this.#socket === mine) this.#socket = undefined;
+      if (this.socket === mine) this.socket = undefined;
       throw error;
     });
-    const answer = await this.#inTime(socket, socket.ask(request));
-    if (answer.code === CODES.draining.wire && this.#socket === mine) this.#socket = undefined;
-    return { answer, url: socket.socket.url };
+    const response = await this.inTime(socket, socket.ask(request));
+    if (response.code === CODES.draining.wire && this.socket === mine) this.socket = undefined;
+    return { response, url: socket.socket.url };
   }
 
   /** Uses a new connection for later requests. Open ones still get their answers. */
   leave(): void {
-    const left = this.#socket;
-    this.#socket = undefined;
+    const left = this.socket;
+    this.socket = undefined;
     void left?.then(closeWhenIdle, () => undefined);
   }
 
   async close(): Promise<void> {
-    this.#isClosed = true;
-    (await this.#socket?.catch(() => undefined))?.close();
+    this.isClosed = true;
+    (await this.socket?.catch(() => undefined))?.close();
   }
 
-  async #inTime(socket: BinarySocket, answer: Promise<BinaryAnswer>): Promise<BinaryAnswer> {
-    const { answerMs } = this.#settings;
-    if (answerMs === undefined) return answer;
-    const timer = setTimeout(() => socket.terminate(), answerMs);
+  private async inTime(socket: BinarySocket, response: Promise<BinaryResponse>): Promise<BinaryResponse> {
+    const { responseMs } = this.settings;
+    if (responseMs === undefined) return response;
+    const timer = setTimeout(() => socket.terminate(), responseMs);
     try {
-      return await answer;
+      return await response;
     } finally {
       clearTimeout(timer);
     }
   }
 
-  async #connect(): Promise<BinarySocket> {
+  private async connect(): Promise<BinarySocket> {
     const until = performance.now() + GIVE_UP_MS;
     for (let tries = 0; ; tries++) {
-      const url = this.#settings.wsUrl(tries);
+      const url = this.settings.wsUrl(tries);
       try {
         const socket = await BinarySocket.open(url);
         this.url = url;
-        const mine = this.#socket;
+        const mine = this.socket;
         void socket.closed.then(() => {
-          if (this.#socket === mine) this.#socket = undefined;
+          if (this.socket === mine) this.socket = undefined;
         });
         return socket;
       } catch (error) {
-        if (performance.now() > until || this.#isClosed) throw error;
+        if (performance.now() > until || this.isClosed) throw error;
         await pause(RECONNECT_MS);
       }
     }

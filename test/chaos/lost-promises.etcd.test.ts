@@ -95,8 +95,8 @@ describe.skipIf(etcdMissing)('the locks of a lost shard', () => {
     await shards[1].members[0].kill();
     await place.start();
     const statuses = new Set<number>();
-    const answers = NAMES.map((name) => client.acquire(name, { ttlMs: HOUR_MS }));
-    for (const { status } of await Promise.all(answers)) statuses.add(status);
+    const responses = NAMES.map((name) => client.acquire(name, { ttlMs: HOUR_MS }));
+    for (const { status } of await Promise.all(responses)) statuses.add(status);
     // Those in the other shard are refused.
     expect(statuses).toEqual(new Set([201, 503]));
     const longer = NAMES.map((name) => client.acquire(`${name}-longer`, { ttlMs: 5 * HOUR_MS }));

@@ -83,6 +83,6 @@ describe.skipIf(etcdMissing)('a shard that lost everything', () => {
 
 async function hasKey(shard: EtcdCluster, key: string): Promise<boolean> {
   const body = JSON.stringify({ key: Buffer.from(key).toString('base64'), count_only: true });
-  const answer = await fetch(`${shard.endpoints[0]}/v3/kv/range`, { method: 'POST', body });
-  return 'count' in ((await answer.json()) as object);
+  const response = await fetch(`${shard.endpoints[0]}/v3/kv/range`, { method: 'POST', body });
+  return 'count' in ((await response.json()) as object);
 }

@@ -96,7 +96,7 @@ describe.skipIf(etcdMissing)('an etcd that went back in time', () => {
     });
     expect(accepted, accepted.stderr).toMatchObject({ code: 0 });
     expect(accepted.stdout).toContain('served again at once');
-    // An idle lane looks at its term once a second. If the command was faster, this commit tells it of the end.
+    // An idle worker looks at its term once a second. If the command was faster, this commit tells it of the end.
     const first = await client.acquire('held-1');
     const after = first.body.code === 'shard_unavailable' ? await client.acquire('held-1') : first;
     expect([after.status, after.body.fencingToken > 2 ** 32]).toEqual([201, true]);

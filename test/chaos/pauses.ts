@@ -1,15 +1,15 @@
 /** Measures pauses: the gaps between answers, by process and by group of slots. Times in ms. */
 
 /** The answers in the order of their arrival. */
-export class AnswerLog {
-  readonly #at: number[] = [];
-  readonly #group: number[] = [];
-  readonly #process: number[] = [];
+export class ResponseLog {
+  private readonly at: number[] = [];
+  private readonly group: number[] = [];
+  private readonly process: number[] = [];
 
   add(at: number, group: number, process: number): void {
-    this.#at.push(at);
-    this.#group.push(group);
-    this.#process.push(process);
+    this.at.push(at);
+    this.group.push(group);
+    this.process.push(process);
   }
 
   /** The longest gaps between two answers, or between an answer and an end of [from, to). */
@@ -18,14 +18,14 @@ export class AnswerLog {
     const byGroup = new Gaps(groups, from);
     const byProcess = new Gaps(processes, from);
     let count = 0;
-    for (let i = firstFrom(this.#at, from); i < this.#at.length && this.#at[i] < to; i++) {
+    for (let i = firstFrom(this.at, from); i < this.at.length && this.at[i] < to; i++) {
       count++;
-      all.answered(0, this.#at[i]);
-      byGroup.answered(this.#group[i], this.#at[i]);
-      byProcess.answered(this.#process[i], this.#at[i]);
+      all.responded(0, this.at[i]);
+      byGroup.responded(this.group[i], this.at[i]);
+      byProcess.responded(this.process[i], this.at[i]);
     }
     return {
-      answers: count,
+      responses: count,
       allMs: all.longest(to)[0],
       byGroupMs: byGroup.longest(to),
       byProcessMs: byProcess.longest(to),
@@ -34,7 +34,7 @@ export class AnswerLog {
 }
 
 export interface Pauses {
-  readonly answers: number;
+  readonly responses: number;
   /** The longest time without any answer. */
   readonly allMs: number;
   /** The longest time without an answer on each group of slots. */
@@ -44,21 +44,21 @@ export interface Pauses {
 }
 
 class Gaps {
-  readonly #last: number[];
-  readonly #longest: number[];
+  private readonly last: number[];
+  private readonly currentLongest: number[];
 
   constructor(count: number, from: number) {
-    this.#last = Array.from({ length: count }, () => from);
-    this.#longest = Array.from({ length: count }, () => 0);
+    this.last = Array.from({ length: count }, () => from);
+    this.currentLongest = Array.from({ length: count }, () => 0);
   }
 
-  answered(series: number, at: number): void {
-    this.#longest[series] = Math.max(this.#longest[series], at - this.#last[series]);
-    this.#last[series] = at;
+  responded(series: number, at: number): void {
+    this.currentLongest[series] = Math.max(this.currentLongest[series], at - this.last[series]);
+    this.last[series] = at;
   }
 
   longest(to: number): number[] {
-    return this.#longest.map((gap, series) => Math.max(gap, to - this.#last[series]));
+    return this.currentLongest.map((gap, series) => Math.max(gap, to - this.last[series]));
   }
 }
 

@@ -8,7 +8,7 @@ import { etcdMissing } from '../servers/missing/etcd.ts';
 import { temporaryFolder } from '../servers/holdfast.ts';
 import { Processes } from '../servers/processes.ts';
 import { Faults, faultTable, type EventReport } from './faults.ts';
-import { AnswerLog, quantile } from './pauses.ts';
+import { ResponseLog, quantile } from './pauses.ts';
 
 /** No request times out, however slow the machine is. The benchmark reports pauses that are too long. */
 const REQUEST_TIMEOUT_MS = 30_000;
@@ -62,7 +62,7 @@ describe.skipIf(etcdMissing)('three processes on two shards of three members', (
     return found;
   };
 
-  test('no two holders, no falling token, no grant lost, no refusal that was none', () => {
+  test('no two holders, no falling token, no grant lost, no rejection that was none', () => {
     expect(reports.flatMap(({ violations }) => violations)).toEqual([]);
     expect(reports).toHaveLength(6);
   });
@@ -71,28 +71,28 @@ describe.skipIf(etcdMissing)('three processes on two shards of three members', (
     ['kill -9 of p0', 0],
     ['frozen past its lease', 1],
   ])('%s: its slots pause, and the others reject nothing', (words, process) => {
-    const { slotPauseMs, pauseMs, processRefused } = report(words);
+    const { slotPauseMs, pauseMs, processRejected } = report(words);
     expect(slotPauseMs).toBeGreaterThan(1_000);
     // Only the slots of the killed process pause, and clients of the other processes see a delay but no
     // errors.
     expect(pauseMs).toBeLessThan(slotPauseMs);
-    expect(processRefused.filter((_, i) => i !== process)).toEqual([0, 0]);
+    expect(processRejected.filter((_, i) => i !== process)).toEqual([0, 0]);
   });
 
-  test('the leader of a shard killed, a member away: a pause, no refusal', () => {
-    expect([report('leader of s0').refused, report('a member of s1 away').refused]).toEqual([{}, {}]);
+  test('the leader of a shard killed, a member away: a pause, no rejection', () => {
+    expect([report('leader of s0').rejected, report('a member of s1 away').rejected]).toEqual([{}, {}]);
   });
 
   test('a rolling restart: only `draining` and 1012, and nothing in doubt', () => {
-    const { refused, unknown, cut } = report('rolling restart');
-    expect(Object.keys(refused).filter((code) => code !== 'draining')).toEqual([]);
+    const { rejected, unknown, cut } = report('rolling restart');
+    expect(Object.keys(rejected).filter((code) => code !== 'draining')).toEqual([]);
     expect([unknown, cut]).toEqual([0, 0]);
   });
 });
 
 describe('what it is judged by', () => {
   test('pauses are found at the beginning, in the middle and at the end, by group and process', () => {
-    const log = new AnswerLog();
+    const log = new ResponseLog();
     for (const [at, group, process] of [
       [5, 0, 0],
       [10, 0, 0],
@@ -104,12 +104,12 @@ describe('what it is judged by', () => {
       log.add(at, group, process);
     }
     expect(log.pauses(8, 100, 3, 2)).toEqual({
-      answers: 4,
+      responses: 4,
       allMs: 55,
       byGroupMs: [60, 83, 92],
       byProcessMs: [85, 60],
     });
-    expect(log.pauses(50, 60, 1, 1)).toMatchObject({ answers: 0, allMs: 10 });
+    expect(log.pauses(50, 60, 1, 1)).toMatchObject({ responses: 0, allMs: 10 });
   });
 
   test('quantiles', () => {

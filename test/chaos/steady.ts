@@ -13,7 +13,7 @@ import { codeOfWire } from '../../src/platform/errors.ts';
 import { CutError, type BinaryRequest } from '../e2e/sockets.ts';
 import { pause } from '../servers/holdfast.ts';
 import { Line } from './line.ts';
-import { AnswerLog } from './pauses.ts';
+import { ResponseLog } from './pauses.ts';
 
 export interface SteadySettings {
   /** The wsUrl of each process. */
@@ -26,8 +26,8 @@ export interface SteadySettings {
    */
   readonly groups: number;
   readonly ttlMs: number;
-  /** Must be longer than the request time-out. After this time the connection is closed. */
-  readonly answerMs: number;
+  /** Must be longer than the request timeout. After this time the connection is closed. */
+  readonly responseMs: number;
 }
 
 /** Results of requests since the last call of `take`. */
@@ -35,9 +35,9 @@ export interface SteadyCounts {
   /** Requests that got a final answer. */
   readonly settled: number;
   /** Refused attempts, by code. */
-  readonly refused: Readonly<Record<string, number>>;
+  readonly rejected: Readonly<Record<string, number>>;
   /** Refused attempts, by process. */
-  readonly refusedBy: readonly number[];
+  readonly rejectedBy: readonly number[];
   /** Attempts that were answered `outcome_unknown`, lost their connection, or were closed with 1012. */
   readonly unknown: number;
   readonly cut: number;
@@ -48,86 +48,86 @@ export interface SteadyCounts {
 
 const SOCKETS_PER_PROCESS = 2;
 const GIVE_UP_MS = 60_000;
-const REPEAT_MS = 20;
+const RETRY_MS = 20;
 const COME_HOME_MS = 500;
 /** The process stopped and announced it. */
 const GOING_AWAY = 1_012;
 
 export class Steady {
-  readonly answers = new AnswerLog();
+  readonly responses = new ResponseLog();
   /** Violations that the load saw. */
   readonly wrong: string[] = [];
-  readonly #settings: SteadySettings;
-  readonly #lines: { readonly line: Line; readonly home: number }[] = [];
-  readonly #open = new Set<Promise<void>>();
-  readonly #run = randomBytes(4).toString('hex');
-  #arrived = 0;
-  #timer: NodeJS.Timeout | undefined;
-  #counts: Counts;
+  private readonly settings: SteadySettings;
+  private readonly lines: { readonly line: Line; readonly home: number }[] = [];
+  private readonly open = new Set<Promise<void>>();
+  private readonly run = randomBytes(4).toString('hex');
+  private arrived = 0;
+  private timer: NodeJS.Timeout | undefined;
+  private counts: Counts;
 
   constructor(settings: SteadySettings) {
-    this.#settings = settings;
-    const { processes, answerMs } = settings;
-    this.#counts = newCounts(processes.length);
+    this.settings = settings;
+    const { processes, responseMs } = settings;
+    this.counts = newCounts(processes.length);
     for (let i = 0; i < processes.length * SOCKETS_PER_PROCESS; i++) {
       const home = i % processes.length;
       const wsUrl = (tries: number): string => processes[(home + tries) % processes.length];
-      this.#lines.push({ line: new Line({ wsUrl, answerMs }), home });
+      this.lines.push({ line: new Line({ wsUrl, responseMs }), home });
     }
   }
 
   start(): void {
     const startedAt = performance.now();
-    const everyMs = 1_000 / this.#settings.rate;
+    const everyMs = 1_000 / this.settings.rate;
     let homeAt = startedAt;
-    this.#timer = setInterval(() => {
+    this.timer = setInterval(() => {
       const now = performance.now();
-      for (; startedAt + this.#arrived * everyMs <= now; this.#arrived++) {
-        this.#arrival(this.#arrived, startedAt + this.#arrived * everyMs);
+      for (; startedAt + this.arrived * everyMs <= now; this.arrived++) {
+        this.arrival(this.arrived, startedAt + this.arrived * everyMs);
       }
       if (now < homeAt) return;
       homeAt = now + COME_HOME_MS;
-      this.#comeHome();
+      this.comeHome();
     }, 1);
   }
 
   /** Stops new arrivals and waits for open requests. */
   async stop(): Promise<void> {
-    clearInterval(this.#timer);
-    await Promise.all(this.#open);
-    await Promise.all(this.#lines.map(({ line }) => line.close()));
+    clearInterval(this.timer);
+    await Promise.all(this.open);
+    await Promise.all(this.lines.map(({ line }) => line.close()));
   }
 
   /** Returns the counts since the last call. */
   take(): SteadyCounts {
-    const counts = this.#counts;
-    this.#counts = newCounts(counts.refusedBy.length);
+    const counts = this.counts;
+    this.counts = newCounts(counts.rejectedBy.length);
     return counts;
   }
 
-  #arrival(number: number, intendedAt: number): void {
-    const work = this.#takeAndRelease(number, intendedAt).catch((error: unknown) => {
+  private arrival(number: number, intendedAt: number): void {
+    const work = this.takeAndRelease(number, intendedAt).catch((error: unknown) => {
       this.wrong.push(`arrival ${number}: ${String(error)}`);
     });
-    this.#open.add(work);
-    void work.then(() => this.#open.delete(work));
+    this.open.add(work);
+    void work.then(() => this.open.delete(work));
   }
 
-  async #takeAndRelease(number: number, intendedAt: number): Promise<void> {
-    const { groups, ttlMs } = this.#settings;
+  private async takeAndRelease(number: number, intendedAt: number): Promise<void> {
+    const { groups, ttlMs } = this.settings;
     const group = number % groups;
     // Each round shifts the sockets, so that every group uses every socket even if their numbers have a
     // common divisor.
-    const socket = (number + Math.floor(number / groups)) % this.#lines.length;
-    const name = `{steady-${group}}/${this.#run}/${number}`;
+    const socket = (number + Math.floor(number / groups)) % this.lines.length;
+    const name = `{steady-${group}}/${this.run}/${number}`;
     const token = randomBytes(16);
-    const { line } = this.#lines[socket];
-    await this.#settle(line, { op: 'acquire', name, token, ttlMs }, group, intendedAt, 201, 200);
-    await this.#settle(line, { op: 'release', name, token }, group, performance.now(), 204, 410);
+    const { line } = this.lines[socket];
+    await this.settle(line, { op: 'acquire', name, token, ttlMs }, group, intendedAt, 201, 200);
+    await this.settle(line, { op: 'release', name, token }, group, performance.now(), 204, 410);
   }
 
   /** @param fresh the status when nothing had been done before; @param again when an earlier attempt had done it */
-  async #settle(
+  private async settle(
     line: Line,
     request: BinaryRequest,
     group: number,
@@ -138,29 +138,29 @@ export class Steady {
     const history: string[] = [];
     let inDoubt = false;
     while (performance.now() < intendedAt + GIVE_UP_MS) {
-      const { kind, word, url } = await this.#attempt(line, request);
+      const { kind, word, url } = await this.attempt(line, request);
       history.push(word);
       if (kind === 'status') {
         if (word !== String(fresh) && (word !== String(again) || !inDoubt)) break;
-        return this.#settled(url, group, intendedAt);
+        return this.settled(url, group, intendedAt);
       }
       inDoubt ||= kind === 'unknown' || kind === 'cut';
-      await pause(REPEAT_MS);
+      await pause(RETRY_MS);
     }
     this.wrong.push(`${request.op} of ${request.name}: ${history.join(', ')}`);
   }
 
   /** Sends a request once, and counts a result that is not final. */
-  async #attempt(line: Line, request: BinaryRequest): Promise<Attempt> {
-    const counts = this.#counts;
+  private async attempt(line: Line, request: BinaryRequest): Promise<Attempt> {
+    const counts = this.counts;
     try {
-      const { answer, url } = await line.ask(request);
-      if (answer.status !== 503 && answer.status !== 504)
-        return { kind: 'status', word: String(answer.status), url };
-      const word = codeOfWire(answer.code) ?? `status ${answer.status}`;
-      if (answer.status === 504) counts.unknown++;
-      else this.#refused(counts, word, url);
-      return { kind: answer.status === 504 ? 'unknown' : 'refused', word, url };
+      const { response, url } = await line.ask(request);
+      if (response.status !== 503 && response.status !== 504)
+        return { kind: 'status', word: String(response.status), url };
+      const word = codeOfWire(response.code) ?? `status ${response.status}`;
+      if (response.status === 504) counts.unknown++;
+      else this.rejected(counts, word, url);
+      return { kind: response.status === 504 ? 'unknown' : 'refused', word, url };
     } catch (error) {
       if (!(error instanceof CutError)) throw error;
       const kind = error.closeCode === GOING_AWAY ? 'closed' : 'cut';
@@ -169,22 +169,22 @@ export class Steady {
     }
   }
 
-  #refused(counts: Counts, code: string, url: string): void {
-    counts.refused[code] = (counts.refused[code] ?? 0) + 1;
-    counts.refusedBy[this.#settings.processes.indexOf(url)]++;
+  private rejected(counts: Counts, code: string, url: string): void {
+    counts.rejected[code] = (counts.rejected[code] ?? 0) + 1;
+    counts.rejectedBy[this.settings.processes.indexOf(url)]++;
   }
 
-  #settled(url: string, group: number, intendedAt: number): void {
+  private settled(url: string, group: number, intendedAt: number): void {
     const now = performance.now();
-    this.answers.add(now, group, this.#settings.processes.indexOf(url));
-    this.#counts.settled++;
-    this.#counts.tookMs.push(now - intendedAt);
+    this.responses.add(now, group, this.settings.processes.indexOf(url));
+    this.counts.settled++;
+    this.counts.tookMs.push(now - intendedAt);
   }
 
   /** Moves a socket back to its own process once that process runs again. */
-  #comeHome(): void {
-    for (const { line, home } of this.#lines) {
-      const url = this.#settings.processes[home];
+  private comeHome(): void {
+    for (const { line, home } of this.lines) {
+      const url = this.settings.processes[home];
       if (line.url === '' || line.url === url) continue;
       void isThere(url).then((there) => {
         if (there && line.url !== url) line.leave();
@@ -202,8 +202,8 @@ interface Attempt {
 
 interface Counts extends SteadyCounts {
   settled: number;
-  refused: Record<string, number>;
-  refusedBy: number[];
+  rejected: Record<string, number>;
+  rejectedBy: number[];
   unknown: number;
   cut: number;
   closed: number;
@@ -211,13 +211,13 @@ interface Counts extends SteadyCounts {
 }
 
 function newCounts(processes: number): Counts {
-  const refusedBy = Array.from({ length: processes }, () => 0);
-  return { settled: 0, refused: {}, refusedBy, unknown: 0, cut: 0, closed: 0, tookMs: [] };
+  const rejectedBy = Array.from({ length: processes }, () => 0);
+  return { settled: 0, rejected: {}, rejectedBy, unknown: 0, cut: 0, closed: 0, tookMs: [] };
 }
 
 async function isThere(wsUrl: string): Promise<boolean> {
   const url = wsUrl.replace(/^ws:(.*)\/v1\/ws$/, 'http:$1/readyz');
-  const answer = await fetch(url, { signal: AbortSignal.timeout(1_000) }).catch(() => undefined);
-  await answer?.body?.cancel();
-  return answer?.status === 200;
+  const response = await fetch(url, { signal: AbortSignal.timeout(1_000) }).catch(() => undefined);
+  await response?.body?.cancel();
+  return response?.status === 200;
 }

@@ -44,17 +44,17 @@ afterEach(() => stage.close());
 async function timeToServe(
   server: HoldfastServer,
   tag: string,
-): Promise<{ tookMs: number; refused: number; unknown: number }> {
-  const counts = { refused: 0, unknown: 0 };
+): Promise<{ tookMs: number; rejected: number; unknown: number }> {
+  const counts = { rejected: 0, unknown: 0 };
   const startedAt = performance.now();
   const socket = await BinarySocket.open(server.wsUrl);
   let open = NAMES.map((name) => ({ name: `${name}/${tag}`, token: randomBytes(16) }));
   while (open.length > 0) {
-    const answers = await socket.askAll(open.map((one) => ({ op: 'acquire', ...one })));
-    for (const { status } of answers) expect([200, 201, 503, 504]).toContain(status);
-    counts.refused += answers.filter(({ status }) => status === 503).length;
-    counts.unknown += answers.filter(({ status }) => status === 504).length;
-    open = open.filter((_, i) => answers[i].status > 201);
+    const responses = await socket.askAll(open.map((one) => ({ op: 'acquire', ...one })));
+    for (const { status } of responses) expect([200, 201, 503, 504]).toContain(status);
+    counts.rejected += responses.filter(({ status }) => status === 503).length;
+    counts.unknown += responses.filter(({ status }) => status === 504).length;
+    open = open.filter((_, i) => responses[i].status > 201);
   }
   socket.close();
   return { tookMs: performance.now() - startedAt, ...counts };
@@ -89,16 +89,16 @@ test.skipIf(etcdMissing)(
     await until(() => contenders.held.length > NAMES.length);
     first.signal('SIGKILL');
     serving = second;
-    const { tookMs, refused } = await timeToServe(second, 'killed');
+    const { tookMs, rejected } = await timeToServe(second, 'killed');
     const claims = contenders.held.length;
     await until(() => contenders.held.length > claims + NAMES.length);
     await contenders.stop();
     console.log(
       `take-over after kill -9: every slot served after ${tookMs.toFixed(0)} ms (lease ${LIMITS.leaseTtlMs} ms)`,
     );
-    // A fail-over causes a delay but no errors, except for requests that were on their way to the killed
+    // A failover causes a delay but no errors, except for requests that were on their way to the killed
     // process.
-    expect(refused).toBe(0);
+    expect(rejected).toBe(0);
     expect(contenders.wrong.slice(0, 5)).toEqual([]);
     expect(checkClaims(contenders.held).slice(0, 5)).toEqual([]);
     await expectCurrent(second, held.body.results);
@@ -112,7 +112,7 @@ test.skipIf(etcdMissing)(
     await startBoth();
     const acquires = NAMES.map((name) => ({ op: 'acquire', name, ttlMs: 60_000 }));
     const { results } = (await new HttpClient(first.url).batch(acquires)).body;
-    // A hand-over leaves checkpoints.
+    // A handover leaves checkpoints.
     await first.stop();
     await second.serving();
     const third = await stage.spawn();
@@ -132,10 +132,10 @@ test.skipIf(etcdMissing)(
     const http = new HttpClient(first.url);
     const { lockToken, fencingToken } = (await http.acquire('handed-over', { ttlMs: 60_000 })).body;
     const ended = first.stop();
-    const { tookMs, refused, unknown } = await timeToServe(second, 'stopped');
+    const { tookMs, rejected, unknown } = await timeToServe(second, 'stopped');
     expect((await ended).code).toBe(0);
     console.log(`take-over after SIGTERM: every slot served after ${tookMs.toFixed(0)} ms`);
-    expect([refused, unknown]).toEqual([0, 0]);
+    expect([rejected, unknown]).toEqual([0, 0]);
     const verified = await new HttpClient(second.url).verify('handed-over', { lockToken });
     expect(verified.body).toMatchObject({ current: true, fencingToken });
   },
@@ -151,7 +151,7 @@ test.skipIf(etcdMissing)('a process that stops leaves it to the other to close t
   let isStopped = false;
   const ended = first.stop().finally(() => (isStopped = true));
   for (let round = 0; !isStopped; round++) {
-    expect(await timeToServe(second, `round-${round}`)).toMatchObject({ refused: 0, unknown: 0 });
+    expect(await timeToServe(second, `round-${round}`)).toMatchObject({ rejected: 0, unknown: 0 });
   }
   expect((await ended).code).toBe(0);
   await pause(LIMITS.termPollMs);

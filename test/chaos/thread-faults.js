@@ -5,7 +5,7 @@
  *   {"fault": "block", "threads": "main" | "lanes" | "keeper"}   the event loop stalls until fault.json is removed
  *   {"fault": "clock", "ms": -3600000}                          the wall clock jumps, in all threads
  *
- * Each thread writes «fault begins» and «fault done» to standard error.
+ * Each thread writes "fault begins" and "fault done" to standard error.
  */
 import { existsSync, readFileSync, writeSync } from 'node:fs';
 import { BroadcastChannel, isMainThread } from 'node:worker_threads';

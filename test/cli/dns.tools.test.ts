@@ -62,9 +62,9 @@ afterAll(async () => {
 test('known networks get the nearest region, all others one by its share', async () => {
   expect(await dig(programs, ports[0], NAME, NETWORKS)).toEqual(ADDRESSES);
   const others = Array.from({ length: 2_000 }, (_, i) => `10.${i >> 8}.${i & 255}.0/24`);
-  const answers = await dig(programs, ports[0], NAME, others);
-  expect(answers).toHaveLength(others.length);
-  const shares = ADDRESSES.map((address) => answers.filter((answer) => answer === address).length / 20);
+  const responses = await dig(programs, ports[0], NAME, others);
+  expect(responses).toHaveLength(others.length);
+  const shares = ADDRESSES.map((address) => responses.filter((response) => response === address).length / 20);
   for (const [i, share] of [40, 30, 30].entries()) expect(Math.abs(shares[i] - share)).toBeLessThan(5);
 });
 
@@ -77,8 +77,8 @@ test('a lost region leaves the answers, and one server is enough', async () => {
   await stopGdnsd(servers[0]);
   const resolver = new Resolver({ timeout: 500 });
   resolver.setServers(ports.map((port) => `127.0.0.1:${port}`));
-  const answers = await Promise.all(Array.from({ length: 50 }, () => resolver.resolve4(NAME)));
-  expect(new Set(answers.flat())).toEqual(new Set(ADDRESSES.slice(0, 2)));
+  const responses = await Promise.all(Array.from({ length: 50 }, () => resolver.resolve4(NAME)));
+  expect(new Set(responses.flat())).toEqual(new Set(ADDRESSES.slice(0, 2)));
 });
 
 /** `moto` stands between the client of AWS and the network: nothing is sent. */

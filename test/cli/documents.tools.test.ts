@@ -50,7 +50,7 @@ it('does what the first ten minutes and docs/guides/locks.md say', async () => {
   expect(said).toHaveLength(commands.match(/^curl /gm)!.length);
   const script = `curl() { command curl -s "$@"; printf '\\0'; }\n${commands.replaceAll(USUAL_URL, server.url)}`;
   const { stdout } = await promisify(execFile)('bash', ['-c', script], { cwd: folder.path });
-  const answers = stdout.split('\0').slice(0, -1);
-  expect(answers).toHaveLength(said.length);
-  for (const [i, line] of said.entries()) expect(answers[i]).toMatch(expression(line));
+  const responses = stdout.split('\0').slice(0, -1);
+  expect(responses).toHaveLength(said.length);
+  for (const [i, line] of said.entries()) expect(responses[i]).toMatch(expression(line));
 });

@@ -28,8 +28,8 @@ describe('holdfast journal dump', () => {
     folder = await temporaryFolder();
     server = await startHoldfast({ folder: folder.path });
     for (let i = 0; i < 20; i++) {
-      const answer = await call('POST', `order-${i}`, { ttlMs: 60_000, owner: 'tester' });
-      secrets.push(((await answer.json()) as { lockToken: string }).lockToken);
+      const response = await call('POST', `order-${i}`, { ttlMs: 60_000, owner: 'tester' });
+      secrets.push(((await response.json()) as { lockToken: string }).lockToken);
     }
     await call('DELETE', 'order-0', undefined, { 'holdfast-lock-token': secrets[0] });
   });

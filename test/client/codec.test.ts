@@ -1,10 +1,10 @@
 /** The client has a codec of its own: here it talks to the server's. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { Answer } from '../../src/client/protocol/response.ts';
+import { OpResponse } from '../../src/client/protocol/response.ts';
 import { Writer } from '../../src/client/protocol/bytes.ts';
 import { Call, PLAIN_TERMS } from '../../src/client/transport/call.ts';
-import { readAnswers, writeCall } from '../../src/client/protocol/codec.ts';
+import { readResponses, writeCall } from '../../src/client/protocol/codec.ts';
 import { codeOf, isRetryable } from '../../src/client/errors.ts';
 import {
   BUFFER_BYTES,
@@ -18,10 +18,10 @@ import * as Op from '../../src/client/protocol/ops.ts';
 import { CODES, type ErrorCode } from '../../src/platform/errors.ts';
 import { Op as ServerOp, OpFlag, SESSION_KEY } from '../../src/platform/op.ts';
 import {
-  Answer as ServerAnswer,
-  AnswerBytes,
+  OpResponse as ServerResponse,
+  ResponseBytes,
   Section,
-  writeAnswer,
+  writeResponse,
 } from '../../src/protocol/binary/response.ts';
 import { ANONYMOUS } from '../../src/protocol/caller.ts';
 import { countRequests, parseRequest } from '../../src/protocol/binary/request.ts';
@@ -127,7 +127,7 @@ test('the longest request fits into what is left of the buffer when a frame is f
   }
 });
 
-const serverAnswer = fc.record({
+const serverResponse = fc.record({
   id: u32,
   status: fc.integer({ min: 100, max: 599 }),
   fencingToken: integer,
@@ -161,7 +161,7 @@ function bytesOf(field: string, text: string): Record<string, unknown> {
   return { [`${field}Bytes`]: bytes, [`${field}At`]: 0, [`${field}Length`]: bytes.length };
 }
 
-function expectRead(got: Answer, sent: ServerAnswer): void {
+function expectRead(got: OpResponse, sent: ServerResponse): void {
   const { status, sections, fencingToken, ttlMs, waitedMs, expiresInMs, queueLength, retryAfterMs } = sent;
   expect([got.status, got.code]).toEqual([status, codeOf(sent.code, status)]);
   if (sections & Section.claim) expect(got).toMatchObject({ fencingToken, ttlMs, waitedMs, expiresInMs });
@@ -184,8 +184,8 @@ function expectRead(got: Answer, sent: ServerAnswer): void {
 
 test('the client reads every answer as the server meant it', () => {
   fc.assert(
-    fc.property(fc.array(serverAnswer, { minLength: 1, maxLength: 12 }), (fields) => {
-      const out = new AnswerBytes();
+    fc.property(fc.array(serverResponse, { minLength: 1, maxLength: 12 }), (fields) => {
+      const out = new ResponseBytes();
       const texts = {
         ...bytesOf('token', 'a-token-of-22-chars..~'),
         ...bytesOf('owner', 'jürgen'),
@@ -193,13 +193,13 @@ test('the client reads every answer as the server meant it', () => {
         ...bytesOf('metadata', '{"for":"ü"}'),
         ...bytesOf('detail', 'größe/鎖'),
       };
-      const sent = fields.map((one) => Object.assign(new ServerAnswer(), one, texts));
-      for (const one of sent) writeAnswer(out, one);
+      const sent = fields.map((one) => Object.assign(new ServerResponse(), one, texts));
+      for (const one of sent) writeResponse(out, one);
       let next = 0;
-      const answer = new Answer();
-      readAnswers(out.bytes.subarray(0, out.length), answer, (id) => {
+      const response = new OpResponse();
+      readResponses(out.bytes.subarray(0, out.length), response, (id) => {
         expect(id).toBe(sent[next].id);
-        expectRead(answer, sent[next++]);
+        expectRead(response, sent[next++]);
       });
       expect(next).toBe(sent.length);
     }),
@@ -210,7 +210,7 @@ test('bytes that are no answers are a RangeError, whatever they are', () => {
   fc.assert(
     fc.property(fc.uint8Array({ minLength: 1, maxLength: 60 }), (bytes) => {
       try {
-        readAnswers(bytes, new Answer(), () => {});
+        readResponses(bytes, new OpResponse(), () => {});
       } catch (error) {
         expect(error).toBeInstanceOf(RangeError);
       }

@@ -1,6 +1,6 @@
 /** Which server the client uses, and what it sends again, on links that the test answers. */
 import { expect, test } from 'vitest';
-import { Answer } from '../../src/client/protocol/response.ts';
+import { OpResponse } from '../../src/client/protocol/response.ts';
 import type { Call } from '../../src/client/transport/call.ts';
 import {
   Holdfast,
@@ -21,16 +21,16 @@ function connect(url: string | string[], transport: OpenTransport): { world: Wor
 /** Refuses everything but releases with `moving`, which the client tries again. */
 function movingService(sent: Call[]): OpenTransport {
   return (host, url, _apiKey, events) => {
-    const answer = (call: Call): void => {
+    const respond = (call: Call): void => {
       const isRelease = call.op === Op.release;
       const fields = isRelease ? { status: 204 } : { status: 503, code: 'moving', retryAfterMs: 20 };
-      events.answered(call.id, Object.assign(new Answer(), fields, { receivedAt: host.now() }));
+      events.responded(call.id, Object.assign(new OpResponse(), fields, { receivedAt: host.now() }));
     };
     const link = {
       url,
       send(calls: readonly Call[]) {
         sent.push(...calls);
-        for (const call of calls) host.after(1, () => answer(call));
+        for (const call of calls) host.after(1, () => respond(call));
       },
       forget() {},
       check() {},
@@ -69,9 +69,12 @@ function distantServers(delays: Record<string, number>, used: string[], cutOff: 
         for (const call of calls) {
           used.push(url);
           const state = { name: call.name, held: false, holders: [], queueLength: 0, revision: 1 };
-          const refusal = { status: 503, code: 'shard_unavailable' };
-          const answer = Object.assign(new Answer(), cutOff.includes(url) ? refusal : { status: 200, state });
-          host.after(delays[url], () => isClosed || events.answered(call.id, answer));
+          const rejection = { status: 503, code: 'shard_unavailable' };
+          const response = Object.assign(
+            new OpResponse(),
+            cutOff.includes(url) ? rejection : { status: 200, state },
+          );
+          host.after(delays[url], () => isClosed || events.responded(call.id, response));
         }
       },
       forget() {},
@@ -121,7 +124,7 @@ test('it goes back to the nearest server when that works again', async () => {
     }
     return [...new Set(used)];
   };
-  // Its refusal sends the client on, without an error for the caller.
+  // Its rejection sends the client on, without an error for the caller.
   expect(await usedFor(50_000)).toEqual(['http://near', 'http://far']);
   cutOff.pop();
   expect(await usedFor(20_000)).toEqual(['http://far', 'http://near']);

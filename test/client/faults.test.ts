@@ -33,7 +33,7 @@ class Scene {
     this.world = new World(seed);
     this.service = new ModelService(this.world);
     this.servers = URLS.map(() => new ModelServer(this.service));
-    this.service.onFreed = (token) => this.#freed(token);
+    this.service.onFreed = (token) => this.freed(token);
   }
 
   say(what: string): void {
@@ -41,7 +41,7 @@ class Scene {
   }
 
   /** The moment at which somebody else may get it. */
-  #freed(token: string): void {
+  private freed(token: string): void {
     const belief = this.held.get(token);
     if (belief === undefined) return;
     this.losses++;
@@ -71,7 +71,7 @@ class Scene {
         const lock = await holdfast.acquire(world.pick(NAMES), { ttlMs, waitMs, maxHoldMs });
         if (lock.remainingMs() <= 0 && machine.isRunning) throw new Error('it was over when it came');
         this.grants++;
-        await this.#hold(lock, machine);
+        await this.hold(lock, machine);
       } catch (error) {
         if (!(error instanceof HoldfastError) || error.code === 'bad_request') throw error;
         this.say(error.code);
@@ -80,7 +80,7 @@ class Scene {
     }
   }
 
-  async #hold(lock: Lock, machine: Machine): Promise<void> {
+  private async hold(lock: Lock, machine: Machine): Promise<void> {
     const belief = { lock, machine, hasAborted: false };
     this.held.set(lock.lockToken, belief);
     const lost = new Promise<void>((resolve) =>

@@ -5,8 +5,8 @@
 import { clockOf } from '../../src/client/locks/deadline.ts';
 import { UnavailableError } from '../../src/client/errors.ts';
 import type { Host } from '../../src/client/host.ts';
-import type { HttpAnswer } from '../../src/client/transport/http.ts';
-import { refusalOf, type Socket, type SocketEvents } from '../../src/client/transport/socket.ts';
+import type { HttpResponse } from '../../src/client/transport/http.ts';
+import { rejectionOf, type Socket, type SocketEvents } from '../../src/client/transport/socket.ts';
 import type { Timer } from '../../src/client/timers.ts';
 import type { ModelServer, Peer } from './model-server.ts';
 import type { World } from './model-world.ts';
@@ -25,65 +25,65 @@ export class Machine {
   pausedMs = 0;
   readonly world: World;
   readonly lines = new Set<Line>();
-  readonly #servers: ReadonlyMap<string, ModelServer>;
+  private readonly servers: ReadonlyMap<string, ModelServer>;
   /** Its oscillator: at most 250 ppm off. */
-  readonly #rate: number;
+  private readonly rate: number;
   /** Nothing runs on it before then. */
-  #busyUntil = 0;
-  #sleptMs = 0;
+  private busyUntil = 0;
+  private sleptMs = 0;
   /** Everything that is sent from now on vanishes, both ways, until then. */
-  #cutUntil = 0;
-  readonly #timers = new Set<{ keepsProcess: boolean }>();
+  private cutUntil = 0;
+  private readonly timers = new Set<{ keepsProcess: boolean }>();
   /** HTTP connections that the next requests can use again. */
-  #idleConnections = 0;
-  #work = { second: 0, count: 0 };
+  private idleConnections = 0;
+  private work = { second: 0, count: 0 };
 
   constructor(world: World, servers: ReadonlyMap<string, ModelServer>) {
     this.world = world;
-    this.#servers = servers;
-    this.#rate = 1 + world.between(-250e-6, 250e-6);
+    this.servers = servers;
+    this.rate = 1 + world.between(-250e-6, 250e-6);
   }
 
   get isRunning(): boolean {
-    return this.world.now >= this.#busyUntil;
+    return this.world.now >= this.busyUntil;
   }
 
   get isCut(): boolean {
-    return this.world.now < this.#cutUntil;
+    return this.world.now < this.cutUntil;
   }
 
   /** Timers, sockets and requests. */
   get openHandles(): number {
-    return this.#timers.size + this.lines.size;
+    return this.timers.size + this.lines.size;
   }
 
   /** Whether a process with nothing else to do would exit now. */
   get wouldExit(): boolean {
-    return ![...this.#timers, ...this.lines].some(({ keepsProcess }) => keepsProcess);
+    return ![...this.timers, ...this.lines].some(({ keepsProcess }) => keepsProcess);
   }
 
   /** The event loop stalls; the clocks go on. */
   block(ms: number): void {
-    const until = Math.max(this.#busyUntil, this.world.now + ms);
-    this.pausedMs += until - Math.max(this.#busyUntil, this.world.now);
-    this.#busyUntil = until;
+    const until = Math.max(this.busyUntil, this.world.now + ms);
+    this.pausedMs += until - Math.max(this.busyUntil, this.world.now);
+    this.busyUntil = until;
   }
 
   /** The monotonic clock stops as well: only the wall clock goes on. */
   sleep(ms: number): void {
     if (!this.isRunning) return;
     this.block(ms);
-    this.#sleptMs += ms;
+    this.sleptMs += ms;
   }
 
   cut(ms: number): void {
-    this.#cutUntil = this.world.now + ms;
+    this.cutUntil = this.world.now + ms;
     for (const line of this.lines) line.isDead = true;
   }
 
   /** Connections break where both ends see it. */
   reset(): void {
-    this.#idleConnections = 0;
+    this.idleConnections = 0;
     for (const line of [...this.lines]) line.break();
   }
 
@@ -91,49 +91,50 @@ export class Machine {
     const { world } = this;
     const monotonic = (): number => {
       // While it sleeps nobody looks, but for the test: then it has slept so far, not until the end.
-      const ahead = this.#sleptMs > 0 ? Math.max(0, Math.min(this.#sleptMs, this.#busyUntil - world.now)) : 0;
-      return (world.now - this.#sleptMs + ahead) * this.#rate;
+      const ahead = this.sleptMs > 0 ? Math.max(0, Math.min(this.sleptMs, this.busyUntil - world.now)) : 0;
+      return (world.now - this.sleptMs + ahead) * this.rate;
     };
-    const wall = (): number => 1_700_000_000_000 + Math.round(world.now * this.#rate);
+    const wall = (): number => 1_700_000_000_000 + Math.round(world.now * this.rate);
     return {
       now: clockOf(monotonic, wall),
-      after: (delayMs, run) => this.#after(delayMs / this.#rate, run),
-      atTurnEnd: (run) => void this.#after(0, run),
+      after: (delayMs, run) => this.after(delayMs / this.rate, run),
+      atTurnEnd: (run) => void this.after(0, run),
       random: world.random,
-      openSocket: (url, apiKey, events) => this.#openSocket(url, apiKey, events),
-      sendHttp: (url, request) => this.#sendHttp(new URL(url), request),
+      openSocket: (url, apiKey, events) => this.openSocket(url, apiKey, events),
+      sendHttp: (url, request) => this.sendHttp(new URL(url), request),
     };
   }
 
   /** Now, or once it runs again. */
   run(what: () => void): void {
     if (this.isRunning) what();
-    else this.world.after(this.#busyUntil - this.world.now, () => this.run(what));
+    else this.world.after(this.busyUntil - this.world.now, () => this.run(what));
   }
 
-  #countWork(): void {
+  private countWork(): void {
     const second = Math.floor(this.world.now / 1_000);
-    if (second !== this.#work.second) this.#work = { second, count: 0 };
-    if (++this.#work.count > WORK_PER_SECOND_MAX) throw new Error('the client is in a busy loop');
+    if (second !== this.work.second) this.work = { second, count: 0 };
+    if (++this.work.count > WORK_PER_SECOND_MAX) throw new Error('the client is in a busy loop');
   }
 
-  #after(delayMs: number, run: () => void): Timer {
-    this.#countWork();
+  private after(delayMs: number, run: () => void): Timer {
+    this.countWork();
     const timer = { keepsProcess: true };
-    this.#timers.add(timer);
-    this.world.after(delayMs, () => this.run(() => this.#timers.delete(timer) && run()));
-    return { cancel: () => this.#timers.delete(timer), unref: () => (timer.keepsProcess = false) };
+    this.timers.add(timer);
+    this.world.after(delayMs, () => this.run(() => this.timers.delete(timer) && run()));
+    return { cancel: () => this.timers.delete(timer), unref: () => (timer.keepsProcess = false) };
   }
 
-  #openSocket(url: string, apiKey: string | undefined, events: SocketEvents): Socket {
-    this.#countWork();
-    const server = this.#servers.get(new URL(url).host)!;
+  private openSocket(url: string, apiKey: string | undefined, events: SocketEvents): Socket {
+    this.countWork();
+    const server = this.servers.get(new URL(url).host)!;
     const line = new Line(this, this.connectMs, () => events.closed(new UnavailableError('the line broke')));
     let peer: Peer | undefined;
     line.up(() => {
       if (!server.isUp) return line.break();
       const rejection = server.rejectionOf(apiKey);
-      if (rejection) return line.last(() => events.closed(refusalOf(url, rejection.status, rejection.text)));
+      if (rejection)
+        return line.last(() => events.closed(rejectionOf(url, rejection.status, rejection.text)));
       const send = (frame: Uint8Array): void => line.down(() => events.received(frame));
       peer = server.accept(send, () => line.break());
       line.endAtServer = peer.closed;
@@ -141,7 +142,7 @@ export class Machine {
     });
     return {
       send: (frame) => {
-        this.#countWork();
+        this.countWork();
         const copy = frame.slice();
         line.up(() => peer?.received(copy));
       },
@@ -150,22 +151,22 @@ export class Machine {
     };
   }
 
-  #sendHttp({ host, pathname }: URL, request: RequestInit): Promise<HttpAnswer> {
-    this.#countWork();
+  private sendHttp({ host, pathname }: URL, request: RequestInit): Promise<HttpResponse> {
+    this.countWork();
     request.signal!.throwIfAborted();
-    const server = this.#servers.get(host)!;
-    const connectMs = this.#idleConnections > 0 ? 0 : this.connectMs;
-    this.#idleConnections = Math.max(0, this.#idleConnections - 1);
+    const server = this.servers.get(host)!;
+    const connectMs = this.idleConnections > 0 ? 0 : this.connectMs;
+    this.idleConnections = Math.max(0, this.idleConnections - 1);
     return new Promise((resolve, reject) => {
       const line = new Line(this, connectMs, () => reject(new Error('the line broke')));
       const abort = (): void => {
         line.close();
         reject(new Error('aborted'));
       };
-      const send = (answer: HttpAnswer): void =>
+      const send = (response: HttpResponse): void =>
         line.last(() => {
-          this.#idleConnections++;
-          resolve(answer);
+          this.idleConnections++;
+          resolve(response);
         });
       request.signal!.addEventListener('abort', abort);
       if (request.method === 'POST' && pathname.startsWith('/v1/locks/'))
@@ -183,48 +184,48 @@ class Line {
   isDead: boolean;
   keepsProcess = true;
   endAtServer: () => void = () => {};
-  readonly #machine: Machine;
-  readonly #broke: () => void;
-  #upAt: number;
-  #downAt = 0;
-  #isBroken = false;
+  private readonly machine: Machine;
+  private readonly broke: () => void;
+  private upAt: number;
+  private downAt = 0;
+  private isBroken = false;
 
   constructor(machine: Machine, connectMs: number, broke: () => void) {
-    this.#machine = machine;
-    this.#broke = broke;
-    this.#upAt = machine.world.now + connectMs;
+    this.machine = machine;
+    this.broke = broke;
+    this.upAt = machine.world.now + connectMs;
     this.isDead = machine.isCut;
     machine.lines.add(this);
   }
 
   up(deliver: () => void): void {
-    this.#upAt = this.#carry(this.#upAt, () => this.#isBroken || deliver());
+    this.upAt = this.carry(this.upAt, () => this.isBroken || deliver());
   }
 
   down(deliver: () => void): void {
-    const machine = this.#machine;
-    this.#downAt = this.#carry(this.#downAt, () => machine.run(() => machine.lines.has(this) && deliver()));
+    const machine = this.machine;
+    this.downAt = this.carry(this.downAt, () => machine.run(() => machine.lines.has(this) && deliver()));
   }
 
   /** Delivers a last packet to the client, which ends the connection. */
   last(deliver: () => void): void {
-    this.down(() => this.#machine.lines.delete(this) && deliver());
+    this.down(() => this.machine.lines.delete(this) && deliver());
   }
 
   /** By the client. */
   close(): void {
-    if (this.#machine.lines.delete(this)) this.up(() => this.endAtServer());
+    if (this.machine.lines.delete(this)) this.up(() => this.endAtServer());
   }
 
   break(): void {
-    this.#isBroken = true;
+    this.isBroken = true;
     this.endAtServer();
-    if (!this.isDead) this.#machine.run(() => this.#machine.lines.delete(this) && this.#broke());
+    if (!this.isDead) this.machine.run(() => this.machine.lines.delete(this) && this.broke());
   }
 
   /** Returns when the packet arrives. */
-  #carry(notBefore: number, deliver: () => void): number {
-    const { world, lossRate } = this.#machine;
+  private carry(notBefore: number, deliver: () => void): number {
+    const { world, lossRate } = this.machine;
     const delayMs = world.between(0.1, world.random() < lossRate ? 1_500 : 20);
     const at = Math.max(notBefore + 0.001, world.now + delayMs);
     world.after(at - world.now, () => this.isDead || deliver());

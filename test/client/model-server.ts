@@ -1,9 +1,9 @@
 /** One server process in front of the model service. It speaks the binary protocol and HTTP, and can be killed. */
-import type { HttpAnswer } from '../../src/client/transport/http.ts';
+import type { HttpResponse } from '../../src/client/transport/http.ts';
 import { CODES, type ErrorCode } from '../../src/platform/errors.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { Kind, Op, PING } from '../../src/platform/op.ts';
-import { Answer, AnswerBytes, Section, writeAnswer } from '../../src/protocol/binary/response.ts';
+import { OpResponse, ResponseBytes, Section, writeResponse } from '../../src/protocol/binary/response.ts';
 import { ANONYMOUS } from '../../src/protocol/caller.ts';
 import { countRequests, parseRequest } from '../../src/protocol/binary/request.ts';
 import type { ModelRequest, ModelResponse, ModelService } from './model-service.ts';
@@ -31,14 +31,14 @@ interface JsonFields extends Partial<ModelRequest> {
 export class ModelServer {
   isUp = true;
   /** While it is set, a proxy in front of the server responds with this to everything. */
-  proxyResponse: HttpAnswer | undefined;
+  proxyResponse: HttpResponse | undefined;
   accepts: (apiKey: string | undefined) => boolean = () => true;
-  readonly #service: ModelService;
+  private readonly service: ModelService;
   /** Breaks a connection. The value says whether it is a WebSocket. */
-  readonly #connections = new Map<() => void, boolean>();
+  private readonly connections = new Map<() => void, boolean>();
 
   constructor(service: ModelService) {
-    this.#service = service;
+    this.service = service;
   }
 
   kill(): void {
@@ -47,67 +47,76 @@ export class ModelServer {
   }
 
   breakConnections(): void {
-    for (const close of [...this.#connections.keys()]) close();
+    for (const close of [...this.connections.keys()]) close();
   }
 
   /** As when their key has changed or expired. */
   closeWebSockets(): void {
-    for (const [close, isWebSocket] of [...this.#connections]) if (isWebSocket) close();
+    for (const [close, isWebSocket] of [...this.connections]) if (isWebSocket) close();
   }
 
   /** The response to a handshake or request that does not get through. */
-  rejectionOf(apiKey: string | undefined): HttpAnswer | undefined {
+  rejectionOf(apiKey: string | undefined): HttpResponse | undefined {
     return (
-      this.proxyResponse ?? (this.accepts(apiKey) ? undefined : httpAnswerOf({ code: 'unauthenticated' }))
+      this.proxyResponse ?? (this.accepts(apiKey) ? undefined : httpResponseOf({ code: 'unauthenticated' }))
     );
   }
 
   accept(send: (frame: Uint8Array) => void, close: () => void): Peer {
-    this.#connections.set(close, true);
+    this.connections.set(close, true);
     const withdrawals = new Map<number, () => void>();
     const receive = (op: Op): void => {
       const { id, kind } = op;
       if (kind === PING) return send(frameOf(id, { status: 200 }));
       if (kind === Kind.cancel) return withdrawals.get(id)?.();
-      const withdraw = this.#service.handle(requestOf(op), (response) => {
-        if (this.#connections.has(close)) send(frameOf(id, response));
+      const withdraw = this.service.handle(requestOf(op), (response) => {
+        if (this.connections.has(close)) send(frameOf(id, response));
       });
       if (withdraw) withdrawals.set(id, withdraw);
     };
     return {
       received: (frame) => {
-        if (this.#connections.has(close)) forEachOp(frame, receive);
+        if (this.connections.has(close)) forEachOp(frame, receive);
       },
       closed: () => {
-        this.#connections.delete(close);
+        this.connections.delete(close);
         for (const withdraw of withdrawals.values()) withdraw();
       },
     };
   }
 
   /** Serves one HTTP request. Returns the function to call when its connection ends. */
-  serve(path: string, init: RequestInit, send: (answer: HttpAnswer) => void, close: () => void): () => void {
-    this.#connections.set(close, false);
-    const withdraw = this.#route(path, init, (answer) => this.#connections.delete(close) && send(answer));
+  serve(
+    path: string,
+    init: RequestInit,
+    send: (response: HttpResponse) => void,
+    close: () => void,
+  ): () => void {
+    this.connections.set(close, false);
+    const withdraw = this.route(path, init, (response) => this.connections.delete(close) && send(response));
     return () => {
-      this.#connections.delete(close);
+      this.connections.delete(close);
       withdraw?.();
     };
   }
 
-  #route(path: string, init: RequestInit, send: (answer: HttpAnswer) => void): (() => void) | void {
+  private route(
+    path: string,
+    init: RequestInit,
+    send: (response: HttpResponse) => void,
+  ): (() => void) | void {
     if (path === '/readyz') return send(this.proxyResponse ?? { status: 200, text: '{"ready":true}' });
     const { authorization } = init.headers as Record<string, string | undefined>;
     const rejection = this.rejectionOf(authorization?.slice('Bearer '.length));
     if (rejection) return send(rejection);
     const fields = JSON.parse((init.body as string | undefined) ?? '{}') as JsonFields;
-    const respond = (response: ModelResponse): void => send(httpAnswerOf(response));
+    const respond = (response: ModelResponse): void => send(httpResponseOf(response));
     const [, , collection, item] = path.split('/').map(decodeURIComponent);
     if (collection === 'batch') {
       const results: object[] = [];
       for (const op of fields.ops!) {
         const request = { ...NO_FIELDS, ...op, kind: Kind[op.op!], token: op.lockToken ?? '' };
-        this.#service.handle(request, (response) => results.push(jsonOf(response)));
+        this.service.handle(request, (response) => results.push(jsonOf(response)));
       }
       return send({ status: 200, text: JSON.stringify({ results }) });
     }
@@ -119,7 +128,7 @@ export class ModelServer {
             name: item,
             token: fields.lockToken ?? '',
           };
-    return this.#service.handle({ ...NO_FIELDS, ...fields, ...request }, respond);
+    return this.service.handle({ ...NO_FIELDS, ...fields, ...request }, respond);
   }
 }
 
@@ -151,18 +160,18 @@ function retryAfterMsOf(code: ErrorCode): number {
 }
 
 function frameOf(id: number, response: ModelResponse): Uint8Array {
-  const answer = Object.assign(new Answer(), { id });
+  const reply = Object.assign(new OpResponse(), { id });
   if ('code' in response) {
     const { wire, status } = CODES[response.code];
     const retryAfterMs = retryAfterMsOf(response.code);
-    Object.assign(answer, { status, code: wire, retryAfterMs, sections: retryAfterMs && Section.queue });
+    Object.assign(reply, { status, code: wire, retryAfterMs, sections: retryAfterMs && Section.queue });
   } else {
     const { status, claim, state } = response;
     const sections = claim ? Section.claim : state ? Section.state : 0;
-    Object.assign(answer, { status, sections }, claim, state);
+    Object.assign(reply, { status, sections }, claim, state);
   }
-  const out = new AnswerBytes(new ArrayBuffer(256));
-  writeAnswer(out, answer);
+  const out = new ResponseBytes(new ArrayBuffer(256));
+  writeResponse(out, reply);
   return out.bytes.slice(0, out.length);
 }
 
@@ -176,7 +185,7 @@ function jsonOf(response: ModelResponse): { status: number } & Record<string, un
   return { type, code, status: CODES[code].status, retryAfterMs: retryAfterMsOf(code) };
 }
 
-function httpAnswerOf(response: ModelResponse): HttpAnswer {
+function httpResponseOf(response: ModelResponse): HttpResponse {
   const json = jsonOf(response);
   return { status: json.status, text: json.status === 204 ? '' : JSON.stringify(json) };
 }

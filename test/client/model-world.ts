@@ -12,12 +12,12 @@ export class World extends Chance {
   /** Milliseconds. */
   now = 0;
   /** The next one is the last. */
-  readonly #coming: Happening[] = [];
+  private readonly coming: Happening[] = [];
 
   after(delayMs: number, run: () => void): void {
     const next = { at: this.now + Math.max(0, delayMs), run };
-    const later = this.#coming.findLastIndex(({ at }) => at > next.at);
-    this.#coming.splice(later + 1, 0, next);
+    const later = this.coming.findLastIndex(({ at }) => at > next.at);
+    this.coming.splice(later + 1, 0, next);
   }
 
   pause(ms: number): Promise<void> {
@@ -26,8 +26,8 @@ export class World extends Chance {
 
   /** Lets everything happen that is due until then, with all that promises make of it. */
   async until(time: number): Promise<void> {
-    while (this.#coming.length > 0 && this.#coming.at(-1)!.at <= time) {
-      const next = this.#coming.pop()!;
+    while (this.coming.length > 0 && this.coming.at(-1)!.at <= time) {
+      const next = this.coming.pop()!;
       this.now = next.at;
       next.run();
       await new Promise((resolve) => setImmediate(resolve));

@@ -25,9 +25,9 @@ const NOW: Activity = {
 
 const LAST = new Map([['p1', BEFORE]]);
 
-test('rates are differences by time, and faults are told from refusals', () => {
+test('rates are differences by time, and faults are told from rejections', () => {
   const rates = ratesBetween(LAST, [NOW]);
-  expect(rates).toMatchObject({ requests: 50, refused: 2, failures: 3, failure: 'shard_unavailable' });
+  expect(rates).toMatchObject({ requests: 50, rejected: 2, failures: 3, failure: 'shard_unavailable' });
   expect([rates?.p50, rates?.p95]).toEqual([1, 1.9]);
   expect(ratesBetween(LAST, [{ ...NOW, process: 'p2' }])).toBeUndefined();
 });
@@ -36,7 +36,7 @@ test('the cluster is the sum of its processes, each by its own clock', () => {
   const other = { ...NOW, process: 'p2', atMs: 9_000, errors: {}, ops: { get: 8 } };
   const before = new Map([...LAST, ['p2', { ...other, atMs: 5_000, ops: {} }]]);
   const rates = ratesBetween(before, [NOW, other, { ...NOW, process: 'new' }]);
-  expect(rates).toMatchObject({ requests: 52, refused: 2, failures: 3, p50: 1 });
+  expect(rates).toMatchObject({ requests: 52, rejected: 2, failures: 3, p50: 1 });
 });
 
 test('percentiles', () => {
@@ -46,11 +46,11 @@ test('percentiles', () => {
 });
 
 test('what is wrong is said in words, the worst first', () => {
-  const process = { id: 'p1', address: 'a:1', lanes: 1, version: '1', self: true };
+  const process = { id: 'p1', address: 'a:1', workers: 1, version: '1', self: true };
   const up = { name: 's0', engine: 'etcd', weight: 1, state: 'up', slots: 10, owners: [] } as const;
   const cluster: Cluster = { process, processes: [process], slots: 10, shards: [up] };
   expect(problemsOf(cluster, ratesBetween(LAST, [BEFORE]))).toEqual([]);
-  const owners = [{ address: 'a:2', lane: 0, state: 'leaving', slots: 3 }];
+  const owners = [{ address: 'a:2', worker: 0, state: 'leaving', slots: 3 }];
   const down = { ...up, state: 'down', detail: 'connection refused', slots: 9, owners } as const;
   const other = { ...process, self: false, address: 'a:2', link: 'waiting' };
   const found = problemsOf(

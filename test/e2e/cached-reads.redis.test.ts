@@ -10,7 +10,7 @@ import { startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
 import { Processes } from '../servers/processes.ts';
 import { redisMissing } from '../servers/missing/redis.ts';
 import { onRedis, startRedis } from '../servers/redis.ts';
-import { HttpClient, lockPath, type HttpAnswer } from './http.ts';
+import { HttpClient, lockPath, type HttpResponse } from './http.ts';
 import { JsonSocket } from './sockets.ts';
 
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
@@ -19,7 +19,7 @@ let redis: RedisServer;
 let processes: Processes;
 let https: HttpClient[] = [];
 
-const cached = (http: HttpClient, name: string): Promise<HttpAnswer> =>
+const cached = (http: HttpClient, name: string): Promise<HttpResponse> =>
   http.call('GET', `${lockPath(name)}?consistency=cached`);
 
 async function metric(http: HttpClient, name: string): Promise<number> {

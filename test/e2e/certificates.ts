@@ -29,21 +29,21 @@ export async function saveCertificate(): Promise<void> {
   writeFileSync(fileOf('key.pem'), key);
 }
 
-interface Answer {
+interface OpResponse {
   readonly status: number;
   readonly body: any;
   readonly shown: string;
 }
 
-export function call(port: number, method: string, path: string, body = ''): Promise<Answer> {
+export function call(port: number, method: string, path: string, body = ''): Promise<OpResponse> {
   const headers = body === '' ? {} : { 'content-type': 'application/json' };
   const options = { port, path, method, headers, ca: authority.cert, agent: false } as const;
   return new Promise((resolve, reject) => {
-    const request = https.request({ host: '127.0.0.1', ...options }, async (answer) => {
-      const shown = (answer.socket as TLSSocket).getPeerX509Certificate()!.fingerprint256;
+    const request = https.request({ host: '127.0.0.1', ...options }, async (response) => {
+      const shown = (response.socket as TLSSocket).getPeerX509Certificate()!.fingerprint256;
       let text = '';
-      for await (const chunk of answer) text += chunk;
-      resolve({ status: answer.statusCode!, body: text === '' ? undefined : JSON.parse(text), shown });
+      for await (const chunk of response) text += chunk;
+      resolve({ status: response.statusCode!, body: text === '' ? undefined : JSON.parse(text), shown });
     });
     request.on('error', reject).end(body);
   });

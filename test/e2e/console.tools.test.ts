@@ -133,14 +133,14 @@ async function barriersOn(page: Page): Promise<string[]> {
 test('it is small, can be kept, and allows nothing from elsewhere', async () => {
   let bytes = 0;
   for (const path of ['/console', '/console/main.js', '/console/main.css', '/console/icon.svg']) {
-    const answer = await fetch(server.url + path, { headers: { 'accept-encoding': 'gzip' } });
-    expect([path, answer.status]).toEqual([path, 200]);
-    expect(answer.headers.get('content-encoding')).toBe('gzip');
-    bytes += Number(answer.headers.get('content-length'));
-    const policy = answer.headers.get('content-security-policy')!;
+    const response = await fetch(server.url + path, { headers: { 'accept-encoding': 'gzip' } });
+    expect([path, response.status]).toEqual([path, 200]);
+    expect(response.headers.get('content-encoding')).toBe('gzip');
+    bytes += Number(response.headers.get('content-length'));
+    const policy = response.headers.get('content-security-policy')!;
     expect(policy).toMatch(/^default-src 'none'; script-src 'self'; style-src 'self';/);
     expect(policy).not.toContain('unsafe');
-    const etag = answer.headers.get('etag')!;
+    const etag = response.headers.get('etag')!;
     const again = await fetch(server.url + path, {
       headers: { 'accept-encoding': 'gzip', 'if-none-match': etag },
     });

@@ -1,5 +1,5 @@
 /** An HTTP client for tests. It returns answers as data. */
-export interface HttpAnswer {
+export interface HttpResponse {
   readonly status: number;
   readonly headers: Headers;
   /** The parsed JSON, or the text if it is not JSON. */
@@ -25,50 +25,50 @@ const TIMEOUT_MS = 20_000;
 
 export class HttpClient {
   readonly url: string;
-  readonly #key: Readonly<Record<string, string>>;
+  private readonly key: Readonly<Record<string, string>>;
 
   constructor(url: string, apiKey?: string) {
     this.url = url;
-    this.#key = apiKey === undefined ? {} : { authorization: `Bearer ${apiKey}` };
+    this.key = apiKey === undefined ? {} : { authorization: `Bearer ${apiKey}` };
   }
 
-  async call(method: string, path: string, request: HttpRequest = {}): Promise<HttpAnswer> {
+  async call(method: string, path: string, request: HttpRequest = {}): Promise<HttpResponse> {
     const text = request.text ?? (request.body === undefined ? undefined : JSON.stringify(request.body));
-    const answer = await fetch(this.url + path, {
+    const response = await fetch(this.url + path, {
       method,
       headers: {
         ...(text === undefined ? {} : { 'content-type': 'application/json' }),
-        ...this.#key,
+        ...this.key,
         ...request.headers,
       },
       signal: AbortSignal.timeout(request.timeoutMs ?? TIMEOUT_MS),
       ...(text === undefined ? {} : { body: text }),
     });
-    const content = await answer.text();
-    return { status: answer.status, headers: answer.headers, body: parsed(content) };
+    const content = await response.text();
+    return { status: response.status, headers: response.headers, body: parsed(content) };
   }
 
-  acquire(name: string, body: object = {}): Promise<HttpAnswer> {
+  acquire(name: string, body: object = {}): Promise<HttpResponse> {
     return this.call('POST', lockPath(name), { body });
   }
 
-  renew(name: string, lockToken: string, body: object = {}): Promise<HttpAnswer> {
+  renew(name: string, lockToken: string, body: object = {}): Promise<HttpResponse> {
     return this.call('PUT', lockPath(name), { body, headers: { 'holdfast-lock-token': lockToken } });
   }
 
-  release(name: string, lockToken: string): Promise<HttpAnswer> {
+  release(name: string, lockToken: string): Promise<HttpResponse> {
     return this.call('DELETE', lockPath(name), { headers: { 'holdfast-lock-token': lockToken } });
   }
 
-  get(name: string): Promise<HttpAnswer> {
+  get(name: string): Promise<HttpResponse> {
     return this.call('GET', lockPath(name));
   }
 
-  verify(name: string, body: object): Promise<HttpAnswer> {
+  verify(name: string, body: object): Promise<HttpResponse> {
     return this.call('POST', `${lockPath(name)}/verify`, { body });
   }
 
-  batch(ops: readonly object[], rest: object = {}): Promise<HttpAnswer> {
+  batch(ops: readonly object[], rest: object = {}): Promise<HttpResponse> {
     return this.call('POST', '/v1/batch', { body: { ops, ...rest } });
   }
 }

@@ -14,7 +14,7 @@ describe('a wrong start', () => {
   beforeAll(() => stage.open(), PROVISION_MS);
   afterAll(() => stage.close());
 
-  async function refused(args: string[], env: Record<string, string> = {}) {
+  async function rejected(args: string[], env: Record<string, string> = {}) {
     const server = await stage.spawn({ args, env });
     const { code } = await server.ended;
     return { code, lines: server.output.trim().split('\n') };
@@ -27,7 +27,7 @@ describe('a wrong start', () => {
     ['a shards file that is not there', ['--shards', 'nowhere.yaml'], {}, /nowhere\.yaml/],
     ['a host without keys', ['--host', '0.0.0.0'], {}, /host/],
   ])('%s: exit 78 and one line', async (_, args, env, words) => {
-    const { code, lines } = await refused(args, env as Record<string, string>);
+    const { code, lines } = await rejected(args, env as Record<string, string>);
     expect(lines).toHaveLength(1);
     expect(lines[0]).toMatch(words);
     expect(code).toBe(78);
@@ -36,7 +36,7 @@ describe('a wrong start', () => {
   test('a shards file with a mistake: exit 78, one line with file, setting, value', async () => {
     const path = join(stage.folder, 'wrong.yaml');
     await writeFile(path, 'slots: 4096\nshards:\n  - name: s0\n    engine: floppy\n');
-    const { code, lines } = await refused(['--shards', path]);
+    const { code, lines } = await rejected(['--shards', path]);
     expect([code, lines.length]).toEqual([78, 1]);
     expect(lines[0]).toMatch(/engine.*floppy.*etcd/);
   });

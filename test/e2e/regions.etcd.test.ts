@@ -132,9 +132,9 @@ describe.skipIf(etcdMissing)('three regions', () => {
     'a name %sorder-… asked in three regions at once is one lock',
     async (place) => {
       for (const name of names(`${place}order-`)) {
-        const answers = await Promise.all(REGIONS.map((region) => sites[region].http.acquire(name)));
-        expect(answers.map(({ status }) => status).sort()).toEqual([201, 409, 409]);
-        const { lockToken } = answers.find(({ status }) => status === 201)!.body;
+        const responses = await Promise.all(REGIONS.map((region) => sites[region].http.acquire(name)));
+        expect(responses.map(({ status }) => status).sort()).toEqual([201, 409, 409]);
+        const { lockToken } = responses.find(({ status }) => status === 201)!.body;
         expect((await sites['us-west'].http.release(name, lockToken)).status).toBe(204);
       }
     },
@@ -183,10 +183,10 @@ describe.skipIf(etcdMissing)('three regions', () => {
     await sites['us-east'].server.kill();
     const { http } = sites['eu-west'];
     for (const [i, name] of names('kept-').entries()) {
-      let answer = await http.acquire(name);
+      let response = await http.acquire(name);
       // Until another process has taken over, a client asks again.
-      while (answer.status >= 503) answer = await http.acquire(name);
-      expect(answer).toMatchObject({ status: 409 });
+      while (response.status >= 503) response = await http.acquire(name);
+      expect(response).toMatchObject({ status: 409 });
       const { lockToken, fencingToken } = held[i].body;
       expect((await http.release(name, lockToken)).status).toBe(204);
       expect((await sites['us-west'].http.acquire(name)).body.fencingToken).toBeGreaterThan(fencingToken);

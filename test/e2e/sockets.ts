@@ -1,11 +1,11 @@
 /** Simple WebSocket clients for both protocols, for tests. */
 import { WebSocket } from 'ws';
 import { Kind, Op } from '../../src/platform/op.ts';
-import { Answer, readAnswer, Section } from '../../src/protocol/binary/response.ts';
+import { OpResponse, readResponse, Section } from '../../src/protocol/binary/response.ts';
 import { GrowingBytes } from '../../src/protocol/bytes.ts';
 import { writeRequest } from '../../src/protocol/binary/request.ts';
 
-const ANSWER_MS = 20_000;
+const RESPONSE_MS = 20_000;
 /** Time limit for connecting: the kernel accepts connections even for a frozen process. */
 const HANDSHAKE_MS = 3_000;
 
@@ -18,18 +18,20 @@ function open(url: string, protocols: string[], headers: Record<string, string>)
   return new Promise((resolve, reject) => {
     socket.once('open', () => resolve(socket));
     socket.once('error', reject);
-    socket.once('unexpected-response', (_, answer) => reject(new Error(`refused with ${answer.statusCode}`)));
+    socket.once('unexpected-response', (_, response) =>
+      reject(new Error(`refused with ${response.statusCode}`)),
+    );
   });
 }
 
 /** Returns `answers`, or rejects if they take too long. */
-async function inTime<T>(answers: Promise<T>, what: string, answerMs = ANSWER_MS): Promise<T> {
+async function inTime<T>(responses: Promise<T>, what: string, responseMs = RESPONSE_MS): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error(`${what}: no answer within ${answerMs} ms`)), answerMs);
+    timer = setTimeout(() => reject(new Error(`${what}: no answer within ${responseMs} ms`)), responseMs);
   });
   try {
-    return await Promise.race([answers, late]);
+    return await Promise.race([responses, late]);
   } finally {
     clearTimeout(timer);
   }
@@ -40,15 +42,15 @@ export class JsonSocket {
   readonly closed: Promise<Closed>;
   /** All received messages that answer no open request, including events. */
   readonly others: any[] = [];
-  readonly #waiting = new Map<number, (answer: any) => void>();
-  readonly #listeners = new Set<() => void>();
-  #next = 1;
+  private readonly waiting = new Map<number, (response: any) => void>();
+  private readonly listeners = new Set<() => void>();
+  private next = 1;
 
   private constructor(socket: WebSocket) {
     this.socket = socket;
     this.closed = new Promise((resolve) => socket.once('close', (code) => resolve({ code })));
     socket.on('error', () => {});
-    socket.on('message', (data) => this.#received(JSON.parse(String(data))));
+    socket.on('message', (data) => this.received(JSON.parse(String(data))));
   }
 
   static async open(url: string, options: { protocols?: string[]; headers?: Record<string, string> } = {}) {
@@ -56,26 +58,26 @@ export class JsonSocket {
   }
 
   ask(request: object): Promise<any> {
-    return this.askAll([request], false).then(([answer]) => answer);
+    return this.askAll([request], false).then(([response]) => response);
   }
 
   /** Sends all requests in one frame, as an array by default. */
   askAll(requests: readonly object[], asArray = true): Promise<any[]> {
-    const numbered = requests.map((request) => ({ id: this.#next++, ...request }));
-    const answers = numbered.map(({ id }) => new Promise<any>((resolve) => this.#waiting.set(id, resolve)));
+    const numbered = requests.map((request) => ({ id: this.next++, ...request }));
+    const responses = numbered.map(({ id }) => new Promise<any>((resolve) => this.waiting.set(id, resolve)));
     this.socket.send(JSON.stringify(asArray ? numbered : numbered[0]));
-    return inTime(Promise.all(answers), JSON.stringify(numbered[0]));
+    return inTime(Promise.all(responses), JSON.stringify(numbered[0]));
   }
 
   /** Sends one request. Returns its id and a promise of its answer. */
-  begin(request: object, answerMs?: number): { readonly id: number; readonly answer: Promise<any> } {
-    const id = this.#next++;
-    const answer = new Promise<any>((resolve) => this.#waiting.set(id, resolve));
+  begin(request: object, responseMs?: number): { readonly id: number; readonly response: Promise<any> } {
+    const id = this.next++;
+    const response = new Promise<any>((resolve) => this.waiting.set(id, resolve));
     this.socket.send(JSON.stringify({ id, ...request }));
-    const timed = inTime(answer, JSON.stringify(request), answerMs);
+    const timed = inTime(response, JSON.stringify(request), responseMs);
     // Prevents an unhandled rejection when a test closes the socket on purpose.
     timed.catch(() => undefined);
-    return { id, answer: timed };
+    return { id, response: timed };
   }
 
   /** Sends a frame that may get no answer. */
@@ -95,10 +97,10 @@ export class JsonSocket {
       const look = (): void => {
         const event = find();
         if (event === undefined) return;
-        this.#listeners.delete(look);
+        this.listeners.delete(look);
         resolve(event);
       };
-      this.#listeners.add(look);
+      this.listeners.add(look);
       look();
     });
     return inTime(found, `event ${JSON.stringify(members)}`);
@@ -113,17 +115,17 @@ export class JsonSocket {
     this.socket.terminate();
   }
 
-  #received(message: any): void {
-    for (const answer of Array.isArray(message) ? message : [message]) {
-      const waiting = answer.event === undefined ? this.#waiting.get(answer.id) : undefined;
+  private received(message: any): void {
+    for (const response of Array.isArray(message) ? message : [message]) {
+      const waiting = response.event === undefined ? this.waiting.get(response.id) : undefined;
       if (waiting === undefined) {
-        this.others.push(answer);
+        this.others.push(response);
         continue;
       }
-      this.#waiting.delete(answer.id);
-      waiting(answer);
+      this.waiting.delete(response.id);
+      waiting(response);
     }
-    for (const look of this.#listeners) look();
+    for (const look of this.listeners) look();
   }
 }
 
@@ -138,7 +140,7 @@ export interface BinaryRequest {
 }
 
 /** The fields of an answer that tests use. */
-export interface BinaryAnswer {
+export interface BinaryResponse {
   readonly status: number;
   readonly code: number;
   readonly fencingToken: number;
@@ -166,38 +168,38 @@ export class CutError extends Error {
 }
 
 interface Waiting {
-  resolve(answer: BinaryAnswer): void;
+  resolve(response: BinaryResponse): void;
   reject(error: Error): void;
 }
 
 export class BinarySocket {
   readonly socket: WebSocket;
   readonly closed: Promise<Closed>;
-  readonly #waiting = new Map<number, Waiting>();
-  #next = 1;
+  private readonly waiting = new Map<number, Waiting>();
+  private next = 1;
 
   private constructor(socket: WebSocket) {
     this.socket = socket;
     this.closed = new Promise((resolve) => socket.once('close', (code) => resolve({ code })));
     socket.on('error', () => {});
     socket.once('close', (code) => {
-      for (const { reject } of this.#waiting.values()) reject(new CutError(code));
-      this.#waiting.clear();
+      for (const { reject } of this.waiting.values()) reject(new CutError(code));
+      this.waiting.clear();
     });
-    socket.on('message', (data: Buffer) => this.#received(data));
+    socket.on('message', (data: Buffer) => this.received(data));
   }
 
   static async open(url: string, headers: Record<string, string> = {}): Promise<BinarySocket> {
     return new BinarySocket(await open(url, ['holdfast.v1.bin'], headers));
   }
 
-  async ask(request: BinaryRequest): Promise<BinaryAnswer> {
+  async ask(request: BinaryRequest): Promise<BinaryResponse> {
     return (await this.askAll([request]))[0];
   }
 
   /** The number of open requests. */
   get open(): number {
-    return this.#waiting.size;
+    return this.waiting.size;
   }
 
   /** Closes the TCP connection without a WebSocket close frame. */
@@ -206,14 +208,14 @@ export class BinarySocket {
   }
 
   /** Sends all requests in one frame. Rejects with a CutError if the connection ends first. */
-  askAll(requests: readonly BinaryRequest[]): Promise<BinaryAnswer[]> {
+  askAll(requests: readonly BinaryRequest[]): Promise<BinaryResponse[]> {
     const frame = new GrowingBytes();
-    const answers = requests.map((request) => {
-      const id = this.#next++;
+    const responses = requests.map((request) => {
+      const id = this.next++;
       writeRequest(frame, opOf(request, id));
-      return new Promise<BinaryAnswer>((resolve, reject) => this.#waiting.set(id, { resolve, reject }));
+      return new Promise<BinaryResponse>((resolve, reject) => this.waiting.set(id, { resolve, reject }));
     });
-    const all = Promise.all(answers);
+    const all = Promise.all(responses);
     this.socket.send(frame.bytes.slice(0, frame.length));
     return inTime(all, requests[0].op);
   }
@@ -222,13 +224,13 @@ export class BinarySocket {
     this.socket.close();
   }
 
-  #received(data: Buffer): void {
+  private received(data: Buffer): void {
     const view = new DataView(data.buffer, data.byteOffset, data.length);
-    const answer = new Answer();
+    const response = new OpResponse();
     for (let at = 0; at < data.length;) {
-      at = readAnswer({ bytes: data, view, length: data.length }, at, answer);
-      this.#waiting.get(answer.id)?.resolve(taken(answer));
-      this.#waiting.delete(answer.id);
+      at = readResponse({ bytes: data, view, length: data.length }, at, response);
+      this.waiting.get(response.id)?.resolve(taken(response));
+      this.waiting.delete(response.id);
     }
   }
 }
@@ -252,24 +254,24 @@ function opOf(request: BinaryRequest, id: number): Op {
   return op;
 }
 
-function taken(answer: Answer): BinaryAnswer {
-  const has = (section: number): boolean => (answer.sections & section) !== 0;
+function taken(response: OpResponse): BinaryResponse {
+  const has = (section: number): boolean => (response.sections & section) !== 0;
   const text = (bytes: Uint8Array, at: number, length: number) =>
     Buffer.from(bytes.subarray(at, at + length)).toString();
   const hasOwner = has(Section.labels | Section.holder | Section.state);
   return {
-    status: answer.status,
-    code: answer.code,
-    fencingToken: answer.fencingToken,
-    ttlMs: answer.ttlMs,
-    waitedMs: answer.waitedMs,
-    expiresInMs: answer.expiresInMs,
-    current: has(Section.verdict) && answer.current,
-    held: has(Section.state) && answer.holderCount > 0,
+    status: response.status,
+    code: response.code,
+    fencingToken: response.fencingToken,
+    ttlMs: response.ttlMs,
+    waitedMs: response.waitedMs,
+    expiresInMs: response.expiresInMs,
+    current: has(Section.verdict) && response.current,
+    held: has(Section.state) && response.holderCount > 0,
     token: has(Section.token)
-      ? answer.tokenBytes.slice(answer.tokenAt, answer.tokenAt + answer.tokenLength)
+      ? response.tokenBytes.slice(response.tokenAt, response.tokenAt + response.tokenLength)
       : undefined,
-    owner: hasOwner ? text(answer.ownerBytes, answer.ownerAt, answer.ownerLength) : '',
-    detail: has(Section.detail) ? text(answer.detailBytes, answer.detailAt, answer.detailLength) : '',
+    owner: hasOwner ? text(response.ownerBytes, response.ownerAt, response.ownerLength) : '',
+    detail: has(Section.detail) ? text(response.detailBytes, response.detailAt, response.detailLength) : '',
   };
 }

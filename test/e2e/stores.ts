@@ -20,15 +20,15 @@ export interface StartOptions {
 export class Stage {
   readonly store: StoreName;
   server!: HoldfastServer;
-  readonly #servers: HoldfastServer[] = [];
-  #folder: Awaited<ReturnType<typeof temporaryFolder>> | undefined;
-  #etcd: EtcdCluster[] = [];
+  private readonly servers: HoldfastServer[] = [];
+  private currentFolder: Awaited<ReturnType<typeof temporaryFolder>> | undefined;
+  private currentEtcd: EtcdCluster[] = [];
 
-  readonly #shards: readonly (1 | 3)[];
+  private readonly shards: readonly (1 | 3)[];
 
   constructor(store: StoreName, shards: readonly (1 | 3)[] = SHARDS) {
     this.store = store;
-    this.#shards = shards;
+    this.shards = shards;
   }
 
   get http(): HttpClient {
@@ -36,40 +36,40 @@ export class Stage {
   }
 
   get etcd(): readonly EtcdCluster[] {
-    return this.#etcd;
+    return this.currentEtcd;
   }
 
   get folder(): string {
-    return this.#folder!.path;
+    return this.currentFolder!.path;
   }
 
   async open(): Promise<void> {
-    this.#folder = await temporaryFolder();
-    if (this.store === 'etcd') this.#etcd = await startTestShards(this.#shards);
+    this.currentFolder = await temporaryFolder();
+    if (this.store === 'etcd') this.currentEtcd = await startTestShards(this.shards);
   }
 
   /** Starts the server for `server` and `http`, and waits until it serves. */
   async start(options: StartOptions = {}): Promise<HoldfastServer> {
-    this.server = await startHoldfast({ ...this.#where(), ...options });
-    this.#servers.push(this.server);
+    this.server = await startHoldfast({ ...this.where(), ...options });
+    this.servers.push(this.server);
     return this.server;
   }
 
   /** Starts another server without waiting for it. */
   async spawn(options: StartOptions = {}): Promise<HoldfastServer> {
-    const server = await spawnHoldfast({ ...this.#where(), ...options });
-    this.#servers.push(server);
+    const server = await spawnHoldfast({ ...this.where(), ...options });
+    this.servers.push(server);
     return server;
   }
 
   async close(): Promise<void> {
-    await Promise.all(this.#servers.map((server) => server.kill()));
-    await Promise.all(this.#etcd.map((cluster) => cluster.stop()));
-    await this.#folder?.remove();
+    await Promise.all(this.servers.map((server) => server.kill()));
+    await Promise.all(this.currentEtcd.map((cluster) => cluster.stop()));
+    await this.currentFolder?.remove();
   }
 
-  #where() {
-    const etcd = this.#etcd.map((cluster) => cluster.endpoints);
+  private where() {
+    const etcd = this.currentEtcd.map((cluster) => cluster.endpoints);
     return { folder: this.folder, ...(this.store === 'etcd' ? { etcd } : {}) };
   }
 }

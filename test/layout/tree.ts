@@ -114,7 +114,7 @@ function isTest(statement: Node): boolean {
   return callee?.type === 'Identifier' && ['describe', 'it', 'test'].includes(callee['name'] as string);
 }
 
-/** The file of `new URL('./file.ts', import.meta.url)` or of «`./file${extname(import.meta.url)}`». */
+/** The file of `new URL('./file.ts', import.meta.url)` or of "`./file${extname(import.meta.url)}`". */
 function urlOfModule(node: Node): string | undefined {
   const callee = node['callee'] as Node;
   const [first, second] = node['arguments'] as Node[];

@@ -3,13 +3,13 @@ import { Knee } from '../../loadtest/knee.ts';
 import type { Stretch } from '../../loadtest/rate.ts';
 import { RunningSecond, type Second } from '../../loadtest/results/timeline.ts';
 
-const LIMITS = { p95Ms: 25, achieved: 0.99, isRefusable: false };
+const LIMITS = { p95Ms: 25, achieved: 0.99, isRejectable: false };
 const STEPS: Stretch[] = [100, 200, 300].map((rate) => ({ seconds: 3, from: rate, to: rate }));
 
-function second(atSeconds: number, sent: number, answered: number, latencyMs: number): Second {
+function second(atSeconds: number, sent: number, responded: number, latencyMs: number): Second {
   const running = new RunningSecond();
   running.sent = sent;
-  running.answered(latencyMs * 1000, answered);
+  running.answered(latencyMs * 1000, responded);
   return running.end(atSeconds);
 }
 
@@ -35,7 +35,7 @@ test('a step in which too few are answered is not held, however fast they were',
 });
 
 test('where acquires may be refused, what was sent counts', () => {
-  const knee = new Knee(STEPS, { ...LIMITS, isRefusable: true });
+  const knee = new Knee(STEPS, { ...LIMITS, isRejectable: true });
   for (let at = 1; at <= 3; at++) expect(knee.see(second(at, 60, 60, 5))).toBe(true);
   expect(knee.rate).toBe(100);
 });

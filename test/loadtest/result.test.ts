@@ -121,7 +121,7 @@ test('a long run puts several seconds into one, and loses none', () => {
   expect(timeline.at(-1)!.atSeconds).toBe(7_300);
 });
 
-test('an expected refusal is an answer, and counted by its code', () => {
+test('an expected rejection is an answer, and counted by its code', () => {
   const one = recorder();
   one.start(0, 0, 2_000);
   one.offered(10, 1);

@@ -108,7 +108,7 @@ describe('a lock delay', () => {
     expect(take('c').status).toBe(201);
   });
 
-  it('begins in full for an heir, and goes on where it is handed over', () => {
+  it('begins in full for a successor, and goes on where it is handed over', () => {
     take('a', { lockDelayMs: 5_000 });
     force();
     rig.now += 4_000;
@@ -149,7 +149,7 @@ describe('the token of an Idempotency-Key', () => {
     release('plain');
     rig.now += LIMITS.idempotencyWindowMs - ENDED_KEEP_MS - 1;
     expect(take('k').code).toBe('not_held');
-    // Ages count from the last end before the hand-over. So the new owner may
+    // Ages count from the last end before the handover. So the new owner may
     // remember the token too long, but never too short.
     rig.handOver();
     rig.now += LIMITS.idempotencyWindowMs - 1;

@@ -27,7 +27,7 @@ function times(slot: Slot, now: number): Map<string, { keptMs: number; promisedM
   return found;
 }
 
-describe('a checkpoint of a hand-over', () => {
+describe('a checkpoint of a handover', () => {
   it('gives back the state, with about the time that each claim had left: never less, never above its TTL', () => {
     fc.assert(
       fc.property(history, fc.integer({ min: CHUNK_BYTES_MIN, max: 20_000 }), (steps, chunkBytes) => {

@@ -48,7 +48,7 @@ it('of one that waits, whose place stays its own', () => {
   expectOnlyFor('worker-1');
 });
 
-it('after a take-over, from the journal as from a checkpoint', () => {
+it('after a takeover, from the journal as from a checkpoint', () => {
   take('worker-1');
   rig.seal();
   const fromJournal = new Slot(SLOT, ENDED_KEEP_MS);

@@ -297,7 +297,7 @@ describe('random histories', () => {
 });
 
 /**
- * Uses only the journal and the times that the lane set, to check that there is at
+ * Uses only the journal and the times that the worker set, to check that there is at
  * most one holder and that no lock is freed early.
  */
 class Watch {

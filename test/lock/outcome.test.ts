@@ -1,4 +1,4 @@
-/** A lane uses one Outcome for all its ops. Values of one op must not leak into the next. */
+/** A worker uses one Outcome for all its ops. Values of one op must not leak into the next. */
 import { beforeEach, expect, it } from 'vitest';
 import { EFFECT_BYTES_MAX, EffectWriter } from '../../src/lock/journal/effects.ts';
 import { apply, Outcome } from '../../src/lock/machine.ts';
@@ -8,7 +8,7 @@ import { opOf, type OpWords } from './op-words.ts';
 
 const NOBODY: MachineObserver = {
   granted() {},
-  refused() {},
+  rejected() {},
   lost() {},
   contended() {},
   changed() {},

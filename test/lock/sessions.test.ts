@@ -92,7 +92,7 @@ describe('a claim of a session', () => {
     expect(rig.heard).toEqual([{ what: 'begins', of: 1 }]);
   });
 
-  it('is not made for a refusal', () => {
+  it('is not made for a rejection', () => {
     take('a', 'h');
     expect(take('a', '1', onS)).toMatchObject({ code: 'lock_held', changed: false });
     expect(take('a', '1', { ...onS, waitMs: 1_000 }).queued).toBe(1);

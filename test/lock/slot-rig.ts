@@ -1,5 +1,5 @@
 /**
- * Runs ops on one slot in the same way as a lane: rounds return in order and then
+ * Runs ops on one slot in the same way as a worker: rounds return in order and then
  * arm their claims, rows have timers, and entries are kept.
  */
 import { codeOfWire } from '../../src/platform/errors.ts';
@@ -124,12 +124,12 @@ export class SlotRig {
     }
   }
 
-  /** Replaces the owner by an heir that reads the journal. */
+  /** Replaces the owner by a successor that reads the journal. */
   takeOver(): void {
     this.seal();
-    const heir = new Slot(SLOT, ENDED_KEEP_MS);
-    for (const entry of this.entries) replayEntry(entry, 0, entry.length, () => heir, this.now);
-    this.own(heir);
+    const successor = new Slot(SLOT, ENDED_KEEP_MS);
+    for (const entry of this.entries) replayEntry(entry, 0, entry.length, () => successor, this.now);
+    this.own(successor);
   }
 
   /** Hands the slot to another term, with a checkpoint that has the time left of each claim. */
@@ -191,7 +191,7 @@ export class SlotRig {
       this.heard.push({ what: 'granted', of: waiter.attempt, more: slot.claims.fencingToken(row) });
       this.willArm(row);
     },
-    refused: (slot, waiter, code, row) => {
+    rejected: (slot, waiter, code, row) => {
       if (!slot.claims.exists(row)) throw new Error('told of a waiter whose row has gone');
       this.heard.push({ what: 'refused', of: waiter.attempt, more: code });
     },

@@ -24,7 +24,14 @@ const lineOf = (fields: object, message: string): Line =>
   JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(bytesOf(fields, message))) as Line;
 
 test('a line has the names of the schema, and everything else under holdfast', () => {
-  const fields = { requestId: 'r-1', code: 'moving', op: 'acquire', shard: 's0', lanes: 2, gone: undefined };
+  const fields = {
+    requestId: 'r-1',
+    code: 'moving',
+    op: 'acquire',
+    shard: 's0',
+    workers: 2,
+    gone: undefined,
+  };
   const line = lineOf({ ...fields, removed: ['a', 'b'], more: { deep: { deeper: 1 } } }, 'it failed');
   expect(line).toEqual({
     '@timestamp': expect.stringMatching(/^\d{4}-\d\d-\d\dT[\d:]{8}\.\d{3}Z$/),
@@ -39,7 +46,7 @@ test('a line has the names of the schema, and everything else under holdfast', (
     'http.request.id': 'r-1',
     'error.code': 'moving',
     'event.action': 'acquire',
-    holdfast: { shard: 's0', lanes: 2, removed: 'a, b', more: '{ deep: { deeper: 1 } }' },
+    holdfast: { shard: 's0', workers: 2, removed: 'a, b', more: '{ deep: { deeper: 1 } }' },
   });
 });
 

@@ -24,7 +24,7 @@ interface OpenApi {
 const openApi = JSON.parse(openApiText('0.0.0')) as OpenApi;
 const page = readFileSync(new URL('../../docs/reference/api.md', import.meta.url), 'utf8');
 
-/** By call, such as «GET /v1/locks»: its text on the page. */
+/** By call, such as "GET /v1/locks": its text on the page. */
 const sections = new Map(
   [...page.matchAll(/^### ((?:GET|POST|PUT|DELETE) \/\S*)\n([\s\S]*?)(?=^##|$(?![\s\S]))/gm)].map(
     ([, call, text]) => [call!, text!] as const,

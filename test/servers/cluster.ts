@@ -26,7 +26,7 @@ export class Cluster implements Stoppable {
   /** For all data of the servers, and for other temporary files. */
   readonly folder: string;
   readonly shards: EtcdCluster[] = [];
-  readonly #started: Stoppable[] = [];
+  private readonly started: Stoppable[] = [];
 
   /** @param folder is removed with all that is in it when this is stopped */
   constructor(folder: string) {
@@ -63,7 +63,7 @@ export class Cluster implements Stoppable {
     return this.shards.map((shard) => shard.endpoints);
   }
 
-  /** Pids of the first member of each shard, by the label «etcd s0» and so on. */
+  /** Pids of the first member of each shard, by the label "etcd s0" and so on. */
   get etcdPids(): [label: string, pid: number][] {
     return this.shards.map((shard, i) => [`etcd s${i}`, shard.members[0].pid!]);
   }
@@ -92,17 +92,17 @@ export class Cluster implements Stoppable {
 
   /** Stops `server` with the others: those that were started last are stopped first. */
   stopLater<T extends Stoppable>(server: T): T {
-    this.#started.push(server);
+    this.started.push(server);
     return server;
   }
 
   async stop(): Promise<void> {
-    for (const server of this.#started.splice(0).reverse()) await server.stop();
+    for (const server of this.started.splice(0).reverse()) await server.stop();
     await rm(this.folder, REMOVE);
   }
 
   async kill(): Promise<void> {
-    for (const server of this.#started.splice(0).reverse()) await (server.kill?.() ?? server.stop());
+    for (const server of this.started.splice(0).reverse()) await (server.kill?.() ?? server.stop());
     await rm(this.folder, REMOVE);
   }
 }

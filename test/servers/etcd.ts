@@ -96,8 +96,8 @@ interface MemberStatus {
 async function statusOf(member: EtcdMember): Promise<MemberStatus | undefined> {
   try {
     const url = `${member.url}/v3/maintenance/status`;
-    const answer = await fetch(url, { method: 'POST', body: '{}', signal: AbortSignal.timeout(1_000) });
-    return (await answer.json()) as MemberStatus;
+    const response = await fetch(url, { method: 'POST', body: '{}', signal: AbortSignal.timeout(1_000) });
+    return (await response.json()) as MemberStatus;
   } catch {
     return undefined;
   }

@@ -46,36 +46,37 @@ export class HoldfastServer {
   readonly url: string;
   readonly port: number;
   readonly ended: Promise<Ended>;
-  readonly #child: ChildProcess;
-  #output = '';
-  #isRunning = true;
+  private readonly child: ChildProcess;
+  private currentOutput = '';
+  private isRunningNow = true;
 
   constructor(child: ChildProcess, port: number) {
-    this.#child = child;
+    this.child = child;
     this.port = port;
     this.url = `http://127.0.0.1:${port}`;
-    const keep = (text: string) => (this.#output = (this.#output + text).slice(-OUTPUT_CHARACTERS_MAX));
+    const keep = (text: string) =>
+      (this.currentOutput = (this.currentOutput + text).slice(-OUTPUT_CHARACTERS_MAX));
     child.stdout!.setEncoding('utf8').on('data', keep);
     child.stderr!.setEncoding('utf8').on('data', keep);
     this.ended = new Promise((resolve) => {
       child.once('error', (error) => {
         keep(String(error));
-        this.#isRunning = false;
+        this.isRunningNow = false;
         resolve({ code: null, signal: null });
       });
       child.once('close', (code, signal) => {
-        this.#isRunning = false;
+        this.isRunningNow = false;
         resolve({ code, signal });
       });
     });
   }
 
   get pid(): number {
-    return this.#child.pid!;
+    return this.child.pid!;
   }
 
   get isRunning(): boolean {
-    return this.#isRunning;
+    return this.isRunningNow;
   }
 
   get wsUrl(): string {
@@ -84,11 +85,11 @@ export class HoldfastServer {
 
   /** The text of standard output and standard error. */
   get output(): string {
-    return this.#output;
+    return this.currentOutput;
   }
 
   signal(name: NodeJS.Signals): void {
-    this.#child.kill(name);
+    this.child.kill(name);
   }
 
   /** Sends SIGTERM, and SIGKILL if the process still runs after `ms`. */
@@ -110,9 +111,9 @@ export class HoldfastServer {
   /** Resolves once the server has printed that it listens. */
   async listening(): Promise<void> {
     const until = Date.now() + READY_MS;
-    while (!this.#output.includes('listening')) {
-      if (!this.#isRunning) throw new Error(`holdfast ended while starting: ${this.#output}`);
-      if (Date.now() > until) throw new Error(`holdfast did not start: ${this.#output}`);
+    while (!this.currentOutput.includes('listening')) {
+      if (!this.isRunningNow) throw new Error(`holdfast ended while starting: ${this.currentOutput}`);
+      if (Date.now() > until) throw new Error(`holdfast did not start: ${this.currentOutput}`);
       await pause(10);
     }
   }
@@ -124,11 +125,11 @@ export class HoldfastServer {
       const path = `${this.url}/v1/locks/is-it-serving-${i % 64}/verify`;
       const body = JSON.stringify({ fencingToken: 1 });
       const headers = { 'content-type': 'application/json', authorization: `Bearer ${apiKey}` };
-      const answer = await fetch(path, { method: 'POST', body, headers }).catch(() => undefined);
-      if (answer?.status === 200 && i >= 64) return;
-      if (answer?.status !== 200) await pause(20);
+      const response = await fetch(path, { method: 'POST', body, headers }).catch(() => undefined);
+      if (response?.status === 200 && i >= 64) return;
+      if (response?.status !== 200) await pause(20);
     }
-    throw new Error(`holdfast does not serve: ${this.#output}`);
+    throw new Error(`holdfast does not serve: ${this.currentOutput}`);
   }
 }
 

@@ -44,13 +44,13 @@ export class TestKafka {
   readonly secureAddress: string;
   /** HOST:PORT of the listener for client certificates, if there is one. It is on IPv6 if the machine has that. */
   readonly mutualAddress: string;
-  readonly #folder: string;
-  readonly #server: KafkaServer;
+  private readonly folder: string;
+  private readonly server: KafkaServer;
 
   private constructor(folder: string, server: KafkaServer, securePort: number, mutualAddress: string) {
     this.mutualAddress = mutualAddress;
-    this.#folder = folder;
-    this.#server = server;
+    this.folder = folder;
+    this.server = server;
     this.secureAddress = `127.0.0.1:${securePort}`;
   }
 
@@ -79,11 +79,11 @@ export class TestKafka {
 
   /** HOST:PORT of the listener without TLS and login. */
   get address(): string {
-    return this.#server.address;
+    return this.server.address;
   }
 
   get pid(): number | undefined {
-    return this.#server.pid;
+    return this.server.pid;
   }
 
   /** Does what an operator does. */
@@ -114,27 +114,27 @@ export class TestKafka {
 
   /** Starts the broker again, with the same data and ports, and waits until it answers. */
   restart(): Promise<void> {
-    return this.#server.start();
+    return this.server.start();
   }
 
   /** As in a crash. The data stays. */
   kill(): Promise<void> {
-    return this.#server.kill();
+    return this.server.kill();
   }
 
   /** Freezes the broker: connections to it stay open, and nothing answers. */
   pause(): void {
-    this.#server.pause();
+    this.server.pause();
   }
 
   resume(): void {
-    this.#server.resume();
+    this.server.resume();
   }
 
   /** Stops the broker and deletes its data. */
   async stop(): Promise<void> {
-    await this.#server.stop();
-    await rm(this.#folder, { recursive: true, force: true, maxRetries: 3 });
+    await this.server.stop();
+    await rm(this.folder, { recursive: true, force: true, maxRetries: 3 });
   }
 }
 

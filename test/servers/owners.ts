@@ -15,13 +15,13 @@ import { openEtcdStore } from '../../src/storage/etcd/store.ts';
 import { eachEntry, type ShardStore } from '../../src/storage/store.ts';
 
 export class Owners {
-  readonly #hashKey: HashKey;
+  private readonly hashKey: HashKey;
   /** HOST:PORT of the owner of each slot; '' = no owner now. */
-  readonly #addresses: readonly string[];
+  private readonly addresses: readonly string[];
 
   private constructor(hashKey: HashKey, addresses: readonly string[]) {
-    this.#hashKey = hashKey;
-    this.#addresses = addresses;
+    this.hashKey = hashKey;
+    this.addresses = addresses;
   }
 
   /** @param shards the endpoints of each shard */
@@ -43,24 +43,24 @@ export class Owners {
 
   slotOf(name: string): number {
     const bytes = Buffer.from(name);
-    const hash = hashBytes(bytes, 0, bytes.length, this.#hashKey);
-    return slotOf(slotHash(bytes, 0, bytes.length, 0, hash, this.#hashKey), this.#addresses.length);
+    const hash = hashBytes(bytes, 0, bytes.length, this.hashKey);
+    return slotOf(slotHash(bytes, 0, bytes.length, 0, hash, this.hashKey), this.addresses.length);
   }
 
   addressOf(name: string): string {
-    return this.#addresses[this.slotOf(name)];
+    return this.addresses[this.slotOf(name)];
   }
 
   /** Returns the number of slots of each owner, by address. */
   counts(): Map<string, number> {
     const counts = new Map<string, number>();
-    for (const address of this.#addresses) counts.set(address, (counts.get(address) ?? 0) + 1);
+    for (const address of this.addresses) counts.set(address, (counts.get(address) ?? 0) + 1);
     return counts;
   }
 
   /** Returns the number of slots whose owner differs in `later`. */
   moved(later: Owners): number {
-    return this.#addresses.filter((address, slot) => later.#addresses[slot] !== address).length;
+    return this.addresses.filter((address, slot) => later.addresses[slot] !== address).length;
   }
 }
 

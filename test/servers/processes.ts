@@ -28,7 +28,7 @@ export interface ProcessesOptions extends Pick<ServerOptions, 'args' | 'env' | '
 export class Place {
   readonly name: string;
   readonly port: number;
-  readonly #options: ServerOptions;
+  private readonly options: ServerOptions;
   /** The folder with the dist/ for the next start. undefined: the current version. */
   program: string | undefined;
   /** The last started process. */
@@ -38,11 +38,11 @@ export class Place {
     this.name = name;
     this.port = port;
     this.program = options.program;
-    this.#options = options;
+    this.options = options;
   }
 
   get folder(): string {
-    return this.#options.folder;
+    return this.options.folder;
   }
 
   /** The address in its term records in etcd. */
@@ -60,8 +60,8 @@ export class Place {
 
   /** Starts the process. Resolves once it listens. */
   async start(): Promise<void> {
-    await mkdir(this.#options.folder, { recursive: true });
-    const { program: _, ...options } = this.#options;
+    await mkdir(this.options.folder, { recursive: true });
+    const { program: _, ...options } = this.options;
     const { port, program } = this;
     this.server = await spawnHoldfast({ ...options, port, ...(program && { program }) });
     await this.server.listening();
@@ -85,8 +85,10 @@ export class Place {
 
   /** Returns the number of slots in its own metrics, or 0 if it does not answer. */
   async slotsOwned(): Promise<number> {
-    const answer = await fetch(`${this.url}/metrics`, { signal: AbortSignal.timeout(2_000) }).catch(() => {});
-    const text = (await answer?.text().catch(() => '')) ?? '';
+    const response = await fetch(`${this.url}/metrics`, { signal: AbortSignal.timeout(2_000) }).catch(
+      () => {},
+    );
+    const text = (await response?.text().catch(() => '')) ?? '';
     const counts = [...text.matchAll(/^holdfast_slots_owned\{.*\} (\d+)$/gm)];
     return counts.reduce((sum, [, count]) => sum + Number(count), 0);
   }

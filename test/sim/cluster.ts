@@ -5,7 +5,7 @@
 import { LIMITS } from '../../src/platform/limits.ts';
 import { openCluster } from '../../src/storage/slots/bootstrap.ts';
 import { parseHashKey, type HashKey } from '../../src/storage/slots/hash.ts';
-import type { HomeWishes } from '../../src/storage/slots/home-plan.ts';
+import type { HomeTargets } from '../../src/storage/slots/home-plan.ts';
 import type { PlaceRegions } from '../../src/storage/slots/places.ts';
 import type { ClusterRecord } from '../../src/storage/slots/records.ts';
 import { shardOf } from '../../src/storage/slots/rendezvous.ts';
@@ -17,7 +17,7 @@ import { ModelStore } from './world/model-store.ts';
 import { CALM_PEERS, type PeerFaults, PeerNetwork } from './world/peer-network.ts';
 import { SimProcess } from './process.ts';
 import type { Random } from './world/random.ts';
-import { refusal, type Reply } from './actors/request.ts';
+import { rejection, type Reply } from './actors/request.ts';
 import { Domain, Scheduler } from './world/scheduler.ts';
 import { SimClock } from './world/sim-clock.ts';
 
@@ -28,7 +28,7 @@ export interface ClientNetwork {
   readonly loseReply: number;
   readonly duplicate: number;
   readonly late: number;
-  /** In request time-outs. */
+  /** In request timeouts. */
   readonly lateShareMax: number;
   /** The client uses another process than usual. */
   readonly astray: number;
@@ -56,7 +56,7 @@ export interface ClusterOptions {
   readonly machines: number;
   /** Number of machines with a process from the start. The others join later. */
   readonly machinesAtFirst: number;
-  readonly lanes: number;
+  readonly workers: number;
   readonly slots: number;
   readonly requestTimeoutMs: number;
   readonly storeFaults: NetworkFaults;
@@ -70,13 +70,13 @@ export interface ClusterOptions {
   readonly places: ReadonlyMap<string, PlaceRegions> | undefined;
 }
 
-/** Begins a cluster on two stores, with a process of one lane on each machine, in which nothing fails. */
+/** Begins a cluster on two stores, with a process of one worker on each machine, in which nothing fails. */
 export async function beginCalm(random: Random, machines: number, slots: number): Promise<Cluster> {
   const cluster = new Cluster(new Scheduler(random.fork('scheduler')), random, {
     shards: 2,
     machines,
     machinesAtFirst: machines,
-    lanes: 1,
+    workers: 1,
     slots,
     requestTimeoutMs: LIMITS.requestTimeoutMsDefault,
     storeFaults: CALM,
@@ -102,7 +102,7 @@ interface ClientWire {
   connection: ClientConnection | undefined;
   arrivesAt: number;
   /** The same for answers. */
-  answersAt: number;
+  responsesAt: number;
 }
 
 export class Cluster {
@@ -121,15 +121,15 @@ export class Cluster {
   readonly killedAt = new Map<number, number>();
   storeFaults: NetworkFaults;
   clientNetwork: ClientNetwork;
-  #hashKey: HashKey = { k0: 0, k1: 0 };
-  #id = '';
+  private hashKey: HashKey = { k0: 0, k1: 0 };
+  private id = '';
   /** In which stores slots should be. */
-  #wishes: HomeWishes;
-  #incarnations = 0;
-  #lastWire = 0;
-  readonly #wires = new Set<ClientWire>();
+  private targets: HomeTargets;
+  private incarnations = 0;
+  private lastWire = 0;
+  private readonly wires = new Set<ClientWire>();
   /** Number of forwards by processes that are gone. */
-  #forwards = 0;
+  private currentForwards = 0;
 
   constructor(scheduler: Scheduler, random: Random, options: ClusterOptions) {
     this.scheduler = scheduler;
@@ -144,7 +144,7 @@ export class Cluster {
       store.engine = options.engine ?? 'etcd';
       this.stores.push(store);
     }
-    this.#wishes = { shards: this.stores.map(({ name }) => ({ name, weight: 1 })), movesPerSecond: 0 };
+    this.targets = { shards: this.stores.map(({ name }) => ({ name, weight: 1 })), movesPerSecond: 0 };
   }
 
   /** Creates the cluster's records, without faults, and starts a process on each machine. */
@@ -181,8 +181,8 @@ export class Cluster {
     );
     await this.scheduler.run(this.scheduler.now + 1_000);
     if (born === undefined) throw new Error('the cluster was not born');
-    this.#hashKey = parseHashKey(born.hashKey);
-    this.#id = born.id;
+    this.hashKey = parseHashKey(born.hashKey);
+    this.id = born.id;
     for (let machine = 0; machine < this.options.machines; machine++) {
       if (machine < this.options.machinesAtFirst) this.start(machine);
       else this.machines[machine] = undefined;
@@ -196,19 +196,19 @@ export class Cluster {
   }
 
   start(machine: number): void {
-    const id = `p${machine}.${++this.#incarnations}`;
+    const id = `p${machine}.${++this.incarnations}`;
     this.scheduler.note(`start ${id}`);
     const process = new SimProcess(this.scheduler, this.random.fork(id), {
       id,
       machine,
-      cluster: this.#id,
-      lanes: this.options.lanes,
+      cluster: this.id,
+      workers: this.options.workers,
       stores: this.stores,
       network: this.network,
       places: this.options.places,
       region: this.options.places && regionOf(machine),
       slots: this.options.slots,
-      hashKey: this.#hashKey,
+      hashKey: this.hashKey,
       faults: this.storeFaults,
       requestTimeoutMs: this.options.requestTimeoutMs,
       slowHop: this.options.slowHop,
@@ -219,27 +219,27 @@ export class Cluster {
       },
     });
     this.machines[machine] = process;
-    this.#tellWishes(process);
+    this.setTargets(process);
   }
 
   /** An operator gives the stores other weights. Processes hear of it one after the other. */
   reweigh(weights: readonly number[], movesPerSecond: number): void {
     const shards = this.stores.map(({ name }, i) => ({ name, weight: weights[i] }));
-    this.#wishes = { shards, movesPerSecond };
+    this.targets = { shards, movesPerSecond };
     this.scheduler.note(`weights ${weights.join()} at ${movesPerSecond} slots a second`);
-    for (const process of this.processes) this.#tellWishes(process);
+    for (const process of this.processes) this.setTargets(process);
   }
 
   /** The store that should have the slot. */
   homeOf(slot: number): string {
-    return shardOf(slot, this.#wishes.shards);
+    return shardOf(slot, this.targets.shards);
   }
 
-  #tellWishes(process: SimProcess): void {
-    const wishes = this.#wishes;
-    if (wishes.movesPerSecond === 0) return;
+  private setTargets(process: SimProcess): void {
+    const targets = this.targets;
+    if (targets.movesPerSecond === 0) return;
     this.scheduler.after(this.random.between(0, HEARS_MS_MAX), `${process.id} hears of new weights`, () => {
-      if (process.alive && wishes === this.#wishes) process.setHomes(wishes);
+      if (process.alive && targets === this.targets) process.setHomes(targets);
     });
   }
 
@@ -247,9 +247,9 @@ export class Cluster {
     const process = this.machines[machine];
     if (process === undefined) return;
     this.scheduler.note(`kill ${process.id}`);
-    this.#collect(process);
+    this.collect(process);
     process.kill();
-    this.#sever(process);
+    this.sever(process);
     this.machines[machine] = undefined;
   }
 
@@ -259,8 +259,8 @@ export class Cluster {
     if (process === undefined || process.state !== 'serving') return;
     this.scheduler.note(`stop ${process.id}`);
     process.stop(() => {
-      this.#collect(process);
-      this.#sever(process);
+      this.collect(process);
+      this.sever(process);
       if (this.machines[machine] === process) this.machines[machine] = undefined;
       done();
     });
@@ -301,12 +301,12 @@ export class Cluster {
   }
 
   finish(): void {
-    for (const process of this.processes) this.#collect(process);
+    for (const process of this.processes) this.collect(process);
   }
 
   /** Number of forwards by all processes, including those that are gone. */
   get forwards(): number {
-    return this.processes.reduce((sum, { front }) => sum + front.audit.forwards, this.#forwards);
+    return this.processes.reduce((sum, { front }) => sum + front.audit.forwards, this.currentForwards);
   }
 
   /** Creates the transport for `client`. It mostly uses one process and changes it now and then. */
@@ -318,78 +318,78 @@ export class Cluster {
     return {
       send: (frame) => {
         if (this.scheduler.now >= staysUntil || this.machines[home]?.state !== 'serving') {
-          home = this.#pick(random);
+          home = this.pick(random);
           staysUntil = this.scheduler.now + random.delay(STAYS_MS);
         }
         const astray = random.chance(this.clientNetwork.astray);
-        const process = this.machines[astray ? this.#pick(random) : home];
+        const process = this.machines[astray ? this.pick(random) : home];
         let wire = process === undefined ? undefined : wires.get(process);
         if (wire === undefined) {
-          wire = this.#newWire(process);
+          wire = this.newWire(process);
           if (process !== undefined) wires.set(process, wire);
         }
-        return this.#sendFrame(random, client, wire, frame);
+        return this.sendFrame(random, client, wire, frame);
       },
       close: () => {
-        for (const wire of wires.values()) this.#hangUp(random, client, wire);
+        for (const wire of wires.values()) this.hangUp(random, client, wire);
         wires.clear();
       },
     };
   }
 
   /** Returns the machine of a serving process, like a load balancer, or a machine without a process. */
-  #pick(random: Random): number {
+  private pick(random: Random): number {
     const serving = [...this.machines.keys()].filter(
       (machine) => this.machines[machine]?.state === 'serving',
     );
     return serving.length === 0 ? random.below(this.options.machines) : random.pick(serving);
   }
 
-  #newWire(process: SimProcess | undefined): ClientWire {
-    const number = ++this.#lastWire;
-    const wire: ClientWire = { number, process, connection: undefined, arrivesAt: 0, answersAt: 0 };
-    if (process?.alive) this.#wires.add(wire);
-    else this.#end(wire);
+  private newWire(process: SimProcess | undefined): ClientWire {
+    const number = ++this.lastWire;
+    const wire: ClientWire = { number, process, connection: undefined, arrivesAt: 0, responsesAt: 0 };
+    if (process?.alive) this.wires.add(wire);
+    else this.end(wire);
     return wire;
   }
 
   /** Ends all connections to a process that is gone. */
-  #sever(process: SimProcess): void {
-    for (const wire of this.#wires) if (wire.process === process) this.#end(wire);
+  private sever(process: SimProcess): void {
+    for (const wire of this.wires) if (wire.process === process) this.end(wire);
   }
 
-  #end(wire: ClientWire): void {
+  private end(wire: ClientWire): void {
     const { now } = this.scheduler;
     if (!this.closedAt.has(wire.number)) this.closedAt.set(wire.number, now);
     if (!wire.process?.alive) this.killedAt.set(wire.number, now);
-    if (!wire.process?.alive) this.#wires.delete(wire);
+    if (!wire.process?.alive) this.wires.delete(wire);
   }
 
   /**
    * A frame that is delayed, lost or copied uses its own connection, so it has no
    * order relative to other frames.
    */
-  #sendFrame(random: Random, client: string, usual: ClientWire, frame: SentFrame): Way {
+  private sendFrame(random: Random, client: string, usual: ClientWire, frame: SentFrame): Way {
     const { late, lateShareMax, loseRequest, duplicate } = this.clientNetwork;
     const lateMsMax = lateShareMax * this.options.requestTimeoutMs;
     const isLate = random.chance(late);
-    const wire = isLate ? this.#newWire(usual.process) : usual;
+    const wire = isLate ? this.newWire(usual.process) : usual;
     const extraMs = isLate ? random.between(0, lateMsMax) : 0;
     const isLost = random.chance(loseRequest);
-    const sent = isLost ? undefined : this.#carry(random, client, wire, frame, extraMs);
+    const sent = isLost ? undefined : this.carry(random, client, wire, frame, extraMs);
     const cancel = (index: number) => {
       if (sent === undefined || random.chance(loseRequest)) return;
       const label = `${client} takes back a wait from ${wire.process?.id}`;
-      this.#reach(random, wire, label, 0, () => wire.connection?.cancel(sent, index));
+      this.reach(random, wire, label, 0, () => wire.connection?.cancel(sent, index));
     };
     if (!random.chance(duplicate)) return { wire: isLost ? 0 : wire.number, copies: 0, cancel };
     const other = random.chance(0.5) ? usual.process : random.pick(this.machines);
-    this.#carry(random, client, this.#newWire(other), frame, extraMs + random.between(0, lateMsMax));
+    this.carry(random, client, this.newWire(other), frame, extraMs + random.between(0, lateMsMax));
     return { wire: wire.number, copies: 1, cancel };
   }
 
   /** Returns the frame in the form that the process receives. */
-  #carry(random: Random, client: string, wire: ClientWire, sent: SentFrame, extraMs: number): Frame {
+  private carry(random: Random, client: string, wire: ClientWire, sent: SentFrame, extraMs: number): Frame {
     const { scheduler } = this;
     const { process } = wire;
     const { delayMs, loseReply } = this.clientNetwork;
@@ -398,14 +398,14 @@ export class Cluster {
       const isLost = random.chance(loseReply) || isCut;
       if (isLost && told.status >= 200) sent.lost(index);
       if (isLost) return;
-      wire.answersAt = Math.max(wire.answersAt, scheduler.now + random.delay(delayMs));
-      scheduler.after(wire.answersAt - scheduler.now, `answer to ${client}`, () => sent.reply(index, told));
+      wire.responsesAt = Math.max(wire.responsesAt, scheduler.now + random.delay(delayMs));
+      scheduler.after(wire.responsesAt - scheduler.now, `answer to ${client}`, () => sent.reply(index, told));
     };
     const frame: Frame = { requests, reply: (index, told) => reply(index, told) };
     const label = `front receives ${requests.length} ops of ${client} on ${wire.number}`;
-    this.#reach(random, wire, label, extraMs, (alive) => {
+    this.reach(random, wire, label, extraMs, (alive) => {
       // No process is listening there. A load balancer reports that at once.
-      if (!alive) return void requests.forEach((_, index) => reply(index, refusal('draining'), false));
+      if (!alive) return void requests.forEach((_, index) => reply(index, rejection('draining'), false));
       wire.connection ??= process!.connect();
       wire.connection.receive(frame);
     });
@@ -413,7 +413,7 @@ export class Cluster {
   }
 
   /** Delivers at the far end of `wire`, after everything that was sent before. */
-  #reach(
+  private reach(
     random: Random,
     wire: ClientWire,
     label: string,
@@ -430,13 +430,13 @@ export class Cluster {
     });
   }
 
-  #hangUp(random: Random, client: string, wire: ClientWire): void {
-    this.#end(wire);
-    this.#reach(random, wire, `${client} hung up on ${wire.number}`, 0, () => wire.connection?.close());
+  private hangUp(random: Random, client: string, wire: ClientWire): void {
+    this.end(wire);
+    this.reach(random, wire, `${client} hung up on ${wire.number}`, 0, () => wire.connection?.close());
   }
 
-  #collect(process: SimProcess): void {
-    this.#forwards += process.front.audit.forwards;
+  private collect(process: SimProcess): void {
+    this.currentForwards += process.front.audit.forwards;
     for (const { misuses } of process.connections) for (const text of misuses) this.violate('defect', text);
   }
 }

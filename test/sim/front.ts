@@ -11,10 +11,10 @@ import { Connections } from '../../src/api/connections.ts';
 import { createCoordinators } from '../../src/api/multi-step/coordinators.ts';
 import { SlotDemand } from '../../src/api/slot-demand.ts';
 import { InboundPeers, type PeerContext, PeerSocket } from '../../src/api/sockets/peer-socket.ts';
-import { dispatchLaneMessage, type LaneMessageReceivers } from '../../src/api/worker-messages.ts';
+import { dispatchWorkerMessage, type WorkerMessageReceivers } from '../../src/api/worker-messages.ts';
 import { type OtherProcess, otherProcesses, ReachabilityByPlace } from '../../src/api/health/reachability.ts';
 import { Buffers } from '../../src/worker/channel/buffers.ts';
-import type { LaneMessage } from '../../src/worker/channel/messages.ts';
+import type { WorkerMessage } from '../../src/worker/channel/messages.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { SilentProcesses } from '../../src/api/health/silent-processes.ts';
 import { Peers } from '../../src/cluster/peers/peers.ts';
@@ -36,7 +36,7 @@ export interface FrontSettings {
   /** By shard; undefined: there are no places. */
   readonly places: readonly (PlaceRegions | undefined)[];
   readonly region: string | undefined;
-  readonly lanes: number;
+  readonly workers: number;
   readonly requestTimeoutMs: number;
   /** True: the clocks of all processes drift but never jump, so the age of a frame can be checked. */
   readonly honestClocks: boolean;
@@ -50,12 +50,12 @@ export interface FrontHost {
   readonly open: OpenWire;
   /** Calls `run` at the end of the event-loop turn. */
   defer(run: () => void): void;
-  /** Passes a full batch to the thread of a lane. */
-  submit(lane: number, buffer: ArrayBuffer, length: number, seen: number, taken: () => void): void;
+  /** Passes a full batch to the thread of a worker. */
+  submit(worker: number, buffer: ArrayBuffer, length: number, seen: number, taken: () => void): void;
   /** The connection is closed. */
   gone(connection: number): void;
   want(slots: Uint16Array): void;
-  noteTtl(ttlMs: number): void;
+  recordTtl(ttlMs: number): void;
   reach(reachable: boolean, place: string | undefined): void;
   silent(processes: readonly string[]): void;
   /** The end of the last pause. Answers may be late because of a pause, so lateness counts only from here. */
@@ -83,38 +83,38 @@ export class Front implements ConnectionHost {
   restriction: Restriction | undefined;
   /** Counts the sweeps. It shows that the front is not blocked. */
   sweeps = 0;
-  readonly #settings: FrontSettings;
-  readonly #host: FrontHost;
-  readonly #routing: Routing;
+  private readonly settings: FrontSettings;
+  private readonly host: FrontHost;
+  private readonly routing: Routing;
   readonly coordinators: Coordinated;
-  readonly #buffers = new Buffers();
-  readonly #peers: Peers;
-  readonly #silent: SilentProcesses;
-  readonly #laneMessageReceivers: LaneMessageReceivers;
-  readonly #inbound = new InboundPeers();
-  readonly #reachability: ReachabilityByPlace;
-  readonly #demand: SlotDemand;
-  readonly #clients: ClientConnection[] = [];
-  #timer: Timer | undefined;
+  private readonly buffers = new Buffers();
+  private readonly peers: Peers;
+  private readonly silent: SilentProcesses;
+  private readonly workerMessageReceivers: WorkerMessageReceivers;
+  private readonly inbound = new InboundPeers();
+  private readonly reachability: ReachabilityByPlace;
+  private readonly demand: SlotDemand;
+  private readonly clients: ClientConnection[] = [];
+  private timer: Timer | undefined;
   /** Age of the frame from another process that is being read. */
-  #frameAgeMs = 0;
+  private frameAgeMs = 0;
 
   constructor(settings: FrontSettings, host: FrontHost) {
-    this.#settings = settings;
-    this.#host = host;
+    this.settings = settings;
+    this.host = host;
     this.requestTimeoutMs = settings.requestTimeoutMs;
     this.honestClocks = settings.honestClocks;
     this.audit = new ForwardAudit((text) => host.complain(text));
     const defer = (run: () => void) => host.defer(run);
     this.connections = new Connections(defer);
     const gate = {
-      send: (lane: number, buffer: ArrayBuffer, length: number, seen: number, taken: () => void) =>
-        host.submit(lane, buffer, length, seen, taken),
+      send: (worker: number, buffer: ArrayBuffer, length: number, seen: number, taken: () => void) =>
+        host.submit(worker, buffer, length, seen, taken),
       connectionClosed: (connection: number) => host.gone(connection),
     };
-    const { slots, hashKey, shards, process, requestTimeoutMs, lanes } = settings;
+    const { slots, hashKey, shards, process, requestTimeoutMs, workers } = settings;
     const { clock } = host;
-    this.#routing = new Routing(new Collector(lanes, gate, this.#buffers, defer), {
+    this.routing = new Routing(new Collector(workers, gate, this.buffers, defer), {
       slots,
       hashKey,
       shards,
@@ -122,47 +122,47 @@ export class Front implements ConnectionHost {
       process,
       clock,
     });
-    this.#demand = new SlotDemand(slots, (all) => host.want(all));
-    this.#routing.onWantedSlots((wanted) => {
-      this.#demand.update(process, wanted);
-      this.#peers.setWantedSlots(wanted);
+    this.demand = new SlotDemand(slots, (all) => host.want(all));
+    this.routing.onWantedSlots((wanted) => {
+      this.demand.update(process, wanted);
+      this.peers.setWantedSlots(wanted);
     });
-    this.#routing.noteTtlsBy((ttlMs) => host.noteTtl(ttlMs));
-    this.#routing.answerWith(this.connections);
+    this.routing.recordTtlsWith((ttlMs) => host.recordTtl(ttlMs));
+    this.routing.respondWith(this.connections);
     const { connections } = this;
-    this.coordinators = createCoordinators({ connections, routing: this.#routing, clock, requestTimeoutMs });
-    this.#peers = this.#links(defer);
-    this.#laneMessageReceivers = {
+    this.coordinators = createCoordinators({ connections, routing: this.routing, clock, requestTimeoutMs });
+    this.peers = this.links(defer);
+    this.workerMessageReceivers = {
       connections,
-      buffers: this.#buffers,
-      routing: this.#routing,
+      buffers: this.buffers,
+      routing: this.routing,
       clock,
-      termsChanged: () => this.#peers.update(this.#otherProcesses()),
-      shardState: (_, { shard, up }) => this.#routing.shardDown(shard, !up),
+      termsChanged: () => this.peers.update(this.otherProcesses()),
+      shardState: (_, { shard, up }) => this.routing.shardDown(shard, !up),
     };
-    this.#silent = new SilentProcesses((processes) => host.silent(processes));
+    this.silent = new SilentProcesses((processes) => host.silent(processes));
     const { places, region } = settings;
     const served = places.filter((place) => place === undefined || place.regions.includes(region!));
-    this.#reachability = new ReachabilityByPlace(
+    this.reachability = new ReachabilityByPlace(
       served.map((place) => place?.name),
       (reachable, place) => {
         host.note(`${process} is ${reachable ? 'reached again' : 'not reached'}`);
         host.reach(reachable, place);
       },
     );
-    this.#sweepLater();
+    this.sweepLater();
   }
 
   now(): number {
-    return this.#host.clock.now();
+    return this.host.clock.now();
   }
 
   undisturbedSince(): number {
-    return this.#host.undisturbedSince();
+    return this.host.undisturbedSince();
   }
 
   complain(text: string): void {
-    this.#host.complain(text);
+    this.host.complain(text);
   }
 
   forwardedAt(connection: number, id: number): number | undefined {
@@ -170,7 +170,7 @@ export class Front implements ConnectionHost {
   }
 
   submit(op: Parameters<Routing['submit']>[0]): void {
-    this.#routing.submit(op);
+    this.routing.submit(op);
   }
 
   get waits(): Coordinated['waits'] {
@@ -178,37 +178,37 @@ export class Front implements ConnectionHost {
   }
 
   get ownedSlots(): number {
-    return this.#routing.ownedCount;
+    return this.routing.ownedCount;
   }
 
   /** Whether this front knows no owner for some slot. */
   get lacksOwner(): boolean {
-    return this.#routing.lacksOwner();
+    return this.routing.lacksOwner();
   }
 
   /** Ops of clients without an answer so far. */
   get unanswered(): readonly string[] {
-    return this.#clients.flatMap((client) => client.unanswered);
+    return this.clients.flatMap((client) => client.unanswered);
   }
 
   /** Number of forwards without an answer so far. */
   get underWay(): number {
-    return this.#peers.report().reduce((sum, { open }) => sum + open, 0);
+    return this.peers.report().reduce((sum, { open }) => sum + open, 0);
   }
 
   /** A client connects. */
   connect(): ClientConnection {
     const client = new ClientConnection(this);
-    this.#clients.push(client);
+    this.clients.push(client);
     return client;
   }
 
-  /** Handles a message of a lane. */
-  hear(lane: number, message: LaneMessage): void {
+  /** Handles a message of a worker. */
+  hear(worker: number, message: WorkerMessage): void {
     if (message.kind === 'log' && message.level === 'error') {
       this.complain(`log: ${message.message} ${JSON.stringify(message.fields)}`);
     }
-    dispatchLaneMessage(this.#laneMessageReceivers, lane, message);
+    dispatchWorkerMessage(this.workerMessageReceivers, worker, message);
   }
 
   /** Another process connects. */
@@ -224,17 +224,17 @@ export class Front implements ConnectionHost {
     const writer = {
       send: (message: Uint8Array) => open && wire.send(message),
       end: (code: number, reason: string) => {
-        this.#judgeEnd(code, reason);
+        this.judgeEnd(code, reason);
         close(`${code} ${reason}`);
       },
       cut: () => close('cut'),
       gone: () => void (open = false),
     };
-    const socket = new PeerSocket(this.#peerContext(), writer, '10.0.0.99');
+    const socket = new PeerSocket(this.peerContext(), writer, '10.0.0.99');
     return {
       message: (frame, ageMs) => {
         if (!open) return;
-        this.#frameAgeMs = ageMs;
+        this.frameAgeMs = ageMs;
         socket.message(frame, true);
       },
       closed: () => open && socket.closed(),
@@ -242,35 +242,35 @@ export class Front implements ConnectionHost {
   }
 
   /** After SIGTERM: refuses clients, but still accepts forwards from other processes. */
-  refuseClients(): void {
+  rejectClients(): void {
     this.restriction = DRAINING;
     this.waits.drain();
   }
 
   /** Resolves when no op is open any more, or after `timeoutMs`. */
   async drain(timeoutMs: number): Promise<void> {
-    const { clock } = this.#host;
+    const { clock } = this.host;
     this.restriction = CLOSING;
-    this.#routing.refuseForwarded();
+    this.routing.rejectForwarded();
     const until = clock.now() + timeoutMs;
     while (this.connections.open > 0 && clock.now() < until) {
       await new Promise<void>((resolve) => void clock.after(10, resolve));
     }
-    if (this.connections.open === 0) this.#routing.drained();
+    if (this.connections.open === 0) this.routing.drained();
   }
 
   close(): void {
-    this.#peers.close();
-    this.#timer?.cancel();
+    this.peers.close();
+    this.timer?.cancel();
     this.connections.shutDown();
   }
 
-  #links(defer: (run: () => void) => void): Peers {
-    const { random, clock, open, note } = this.#host;
-    const { process, requestTimeoutMs } = this.#settings;
-    const routing = this.#routing;
+  private links(defer: (run: () => void) => void): Peers {
+    const { random, clock, open, note } = this.host;
+    const { process, requestTimeoutMs } = this.settings;
+    const routing = this.routing;
     const peers = new Peers({
-      identity: this.#identity(),
+      identity: this.identity(),
       requestTimeoutMs,
       clock,
       open: this.audit.watch(open),
@@ -285,7 +285,7 @@ export class Front implements ConnectionHost {
       deliver: (connection, source, at, end) => this.connections.deliver(connection, source, at, end),
       defer,
       random: () => random.next(),
-      randomBytes: (bytes) => this.#randomBytes(bytes),
+      randomBytes: (bytes) => this.randomBytes(bytes),
       log: {
         info: (fields, message) => note(`${process}: ${message} ${JSON.stringify(fields)}`),
         warn: (fields, message) => note(`${process}: ${message} ${JSON.stringify(fields)}`),
@@ -303,19 +303,19 @@ export class Front implements ConnectionHost {
     return peers;
   }
 
-  #identity(): PeerContext['identity'] {
-    const { cluster, process } = this.#settings;
+  private identity(): PeerContext['identity'] {
+    const { cluster, process } = this.settings;
     return { cluster, process, key: CLUSTER_KEY };
   }
 
-  #randomBytes(bytes: Uint8Array): void {
-    for (let i = 0; i < bytes.length; i++) bytes[i] = this.#host.random.below(256);
+  private randomBytes(bytes: Uint8Array): void {
+    for (let i = 0; i < bytes.length; i++) bytes[i] = this.host.random.below(256);
   }
 
-  #peerContext(): PeerContext {
-    const { clock, note } = this.#host;
-    const { process, slots, requestTimeoutMs, honestClocks } = this.#settings;
-    const routing = this.#routing;
+  private peerContext(): PeerContext {
+    const { clock, note } = this.host;
+    const { process, slots, requestTimeoutMs, honestClocks } = this.settings;
+    const routing = this.routing;
     const { connections, audit } = this;
     return {
       activity: () => '{}',
@@ -340,16 +340,16 @@ export class Front implements ConnectionHost {
         connectionClosed: (connection) => routing.connectionClosed(connection),
         submitForwarded: (op, term) => {
           const ageMsMax = Math.min(LIMITS.peerSilenceMs, requestTimeoutMs / 2) + AGE_SLACK_MS;
-          audit.offered(op.connection, op.id, this.#frameAgeMs, honestClocks ? ageMsMax : Infinity);
+          audit.offered(op.connection, op.id, this.frameAgeMs, honestClocks ? ageMsMax : Infinity);
           return routing.submitForwarded(op, term);
         },
       },
       clock,
       requestTimeoutMs,
-      identity: this.#identity(),
-      randomBytes: (bytes) => this.#randomBytes(bytes),
-      peers: this.#inbound,
-      peerWants: (peer, wanted) => this.#demand.update(peer, wanted),
+      identity: this.identity(),
+      randomBytes: (bytes) => this.randomBytes(bytes),
+      peers: this.inbound,
+      peerWants: (peer, wanted) => this.demand.update(peer, wanted),
       log: { warn: (fields, message) => note(`${process}: ${message} ${JSON.stringify(fields)}`) },
     };
   }
@@ -358,30 +358,30 @@ export class Front implements ConnectionHost {
    * Processes of one version send valid frames, and every op gets an answer. So a
    * connection must not end for either reason.
    */
-  #judgeEnd(code: number, reason: string): void {
+  private judgeEnd(code: number, reason: string): void {
     const wedged = code === 1011 && this.now() - this.undisturbedSince() > this.requestTimeoutMs + WEDGED_MS;
     if (wedged || code === 1003 || code === 1007 || code === 1009) {
       this.complain(`the socket of a peer was ended with ${code}, no answer or no sense: ${reason}`);
     }
   }
 
-  #otherProcesses(): OtherProcess[] {
-    return otherProcesses(this.#routing.map, this.#settings.process);
+  private otherProcesses(): OtherProcess[] {
+    return otherProcesses(this.routing.map, this.settings.process);
   }
 
-  #sweepLater(): void {
-    this.#timer = this.#host.clock.after(SWEEP_MS, () => {
+  private sweepLater(): void {
+    this.timer = this.host.clock.after(SWEEP_MS, () => {
       const now = this.now();
-      this.#routing.sweep(now);
-      this.#peers.sweep(now);
-      const heard = this.#inbound.heardSince(now - LIMITS.peerSilenceMs);
-      const { process, places } = this.#settings;
-      this.#reachability.update(this.#routing.map, process, (shard) => places[shard]?.name, heard, now);
-      this.#silent.update(this.#peers.report(), heard, now);
+      this.routing.sweep(now);
+      this.peers.sweep(now);
+      const heard = this.inbound.heardSince(now - LIMITS.peerSilenceMs);
+      const { process, places } = this.settings;
+      this.reachability.update(this.routing.map, process, (shard) => places[shard]?.name, heard, now);
+      this.silent.update(this.peers.report(), heard, now);
       if (this.sweeps++ % CONNECTION_SWEEP_EVERY === 0) {
         this.connections.sweep(now, now - this.requestTimeoutMs - WEDGED_MS);
       }
-      this.#sweepLater();
+      this.sweepLater();
     });
   }
 }

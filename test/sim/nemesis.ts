@@ -34,33 +34,33 @@ const MOVE_STEPS = {
 
 /** Starts faults until `until`. Those that last may end a little later. */
 export class Nemesis {
-  readonly #cluster: Cluster;
-  readonly #random: Random;
-  readonly #profile: Profile;
-  readonly #until: number;
+  private readonly cluster: Cluster;
+  private readonly random: Random;
+  private readonly profile: Profile;
+  private readonly until: number;
   over = false;
 
   constructor(cluster: Cluster, random: Random, profile: Profile, until: number) {
-    this.#cluster = cluster;
-    this.#random = random;
-    this.#profile = profile;
-    this.#until = until;
-    this.#next();
+    this.cluster = cluster;
+    this.random = random;
+    this.profile = profile;
+    this.until = until;
+    this.next();
   }
 
-  #next(): void {
-    const wait = this.#random.between(0.1, 2) * this.#profile.everyMs;
-    if (this.#cluster.scheduler.now + wait > this.#until) return;
-    this.#cluster.scheduler.after(wait, 'nemesis', () => {
-      const fault = this.#pick();
-      if (fault !== undefined) this.#strike(fault);
-      this.#next();
+  private next(): void {
+    const wait = this.random.between(0.1, 2) * this.profile.everyMs;
+    if (this.cluster.scheduler.now + wait > this.until) return;
+    this.cluster.scheduler.after(wait, 'nemesis', () => {
+      const fault = this.pick();
+      if (fault !== undefined) this.strike(fault);
+      this.next();
     });
   }
 
-  #pick(): keyof Faults | undefined {
-    const entries = Object.entries(this.#profile.faults) as [keyof Faults, number][];
-    let at = this.#random.between(
+  private pick(): keyof Faults | undefined {
+    const entries = Object.entries(this.profile.faults) as [keyof Faults, number][];
+    let at = this.random.between(
       0,
       entries.reduce((sum, [, weight]) => sum + weight, 0),
     );
@@ -68,107 +68,107 @@ export class Nemesis {
   }
 
   /** Ends a lasting fault later, unless the time of faults is over and everything was healed. */
-  #later(lowMs: number, highMs: number, what: string, undo: () => void): void {
-    this.#cluster.scheduler.after(this.#random.between(lowMs, highMs), what, () => {
+  private later(lowMs: number, highMs: number, what: string, undo: () => void): void {
+    this.cluster.scheduler.after(this.random.between(lowMs, highMs), what, () => {
       if (!this.over) undo();
     });
   }
 
   /** Prefers a machine with slots, because faults on the others have little effect. */
-  #pickMachine(): number {
-    const { machines } = this.#cluster;
+  private pickMachine(): number {
+    const { machines } = this.cluster;
     const serving = [...machines.keys()].filter((machine) => (machines[machine]?.front.ownedSlots ?? 0) > 0);
-    const any = serving.length === 0 || this.#random.chance(0.25);
-    return any ? this.#random.below(machines.length) : this.#random.pick(serving);
+    const any = serving.length === 0 || this.random.chance(0.25);
+    return any ? this.random.below(machines.length) : this.random.pick(serving);
   }
 
   /** Prefers the lease of a term that owns slots. `process`: prefers one of its terms, if it has any. */
-  #endLease(store: ModelStore, process?: string): void {
+  private endLease(store: ModelStore, process?: string): void {
     const owners = new Set(recordsOf<{ owner: string | null }>(store, 'slot').map(([, { owner }]) => owner));
     const terms = recordsOf<{ process: string }>(store, 'term');
     const own = terms.filter(([, record]) => record.process === process).map(([term]) => term);
     const owning = (own.length > 0 ? own : terms.map(([term]) => term)).filter((term) => owners.has(term));
     const leases = owning.map((term) => store.leaseOf(`holdfast/term/${term}`));
-    const from = leases.length === 0 || this.#random.chance(0.25) ? store.leases : leases;
-    if (from.length > 0) store.endLease(this.#random.pick(from), 'nemesis');
+    const from = leases.length === 0 || this.random.chance(0.25) ? store.leases : leases;
+    if (from.length > 0) store.endLease(this.random.pick(from), 'nemesis');
   }
 
-  #strike(fault: keyof Faults): void {
-    const { scheduler, stores, network } = this.#cluster;
-    const random = this.#random;
-    const machine = this.#pickMachine();
-    const process = this.#cluster.machines[machine];
+  private strike(fault: keyof Faults): void {
+    const { scheduler, stores, network } = this.cluster;
+    const random = this.random;
+    const machine = this.pickMachine();
+    const process = this.cluster.machines[machine];
     const store = random.pick(stores);
     scheduler.note(`FAULT ${fault} machine ${machine} or ${store.name}`);
     switch (fault) {
       case 'kill':
-        this.#cluster.kill(machine);
-        return this.#restartLater(machine);
+        this.cluster.kill(machine);
+        return this.restartLater(machine);
       case 'stop':
-        return this.#cluster.stop(machine, () => this.#restartLater(machine));
+        return this.cluster.stop(machine, () => this.restartLater(machine));
       case 'join':
-        return this.#join();
+        return this.join();
       case 'reweigh':
-        return this.#reweigh();
+        return this.reweigh();
       case 'killMover':
-        return this.#killMover();
+        return this.killMover();
       case 'cutRegion':
-        return this.#cutRegion(machine);
+        return this.cutRegion(machine);
       case 'lose':
-        return this.#lose(store);
+        return this.lose(store);
       case 'cutPeers':
-        return this.#cutPeers(machine);
+        return this.cutPeers(machine);
       case 'isolate':
-        return this.#isolate(machine);
+        return this.isolate(machine);
       case 'breakPeers':
-        return network.breakOff(machine, this.#other(machine));
+        return network.breakOff(machine, this.other(machine));
       case 'slowPeers':
         network.slow(machine, true);
-        return this.#later(300, 5_000, `machine ${machine} is fast`, () => network.slow(machine, false));
+        return this.later(300, 5_000, `machine ${machine} is fast`, () => network.slow(machine, false));
       case 'endLease':
-        return this.#endLease(store);
+        return this.endLease(store);
       case 'partition':
-        return this.#partition();
+        return this.partition();
       case 'deaf':
-        return this.#deafen(machine, store);
+        return this.deafen(machine, store);
       case 'forget':
-        return this.#forget(machine, store);
+        return this.forget(machine, store);
       case 'outage':
         store.down = true;
-        return this.#later(100, 7_000, `${store.name} up`, () => this.#up(store.name));
+        return this.later(100, 7_000, `${store.name} up`, () => this.up(store.name));
       case 'full':
         store.full = true;
-        return this.#later(100, 5_000, `${store.name} has room`, () => void (store.full = false));
+        return this.later(100, 5_000, `${store.name} has room`, () => void (store.full = false));
       case 'slowDisk':
-        return this.#slowDisk(machine, store);
+        return this.slowDisk(machine, store);
       case 'storm':
-        this.#cluster.setStoreFaults(STORM);
-        return this.#later(300, 4_000, 'storm over', () => this.#cluster.setStoreFaults(this.#profile.store));
+        this.cluster.setStoreFaults(STORM);
+        return this.later(300, 4_000, 'storm over', () => this.cluster.setStoreFaults(this.profile.store));
       default:
-        if (process?.state === 'serving') this.#strikeProcess(fault, process);
+        if (process?.state === 'serving') this.strikeProcess(fault, process);
     }
   }
 
-  #strikeProcess(fault: keyof Faults, process: NonNullable<Cluster['machines'][number]>): void {
-    const random = this.#random;
+  private strikeProcess(fault: keyof Faults, process: NonNullable<Cluster['machines'][number]>): void {
+    const random = this.random;
     switch (fault) {
       case 'pauseProcess':
-      case 'pauseLane':
+      case 'pauseWorker':
       case 'pauseKeeper':
       case 'pauseFront': {
         const domain = {
           pauseProcess: process.process,
-          pauseLane: random.pick(process.lanes).domain,
+          pauseWorker: random.pick(process.workers).domain,
           pauseKeeper: process.keeperDomain,
           pauseFront: process.domain,
         }[fault];
         process.pause(domain);
         const longest = random.chance(0.5) ? 800 : 12_000;
-        return this.#later(10, longest, `resume ${domain.name}`, () => process.resume(domain));
+        return this.later(10, longest, `resume ${domain.name}`, () => process.resume(domain));
       }
       case 'stopClock':
         process.clock.stop();
-        return this.#later(10, 4_000, `clock of ${process.id} goes on`, () => {
+        return this.later(10, 4_000, `clock of ${process.id} goes on`, () => {
           process.clock.go();
           process.disturbed();
         });
@@ -182,47 +182,47 @@ export class Nemesis {
     }
   }
 
-  #other(machine: number): number {
-    const { length } = this.#cluster.machines;
-    return (machine + 1 + this.#random.below(length - 1)) % length;
+  private other(machine: number): number {
+    const { length } = this.cluster.machines;
+    return (machine + 1 + this.random.below(length - 1)) % length;
   }
 
-  #join(): void {
-    const empty = this.#cluster.machines.findIndex((process) => process === undefined);
-    if (empty !== -1) this.#cluster.start(empty);
+  private join(): void {
+    const empty = this.cluster.machines.findIndex((process) => process === undefined);
+    if (empty !== -1) this.cluster.start(empty);
   }
 
-  #reweigh(): void {
-    const weights = this.#cluster.stores.map(() => this.#random.pick<number>([0, 1, 1, 3]));
-    if (!weights.some((weight) => weight > 0)) weights[this.#random.below(weights.length)] = 1;
-    this.#cluster.reweigh(weights, this.#random.pick([10, 50, 1_000]));
+  private reweigh(): void {
+    const weights = this.cluster.stores.map(() => this.random.pick<number>([0, 1, 1, 3]));
+    if (!weights.some((weight) => weight > 0)) weights[this.random.below(weights.length)] = 1;
+    this.cluster.reweigh(weights, this.random.pick([10, 50, 1_000]));
   }
 
   /** Often a process starts meanwhile, so that the writes which begin terms and claim slots are slow, too. */
-  #slowDisk(machine: number, store: ModelStore): void {
-    store.slowWrites = this.#random.pick([0.1, 0.5, 1]);
-    this.#later(100, 4_000, `${store.name} is fast`, () => void (store.slowWrites = 0));
-    if (this.#random.chance(0.5)) return;
-    this.#cluster.kill(machine);
-    this.#cluster.start(machine);
+  private slowDisk(machine: number, store: ModelStore): void {
+    store.slowWrites = this.random.pick([0.1, 0.5, 1]);
+    this.later(100, 4_000, `${store.name} is fast`, () => void (store.slowWrites = 0));
+    if (this.random.chance(0.5)) return;
+    this.cluster.kill(machine);
+    this.cluster.start(machine);
   }
 
-  #lose(store: ModelStore): void {
-    const { scheduler } = this.#cluster;
-    if (this.#cluster.lost !== undefined) return;
-    this.#cluster.lost = store;
+  private lose(store: ModelStore): void {
+    const { scheduler } = this.cluster;
+    if (this.cluster.lost !== undefined) return;
+    this.cluster.lost = store;
     store.down = true;
-    scheduler.after(this.#random.between(0, 3_000), `${store.name} is replaced`, () => {
+    scheduler.after(this.random.between(0, 3_000), `${store.name} is replaced`, () => {
       store.down = true;
       store.lose();
-      this.#up(store.name);
-      declareStoreLost(this.#cluster, store, this.#random.fork('operator'));
+      this.up(store.name);
+      declareStoreLost(this.cluster, store, this.random.fork('operator'));
     });
   }
 
-  #killMover(): void {
-    const { scheduler, machines, stores } = this.#cluster;
-    const step = this.#random.pick(Object.keys(MOVE_STEPS) as (keyof typeof MOVE_STEPS)[]);
+  private killMover(): void {
+    const { scheduler, machines, stores } = this.cluster;
+    const step = this.random.pick(Object.keys(MOVE_STEPS) as (keyof typeof MOVE_STEPS)[]);
     const watchers = stores.map((store) => {
       const watcher = (events: readonly WatchEvent[]): void => {
         if (!events.some(MOVE_STEPS[step])) return;
@@ -232,48 +232,48 @@ export class Nemesis {
         if (this.over || machine < 0) return;
         scheduler.note(`${writer} is killed at the step «${step}» of a move`);
         // Not within the write: it goes on after this call.
-        scheduler.after(0, 'kill', () => this.#cluster.kill(machine));
-        this.#restartLater(machine);
+        scheduler.after(0, 'kill', () => this.cluster.kill(machine));
+        this.restartLater(machine);
       };
       store.watchers.add(watcher);
       return () => store.watchers.delete(watcher);
     });
     const stop = (): void => void watchers.forEach((remove) => remove());
-    this.#later(500, 5_000, `no move came to «${step}»`, stop);
+    this.later(500, 5_000, `no move came to «${step}»`, stop);
   }
 
-  #cutPeers(machine: number): void {
-    const other = this.#other(machine);
+  private cutPeers(machine: number): void {
+    const other = this.other(machine);
     const ways = [
       [machine, other],
       [other, machine],
     ];
-    this.#cut(this.#random.chance(0.5) ? ways : [this.#random.pick(ways)], this.#cutMs());
+    this.cut(this.random.chance(0.5) ? ways : [this.random.pick(ways)], this.cutMs());
   }
 
   /** Cuts a machine off from all others: what it sends, what they send, or both. */
-  #isolate(machine: number): void {
-    const others = [...this.#cluster.machines.keys()].filter((other) => other !== machine);
+  private isolate(machine: number): void {
+    const others = [...this.cluster.machines.keys()].filter((other) => other !== machine);
     const out = others.map((other) => [machine, other]);
     const back = others.map((other) => [other, machine]);
-    const ways = this.#random.pick([out, back, [...out, ...back]]);
-    const isAlone = Object.keys(this.#profile.faults).length === 1;
+    const ways = this.random.pick([out, back, [...out, ...back]]);
+    const isAlone = Object.keys(this.profile.faults).length === 1;
     const handedMs = LIMITS.isolatedAfterMs + HANDED_MS;
-    this.#cut(ways, isAlone && this.#random.chance(0.7) ? handedMs + 500 : this.#cutMs());
+    this.cut(ways, isAlone && this.random.chance(0.7) ? handedMs + 500 : this.cutMs());
     // Check the result only if there are no other kinds of faults.
     if (!isAlone) return;
-    const process = this.#cluster.machines[machine];
-    this.#cluster.scheduler.after(handedMs, 'nemesis looks', () => {
-      if (process === undefined || !this.#isStillCut(ways)) return;
+    const process = this.cluster.machines[machine];
+    this.cluster.scheduler.after(handedMs, 'nemesis looks', () => {
+      if (process === undefined || !this.isStillCut(ways)) return;
       const { ownedSlots } = process.front;
       if (ownedSlots > 0)
-        this.#cluster.violate('liveness', `${process.id} is isolated and has ${ownedSlots} slots`);
+        this.cluster.violate('liveness', `${process.id} is isolated and has ${ownedSlots} slots`);
     });
   }
 
   /** Whether exactly these directions are cut, without a break since then. */
-  #isStillCut(ways: readonly (readonly number[])[]): boolean {
-    const { network, scheduler } = this.#cluster;
+  private isStillCut(ways: readonly (readonly number[])[]): boolean {
+    const { network, scheduler } = this.cluster;
     const since = scheduler.now - LIMITS.isolatedAfterMs - HANDED_MS;
     const cuts = ways.map(([from, to]) => network.cuts.get(`${from}>${to}`) ?? Infinity);
     return network.cuts.size === ways.length && cuts.every((at) => at <= since);
@@ -283,8 +283,8 @@ export class Nemesis {
    * The other regions keep the quorum of every store that has members there. A store of only two
    * regions is taken to be in the first one.
    */
-  #cutRegion(machine: number): void {
-    const { processes, options, network, machines } = this.#cluster;
+  private cutRegion(machine: number): void {
+    const { processes, options, network, machines } = this.cluster;
     const own = regionOf(machine);
     const isLost = (region: string | undefined, store: string): boolean => {
       const { regions } = options.places!.get(store)!;
@@ -295,91 +295,91 @@ export class Nemesis {
       connections.filter(({ name }) => isLost(regionOf(at), name)),
     );
     const others = [...machines.keys()].filter((other) => other !== machine);
-    const ms = this.#random.between(100, this.#random.chance(0.5) ? 2_000 : 12_000);
-    this.#cluster.scheduler.note(`region ${own} is cut off for ${ms.toFixed(0)} ms`);
+    const ms = this.random.between(100, this.random.chance(0.5) ? 2_000 : 12_000);
+    this.cluster.scheduler.note(`region ${own} is cut off for ${ms.toFixed(0)} ms`);
     for (const connection of lost) connection.partitioned = true;
     for (const other of others) network.cut(machine, other);
     for (const other of others) network.cut(other, machine);
-    this.#later(ms, ms, `region ${own} is back`, () => {
+    this.later(ms, ms, `region ${own} is back`, () => {
       for (const connection of lost) connection.heal();
       for (const other of others) network.mend(machine, other);
       for (const other of others) network.mend(other, machine);
     });
   }
 
-  #cutMs(): number {
-    return this.#random.between(100, this.#random.chance(0.5) ? 1_500 : 9_000);
+  private cutMs(): number {
+    return this.random.between(100, this.random.chance(0.5) ? 1_500 : 9_000);
   }
 
-  #cut(ways: readonly (readonly number[])[], ms: number): void {
-    const { network } = this.#cluster;
+  private cut(ways: readonly (readonly number[])[], ms: number): void {
+    const { network } = this.cluster;
     for (const [from, to] of ways) network.cut(from, to);
     const text = ways.map(([from, to]) => `${from}>${to}`).join(' ');
-    this.#later(ms, ms, `mended: ${text}`, () => {
+    this.later(ms, ms, `mended: ${text}`, () => {
       for (const [from, to] of ways) network.mend(from, to);
     });
   }
 
-  #partition(): void {
-    const random = this.#random;
-    const all = this.#cluster.connections;
+  private partition(): void {
+    const random = this.random;
+    const all = this.cluster.connections;
     if (all.length === 0) return;
     const one = random.pick(all);
-    const process = this.#cluster.processes.find(({ connections }) => connections.includes(one))!;
+    const process = this.cluster.processes.find(({ connections }) => connections.includes(one))!;
     const cut = random.chance(0.5) ? [one] : process.connections.filter(() => random.chance(0.7));
     for (const connection of cut) connection.partitioned = true;
-    this.#later(100, 9_000, `${process.id} reconnects`, () => {
+    this.later(100, 9_000, `${process.id} reconnects`, () => {
       for (const connection of cut) connection.heal();
     });
   }
 
-  #deafen(machine: number, store: ModelStore): void {
-    const process = this.#cluster.machines[machine];
+  private deafen(machine: number, store: ModelStore): void {
+    const process = this.cluster.machines[machine];
     if (process === undefined) return;
-    const lanes = process.lanes.flatMap(({ connections }) => connections);
-    const deaf = lanes.filter(({ name }) => name === store.name);
-    const keepsReplies = this.#random.pick([0, 0.5]);
+    const workers = process.workers.flatMap(({ connections }) => connections);
+    const deaf = workers.filter(({ name }) => name === store.name);
+    const keepsReplies = this.random.pick([0, 0.5]);
     for (const connection of deaf) Object.assign(connection, { keepsReplies, deaf: true });
-    this.#later(50, 2_500, `${process.id} hears ${store.name}`, () => {
+    this.later(50, 2_500, `${process.id} hears ${store.name}`, () => {
       for (const connection of deaf) connection.deaf = false;
     });
-    if (this.#random.chance(0.6))
-      this.#later(0, 600, `lease of ${store.name} ends`, () => this.#endLease(store, process.id));
+    if (this.random.chance(0.6))
+      this.later(0, 600, `lease of ${store.name} ends`, () => this.endLease(store, process.id));
   }
 
   /**
-   * After the lane's next commit its connection goes deaf, and its term ends. It
+   * After the worker's next commit its connection goes deaf, and its term ends. It
    * hears again just before or just after it asks for the result of the commit. In
    * the second case it may learn that its term has ended while that question is
    * still open.
    */
-  #forget(machine: number, store: ModelStore): void {
-    for (const { connections } of this.#cluster.machines[machine]?.lanes ?? []) {
+  private forget(machine: number, store: ModelStore): void {
+    for (const { connections } of this.cluster.machines[machine]?.workers ?? []) {
       const connection = connections.find(({ name }) => name === store.name)!;
       connection.committed = (termKey) => {
         connection.committed = undefined;
         if (this.over) return;
-        const asks = this.#random.chance(0.5);
+        const asks = this.random.chance(0.5);
         Object.assign(connection, { keepsReplies: asks ? 0.5 : 0, deaf: true });
         const endLease = () => store.endLease(store.leaseOf(termKey), 'nemesis');
-        this.#later(20, 200, `lease of ${termKey} ends`, endLease);
+        this.later(20, 200, `lease of ${termKey} ends`, endLease);
         const at = LIMITS.commitTimeoutMs;
         const [low, high] = asks ? [at, at + 600] : [at - 400, at];
-        this.#later(low, high, `${termKey} hears`, () => (connection.deaf = false));
+        this.later(low, high, `${termKey} hears`, () => (connection.deaf = false));
       };
     }
   }
 
-  #up(name: string): void {
-    for (const store of this.#cluster.stores) if (store.name === name) store.down = false;
-    for (const connection of this.#cluster.connections) {
+  private up(name: string): void {
+    for (const store of this.cluster.stores) if (store.name === name) store.down = false;
+    for (const connection of this.cluster.connections) {
       if (connection.name === name && !connection.partitioned) connection.heal();
     }
   }
 
-  #restartLater(machine: number): void {
-    this.#later(10, 6_000, `restart of machine ${machine}`, () => {
-      if (this.#cluster.machines[machine] === undefined) this.#cluster.start(machine);
+  private restartLater(machine: number): void {
+    this.later(10, 6_000, `restart of machine ${machine}`, () => {
+      if (this.cluster.machines[machine] === undefined) this.cluster.start(machine);
     });
   }
 }

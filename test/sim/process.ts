@@ -1,15 +1,15 @@
 /**
- * A simulated Holdfast process with one clock: a front, lanes in their own threads,
+ * A simulated Holdfast process with one clock: a front, workers in their own threads,
  * and a lease keeper in another thread. It can start, drain, be killed, or be paused
  * and resumed, as a whole or one thread at a time.
  */
-import { Lane } from '../../src/worker/loop.ts';
-import type { LaneMessage } from '../../src/worker/channel/messages.ts';
+import { WorkerLoop } from '../../src/worker/loop.ts';
+import type { WorkerMessage } from '../../src/worker/channel/messages.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
-import { LaneCounters } from '../../src/platform/metrics/counters.ts';
+import { WorkerCounters } from '../../src/platform/metrics/counters.ts';
 import type { LeaseKeeper } from '../../src/storage/store.ts';
 import type { HashKey } from '../../src/storage/slots/hash.ts';
-import type { HomeWishes } from '../../src/storage/slots/home-plan.ts';
+import type { HomeTargets } from '../../src/storage/slots/home-plan.ts';
 import type { PlaceRegions } from '../../src/storage/slots/places.ts';
 import type { ClientConnection } from './actors/client-connection.ts';
 import { Front } from './front.ts';
@@ -30,7 +30,7 @@ export interface ProcessOptions {
   readonly id: string;
   readonly machine: number;
   readonly cluster: string;
-  readonly lanes: number;
+  readonly workers: number;
   readonly stores: readonly ModelStore[];
   readonly network: PeerNetwork;
   /** By store name; undefined: there are no places. */
@@ -54,14 +54,14 @@ const THREAD_HOP_MS = 0.1;
 const SLOW_HOP_MS_MAX = 40;
 /** The longest turn of the front's event loop. */
 const TURN_MS_MAX = 0.4;
-/** After this number of beats without progress of a lane or the front, its leases are no longer renewed. */
+/** After this number of beats without progress of a worker or the front, its leases are no longer renewed. */
 const STILL_BEATS_MAX = 2;
 /** Same value as in src/worker/pool/pool.ts. */
 const TASK_SLACK_MS = 7_000;
 
-interface SimLane {
+interface SimWorker {
   readonly domain: Domain;
-  readonly lane: Lane;
+  readonly worker: WorkerLoop;
   readonly connections: readonly ModelConnection[];
   /** When the last message in each direction arrives. Messages do not overtake each other. */
   inboxAt: number;
@@ -79,26 +79,26 @@ export class SimProcess implements Station {
   readonly domain: Domain;
   readonly keeperDomain: Domain;
   readonly front: Front;
-  readonly lanes: SimLane[] = [];
+  readonly workers: SimWorker[] = [];
   readonly connections: ModelConnection[] = [];
   state: 'serving' | 'stopping' | 'gone' = 'serving';
 
-  readonly #scheduler: Scheduler;
-  readonly #random: Random;
-  readonly #options: ProcessOptions;
-  readonly #leases = new Map<
+  private readonly scheduler: Scheduler;
+  private readonly random: Random;
+  private readonly options: ProcessOptions;
+  private readonly leases = new Map<
     string,
-    { lane: number; connection: ModelConnection; lease: string; seen: number; still: number }
+    { worker: number; connection: ModelConnection; lease: string; seen: number; still: number }
   >();
-  #disturbedAt = -Infinity;
+  private disturbedAt = -Infinity;
   /** The keeper's view of the front's thread: its last progress, and the number of beats since then. */
-  #frontSeen = -1;
-  #frontStill = 0;
+  private frontSeen = -1;
+  private frontStill = 0;
 
   constructor(scheduler: Scheduler, random: Random, options: ProcessOptions) {
-    this.#scheduler = scheduler;
-    this.#random = random;
-    this.#options = options;
+    this.scheduler = scheduler;
+    this.random = random;
+    this.options = options;
     this.id = options.id;
     this.machine = options.machine;
     this.process = new Domain(options.id);
@@ -106,13 +106,14 @@ export class SimProcess implements Station {
     this.keeperDomain = new Domain(`${options.id}.keeper`, this.process);
     // Two clocks differ by at most 500 ppm, which ttlPadMs allows for.
     this.clock = new SimClock(scheduler, random.fork('clock'), 1 + random.between(-250e-6, 250e-6));
-    this.front = this.#makeFront();
+    this.front = this.makeFront();
     options.network.attach(this);
-    const keepers = options.stores.map((store) => this.#connect(store, 'keeper', this.keeperDomain));
-    for (let lane = 0; lane < options.lanes; lane++) this.lanes.push(this.#makeLane(lane, keepers));
-    for (const { lane, domain } of this.lanes)
-      this.#scheduler.after(0, `${domain.name} starts`, () => lane.start(), domain);
-    this.#beat();
+    const keepers = options.stores.map((store) => this.openConnection(store, 'keeper', this.keeperDomain));
+    for (let worker = 0; worker < options.workers; worker++)
+      this.workers.push(this.makeWorker(worker, keepers));
+    for (const { worker, domain } of this.workers)
+      this.scheduler.after(0, `${domain.name} starts`, () => worker.start(), domain);
+    this.beat();
   }
 
   get alive(): boolean {
@@ -132,34 +133,34 @@ export class SimProcess implements Station {
   /** Simulates kill -9. Nothing of the process runs any more, but what it has sent still travels. */
   kill(): void {
     this.state = 'gone';
-    for (const { lane } of this.lanes) lane.kill();
+    for (const { worker } of this.workers) worker.kill();
     this.process.kill();
-    this.#options.network.detach(this);
+    this.options.network.detach(this);
   }
 
   /** Simulates SIGSTOP for the process or one of its threads. The clock continues. */
   pause(domain: Domain): void {
-    this.#scheduler.pause(domain);
+    this.scheduler.pause(domain);
   }
 
   resume(domain: Domain): void {
-    this.#scheduler.resume(domain);
+    this.scheduler.resume(domain);
     this.disturbed();
   }
 
-  /** Tells the lanes in which stores slots should be. */
-  setHomes(wishes: HomeWishes): void {
-    for (const to of this.lanes) this.#tell(to, 'hears of new homes', () => to.lane.setHomes(wishes));
+  /** Tells the workers in which stores slots should be. */
+  setHomes(targets: HomeTargets): void {
+    for (const to of this.workers) this.tell(to, 'hears of new homes', () => to.worker.setHomes(targets));
   }
 
   /** True while a thread is paused. */
-  get #isDisturbed(): boolean {
-    return this.domain.paused || this.lanes.some(({ domain }) => domain.paused);
+  private get isDisturbed(): boolean {
+    return this.domain.paused || this.workers.some(({ domain }) => domain.paused);
   }
 
   /** Restarts the time within which answers must arrive. */
   disturbed(): void {
-    this.#disturbedAt = this.clock.now();
+    this.disturbedAt = this.clock.now();
   }
 
   /**
@@ -168,82 +169,82 @@ export class SimProcess implements Station {
    */
   stop(done: () => void): void {
     this.state = 'stopping';
-    const left = this.#leave(done);
-    left.catch((error: unknown) => this.#options.complain(`stop failed: ${String(error)}`));
+    const left = this.leave(done);
+    left.catch((error: unknown) => this.options.complain(`stop failed: ${String(error)}`));
   }
 
-  async #leave(done: () => void): Promise<void> {
+  private async leave(done: () => void): Promise<void> {
     const { front } = this;
-    front.refuseClients();
-    await this.#onLanes('leaves', (lane) => lane.leave());
-    await front.drain(this.#options.requestTimeoutMs + LIMITS.stallMs);
-    await this.#onLanes('stops', (lane) => lane.stop());
+    front.rejectClients();
+    await this.onWorkers('leaves', (worker) => worker.leave());
+    await front.drain(this.options.requestTimeoutMs + LIMITS.stallMs);
+    await this.onWorkers('stops', (worker) => worker.stop());
     // The last answers are still travelling between the threads.
-    await new Promise<void>((resolve) => this.#inFront(50 * THREAD_HOP_MS, `${this.id} closes`, resolve));
+    await new Promise<void>((resolve) => this.inFront(50 * THREAD_HOP_MS, `${this.id} closes`, resolve));
     front.close();
-    await new Promise<void>((resolve) => this.#inFront(TURN_MS_MAX, `${this.id} exits`, resolve));
-    this.#exit(done);
+    await new Promise<void>((resolve) => this.inFront(TURN_MS_MAX, `${this.id} exits`, resolve));
+    this.exit(done);
   }
 
-  #exit(done: () => void): void {
+  private exit(done: () => void): void {
     const { unanswered, connections } = this.front;
     if (unanswered.length > 0) {
-      this.#options.complain(
+      this.options.complain(
         `${this.id}: stopped with ${unanswered.length} requests unanswered: ${unanswered.join(', ')}`,
       );
     }
-    if (connections.open < 0) this.#options.complain(`${this.id}: ${connections.open} requests are open`);
+    if (connections.open < 0) this.options.complain(`${this.id}: ${connections.open} requests are open`);
     this.kill();
     done();
   }
 
-  /** Runs a task on all lanes. Does not wait for a lane that does not finish it in time. */
-  async #onLanes(what: string, task: (lane: Lane) => Promise<void>): Promise<void> {
-    const ended = this.lanes.map((to) => {
+  /** Runs a task on all workers. Does not wait for a worker that does not finish it in time. */
+  private async onWorkers(what: string, task: (worker: WorkerLoop) => Promise<void>): Promise<void> {
+    const ended = this.workers.map((to) => {
       return new Promise<void>((resolve, reject) => {
-        this.#tell(to, what, () => {
-          task(to.lane).then(() => this.#inFront(this.#hop(), `${to.domain.name} ${what}`, resolve), reject);
+        this.tell(to, what, () => {
+          task(to.worker).then(() => this.inFront(this.hop(), `${to.domain.name} ${what}`, resolve), reject);
         });
       });
     });
     const late = new Promise<void>((resolve) => {
-      this.clock.for(this.domain).after(this.#options.requestTimeoutMs + TASK_SLACK_MS, resolve);
+      this.clock.for(this.domain).after(this.options.requestTimeoutMs + TASK_SLACK_MS, resolve);
     });
     await Promise.race([Promise.all(ended), late]);
   }
 
-  #hop(): number {
-    const slow = this.#random.chance(this.#options.slowHop);
-    return slow ? this.#random.between(0, SLOW_HOP_MS_MAX) : this.#random.delay(THREAD_HOP_MS);
+  private hop(): number {
+    const slow = this.random.chance(this.options.slowHop);
+    return slow ? this.random.between(0, SLOW_HOP_MS_MAX) : this.random.delay(THREAD_HOP_MS);
   }
 
-  #inFront(delayMs: number, label: string, run: () => void): void {
-    this.#scheduler.after(delayMs, label, run, this.domain);
+  private inFront(delayMs: number, label: string, run: () => void): void {
+    this.scheduler.after(delayMs, label, run, this.domain);
   }
 
-  #connect(store: ModelStore, thread: string, domain: Domain): ModelConnection {
+  private openConnection(store: ModelStore, thread: string, domain: Domain): ModelConnection {
     const name = `${this.id}.${thread}`;
     const host = { domain, clock: this.clock.for(domain) };
-    const random = this.#random.fork(`${name}>${store.name}`);
-    const connection = new ModelConnection(this.#scheduler, random, store, name, host, this.#options.faults);
-    connection.isNear = this.#options.places !== undefined;
+    const random = this.random.fork(`${name}>${store.name}`);
+    const connection = new ModelConnection(this.scheduler, random, store, name, host, this.options.faults);
+    connection.isNear = this.options.places !== undefined;
     this.connections.push(connection);
     return connection;
   }
 
-  #makeLane(index: number, keepers: readonly ModelConnection[]): SimLane {
-    const { stores, lanes, slots, requestTimeoutMs, places, region } = this.#options;
+  private makeWorker(index: number, keepers: readonly ModelConnection[]): SimWorker {
+    const { stores, workers, slots, requestTimeoutMs, places, region } = this.options;
     const domain = new Domain(`${this.id}.${index}`, this.process);
-    const connections = stores.map((store) => this.#connect(store, String(index), domain));
-    const random = this.#random.fork(`lane ${index}`);
+    const connections = stores.map((store) => this.openConnection(store, String(index), domain));
+    const random = this.random.fork(`lane ${index}`);
     const names = stores.map((store) => store.name);
-    const counters = new LaneCounters(
-      new SharedArrayBuffer(LaneCounters.bytes(names.length)),
+    const counters = new WorkerCounters(
+      new SharedArrayBuffer(WorkerCounters.bytes(names.length)),
       [...names].sort(),
     );
-    const lane = new Lane({
-      lane: index,
-      lanes,
+    const worker = new WorkerLoop({
+      worker: index,
+      workers,
       process: {
         id: this.id,
         address: addressOf(this.machine),
@@ -254,25 +255,25 @@ export class SimProcess implements Station {
       places,
       slots,
       clock: this.clock.for(domain),
-      keeper: this.#keeperOf(index, keepers),
+      keeper: this.keeperOf(index, keepers),
       counters,
       requestTimeoutMs,
       hasTrail: true,
       randomHex: (bytes) => random.hex(bytes),
-      emit: (message) => this.#emit(index, message),
-      onProgress: () => void this.lanes[index].progress++,
+      emit: (message) => this.emit(index, message),
+      onProgress: () => void this.workers[index].progress++,
       mainHeartbeat: () => this.front.sweeps,
     });
-    return { domain, lane, connections, inboxAt: 0, outboxAt: 0, progress: 0 };
+    return { domain, worker, connections, inboxAt: 0, outboxAt: 0, progress: 0 };
   }
 
   // ---- front
 
-  #makeFront(): Front {
-    const { cluster, hashKey, slots, stores, lanes, requestTimeoutMs, honestClocks } = this.#options;
-    const { places, region } = this.#options;
-    const settings = { process: this.id, cluster, hashKey, slots, lanes, requestTimeoutMs, honestClocks };
-    const random = this.#random.fork('front');
+  private makeFront(): Front {
+    const { cluster, hashKey, slots, stores, workers, requestTimeoutMs, honestClocks } = this.options;
+    const { places, region } = this.options;
+    const settings = { process: this.id, cluster, hashKey, slots, workers, requestTimeoutMs, honestClocks };
+    const random = this.random.fork('front');
     return new Front(
       {
         ...settings,
@@ -283,105 +284,105 @@ export class SimProcess implements Station {
       {
         clock: this.clock.for(this.domain),
         random,
-        open: this.#options.network.openFrom(this),
+        open: this.options.network.openFrom(this),
         // Most turns read one frame, some read several.
         defer: (run) =>
-          this.#inFront(
+          this.inFront(
             random.chance(0.5) ? 0 : random.between(0, TURN_MS_MAX),
             `${this.id} ends a turn`,
             run,
           ),
-        submit: (lane, buffer, length, seen, taken) => this.#submit(lane, buffer, length, seen, taken),
+        submit: (worker, buffer, length, seen, taken) => this.submit(worker, buffer, length, seen, taken),
         gone: (connection) =>
-          this.lanes.forEach((to) =>
-            this.#tell(to, 'hears who is gone', () => to.lane.disconnected(connection)),
+          this.workers.forEach((to) =>
+            this.tell(to, 'hears who is gone', () => to.worker.disconnected(connection)),
           ),
         want: (wanted) =>
-          this.lanes.forEach((to) => this.#tell(to, 'hears what is wanted', () => to.lane.want(wanted))),
-        noteTtl: (ttlMs) => {
-          const [to] = this.lanes;
-          this.#tell(to, `notes a TTL of ${ttlMs} ms`, () => void to.lane.ttls.note(ttlMs));
+          this.workers.forEach((to) => this.tell(to, 'hears what is wanted', () => to.worker.want(wanted))),
+        recordTtl: (ttlMs) => {
+          const [to] = this.workers;
+          this.tell(to, `notes a TTL of ${ttlMs} ms`, () => void to.worker.ttls.note(ttlMs));
         },
         reach: (reachable, place) =>
-          this.lanes.forEach((to) =>
-            this.#tell(to, `hears reach ${reachable}`, () => to.lane.setReachable(reachable, place)),
+          this.workers.forEach((to) =>
+            this.tell(to, `hears reach ${reachable}`, () => to.worker.setReachable(reachable, place)),
           ),
         silent: (processes) =>
-          this.lanes.forEach((to) =>
-            this.#tell(to, 'hears who is silent', () => to.lane.setSilent(processes)),
+          this.workers.forEach((to) =>
+            this.tell(to, 'hears who is silent', () => to.worker.setSilent(processes)),
           ),
-        undisturbedSince: () => (this.#isDisturbed ? this.clock.now() : this.#disturbedAt),
-        note: (text) => this.#scheduler.note(text),
-        complain: (text) => this.#options.complain(`${this.id}: ${text}`),
+        undisturbedSince: () => (this.isDisturbed ? this.clock.now() : this.disturbedAt),
+        note: (text) => this.scheduler.note(text),
+        complain: (text) => this.options.complain(`${this.id}: ${text}`),
       },
     );
   }
 
-  #submit(index: number, buffer: ArrayBuffer, length: number, seen: number, taken: () => void): void {
-    const to = this.lanes[index];
+  private submit(index: number, buffer: ArrayBuffer, length: number, seen: number, taken: () => void): void {
+    const to = this.workers[index];
     const moved = structuredClone(buffer, { transfer: [buffer] });
-    this.#tell(to, `batch of ${length} bytes`, () => {
-      to.lane.submit(moved, length, seen);
-      this.#inFront(this.#hop(), `${to.domain.name} took a batch`, taken);
+    this.tell(to, `batch of ${length} bytes`, () => {
+      to.worker.submit(moved, length, seen);
+      this.inFront(this.hop(), `${to.domain.name} took a batch`, taken);
     });
   }
 
-  /** Sends a task to the thread of a lane. Tasks arrive in the order in which they were sent. */
-  #tell(to: SimLane, what: string, run: () => void): void {
-    to.inboxAt = Math.max(to.inboxAt, this.#scheduler.now + this.#hop());
-    this.#scheduler.after(to.inboxAt - this.#scheduler.now, `${to.domain.name} ${what}`, run, to.domain);
+  /** Sends a task to the thread of a worker. Tasks arrive in the order in which they were sent. */
+  private tell(to: SimWorker, what: string, run: () => void): void {
+    to.inboxAt = Math.max(to.inboxAt, this.scheduler.now + this.hop());
+    this.scheduler.after(to.inboxAt - this.scheduler.now, `${to.domain.name} ${what}`, run, to.domain);
   }
 
-  /** The lane loses the buffers of answers: between real threads they are used again at once. */
-  #emit(index: number, message: LaneMessage): void {
-    const transfer = message.kind === 'answers' ? [message.buffer] : [];
+  /** The worker loses the buffers of answers: between real threads they are used again at once. */
+  private emit(index: number, message: WorkerMessage): void {
+    const transfer = message.kind === 'responses' ? [message.buffer] : [];
     const moved = structuredClone(message, { transfer });
-    const from = this.lanes[index];
-    from.outboxAt = Math.max(from.outboxAt, this.#scheduler.now + this.#hop());
+    const from = this.workers[index];
+    from.outboxAt = Math.max(from.outboxAt, this.scheduler.now + this.hop());
     const run = () => this.front.hear(index, moved);
-    const wait = from.outboxAt - this.#scheduler.now;
-    this.#scheduler.after(wait, `${from.domain.name} says ${describe(moved)}`, run, this.domain);
+    const wait = from.outboxAt - this.scheduler.now;
+    this.scheduler.after(wait, `${from.domain.name} says ${describe(moved)}`, run, this.domain);
   }
 
   // ---- keeper
 
-  #keeperOf(lane: number, keepers: readonly ModelConnection[]): LeaseKeeper {
+  private keeperOf(worker: number, keepers: readonly ModelConnection[]): LeaseKeeper {
     const tell = (run: () => void) => {
-      this.#scheduler.after(this.#hop(), `${this.id}.${lane} tells the keeper`, run, this.keeperDomain);
+      this.scheduler.after(this.hop(), `${this.id}.${worker} tells the keeper`, run, this.keeperDomain);
     };
     return {
       keep: (shard, lease) => {
         const connection = keepers.find(({ name }) => name === shard)!;
-        tell(() => this.#leases.set(`${shard} ${lease}`, { lane, connection, lease, seen: -1, still: 0 }));
+        tell(() => this.leases.set(`${shard} ${lease}`, { worker, connection, lease, seen: -1, still: 0 }));
       },
-      drop: (shard, lease) => tell(() => this.#leases.delete(`${shard} ${lease}`)),
+      drop: (shard, lease) => tell(() => this.leases.delete(`${shard} ${lease}`)),
     };
   }
 
-  /** Renews each lease four times during its TTL, as long as its lane and the front make progress. */
-  #beat(): void {
+  /** Renews each lease four times during its TTL, as long as its worker and the front make progress. */
+  private beat(): void {
     this.clock.for(this.keeperDomain).after(LIMITS.leaseTtlMs / 4, () => {
       const { sweeps } = this.front;
-      this.#frontStill = sweeps === this.#frontSeen ? this.#frontStill + 1 : 0;
-      this.#frontSeen = sweeps;
-      for (const [key, entry] of this.#leases) {
-        const { progress } = this.lanes[entry.lane];
+      this.frontStill = sweeps === this.frontSeen ? this.frontStill + 1 : 0;
+      this.frontSeen = sweeps;
+      for (const [key, entry] of this.leases) {
+        const { progress } = this.workers[entry.worker];
         entry.still = progress === entry.seen ? entry.still + 1 : 0;
         entry.seen = progress;
-        if (entry.still > STILL_BEATS_MAX || this.#frontStill > STILL_BEATS_MAX) continue;
+        if (entry.still > STILL_BEATS_MAX || this.frontStill > STILL_BEATS_MAX) continue;
         entry.connection.keepAlive(entry.lease).then(
-          (there) => void (there || this.#leases.delete(key)),
+          (there) => void (there || this.leases.delete(key)),
           () => undefined,
         );
       }
-      this.#beat();
+      this.beat();
     });
   }
 }
 
-function describe(message: LaneMessage): string {
+function describe(message: WorkerMessage): string {
   switch (message.kind) {
-    case 'answers':
+    case 'responses':
     case 'bounced':
       return `${message.kind} (${message.length} bytes)`;
     case 'owned':

@@ -13,7 +13,7 @@ export interface Faults {
   /** Starts a process on a machine that has none. */
   readonly join?: number;
   readonly pauseProcess?: number;
-  readonly pauseLane?: number;
+  readonly pauseWorker?: number;
   readonly pauseKeeper?: number;
   readonly pauseFront?: number;
   readonly endLease?: number;
@@ -86,13 +86,13 @@ export interface Profile {
   readonly sweepEveryMs?: number;
   /** Replaces the default, which is longer than any run. */
   readonly isolatedAfterMs?: number;
-  /** After how long without a link heirs read ahead, in ms. If not set, they never do. */
+  /** After how long without a link successors read ahead, in ms. If not set, they never do. */
   readonly silentAfterMs?: number;
 }
 
 const FLAKY_STORE: NetworkFaults = {
   delayMs: 1,
-  refuse: 0.005,
+  reject: 0.005,
   loseRequest: 0.003,
   loseReply: 0.006,
   late: 0.01,
@@ -104,7 +104,7 @@ const FLAKY_STORE: NetworkFaults = {
 /** For a while, nearly every call fails. */
 export const STORM: NetworkFaults = {
   delayMs: 10,
-  refuse: 0.1,
+  reject: 0.1,
   loseRequest: 0.05,
   loseReply: 0.15,
   late: 0.15,
@@ -124,7 +124,7 @@ const FLAKY_CLIENTS: ClientNetwork = {
 };
 const FLAKY_PEERS: PeerFaults = {
   delayMs: 0.5,
-  refuse: 0.1,
+  reject: 0.1,
   slowConnect: 0.1,
   slowConnectMsMax: 3_000,
   breakOff: 0.002,
@@ -193,7 +193,7 @@ export const PROFILES = {
     isolatedAfterMs: 1_000,
   },
   pauses: {
-    faults: { pauseProcess: 3, pauseLane: 3, pauseKeeper: 1, pauseFront: 2 },
+    faults: { pauseProcess: 3, pauseWorker: 3, pauseKeeper: 1, pauseFront: 2 },
     everyMs: 2_500,
     store: FLAKY_STORE,
     clients: CALM_CLIENTS,
@@ -259,7 +259,7 @@ export const PROFILES = {
     waits: 0.5,
     sessions: 1,
   },
-  /** The same while lanes and stores fail. */
+  /** The same while workers and stores fail. */
   lostHomes: {
     faults: {
       reweigh: 12,
@@ -270,7 +270,7 @@ export const PROFILES = {
       deaf: 3,
       forget: 4,
       pauseProcess: 2,
-      pauseLane: 1,
+      pauseWorker: 1,
       outage: 1,
       full: 1,
       storm: 1,
@@ -305,7 +305,7 @@ export const PROFILES = {
       stop: 1,
       endLease: 2,
       pauseProcess: 2,
-      pauseLane: 1,
+      pauseWorker: 1,
       outage: 1,
       storm: 1,
     },
@@ -316,8 +316,8 @@ export const PROFILES = {
     stores: 3,
     sweepEveryMs: 300,
   },
-  /** Heirs read ahead, for processes that have died and for those that go on writing before their terms end. */
-  heirs: {
+  /** Successors read ahead, for processes that have died and for those that go on writing before their terms end. */
+  successors: {
     faults: { kill: 3, isolate: 4, cutPeers: 3, endLease: 4, pauseProcess: 2, partition: 1, join: 1 },
     everyMs: 900,
     store: FLAKY_STORE,
@@ -335,7 +335,7 @@ export const PROFILES = {
   },
   /** The same on embedded shards, where no lease ends a term. */
   slowEmbedded: {
-    faults: { slowDisk: 6, kill: 1, stop: 1, full: 1, pauseLane: 1, reweigh: 1 },
+    faults: { slowDisk: 6, kill: 1, stop: 1, full: 1, pauseWorker: 1, reweigh: 1 },
     everyMs: 2_000,
     store: CALM,
     clients: CALM_CLIENTS,
@@ -348,7 +348,7 @@ export const PROFILES = {
       stop: 1,
       join: 1,
       pauseProcess: 3,
-      pauseLane: 2,
+      pauseWorker: 2,
       pauseKeeper: 1,
       pauseFront: 1,
       endLease: 2,

@@ -31,7 +31,7 @@ import {
   NAMES,
   OF_SESSIONS,
   WAIT_MS_MAX,
-  wishesFor,
+  targetsFor,
 } from './actors/desired-state.ts';
 
 export interface RunResult {
@@ -55,7 +55,7 @@ export interface RunResult {
   readonly unknown: number;
   readonly commits: number;
   readonly terms: number;
-  readonly handOvers: number;
+  readonly handovers: number;
   /** How often a slot came to another store. */
   readonly moves: number;
   readonly forwards: number;
@@ -175,7 +175,7 @@ export async function run(seed: number, profileName?: ProfileName): Promise<RunR
     shards: profile.stores ?? SHARDS,
     engine: profile.embedded ? 'embedded' : 'etcd',
     machines,
-    lanes: 1 + random.fork('lanes').below(2),
+    workers: 1 + random.fork('lanes').below(2),
     slots: SLOTS,
     requestTimeoutMs: profile.requestTimeoutMs ?? LIMITS.requestTimeoutMsDefault,
     storeFaults: profile.store,
@@ -232,7 +232,7 @@ function load(cluster: Cluster, random: Random, profile: Profile, history: Histo
     const client = join(`c${i}`);
     client.paceMs = kind.writeEveryMs;
     const want = (lock: string, share: number) => {
-      if (client.random.chance(share)) new Actor(client, lock, wishesFor(lock, waits));
+      if (client.random.chance(share)) new Actor(client, lock, targetsFor(lock, waits));
     };
     for (const lock of HOT) want(lock, kind.hot);
     for (const lock of COOL) want(lock, kind.cool);
@@ -293,7 +293,7 @@ async function live(
   const wellFrom = scheduler.now + SETTLE_MS;
   await go(cluster, wellFrom + WELL_MS);
   for (const client of clients) client.stopped = true;
-  // Wait for the end of everything that is still open: waits, time-outs of clients, late copies of requests.
+  // Wait for the end of everything that is still open: waits, timeouts of clients, late copies of requests.
   await go(cluster, scheduler.now + Math.max(cluster.options.requestTimeoutMs, WAIT_MS_MAX) + 2_000);
   const judged = ({ sentAt, patienceMs }: OpRecord) =>
     patienceMs > SERVED_MS && sentAt >= wellFrom && sentAt < wellFrom + WELL_MS;
@@ -340,7 +340,7 @@ function hangUpNowAndThen(client: Client, until: number): void {
 }
 
 function checkServed(cluster: Cluster, op: OpRecord): void {
-  const servedMs = op.wish.waitMs + SERVED_MS;
+  const servedMs = op.target.waitMs + SERVED_MS;
   if (op.seen !== undefined && op.seen.status < 500 && op.endedAt - op.sentAt <= servedMs) return;
   cluster.violate('liveness', `${SETTLE_MS} ms after the last fault: ${describe(op)}`);
 }
@@ -349,10 +349,10 @@ function checkServed(cluster: Cluster, op: OpRecord): void {
  * The client let the session expire, and was told in time that the outcome is
  * unknown. A grant in the last moments of a session can't be promised any more.
  */
-function isOfLapsed(history: History, { wish, unheardAt, sentAt: askedAt }: OpRecord): boolean {
-  if (wish.session === '' || unheardAt - askedAt > wish.waitMs + SERVED_MS) return false;
+function isOfLapsed(history: History, { target, unheardAt, sentAt: askedAt }: OpRecord): boolean {
+  if (target.session === '' || unheardAt - askedAt > target.waitMs + SERVED_MS) return false;
   const { sessionOps } = history;
-  return !sessionOps.some(({ session, sentAt }) => session === wish.session && sentAt >= unheardAt);
+  return !sessionOps.some(({ session, sentAt }) => session === target.session && sentAt >= unheardAt);
 }
 
 /**
@@ -379,12 +379,12 @@ async function readAllBack(cluster: Cluster, random: Random, history: History): 
   for (let machine = 0; machine < cluster.options.machines; machine++) cluster.kill(machine);
   cluster.start(0);
   await go(cluster, scheduler.now + SETTLE_MS);
-  let answered = 0;
+  let responded = 0;
   for (const name of NAMES)
-    client.ask({ op: 'get', name }, (reply) => void (answered += reply?.status === 200 ? 1 : 0));
+    client.ask({ op: 'get', name }, (reply) => void (responded += reply?.status === 200 ? 1 : 0));
   await go(cluster, scheduler.now + SERVED_MS);
-  if (answered === NAMES.length) return [];
-  return [{ rule: 'liveness', text: `a new process answers for ${answered} of ${NAMES.length} locks` }];
+  if (responded === NAMES.length) return [];
+  return [{ rule: 'liveness', text: `a new process answers for ${responded} of ${NAMES.length} locks` }];
 }
 
 async function go(cluster: Cluster, until: number): Promise<void> {
@@ -413,13 +413,13 @@ function report(
     ops: history.ops.length,
     granted: grants.length,
     waited: grants.filter(({ queuedAt }) => queuedAt < Infinity).length,
-    inSessions: grants.filter(({ wish }) => wish.session !== '').length,
-    shared: grants.filter(({ wish }) => wish.mode !== 'exclusive').length,
+    inSessions: grants.filter(({ target }) => target.session !== '').length,
+    shared: grants.filter(({ target }) => target.mode !== 'exclusive').length,
     forced: history.ops.reduce((sum, { seen }) => sum + (seen?.released ?? 0), 0),
     unknown: history.ops.filter((op) => op.seen === undefined).length,
     commits: puts.filter(({ key }) => key.startsWith('holdfast/journal/')).length,
     terms: new Set(puts.map(({ key }) => key).filter((key) => key.startsWith('holdfast/term/'))).size,
-    handOvers: puts.filter(({ key, value }) => {
+    handovers: puts.filter(({ key, value }) => {
       return key.startsWith('holdfast/slot/') && Buffer.from(value!).includes('"owner":null,"next":"');
     }).length,
     moves: puts.filter(({ key, value }) => {

@@ -1,20 +1,20 @@
 /**
- * Shared by the tests of waits and watches: one lane with all slots, commits whose
+ * Shared by the tests of waits and watches: one worker with all slots, commits whose
  * replies can be delayed, and a front that tries again.
  */
 import { vi } from 'vitest';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { JOURNAL_PREFIX, termKey } from '../../src/storage/slots/records.ts';
 import { ShardError } from '../../src/storage/store.ts';
-import { LaneRig, type RigLane } from './rig.ts';
-import type { LaneOp, Said } from './words.ts';
+import { WorkerRig, type RigWorker } from './rig.ts';
+import type { WorkerOp, Said } from './words.ts';
 
 export const SLOT = 5;
 /** The connection of requests that a peer forwarded. Requests of the front itself have connection 1. */
 export const PEER = 77;
 
-export async function alone(): Promise<{ rig: LaneRig; a: RigLane }> {
-  const rig = await LaneRig.begin();
+export async function alone(): Promise<{ rig: WorkerRig; a: RigWorker }> {
+  const rig = await WorkerRig.begin();
   const a = rig.start('a');
   await rig.run(1_000);
   return { rig, a };
@@ -23,7 +23,7 @@ export async function alone(): Promise<{ rig: LaneRig; a: RigLane }> {
 let attempts = 0;
 
 /** An acquire of the lock `name`. Its owner label is the same as its token. */
-export function claim(token: string, more: Partial<LaneOp> = {}): LaneOp {
+export function claim(token: string, more: Partial<WorkerOp> = {}): WorkerOp {
   return {
     kind: 'acquire',
     slot: SLOT,
@@ -35,31 +35,31 @@ export function claim(token: string, more: Partial<LaneOp> = {}): LaneOp {
   };
 }
 
-export function wait(token: string, more: Partial<LaneOp> = {}): LaneOp {
+export function wait(token: string, more: Partial<WorkerOp> = {}): WorkerOp {
   return claim(token, { waitMs: 60_000, attempt: ++attempts, ...more });
 }
 
-export function release(token: string, more: Partial<LaneOp> = {}): LaneOp {
+export function release(token: string, more: Partial<WorkerOp> = {}): WorkerOp {
   return { kind: 'release', slot: SLOT, name: 'lock', token: `uuid:${token}`, ...more };
 }
 
-export function watch(more: Partial<LaneOp> = {}): LaneOp {
+export function watch(more: Partial<WorkerOp> = {}): WorkerOp {
   return { kind: 'watch', slot: SLOT, name: 'lock', attempt: ++attempts, ...more };
 }
 
 /** All journal entries written so far. */
-export function journal(rig: LaneRig): Buffer[] {
+export function journal(rig: WorkerRig): Buffer[] {
   const changes = rig.store.log.flatMap((applied) => applied.changes);
   const puts = changes.filter(({ key, value }) => key.startsWith(JOURNAL_PREFIX) && value !== undefined);
   return puts.map(({ value }) => Buffer.from(value!));
 }
 
-export function entries(rig: LaneRig): number {
+export function entries(rig: WorkerRig): number {
   return journal(rig).length;
 }
 
 /** Commits arrive, but their replies wait until the returned function is called. */
-export function holdUp({ connection }: RigLane): () => void {
+export function holdUp({ connection }: RigWorker): () => void {
   const commit = connection.commit.bind(connection);
   let go = (): void => undefined;
   const gone = new Promise<void>((resolve) => (go = resolve));
@@ -74,10 +74,10 @@ export function holdUp({ connection }: RigLane): () => void {
   };
 }
 
-/** The next commit does not arrive, and the term ends before the lane knows that. */
-export function loseNext(rig: LaneRig, lane: RigLane): void {
-  const { term } = lane;
-  vi.spyOn(lane.connection, 'commit').mockImplementationOnce(async () => {
+/** The next commit does not arrive, and the term ends before the worker knows that. */
+export function loseNext(rig: WorkerRig, worker: RigWorker): void {
+  const { term } = worker;
+  vi.spyOn(worker.connection, 'commit').mockImplementationOnce(async () => {
     rig.store.txn({ compares: [], changes: [{ delete: termKey(term) }] }, 'test');
     throw new ShardError('unknown', 'the reply was lost');
   });
@@ -93,20 +93,20 @@ export class Wait {
   readonly codes: string[] = [];
   /** Pause before the wait is sent again. */
   delayMs: number = LIMITS.resumeMs;
-  private readonly rig: LaneRig;
-  private readonly op: LaneOp;
+  private readonly rig: WorkerRig;
+  private readonly op: WorkerOp;
 
-  constructor(rig: LaneRig, op: LaneOp) {
+  constructor(rig: WorkerRig, op: WorkerOp) {
     this.rig = rig;
     this.op = op;
   }
 
-  /** Returns false if no lane serves the slot. */
-  send(flags: LaneOp['flags'] = []): boolean {
-    const lane = this.rig.lanes.find((one) => !one.isDead && one.served.has(this.op.slot));
-    if (lane === undefined) return false;
-    const [id] = lane.send([{ ...this.op, attempt: ++attempts, flags }]);
-    lane.hearOf(id, (said) => this.hear(said));
+  /** Returns false if no worker serves the slot. */
+  send(flags: WorkerOp['flags'] = []): boolean {
+    const worker = this.rig.workers.find((one) => !one.isDead && one.served.has(this.op.slot));
+    if (worker === undefined) return false;
+    const [id] = worker.send([{ ...this.op, attempt: ++attempts, flags }]);
+    worker.hearOf(id, (said) => this.hear(said));
     return true;
   }
 

@@ -1,22 +1,22 @@
 /**
- * Cached reads at the lane that owns the slot: from memory for this process, and for the
+ * Cached reads at the worker that owns the slot: from memory for this process, and for the
  * caches of others, which then learn of changes.
  */
 import { describe, expect, it, vi } from 'vitest';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { alone, claim, holdUp, PEER, release, SLOT } from './attached-clients-rig.ts';
-import { CACHE, LaneRig, type RigLane } from './rig.ts';
-import type { LaneOp, Said } from './words.ts';
+import { CACHE, WorkerRig, type RigWorker } from './rig.ts';
+import type { WorkerOp, Said } from './words.ts';
 
-const get = (more: Partial<LaneOp> = {}): LaneOp => ({ kind: 'get', slot: SLOT, name: 'lock', ...more });
-const cached = (): LaneOp => get({ flags: ['cached'] });
-const forOther = (): LaneOp => get({ flags: ['cached', 'forwarded'], connection: PEER });
+const get = (more: Partial<WorkerOp> = {}): WorkerOp => ({ kind: 'get', slot: SLOT, name: 'lock', ...more });
+const cached = (): WorkerOp => get({ flags: ['cached'] });
+const forOther = (): WorkerOp => get({ flags: ['cached', 'forwarded'], connection: PEER });
 
 /** From memory: the answer has an age. */
 const isAged = ({ sections }: Said): boolean => sections.includes('detail');
 
 /** What the cache was told: the keys, and who held them. */
-function reports(a: RigLane): (string | string[])[] {
+function reports(a: RigWorker): (string | string[])[] {
   return a.events
     .filter(({ connection }) => connection === CACHE)
     .map(({ sections, detail, places }) =>
@@ -31,7 +31,7 @@ describe('a cached read of this process', () => {
     await rig.run(200);
     const trips = vi.spyOn(a.connection, 'confirm');
     const [id] = a.send([cached()]);
-    const said = a.answers.get(id)!;
+    const said = a.responses.get(id)!;
     expect(said).toMatchObject({ status: 200, places: [{ owner: 'first', fencingToken }] });
     expect(isAged(said)).toBe(true);
     expect(said.places[0].expiresInMs).toBeLessThanOrEqual(29_800);
@@ -46,11 +46,11 @@ describe('a cached read of this process', () => {
     a.send([release('first')]);
     const [id] = a.send([cached()]);
     await rig.run(100);
-    expect(a.answers.has(id)).toBe(false);
+    expect(a.responses.has(id)).toBe(false);
     go();
     await rig.run(20);
-    expect(a.answers.get(id)).toMatchObject({ status: 200, places: [] });
-    expect(isAged(a.answers.get(id)!)).toBe(false);
+    expect(a.responses.get(id)).toMatchObject({ status: 200, places: [] });
+    expect(isAged(a.responses.get(id)!)).toBe(false);
     rig.checkRun();
   });
 
@@ -59,9 +59,9 @@ describe('a cached read of this process', () => {
     await a.ask(get());
     await rig.run(LIMITS.cachedAgeMsMax + 100);
     const [late] = a.send([cached()]);
-    expect(a.answers.has(late)).toBe(false);
+    expect(a.responses.has(late)).toBe(false);
     await rig.run(20);
-    expect(isAged(a.answers.get(late)!)).toBe(false);
+    expect(isAged(a.responses.get(late)!)).toBe(false);
     expect(isAged(await a.ask(cached()))).toBe(true);
     rig.checkRun();
   });
@@ -69,12 +69,12 @@ describe('a cached read of this process', () => {
   it('never has a state that a later owner may have changed a second ago', async () => {
     const { rig, a } = await alone();
     await a.ask(claim('first'));
-    // The shard does not answer any more, so the lane can't know whether its term still exists.
+    // The shard does not answer any more, so the worker can't know whether its term still exists.
     vi.spyOn(a.connection, 'confirm').mockReturnValue(new Promise(() => {}));
     await rig.run(LIMITS.cachedAgeMsMax + 1);
     const [id] = a.send([cached()]);
     await rig.run(100);
-    expect(a.answers.has(id)).toBe(false);
+    expect(a.responses.has(id)).toBe(false);
   });
 });
 
@@ -109,16 +109,16 @@ describe('a read for the cache of another process', () => {
   });
 
   it('is not reported by the next owner, whose cache never heard of it', async () => {
-    const { rig, lanes } = await LaneRig.resolved('a', 'b');
-    const owner = lanes.find((lane) => lane.served.has(SLOT))!;
-    const other = lanes.find((lane) => lane !== owner)!;
+    const { rig, workers } = await WorkerRig.resolved('a', 'b');
+    const owner = workers.find((worker) => worker.served.has(SLOT))!;
+    const other = workers.find((worker) => worker !== owner)!;
     await owner.ask(forOther());
-    void owner.lane.leave();
+    void owner.worker.leave();
     await rig.until(() => other.served.has(SLOT), 10_000);
     await other.ask(claim('first'));
     expect([...reports(owner), ...reports(other)]).toEqual([]);
     // Watchers are told to go to the next owner; the cache has nothing to do there.
-    expect(owner.answers.size).toBe(1);
+    expect(owner.responses.size).toBe(1);
     rig.checkRun();
   });
 });

@@ -1,15 +1,15 @@
-/** The answers of a round on their way from a lane to the connections of the front. */
+/** The answers of a round on their way from a worker to the connections of the front. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { CODES } from '../../src/platform/errors.ts';
 import { Connections } from '../../src/api/connections.ts';
-import { refuse } from '../../src/worker/responses/decide.ts';
+import { reject } from '../../src/worker/responses/decide.ts';
 import { Delivery } from '../../src/worker/responses/delivery.ts';
 import { Round } from '../../src/worker/responses/round.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
-import { LaneCounters } from '../../src/platform/metrics/counters.ts';
+import { WorkerCounters } from '../../src/platform/metrics/counters.ts';
 import { Kind, Op } from '../../src/platform/op.ts';
-import { ANSWER_ID_AT } from '../../src/protocol/binary/response.ts';
+import { RESPONSE_ID_AT } from '../../src/protocol/binary/response.ts';
 import { Buffers } from '../../src/worker/channel/buffers.ts';
 
 const CLIENTS = 3;
@@ -29,46 +29,46 @@ function deliver(runs: readonly Run[]) {
     op.connection = numbers[client];
     for (let i = 0; i < count; i++) {
       wanted[client].push(++op.id);
-      refuse(round, op, CODES.overloaded.wire);
-      padLastAnswer(round, padding);
+      reject(round, op, CODES.overloaded.wire);
+      padLastResponse(round, padding);
     }
   }
   const sizes: number[] = [];
   const buffers = new Buffers();
   const delivery = new Delivery({
     buffers,
-    counters: new LaneCounters(new SharedArrayBuffer(LaneCounters.bytes(1)), ['s0']),
+    counters: new WorkerCounters(new SharedArrayBuffer(WorkerCounters.bytes(1)), ['s0']),
     slotOf: () => undefined,
     scheduleExpiry: () => undefined,
     emit(message) {
-      if (message.kind !== 'answers') return;
+      if (message.kind !== 'responses') return;
       sizes.push(message.length);
-      connections.answers(message.buffer, message.length);
+      connections.responses(message.buffer, message.length);
       buffers.give(message.buffer);
     },
   });
-  delivery.refuse(round, 0);
+  delivery.reject(round, 0);
   return { wanted, got, sizes };
 }
 
 function listen(connections: Connections, ids: number[]): number {
   return connections.add({
-    answers({ view }, at, end) {
-      for (; at < end; at += view.getUint32(at, true)) ids.push(view.getUint32(at + ANSWER_ID_AT, true));
+    responses({ view }, at, end) {
+      for (; at < end; at += view.getUint32(at, true)) ids.push(view.getUint32(at + RESPONSE_ID_AT, true));
       expect(at).toBe(end);
     },
-    refuse() {},
+    reject() {},
     flush() {},
     sweep() {},
     shutDown() {},
   });
 }
 
-function padLastAnswer({ answers, start, end, count }: Round, bytes: number): void {
-  answers.ensure(bytes);
-  answers.length += bytes;
-  end[count - 1] = answers.length;
-  answers.view.setUint32(start[count - 1], answers.length - start[count - 1], true);
+function padLastResponse({ responses, start, end, count }: Round, bytes: number): void {
+  responses.ensure(bytes);
+  responses.length += bytes;
+  end[count - 1] = responses.length;
+  responses.view.setUint32(start[count - 1], responses.length - start[count - 1], true);
 }
 
 describe('the answers of a round', () => {

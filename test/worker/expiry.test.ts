@@ -5,14 +5,14 @@
 import { describe, expect, it, vi } from 'vitest';
 import { LIMITS, ttlPadMs } from '../../src/platform/limits.ts';
 import { ShardError } from '../../src/storage/store.ts';
-import { type LaneRig, type RigLane, setLimits } from './rig.ts';
+import { type WorkerRig, type RigWorker, setLimits } from './rig.ts';
 import { alone, claim, entries, holdUp, journal, SLOT } from './attached-clients-rig.ts';
 
 const CLAIMS = 10_000;
 const BATCH = 1_000;
 
 /** Acquires many locks with a TTL of one second. Returns the time of the last grant. */
-async function many(rig: LaneRig, a: RigLane): Promise<number> {
+async function many(rig: WorkerRig, a: RigWorker): Promise<number> {
   const ids: number[] = [];
   for (let from = 0; from < CLAIMS; from += BATCH) {
     const some = Array.from({ length: BATCH }, (_, i) =>
@@ -21,8 +21,8 @@ async function many(rig: LaneRig, a: RigLane): Promise<number> {
     ids.push(...a.send(some));
     await rig.run(10);
   }
-  expect(await rig.until(() => ids.every((id) => a.answers.has(id)), 500)).toBe(true);
-  return Math.max(...ids.map((id) => a.answers.get(id)!.at));
+  expect(await rig.until(() => ids.every((id) => a.responses.has(id)), 500)).toBe(true);
+  return Math.max(...ids.map((id) => a.responses.get(id)!.at));
 }
 
 describe('claims that end at once', () => {
@@ -31,7 +31,7 @@ describe('claims that end at once', () => {
     const last = await many(rig, a);
     const before = entries(rig);
     const ended = last + 1_000 + ttlPadMs(1_000);
-    await rig.run(ended + 5 * LIMITS.laneTickMs - rig.now);
+    await rig.run(ended + 5 * LIMITS.workerTickMs - rig.now);
     expect(entries(rig) - before).toBeGreaterThan(1);
     const resolved = entries(rig);
     await rig.run(LIMITS.termPollAloneMs + 100);
@@ -49,12 +49,12 @@ describe('claims that end at once', () => {
     const before = entries(rig);
     const go = holdUp(a);
     // Some expired claims leave in the first round. The next round fills until the reply arrives.
-    await rig.run(200 + ttlPadMs(1_000) + 2 * LIMITS.laneTickMs);
+    await rig.run(200 + ttlPadMs(1_000) + 2 * LIMITS.workerTickMs);
     const [id] = a.send([claim('y', { name: 'a request' })]);
     await rig.run(1);
     go();
     await rig.run(50);
-    expect(a.answers.get(id)).toMatchObject({ status: 201 });
+    expect(a.responses.get(id)).toMatchObject({ status: 201 });
     const written = journal(rig).slice(before);
     expect(written[1].length).toBeGreaterThan(15_000);
     expect(written.findIndex((entry) => entry.includes('a request'))).toBe(1);
@@ -78,14 +78,14 @@ it('no answer promises a claim that ended while its round trip was repeated', as
   const confirms = vi.spyOn(a.connection, 'confirm').mockImplementationOnce(() => cutOff);
   go();
   await rig.run(1_000 + ttlPadMs(1_000) + 100);
-  expect([a.answers.get(first)?.status, a.answers.has(again), confirms.mock.calls.length]).toEqual([
+  expect([a.responses.get(first)?.status, a.responses.has(again), confirms.mock.calls.length]).toEqual([
     201,
     false,
     1,
   ]);
   cut();
   await rig.run(500);
-  expect(a.answers.get(again)).toMatchObject({ status: 504, code: 'outcome_unknown' });
+  expect(a.responses.get(again)).toMatchObject({ status: 504, code: 'outcome_unknown' });
   expect(await a.ask(claim('y'))).toMatchObject({ status: 201 });
   rig.checkRun();
 });

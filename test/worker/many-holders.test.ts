@@ -1,15 +1,15 @@
-/** How answers describe locks with several holders: gets, refusals, listings, metrics. */
+/** How answers describe locks with several holders: gets, rejections, listings, metrics. */
 import { describe, expect, it } from 'vitest';
 import { LIMITS, ttlPadMs } from '../../src/platform/limits.ts';
-import { Answer, readPlace } from '../../src/protocol/binary/response.ts';
+import { OpResponse, readClaimEntry } from '../../src/protocol/binary/response.ts';
 import { ListPage, readListEntry, readListPage } from '../../src/protocol/binary/page.ts';
-import { setLimits, type RigLane } from './rig.ts';
+import { setLimits, type RigWorker } from './rig.ts';
 import { alone, claim, release, SLOT, wait } from './attached-clients-rig.ts';
-import type { LaneOp } from './words.ts';
+import type { WorkerOp } from './words.ts';
 
-const GET: LaneOp = { kind: 'get', slot: SLOT, name: 'lock' };
+const GET: WorkerOp = { kind: 'get', slot: SLOT, name: 'lock' };
 
-function places(token: string, limit = 3): LaneOp {
+function places(token: string, limit = 3): WorkerOp {
   return claim(token, { mode: 'semaphore', limit });
 }
 
@@ -74,10 +74,10 @@ describe('a lock with several holders', () => {
     expect(await a.ask(claim('c', { mode: 'shared' }))).toMatchObject({ code: 'lock_held', queueLength: 1 });
     const [c, d] = a.send([wait('c', { mode: 'shared' }), wait('d', { mode: 'shared' })]);
     await a.ask(release('a'));
-    expect([a.answers.has(b), a.answers.has(c), a.answers.has(d)]).toEqual([true, false, false]);
+    expect([a.responses.has(b), a.responses.has(c), a.responses.has(d)]).toEqual([true, false, false]);
     await a.ask(release('b'));
-    expect(a.answers.get(c)).toMatchObject({ status: 201 });
-    expect(a.answers.get(d)).toMatchObject({ status: 201 });
+    expect(a.responses.get(c)).toMatchObject({ status: 201 });
+    expect(a.responses.get(d)).toMatchObject({ status: 201 });
     rig.checkRun();
   });
 
@@ -86,7 +86,7 @@ describe('a lock with several holders', () => {
     await a.ask(claim('a', { ttlMs: 1_000, lockDelayMs: 2_000 }));
     const [b] = a.send([wait('b')]);
     await rig.run(1_000 + ttlPadMs(1_000) + 100);
-    expect(a.answers.has(b)).toBe(false);
+    expect(a.responses.has(b)).toBe(false);
     const said = await a.ask(claim('c'));
     expect(said).toMatchObject({ code: 'lock_held', sections: ['queue', 'detail'], queueLength: 1 });
     expect(said.detail).toBe(
@@ -96,7 +96,7 @@ describe('a lock with several holders', () => {
     expect(state).toMatchObject({ sections: ['state', 'detail'], places: [], queueLength: 1 });
     expect(Buffer.from(state.detail, 'latin1').readUInt32LE()).toBeLessThanOrEqual(said.retryAfterMs);
     await rig.run(2_000);
-    expect(a.answers.get(b)).toMatchObject({ status: 201 });
+    expect(a.responses.get(b)).toMatchObject({ status: 201 });
     rig.checkRun();
   });
 });
@@ -107,13 +107,13 @@ interface Listed {
   readonly queueLength: number;
 }
 
-async function list(a: RigLane, more: Partial<LaneOp> = {}): Promise<{ locks: Listed[]; next: number }> {
-  const op: LaneOp = { kind: 'list', slot: 0, name: '', ttlMs: 100, ...more };
+async function list(a: RigWorker, more: Partial<WorkerOp> = {}): Promise<{ locks: Listed[]; next: number }> {
+  const op: WorkerOp = { kind: 'list', slot: 0, name: '', ttlMs: 100, ...more };
   const said = await a.ask(op);
   expect(said).toMatchObject({ status: 200, sections: ['detail'] });
   const bytes = new Uint8Array(Buffer.from(said.detail, 'latin1'));
   const source = { bytes, view: new DataView(bytes.buffer), length: bytes.length };
-  const [page, state] = [new ListPage(), new Answer()];
+  const [page, state] = [new ListPage(), new OpResponse()];
   let at = readListPage(source, 0, bytes.length, page);
   const text = (from: number, length: number): string =>
     Buffer.from(bytes.subarray(from, from + length)).toString();
@@ -121,9 +121,9 @@ async function list(a: RigLane, more: Partial<LaneOp> = {}): Promise<{ locks: Li
   for (let i = 0; i < page.count; i++) {
     at = readListEntry(source, at, bytes.length, page, state);
     const owners: string[] = [];
-    let place = state.placesAt;
+    let place = state.entriesAt;
     for (let holder = 0; holder < state.holderCount; holder++) {
-      place = readPlace(source, place, bytes.length, state);
+      place = readClaimEntry(source, place, bytes.length, state);
       owners.push(text(state.ownerAt, state.ownerLength));
     }
     locks.push({ name: text(page.keyAt, page.keyLength), owners, queueLength: state.queueLength });
@@ -157,7 +157,7 @@ describe('a listing', () => {
     const names = Array.from({ length: 20 }, (_, i) => `lock ${String(i).padStart(2, '0')}`);
     for (const name of names) await a.ask(claim('a', { name }));
     const found: string[] = [];
-    let more: Partial<LaneOp> = {};
+    let more: Partial<WorkerOp> = {};
     for (let pages = 0; pages < 30; pages++) {
       const { locks, next } = await list(a, more);
       found.push(...locks.map(({ name }) => name));

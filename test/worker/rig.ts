@@ -1,19 +1,19 @@
 /**
- * Runs lanes of several processes on one model store, in virtual time. Each process
- * has its own clock, connection and lane, and its lease is renewed while it runs.
+ * Runs workers of several processes on one model store, in virtual time. Each process
+ * has its own clock, connection and worker, and its lease is renewed while it runs.
  * The test acts as their front: it sends batches and receives all messages of the
- * lanes.
+ * workers.
  */
 import { expect, onTestFinished } from 'vitest';
 import type { Clock } from '../../src/platform/clock.ts';
-import { Lane } from '../../src/worker/loop.ts';
+import { WorkerLoop } from '../../src/worker/loop.ts';
 import type { ShardPositions } from '../../src/worker/maintenance/shard-positions.ts';
-import type { LaneMessage } from '../../src/worker/channel/messages.ts';
+import type { WorkerMessage } from '../../src/worker/channel/messages.ts';
 import { BatchBytes, readRecord, recordBytes, writeRecord } from '../../src/worker/channel/op-record.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
-import { LaneCounters } from '../../src/platform/metrics/counters.ts';
+import { WorkerCounters } from '../../src/platform/metrics/counters.ts';
 import { Op } from '../../src/platform/op.ts';
-import { Answer, FINAL_STATUS_MIN, readAnswer } from '../../src/protocol/binary/response.ts';
+import { OpResponse, FINAL_STATUS_MIN, readResponse } from '../../src/protocol/binary/response.ts';
 import { openCluster } from '../../src/storage/slots/bootstrap.ts';
 import {
   decodeSlotRecord,
@@ -32,30 +32,30 @@ import { Random } from '../sim/world/random.ts';
 import { Domain, Scheduler } from '../sim/world/scheduler.ts';
 import { SimClock } from '../sim/world/sim-clock.ts';
 import { checkStores } from '../sim/checks/store-audit.ts';
-import { type LaneOp, opOfWords, type Said, saidOf } from './words.ts';
+import { type WorkerOp, opOfWords, type Said, saidOf } from './words.ts';
 
 export const SLOTS = 64;
 export const REQUEST_TIMEOUT_MS = 8_000;
 /** The connection of each process's cache. */
 export const CACHE = 99;
-/** Longer than a hand-over of all slots takes in a calm network. */
+/** Longer than a handover of all slots takes in a calm network. */
 export const SOON_MS = 400;
 
-export type SlotOp = LaneOp;
+export type SlotOp = WorkerOp;
 
-export type Heard = LaneMessage & { readonly by: RigLane; readonly at: number };
+export type Heard = WorkerMessage & { readonly by: RigWorker; readonly at: number };
 
-type Ownership = Extract<LaneMessage, { readonly kind: 'owned' | 'lost' }>;
+type Ownership = Extract<WorkerMessage, { readonly kind: 'owned' | 'lost' }>;
 
 let lastId = 0;
 
-export class LaneRig {
+export class WorkerRig {
   readonly scheduler: Scheduler;
   readonly store: ModelStore;
-  readonly lanes: RigLane[] = [];
-  /** All messages of all lanes, oldest first. */
+  readonly workers: RigWorker[] = [];
+  /** All messages of all workers, oldest first. */
   readonly heard: Heard[] = [];
-  /** Makes what the lanes that start from now on remember of their shard. */
+  /** Makes what the workers that start from now on remember of their shard. */
   positionsOf: ((store: ShardStore, clock: Clock) => ShardPositions) | undefined;
   private readonly random: Random;
 
@@ -65,32 +65,32 @@ export class LaneRig {
     this.store = new ModelStore(this.scheduler, this.random.fork('store'), 's0');
   }
 
-  /** Creates a cluster of SLOTS slots in one shard. No lane serves it yet. */
-  static async begin(seed = 1): Promise<LaneRig> {
-    const rig = new LaneRig(seed);
-    const birth = rig.connect('birth', new Domain('birth')).connection;
+  /** Creates a cluster of SLOTS slots in one shard. No worker serves it yet. */
+  static async begin(seed = 1): Promise<WorkerRig> {
+    const rig = new WorkerRig(seed);
+    const bootstrap = rig.connect('birth', new Domain('birth')).connection;
     const shards = [{ name: 's0', engine: 'etcd', endpoints: [], weight: 1 }] as const;
     const random = rig.random.fork('birth');
-    const opened = openCluster([birth], { slots: SLOTS, shards }, (bytes) => random.hex(bytes));
+    const opened = openCluster([bootstrap], { slots: SLOTS, shards }, (bytes) => random.hex(bytes));
     await rig.run(1_000);
     await opened;
     return rig;
   }
 
-  /** Starts two or more lanes of different processes and waits until the slots are balanced. */
-  static async resolved(...processes: readonly string[]): Promise<{ rig: LaneRig; lanes: RigLane[] }> {
-    const rig = await LaneRig.begin();
-    const lanes = processes.map((process) => rig.start(process));
+  /** Starts two or more workers of different processes and waits until the slots are balanced. */
+  static async resolved(...processes: readonly string[]): Promise<{ rig: WorkerRig; workers: RigWorker[] }> {
+    const rig = await WorkerRig.begin();
+    const workers = processes.map((process) => rig.start(process));
     await rig.run(LIMITS.rebalanceDelayMs + 1_000 + SOON_MS);
-    for (const lane of lanes) expect(lane.served.size).toBeGreaterThan(0);
-    return { rig, lanes };
+    for (const worker of workers) expect(worker.served.size).toBeGreaterThan(0);
+    return { rig, workers };
   }
 
-  /** Starts a process with one lane. */
-  start(process: string): RigLane {
-    const lane = new RigLane(this, process, this.random.fork(process));
-    this.lanes.push(lane);
-    return lane;
+  /** Starts a process with one worker. */
+  start(process: string): RigWorker {
+    const worker = new RigWorker(this, process, this.random.fork(process));
+    this.workers.push(worker);
+    return worker;
   }
 
   connect(name: string, domain: Domain): { connection: ModelConnection; clock: SimClock } {
@@ -148,28 +148,28 @@ export class LaneRig {
   /** Like `check`, but without the content of the store. */
   checkRun(): void {
     expect(this.scheduler.crashes).toEqual([]);
-    for (const lane of this.lanes) expect(lane.connection.misuses).toEqual([]);
+    for (const worker of this.workers) expect(worker.connection.misuses).toEqual([]);
     const errors = this.heard.filter((message) => message.kind === 'log' && message.level === 'error');
     expect(errors).toEqual([]);
-    for (const lane of this.lanes) lane.kill();
+    for (const worker of this.workers) worker.kill();
   }
 }
 
-/** The lane that should own the slot when `lanes` are the serving ones. */
-export function plannedLane(slot: number, lanes: readonly RigLane[]): RigLane {
-  const names = lanes.map(({ name }) => `${name}/0`);
-  return lanes[names.indexOf(ownerOf(slot, names)!)];
+/** The worker that should own the slot when `lanes` are the serving ones. */
+export function plannedWorker(slot: number, workers: readonly RigWorker[]): RigWorker {
+  const names = workers.map(({ name }) => `${name}/0`);
+  return workers[names.indexOf(ownerOf(slot, names)!)];
 }
 
-export class RigLane {
+export class RigWorker {
   readonly name: string;
-  readonly lane: Lane;
+  readonly worker: WorkerLoop;
   readonly domain: Domain;
   readonly connection: ModelConnection;
   readonly clock: SimClock;
-  readonly counters = new LaneCounters(new SharedArrayBuffer(LaneCounters.bytes(1)), ['s0']);
+  readonly counters = new WorkerCounters(new SharedArrayBuffer(WorkerCounters.bytes(1)), ['s0']);
   /**
-   * The slots that the lane serves according to its announcements, and the number of
+   * The slots that the worker serves according to its announcements, and the number of
    * the last announcement.
    */
   readonly served = new Set<number>();
@@ -178,27 +178,27 @@ export class RigLane {
   mainStands = false;
   private heartbeat = 0;
   /** Final answers, by op id. */
-  readonly answers = new Map<number, Said>();
+  readonly responses = new Map<number, Said>();
   /** Answers that are not final. */
   readonly events: Said[] = [];
   readonly bounced: number[] = [];
   isDead = false;
   progress = 0;
   private readonly hearers = new Map<number, (said: Said) => void>();
-  private readonly rig: LaneRig;
+  private readonly rig: WorkerRig;
   private readonly leases = new Set<string>();
-  private readonly answer = new Answer();
+  private readonly response = new OpResponse();
 
-  constructor(rig: LaneRig, process: string, random: Random) {
+  constructor(rig: WorkerRig, process: string, random: Random) {
     this.rig = rig;
     this.name = process;
     this.domain = new Domain(process);
     const { connection, clock } = rig.connect(process, this.domain);
     this.connection = connection;
     this.clock = clock;
-    this.lane = new Lane({
-      lane: 0,
-      lanes: 1,
+    this.worker = new WorkerLoop({
+      worker: 0,
+      workers: 1,
       process: { id: process, address: `${process}:1`, version: 'test' },
       stores: [connection],
       ...(rig.positionsOf && { positions: rig.positionsOf(connection, clock.for(this.domain)) }),
@@ -217,11 +217,11 @@ export class RigLane {
       onProgress: () => void this.progress++,
       mainHeartbeat: () => (this.mainStands ? this.heartbeat : ++this.heartbeat),
     });
-    this.lane.start();
+    this.worker.start();
     this.beat();
   }
 
-  /** The lane's living term; '' if it has none. */
+  /** The worker's living term; '' if it has none. */
   get term(): string {
     for (const [id, { process }] of this.rig.terms()) if (process === this.name) return id;
     return '';
@@ -234,9 +234,9 @@ export class RigLane {
     ) as (Ownership & Heard)[];
   }
 
-  said<K extends LaneMessage['kind']>(kind: K): (Extract<LaneMessage, { readonly kind: K }> & Heard)[] {
+  said<K extends WorkerMessage['kind']>(kind: K): (Extract<WorkerMessage, { readonly kind: K }> & Heard)[] {
     return this.rig.heard.filter((said) => said.by === this && said.kind === kind) as (Extract<
-      LaneMessage,
+      WorkerMessage,
       { readonly kind: K }
     > &
       Heard)[];
@@ -259,7 +259,7 @@ export class RigLane {
     const size = records.reduce((sum, op) => sum + recordBytes(op), 0);
     const batch = new BatchBytes(new ArrayBuffer(size));
     for (const op of records) writeRecord(batch, op);
-    this.lane.submit(batch.bytes.buffer as ArrayBuffer, batch.length, seen);
+    this.worker.submit(batch.bytes.buffer as ArrayBuffer, batch.length, seen);
     return ids;
   }
 
@@ -271,15 +271,15 @@ export class RigLane {
   /** Sends one op and waits for its answer. */
   async ask(op: SlotOp): Promise<Said> {
     const [id] = this.send([op]);
-    const answered = await this.rig.until(() => this.answers.has(id), 2 * REQUEST_TIMEOUT_MS, 0.5);
-    expect(answered, `${op.kind} ${op.name} at ${this.name} was not answered`).toBe(true);
-    return this.answers.get(id)!;
+    const responded = await this.rig.until(() => this.responses.has(id), 2 * REQUEST_TIMEOUT_MS, 0.5);
+    expect(responded, `${op.kind} ${op.name} at ${this.name} was not answered`).toBe(true);
+    return this.responses.get(id)!;
   }
 
   /** Simulates kill -9. The lease lasts until it expires. */
   kill(): void {
     this.isDead = true;
-    this.lane.kill();
+    this.worker.kill();
     this.domain.kill();
     this.leases.clear();
   }
@@ -295,7 +295,7 @@ export class RigLane {
     for (const lease of leases) this.rig.store.endLease(lease, 'test');
   }
 
-  /** Simulates the keeper thread, which renews leases even while the lane is blocked. */
+  /** Simulates the keeper thread, which renews leases even while the worker is blocked. */
   private beat(): void {
     this.rig.scheduler.after(LIMITS.leaseTtlMs / 4, `${this.name} keeps its lease`, () => {
       for (const lease of this.leases) this.rig.store.keepAlive(lease);
@@ -303,7 +303,7 @@ export class RigLane {
     });
   }
 
-  private hear(message: LaneMessage): void {
+  private hear(message: WorkerMessage): void {
     this.rig.heard.push({ ...message, by: this, at: this.rig.now });
     if (message.kind === 'owned' || message.kind === 'lost') {
       expect(message.announcement).toBe(this.seen + 1);
@@ -315,8 +315,8 @@ export class RigLane {
       }
     } else if (message.kind === 'bounced') {
       this.readBounced(message.buffer, message.length);
-    } else if (message.kind === 'answers') {
-      this.readAnswers(message.buffer, message.length);
+    } else if (message.kind === 'responses') {
+      this.readResponses(message.buffer, message.length);
     }
   }
 
@@ -325,23 +325,23 @@ export class RigLane {
     const op = new Op();
     for (let at = 0; at < length;) {
       at = readRecord(batch, at, op);
-      expect(this.answers.has(op.id)).toBe(false);
+      expect(this.responses.has(op.id)).toBe(false);
       this.bounced.push(op.id);
     }
   }
 
-  private readAnswers(buffer: ArrayBuffer, length: number): void {
+  private readResponses(buffer: ArrayBuffer, length: number): void {
     const bytes = { bytes: new Uint8Array(buffer), view: new DataView(buffer), length };
     for (let at = 0; at < length;) {
       const connection = bytes.view.getUint32(at, true);
       const end = at + 8 + bytes.view.getUint32(at + 4, true);
       at += 8;
       while (at < end) {
-        at = readAnswer(bytes, at, this.answer);
-        const said = saidOf(bytes, this.answer, connection, this.rig.now);
-        expect(this.answers.has(said.id), `an answer to op ${said.id} after its last one`).toBe(false);
+        at = readResponse(bytes, at, this.response);
+        const said = saidOf(bytes, this.response, connection, this.rig.now);
+        expect(this.responses.has(said.id), `an answer to op ${said.id} after its last one`).toBe(false);
         if (said.status < FINAL_STATUS_MIN) this.events.push(said);
-        else this.answers.set(said.id, said);
+        else this.responses.set(said.id, said);
         this.hearers.get(said.id)?.(said);
       }
     }
@@ -360,6 +360,6 @@ export function allSlots(): number[] {
   return Array.from({ length: SLOTS }, (_, slot) => slot);
 }
 
-export function acquire(slot: number, token: string, more: Partial<LaneOp> = {}): SlotOp {
+export function acquire(slot: number, token: string, more: Partial<WorkerOp> = {}): SlotOp {
   return { kind: 'acquire', slot, name: `lock ${slot}`, token, ttlMs: 30_000, ...more };
 }

@@ -4,23 +4,23 @@
  */
 import { describe, expect, it } from 'vitest';
 import { LIMITS, ttlPadMs } from '../../src/platform/limits.ts';
-import { LaneRig, type RigLane, SOON_MS } from './rig.ts';
+import { WorkerRig, type RigWorker, SOON_MS } from './rig.ts';
 import { tokenBytes } from '../lock/op-words.ts';
 import { alone, claim, entries, release, SLOT, wait } from './attached-clients-rig.ts';
-import type { LaneOp, Said } from './words.ts';
+import type { WorkerOp, Said } from './words.ts';
 
 const HOME = 9;
 const ID = 'uuid:session';
 
-function home(kind: LaneOp['kind'], more: Partial<LaneOp> = {}): LaneOp {
+function home(kind: WorkerOp['kind'], more: Partial<WorkerOp> = {}): WorkerOp {
   return { kind, slot: HOME, name: '', session: ID, ...more };
 }
 
-function stub(kind: LaneOp['kind'], more: Partial<LaneOp> = {}): LaneOp {
+function stub(kind: WorkerOp['kind'], more: Partial<WorkerOp> = {}): WorkerOp {
   return { kind, slot: SLOT, name: '', session: ID, ...more };
 }
 
-function bound(token: string, more: Partial<LaneOp> = {}): LaneOp {
+function bound(token: string, more: Partial<WorkerOp> = {}): WorkerOp {
   return claim(token, { name: `lock of ${token}`, session: ID, ttlMs: 5_000, ...more });
 }
 
@@ -33,7 +33,7 @@ function slotsIn({ detail }: Said): Map<number, number> {
   return slots;
 }
 
-async function held(a: RigLane, name: string): Promise<boolean> {
+async function held(a: RigWorker, name: string): Promise<boolean> {
   return (await a.ask({ kind: 'get', slot: SLOT, name })).places.length > 0;
 }
 
@@ -83,7 +83,7 @@ describe('a session at its home', () => {
       expect(await a.ask(home('sessionRenew'))).toMatchObject({ status: 200 });
     }
     expect(entries(rig)).toBe(before);
-    await rig.run(1_000 + ttlPadMs(1_000) + 3 * LIMITS.laneTickMs);
+    await rig.run(1_000 + ttlPadMs(1_000) + 3 * LIMITS.workerTickMs);
     expect(entries(rig)).toBe(before + 1);
     expect(await a.ask(home('sessionRenew'))).toMatchObject({ code: 'session_ended' });
     rig.checkRun();
@@ -115,7 +115,7 @@ describe('the stub of a session', () => {
     expect(await a.ask({ ...release('a', { name: 'lock of a' }), kind: 'renew' })).toMatchObject({
       code: 'session_bound',
     });
-    await rig.run(5_000 + ttlPadMs(5_000) + 3 * LIMITS.laneTickMs);
+    await rig.run(5_000 + ttlPadMs(5_000) + 3 * LIMITS.workerTickMs);
     expect([await held(a, 'lock of a'), await held(a, 'lock of b')]).toEqual([false, false]);
     expect(await a.ask(stub('stubRenew'))).toMatchObject({ status: 410, code: 'session_ended' });
     rig.checkRun();
@@ -129,7 +129,7 @@ describe('the stub of a session', () => {
     await rig.run(20);
     expect(await a.ask(stub('stubEnd'))).toMatchObject({ status: 200, queueLength: 2 });
     await rig.run(20);
-    expect(a.answers.get(waiting)).toMatchObject({ status: 201 });
+    expect(a.responses.get(waiting)).toMatchObject({ status: 201 });
     expect(a.events.filter(({ status }) => status === 104)).toMatchObject([
       { connection: 4, detail: 'lock' },
     ]);
@@ -138,9 +138,9 @@ describe('the stub of a session', () => {
     rig.checkRun();
   });
 
-  it('gets its whole time again at an heir, and with it the claims that hang on it', async () => {
-    const { rig, lanes } = await LaneRig.resolved('a', 'b');
-    const [a, b] = lanes;
+  it('gets its whole time again at a successor, and with it the claims that hang on it', async () => {
+    const { rig, workers } = await WorkerRig.resolved('a', 'b');
+    const [a, b] = workers;
     const [slot] = a.served;
     await a.ask(bound('a', { slot, flags: ['newStub'] }));
     await a.ask(bound('b', { slot }));
@@ -160,8 +160,8 @@ describe('the stub of a session', () => {
 
 describe('an atomic batch', () => {
   const BATCH = 'uuid:batch';
-  const part = (token: string): LaneOp => claim(token, { name: `lock of ${token}`, batch: BATCH });
-  const confirm = (count: number): LaneOp => ({
+  const part = (token: string): WorkerOp => claim(token, { name: `lock of ${token}`, batch: BATCH });
+  const confirm = (count: number): WorkerOp => ({
     kind: 'confirm',
     slot: SLOT,
     name: '',
@@ -208,9 +208,9 @@ describe('an atomic batch', () => {
     await a.ask(part('a'));
     const [waiting] = a.send([wait('x', { name: 'lock of a' })]);
     await rig.run(LIMITS.unconfirmedMs - 500);
-    expect(a.answers.has(waiting)).toBe(false);
+    expect(a.responses.has(waiting)).toBe(false);
     await rig.run(1_000);
-    expect(a.answers.get(waiting)).toMatchObject({ status: 201 });
+    expect(a.responses.get(waiting)).toMatchObject({ status: 201 });
     expect(await a.ask(confirm(1))).toMatchObject({ code: 'not_held' });
     rig.checkRun();
   });

@@ -5,7 +5,15 @@ import { UndecidedOps } from '../../src/worker/undecided-ops.ts';
 import { BatchBytes, recordBytes, writeRecord } from '../../src/worker/channel/op-record.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { Kind, Op } from '../../src/platform/op.ts';
-import { acquire, LaneRig, REQUEST_TIMEOUT_MS, type RigLane, setLimits, type SlotOp, SLOTS } from './rig.ts';
+import {
+  acquire,
+  WorkerRig,
+  REQUEST_TIMEOUT_MS,
+  type RigWorker,
+  setLimits,
+  type SlotOp,
+  SLOTS,
+} from './rig.ts';
 
 function opOf(id: number, receivedAt = id, kind: number = Kind.get): Op {
   const op = new Op();
@@ -24,11 +32,11 @@ function batchOf(ops: readonly Op[], room = 0): BatchBytes {
   return batch;
 }
 
-async function serving(seed: number): Promise<{ rig: LaneRig; lane: RigLane }> {
-  const rig = await LaneRig.begin(seed);
-  const lane = rig.start('p');
-  expect(await rig.until(() => lane.served.size === SLOTS, 10_000)).toBe(true);
-  return { rig, lane };
+async function serving(seed: number): Promise<{ rig: WorkerRig; worker: RigWorker }> {
+  const rig = await WorkerRig.begin(seed);
+  const worker = rig.start('p');
+  expect(await rig.until(() => worker.served.size === SLOTS, 10_000)).toBe(true);
+  return { rig, worker };
 }
 
 /** Acquires of locks that no other batch uses. */
@@ -91,11 +99,11 @@ describe('ops that wait', () => {
           expect(undecided.count).toBe(wanted.length);
         }
         const rest: number[] = [];
-        const heir = new UndecidedOps(new Buffers());
-        undecided.takeAll((chunk) => heir.addBatch(chunk, chunk.at));
-        for (let op = heir.peek(); op !== undefined; op = heir.peek()) {
+        const successor = new UndecidedOps(new Buffers());
+        undecided.takeAll((chunk) => successor.addBatch(chunk, chunk.at));
+        for (let op = successor.peek(); op !== undefined; op = successor.peek()) {
           rest.push(op.id);
-          heir.shift();
+          successor.shift();
         }
         expect(rest).toEqual(wanted.map((one) => one.id));
       }),
@@ -115,59 +123,62 @@ describe('ops that wait', () => {
 
   it('are answered in their order once the round has room again', async () => {
     setLimits({ entryBytesMax: 9_000, waitingBatchBytesMin: 64 });
-    const { rig, lane } = await serving(3);
+    const { rig, worker } = await serving(3);
     const ids: number[] = [];
     for (let batch = 0; batch < 12; batch++) {
       const ops = Array.from({ length: 40 }, (_, i) => acquire(i, `token ${batch} ${i}`.padEnd(22, '-')));
       const turned = ops.map((op) => ({ ...op, kind: 'release' as const }));
-      ids.push(...lane.send(ops), ...lane.send(turned));
+      ids.push(...worker.send(ops), ...worker.send(turned));
     }
-    expect(await rig.until(() => ids.every((id) => lane.answers.has(id)), 5_000)).toBe(true);
+    expect(await rig.until(() => ids.every((id) => worker.responses.has(id)), 5_000)).toBe(true);
     const wanted = Array.from({ length: 12 }, () => [
       ...Array<number>(40).fill(201),
       ...Array<number>(40).fill(204),
     ]).flat();
-    expect(ids.map((id) => lane.answers.get(id)!.status)).toEqual(wanted);
+    expect(ids.map((id) => worker.responses.get(id)!.status)).toEqual(wanted);
     rig.check();
   });
 
   it('go back to the front when their slots are lost, also those of a whole batch', async () => {
     setLimits({ waitingBatchBytesMin: 1, entryBytesMax: 9_000 });
-    const { rig, lane } = await serving(4);
-    lane.connection.partitioned = true;
-    const ids = [0, 1, 2, 3, 4].flatMap((batch) => lane.send(acquiresOf(batch)));
-    lane.endLeases();
-    lane.connection.heal();
+    const { rig, worker } = await serving(4);
+    worker.connection.partitioned = true;
+    const ids = [0, 1, 2, 3, 4].flatMap((batch) => worker.send(acquiresOf(batch)));
+    worker.endLeases();
+    worker.connection.heal();
     expect(
-      await rig.until(() => ids.every((id) => lane.answers.has(id) || lane.bounced.includes(id)), 9_000),
+      await rig.until(
+        () => ids.every((id) => worker.responses.has(id) || worker.bounced.includes(id)),
+        9_000,
+      ),
     ).toBe(true);
-    expect(lane.bounced.length).toBeGreaterThan(0);
-    expect(new Set(lane.bounced).size).toBe(lane.bounced.length);
+    expect(worker.bounced.length).toBeGreaterThan(0);
+    expect(new Set(worker.bounced).size).toBe(worker.bounced.length);
     rig.checkRun();
   });
 
   it('are not those of a batch that was routed without knowing the latest: they go back before it is settled', async () => {
     setLimits({ waitingBatchBytesMin: 1, entryBytesMax: 9_000 });
-    const { rig, lane } = await serving(5);
-    lane.connection.partitioned = true;
-    for (let batch = 0; batch < 4; batch++) lane.send(acquiresOf(batch));
-    expect(lane.bounced).toEqual([]);
-    const late = lane.send(acquiresOf(4), 0);
-    expect(lane.bounced).toEqual(late);
-    lane.connection.heal();
+    const { rig, worker } = await serving(5);
+    worker.connection.partitioned = true;
+    for (let batch = 0; batch < 4; batch++) worker.send(acquiresOf(batch));
+    expect(worker.bounced).toEqual([]);
+    const late = worker.send(acquiresOf(4), 0);
+    expect(worker.bounced).toEqual(late);
+    worker.connection.heal();
     rig.checkRun();
   });
 });
 
-it('an acquire that is older than the request time-out takes no lock', async () => {
-  const { rig, lane } = await serving(6);
+it('an acquire that is older than the request timeout takes no lock', async () => {
+  const { rig, worker } = await serving(6);
   const token = (i: number): string => `token ${i}`.padEnd(22, '-');
   const ids = [
-    ...lane.send([acquire(1, token(1))], lane.seen, REQUEST_TIMEOUT_MS + 1),
-    ...lane.send([acquire(1, token(2))], lane.seen, REQUEST_TIMEOUT_MS - 1),
+    ...worker.send([acquire(1, token(1))], worker.seen, REQUEST_TIMEOUT_MS + 1),
+    ...worker.send([acquire(1, token(2))], worker.seen, REQUEST_TIMEOUT_MS - 1),
   ];
-  expect(await rig.until(() => ids.every((id) => lane.answers.has(id)), 5_000)).toBe(true);
-  expect(ids.map((id) => lane.answers.get(id)!.status)).toEqual([503, 201]);
+  expect(await rig.until(() => ids.every((id) => worker.responses.has(id)), 5_000)).toBe(true);
+  expect(ids.map((id) => worker.responses.get(id)!.status)).toEqual([503, 201]);
   rig.check();
 });
 

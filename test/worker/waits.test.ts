@@ -1,10 +1,10 @@
 /**
- * Waits on one lane: who gets the lock and when, what the clients are told, and that
+ * Waits on one worker: who gets the lock and when, what the clients are told, and that
  * they are told nothing before it is committed.
  */
 import { describe, expect, it } from 'vitest';
 import { LIMITS, ttlPadMs } from '../../src/platform/limits.ts';
-import { LaneRig, REQUEST_TIMEOUT_MS, type RigLane, setLimits } from './rig.ts';
+import { WorkerRig, REQUEST_TIMEOUT_MS, type RigWorker, setLimits } from './rig.ts';
 import {
   alone,
   claim,
@@ -32,17 +32,17 @@ describe('a wait', () => {
     await rig.run(1_950);
     const before = entries(rig);
     expect(await a.ask(release('first'))).toMatchObject({ status: 204 });
-    const said = a.answers.get(second)!;
+    const said = a.responses.get(second)!;
     expect(said).toMatchObject({ status: 201, code: '', sections: ['claim'], ttlMs: 30_000 });
     expect(said.waitedMs).toBeGreaterThan(1_990);
     expect(said.waitedMs).toBeLessThan(2_050);
     // The TTL starts at the grant.
     expect(said.expiresInMs).toBeGreaterThan(29_950);
     expect(entries(rig) - before).toBe(1);
-    expect(a.answers.has(third)).toBe(false);
+    expect(a.responses.has(third)).toBe(false);
     expect(await a.ask(release('second'))).toMatchObject({ status: 204 });
     expect(entries(rig) - before).toBe(2);
-    const last = a.answers.get(third)!;
+    const last = a.responses.get(third)!;
     expect(last).toMatchObject({ status: 201, sections: ['claim', 'token', 'labels'], owner: 'third' });
     expect(last.token.startsWith('third')).toBe(true);
     expect(last.fencingToken).toBeGreaterThan(said.fencingToken);
@@ -58,8 +58,8 @@ describe('a wait', () => {
     const tokens: number[] = [];
     for (const [i, id] of ids.entries()) {
       await a.ask(release(`${i}`));
-      expect(ids.map((one) => a.answers.has(one)).lastIndexOf(true)).toBe(i);
-      tokens.push(a.answers.get(id)!.fencingToken);
+      expect(ids.map((one) => a.responses.has(one)).lastIndexOf(true)).toBe(i);
+      tokens.push(a.responses.get(id)!.fencingToken);
     }
     expect(entries(rig) - before).toBe(50);
     expect(tokens).toEqual([...tokens].sort((x, y) => x - y));
@@ -71,13 +71,13 @@ describe('a wait', () => {
     const { rig, a } = await alone();
     const first = await a.ask(claim('first', { ttlMs: 1_000 }));
     const [second] = a.send([wait('second', { ttlMs: 1_000 })]);
-    await rig.run(1_000 + ttlPadMs(1_000) + 3 * LIMITS.laneTickMs);
-    const said = a.answers.get(second)!;
+    await rig.run(1_000 + ttlPadMs(1_000) + 3 * LIMITS.workerTickMs);
+    const said = a.responses.get(second)!;
     expect(said.status).toBe(201);
     expect(said.at - first.at).toBeGreaterThan(1_000);
     const [third] = a.send([wait('third')]);
-    await rig.run(1_000 + ttlPadMs(1_000) + 3 * LIMITS.laneTickMs);
-    expect(a.answers.get(third)).toMatchObject({ status: 201 });
+    await rig.run(1_000 + ttlPadMs(1_000) + 3 * LIMITS.workerTickMs);
+    expect(a.responses.get(third)).toMatchObject({ status: 201 });
     expect(await a.ask({ ...release('second'), kind: 'renew' })).toMatchObject({ code: 'not_held' });
     rig.checkRun();
   });
@@ -87,10 +87,10 @@ describe('a wait', () => {
     await a.ask(claim('first'));
     const [second] = a.send([wait('second', { waitMs: 700 })]);
     const sentAt = rig.now;
-    expect(await rig.until(() => a.answers.has(second), 1_000)).toBe(true);
+    expect(await rig.until(() => a.responses.has(second), 1_000)).toBe(true);
     expect(rig.now - sentAt).toBeGreaterThanOrEqual(700);
-    expect(rig.now - sentAt).toBeLessThan(700 + 3 * LIMITS.laneTickMs);
-    const said = a.answers.get(second)!;
+    expect(rig.now - sentAt).toBeLessThan(700 + 3 * LIMITS.workerTickMs);
+    const said = a.responses.get(second)!;
     expect(said).toMatchObject({ status: 409, code: 'wait_timeout', sections: ['holder', 'queue'] });
     expect(said).toMatchObject({ owner: 'first', fencingToken: 1, retryAfterMs: LIMITS.retryAfterMs });
     expect(said.expiresInMs).toBeGreaterThan(29_000);
@@ -111,11 +111,11 @@ describe('a wait', () => {
     expect(await a.ask({ ...op, kind: 'cancel', attempt: op.attempt! + 1_000 })).toMatchObject({
       code: 'not_held',
     });
-    expect(a.answers.has(second)).toBe(false);
+    expect(a.responses.has(second)).toBe(false);
     expect(await a.ask({ ...op, kind: 'cancel' })).toMatchObject({ status: 200 });
-    expect(a.answers.get(second)).toMatchObject({ status: 409, code: 'cancelled' });
+    expect(a.responses.get(second)).toMatchObject({ status: 409, code: 'cancelled' });
     await a.ask(release('first'));
-    expect(a.answers.get(third)).toMatchObject({ status: 201 });
+    expect(a.responses.get(third)).toMatchObject({ status: 201 });
     expect(await a.ask({ ...op, kind: 'cancel' })).toMatchObject({ status: 410, code: 'not_held' });
     rig.checkRun();
   });
@@ -128,8 +128,8 @@ describe('a wait', () => {
     await rig.run(20);
     const [, cancel] = a.send([release('first'), { ...op, kind: 'cancel' }]);
     await rig.run(20);
-    expect(a.answers.get(second)).toMatchObject({ status: 201 });
-    expect(a.answers.get(cancel)).toMatchObject({ code: 'not_held' });
+    expect(a.responses.get(second)).toMatchObject({ status: 201 });
+    expect(a.responses.get(cancel)).toMatchObject({ code: 'not_held' });
     rig.checkRun();
   });
 
@@ -139,13 +139,13 @@ describe('a wait', () => {
     const [second] = a.send([wait('second', { connection: 9 })]);
     const [third] = a.send([wait('third')]);
     await rig.run(20);
-    a.lane.disconnected(9);
+    a.worker.disconnected(9);
     await a.ask(release('first'));
     await rig.run(LIMITS.reattachMs - 200);
-    expect([a.answers.has(second), a.answers.has(third)]).toEqual([false, false]);
+    expect([a.responses.has(second), a.responses.has(third)]).toEqual([false, false]);
     await rig.run(300);
-    expect([a.answers.has(second), a.answers.has(third)]).toEqual([false, true]);
-    expect(a.answers.get(third)).toMatchObject({ status: 201 });
+    expect([a.responses.has(second), a.responses.has(third)]).toEqual([false, true]);
+    expect(a.responses.get(third)).toMatchObject({ status: 201 });
     rig.checkRun();
   });
 
@@ -155,12 +155,12 @@ describe('a wait', () => {
     a.send([wait('second', { connection: 9 })]);
     const [third] = a.send([wait('third')]);
     await rig.run(20);
-    a.lane.disconnected(9);
+    a.worker.disconnected(9);
     await a.ask(release('first'));
     const [again] = a.send([wait('second', { connection: 10, flags: ['resumed'] })]);
     await rig.run(20);
-    expect(a.answers.get(again)).toMatchObject({ status: 201, connection: 10 });
-    expect(a.answers.has(third)).toBe(false);
+    expect(a.responses.get(again)).toMatchObject({ status: 201, connection: 10 });
+    expect(a.responses.has(third)).toBe(false);
     rig.checkRun();
   });
 });
@@ -179,10 +179,10 @@ describe('nothing is told before it is committed', () => {
     go = holdUp(a);
     a.send([release('first')]);
     await rig.run(100);
-    expect(a.answers.has(second)).toBe(false);
+    expect(a.responses.has(second)).toBe(false);
     go();
     await rig.run(10);
-    expect(a.answers.get(second)).toMatchObject({ status: 201 });
+    expect(a.responses.get(second)).toMatchObject({ status: 201 });
     rig.checkRun();
   });
 
@@ -194,10 +194,10 @@ describe('nothing is told before it is committed', () => {
     const go = holdUp(a);
     const [released] = a.send([release('first')]);
     await rig.run(REQUEST_TIMEOUT_MS - 500);
-    expect([a.answers.has(second), a.answers.has(released)]).toEqual([false, false]);
+    expect([a.responses.has(second), a.responses.has(released)]).toEqual([false, false]);
     await rig.run(1_000);
-    expect(a.answers.get(released)).toMatchObject({ code: 'outcome_unknown' });
-    expect(a.answers.get(second)).toMatchObject({ code: 'outcome_unknown' });
+    expect(a.responses.get(released)).toMatchObject({ code: 'outcome_unknown' });
+    expect(a.responses.get(second)).toMatchObject({ code: 'outcome_unknown' });
     go();
     await rig.run(100);
     // The claim was granted: a repeated request proves it.
@@ -216,10 +216,10 @@ describe('a round that is lost', () => {
     loseNext(rig, a);
     const [, fourth] = a.send([release('first'), wait('fourth')]);
     await rig.run(50);
-    expect(a.answers.get(second)).toMatchObject({ status: 504, code: 'outcome_unknown' });
-    expect(a.answers.get(third)).toMatchObject({ status: 503, code: 'moving' });
+    expect(a.responses.get(second)).toMatchObject({ status: 504, code: 'outcome_unknown' });
+    expect(a.responses.get(third)).toMatchObject({ status: 503, code: 'moving' });
     // The client was not told that it waits, and nothing was granted.
-    expect(a.answers.get(fourth)).toMatchObject({ status: 503, code: 'moving' });
+    expect(a.responses.get(fourth)).toMatchObject({ status: 503, code: 'moving' });
     expect(a.events.map(({ id }) => id)).toEqual([second, third]);
     rig.checkRun();
   });
@@ -253,8 +253,8 @@ describe('many waiters of a shared lock', () => {
    * an op that was sent just after the release.
    */
   async function letIn(): Promise<{
-    rig: LaneRig;
-    a: RigLane;
+    rig: WorkerRig;
+    a: RigWorker;
     ids: number[];
     other: number;
     commits: number;
@@ -271,9 +271,9 @@ describe('many waiters of a shared lock', () => {
     const before = entries(rig);
     a.send([release('first')]);
     const [other] = a.send([claim('other', { name: 'other lock' })]);
-    expect(await rig.until(() => ids.every((id) => a.answers.has(id)), 2_000)).toBe(true);
+    expect(await rig.until(() => ids.every((id) => a.responses.has(id)), 2_000)).toBe(true);
     const commits = entries(rig) - before;
-    for (const id of ids) expect(a.answers.get(id)).toMatchObject({ status: 201 });
+    for (const id of ids) expect(a.responses.get(id)).toMatchObject({ status: 201 });
     const { places } = await a.ask({ kind: 'get', slot: SLOT, name: 'lock' });
     expect(places.map(({ owner }) => owner)).toEqual(ids.map((_, i) => `s${i}`));
     for (const { expiresInMs } of places) expect(expiresInMs).toBeGreaterThan(29_000);
@@ -282,7 +282,7 @@ describe('many waiters of a shared lock', () => {
 
   it('come in with one commit', async () => {
     const { rig, a, ids } = await letIn();
-    expect(new Set(ids.map((id) => a.answers.get(id)!.at)).size).toBe(1);
+    expect(new Set(ids.map((id) => a.responses.get(id)!.at)).size).toBe(1);
     rig.checkRun();
   });
 
@@ -290,16 +290,16 @@ describe('many waiters of a shared lock', () => {
     setLimits({ entryBytesMax: 8 * 1024 });
     const { rig, a, ids, other, commits } = await letIn();
     expect(commits).toBeGreaterThan(1);
-    expect(a.answers.get(other)!.at).toBeLessThanOrEqual(a.answers.get(ids.at(-1)!)!.at);
-    const told = ids.map((id) => a.answers.get(id)!.at);
+    expect(a.responses.get(other)!.at).toBeLessThanOrEqual(a.responses.get(ids.at(-1)!)!.at);
+    const told = ids.map((id) => a.responses.get(id)!.at);
     expect(told).toEqual([...told].sort((x, y) => x - y));
     rig.checkRun();
   });
 });
 
 it('acquires are refused while the store is short of room, waits that come back are not', async () => {
-  const { rig, lanes } = await LaneRig.resolved('a', 'b');
-  const [a, b] = lanes;
+  const { rig, workers } = await WorkerRig.resolved('a', 'b');
+  const [a, b] = workers;
   const [slot] = a.served;
   await a.ask(claim('first', { slot }));
   const held = new Wait(rig, wait('second', { slot }));
@@ -308,7 +308,7 @@ it('acquires are refused while the store is short of room, waits that come back 
   const status = b.connection.status.bind(b.connection);
   b.connection.status = async () => ({ ...(await status()), bytesInUse: 9, quotaBytes: 10 });
   await rig.run(LIMITS.statusEveryMs + 1_000);
-  a.lane.setReachable(false);
+  a.worker.setReachable(false);
   await rig.run(1_000);
   expect(b.served.has(slot)).toBe(true);
   expect(await b.ask(claim('new', { slot, name: 'another' }))).toMatchObject({ code: 'overloaded' });

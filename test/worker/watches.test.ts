@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../src/platform/limits.ts';
-import { LaneRig, setLimits, SOON_MS } from './rig.ts';
+import { WorkerRig, setLimits, SOON_MS } from './rig.ts';
 import { alone, claim, holdUp, loseNext, PEER, release, SLOT, wait, watch } from './attached-clients-rig.ts';
 
 const NOBODY = 0xffff_ffff;
@@ -34,7 +34,7 @@ describe('a watch', () => {
     expect(changes[0].places[0].expiresInMs).toBeGreaterThan(29_900);
     const revisions = a.events.filter((said) => said.id === id).map(({ revision }) => revision);
     expect(revisions).toEqual([...new Set(revisions)].sort((x, y) => x - y));
-    expect(a.answers.has(id)).toBe(false);
+    expect(a.responses.has(id)).toBe(false);
     rig.checkRun();
   });
 
@@ -66,7 +66,7 @@ describe('a watch', () => {
     await rig.run(20);
     expect(await a.ask({ ...op, kind: 'cancel', attempt: 9_999_999 })).toMatchObject({ code: 'not_held' });
     expect(await a.ask({ ...op, kind: 'cancel' })).toMatchObject({ status: 200 });
-    expect(a.answers.get(id)).toMatchObject({ status: 409, code: 'cancelled' });
+    expect(a.responses.get(id)).toMatchObject({ status: 409, code: 'cancelled' });
     const before = a.events.length;
     await a.ask(claim('first'));
     await rig.run(20);
@@ -78,7 +78,7 @@ describe('a watch', () => {
     const { rig, a } = await alone();
     a.send([watch({ connection: 9 })]);
     await rig.run(20);
-    a.lane.disconnected(9);
+    a.worker.disconnected(9);
     const before = a.events.length;
     await a.ask(claim('first'));
     await rig.run(20);
@@ -87,29 +87,29 @@ describe('a watch', () => {
   });
 
   it('hears that its slot moves, with the round that gives it away, and never of what was lost', async () => {
-    const { rig, lanes } = await LaneRig.resolved('a', 'b');
-    const [a, b] = lanes;
+    const { rig, workers } = await WorkerRig.resolved('a', 'b');
+    const [a, b] = workers;
     const [slot] = a.served;
     const [id] = a.send([watch({ slot })]);
     await rig.run(20);
     loseNext(rig, a);
     a.send([claim('first', { slot })]);
     await rig.run(50);
-    expect(a.answers.get(id)).toMatchObject({ code: 'moving' });
+    expect(a.responses.get(id)).toMatchObject({ code: 'moving' });
     expect(a.events.filter((said) => said.id === id)).toHaveLength(1);
     expect(await rig.until(() => a.served.has(slot) || b.served.has(slot), 3_000)).toBe(true);
     await rig.run(LIMITS.rebalanceDelayMs + 2_000);
     const owner = a.served.has(slot) ? a : b;
-    const heir = owner === a ? b : a;
+    const successor = owner === a ? b : a;
     const [second] = owner.send([watch({ slot })]);
     await owner.ask(claim('third', { slot }));
     const { revision } = owner.events.filter((said) => said.id === second).at(-1)!;
-    owner.lane.setReachable(false);
-    expect(await rig.until(() => heir.served.has(slot), SOON_MS)).toBe(true);
-    expect(owner.answers.get(second)).toMatchObject({ code: 'moving' });
-    const [third] = heir.send([watch({ slot, flags: ['resumed'] })]);
+    owner.worker.setReachable(false);
+    expect(await rig.until(() => successor.served.has(slot), SOON_MS)).toBe(true);
+    expect(owner.responses.get(second)).toMatchObject({ code: 'moving' });
+    const [third] = successor.send([watch({ slot, flags: ['resumed'] })]);
     await rig.run(20);
-    const first = heir.events.find((said) => said.id === third)!;
+    const first = successor.events.find((said) => said.id === third)!;
     expect(first).toMatchObject({ places: [{ owner: 'third' }] });
     expect(first.revision).toBeGreaterThanOrEqual(revision);
     rig.checkRun();

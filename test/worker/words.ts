@@ -1,13 +1,13 @@
-/** Builds ops for a lane from plain objects, and converts answers to plain objects. */
+/** Builds ops for a worker from plain objects, and converts answers to plain objects. */
 import { codeOfWire } from '../../src/platform/errors.ts';
 import { MODE_NAMES, type Op } from '../../src/platform/op.ts';
-import { type Answer, readPlace, Section } from '../../src/protocol/binary/response.ts';
+import { type OpResponse, readClaimEntry, Section } from '../../src/protocol/binary/response.ts';
 import type { ByteSource } from '../../src/protocol/bytes.ts';
 import { hashBytes } from '../../src/storage/slots/hash.ts';
 import { opOf, type OpWords } from '../lock/op-words.ts';
 
 /** Use each `name` with only one slot. */
-export type LaneOp = OpWords & { readonly slot: number };
+export type WorkerOp = OpWords & { readonly slot: number };
 
 export interface PlaceSaid {
   readonly owner: string;
@@ -40,7 +40,7 @@ export interface Said {
 }
 
 /** Builds the op as it is in a batch. The audit of the store identifies locks by their hash. */
-export function opOfWords(words: LaneOp): Op {
+export function opOfWords(words: WorkerOp): Op {
   const op = opOf(words);
   op.slot = words.slot;
   // In a listing, this field contains the shard.
@@ -49,38 +49,41 @@ export function opOfWords(words: LaneOp): Op {
 }
 
 /** Converts `answer`, which was just read from `source`, to a plain object. */
-export function saidOf(source: ByteSource, answer: Answer, connection: number, at: number): Said {
-  const { sections } = answer;
+export function saidOf(source: ByteSource, response: OpResponse, connection: number, at: number): Said {
+  const { sections } = response;
   const text = (bytes: Uint8Array, from: number, length: number): string =>
     Buffer.from(bytes.subarray(from, from + length)).toString('latin1');
   const names = Object.entries(Section).filter(([, bit]) => (sections & bit) !== 0);
   const said = {
-    id: answer.id,
+    id: response.id,
     connection,
-    status: answer.status,
-    code: answer.code === 0 ? '' : (codeOfWire(answer.code) ?? String(answer.code)),
+    status: response.status,
+    code: response.code === 0 ? '' : (codeOfWire(response.code) ?? String(response.code)),
     sections: names.map(([name]) => name),
-    fencingToken: answer.fencingToken,
-    expiresInMs: answer.expiresInMs,
-    ttlMs: answer.ttlMs,
-    waitedMs: answer.waitedMs,
-    queueLength: answer.queueLength,
-    retryAfterMs: answer.retryAfterMs,
-    revision: answer.revision,
-    mode: MODE_NAMES[answer.mode],
-    limit: answer.limit,
-    owner: text(answer.ownerBytes, answer.ownerAt, answer.ownerLength),
-    token: sections & Section.token ? text(answer.tokenBytes, answer.tokenAt, answer.tokenLength) : '',
+    fencingToken: response.fencingToken,
+    expiresInMs: response.expiresInMs,
+    ttlMs: response.ttlMs,
+    waitedMs: response.waitedMs,
+    queueLength: response.queueLength,
+    retryAfterMs: response.retryAfterMs,
+    revision: response.revision,
+    mode: MODE_NAMES[response.mode],
+    limit: response.limit,
+    owner: text(response.ownerBytes, response.ownerAt, response.ownerLength),
+    token: sections & Section.token ? text(response.tokenBytes, response.tokenAt, response.tokenLength) : '',
     session:
-      sections & Section.labels ? text(answer.sessionBytes, answer.sessionAt, answer.sessionLength) : '',
-    detail: sections & Section.detail ? text(answer.detailBytes, answer.detailAt, answer.detailLength) : '',
+      sections & Section.labels
+        ? text(response.sessionBytes, response.sessionAt, response.sessionLength)
+        : '',
+    detail:
+      sections & Section.detail ? text(response.detailBytes, response.detailAt, response.detailLength) : '',
   };
   const places: PlaceSaid[] = [];
   const isState = (sections & Section.state) !== 0;
-  for (let next = answer.placesAt, i = 0; isState && i < answer.holderCount; i++) {
-    next = readPlace(source, next, source.length, answer);
-    const owner = text(answer.ownerBytes, answer.ownerAt, answer.ownerLength);
-    places.push({ owner, fencingToken: answer.fencingToken, expiresInMs: answer.expiresInMs });
+  for (let next = response.entriesAt, i = 0; isState && i < response.holderCount; i++) {
+    next = readClaimEntry(source, next, source.length, response);
+    const owner = text(response.ownerBytes, response.ownerAt, response.ownerLength);
+    places.push({ owner, fencingToken: response.fencingToken, expiresInMs: response.expiresInMs });
   }
   return { ...said, places, at };
 }

@@ -38,24 +38,24 @@ export const JOURNAL: Peer = {
 
 /** What waits for a block's commit, by block. */
 class JournalClient implements LockClient, Arrivals {
-  readonly #chain: Chain;
-  readonly #locks: number;
-  readonly #waiting = new Map<number, { resolve(): void; reject(error: unknown): void }>();
+  private readonly chain: Chain;
+  private readonly locks: number;
+  private readonly waiting = new Map<number, { resolve(): void; reject(error: unknown): void }>();
 
   constructor(endpoint: string, shape: Shape) {
     const store = openEtcdStore({ name: 's0', engine: 'etcd', endpoints: [endpoint], weight: 1 });
-    this.#locks = shape.locksPerBlock;
-    this.#chain = new Chain(store, this);
+    this.locks = shape.locksPerBlock;
+    this.chain = new Chain(store, this);
   }
 
   begin(): Promise<void> {
-    return this.#chain.begin(LEASE_MS);
+    return this.chain.begin(LEASE_MS);
   }
 
   acquire(block: number): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#waiting.set(block, { resolve, reject });
-      this.#chain.arrived(block, this.#locks);
+      this.waiting.set(block, { resolve, reject });
+      this.chain.arrived(block, this.locks);
     });
   }
 
@@ -64,20 +64,20 @@ class JournalClient implements LockClient, Arrivals {
   }
 
   async close(): Promise<void> {
-    await this.#chain.end();
+    await this.chain.end();
   }
 
   committed(block: number): void {
-    const waiting = this.#waiting.get(block);
-    this.#waiting.delete(block);
+    const waiting = this.waiting.get(block);
+    this.waiting.delete(block);
     waiting?.resolve();
   }
 
   wrote(): void {}
 
   failed(error: unknown): void {
-    for (const { reject } of this.#waiting.values()) reject(error);
-    this.#waiting.clear();
+    for (const { reject } of this.waiting.values()) reject(error);
+    this.waiting.clear();
   }
 }
 

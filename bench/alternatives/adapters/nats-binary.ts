@@ -11,7 +11,7 @@ import { Unavailable } from '../alternative.ts';
 
 const run = promisify(execFile);
 const NATS = { name: 'nats-server', source: 'github.com/nats-io/nats-server/v2', version: '2.14.9' };
-/** sync_interval «always» came with it. */
+/** sync_interval "always" came with it. */
 const VERSION_MIN = [2, 10] as const;
 
 /** The path of a NATS server that runs. Throws Unavailable. */

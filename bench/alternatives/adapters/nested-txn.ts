@@ -49,27 +49,27 @@ export const NESTED_TXN: Peer = {
 };
 
 class NestedTxnClient implements LockClient {
-  readonly #shape: Shape;
-  readonly #connection: GrpcConnection;
-  readonly #etcd: Etcd3;
-  readonly #names: Uint8Array[];
-  readonly #tokens = new Map<number, Uint8Array>();
-  readonly #compaction: NodeJS.Timeout;
-  #revision = 0;
+  private readonly shape: Shape;
+  private readonly connection: GrpcConnection;
+  private readonly etcd: Etcd3;
+  private readonly names: Uint8Array[];
+  private readonly tokens = new Map<number, Uint8Array>();
+  private readonly compaction: NodeJS.Timeout;
+  private revision = 0;
 
   constructor(endpoint: string, shape: Shape) {
-    this.#shape = shape;
-    this.#connection = new GrpcConnection(endpoint);
-    this.#etcd = new Etcd3({ hosts: endpoint });
+    this.shape = shape;
+    this.connection = new GrpcConnection(endpoint);
+    this.etcd = new Etcd3({ hosts: endpoint });
     const names = shape.blocks * shape.locksPerBlock;
-    this.#names = Array.from({ length: names }, (_, i) => Buffer.from(`locks/${shape.nameOf(i)}`));
-    this.#compaction = setInterval(() => void this.#compact(), LIMITS.compactEveryMs);
+    this.names = Array.from({ length: names }, (_, i) => Buffer.from(`locks/${shape.nameOf(i)}`));
+    this.compaction = setInterval(() => void this.compact(), LIMITS.compactEveryMs);
   }
 
   async acquire(block: number): Promise<void> {
-    const tokens = randomBytes(TOKEN_BYTES * this.#shape.locksPerBlock);
-    this.#tokens.set(block, tokens);
-    await this.#commit(block, (out, name, i) => {
+    const tokens = randomBytes(TOKEN_BYTES * this.shape.locksPerBlock);
+    this.tokens.set(block, tokens);
+    await this.commit(block, (out, name, i) => {
       const token = tokens.subarray(i * TOKEN_BYTES, (i + 1) * TOKEN_BYTES);
       // result EQUAL and version 0 are proto3's defaults, but a oneof must be there.
       const compare = 4 + fieldBytes(name.length);
@@ -86,8 +86,8 @@ class NestedTxnClient implements LockClient {
   }
 
   async release(block: number): Promise<void> {
-    const tokens = this.#tokens.get(block)!;
-    await this.#commit(block, (out, name, i) => {
+    const tokens = this.tokens.get(block)!;
+    await this.commit(block, (out, name, i) => {
       const token = tokens.subarray(i * TOKEN_BYTES, (i + 1) * TOKEN_BYTES);
       const compare = 2 + fieldBytes(name.length) + fieldBytes(TOKEN_BYTES);
       out.head(0x0a, compare);
@@ -98,45 +98,48 @@ class NestedTxnClient implements LockClient {
       out.head(0x1a, fieldBytes(name.length));
       out.field(0x0a, name);
     });
-    this.#tokens.delete(block);
+    this.tokens.delete(block);
   }
 
   async close(): Promise<void> {
-    clearInterval(this.#compaction);
-    this.#connection.close();
-    this.#etcd.close();
+    clearInterval(this.compaction);
+    this.connection.close();
+    this.etcd.close();
   }
 
-  async #commit(block: number, write: (out: WireWriter, name: Uint8Array, i: number) => void): Promise<void> {
-    const { locksPerBlock } = this.#shape;
+  private async commit(
+    block: number,
+    write: (out: WireWriter, name: Uint8Array, i: number) => void,
+  ): Promise<void> {
+    const { locksPerBlock } = this.shape;
     const out = new WireWriter(new Uint8Array(locksPerBlock * 256));
     const scratch = new WireWriter(new Uint8Array(256));
     for (let i = 0; i < locksPerBlock; i++) {
       scratch.at = 0;
-      write(scratch, this.#names[block * locksPerBlock + i], i);
+      write(scratch, this.names[block * locksPerBlock + i], i);
       out.head(0x12, fieldBytes(scratch.at));
       out.field(0x22, scratch.bytes.subarray(0, scratch.at));
     }
     const request = framed(out.at);
     request.bytes.set(out.bytes.subarray(0, out.at), request.at);
-    const done = this.#succeeded(await this.#connection.call('/etcdserverpb.KV/Txn', request.bytes));
+    const done = this.succeeded(await this.connection.call('/etcdserverpb.KV/Txn', request.bytes));
     if (done !== locksPerBlock)
       throw new Error(`${locksPerBlock - done} of ${locksPerBlock} names were not as expected`);
   }
 
   /** How many of the nested transactions found what they compared with. */
-  #succeeded(bytes: Uint8Array): number {
-    const answer = new WireReader(bytes);
+  private succeeded(bytes: Uint8Array): number {
+    const response = new WireReader(bytes);
     let count = 0;
-    while (answer.next()) {
-      if (answer.number === 1) this.#header(answer.message());
-      else if (answer.number === 3) count += this.#nested(answer.message());
-      else answer.skip();
+    while (response.next()) {
+      if (response.number === 1) this.header(response.message());
+      else if (response.number === 3) count += this.nested(response.message());
+      else response.skip();
     }
     return count;
   }
 
-  #nested(operation: WireReader): number {
+  private nested(operation: WireReader): number {
     while (operation.next()) {
       if (operation.number !== 4) {
         operation.skip();
@@ -151,17 +154,17 @@ class NestedTxnClient implements LockClient {
     return 0;
   }
 
-  #header(header: WireReader): void {
+  private header(header: WireReader): void {
     while (header.next()) {
-      if (header.number === 3) this.#revision = header.int();
+      if (header.number === 3) this.revision = header.int();
       else header.skip();
     }
   }
 
   /** Forgets history as Holdfast does, so that etcd's file stays as small. */
-  async #compact(): Promise<void> {
-    if (this.#revision === 0) return;
-    await this.#etcd.kv.compact({ revision: String(this.#revision) }).catch(() => {});
+  private async compact(): Promise<void> {
+    if (this.revision === 0) return;
+    await this.etcd.kv.compact({ revision: String(this.revision) }).catch(() => {});
   }
 }
 

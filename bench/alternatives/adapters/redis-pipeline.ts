@@ -55,58 +55,58 @@ const LINE_FEED = 10;
 
 /** Replies come in the order of commands; each of those that are asked for is one line. */
 class RedisSocket {
-  readonly #socket: Socket;
-  #waiting: Waiting[] = [];
-  #first = 0;
-  #rest: Buffer = Buffer.alloc(0);
+  private readonly socket: Socket;
+  private waiting: Waiting[] = [];
+  private first = 0;
+  private rest: Buffer = Buffer.alloc(0);
 
   constructor(port: number) {
-    this.#socket = connectTo({ host: '127.0.0.1', port, noDelay: true });
-    this.#socket.on('data', (data: Buffer) => this.#data(data));
-    this.#socket.on('error', (error) => this.#lost(error));
-    this.#socket.on('close', () => this.#lost(new Error('Redis closed the connection')));
+    this.socket = connectTo({ host: '127.0.0.1', port, noDelay: true });
+    this.socket.on('data', (data: Buffer) => this.data(data));
+    this.socket.on('error', (error) => this.lost(error));
+    this.socket.on('close', () => this.lost(new Error('Redis closed the connection')));
   }
 
   /** @param good the first character of every reply that is expected; `:0` never is */
   send(bytes: Buffer, replies: number, good: string): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ left: replies, good: good.charCodeAt(0), bad: '', resolve, reject });
-      this.#socket.write(bytes);
+      this.waiting.push({ left: replies, good: good.charCodeAt(0), bad: '', resolve, reject });
+      this.socket.write(bytes);
     });
   }
 
   close(): void {
-    this.#socket.destroy();
+    this.socket.destroy();
   }
 
-  #data(data: Buffer): void {
-    const bytes = this.#rest.length === 0 ? data : Buffer.concat([this.#rest, data]);
+  private data(data: Buffer): void {
+    const bytes = this.rest.length === 0 ? data : Buffer.concat([this.rest, data]);
     let at = 0;
     for (let end = bytes.indexOf(LINE_FEED); end >= 0; end = bytes.indexOf(LINE_FEED, at)) {
-      this.#reply(bytes, at, end - 1);
+      this.reply(bytes, at, end - 1);
       at = end + 1;
     }
-    this.#rest = bytes.subarray(at);
+    this.rest = bytes.subarray(at);
   }
 
-  #reply(bytes: Buffer, at: number, end: number): void {
-    const waiting = this.#waiting[this.#first];
+  private reply(bytes: Buffer, at: number, end: number): void {
+    const waiting = this.waiting[this.first];
     const isZero = bytes[at + 1] === 0x30 && end - at === 2;
     if (bytes[at] !== waiting.good || isZero) waiting.bad = bytes.toString('latin1', at, end);
     if (--waiting.left > 0) return;
     // Shifting an array of thousands for every pipeline would cost more than the pipeline.
-    if (++this.#first === this.#waiting.length) {
-      this.#waiting = [];
-      this.#first = 0;
+    if (++this.first === this.waiting.length) {
+      this.waiting = [];
+      this.first = 0;
     }
     if (waiting.bad === '') waiting.resolve();
     else waiting.reject(new Error(`Redis answered ${waiting.bad}`));
   }
 
-  #lost(error: Error): void {
-    for (const waiting of this.#waiting.slice(this.#first)) waiting.reject(error);
-    this.#waiting = [];
-    this.#first = 0;
+  private lost(error: Error): void {
+    for (const waiting of this.waiting.slice(this.first)) waiting.reject(error);
+    this.waiting = [];
+    this.first = 0;
   }
 }
 
@@ -139,37 +139,37 @@ function prepare(
 }
 
 class PipelineClient implements LockClient {
-  readonly #locks: number;
-  readonly #sockets: RedisSocket[];
-  readonly #acquires: Prepared[] = [];
-  readonly #releases: Prepared[] = [];
-  #claims = 0;
+  private readonly locks: number;
+  private readonly sockets: RedisSocket[];
+  private readonly acquires: Prepared[] = [];
+  private readonly releases: Prepared[] = [];
+  private claims = 0;
 
   constructor(port: number, shape: Shape) {
-    this.#locks = shape.locksPerBlock;
-    this.#sockets = Array.from({ length: SOCKETS }, () => new RedisSocket(port));
+    this.locks = shape.locksPerBlock;
+    this.sockets = Array.from({ length: SOCKETS }, () => new RedisSocket(port));
     for (let block = 0; block < shape.blocks; block++) {
       const tokens = Array.from({ length: shape.locksPerBlock }, newToken);
-      this.#acquires.push(prepare(shape, block, tokens, 'acquire'));
-      this.#releases.push(prepare(shape, block, tokens, 'release'));
+      this.acquires.push(prepare(shape, block, tokens, 'acquire'));
+      this.releases.push(prepare(shape, block, tokens, 'release'));
     }
   }
 
   acquire(block: number): Promise<void> {
-    const count = (++this.#claims).toString(16).padStart(COUNT_CHARACTERS, '0');
-    const { bytes, countsAt } = this.#acquires[block];
+    const count = (++this.claims).toString(16).padStart(COUNT_CHARACTERS, '0');
+    const { bytes, countsAt } = this.acquires[block];
     for (const at of countsAt) bytes.write(count, at, 'latin1');
-    const release = this.#releases[block];
+    const release = this.releases[block];
     for (const at of release.countsAt) release.bytes.write(count, at, 'latin1');
-    return this.#sockets[block % SOCKETS].send(bytes, this.#locks, '+');
+    return this.sockets[block % SOCKETS].send(bytes, this.locks, '+');
   }
 
   release(block: number): Promise<void> {
-    return this.#sockets[block % SOCKETS].send(this.#releases[block].bytes, this.#locks, ':');
+    return this.sockets[block % SOCKETS].send(this.releases[block].bytes, this.locks, ':');
   }
 
   async close(): Promise<void> {
-    for (const socket of this.#sockets) socket.close();
+    for (const socket of this.sockets) socket.close();
   }
 }
 

@@ -73,58 +73,58 @@ async function start(folder: string): Promise<RunningPeer> {
 }
 
 class RecipeClient implements LockClient {
-  readonly #shape: Shape;
-  readonly #sessions: Client[];
-  readonly #held = new Map<number, string>();
+  private readonly shape: Shape;
+  private readonly sessions: Client[];
+  private readonly held = new Map<number, string>();
 
   constructor(sessions: Client[], shape: Shape) {
-    this.#sessions = sessions;
-    this.#shape = shape;
+    this.sessions = sessions;
+    this.shape = shape;
   }
 
   async prepare(): Promise<void> {
-    await this.#create(0, ROOT, zookeeper.CreateMode.PERSISTENT).catch(() => {});
+    await this.create(0, ROOT, zookeeper.CreateMode.PERSISTENT).catch(() => {});
     const made: Promise<string>[] = [];
-    for (let block = 0; block < this.#shape.blocks; block++)
-      made.push(this.#create(block, this.#folder(block), zookeeper.CreateMode.PERSISTENT));
+    for (let block = 0; block < this.shape.blocks; block++)
+      made.push(this.create(block, this.folder(block), zookeeper.CreateMode.PERSISTENT));
     await Promise.all(made);
   }
 
   async acquire(block: number): Promise<void> {
-    const folder = this.#folder(block);
-    const path = await this.#create(block, `${folder}/lock-`, zookeeper.CreateMode.EPHEMERAL_SEQUENTIAL);
+    const folder = this.folder(block);
+    const path = await this.create(block, `${folder}/lock-`, zookeeper.CreateMode.EPHEMERAL_SEQUENTIAL);
     const children = await new Promise<string[]>((resolve, reject) => {
-      this.#session(block).getChildren(folder, (error, names) => (error ? reject(error) : resolve(names)));
+      this.session(block).getChildren(folder, (error, names) => (error ? reject(error) : resolve(names)));
     });
     if (children.toSorted()[0] !== path.slice(folder.length + 1))
       throw new Error('a lock that somebody holds');
-    this.#held.set(block, path);
+    this.held.set(block, path);
   }
 
   async release(block: number): Promise<void> {
-    const path = this.#held.get(block)!;
-    this.#held.delete(block);
+    const path = this.held.get(block)!;
+    this.held.delete(block);
     await new Promise<void>((resolve, reject) => {
-      this.#session(block).remove(path, -1, (error) => (error ? reject(error) : resolve()));
+      this.session(block).remove(path, -1, (error) => (error ? reject(error) : resolve()));
     });
   }
 
   async close(): Promise<void> {
-    for (const session of this.#sessions) session.close();
+    for (const session of this.sessions) session.close();
   }
 
-  #folder(block: number): string {
-    return `${ROOT}/${this.#shape.nameOf(block)}`;
+  private folder(block: number): string {
+    return `${ROOT}/${this.shape.nameOf(block)}`;
   }
 
-  #session(block: number): Client {
-    return this.#sessions[block % this.#sessions.length];
+  private session(block: number): Client {
+    return this.sessions[block % this.sessions.length];
   }
 
-  #create(block: number, path: string, mode: number): Promise<string> {
+  private create(block: number, path: string, mode: number): Promise<string> {
     return new Promise((resolve, reject) => {
       const done = (error: Error | null, made: string): void => (error ? reject(error) : resolve(made));
-      this.#session(block).create(path, Buffer.alloc(0), mode, done);
+      this.session(block).create(path, Buffer.alloc(0), mode, done);
     });
   }
 }

@@ -7,7 +7,7 @@ import { etcdSettings } from './etcd-settings.ts';
 import { held } from './held.ts';
 import { hotNames } from './hot-names.ts';
 import { idle } from './idle.ts';
-import { lanes } from './workers.ts';
+import { workers } from './workers.ts';
 import { processes } from './processes.ts';
 import { rate } from './rate.ts';
 import { shards } from './shards.ts';
@@ -20,7 +20,7 @@ export const DIMENSIONS: readonly Dimension[] = [
     batch,
     clients,
     shards,
-    lanes,
+    workers,
     processes,
     contention,
     hotNames,

@@ -1,7 +1,7 @@
 import { BASE_LOAD, BASE_SYSTEM, perSecond, ratesOf } from './base.ts';
 import type { Dimension } from '../point.ts';
 
-export const lanes: Dimension = {
+export const workers: Dimension = {
   name: 'lanes',
   title: 'Lanes of a process',
   about: 'one etcd shard, one process; each lane commits for itself',

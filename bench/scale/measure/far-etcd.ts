@@ -104,8 +104,10 @@ async function launchInside(
 async function healthy(endpoint: string, etcd: Child): Promise<void> {
   const until = Date.now() + READY_MS;
   while (Date.now() < until && etcd.isRunning) {
-    const answer = await fetch(`${endpoint}/health`, { signal: AbortSignal.timeout(2_000) }).catch(() => {});
-    if (answer?.ok === true) return;
+    const response = await fetch(`${endpoint}/health`, { signal: AbortSignal.timeout(2_000) }).catch(
+      () => {},
+    );
+    if (response?.ok === true) return;
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
   throw new Error(`etcd at ${endpoint} did not become healthy`);

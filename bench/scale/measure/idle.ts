@@ -1,4 +1,4 @@
-/** Measures a system of which nothing is asked: processor time by thread, and memory, with and without open sockets. */
+/** Measures a system of which nothing is asked: CPU time by thread, and memory, with and without open sockets. */
 import { fork, type ChildProcess } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { killAtExit } from '../../../src/cli/dev/servers/children.ts';

@@ -153,15 +153,15 @@ function namesByOwner(
   return lists;
 }
 
-/** @param lanes of each process: its busiest threads beside the main one */
-export function coresByPart(cpu: ReadonlyMap<string, ProcessCpu>, lanes: number): CoresByPart {
+/** @param workers of each process: its busiest threads beside the main one */
+export function coresByPart(cpu: ReadonlyMap<string, ProcessCpu>, workers: number): CoresByPart {
   const cores = { front: 0, lanes: 0, other: 0, etcd: 0, relay: 0, load: 0 };
   for (const [label, { total, main, others }] of cpu) {
     if (label.startsWith('etcd')) cores.etcd += total;
     else if (label.startsWith('load')) cores.load += total;
     else if (label.startsWith('relay')) cores.relay += total;
     else {
-      const busiest = others.slice(0, lanes).reduce((sum, used) => sum + used, 0);
+      const busiest = others.slice(0, workers).reduce((sum, used) => sum + used, 0);
       cores.front += main;
       cores.lanes += busiest;
       cores.other += total - main - busiest;

@@ -22,14 +22,14 @@ export class Namespace {
   readonly name: string;
   /** Of its end. */
   readonly address: string;
-  readonly #outside: string;
-  readonly #inside: string;
+  private readonly outside: string;
+  private readonly inside: string;
 
   private constructor(number: number) {
     this.name = `holdfast-${process.pid}-${number}`;
     // Names of links have at most 15 characters.
-    this.#outside = `hf${process.pid}o${number}`;
-    this.#inside = `hf${process.pid}i${number}`;
+    this.outside = `hf${process.pid}o${number}`;
+    this.inside = `hf${process.pid}i${number}`;
     this.address = `${NETWORK}.${process.pid % 256}.${4 * number + 2}`;
   }
 
@@ -38,7 +38,7 @@ export class Namespace {
     const namespace = new Namespace(count++ % 60);
     made.add(namespace);
     try {
-      namespace.#make();
+      namespace.create();
     } catch (error) {
       namespace.remove();
       throw error;
@@ -53,15 +53,15 @@ export class Namespace {
 
   /** Everything that leaves it is `ms` late from now on: so much is added to each round trip. */
   delay(ms: number): void {
-    this.#runInside(
-      `tc qdisc replace dev ${this.#inside} root netem delay ${Math.round(ms * 1000)}us limit 100000`,
+    this.runInside(
+      `tc qdisc replace dev ${this.inside} root netem delay ${Math.round(ms * 1000)}us limit 100000`,
     );
   }
 
   /** Whatever still runs inside keeps it alive, out of reach: end that first. */
   remove(): void {
     if (!made.delete(this)) return;
-    for (const command of [`ip link del ${this.#outside}`, `ip netns del ${this.name}`]) {
+    for (const command of [`ip link del ${this.outside}`, `ip netns del ${this.name}`]) {
       try {
         run(command);
       } catch {
@@ -70,19 +70,19 @@ export class Namespace {
     }
   }
 
-  #make(): void {
+  private create(): void {
     const gateway = this.address.replace(/\d+$/, (last) => String(Number(last) - 1));
     run(`ip netns add ${this.name}`);
-    run(`ip link add ${this.#outside} type veth peer name ${this.#inside}`);
-    run(`ip link set ${this.#inside} netns ${this.name}`);
-    run(`ip addr add ${gateway}/30 dev ${this.#outside}`);
-    run(`ip link set ${this.#outside} up`);
-    this.#runInside(`ip addr add ${this.address}/30 dev ${this.#inside}`);
-    this.#runInside(`ip link set ${this.#inside} up`);
-    this.#runInside('ip link set lo up');
+    run(`ip link add ${this.outside} type veth peer name ${this.inside}`);
+    run(`ip link set ${this.inside} netns ${this.name}`);
+    run(`ip addr add ${gateway}/30 dev ${this.outside}`);
+    run(`ip link set ${this.outside} up`);
+    this.runInside(`ip addr add ${this.address}/30 dev ${this.inside}`);
+    this.runInside(`ip link set ${this.inside} up`);
+    this.runInside('ip link set lo up');
   }
 
-  #runInside(command: string): void {
+  private runInside(command: string): void {
     run([...this.command, command].join(' '));
   }
 }

@@ -14,46 +14,46 @@ interface RelaySettings {
 
 /** Hands on in order what is due; one timer for all that waits. */
 class DelayLine {
-  readonly #to: Socket;
-  readonly #delayMs: number;
-  readonly #waiting: { readonly dueAt: number; readonly chunk: Buffer | undefined }[] = [];
-  #timer: NodeJS.Timeout | undefined;
+  private readonly to: Socket;
+  private readonly delayMs: number;
+  private readonly waiting: { readonly dueAt: number; readonly chunk: Buffer | undefined }[] = [];
+  private timer: NodeJS.Timeout | undefined;
 
   constructor(to: Socket, delayMs: number) {
-    this.#to = to;
-    this.#delayMs = delayMs;
+    this.to = to;
+    this.delayMs = delayMs;
   }
 
   /** @param chunk undefined: the end */
   push(chunk: Buffer | undefined): void {
-    this.#waiting.push({ dueAt: performance.now() + this.#delayMs, chunk });
-    this.#arm();
+    this.waiting.push({ dueAt: performance.now() + this.delayMs, chunk });
+    this.arm();
   }
 
-  #arm(): void {
-    if (this.#timer !== undefined || this.#waiting.length === 0) return;
-    const inMs = Math.max(0, this.#waiting[0].dueAt - performance.now());
-    this.#timer = setTimeout(() => this.#fire(), inMs);
+  private arm(): void {
+    if (this.timer !== undefined || this.waiting.length === 0) return;
+    const inMs = Math.max(0, this.waiting[0].dueAt - performance.now());
+    this.timer = setTimeout(() => this.fire(), inMs);
   }
 
-  #fire(): void {
-    this.#timer = undefined;
+  private fire(): void {
+    this.timer = undefined;
     const now = performance.now();
-    while (this.#waiting.length > 0 && this.#waiting[0].dueAt <= now) {
-      const { chunk } = this.#waiting.shift()!;
-      if (chunk === undefined) this.#to.end();
-      else this.#to.write(chunk);
+    while (this.waiting.length > 0 && this.waiting[0].dueAt <= now) {
+      const { chunk } = this.waiting.shift()!;
+      if (chunk === undefined) this.to.end();
+      else this.to.write(chunk);
     }
-    this.#arm();
+    this.arm();
   }
 }
 
 const { delayMs, toPort } = JSON.parse(process.argv[2]) as RelaySettings;
 const server = createServer({ noDelay: true }, (near) => {
   const far = connect({ port: toPort, host: '127.0.0.1', noDelay: true });
-  const answers = new DelayLine(near, delayMs);
+  const responses = new DelayLine(near, delayMs);
   near.pipe(far);
-  far.on('data', (chunk: Buffer) => answers.push(chunk)).on('end', () => answers.push(undefined));
+  far.on('data', (chunk: Buffer) => responses.push(chunk)).on('end', () => responses.push(undefined));
   for (const [one, other] of [
     [near, far],
     [far, near],

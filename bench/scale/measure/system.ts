@@ -21,11 +21,11 @@ export interface Running {
 export class RunningSystem {
   readonly system: System;
   readonly processes: readonly Running[];
-  readonly #etcd: readonly ShardServer[];
+  private readonly etcd: readonly ShardServer[];
 
   private constructor(system: System, etcd: readonly ShardServer[], processes: readonly Running[]) {
     this.system = system;
-    this.#etcd = etcd;
+    this.etcd = etcd;
     this.processes = processes;
   }
 
@@ -39,18 +39,18 @@ export class RunningSystem {
   }
 
   get etcdEndpoints(): (readonly string[])[] {
-    return this.#etcd.map(({ endpoints }) => endpoints);
+    return this.etcd.map(({ endpoints }) => endpoints);
   }
 
   /** Mean over the shards, as measured. */
   get distanceMs(): number {
-    return this.#etcd.reduce((sum, { distanceMs }) => sum + distanceMs, 0) / Math.max(1, this.#etcd.length);
+    return this.etcd.reduce((sum, { distanceMs }) => sum + distanceMs, 0) / Math.max(1, this.etcd.length);
   }
 
-  /** By label: «holdfast …», «etcd …», «relay …». */
+  /** By label: "holdfast …", "etcd …", "relay …". */
   get pids(): Map<string, number> {
     const pids = new Map(this.processes.map(({ pid }, i): [string, number] => [`holdfast p${i}`, pid]));
-    for (const [i, { pid, relayPid }] of this.#etcd.entries()) {
+    for (const [i, { pid, relayPid }] of this.etcd.entries()) {
       pids.set(`etcd s${i}`, pid);
       if (relayPid !== undefined) pids.set(`relay s${i}`, relayPid);
     }
@@ -61,7 +61,7 @@ export class RunningSystem {
     const all = (pids: readonly number[]): number => pids.reduce((sum, pid) => sum + residentBytes(pid), 0);
     return {
       holdfast: all(this.processes.map(({ pid }) => pid)),
-      etcd: all(this.#etcd.map(({ pid }) => pid)),
+      etcd: all(this.etcd.map(({ pid }) => pid)),
     };
   }
 

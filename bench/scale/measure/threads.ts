@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 
 export interface ThreadUse {
-  /** «main», or what the kernel calls it. */
+  /** "main", or what the kernel calls it. */
   readonly name: string;
   readonly cores: number;
   /** How often a second it went to sleep and was woken. */
@@ -16,21 +16,21 @@ interface Reading {
 }
 
 export class Threads {
-  readonly #pid: number;
-  readonly #before: ReadonlyMap<string, Reading>;
-  readonly #startedAt = performance.now();
+  private readonly pid: number;
+  private readonly before: ReadonlyMap<string, Reading>;
+  private readonly startedAt = performance.now();
 
   /** Counts from now on. */
   constructor(pid: number) {
-    this.#pid = pid;
-    this.#before = readThreads(pid);
+    this.pid = pid;
+    this.before = readThreads(pid);
   }
 
   /** Since it was made, busiest first. */
   use(): ThreadUse[] {
-    const seconds = (performance.now() - this.#startedAt) / 1000;
-    const used = [...readThreads(this.#pid)].map(([id, { name, runNs, wakes }]): ThreadUse => {
-      const before = this.#before.get(id) ?? { runNs: 0, wakes: 0 };
+    const seconds = (performance.now() - this.startedAt) / 1000;
+    const used = [...readThreads(this.pid)].map(([id, { name, runNs, wakes }]): ThreadUse => {
+      const before = this.before.get(id) ?? { runNs: 0, wakes: 0 };
       return { name, cores: (runNs - before.runNs) / 1e9 / seconds, wakes: (wakes - before.wakes) / seconds };
     });
     return used.sort((a, b) => b.cores - a.cores);

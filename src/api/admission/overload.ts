@@ -1,10 +1,10 @@
 /**
- * Refuses requests while the lanes are offered more than they can decide, so that the
+ * Refuses requests while the workers are offered more than they can decide, so that the
  * others are answered soon. The newest acquires are refused first, then reads, then
  * renewals. Releases are never refused here: they are no more than there were grants, and
  * a lock that stays held costs further requests.
  *
- * A lane tells how many ops it has decided. The others that it was sent wait, for as long
+ * A worker tells how many ops it has decided. The others that it was sent wait, for as long
  * as it takes to decide them at its present rate. That rate is its limit only while ops
  * wait without a break, so it is measured then. A burst is let in, and a process that is
  * still getting warm:
@@ -14,21 +14,21 @@
  * A worker that has just started is far slower than it will be once V8 has optimized its code,
  * so until `overloadWarmOps` only the following rule makes it full.
  *
- * If more than a burst has come and the queue still grows fast, the lane is full sooner: what
+ * If more than a burst has come and the queue still grows fast, the worker is full sooner: what
  * queues up while the front is patient takes as long again to be decided.
  *
  * While refusing acquires is enough, the queue is long only for moments, and renewals have to
  * get through these. If it stays long, reads or renewals are the cause, and are refused sooner.
  *
- * A lane that decides nothing for a moment, because its shard doesn't answer, is not full.
+ * A worker that decides nothing for a moment, because its shard doesn't answer, is not full.
  */
 import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind } from '../../platform/op.ts';
 import type { Restriction } from './admission.ts';
 
-/** The ops of one lane since its start. */
-export interface LaneLoad {
+/** The ops of one worker since its start. */
+export interface WorkerLoad {
   sent(): number;
   decided(): number;
 }
@@ -38,7 +38,7 @@ const keepsLock = (kind: number): boolean =>
   givesBack(kind) || kind === Kind.renew || kind === Kind.sessionRenew;
 
 export class Overload {
-  private readonly lanes: readonly LaneQueue[];
+  private readonly workers: readonly WorkerQueue[];
   private readonly clock: Clock;
   private readonly noAcquires: Restriction;
   private readonly onlyHolders: Restriction;
@@ -48,15 +48,15 @@ export class Overload {
   private standingAt = -Infinity;
 
   /** @param refused called with the kind of each request that is refused */
-  constructor(lanes: readonly LaneLoad[], clock: Clock, refused: (kind: number) => void) {
-    this.lanes = lanes.map((load) => new LaneQueue(load));
+  constructor(workers: readonly WorkerLoad[], clock: Clock, rejected: (kind: number) => void) {
+    this.workers = workers.map((load) => new WorkerQueue(load));
     this.clock = clock;
     const restrict = (isAllowed: (kind: number) => boolean): Restriction => ({
       code: 'overloaded',
       detail: '',
       allows: (kind) => {
         if (isAllowed(kind)) return true;
-        refused(kind);
+        rejected(kind);
         return false;
       },
     });
@@ -68,7 +68,7 @@ export class Overload {
   /** Says which requests are refused now. To be asked for each frame. */
   restriction(now = this.clock.now()): Restriction | undefined {
     let waitMs = 0;
-    for (const lane of this.lanes) waitMs = Math.max(waitMs, lane.waitMs(now));
+    for (const worker of this.workers) waitMs = Math.max(waitMs, worker.waitMs(now));
     if (waitMs <= LIMITS.overloadAcquiresMs) {
       this.shortAt = now;
       return undefined;
@@ -82,13 +82,13 @@ export class Overload {
   }
 }
 
-class LaneQueue {
-  private readonly load: LaneLoad;
-  /** Ops a millisecond while the lane is full; 0: it is free. */
+class WorkerQueue {
+  private readonly load: WorkerLoad;
+  /** Ops a millisecond while the worker is full; 0: it is free. */
   private rate = 0;
   /** When LIMITS.overloadOpsMin or more ops waited for the last time. */
   private longAt = -Infinity;
-  /** When the lane decided something for the last time, and how much it had decided then. */
+  /** When the worker decided something for the last time, and how much it had decided then. */
   private movedAt = -Infinity;
   private decided = 0;
   /** The same for the begin of the measurement, and how many ops waited then. */
@@ -98,11 +98,11 @@ class LaneQueue {
   /** The most ops that have waited since. */
   private longest = 0;
 
-  constructor(load: LaneLoad) {
+  constructor(load: WorkerLoad) {
     this.load = load;
   }
 
-  /** How long an op that comes now is expected to wait; 0 while the lane is free. */
+  /** How long an op that comes now is expected to wait; 0 while the worker is free. */
   waitMs(now: number): number {
     const decided = this.load.decided();
     const waiting = this.load.sent() - decided;
@@ -126,7 +126,7 @@ class LaneQueue {
     return this.rate === 0 ? 0 : waiting / this.rate;
   }
 
-  /** Whether a measurement that has taken `ms` tells the rate of a full lane. */
+  /** Whether a measurement that has taken `ms` tells the rate of a full worker. */
   private isMeasured(ms: number, waiting: number): boolean {
     if (this.rate !== 0) return ms >= LIMITS.overloadMeasureMs;
     if (ms >= LIMITS.overloadPatienceMs && this.decided >= LIMITS.overloadWarmOps) return true;

@@ -1,5 +1,5 @@
 /** Counts the callers and requests that were refused, by cause, for `holdfast_refusals_total`. */
-import { Refused } from '../../worker/channel/rejected.ts';
+import { Rejected } from '../../worker/channel/rejected.ts';
 
 export const CAUSES = [
   /** Neither an API key nor a token was sent. */
@@ -23,13 +23,13 @@ export const CAUSES = [
 ] as const;
 export type Cause = (typeof CAUSES)[number];
 
-export class Refusals {
+export class Rejections {
   /** Ops that callers had no right to. */
-  readonly requests = new Refused();
+  readonly requests = new Rejected();
   private readonly counts = new Map<Cause, number>(CAUSES.map((cause) => [cause, 0]));
 
-  count(cause: Cause, refused = 1): void {
-    this.counts.set(cause, this.counts.get(cause)! + refused);
+  count(cause: Cause, rejected = 1): void {
+    this.counts.set(cause, this.counts.get(cause)! + rejected);
   }
 
   of(cause: Cause): number {

@@ -19,7 +19,7 @@ export class SocketQuotas {
   setQuotas(quotas: readonly Quota[]): void {
     const limited = quotas.filter(({ sockets }) => sockets !== undefined);
     this.quotas = new Map(limited.map(({ scope, name, sockets }) => [scope + name, sockets!]));
-    // The lanes count anew.
+    // The workers count anew.
     this.hasChanged = true;
   }
 
@@ -29,7 +29,7 @@ export class SocketQuotas {
   }
 
   /** Says which quota does not allow one more socket; '': all do. */
-  refusalOf(identity: Identity): string {
+  rejectionOf(identity: Identity): string {
     if (this.quotas.size === 0) return '';
     for (const scope of SCOPES) {
       const name = nameIn(scope, identity);
@@ -65,7 +65,7 @@ function nameIn(scope: (typeof SCOPES)[number], { principal, namespace }: Identi
   return scope === 'principals' ? principal : namespace;
 }
 
-/** The name as lanes have it (lock/table/usage.ts). */
+/** The name as workers have it (lock/table/usage.ts). */
 function keyOf(scope: (typeof SCOPES)[number], { caller }: Identity): string {
   const bytes = scope === 'principals' ? caller.principal : caller.prefix.subarray(0, -1);
   return Buffer.from(bytes).toString('latin1');

@@ -39,7 +39,7 @@ export class Stalls {
   }
 
   /** Notes a turn of the event loop; must be called several times within `shortestMs`. */
-  noteTurn(now: number): void {
+  recordTurn(now: number): void {
     this.check(now);
     this.turnedAt = now;
     this.turns++;

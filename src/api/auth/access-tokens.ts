@@ -11,7 +11,7 @@ import { decodeJwt, errors, jwtVerify } from 'jose';
 import type { Issuer } from '../../platform/config/access/issuers.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { type Credential, type Grants, Identity } from './identity.ts';
-import type { Refusals } from '../admission/rejections.ts';
+import type { Rejections } from '../admission/rejections.ts';
 import { type Claims, grantsOf } from './claims.ts';
 import { type IssuerKeys, openIssuerKeys } from './issuer-keys.ts';
 
@@ -20,14 +20,14 @@ export interface TokenLog {
 }
 
 export interface TokenContext {
-  readonly refusals: Refusals;
+  readonly rejections: Rejections;
   /** Ms since 1970. */
   readonly wallNow: () => number;
   readonly log: TokenLog;
   readonly identityOf: (grants: Grants, credential: Credential) => Identity;
 }
 
-export interface TokenRefusal {
+export interface TokenRejection {
   /** overloaded: the token could not be checked; try again. */
   readonly code: 'unauthenticated' | 'overloaded';
   readonly detail: string;
@@ -47,11 +47,11 @@ class KnownIssuer {
   }
 }
 
-const TOO_MANY: TokenRefusal = {
+const TOO_MANY: TokenRejection = {
   code: 'overloaded',
   detail: 'Too many access tokens are being checked. Nothing was done; send the request again.',
 };
-const NO_KEYS: TokenRefusal = {
+const NO_KEYS: TokenRejection = {
   code: 'overloaded',
   detail: 'The keys of the issuer of this access token cannot be fetched. Nothing was done; send it again.',
 };
@@ -66,7 +66,7 @@ export class AccessTokens {
   private issuers = new Map<string, KnownIssuer>();
   /** By hash of the token, oldest first. */
   private readonly valid = new Map<string, Identity>();
-  private checks = new Map<string, Promise<Identity | TokenRefusal>>();
+  private checks = new Map<string, Promise<Identity | TokenRejection>>();
   private readonly context: TokenContext;
 
   constructor(context: TokenContext) {
@@ -80,7 +80,7 @@ export class AccessTokens {
   }
 
   /** Why a header that `tokenIn` finds nothing in is no use; undefined: it does not look like a token. */
-  whyUnusable(header: string): TokenRefusal | undefined {
+  whyUnusable(header: string): TokenRejection | undefined {
     if (!TOKEN_START.test(header)) return undefined;
     if (this.issuers.size === 0) return rejection('the keys file lists no issuers');
     if (header.length <= HEADER_CHARACTERS_MAX) return rejection('it is malformed');
@@ -99,7 +99,7 @@ export class AccessTokens {
   }
 
   /** Verifies a token. Requests that come with it meanwhile wait for the same check. */
-  check(token: string): Promise<Identity | TokenRefusal> {
+  check(token: string): Promise<Identity | TokenRejection> {
     const key = keyOf(token);
     const { checks } = this;
     const open = checks.get(key);
@@ -139,9 +139,9 @@ export class AccessTokens {
     this.valid.set(key, identity);
   }
 
-  private async verify(token: string): Promise<Identity | TokenRefusal> {
+  private async verify(token: string): Promise<Identity | TokenRejection> {
     const known = this.issuerOf(token);
-    if (known === undefined) return this.refuse('wrong_token', 'its issuer is not in the keys file');
+    if (known === undefined) return this.reject('wrong_token', 'its issuer is not in the keys file');
     const { issuer, keys } = known;
     let claims: Claims & { readonly exp?: number };
     try {
@@ -154,10 +154,10 @@ export class AccessTokens {
         requiredClaims: ['exp'],
       }));
     } catch (error) {
-      return this.refusalOf(error);
+      return this.rejectionOf(error);
     }
     const grants = grantsOf(issuer, claims);
-    if (typeof grants === 'string') return this.refuse('wrong_token', grants);
+    if (typeof grants === 'string') return this.reject('wrong_token', grants);
     const expiresAt = claims.exp! * 1_000 + issuer.leewayMs;
     return this.context.identityOf(grants, { kind: 'access token', expiresAt, issuer: known });
   }
@@ -170,23 +170,23 @@ export class AccessTokens {
     }
   }
 
-  private refusalOf(error: unknown): TokenRefusal {
-    if (error instanceof errors.JWTExpired) return this.refuse('expired_token', 'it has expired');
+  private rejectionOf(error: unknown): TokenRejection {
+    if (error instanceof errors.JWTExpired) return this.reject('expired_token', 'it has expired');
     if (error instanceof errors.JWTClaimValidationFailed) {
-      return this.refuse('wrong_token', `its claim ${error.claim} is missing or wrong`);
+      return this.reject('wrong_token', `its claim ${error.claim} is missing or wrong`);
     }
     const reason = REASONS.find(([kind]) => error instanceof kind);
     // Everything else went wrong while the keys were fetched, not with the token.
-    return reason === undefined ? NO_KEYS : this.refuse('wrong_token', reason[1]);
+    return reason === undefined ? NO_KEYS : this.reject('wrong_token', reason[1]);
   }
 
-  private refuse(cause: 'wrong_token' | 'expired_token', why: string): TokenRefusal {
-    this.context.refusals.count(cause);
+  private reject(cause: 'wrong_token' | 'expired_token', why: string): TokenRejection {
+    this.context.rejections.count(cause);
     return rejection(why);
   }
 }
 
-function rejection(why: string): TokenRefusal {
+function rejection(why: string): TokenRejection {
   return { code: 'unauthenticated', detail: `This access token is refused: ${why}.` };
 }
 

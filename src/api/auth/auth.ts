@@ -15,8 +15,8 @@ import {
 } from '../../platform/config/access/keys.ts';
 import { ALL_GRANTS, type Credential, FULL_ACCESS, type Grants, Identity } from './identity.ts';
 import { AddressRates, PrincipalRates } from '../admission/rates.ts';
-import { type Cause, Refusals } from '../admission/rejections.ts';
-import { AccessTokens, type TokenLog, type TokenRefusal } from './access-tokens.ts';
+import { type Cause, Rejections } from '../admission/rejections.ts';
+import { AccessTokens, type TokenLog, type TokenRejection } from './access-tokens.ts';
 
 export const UNAUTHENTICATED = 'unauthenticated';
 /** The header has an access token that must be verified first: see `Authenticator.check`. */
@@ -59,7 +59,7 @@ export function authorizationOf(header: string, protocols: readonly string[]): s
 }
 
 export class Authenticator {
-  readonly refusals = new Refusals();
+  readonly rejections = new Rejections();
   /** Ms since 1970: keys expire at a date. */
   readonly wallNow: () => number;
   /** What principals and namespaces may have. */
@@ -83,29 +83,31 @@ export class Authenticator {
     this.wallNow = wallNow;
     this.rates = new PrincipalRates(usual.principal);
     this.strangers = new AddressRates(usual.address);
-    const { rates, refusals } = this;
-    this.anyone = usual.principal ? new Identity(ALL_GRANTS, { refusals, rate: rates.of('') }) : FULL_ACCESS;
+    const { rates, rejections } = this;
+    this.anyone = usual.principal
+      ? new Identity(ALL_GRANTS, { rejections, rate: rates.of('') })
+      : FULL_ACCESS;
     const identityOf = (grants: Grants, credential: Credential): Identity =>
       this.identityOf(grants, credential);
-    this.tokens = new AccessTokens({ refusals, wallNow, log, identityOf });
+    this.tokens = new AccessTokens({ rejections, wallNow, log, identityOf });
     if (callers !== undefined) this.replace(callers);
   }
 
   /** `header`: the Authorization header, '' = none. Costs a hash and a comparison, about 2 µs. */
   authenticate(header: string): Identity | typeof UNAUTHENTICATED | typeof UNCHECKED {
     if (this.known === undefined) return this.anyone;
-    if (header === '') return this.refuse('no_key');
+    if (header === '') return this.reject('no_key');
     const token = this.tokens.tokenIn(header);
     if (token !== undefined) return this.tokens.find(token) ?? UNCHECKED;
-    if (this.whyUnusable(header) !== undefined) return this.refuse('wrong_token');
-    if (header.length > HEADER_CHARACTERS_MAX) return this.refuse('wrong_key');
+    if (this.whyUnusable(header) !== undefined) return this.reject('wrong_token');
+    if (header.length > HEADER_CHARACTERS_MAX) return this.reject('wrong_key');
     const key = BEARER.exec(header)?.[1];
     const id = key === undefined ? undefined : idOfKey(key);
-    if (key === undefined || id === undefined) return this.refuse('wrong_key');
+    if (key === undefined || id === undefined) return this.reject('wrong_key');
     const known = this.known.get(id);
     const isRight = timingSafeEqual(hashOfKey(key), known?.entry.hash ?? NO_HASH);
-    if (known === undefined || !isRight) return this.refuse('wrong_key');
-    return known.identity.isOver(this.wallNow()) ? this.refuse('expired_key') : known.identity;
+    if (known === undefined || !isRight) return this.reject('wrong_key');
+    return known.identity.isOver(this.wallNow()) ? this.reject('expired_key') : known.identity;
   }
 
   /** The API keys of a namespace; undefined: the service has no keys. */
@@ -117,17 +119,17 @@ export class Authenticator {
   }
 
   /** Verifies the access token in a header for which `authenticate` has returned UNCHECKED, now or earlier. */
-  check(header: string): Promise<Identity | TokenRefusal> {
+  check(header: string): Promise<Identity | TokenRejection> {
     return this.tokens.check(this.tokens.tokenIn(header) ?? '');
   }
 
   /** Why the access token in a header is rejected unread; undefined: it is not, or there is none. */
-  whyUnusable(header: string): TokenRefusal | undefined {
+  whyUnusable(header: string): TokenRejection | undefined {
     return this.tokens.whyUnusable(header);
   }
 
-  private refuse(cause: Cause): typeof UNAUTHENTICATED {
-    this.refusals.count(cause);
+  private reject(cause: Cause): typeof UNAUTHENTICATED {
+    this.rejections.count(cause);
     return UNAUTHENTICATED;
   }
 
@@ -172,8 +174,8 @@ export class Authenticator {
   }
 
   private identityOf(grants: Grants, credential: Credential): Identity {
-    const { refusals } = this;
-    return new Identity(grants, { credential, refusals, rate: this.rates.of(grants.principal) });
+    const { rejections } = this;
+    return new Identity(grants, { credential, rejections, rate: this.rates.of(grants.principal) });
   }
 }
 

@@ -18,7 +18,7 @@ import type { KeyEntry } from '../../platform/config/access/keys.ts';
 import { Kind, KIND_MAX, type Op } from '../../platform/op.ts';
 import { type Caller, CallerBytes, DEFAULT_NAMESPACE } from '../../protocol/caller.ts';
 import { TokenBucket } from '../admission/token-bucket.ts';
-import { Refusals } from '../admission/rejections.ts';
+import { Rejections } from '../admission/rejections.ts';
 
 /** What a client needs to be able to do for an op. Clients cannot send the other kinds. */
 const ABILITY_OF_KIND = new Map<number, Ability>([
@@ -84,7 +84,7 @@ export interface Credential {
 /** What identities share with others. */
 export interface IdentityParts {
   readonly credential: Credential;
-  readonly refusals: Refusals;
+  readonly rejections: Rejections;
   /** Of all keys and tokens of the principal. */
   readonly rate: TokenBucket;
 }
@@ -107,7 +107,7 @@ export class Identity implements Caller {
   private readonly bits: number;
   private readonly isUnlimited: boolean;
   readonly rate: TokenBucket;
-  private readonly refusals: Refusals;
+  private readonly rejections: Rejections;
   readonly credential: Credential;
 
   constructor({ principal, namespace, prefixes, rights }: Grants, parts: Partial<IdentityParts> = {}) {
@@ -119,7 +119,7 @@ export class Identity implements Caller {
     this.bits = bitsOf(rights);
     this.isUnlimited = (this.bits & ADMIN_BITS) === ADMIN_BITS && prefixes === undefined;
     this.rate = parts.rate ?? new TokenBucket(undefined);
-    this.refusals = parts.refusals ?? new Refusals();
+    this.rejections = parts.rejections ?? new Rejections();
     this.credential = parts.credential ?? ENDLESS;
   }
 
@@ -178,7 +178,7 @@ export class Identity implements Caller {
   /** Takes one request from the rate of the principal. False: reject it with `rate_limited`. */
   admit(now: number): boolean {
     if (this.rate.take(1, now) === 1) return true;
-    this.refusals.count('rate');
+    this.rejections.count('rate');
     return false;
   }
 
@@ -188,22 +188,22 @@ export class Identity implements Caller {
   }
 
   /** Counts that `permits` refused the op, and explains it: a right is missing, or the name is not allowed. */
-  refuse(op: Op): string {
-    this.refusals.requests.see(op);
-    return this.refuseTo(ABILITY_OF_KIND.get(op.kind) ?? 'force');
+  reject(op: Op): string {
+    this.rejections.requests.see(op);
+    return this.rejectTo(ABILITY_OF_KIND.get(op.kind) ?? 'force');
   }
 
   /** The same for something that is no op. */
-  refuseTo(ability: Ability): string {
+  rejectTo(ability: Ability): string {
     if (this.can(ability)) {
-      this.refusals.count('name');
-      return this.refusalOfName;
+      this.rejections.count('name');
+      return this.rejectionOfName;
     }
-    this.refusals.count('right');
+    this.rejections.count('right');
     return `This ${this.credential.kind} lacks the right ${rightsFor(ability)[0]}; it has ${this.rights.join(', ') || 'none'}.`;
   }
 
-  private get refusalOfName(): string {
+  private get rejectionOfName(): string {
     const shown = (this.prefixes ?? [])
       .slice(0, PREFIXES_SHOWN_MAX)
       .map((prefix) => `"${shortened(prefix.toString())}"`);

@@ -41,14 +41,14 @@ export function openIssuerKeys({ jwks }: Issuer, failed: (why: string) => void):
 }
 
 async function fetchKeys(url: string, options: RequestInit): Promise<PublicKeys> {
-  const answer = await fetch(url, options);
-  if (answer.status !== 200) {
-    await answer.body?.cancel();
-    throw new Error(`it answered with status ${answer.status}`);
+  const response = await fetch(url, options);
+  if (response.status !== 200) {
+    await response.body?.cancel();
+    throw new Error(`it answered with status ${response.status}`);
   }
   const chunks: Uint8Array[] = [];
   let size = 0;
-  for await (const chunk of answer.body ?? []) {
+  for await (const chunk of response.body ?? []) {
     size += (chunk as Uint8Array).length;
     if (size > LIMITS.issuerKeysBytesMax) throw new Error('its answer is too large');
     chunks.push(chunk as Uint8Array);

@@ -18,16 +18,16 @@ import { Buffer } from 'node:buffer';
 import type { Clock } from '../../platform/clock.ts';
 import type { ErrorCode } from '../../platform/errors.ts';
 import { Kind, Op } from '../../platform/op.ts';
-import { AnswerGroups, type Deliver } from '../../cluster/peers/response-groups.ts';
+import { ResponseGroups, type Deliver } from '../../cluster/peers/response-groups.ts';
 import { readAge } from '../../protocol/binary/aged-response.ts';
 import {
-  Answer,
-  ANSWER_HEAD_BYTES,
-  ANSWER_ID_AT,
-  type AnswerBytes,
-  placeExpiresAt,
-  readAnswer,
-  readPlace,
+  OpResponse,
+  RESPONSE_HEAD_BYTES,
+  RESPONSE_ID_AT,
+  type ResponseBytes,
+  entryExpiresAt,
+  readResponse,
+  readClaimEntry,
 } from '../../protocol/binary/response.ts';
 import { type ByteSource, GrowingBytes } from '../../protocol/bytes.ts';
 import { RevisionFloor } from './revision-floor.ts';
@@ -44,7 +44,7 @@ export interface CheckerDependencies {
   /** Sends a read to the owner of its slot. */
   readonly askOwner: (op: Op) => void;
   readonly deliver: Deliver;
-  readonly refuse: (connection: number, id: number, code: ErrorCode) => void;
+  readonly reject: (connection: number, id: number, code: ErrorCode) => void;
   readonly log: { error(fields: object, message: string): void };
 }
 
@@ -57,7 +57,7 @@ interface Lock {
   readonly keyLength: number;
 }
 
-/** A client's read that is on its way to a lane of this process. */
+/** A client's read that is on its way to a worker of this process. */
 interface Read {
   readonly connection: number;
   readonly id: number;
@@ -66,7 +66,7 @@ interface Read {
 }
 
 /** One question to the owner, for all answers of this revision. */
-interface Question {
+interface Query {
   readonly lock: Lock;
   readonly askedAt: number;
   readonly revision: number;
@@ -77,7 +77,7 @@ interface Question {
   isConfirmed: boolean;
 }
 
-const answer = new Answer();
+const response = new OpResponse();
 const state = new GrowingBytes();
 
 export class CacheChecker {
@@ -87,10 +87,10 @@ export class CacheChecker {
   private readonly dependencies: CheckerDependencies;
   private readonly floor: RevisionFloor;
   private readonly reads = new Map<number, Read>();
-  private readonly asked = new Map<number, Question>();
+  private readonly asked = new Map<number, Query>();
   /** By hash of the lock: its last question. */
-  private readonly questions = new Map<number, Question>();
-  private readonly groups = new AnswerGroups();
+  private readonly queries = new Map<number, Query>();
+  private readonly groups = new ResponseGroups();
   private readonly op = new Op();
   private lastId = 0;
 
@@ -99,7 +99,7 @@ export class CacheChecker {
     this.floor = new RevisionFloor(dependencies.slots, PROMISED_MS);
   }
 
-  /** A read goes to a lane of this process. If it is checked, its answer comes here first. */
+  /** A read goes to a worker of this process. If it is checked, its answer comes here first. */
   watch(op: Op): void {
     if (this.dependencies.random() >= this.dependencies.share) return;
     const { connection, id, receivedAt } = op;
@@ -109,36 +109,36 @@ export class CacheChecker {
   }
 
   /** The cache has answered `op` with the answer at `at`. */
-  answered(op: Op, source: ByteSource, at: number): void {
+  responded(op: Op, source: ByteSource, at: number): void {
     if (this.dependencies.random() >= this.dependencies.share) return;
     this.check(op, source, at);
   }
 
   // ---- as a connection
 
-  answers(source: AnswerBytes, at: number, end: number): void {
+  responses(source: ResponseBytes, at: number, end: number): void {
     const { view } = source;
     for (let from = at, next = at; from < end; from = next) {
       next = from + view.getUint32(from, true);
-      const id = view.getUint32(from + ANSWER_ID_AT, true);
+      const id = view.getUint32(from + RESPONSE_ID_AT, true);
       const read = this.reads.get(id);
       if (read === undefined) {
         this.told(id, source, from);
         continue;
       }
       this.reads.delete(id);
-      readAnswer(source, from, answer);
-      if (readAge(answer) !== undefined) this.check(read.lock, source, from);
-      view.setUint32(from + ANSWER_ID_AT, read.id, true);
+      readResponse(source, from, response);
+      if (readAge(response) !== undefined) this.check(read.lock, source, from);
+      view.setUint32(from + RESPONSE_ID_AT, read.id, true);
       this.groups.add(read.connection, from, next);
     }
     this.groups.deliver(source, this.dependencies.deliver);
   }
 
-  refuse(id: number, code: ErrorCode): void {
+  reject(id: number, code: ErrorCode): void {
     const read = this.reads.get(id);
     this.reads.delete(id);
-    if (read !== undefined) this.dependencies.refuse(read.connection, read.id, code);
+    if (read !== undefined) this.dependencies.reject(read.connection, read.id, code);
     else this.forget(id);
   }
 
@@ -148,8 +148,8 @@ export class CacheChecker {
   sweep(now: number, overdue: number): void {
     for (const [id, { receivedAt }] of this.reads) if (receivedAt < overdue) this.reads.delete(id);
     for (const [id, { askedAt }] of this.asked) if (askedAt < overdue) this.forget(id);
-    for (const [hash, { askedAt }] of this.questions)
-      if (now - askedAt >= PROMISED_MS) this.questions.delete(hash);
+    for (const [hash, { askedAt }] of this.queries)
+      if (now - askedAt >= PROMISED_MS) this.queries.delete(hash);
   }
 
   shutDown(): void {
@@ -162,16 +162,16 @@ export class CacheChecker {
   private check(lock: Lock, source: ByteSource, at: number): void {
     const now = this.dependencies.clock.now();
     readState(source, at);
-    const { revision } = answer;
+    const { revision } = response;
     const floor = this.floor.at(lock.slot, now);
     if (revision < floor) return this.count('old', 1, lock.slot, revision, floor);
-    const question = this.questions.get(lock.hash);
+    const query = this.queries.get(lock.hash);
     const isAsked =
-      question?.revision === revision && now - question.askedAt < PROMISED_MS && isSame(question.lock, lock);
+      query?.revision === revision && now - query.askedAt < PROMISED_MS && isSame(query.lock, lock);
     if (!isAsked) this.ask(copyOf(lock), revision, now);
-    else if (!isState(question.state)) this.count('different', 1, lock.slot, revision, revision);
-    else if (question.isConfirmed) this.counts.same++;
-    else question.waiting++;
+    else if (!isState(query.state)) this.count('different', 1, lock.slot, revision, revision);
+    else if (query.isConfirmed) this.counts.same++;
+    else query.waiting++;
   }
 
   /** Asks the owner for the lock whose state is in `state`. */
@@ -185,41 +185,47 @@ export class CacheChecker {
       id: this.nextId(),
     });
     const given = Buffer.from(state.bytes.subarray(0, state.length));
-    const question = { lock, askedAt: now, revision, state: given, waiting: 1, isConfirmed: false };
-    this.asked.set(op.id, question);
-    this.questions.set(lock.hash, question);
+    const query = { lock, askedAt: now, revision, state: given, waiting: 1, isConfirmed: false };
+    this.asked.set(op.id, query);
+    this.queries.set(lock.hash, query);
     this.dependencies.askOwner(op);
   }
 
   /** The owner has answered a question. */
   private told(id: number, source: ByteSource, at: number): void {
-    const question = this.forget(id);
+    const query = this.forget(id);
     readState(source, at);
-    if (question === undefined || answer.status !== 200) return;
-    const { lock, waiting } = question;
-    const { revision } = answer;
+    if (query === undefined || response.status !== 200) return;
+    const { lock, waiting } = query;
+    const { revision } = response;
     this.floor.reached(lock.slot, revision, this.dependencies.clock.now());
-    if (revision > question.revision) this.counts.newer += waiting;
-    else if (revision < question.revision || !isState(question.state))
-      this.count('different', waiting, lock.slot, question.revision, revision);
+    if (revision > query.revision) this.counts.newer += waiting;
+    else if (revision < query.revision || !isState(query.state))
+      this.count('different', waiting, lock.slot, query.revision, revision);
     else {
       this.counts.same += waiting;
-      question.isConfirmed = true;
-      this.questions.set(lock.hash, question);
+      query.isConfirmed = true;
+      this.queries.set(lock.hash, query);
     }
   }
 
   /** Ends a question: later answers need another one, unless this one is confirmed. */
-  private forget(id: number): Question | undefined {
-    const question = this.asked.get(id);
+  private forget(id: number): Query | undefined {
+    const query = this.asked.get(id);
     this.asked.delete(id);
-    if (question !== undefined && this.questions.get(question.lock.hash) === question)
-      this.questions.delete(question.lock.hash);
-    return question;
+    if (query !== undefined && this.queries.get(query.lock.hash) === query)
+      this.queries.delete(query.lock.hash);
+    return query;
   }
 
-  private count(result: 'different' | 'old', answers: number, slot: number, given: number, revision: number) {
-    this.counts[result] += answers;
+  private count(
+    result: 'different' | 'old',
+    responses: number,
+    slot: number,
+    given: number,
+    revision: number,
+  ) {
+    this.counts[result] += responses;
     this.dependencies.log.error({ result, slot, given, revision }, 'a cached read got a wrong answer');
   }
 
@@ -243,19 +249,19 @@ function isSame(one: Lock, other: Lock): boolean {
 
 /** Reads the answer at `at` into `answer`, and its state, without what depends on the time, into `state`. */
 function readState(source: ByteSource, at: number): void {
-  readAnswer(source, at, answer);
+  readResponse(source, at, response);
   state.reset();
-  if (answer.status !== 200) return;
-  const from = at + ANSWER_HEAD_BYTES;
-  const { placesAt, holderCount } = answer;
-  let end = placesAt;
-  for (let i = 0; i < holderCount; i++) end = readPlace(source, end, source.length, answer);
+  if (response.status !== 200) return;
+  const from = at + RESPONSE_HEAD_BYTES;
+  const { entriesAt, holderCount } = response;
+  let end = entriesAt;
+  for (let i = 0; i < holderCount; i++) end = readClaimEntry(source, end, source.length, response);
   state.ensure(end - from);
   for (let i = from; i < end; i++) state.bytes[i - from] = source.bytes[i];
   state.length = end - from;
-  for (let place = placesAt, i = 0; i < holderCount; i++) {
-    state.view.setUint32(placeExpiresAt(place) - from, 0);
-    place = readPlace(source, place, source.length, answer);
+  for (let place = entriesAt, i = 0; i < holderCount; i++) {
+    state.view.setUint32(entryExpiresAt(place) - from, 0);
+    place = readClaimEntry(source, place, source.length, response);
   }
 }
 

@@ -24,8 +24,8 @@ export function openReadCache(
   const way = {
     clock: systemClock,
     askOwner: (op: Op): void => routing.submitMissed(op),
-    deliver: (...answers: Parameters<Deliver>): void => connections.deliver(...answers),
-    refuse: (...refusal: [number, number, ErrorCode]): void => connections.refuse(...refusal),
+    deliver: (...responses: Parameters<Deliver>): void => connections.deliver(...responses),
+    reject: (...rejection: [number, number, ErrorCode]): void => connections.reject(...rejection),
     log,
   };
   const checker =

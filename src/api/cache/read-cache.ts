@@ -3,7 +3,7 @@
  *
  *   a cached read
  *     ──► this process got the state a moment ago ───────────► answered
- *     ──► one of its lanes owns the slot ──► the lane answers ─► answered
+ *     ──► one of its workers owns the slot ──► the worker answers ─► answered
  *     ──► Redis has the state ───────────────────────────────► answered
  *     ──► it doesn't ──► the owner answers, if it can from memory ──► written to Redis, answered
  *     ──► Redis can't be used ──► the owner answers a strong read
@@ -14,22 +14,22 @@
  *   a commit changes a lock whose state was written lately ──► its owner writes the new one
  *
  * To the parts that give answers this is one more connection: it gets the answers of the
- * owners, and the changes from the lanes of this process (worker/responses/cached-names.ts).
+ * owners, and the changes from the workers of this process (worker/responses/cached-names.ts).
  */
 import { Buffer } from 'node:buffer';
 import type { Clock } from '../../platform/clock.ts';
 import type { ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { type Op, OpFlag } from '../../platform/op.ts';
-import { AnswerGroups, type Deliver } from '../../cluster/peers/response-groups.ts';
+import { ResponseGroups, type Deliver } from '../../cluster/peers/response-groups.ts';
 import { appendAged, readAge } from '../../protocol/binary/aged-response.ts';
 import {
-  Answer,
-  ANSWER_ID_AT,
-  ANSWER_STATUS_AT,
-  AnswerBytes,
+  OpResponse,
+  RESPONSE_ID_AT,
+  RESPONSE_STATUS_AT,
+  ResponseBytes,
   FINAL_STATUS_MIN,
-  readAnswer,
+  readResponse,
   Section,
   STATE_REVISION_AT,
 } from '../../protocol/binary/response.ts';
@@ -48,7 +48,7 @@ export interface ReadCacheDependencies {
   /** Sends a read to the owner of its slot. */
   readonly askOwner: (op: Op) => void;
   readonly deliver: Deliver;
-  readonly refuse: (connection: number, id: number, code: ErrorCode) => void;
+  readonly reject: (connection: number, id: number, code: ErrorCode) => void;
   /** undefined: answers are not checked. */
   readonly checker: CacheChecker | undefined;
   readonly log: { info(message: string): void; warn(message: string): void; error(message: string): void };
@@ -62,13 +62,13 @@ interface Miss {
   readonly hash: number;
   readonly key: string;
   readonly askedAt: number;
-  /** The time of Redis before the owner was asked, in ms. undefined: the owner is a lane of this process. */
+  /** The time of Redis before the owner was asked, in ms. undefined: the owner is a worker of this process. */
   readonly askedMs: number | undefined;
 }
 
 /** The connection of reads that nobody waits for. */
 const NOBODY = 0;
-const answer = new Answer();
+const response = new OpResponse();
 
 export class RedisReadCache implements Reader {
   /** The number of this connection; set before the first read. */
@@ -88,8 +88,8 @@ export class RedisReadCache implements Reader {
   /** Hashes of the names that are asked for again before their states are too old. */
   private readonly renewed = new Set<number>();
   private lastId = 0;
-  private readonly out = new AnswerBytes();
-  private readonly groups = new AnswerGroups();
+  private readonly out = new ResponseBytes();
+  private readonly groups = new ResponseGroups();
   /** The key and tag of the lock whose changed state comes next. */
   private changedKey: string | undefined;
   private changedPart: Part | undefined;
@@ -144,7 +144,7 @@ export class RedisReadCache implements Reader {
 
   take(op: Op): boolean {
     const key = this.keyOfOp(op);
-    if (this.answerFromRecent(key, op) || this.partOf(op.hash).read(key, op)) return true;
+    if (this.respondFromRecent(key, op) || this.partOf(op.hash).read(key, op)) return true;
     this.unavailable++;
     op.flags &= ~OpFlag.cached;
     return false;
@@ -154,13 +154,13 @@ export class RedisReadCache implements Reader {
     // The question of a read that was not answered from here.
     if (op.connection === this.connection) return false;
     const key = this.keyOfOp(op);
-    if (this.answerFromRecent(key, op)) return true;
-    this.expectAnswer(op, key, undefined);
+    if (this.respondFromRecent(key, op)) return true;
+    this.expectResponse(op, key, undefined);
     return false;
   }
 
   found(op: Op, key: string, entry: Buffer | null, fromMs: number, toMs: number): void {
-    const ageMs = entry === null ? Infinity : this.answerFromEntry(entry, key, op, toMs);
+    const ageMs = entry === null ? Infinity : this.respondFromEntry(entry, key, op, toMs);
     if (ageMs === Infinity) this.misses++;
     else {
       this.hits++;
@@ -172,12 +172,12 @@ export class RedisReadCache implements Reader {
   }
 
   private askOwner(op: Op, key: string, askedMs: number): void {
-    this.expectAnswer(op, key, askedMs);
+    this.expectResponse(op, key, askedMs);
     this.dependencies.askOwner(op);
   }
 
   /** The answer to `op` will come here. */
-  private expectAnswer(op: Op, key: string, askedMs: number | undefined): void {
+  private expectResponse(op: Op, key: string, askedMs: number | undefined): void {
     const { connection, id, receivedAt, hash } = op;
     const askedAt = this.dependencies.clock.now();
     do this.lastId = (this.lastId + 1) >>> 0;
@@ -199,10 +199,10 @@ export class RedisReadCache implements Reader {
   }
 
   /** Returns whether it answers `op`. The answer leaves at the end of the event-loop turn, with others. */
-  private answerFromRecent(key: string, op: Op): boolean {
+  private respondFromRecent(key: string, op: Op): boolean {
     const now = this.dependencies.clock.now();
     const state = this.recent.get(key, now);
-    if (state === undefined || !this.answerFrom(state.entry, op, Math.ceil(now - state.since))) return false;
+    if (state === undefined || !this.respondFrom(state.entry, op, Math.ceil(now - state.since))) return false;
     this.recentHits++;
     if (!this.isSendDue) {
       this.isSendDue = true;
@@ -220,17 +220,17 @@ export class RedisReadCache implements Reader {
    * Returns the age of the state that was given. Infinity: none was, because the entry is too old,
    * only marks a change, or is not from Holdfast.
    */
-  private answerFromEntry(entry: Buffer, key: string, op: Op, toMs: number): number {
+  private respondFromEntry(entry: Buffer, key: string, op: Op, toMs: number): number {
     if (!hasState(entry)) return Infinity;
     const ageMs = Math.ceil(toMs - sinceOf(entry));
     if (!(ageMs > 0 && ageMs <= LIMITS.cachedAgeMsMax)) return Infinity;
-    if (!this.answerFrom(entry, op, ageMs)) return Infinity;
+    if (!this.respondFrom(entry, op, ageMs)) return Infinity;
     const now = this.dependencies.clock.now();
     this.recent.add(key, { entry, since: now - ageMs, isOwn: false }, now);
     return ageMs;
   }
 
-  private answerFrom(entry: Buffer, op: Op, ageMs: number): boolean {
+  private respondFrom(entry: Buffer, op: Op, ageMs: number): boolean {
     const { out } = this;
     const start = out.length;
     // One frame can ask for a gigabyte of entries. The owner bounds what it returns for the rest.
@@ -244,37 +244,37 @@ export class RedisReadCache implements Reader {
       throw error;
     }
     this.groups.add(op.connection, start, out.length);
-    this.dependencies.checker?.answered(op, out, start);
+    this.dependencies.checker?.responded(op, out, start);
     return true;
   }
 
   // ---- as a connection
 
-  answers(source: AnswerBytes, at: number, end: number): void {
+  responses(source: ResponseBytes, at: number, end: number): void {
     // Answers in another buffer wait for the end of the turn.
     if (this.isSendDue) this.done();
     const { view } = source;
     for (let from = at, next = at; from < end; from = next) {
       next = from + view.getUint32(from, true);
-      const status = view.getUint16(from + ANSWER_STATUS_AT, true);
+      const status = view.getUint16(from + RESPONSE_STATUS_AT, true);
       if (status < FINAL_STATUS_MIN) {
         this.changed(source, from, next);
         continue;
       }
-      const miss = this.close(view.getUint32(from + ANSWER_ID_AT, true));
+      const miss = this.close(view.getUint32(from + RESPONSE_ID_AT, true));
       if (miss === undefined) continue;
-      if (status === 200) this.keepAnswer(miss, source, from, next);
+      if (status === 200) this.keepResponse(miss, source, from, next);
       if (miss.connection === NOBODY) continue;
-      view.setUint32(from + ANSWER_ID_AT, miss.id, true);
+      view.setUint32(from + RESPONSE_ID_AT, miss.id, true);
       this.groups.add(miss.connection, from, next);
     }
     this.groups.deliver(source, this.dependencies.deliver);
   }
 
-  refuse(id: number, code: ErrorCode): void {
+  reject(id: number, code: ErrorCode): void {
     const miss = this.close(id);
     if (miss !== undefined && miss.connection !== NOBODY)
-      this.dependencies.refuse(miss.connection, miss.id, code);
+      this.dependencies.reject(miss.connection, miss.id, code);
   }
 
   flush(): void {}
@@ -299,11 +299,11 @@ export class RedisReadCache implements Reader {
 
   // ---- writes
 
-  /** A lane reports a changed lock with two answers: its key, with the hash as the id, and its state. */
-  private changed(source: AnswerBytes, at: number, end: number): void {
-    readAnswer(source, at, answer);
-    if (answer.sections === Section.detail) {
-      const { id, detailAt, detailLength } = answer;
+  /** A worker reports a changed lock with two answers: its key, with the hash as the id, and its state. */
+  private changed(source: ResponseBytes, at: number, end: number): void {
+    readResponse(source, at, response);
+    if (response.sections === Section.detail) {
+      const { id, detailAt, detailLength } = response;
       this.changedKey = this.keyOf(id, source.bytes, detailAt, detailAt + detailLength);
       this.changedPart = this.partOf(id);
     } else if (this.changedKey !== undefined) {
@@ -315,14 +315,14 @@ export class RedisReadCache implements Reader {
   }
 
   /** Keeps a state that an owner gave after it was asked, perhaps from memory: then it was true before. */
-  private keepAnswer(
+  private keepResponse(
     { key, hash, askedAt, askedMs }: Miss,
-    source: AnswerBytes,
+    source: ResponseBytes,
     at: number,
     end: number,
   ): void {
-    readAnswer(source, at, answer);
-    const ageMs = readAge(answer) ?? 0;
+    readResponse(source, at, response);
+    const ageMs = readAge(response) ?? 0;
     const revision = readU64(source.view, at + STATE_REVISION_AT);
     const isOwn = askedMs === undefined;
     const sinceMs = isOwn ? NEVER_MS : askedMs - ageMs;

@@ -2,7 +2,7 @@
  * The states of locks that this process got a moment ago: from Redis, or from an owner. Locks that are
  * read all the time are mostly answered from here, without a call or another thread.
  *
- * The lanes of this process report each change of such a lock, so what they gave is replaced at
+ * The workers of this process report each change of such a lock, so what they gave is replaced at
  * once. Changes elsewhere are not heard of: the states of other processes' locks are kept for a shorter time.
  */
 import { LIMITS } from '../../platform/limits.ts';
@@ -44,7 +44,7 @@ export class RecentStates {
     if (hasState(entry)) this.states.set(key, { entry, since, isOwn, addedAt: now });
   }
 
-  /** A lane of this process has changed the lock: the state that is known has ended. */
+  /** A worker of this process has changed the lock: the state that is known has ended. */
   change(key: string, entry: Buffer): void {
     const known = this.states.get(key);
     if (known === undefined || revisionOf(known.entry) >= revisionOf(entry)) return;

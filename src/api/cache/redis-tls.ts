@@ -35,16 +35,16 @@ export function tlsSettings(
     socket.once('error', onError).on('error', () => {});
 
   class ServerConnector extends library.AbstractConnector {
-    readonly #options: { readonly host: string; readonly port: number };
+    private readonly options: { readonly host: string; readonly port: number };
 
     constructor(options: unknown) {
       const { host, port, disconnectTimeout } = options as Required<Library.RedisOptions>;
       super(disconnectTimeout!);
-      this.#options = { host: host!, port: port! };
+      this.options = { host: host!, port: port! };
     }
 
     async connect(): Promise<Socket> {
-      const { host, port } = this.#options;
+      const { host, port } = this.options;
       this.stream = watched(connect({ host, port, ...tlsOptions(address, host) }));
       return this.stream;
     }

@@ -5,13 +5,14 @@ import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import type { PeerReport } from '../../cluster/peers/peers.ts';
-import type { LaneShardState, ProcessIdentity } from '../../worker/channel/messages.ts';
+import type { WorkerShardState, ProcessIdentity } from '../../worker/channel/messages.ts';
 import type { Outages } from './outages.ts';
 import { readinessBody, startingDetail } from './starting.ts';
 
 interface OwnerReport {
   readonly process: string | undefined;
   readonly address: string | undefined;
+  /** The number of the worker. */
   readonly lane: number;
   readonly state: string;
   readonly slots: number;
@@ -21,24 +22,24 @@ export class ClusterView {
   private readonly identity: ProcessIdentity;
   /** It may grow; one without a name was removed. */
   private readonly shards: readonly ShardSettings[];
-  private readonly lanes: number;
+  private readonly workers: number;
   private readonly routing: Routing;
   private readonly outages: Outages;
   private readonly clock: Clock;
   private readonly links: () => readonly PeerReport[];
-  /** The last report of each lane about each shard. */
-  private readonly states = new Map<string, (LaneShardState | undefined)[]>();
+  /** The last report of each worker about each shard. */
+  private readonly states = new Map<string, (WorkerShardState | undefined)[]>();
   /** Whether the process has been ready at some time. */
   private wasReady = false;
   /** When a shard answered for the first time. */
-  private answeredAt: number | undefined;
+  private respondedAt: number | undefined;
   /** When the state of every shard was known for the first time. */
   private heardAt: number | undefined;
 
   constructor(
     identity: ProcessIdentity,
     shards: readonly ShardSettings[],
-    lanes: number,
+    workers: number,
     routing: Routing,
     outages: Outages,
     clock: Clock,
@@ -46,18 +47,18 @@ export class ClusterView {
   ) {
     this.identity = identity;
     this.shards = shards;
-    this.lanes = lanes;
+    this.workers = workers;
     this.routing = routing;
     this.outages = outages;
     this.clock = clock;
     this.links = links;
   }
 
-  shardState(lane: number, state: LaneShardState): void {
+  shardState(worker: number, state: WorkerShardState): void {
     if (!this.shards.some(({ name }) => name === state.shard)) return;
-    const states = this.states.get(state.shard) ?? new Array<LaneShardState | undefined>(this.lanes);
+    const states = this.states.get(state.shard) ?? new Array<WorkerShardState | undefined>(this.workers);
     this.states.set(state.shard, states);
-    states[lane] = state;
+    states[worker] = state;
     if (!state.up) this.routing.unowned.shardFailed(state, this.clock.now());
     this.routing.shardDown(state.shard, this.stateOf(state.shard) === 'down');
     const outage = states.find((one) => one?.up === false);
@@ -73,9 +74,9 @@ export class ClusterView {
   private isMapLoaded(): boolean {
     if (this.wasReady) return true;
     const now = this.clock.now();
-    this.answeredAt ??= now;
+    this.respondedAt ??= now;
     const states = this.names.map((name) => this.stateOf(name));
-    if (states.includes('unknown') && now - this.answeredAt < LIMITS.openingReadMs) return false;
+    if (states.includes('unknown') && now - this.respondedAt < LIMITS.openingReadMs) return false;
     this.heardAt ??= now;
     const isLate = now - this.heardAt >= LIMITS.awaitOwnersMs;
     this.wasReady = isLate || states.some((state) => state !== 'up') || !this.routing.lacksOwner();
@@ -119,7 +120,7 @@ export class ClusterView {
     });
     const { id, address, version } = this.identity;
     return JSON.stringify({
-      process: { id, address, version, lanes: this.lanes },
+      process: { id, address, version, lanes: this.workers },
       processes: this.processes(),
       slots: this.routing.slots,
       shards,
@@ -131,12 +132,12 @@ export class ClusterView {
     return this.shards.map(({ name }) => name).filter((name) => name !== '');
   }
 
-  private ownerOf({ here, term, lane, slots }: OwnerShare): OwnerReport {
+  private ownerOf({ here, term, worker, slots }: OwnerShare): OwnerReport {
     const { id, address } = this.identity;
     return {
       process: here ? id : term?.process,
       address: here ? address : term?.address,
-      lane,
+      lane: worker,
       state: term?.state ?? 'serving',
       slots,
     };
@@ -163,8 +164,8 @@ export class ClusterView {
   }
 
   /**
-   * up: all lanes that use the shard reach it; degraded: some do; down: none does;
-   * unknown: no lane has reported yet.
+   * up: all workers that use the shard reach it; degraded: some do; down: none does;
+   * unknown: no worker has reported yet.
    */
   private stateOf(shard: string): 'up' | 'degraded' | 'down' | 'unknown' {
     const states = (this.states.get(shard) ?? []).filter((state) => state !== undefined);

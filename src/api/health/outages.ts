@@ -6,10 +6,10 @@
  *   up ─ lost ─► down ─ back ─► up
  */
 import type { Clock } from '../../platform/clock.ts';
-import type { LaneShardState } from '../../worker/channel/messages.ts';
+import type { WorkerShardState } from '../../worker/channel/messages.ts';
 import { LIMITS } from '../../platform/limits.ts';
 
-export type Outage = Pick<LaneShardState, 'reason' | 'detail'>;
+export type Outage = Pick<WorkerShardState, 'reason' | 'detail'>;
 
 export interface OutageLog {
   info(fields: Readonly<Record<string, unknown>>, message: string): void;

@@ -1,7 +1,7 @@
 /**
  * Detects whether the other processes can reach this one. If a process reaches its store
  * but its peers cannot reach the process, it would keep its slots and serve none of the
- * other processes' clients. So after a while its lanes are told to hand over.
+ * other processes' clients. So after a while its workers are told to hand over.
  *
  *   reachable ─ fewer than half of the others have a live link here ─► doubtful
  *      ▲ └─────────── half of them or more again ◄─────────────────────┘ │ isolatedAfterMs

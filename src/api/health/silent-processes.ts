@@ -1,6 +1,6 @@
 /**
  * Finds processes that seem to have died before their leases say so: they have terms, but no link
- * to or from this process. It is only a hint, on which lanes prepare a take-over.
+ * to or from this process. It is only a hint, on which workers prepare a takeover.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import type { PeerReport } from '../../cluster/peers/peers.ts';

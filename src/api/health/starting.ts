@@ -15,7 +15,7 @@ const CONTEXT = { newRequestId: randomUUID, isDraining: () => false };
 export const ALIVE = '{"alive":true}';
 
 /** @param shards names of the shards */
-export function answerWhileStarting(
+export function respondWhileStarting(
   shards: readonly string[],
   outages: Outages,
   hosts?: HostCheck,

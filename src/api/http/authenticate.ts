@@ -37,21 +37,21 @@ export function authenticate(
   // Verifying a token is work, too, so strangers pay for it in advance.
   const bucket = auth.strangers.of(exchange.remoteAddress);
   if (bucket?.take(1, clock.now()) === 0) {
-    auth.refusals.count('rate');
+    auth.rejections.count('rate');
     exchange.rateLimited(bucket.waitMs);
     return false;
   }
   if (identity === UNAUTHENTICATED) {
     const unusable = auth.whyUnusable(authorization);
     if (unusable === undefined) exchange.unauthenticated();
-    else exchange.refuseToken(unusable);
+    else exchange.rejectToken(unusable);
     return false;
   }
   auth
     .check(authorization)
     .then((found) => {
       if (!exchange.waiting) return;
-      if (!(found instanceof Identity)) return exchange.refuseToken(found);
+      if (!(found instanceof Identity)) return exchange.rejectToken(found);
       bucket?.charge(-1);
       exchange.identity = found;
       go();

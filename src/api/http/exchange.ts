@@ -23,7 +23,7 @@ import { EarlyBody } from './early-body.ts';
 import { routeOf } from './request-target.ts';
 import type { HttpRequest, HttpResponse } from '../server/listener.ts';
 import { utf8 } from '../sockets/socket-writer.ts';
-import type { TokenRefusal } from '../auth/access-tokens.ts';
+import type { TokenRejection } from '../auth/access-tokens.ts';
 import type { Span } from '../../platform/traces/span.ts';
 import type { Traces } from '../../platform/traces/traces.ts';
 
@@ -275,7 +275,7 @@ export class Exchange {
   }
 
   /** The access token was refused, or could not be checked. */
-  refuseToken({ code, detail }: TokenRefusal): void {
+  rejectToken({ code, detail }: TokenRejection): void {
     const isWrong = code === 'unauthenticated';
     this.fault(code, detail, isWrong ? { 'WWW-Authenticate': 'Bearer error="invalid_token"' } : {});
   }
@@ -284,7 +284,7 @@ export class Exchange {
   allowed(ability: Ability): boolean {
     const { identity } = this;
     if (identity.can(ability)) return true;
-    this.forbidden(identity.refuseTo(ability));
+    this.forbidden(identity.rejectTo(ability));
     return false;
   }
 

@@ -4,7 +4,7 @@
  * It looks up the path first and then the method. So a known path with another method is
  * answered 405 with `Allow`, and an unknown path 404.
  */
-import type { AuditAnswers } from '../../audit/query.ts';
+import type { AuditResponses } from '../../audit/query.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind } from '../../platform/op.ts';
 import { openApiText } from '../../protocol/openapi/document.ts';
@@ -17,12 +17,12 @@ import { type AuthenticationContext, authenticate } from './authenticate.ts';
 import { Exchange, type ExchangeContext, UNKNOWN_ORIGIN } from './exchange.ts';
 import { submitBatch } from './handlers/batch.ts';
 import { reportCaller } from './handlers/caller.ts';
-import { answerConsole, answerHome, CONSOLE_PATHS } from './handlers/console.ts';
+import { serveConsole, serveHome, CONSOLE_PATHS } from './handlers/console.ts';
 import { OneRequest, readFields, submitOne } from './handlers/ops.ts';
-import { answerAudit, answerHistory } from './handlers/history.ts';
+import { serveAudit, serveHistory } from './handlers/history.ts';
 import { submitListing } from './handlers/listing.ts';
 import { submitTop, type TopContext } from './handlers/top.ts';
-import { SharedAnswers } from './shared-responses.ts';
+import { SharedResponses } from './shared-responses.ts';
 import { ALIVE } from '../health/starting.ts';
 import { isLiteral, percentDecode, readQuery, routeOf } from './request-target.ts';
 import {
@@ -38,7 +38,7 @@ export interface HttpSettings extends TopContext, ActivityContext, ExchangeConte
   readonly version: string;
   readonly metrics: () => Promise<string>;
   /** undefined: this process keeps no audit log. */
-  readonly audit: AuditAnswers | undefined;
+  readonly audit: AuditResponses | undefined;
   readonly shardOperations: ShardOperations;
   /** Set after SIGTERM: which requests are refused. */
   restriction(now?: number): Restriction | undefined;
@@ -74,7 +74,7 @@ const NAME_WITH_SLASH =
 
 export class Http {
   private readonly settings: HttpSettings;
-  private readonly sharedAnswers: SharedAnswers;
+  private readonly sharedResponses: SharedResponses;
   private readonly paths: ReadonlyMap<string, Methods>;
   private readonly lock: Methods;
   private readonly verify: Methods;
@@ -83,14 +83,14 @@ export class Http {
 
   constructor(settings: HttpSettings) {
     this.settings = settings;
-    this.sharedAnswers = new SharedAnswers(settings.clock);
+    this.sharedResponses = new SharedResponses(settings.clock);
     this.paths = new Map<string, Methods>([
       ['/v1/locks', { GET: this.shared((exchange) => this.list(exchange)) }],
       ['/v1/sessions', { POST: (exchange) => this.one(exchange, new OneRequest(Kind.sessionOpen)) }],
       [BATCH, { POST: (exchange) => this.batch(exchange) }],
       ['/v1/top', { GET: this.shared((exchange) => this.top(exchange, false)) }],
       ['/v1/top/history', { GET: this.shared((exchange) => this.top(exchange, true)) }],
-      ['/v1/audit', { GET: (exchange) => answerAudit(this.settings, exchange) }],
+      ['/v1/audit', { GET: (exchange) => serveAudit(this.settings, exchange) }],
       ['/v1/activity', { GET: this.shared((exchange) => this.activity(exchange)) }],
       ['/v1/caller', { GET: plain((exchange) => exchange.json(200, reportCaller(settings.auth, exchange))) }],
       ['/v1/cluster', { GET: plain((exchange) => this.cluster(exchange)) }],
@@ -148,7 +148,7 @@ export class Http {
     if (this.settings.hosts?.admits(exchange, request.getHeader('host')) === false) return;
     if (origin !== '') {
       if (!this.settings.originAllowed(origin)) {
-        this.settings.auth.refusals.count('origin');
+        this.settings.auth.rejections.count('origin');
         return exchange.fault('forbidden', UNKNOWN_ORIGIN);
       }
       exchange.allow(origin);
@@ -156,13 +156,13 @@ export class Http {
     const methods = this.methodsOf(path);
     // Browsers send preflight requests without a key.
     if (method === 'OPTIONS' && origin !== '' && methods !== undefined) return preflight(exchange, methods);
-    if (OPEN_PATHS.has(path)) return this.answer(exchange, request, methods);
+    if (OPEN_PATHS.has(path)) return this.respond(exchange, request, methods);
     let headers: RequestHeaders = request;
-    const answer = (): void => {
+    const respond = (): void => {
       if (!this.countsTowardRate(exchange, methods) || this.isWithinRate(exchange))
-        this.answer(exchange, headers, methods);
+        this.respond(exchange, headers, methods);
     };
-    if (!authenticate(this.settings, exchange, request.getHeader('authorization'), answer)) return;
+    if (!authenticate(this.settings, exchange, request.getHeader('authorization'), respond)) return;
     headers = copyOf(request);
     exchange.keepBody();
   }
@@ -181,7 +181,7 @@ export class Http {
     return false;
   }
 
-  private answer(exchange: Exchange, request: RequestHeaders, methods: Methods | undefined): void {
+  private respond(exchange: Exchange, request: RequestHeaders, methods: Methods | undefined): void {
     const { path, method } = exchange;
     if (methods === undefined) return exchange.fault('not_found', unknownPathDetail(path));
     const handler = Object.hasOwn(methods, method) ? methods[method] : undefined;
@@ -203,7 +203,7 @@ export class Http {
   /** Gives viewers of the console, who say that an older answer will do, the one of another viewer. */
   private shared(handler: (exchange: Exchange) => void): Handler {
     return (exchange, request) =>
-      this.sharedAnswers.answer(exchange, request.getHeader('cache-control'), () =>
+      this.sharedResponses.respond(exchange, request.getHeader('cache-control'), () =>
         exchange.guard(() => handler(exchange)),
       );
   }
@@ -256,7 +256,7 @@ export class Http {
 
   private historyOf(exchange: Exchange): void {
     const name = nameOf(exchange);
-    if (name !== undefined) answerHistory(this.settings, exchange, Buffer.from(name));
+    if (name !== undefined) serveHistory(this.settings, exchange, Buffer.from(name));
   }
 
   private ofLock(exchange: Exchange, request: OneRequest): void {
@@ -387,11 +387,11 @@ function nameOf(exchange: Exchange): Buffer | string | undefined {
 }
 
 function home(exchange: Exchange, request: RequestHeaders): void {
-  if (!answerHome(exchange, request.getHeader('accept'))) exchange.fault('not_found', UNKNOWN_PATH);
+  if (!serveHome(exchange, request.getHeader('accept'))) exchange.fault('not_found', UNKNOWN_PATH);
 }
 
 function consoleFile(exchange: Exchange, request: RequestHeaders): void {
-  answerConsole(exchange, {
+  serveConsole(exchange, {
     acceptEncoding: request.getHeader('accept-encoding'),
     ifNoneMatch: request.getHeader('if-none-match'),
   });

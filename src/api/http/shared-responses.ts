@@ -3,7 +3,7 @@
  * same page of the console. Only requests that say how old their answer may be take part,
  * with the header `Cache-Control: max-age=SECONDS`: programs get an answer of their own.
  *
- *   ─► asked ─ 200 ─► kept for LIMITS.sharedAnswerMs ─► forgotten
+ *   ─► asked ─ 200 ─► kept for LIMITS.sharedResponseMs ─► forgotten
  *        └─ an error, or the client that asked has left ─► all who waited ask for themselves
  *
  * What may be seen depends on namespace, rights and prefixes, so these are part of the question.
@@ -20,10 +20,10 @@ interface Shared {
   readonly waiting: (() => void)[];
 }
 
-export class SharedAnswers {
+export class SharedResponses {
   private readonly clock: Clock;
   /** By question, the oldest first. */
-  private readonly answers = new Map<string, Shared>();
+  private readonly responses = new Map<string, Shared>();
 
   constructor(clock: Clock) {
     this.clock = clock;
@@ -34,30 +34,30 @@ export class SharedAnswers {
    *
    * @param cacheControl the header of the request; '' = none
    */
-  answer(exchange: Exchange, cacheControl: string, ask: () => void): void {
+  respond(exchange: Exchange, cacheControl: string, ask: () => void): void {
     const seconds = /^max-age=(\d{1,4})$/.exec(cacheControl)?.[1];
     if (seconds === undefined || seconds === '0') return ask();
     const now = this.clock.now();
-    this.forget(now - LIMITS.sharedAnswerMs);
-    const question = questionOf(exchange);
-    const known = this.answers.get(question);
+    this.forget(now - LIMITS.sharedResponseMs);
+    const query = queryOf(exchange);
+    const known = this.responses.get(query);
     if (known !== undefined && now - known.askedAt <= Number(seconds) * 1_000) {
       if (known.body !== undefined) return this.send(exchange, known);
       known.waiting.push(() => (known.body === undefined ? ask() : this.send(exchange, known)));
       return;
     }
-    this.answers.delete(question);
-    if (this.answers.size < LIMITS.sharedAnswersMax) this.share(exchange, question, now);
+    this.responses.delete(query);
+    if (this.responses.size < LIMITS.sharedResponsesMax) this.share(exchange, query, now);
     ask();
   }
 
-  private share(exchange: Exchange, question: string, askedAt: number): void {
+  private share(exchange: Exchange, query: string, askedAt: number): void {
     const shared: Shared = { askedAt, body: undefined, waiting: [] };
-    this.answers.set(question, shared);
+    this.responses.set(query, shared);
     exchange.onOver = (body) => {
       shared.body = body;
-      const isKept = body !== undefined && body.length <= LIMITS.sharedAnswerCharactersMax;
-      if (!isKept && this.answers.get(question) === shared) this.answers.delete(question);
+      const isKept = body !== undefined && body.length <= LIMITS.sharedResponseCharactersMax;
+      if (!isKept && this.responses.get(query) === shared) this.responses.delete(query);
       for (const next of shared.waiting.splice(0)) next();
     };
   }
@@ -68,14 +68,14 @@ export class SharedAnswers {
   }
 
   private forget(before: number): void {
-    for (const [question, { askedAt, body }] of this.answers) {
+    for (const [query, { askedAt, body }] of this.responses) {
       if (askedAt >= before) return;
-      if (body !== undefined) this.answers.delete(question);
+      if (body !== undefined) this.responses.delete(query);
     }
   }
 }
 
-function questionOf({ identity, path, query }: Exchange): string {
+function queryOf({ identity, path, query }: Exchange): string {
   const { namespace, rights, prefixes } = identity;
   return JSON.stringify([path, query, namespace, rights, prefixes?.map((prefix) => prefix.toString('hex'))]);
 }

@@ -1,5 +1,5 @@
 /**
- * Asks lanes or processes the same question, and answers the request with what they know.
+ * Asks workers or processes the same question, and answers the request with what they know.
  *
  *   asking ─ all have answered, or LIMITS.topWaitMs are over ─► answered
  *
@@ -9,34 +9,34 @@ import type { Timer } from '../../platform/clock.ts';
 import type { ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { Op } from '../../platform/op.ts';
-import { Answer, type AnswerBytes, readAnswer } from '../../protocol/binary/response.ts';
+import { OpResponse, type ResponseBytes, readResponse } from '../../protocol/binary/response.ts';
 import type { TermInfo } from '../../worker/channel/messages.ts';
 import type { Connection } from '../connections.ts';
 import type { Exchange } from './exchange.ts';
 import type { HttpContext } from './handlers/ops.ts';
 
-/** A lane that is asked. */
+/** A worker that is asked. */
 export interface Asked {
   readonly process: string;
-  /** undefined: a lane of this process. */
+  /** undefined: a worker of this process. */
   readonly term: TermInfo | undefined;
-  readonly lane: number;
+  readonly worker: number;
 }
 
-export interface Questioning<Found> {
+export interface SurveyQuery<Found> {
   readonly asked: readonly Asked[];
   /** undefined: the process is of a version that doesn't know the question. */
-  read(answer: Answer): Found | undefined;
+  read(response: OpResponse): Found | undefined;
   /** Returns the answer to the request, which also gets `missing`. */
   result(found: readonly Found[]): object;
 }
 
-/** The lanes of other processes that have a term, each once. */
-export function lanesOfOthers({ routing }: HttpContext, process: string): Asked[] {
+/** The workers of other processes that have a term, each once. */
+export function workersOfOthers({ routing }: HttpContext, process: string): Asked[] {
   const others = new Map<string, Asked>();
   for (const { info } of routing.map.living()) {
     if (info.process === process) continue;
-    others.set(`${info.process} ${info.lane}`, { process: info.process, term: info, lane: info.lane });
+    others.set(`${info.process} ${info.worker}`, { process: info.process, term: info, worker: info.worker });
   }
   return [...others.values()];
 }
@@ -44,21 +44,21 @@ export function lanesOfOthers({ routing }: HttpContext, process: string): Asked[
 export class Survey<Found> implements Connection {
   private readonly context: HttpContext;
   private readonly exchange: Exchange;
-  private readonly questioning: Questioning<Found>;
+  private readonly surveyQuery: SurveyQuery<Found>;
   private readonly number: number;
   private readonly askedAt: number;
-  /** The lanes that have not answered, by the id of their op. */
+  /** The workers that have not answered, by the id of their op. */
   private readonly open = new Map<number, Asked>();
   /** Ids of processes. */
   private readonly missing = new Set<string>();
   private readonly found: Found[] = [];
-  private readonly answer = new Answer();
+  private readonly response = new OpResponse();
   private readonly timer: Timer;
 
-  constructor(context: HttpContext, exchange: Exchange, questioning: Questioning<Found>) {
+  constructor(context: HttpContext, exchange: Exchange, surveyQuery: SurveyQuery<Found>) {
     this.context = context;
     this.exchange = exchange;
-    this.questioning = questioning;
+    this.surveyQuery = surveyQuery;
     this.askedAt = context.clock.now();
     this.number = context.connections.add(this);
     this.timer = context.clock.after(LIMITS.topWaitMs, () => exchange.guard(() => this.finish()));
@@ -67,33 +67,33 @@ export class Survey<Found> implements Connection {
 
   ask(op: Op): void {
     const { routing, connections } = this.context;
-    const { asked } = this.questioning;
+    const { asked } = this.surveyQuery;
     if (connections.full(asked.length)) return this.fail('overloaded');
     if (asked.length === 0) return this.finish();
     connections.open += asked.length;
     for (const [id, one] of asked.entries()) this.open.set(id, one);
     op.connection = this.number;
     op.receivedAt = this.askedAt;
-    for (const [id, { term, lane }] of asked.entries()) {
+    for (const [id, { term, worker }] of asked.entries()) {
       op.id = id;
-      if (term === undefined) routing.submitTo(lane, op);
+      if (term === undefined) routing.submitTo(worker, op);
       else if (routing.forwardList(term, op) !== 'taken') this.miss(id);
     }
   }
 
-  answers(source: AnswerBytes, from: number, end: number): void {
+  responses(source: ResponseBytes, from: number, end: number): void {
     for (let at = from; at < end;) {
-      at = readAnswer(source, at, this.answer);
-      const found = this.answer.code === 0 ? this.questioning.read(this.answer) : undefined;
-      if (found === undefined) this.miss(this.answer.id);
+      at = readResponse(source, at, this.response);
+      const found = this.response.code === 0 ? this.surveyQuery.read(this.response) : undefined;
+      if (found === undefined) this.miss(this.response.id);
       else {
         this.found.push(found);
-        this.close(this.answer.id);
+        this.close(this.response.id);
       }
     }
   }
 
-  refuse(id: number, _code: ErrorCode): void {
+  reject(id: number, _code: ErrorCode): void {
     this.miss(id);
   }
 
@@ -121,7 +121,7 @@ export class Survey<Found> implements Connection {
   private finish(): void {
     for (const { process } of this.open.values()) this.missing.add(process);
     this.leave();
-    const result = this.questioning.result(this.found);
+    const result = this.surveyQuery.result(this.found);
     this.exchange.json(200, JSON.stringify({ ...result, missing: [...this.missing] }));
   }
 

@@ -22,7 +22,7 @@ export interface BatchPart {
   confirmedFrom: number;
   /**
    * unconfirmed: no confirm was carried out. toCheck: a verify must show whether one was.
-   * unknown: no lane could say. failed: the claims are gone.
+   * unknown: no worker could say. failed: the claims are gone.
    */
   state: 'pending' | 'confirmed' | 'unconfirmed' | 'toCheck' | 'unknown' | 'failed';
 }
@@ -48,7 +48,7 @@ export interface AtomicItem {
   readonly record: BatchBytes;
   readonly namespaceLength: number;
   /** The answer with the claim, after it was taken. */
-  answer: Uint8Array | undefined;
+  response: Uint8Array | undefined;
   /** Whether this batch took the claim. False: the same token held the lock before. */
   isNew: boolean;
   ttlMs: number;
@@ -88,7 +88,7 @@ export class BatchItems {
       membership,
       record,
       namespaceLength: op.namespaceLength,
-      answer: undefined,
+      response: undefined,
       isNew: false,
       ttlMs: 0,
       until: 0,

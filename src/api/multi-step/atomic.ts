@@ -33,9 +33,9 @@
 import { CODES, codeOfWire, type ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind, Op } from '../../platform/op.ts';
-import { type Answer, AnswerBytes } from '../../protocol/binary/response.ts';
+import { type OpResponse, ResponseBytes } from '../../protocol/binary/response.ts';
 import { copyOf } from '../../protocol/bytes.ts';
-import { writeRefusal } from '../../protocol/binary/rejection.ts';
+import { writeRejection } from '../../protocol/binary/rejection.ts';
 import { type AtomicItem, BatchItems, type BatchPart, type Membership } from './atomic-items.ts';
 import { RetryOn, type InternalCalls, type Done, type Reply } from './internal-calls.ts';
 import type { AtomicBatch, AtomicBatches, BatchResponder } from './coordination.ts';
@@ -61,16 +61,16 @@ export class Atomic implements AtomicBatches {
   }
 }
 
-/** Why the batch fails: the refusal of one item, or an error of the whole batch. */
+/** Why the batch fails: the rejection of one item, or an error of the whole batch. */
 interface Failure {
   /**
-   * The failure with the lowest rank is reported: first a held lock, then other refusals,
+   * The failure with the lowest rank is reported: first a held lock, then other rejections,
    * then errors of the service.
    */
   readonly rank: number;
   readonly index: number;
   readonly code: ErrorCode;
-  readonly answer: AnswerBytes;
+  readonly response: ResponseBytes;
 }
 
 const SERVICE_ERRORS: readonly ErrorCode[] = [
@@ -117,9 +117,9 @@ class Batch implements AtomicBatch {
 
   private begin(): void {
     const { batch } = this;
-    if (batch.bytes > LIMITS.batchBytesMax) return this.refuse('too_large');
+    if (batch.bytes > LIMITS.batchBytesMax) return this.reject('too_large');
     const full = batch.memberships.find(({ name }) => this.known.isFull(name));
-    if (full !== undefined) return this.refuseItem(full.first, 'quota_exceeded');
+    if (full !== undefined) return this.rejectItem(full.first, 'quota_exceeded');
     const unknown = batch.memberships.filter(({ name, slot }) => !this.known.isActive(name, slot));
     fanOut({
       items: unknown,
@@ -127,16 +127,16 @@ class Batch implements AtomicBatch {
         name.atHome(op, Kind.sessionJoin, batch.receivedAt, slot);
         this.calls.call(op, RetryOn.unknown, done);
       },
-      answered: (membership, reply) => this.joined(membership, reply),
+      responded: (membership, reply) => this.joined(membership, reply),
       finished: () => (this.failure === undefined ? this.acquire(batch.groups(), 0) : this.fail()),
     });
   }
 
   private joined(membership: Membership, reply: Reply): void {
-    const { answer } = reply;
-    if (answer.code !== 0) return this.refused(membership.first, reply);
-    membership.isNew = answer.detailBytes[answer.detailAt] !== 1;
-    membership.ttlMs = answer.ttlMs;
+    const { response } = reply;
+    if (response.code !== 0) return this.rejected(membership.first, reply);
+    membership.isNew = response.detailBytes[response.detailAt] !== 1;
+    membership.ttlMs = response.ttlMs;
   }
 
   private acquire(groups: readonly (readonly BatchPart[])[], next: number): void {
@@ -150,28 +150,28 @@ class Batch implements AtomicBatch {
         this.batch.acquire(op, item);
         this.calls.callAt(item.slot, op, RetryOn.unserved, done);
       },
-      answered: (item, reply) => this.acquired(item, reply),
+      responded: (item, reply) => this.acquired(item, reply),
       finished: () => this.acquire(groups, next + 1),
     });
   }
 
   private acquired(item: AtomicItem, reply: Reply): void {
-    const { answer, source, at, end } = reply;
-    if (answer.code !== 0) {
+    const { response, source, at, end } = reply;
+    if (response.code !== 0) {
       const { membership, index } = item;
-      if (answer.code === CODES.session_ended.wire && membership !== undefined) {
+      if (response.code === CODES.session_ended.wire && membership !== undefined) {
         this.known.forgetSlot(membership.name, membership.slot);
         // The session was alive when the slot joined. So it has just ended, or its stub in this slot has.
         // A repeat will find out.
         if (membership.isNew) return this.fault('shard_unavailable');
       }
-      return this.refused(index, reply);
+      return this.rejected(index, reply);
     }
-    item.answer = copyOf(source.bytes, at, end);
-    item.ttlMs = answer.ttlMs;
-    item.isNew = answer.status === 201;
+    item.response = copyOf(source.bytes, at, end);
+    item.ttlMs = response.ttlMs;
+    item.isNew = response.status === 201;
     if (item.isNew) item.part.taken++;
-    else item.until = promisedUntil(answer, this.batch.receivedAt);
+    else item.until = promisedUntil(response, this.batch.receivedAt);
   }
 
   private activate(): void {
@@ -182,8 +182,8 @@ class Batch implements AtomicBatch {
         name.atHome(op, Kind.sessionActivate, batch.receivedAt, slot);
         this.calls.call(op, RetryOn.shed, done);
       },
-      answered: ({ name, slot, first }, reply) => {
-        if (reply.answer.code !== 0) return this.refused(first, reply);
+      responded: ({ name, slot, first }, reply) => {
+        if (reply.response.code !== 0) return this.rejected(first, reply);
         known.activated(name, slot);
       },
       finished: () => {
@@ -205,13 +205,13 @@ class Batch implements AtomicBatch {
         op.fencingToken = part.taken;
         calls.callAt(part.slot, op, RetryOn.shed, done);
       },
-      answered: (part, reply) => this.confirmed(part, reply),
+      responded: (part, reply) => this.confirmed(part, reply),
       finished: () => this.check(),
     });
   }
 
-  private confirmed(part: BatchPart, { answer, repeated }: Reply): void {
-    const code = codeOfWire(answer.code);
+  private confirmed(part: BatchPart, { response, repeated }: Reply): void {
+    const code = codeOfWire(response.code);
     if (code === undefined) part.state = 'confirmed';
     else if (code === 'outcome_unknown') part.state = 'unknown';
     else if (code === 'not_held') part.state = repeated ? 'toCheck' : 'failed';
@@ -241,12 +241,12 @@ class Batch implements AtomicBatch {
         batch.ofClaim(op, Kind.verify, item);
         calls.callAt(item.slot, op, RetryOn.shed, done);
       },
-      answered: (item, { answer }) => this.checked(item, answer),
+      responded: (item, { response }) => this.checked(item, response),
       finished: () => this.decide(),
     });
   }
 
-  private checked(item: AtomicItem, { code, current, expiresInMs }: Answer): void {
+  private checked(item: AtomicItem, { code, current, expiresInMs }: OpResponse): void {
     const { part, membership } = item;
     if (code !== 0) {
       if (part.state === 'confirmed') part.state = 'unknown';
@@ -268,27 +268,27 @@ class Batch implements AtomicBatch {
       this.fault('shard_unavailable');
       return this.rollBack();
     }
-    if (isConfirmed || parts.some(({ state }) => state === 'unknown')) return this.refuse('outcome_unknown');
+    if (isConfirmed || parts.some(({ state }) => state === 'unknown')) return this.reject('outcome_unknown');
     this.fault('shard_unavailable');
     this.undo();
   }
 
   private succeed(): void {
     const { batch } = this;
-    const out = new AnswerBytes();
+    const out = new ResponseBytes();
     const starts = [0];
     const now = this.calls.clock.now();
     for (const item of batch.items) {
-      const answer = item.answer!;
+      const response = item.response!;
       const at = out.length;
-      out.ensure(answer.length);
-      out.bytes.set(answer, at);
+      out.ensure(response.length);
+      out.bytes.set(response, at);
       out.view.setUint32(at + 4, item.index, true);
-      out.length += answer.length;
+      out.length += response.length;
       starts.push(out.length);
       const isSessions = item.isNew && item.membership !== undefined;
       const until = isSessions ? item.membership!.until : item.until;
-      if (!writeTimes(out, at, until, batch.receivedAt, now)) return this.refuse('outcome_unknown');
+      if (!writeTimes(out, at, until, batch.receivedAt, now)) return this.reject('outcome_unknown');
     }
     this.takeResponder()?.held(out, starts);
   }
@@ -304,7 +304,7 @@ class Batch implements AtomicBatch {
         batch.ofStub(op, Kind.stubEnd, clock.now());
         calls.callAt(slot, op, RetryOn.shed, done);
       },
-      answered() {},
+      responded() {},
       finished: () => this.fail(),
       time: { clock, until: batch.receivedAt + calls.requestTimeoutMs },
     });
@@ -322,24 +322,24 @@ class Batch implements AtomicBatch {
         else batch.ofClaim(op, Kind.release, item);
         calls.callAt(slot, op, RetryOn.shed, done);
       },
-      answered: (_, { answer }) => {
-        if (answer.code !== 0 && answer.code !== CODES.not_held.wire) this.mayHoldClaims = true;
+      responded: (_, { response }) => {
+        if (response.code !== 0 && response.code !== CODES.not_held.wire) this.mayHoldClaims = true;
       },
       finished: () => this.fail(),
     });
   }
 
   /** Notes the error that the item was answered with. */
-  private refused(index: number, { answer, source, at, end }: Reply): void {
-    const code = codeOfWire(answer.code) ?? 'internal';
+  private rejected(index: number, { response, source, at, end }: Reply): void {
+    const code = codeOfWire(response.code) ?? 'internal';
     const rank = SERVICE_ERRORS.includes(code) ? 2 : code === 'lock_held' ? 0 : 1;
     const bytes = copyOf(source.bytes, at, end);
-    this.note({ rank, index, code, answer: new AnswerBytes(bytes.buffer, bytes.length) });
+    this.note({ rank, index, code, response: new ResponseBytes(bytes.buffer, bytes.length) });
   }
 
   /** Notes an error that belongs to no single item. */
   private fault(code: ErrorCode): void {
-    this.note({ rank: 2, index: Infinity, code, answer: new AnswerBytes() });
+    this.note({ rank: 2, index: Infinity, code, response: new ResponseBytes() });
   }
 
   private note(failure: Failure): void {
@@ -351,25 +351,25 @@ class Batch implements AtomicBatch {
   private fail(): void {
     const { failure } = this;
     if (failure === undefined) return;
-    if (this.mayHoldClaims) return this.refuse('outcome_unknown');
-    const { rank, index, code, answer } = failure;
-    if (rank < 2) return this.takeResponder()?.failed(index, answer, 0, answer.length);
+    if (this.mayHoldClaims) return this.reject('outcome_unknown');
+    const { rank, index, code, response } = failure;
+    if (rank < 2) return this.takeResponder()?.failed(index, response, 0, response.length);
     // Nothing was confirmed. But if a token held its lock before, the client is repeating the batch and
     // should go on doing so.
-    const isRepeat = this.batch.items.some((item) => item.answer !== undefined && !item.isNew);
-    if (code !== 'outcome_unknown') return this.refuse(code);
-    this.refuse(isRepeat ? 'outcome_unknown' : 'shard_unavailable');
+    const isRetry = this.batch.items.some((item) => item.response !== undefined && !item.isNew);
+    if (code !== 'outcome_unknown') return this.reject(code);
+    this.reject(isRetry ? 'outcome_unknown' : 'shard_unavailable');
   }
 
   /** Fails because of one item, before any lock was acquired. */
-  private refuseItem(index: number, code: ErrorCode): void {
-    const out = new AnswerBytes(new ArrayBuffer(128));
-    writeRefusal(out, 0, code);
+  private rejectItem(index: number, code: ErrorCode): void {
+    const out = new ResponseBytes(new ArrayBuffer(128));
+    writeRejection(out, 0, code);
     this.takeResponder()?.failed(index, out, 0, out.length);
   }
 
-  private refuse(code: ErrorCode): void {
-    this.takeResponder()?.refused(code);
+  private reject(code: ErrorCode): void {
+    this.takeResponder()?.rejected(code);
   }
 
   private takeResponder(): BatchResponder | undefined {

@@ -5,19 +5,19 @@
  *
  *   until = receivedAt + waitedMs + expiresInMs
  *
- * This is never too late. The lane wrote the answer at receivedAt + waitedMs or later:
+ * This is never too late. The worker wrote the answer at receivedAt + waitedMs or later:
  * for an answer of another process, waitedMs may lack some time on the way, but never
  * has too much.
  */
 import {
-  type Answer,
-  type AnswerBytes,
+  type OpResponse,
+  type ResponseBytes,
   CLAIM_EXPIRES_AT,
   CLAIM_WAITED_AT,
 } from '../../protocol/binary/response.ts';
 
 /** @param receivedAt when the answered op was received; for a wait, when the request was */
-export function promisedUntil({ waitedMs, expiresInMs }: Answer, receivedAt: number): number {
+export function promisedUntil({ waitedMs, expiresInMs }: OpResponse, receivedAt: number): number {
   return receivedAt + waitedMs + expiresInMs;
 }
 
@@ -26,7 +26,7 @@ export function promisedUntil({ waitedMs, expiresInMs }: Answer, receivedAt: num
  * passed, so the claim must not be reported.
  */
 export function writeTimes(
-  { view }: AnswerBytes,
+  { view }: ResponseBytes,
   at: number,
   until: number,
   receivedAt: number,

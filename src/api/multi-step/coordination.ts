@@ -6,7 +6,7 @@
  */
 import type { ErrorCode } from '../../platform/errors.ts';
 import type { Op } from '../../platform/op.ts';
-import type { AnswerBytes } from '../../protocol/binary/response.ts';
+import type { ResponseBytes } from '../../protocol/binary/response.ts';
 import { isSessionKind } from '../../protocol/field-checks.ts';
 import type { Orphans } from '../orphans.ts';
 
@@ -18,10 +18,10 @@ import type { Orphans } from '../orphans.ts';
  */
 export interface Responder {
   /** Status 100: the place in the queue. Status 101: the state of the watched lock. */
-  interim(source: AnswerBytes, at: number, end: number): void;
-  final(source: AnswerBytes, at: number, end: number): void;
-  /** The final answer when it comes from the front and not from a lane. */
-  refused(code: ErrorCode): void;
+  interim(source: ResponseBytes, at: number, end: number): void;
+  final(source: ResponseBytes, at: number, end: number): void;
+  /** The final answer when it comes from the front and not from a worker. */
+  rejected(code: ErrorCode): void;
 }
 
 /** A request that was accepted. */
@@ -52,11 +52,11 @@ export interface BatchResponder {
    * All locks are held. The answer to item i, counted in the order of `add`, is
    * source[starts[i], starts[i + 1]).
    */
-  held(source: AnswerBytes, starts: readonly number[]): void;
+  held(source: ResponseBytes, starts: readonly number[]): void;
   /** No lock is held because of the item `index`; the answer in source[at, end) gives the reason. */
-  failed(index: number, source: AnswerBytes, at: number, end: number): void;
+  failed(index: number, source: ResponseBytes, at: number, end: number): void;
   /** No lock is held. With outcome_unknown, some or all may be. */
-  refused(code: ErrorCode): void;
+  rejected(code: ErrorCode): void;
 }
 
 /** An atomic batch that is being built. Nothing is sent before `submit`. */

@@ -13,7 +13,7 @@ export interface FanOutSettings<Item> {
   readonly items: readonly Item[];
   /** Sends the call for one item. `done` must be called with its answer, but not during this call. */
   send(item: Item, done: Done): void;
-  answered(item: Item, reply: Reply): void;
+  responded(item: Item, reply: Reply): void;
   /** Called once: after all answers, or when the time is up. This may happen during `fanOut`. */
   finished(): void;
   /** How long to wait for the answers; undefined: until all have arrived. */
@@ -50,7 +50,7 @@ class FanOut<Item> {
       this.open++;
       send(item, (reply) => {
         this.open--;
-        this.settings.answered(item, reply);
+        this.settings.responded(item, reply);
         this.proceed();
       });
     }

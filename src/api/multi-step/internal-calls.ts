@@ -8,7 +8,7 @@
  *
  * Each attempt has its own id, so a late answer to an earlier attempt is dropped. All
  * attempts of a call share the time when it was received: they end with the request's
- * time-out, and times in answers count from there.
+ * timeout, and times in answers count from there.
  *
  * An earlier attempt may have taken effect although its answer was lost. This is what
  * the next attempt then does:
@@ -34,8 +34,8 @@ import { codeOfWire, type ErrorCode } from '../../platform/errors.ts';
 import { BatchBytes, readRecord, recordBytes, writeRecord } from '../../worker/channel/op-record.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { Op } from '../../platform/op.ts';
-import { Answer, AnswerBytes, readAnswer } from '../../protocol/binary/response.ts';
-import { writeRefusal } from '../../protocol/binary/rejection.ts';
+import { OpResponse, ResponseBytes, readResponse } from '../../protocol/binary/response.ts';
+import { writeRejection } from '../../protocol/binary/rejection.ts';
 import type { Connection, Connections } from '../connections.ts';
 
 /** The part of routing that calls need. */
@@ -70,9 +70,9 @@ const RETRY_LEVEL: Partial<Record<ErrorCode, RetryOn>> = {
 
 /** The answer to a call; only valid during its callback. */
 export interface Reply {
-  readonly answer: Answer;
+  readonly response: OpResponse;
   /** The bytes of the answer: source[at, end). */
-  readonly source: AnswerBytes;
+  readonly source: ResponseBytes;
   readonly at: number;
   readonly end: number;
   /** An earlier attempt may have taken effect. */
@@ -85,8 +85,8 @@ export type Done = (reply: Reply) => void;
 const FINAL_STATUS_MIN = 200;
 
 class CurrentReply implements Reply {
-  readonly answer = new Answer();
-  source = new AnswerBytes(new ArrayBuffer(0));
+  readonly response = new OpResponse();
+  source = new ResponseBytes(new ArrayBuffer(0));
   at = 0;
   end = 0;
   repeated = false;
@@ -123,7 +123,7 @@ export class InternalCalls implements Connection {
   private later: (() => void)[] = [];
   private readonly op = new Op();
   private readonly reply = new CurrentReply();
-  private readonly faults = new AnswerBytes(new ArrayBuffer(256));
+  private readonly faults = new ResponseBytes(new ArrayBuffer(256));
   private closed = false;
 
   constructor({ connections, slots, clock, requestTimeoutMs }: InternalCallsSettings) {
@@ -185,20 +185,20 @@ export class InternalCalls implements Connection {
     this.later.push(run);
   }
 
-  answers(source: AnswerBytes, from: number, end: number): void {
+  responses(source: ResponseBytes, from: number, end: number): void {
     const { reply } = this;
     for (let at = from; at < end;) {
-      const next = readAnswer(source, at, reply.answer);
-      const call = this.underWay.get(reply.answer.id);
-      if (call !== undefined && reply.answer.status >= FINAL_STATUS_MIN) {
-        this.underWay.delete(reply.answer.id);
-        this.answered(call, source, at, next);
+      const next = readResponse(source, at, reply.response);
+      const call = this.underWay.get(reply.response.id);
+      if (call !== undefined && reply.response.status >= FINAL_STATUS_MIN) {
+        this.underWay.delete(reply.response.id);
+        this.responded(call, source, at, next);
       }
       at = next;
     }
   }
 
-  refuse(id: number, code: ErrorCode): void {
+  reject(id: number, code: ErrorCode): void {
     this.defer(() => {
       const call = this.underWay.get(id);
       this.underWay.delete(id);
@@ -234,7 +234,7 @@ export class InternalCalls implements Connection {
     } while (this.underWay.has(this.nextId));
     const id = this.nextId;
     this.underWay.set(id, call);
-    if (this.closed) return this.refuse(id, 'draining');
+    if (this.closed) return this.reject(id, 'draining');
     const { op } = this;
     readRecord(call.record, 0, op);
     op.id = id;
@@ -243,12 +243,12 @@ export class InternalCalls implements Connection {
   }
 
   /** Handles the answer in source[at, end), which is already read into `reply.answer`. */
-  private answered(call: Call, source: AnswerBytes, at: number, end: number): void {
+  private responded(call: Call, source: ResponseBytes, at: number, end: number): void {
     const { reply } = this;
-    const code = codeOfWire(reply.answer.code);
+    const code = codeOfWire(reply.response.code);
     if (code !== undefined && this.retries(call, code)) return;
     // After an unknown outcome, an error from the front does not tell whether the earlier attempt took
-    // effect. Only the answer of a lane does.
+    // effect. Only the answer of a worker does.
     const level = code === undefined ? undefined : RETRY_LEVEL[code];
     if (call.mayHaveApplied && level !== undefined && code !== 'outcome_unknown') {
       return this.fault(call, 'outcome_unknown');
@@ -264,9 +264,9 @@ export class InternalCalls implements Connection {
   private fault(call: Call, code: ErrorCode): void {
     const { faults, reply } = this;
     faults.reset();
-    writeRefusal(faults, 0, code);
-    const end = readAnswer(faults, 0, reply.answer);
-    this.answered(call, faults, 0, end);
+    writeRejection(faults, 0, code);
+    const end = readResponse(faults, 0, reply.response);
+    this.responded(call, faults, 0, end);
   }
 
   /** Schedules a retry if the error and the remaining time allow it. False: the error is final. */

@@ -33,9 +33,9 @@
 import { CODES, type ErrorCode } from '../../platform/errors.ts';
 import { BatchBytes, readRecord, recordBytes, writeRecord } from '../../worker/channel/op-record.ts';
 import { Kind, Op, OpFlag } from '../../platform/op.ts';
-import { Answer, AnswerBytes, readAnswer } from '../../protocol/binary/response.ts';
+import { OpResponse, ResponseBytes, readResponse } from '../../protocol/binary/response.ts';
 import { copyOf } from '../../protocol/bytes.ts';
-import { writeRefusal } from '../../protocol/binary/rejection.ts';
+import { writeRejection } from '../../protocol/binary/rejection.ts';
 import { RetryOn, type InternalCalls, type Reply } from './internal-calls.ts';
 import type { OpenRequest, Coordinator, Responder } from './coordination.ts';
 import { fanOut } from './fan-out.ts';
@@ -53,8 +53,8 @@ export interface SessionAcquireSettings {
 const JOINS_MAX = 2;
 
 const op = new Op();
-const answer = new Answer();
-const faults = new AnswerBytes(new ArrayBuffer(256));
+const response = new OpResponse();
+const faults = new ResponseBytes(new ArrayBuffer(256));
 const NO_TOKEN = new Uint8Array(0);
 
 export class SessionAcquire implements OpenRequest {
@@ -122,14 +122,14 @@ export class SessionAcquire implements OpenRequest {
     this.calls.call(op, RetryOn.unknown, (reply) => this.joined(reply));
   }
 
-  private joined({ answer, source, at, end }: Reply): void {
+  private joined({ response, source, at, end }: Reply): void {
     if (this.state !== 'joining') return;
-    if (answer.code === CODES.session_ended.wire) this.known.forget(this.name);
+    if (response.code === CODES.session_ended.wire) this.known.forget(this.name);
     // At most the slot is pending now. Nothing was done to the lock.
-    if (answer.code === CODES.outcome_unknown.wire) return this.fault('shard_unavailable');
-    if (answer.code !== 0) return this.answer(source, at, end);
-    this.isNew = answer.detailBytes[answer.detailAt] !== 1;
-    this.ttlMs = answer.ttlMs;
+    if (response.code === CODES.outcome_unknown.wire) return this.fault('shard_unavailable');
+    if (response.code !== 0) return this.respond(source, at, end);
+    this.isNew = response.detailBytes[response.detailAt] !== 1;
+    this.ttlMs = response.ttlMs;
     if (!this.acquire()) this.fault('overloaded');
   }
 
@@ -150,42 +150,42 @@ export class SessionAcquire implements OpenRequest {
     this.wait = this.waits.submit(op, {
       interim: (source, at, end) => this.responder?.interim(source, at, end),
       final: (source, at, end) => this.acquired(source, at, end),
-      refused: (code) => this.fault(code),
+      rejected: (code) => this.fault(code),
     });
     return this.wait !== undefined;
   }
 
-  private acquired(source: AnswerBytes, at: number, end: number): void {
+  private acquired(source: ResponseBytes, at: number, end: number): void {
     this.wait = undefined;
-    readAnswer(source, at, answer);
+    readResponse(source, at, response);
     const { known, name, slot } = this;
-    if (answer.code === CODES.session_ended.wire) {
+    if (response.code === CODES.session_ended.wire) {
       known.forgetSlot(name, slot);
       if (this.joins === 0 || (this.isNew && this.joins < JOINS_MAX)) return this.join();
       // The home says that the session is alive but has no active stub here: a stub of it has just ended
       // in this slot.
       if (this.isNew) return this.fault('shard_unavailable');
     }
-    if (answer.code !== 0 || !this.isNew) {
-      if (answer.code === 0) known.activated(name, slot);
-      return this.answer(source, at, end);
+    if (response.code !== 0 || !this.isNew) {
+      if (response.code === 0) known.activated(name, slot);
+      return this.respond(source, at, end);
     }
-    const grant = new AnswerBytes(copyOf(source.bytes, at, end).buffer, end - at);
-    this.activate(grant, promisedUntil(answer, this.receivedAt));
+    const grant = new ResponseBytes(copyOf(source.bytes, at, end).buffer, end - at);
+    this.activate(grant, promisedUntil(response, this.receivedAt));
   }
 
   /** @param grant the answer with the claim, to be sent when the slot is active */
-  private activate(grant: AnswerBytes, until: number): void {
+  private activate(grant: ResponseBytes, until: number): void {
     const { calls, name } = this;
     this.state = 'activating';
     name.atHome(op, Kind.sessionActivate, this.lastStepsFrom(), this.slot);
-    calls.call(op, RetryOn.shed, ({ answer: { code } }) => {
+    calls.call(op, RetryOn.shed, ({ response: { code } }) => {
       if (code === CODES.session_ended.wire) return this.endStub();
       if (code !== 0) return this.fault('outcome_unknown');
       this.known.activated(name, this.slot);
       if (!writeTimes(grant, 0, until, this.receivedAt, calls.clock.now()))
         return this.fault('outcome_unknown');
-      this.answer(grant, 0, grant.length);
+      this.respond(grant, 0, grant.length);
     });
   }
 
@@ -203,7 +203,7 @@ export class SessionAcquire implements OpenRequest {
         name.atStub(op, Kind.stubEnd, clock.now());
         calls.callAt(slot, op, RetryOn.shed, done);
       },
-      answered() {},
+      responded() {},
       finished: () => this.fault('session_ended'),
       time: { clock, until: this.lastStepsFrom() + calls.requestTimeoutMs },
     });
@@ -216,11 +216,11 @@ export class SessionAcquire implements OpenRequest {
 
   private fault(code: ErrorCode): void {
     faults.reset();
-    writeRefusal(faults, 0, code, code === 'outcome_unknown' ? this.madeToken : NO_TOKEN);
-    this.answer(faults, 0, faults.length);
+    writeRejection(faults, 0, code, code === 'outcome_unknown' ? this.madeToken : NO_TOKEN);
+    this.respond(faults, 0, faults.length);
   }
 
-  private answer(source: AnswerBytes, at: number, end: number): void {
+  private respond(source: ResponseBytes, at: number, end: number): void {
     const { responder } = this;
     this.responder = undefined;
     this.state = 'done';

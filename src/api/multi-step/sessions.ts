@@ -26,8 +26,8 @@
  * got. After part of an end, the remaining stubs expire by their TTL.
  */
 import { Kind, Op } from '../../platform/op.ts';
-import { Answer, AnswerBytes, Section, writeAnswer } from '../../protocol/binary/response.ts';
-import { writeRefusal } from '../../protocol/binary/rejection.ts';
+import { OpResponse, ResponseBytes, Section, writeResponse } from '../../protocol/binary/response.ts';
+import { writeRejection } from '../../protocol/binary/rejection.ts';
 import { CODES, type ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { RetryOn, type InternalCalls, type Reply } from './internal-calls.ts';
@@ -54,7 +54,12 @@ export interface SessionSlot {
 const SLOT_BYTES = 3;
 
 /** slots := (slot:u16 state:u8)*, in an answer of the home of the session. */
-export function readSessionSlots({ sections, detailBytes, detailAt, detailLength }: Answer): SessionSlot[] {
+export function readSessionSlots({
+  sections,
+  detailBytes,
+  detailAt,
+  detailLength,
+}: OpResponse): SessionSlot[] {
   const slots: SessionSlot[] = [];
   if ((sections & Section.detail) === 0) return slots;
   for (let at = detailAt; at + SLOT_BYTES <= detailAt + detailLength; at += SLOT_BYTES) {
@@ -95,7 +100,7 @@ export class Sessions implements Coordinator {
   }
 }
 
-const answer = new Answer();
+const response = new OpResponse();
 
 /** One request on the session itself. */
 class SessionRequest implements OpenRequest {
@@ -104,7 +109,7 @@ class SessionRequest implements OpenRequest {
   private readonly name: SessionName;
   private readonly receivedAt: number;
   private responder: Responder | undefined;
-  private readonly out = new AnswerBytes(new ArrayBuffer(256));
+  private readonly out = new ResponseBytes(new ArrayBuffer(256));
 
   // ---- state of a keep-alive
   private ttlMs = 0;
@@ -130,36 +135,36 @@ class SessionRequest implements OpenRequest {
 
   open(request: Op): void {
     this.calls.call(request, RetryOn.unknown, (reply) => {
-      if (reply.answer.code !== 0) return this.pass(reply);
-      const until = promisedUntil(reply.answer, this.receivedAt);
+      if (reply.response.code !== 0) return this.pass(reply);
+      const until = promisedUntil(reply.response, this.receivedAt);
       // A session that existed before may have stubs with less time left than the session itself.
-      if (reply.answer.status === 201) this.known.promised(this.name, until);
+      if (reply.response.status === 201) this.known.promised(this.name, until);
       // An earlier attempt of this request opened the session, so for the client it is new.
-      else if (reply.repeated) reply.answer.status = 201;
-      this.answer(reply.answer, until);
+      else if (reply.repeated) reply.response.status = 201;
+      this.respond(reply.response, until);
     });
   }
 
   get(): void {
     this.atHome(Kind.sessionGet, RetryOn.unknown, (reply) => {
-      const { answer } = reply;
-      if (answer.code !== 0) return this.pass(reply);
-      const until = promisedUntil(answer, this.receivedAt);
+      const { response } = reply;
+      if (response.code !== 0) return this.pass(reply);
+      const until = promisedUntil(response, this.receivedAt);
       const now = this.calls.clock.now();
-      answer.waitedMs = Math.max(0, Math.floor(now - this.receivedAt));
+      response.waitedMs = Math.max(0, Math.floor(now - this.receivedAt));
       // The promised time may have passed shortly before the session ends.
-      answer.expiresInMs = Math.max(0, Math.floor(until - now));
-      this.write(answer);
+      response.expiresInMs = Math.max(0, Math.floor(until - now));
+      this.write(response);
       this.takeResponder()?.final(this.out, 0, this.out.length);
     });
   }
 
   renew(): void {
     this.atHome(Kind.sessionRenew, RetryOn.unknown, (reply) => {
-      if (reply.answer.code !== 0) return this.pass(reply);
-      this.ttlMs = reply.answer.ttlMs;
-      this.until = promisedUntil(reply.answer, this.receivedAt);
-      const slots = readSessionSlots(reply.answer);
+      if (reply.response.code !== 0) return this.pass(reply);
+      this.ttlMs = reply.response.ttlMs;
+      this.until = promisedUntil(reply.response, this.receivedAt);
+      const slots = readSessionSlots(reply.response);
       fanOut({
         items: slots,
         send: ({ slot }, done) => {
@@ -167,7 +172,7 @@ class SessionRequest implements OpenRequest {
           op.ttlMs = this.ttlMs;
           this.calls.callAt(slot, op, RetryOn.shed, done);
         },
-        answered: (slot, renewed) => this.renewed(slot, renewed),
+        responded: (slot, renewed) => this.renewed(slot, renewed),
         finished: () => this.renewedAll(),
       });
     });
@@ -175,25 +180,25 @@ class SessionRequest implements OpenRequest {
 
   end(): void {
     this.atHome(Kind.sessionGet, RetryOn.unknown, (got) => {
-      if (got.answer.code !== 0) return this.pass(got);
-      const before = readSessionSlots(got.answer);
+      if (got.response.code !== 0) return this.pass(got);
+      const before = readSessionSlots(got.response);
       this.atHome(Kind.sessionEnd, RetryOn.shed, (ended) => {
-        const isGone = ended.answer.code === CODES.session_ended.wire;
-        if (ended.answer.code !== 0 && !isGone) return this.pass(ended);
-        const slots = [...before, ...readSessionSlots(ended.answer)];
+        const isGone = ended.response.code === CODES.session_ended.wire;
+        if (ended.response.code !== 0 && !isGone) return this.pass(ended);
+        const slots = [...before, ...readSessionSlots(ended.response)];
         // If no attempt had an unknown outcome, something else ended the session.
         const isOurs = !isGone || ended.repeated;
-        this.endStubs(slots, () => (isOurs ? this.answerEnded() : this.fault('session_ended')));
+        this.endStubs(slots, () => (isOurs ? this.respondEnded() : this.fault('session_ended')));
       });
     });
   }
 
-  private renewed({ slot, isActive }: SessionSlot, { answer }: Reply): void {
-    if (answer.code === 0) {
-      this.until = Math.min(this.until, promisedUntil(answer, this.receivedAt));
-      if (answer.sections & Section.queue) this.locks += answer.queueLength;
+  private renewed({ slot, isActive }: SessionSlot, { response }: Reply): void {
+    if (response.code === 0) {
+      this.until = Math.min(this.until, promisedUntil(response, this.receivedAt));
+      if (response.sections & Section.queue) this.locks += response.queueLength;
       if (isActive) this.known.activated(this.name, slot);
-    } else if (answer.code !== CODES.session_ended.wire) this.isUnreachable = true;
+    } else if (response.code !== CODES.session_ended.wire) this.isUnreachable = true;
     else if (isActive) this.isMissing = true;
   }
 
@@ -206,12 +211,12 @@ class SessionRequest implements OpenRequest {
     }
     known.promised(name, this.until);
     known.counted(name, this.locks);
-    answer.status = 200;
-    answer.code = 0;
-    answer.sections = Section.claim;
-    answer.fencingToken = 0;
-    answer.ttlMs = this.ttlMs;
-    this.answer(answer, this.until);
+    response.status = 200;
+    response.code = 0;
+    response.sections = Section.claim;
+    response.fencingToken = 0;
+    response.ttlMs = this.ttlMs;
+    this.respond(response, this.until);
   }
 
   /**
@@ -234,7 +239,7 @@ class SessionRequest implements OpenRequest {
         name.atStub(op, Kind.stubEnd, clock.now());
         calls.callAt(slot, op, RetryOn.shed, done);
       },
-      answered() {},
+      responded() {},
       finished,
       time: { clock, until: receivedAt + calls.requestTimeoutMs },
     });
@@ -247,12 +252,12 @@ class SessionRequest implements OpenRequest {
 
   // ---- the answer
 
-  private pass({ answer, source, at, end }: Reply): void {
-    if (answer.code === CODES.session_ended.wire) this.known.forget(this.name);
+  private pass({ response, source, at, end }: Reply): void {
+    if (response.code === CODES.session_ended.wire) this.known.forget(this.name);
     this.takeResponder()?.final(source, at, end);
   }
 
-  private answer(told: Answer, until: number): void {
+  private respond(told: OpResponse, until: number): void {
     const { out, receivedAt } = this;
     this.write(told);
     if (!writeTimes(out, 0, until, receivedAt, this.calls.clock.now())) return this.fault('outcome_unknown');
@@ -260,18 +265,18 @@ class SessionRequest implements OpenRequest {
   }
 
   /** Writes the claim and the labels. The other sections of an answer are internal. */
-  private write(told: Answer): void {
+  private write(told: OpResponse): void {
     told.sections &= Section.claim | Section.labels;
     this.out.reset();
-    writeAnswer(this.out, told);
+    writeResponse(this.out, told);
   }
 
-  private answerEnded(): void {
-    answer.status = 204;
-    answer.code = 0;
-    answer.sections = 0;
+  private respondEnded(): void {
+    response.status = 204;
+    response.code = 0;
+    response.sections = 0;
     this.out.reset();
-    writeAnswer(this.out, answer);
+    writeResponse(this.out, response);
     this.takeResponder()?.final(this.out, 0, this.out.length);
   }
 
@@ -280,23 +285,23 @@ class SessionRequest implements OpenRequest {
     const { out, receivedAt } = this;
     const now = this.calls.clock.now();
     const { status, wire } = CODES.shard_unavailable;
-    answer.status = status;
-    answer.code = wire;
-    answer.sections = Section.claim | Section.queue;
-    answer.fencingToken = 0;
-    answer.ttlMs = this.ttlMs;
-    answer.waitedMs = Math.max(0, Math.floor(now - receivedAt));
-    answer.expiresInMs = Math.max(0, Math.floor(until - now));
-    answer.queueLength = 0;
-    answer.retryAfterMs = LIMITS.retryAfterMs;
+    response.status = status;
+    response.code = wire;
+    response.sections = Section.claim | Section.queue;
+    response.fencingToken = 0;
+    response.ttlMs = this.ttlMs;
+    response.waitedMs = Math.max(0, Math.floor(now - receivedAt));
+    response.expiresInMs = Math.max(0, Math.floor(until - now));
+    response.queueLength = 0;
+    response.retryAfterMs = LIMITS.retryAfterMs;
     out.reset();
-    writeAnswer(out, answer);
+    writeResponse(out, response);
     this.takeResponder()?.final(out, 0, out.length);
   }
 
   private fault(code: ErrorCode): void {
     this.out.reset();
-    writeRefusal(this.out, 0, code);
+    writeRejection(this.out, 0, code);
     this.takeResponder()?.final(this.out, 0, this.out.length);
   }
 

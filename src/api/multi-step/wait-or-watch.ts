@@ -27,7 +27,7 @@ const TEMPORARY: ReadonlySet<ErrorCode> = new Set([
 export class WaitOrWatch implements OpenRequest {
   /**
    * undefined: the final answer was sent, or the client has disconnected. Only the wait at
-   * the lane remains to be removed.
+   * the worker remains to be removed.
    */
   responder: Responder | undefined;
   readonly kind: number;
@@ -100,7 +100,7 @@ export class WaitOrWatch implements OpenRequest {
     readRecord(this.record, 0, op);
   }
 
-  /** A lane has placed it in the queue, or as a watch of the lock. */
+  /** A worker has placed it in the queue, or as a watch of the lock. */
   placed(): void {
     this.isPlaced = true;
     this.hadPlace = true;

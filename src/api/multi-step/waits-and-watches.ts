@@ -1,10 +1,10 @@
 /**
  * Waits and watches of the clients of this process. A wait has its place in the queue of
- * a lock, and a watch is registered with a lock, at the lane that owns the slot. Both
- * outlive that ownership: when it ends, or the lane cannot be reached, they are sent
+ * a lock, and a watch is registered with a lock, at the worker that owns the slot. Both
+ * outlive that ownership: when it ends, or the worker cannot be reached, they are sent
  * again and find their place.
  *
- *   sent ─► placed (in the queue, or watching) ─► done      the final answer of the lane
+ *   sent ─► placed (in the queue, or watching) ─► done      the final answer of the worker
  *    ▲  └──────────────┤
  *    │                 ▼ moving, shard_unavailable, outcome_unknown, overloaded
  *    └──────────── retrying                 sent again after a delay, marked `resumed`
@@ -14,7 +14,7 @@
  * out, because it has the same token.
  *
  * When a request must end early (its client cancels it or disconnects, or this process
- * drains), a cancellation is sent to the lane. The lane's answer decides what the client
+ * drains), a cancellation is sent to the worker. The worker's answer decides what the client
  * is told, because a wait may have got its lock just before. The cancellation is
  * repeated until it is answered or the time of the request is up.
  */
@@ -24,14 +24,14 @@ import { CODES, codeOfWire, type ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind, Op, OpFlag } from '../../platform/op.ts';
 import {
-  ANSWER_ID_AT,
-  ANSWER_STATUS_AT,
-  type AnswerBytes,
+  RESPONSE_ID_AT,
+  RESPONSE_STATUS_AT,
+  type ResponseBytes,
   CLAIM_WAITED_AT,
   Event,
   FINAL_STATUS_MIN,
 } from '../../protocol/binary/response.ts';
-import { ANSWER_CODE_AT, isClaim, stateRevision } from '../../protocol/binary/response-peek.ts';
+import { RESPONSE_CODE_AT, isClaim, stateRevision } from '../../protocol/binary/response-peek.ts';
 import type { Connection, Connections } from '../connections.ts';
 import type { OpenRequest, Coordinator, Responder } from './coordination.ts';
 import { type Ending, WaitOrWatch } from './wait-or-watch.ts';
@@ -57,7 +57,7 @@ export class WaitsAndWatches implements Connection, Coordinator {
   private readonly due = new Set<WaitOrWatch>();
   private timer: Timer | undefined;
   private nextId = NONE;
-  private refusals: { readonly id: number; readonly code: ErrorCode }[] = [];
+  private rejections: { readonly id: number; readonly code: ErrorCode }[] = [];
   private readonly op = new Op();
   private isDraining = false;
 
@@ -78,28 +78,28 @@ export class WaitsAndWatches implements Connection, Coordinator {
     this.all.add(request);
     connections.open++;
     this.beginAttempt(request, op, op.receivedAt);
-    if (this.isDraining) this.refuse(op.id, 'draining');
+    if (this.isDraining) this.reject(op.id, 'draining');
     else routing.submit(op);
     // Stored after routing has set the slot.
     request.keep(op);
     return request;
   }
 
-  // ---- answers of lanes and links
+  // ---- answers of workers and links
 
-  answers(source: AnswerBytes, from: number, end: number): void {
+  responses(source: ResponseBytes, from: number, end: number): void {
     const { view } = source;
     for (let at = from; at < end;) {
       const next = at + view.getUint32(at, true);
-      this.answered(source, at, next);
+      this.responded(source, at, next);
       at = next;
     }
   }
 
   /** Collected until `flush`, because the responder must not be called before `submit` has returned. */
-  refuse(id: number, code: ErrorCode): void {
-    if (this.refusals.length === 0) this.context.connections.flushLater(this);
-    this.refusals.push({ id, code });
+  reject(id: number, code: ErrorCode): void {
+    if (this.rejections.length === 0) this.context.connections.flushLater(this);
+    this.rejections.push({ id, code });
   }
 
   isCancelled(id: number): boolean {
@@ -107,13 +107,13 @@ export class WaitsAndWatches implements Connection, Coordinator {
   }
 
   flush(): void {
-    const { refusals } = this;
-    this.refusals = [];
-    for (const { id, code } of refusals) {
+    const { rejections } = this;
+    this.rejections = [];
+    for (const { id, code } of rejections) {
       const request = this.attempts.get(id);
       if (request !== undefined && code === 'draining') this.conclude(request, code);
       else if (request !== undefined) this.failed(request, code);
-      else this.cancelAnswered(id, code);
+      else this.cancelCompleted(id, code);
     }
   }
 
@@ -126,7 +126,7 @@ export class WaitsAndWatches implements Connection, Coordinator {
         this.failed(request, 'outcome_unknown');
       }
       if (request.cancelId !== NONE && request.cancelSentAt < overdue) {
-        this.cancelAnswered(request.cancelId, 'outcome_unknown');
+        this.cancelCompleted(request.cancelId, 'outcome_unknown');
       }
     }
   }
@@ -142,40 +142,40 @@ export class WaitsAndWatches implements Connection, Coordinator {
     for (const request of this.all) this.expire(request);
   }
 
-  private answered(source: AnswerBytes, at: number, end: number): void {
+  private responded(source: ResponseBytes, at: number, end: number): void {
     const { view } = source;
-    const id = view.getUint32(at + ANSWER_ID_AT, true);
-    const status = view.getUint16(at + ANSWER_STATUS_AT, true);
-    const wire = view.getUint8(at + ANSWER_CODE_AT);
+    const id = view.getUint32(at + RESPONSE_ID_AT, true);
+    const status = view.getUint16(at + RESPONSE_STATUS_AT, true);
+    const wire = view.getUint8(at + RESPONSE_CODE_AT);
     const code = wire === 0 ? undefined : (codeOfWire(wire) ?? 'internal');
     const request = this.attempts.get(id);
-    if (request === undefined) this.cancelAnswered(id, code);
+    if (request === undefined) this.cancelCompleted(id, code);
     else if (status < FINAL_STATUS_MIN) this.placed(request, source, at, end, status);
     else if (code !== undefined && request.mayTryAgainAfter(code)) this.failed(request, code);
     else this.decided(request, source, at, end);
   }
 
-  private placed(request: WaitOrWatch, source: AnswerBytes, at: number, end: number, status: number): void {
+  private placed(request: WaitOrWatch, source: ResponseBytes, at: number, end: number, status: number): void {
     request.placed();
     if (status === Event.changed && !request.isNewState(stateRevision(source, at))) return;
     if (!request.isEnding) request.responder?.interim(source, at, end);
   }
 
-  /** Passes on the final answer of the lane. */
-  private decided(request: WaitOrWatch, source: AnswerBytes, at: number, end: number): void {
+  /** Passes on the final answer of the worker. */
+  private decided(request: WaitOrWatch, source: ResponseBytes, at: number, end: number): void {
     const { view } = source;
     if (isClaim(source, at)) {
       const before = Math.floor(request.sentAt - request.receivedAt);
       const waitedAt = at + CLAIM_WAITED_AT;
       view.setUint32(waitedAt, view.getUint32(waitedAt, true) + before, true);
       // An earlier attempt of this request acquired the lock, so for the client the claim is new.
-      if (request.isResumed) view.setUint16(at + ANSWER_STATUS_AT, 201, true);
+      if (request.isResumed) view.setUint16(at + RESPONSE_STATUS_AT, 201, true);
       if (request.isAbandoned) this.releaseClaim(request);
     }
     const responder = this.takeResponder(request);
     this.remove(request);
-    const isCancelled = view.getUint8(at + ANSWER_CODE_AT) === CODES.cancelled.wire;
-    if (isCancelled && request.ending === 'draining') responder?.refused('draining');
+    const isCancelled = view.getUint8(at + RESPONSE_CODE_AT) === CODES.cancelled.wire;
+    if (isCancelled && request.ending === 'draining') responder?.rejected('draining');
     else responder?.final(source, at, end);
   }
 
@@ -290,33 +290,33 @@ export class WaitsAndWatches implements Connection, Coordinator {
     const isPending = request.attempt !== NONE;
     const isWatch = request.kind === Kind.watch;
     // It has no lock and will not get one, so the client can be answered at once.
-    if (isWatch || !(isPending || request.isUnknown)) this.answerEnded(request);
+    if (isWatch || !(isPending || request.isUnknown)) this.respondEnded(request);
     const leavesNothing = !isPending && (isWatch || !(request.hadPlace || request.isUnknown));
     if (leavesNothing) this.remove(request);
     else this.sendCancel(request, request.endingAt);
   }
 
   private failedWhileEnding(request: WaitOrWatch): void {
-    if (!request.isUnknown) this.answerEnded(request);
+    if (!request.isUnknown) this.respondEnded(request);
     if (request.kind === Kind.watch) this.remove(request);
     else if (request.cancelId === NONE && !this.due.has(request)) this.retryLater(request);
   }
 
   /** Handles the answer to the cancellation with this id; `code` undefined: it succeeded. */
-  private cancelAnswered(id: number, code: ErrorCode | undefined): void {
+  private cancelCompleted(id: number, code: ErrorCode | undefined): void {
     const request = this.cancels.get(id);
     if (request === undefined) return;
     this.cancels.delete(id);
     request.cancelId = NONE;
     if (code === undefined || code === 'cancelled') {
-      this.answerEnded(request);
+      this.respondEnded(request);
       this.remove(request);
     } else if (request.mayTryAgainAfter(code) || code === 'overloaded') {
       this.retryLater(request);
     } else if (request.responder === undefined) {
       this.remove(request);
     } else if (request.attempt === NONE) {
-      // The lane does not know the wait, and nobody learned how it ended.
+      // The worker does not know the wait, and nobody learned how it ended.
       this.conclude(request, 'outcome_unknown');
     }
     // Otherwise the answer to the wait itself is on its way.
@@ -325,7 +325,7 @@ export class WaitsAndWatches implements Connection, Coordinator {
   /** The cancellation got no answer in time, so the client is answered without it. */
   private expireEnding(request: WaitOrWatch): void {
     if (request.kind === Kind.watch) this.remove(request);
-    else this.takeResponder(request)?.refused('outcome_unknown');
+    else this.takeResponder(request)?.rejected('outcome_unknown');
   }
 
   private expire(request: WaitOrWatch): void {
@@ -335,14 +335,14 @@ export class WaitsAndWatches implements Connection, Coordinator {
   }
 
   /** Tells the client that the request has ended without a lock. */
-  private answerEnded(request: WaitOrWatch): void {
-    this.takeResponder(request)?.refused(request.ending === 'draining' ? 'draining' : 'cancelled');
+  private respondEnded(request: WaitOrWatch): void {
+    this.takeResponder(request)?.rejected(request.ending === 'draining' ? 'draining' : 'cancelled');
   }
 
   private conclude(request: WaitOrWatch, code: ErrorCode): void {
     const responder = this.takeResponder(request);
     this.remove(request);
-    responder?.refused(code);
+    responder?.rejected(code);
   }
 
   /**

@@ -102,7 +102,7 @@ export interface Listener {
   /** New connections get this certificate; open ones keep the old one. Needs a listener with TLS. */
   replaceCertificate(certificate: Certificate): Promise<void>;
   /** Refuses new connections; open ones stay. */
-  refuseConnections(): void;
+  rejectConnections(): void;
   /** Closes all connections. Resolves when the process may exit without losing the last responses. */
   close(): Promise<void>;
 }

@@ -7,65 +7,65 @@ const NO_BYTES = new ArrayBuffer(0);
 const IPV6_GROUPS = 8;
 
 export class NodeRequest implements HttpRequest {
-  readonly #message: IncomingMessage;
+  private readonly message: IncomingMessage;
 
   constructor(message: IncomingMessage) {
-    this.#message = message;
+    this.message = message;
   }
 
   getCaseSensitiveMethod(): string {
-    return this.#message.method!;
+    return this.message.method!;
   }
 
   getUrl(): string {
-    return pathOf(this.#message);
+    return pathOf(this.message);
   }
 
   getQuery(): string {
-    return this.#message.url!.slice(this.getUrl().length + 1);
+    return this.message.url!.slice(this.getUrl().length + 1);
   }
 
   getHeader(name: string): string {
-    return String(this.#message.headers[name] ?? '');
+    return String(this.message.headers[name] ?? '');
   }
 
   forEach(visit: (name: string, value: string) => void): void {
-    for (const name of Object.keys(this.#message.headers)) visit(name, this.getHeader(name));
+    for (const name of Object.keys(this.message.headers)) visit(name, this.getHeader(name));
   }
 }
 
 export class NodeResponse implements HttpResponse {
   /** False once it has ended, was aborted, or has become a WebSocket. */
   isOpen = true;
-  readonly #response: ServerResponse;
-  readonly #remoteAddress: string;
-  #aborted: (() => void) | undefined;
-  #head = '200 OK';
+  private readonly response: ServerResponse;
+  private readonly remoteAddress: string;
+  private aborted: (() => void) | undefined;
+  private head = '200 OK';
 
   constructor(response: ServerResponse, remoteAddress: string) {
-    this.#response = response;
-    this.#remoteAddress = remoteAddress;
+    this.response = response;
+    this.remoteAddress = remoteAddress;
   }
 
   /** Must be called when the connection has closed. */
   connectionClosed(): void {
     if (!this.isOpen) return;
     this.isOpen = false;
-    this.#aborted?.();
+    this.aborted?.();
   }
 
   onAborted(aborted: () => void): void {
-    this.#aborted = aborted;
+    this.aborted = aborted;
   }
 
   onData(receive: (chunk: ArrayBuffer, isLast: boolean) => void): void {
-    const { req } = this.#response;
+    const { req } = this.response;
     req.on('data', (chunk: Buffer) => receive(arrayBufferOf(chunk), false));
     req.on('end', () => receive(NO_BYTES, true));
   }
 
   getRemoteAddress(): ArrayBuffer {
-    return addressBytes(this.#remoteAddress);
+    return addressBytes(this.remoteAddress);
   }
 
   cork(write: () => void): void {
@@ -73,38 +73,38 @@ export class NodeResponse implements HttpResponse {
   }
 
   writeStatus(head: string | Uint8Array): void {
-    this.#head = typeof head === 'string' ? head : Buffer.from(head).toString('latin1');
+    this.head = typeof head === 'string' ? head : Buffer.from(head).toString('latin1');
   }
 
   end(body: Uint8Array, closeConnection: boolean): void {
-    this.#head += `\r\nContent-Length: ${body.length}${closeConnection ? '\r\nConnection: close' : ''}`;
-    this.#send(Buffer.from(body));
+    this.head += `\r\nContent-Length: ${body.length}${closeConnection ? '\r\nConnection: close' : ''}`;
+    this.send(Buffer.from(body));
   }
 
   endWithoutBody(): void {
-    this.#send(undefined);
+    this.send(undefined);
   }
 
   close(): void {
-    this.#response.req.socket.destroy();
+    this.response.req.socket.destroy();
     this.connectionClosed();
   }
 
-  #send(body: Buffer | undefined): void {
-    const [status, ...lines] = this.#head.split('\r\n');
+  private send(body: Buffer | undefined): void {
+    const [status, ...lines] = this.head.split('\r\n');
     const headers: string[] = [];
     for (const line of lines) {
       const colon = line.indexOf(': ');
       headers.push(line.slice(0, colon), line.slice(colon + 2));
     }
     this.isOpen = false;
-    this.#response.writeHead(Number.parseInt(status), headers).end(body);
+    this.response.writeHead(Number.parseInt(status), headers).end(body);
   }
 }
 
 export function pathOf({ url = '' }: IncomingMessage): string {
-  const question = url.indexOf('?');
-  return question < 0 ? url : url.slice(0, question);
+  const query = url.indexOf('?');
+  return query < 0 ? url : url.slice(0, query);
 }
 
 /** Copies only a buffer that shares its memory with others. */

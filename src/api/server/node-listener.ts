@@ -26,27 +26,27 @@ const TIMEOUT_CHECK_MS = 2_000;
 
 export class NodeListener implements Listener {
   admitsConnection: () => boolean = () => true;
-  readonly #server: http.Server | https.Server;
-  readonly #routes: Routes = new Map();
+  private readonly server: http.Server | https.Server;
+  private readonly routes: Routes = new Map();
   /** All TCP connections, including those that are still in their TLS handshake. */
-  readonly #connections = new Set<Socket>();
+  private readonly connections = new Set<Socket>();
   /** The latest response of each connection that has sent a request. With TLS, the keys are TLS sockets. */
-  readonly #responses = new Map<Socket, NodeResponse>();
-  #webSockets = 0;
-  #handler: RequestHandler;
+  private readonly responses = new Map<Socket, NodeResponse>();
+  private webSockets = 0;
+  private handler: RequestHandler;
 
   /** @param certificate undefined: no TLS */
   constructor(handler: RequestHandler, certificate?: Certificate) {
-    this.#handler = handler;
+    this.handler = handler;
     const options: http.ServerOptions = {
-      IncomingMessage: upgradingOnlyAt(this.#routes),
+      IncomingMessage: upgradingOnlyAt(this.routes),
       maxHeaderSize: LIMITS.headerBytesMax,
       headersTimeout: LIMITS.httpIdleMsMax,
       keepAliveTimeout: LIMITS.httpIdleMsMax,
       requestTimeout: LIMITS.httpRequestReadMsMax,
       connectionsCheckingInterval: TIMEOUT_CHECK_MS,
     };
-    this.#server =
+    this.server =
       certificate === undefined
         ? http.createServer(options)
         : https.createServer({
@@ -54,63 +54,63 @@ export class NodeListener implements Listener {
             ...tlsOptions(certificate),
             handshakeTimeout: LIMITS.httpIdleMsMax,
           });
-    this.#server.on('connection', (socket: Socket) => this.#connected(socket));
-    this.#server.on('clientError', rejectUnparsed);
-    this.#server.on('request', (request: IncomingMessage, response: ServerResponse) => {
-      const opened = this.#openResponse(request.socket, response);
-      if (opened !== undefined) this.#handler(opened, new NodeRequest(request));
+    this.server.on('connection', (socket: Socket) => this.connected(socket));
+    this.server.on('clientError', rejectUnparsed);
+    this.server.on('request', (request: IncomingMessage, response: ServerResponse) => {
+      const opened = this.openResponse(request.socket, response);
+      if (opened !== undefined) this.handler(opened, new NodeRequest(request));
     });
-    this.#server.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) =>
-      this.#upgrade(request, socket, head),
+    this.server.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) =>
+      this.upgrade(request, socket, head),
     );
   }
 
   get httpSockets(): number {
-    return this.#connections.size - this.#webSockets;
+    return this.connections.size - this.webSockets;
   }
 
   setHandler(handler: RequestHandler): void {
-    this.#handler = handler;
+    this.handler = handler;
   }
 
   addSocketRoute<Data>(path: string, route: SocketRoute<Data>): void {
-    this.#routes.set(path, new NodeSockets(route));
+    this.routes.set(path, new NodeSockets(route));
   }
 
   async listen(host: string, port: number): Promise<number> {
     try {
-      this.#server.listen({ host, port, exclusive: true, backlog: LIMITS.socketsMax });
-      await once(this.#server, 'listening');
+      this.server.listen({ host, port, exclusive: true, backlog: LIMITS.socketsMax });
+      await once(this.server, 'listening');
     } catch (error) {
       throw listenError(host, port, error as NodeJS.ErrnoException);
     }
-    return (this.#server.address() as AddressInfo).port;
+    return (this.server.address() as AddressInfo).port;
   }
 
   async replaceCertificate(certificate: Certificate): Promise<void> {
-    (this.#server as https.Server).setSecureContext(tlsOptions(certificate));
+    (this.server as https.Server).setSecureContext(tlsOptions(certificate));
   }
 
-  refuseConnections(): void {
+  rejectConnections(): void {
     // The HTTP server's own `close` also closes idle connections, on which a request may be under way.
-    if (this.#server.listening) NetServer.prototype.close.call(this.#server);
+    if (this.server.listening) NetServer.prototype.close.call(this.server);
   }
 
   async close(): Promise<void> {
-    this.refuseConnections();
-    for (const sockets of this.#routes.values()) sockets.close();
+    this.rejectConnections();
+    for (const sockets of this.routes.values()) sockets.close();
     // Node may still hold the last responses and close frames in its buffers.
-    const flushed = [...this.#responses.keys()].map(
+    const flushed = [...this.responses.keys()].map(
       (socket) => new Promise((done) => socket.end(() => done(0))),
     );
     await Promise.race([Promise.all(flushed), delay(LIMITS.closeGraceMs, undefined, { ref: false })]);
-    for (const socket of this.#connections) socket.destroy();
-    this.#server.close();
+    for (const socket of this.connections) socket.destroy();
+    this.server.close();
   }
 
-  #connected(socket: Socket): void {
-    this.#connections.add(socket);
-    socket.once('close', () => this.#connections.delete(socket));
+  private connected(socket: Socket): void {
+    this.connections.add(socket);
+    socket.once('close', () => this.connections.delete(socket));
     if (!this.admitsConnection()) socket.destroy();
   }
 
@@ -118,28 +118,28 @@ export class NodeListener implements Listener {
    * Returns undefined if the client is gone. As with uWebSockets.js, a connection has one open
    * request: one that is pipelined behind it closes the connection.
    */
-  #openResponse(socket: Socket, response: ServerResponse): NodeResponse | undefined {
-    const previous = this.#responses.get(socket);
+  private openResponse(socket: Socket, response: ServerResponse): NodeResponse | undefined {
+    const previous = this.responses.get(socket);
     if (socket.destroyed || socket.remoteAddress === undefined || previous?.isOpen) {
       socket.destroy();
       return undefined;
     }
     if (previous === undefined) {
       socket.once('close', () => {
-        this.#responses.get(socket)!.connectionClosed();
-        this.#responses.delete(socket);
+        this.responses.get(socket)!.connectionClosed();
+        this.responses.delete(socket);
       });
     }
     const opened = new NodeResponse(response, socket.remoteAddress);
-    this.#responses.set(socket, opened);
+    this.responses.set(socket, opened);
     return opened;
   }
 
-  #upgrade(request: IncomingMessage, socket: Socket, head: Buffer): void {
+  private upgrade(request: IncomingMessage, socket: Socket, head: Buffer): void {
     // The HTTP server has let go of the socket, and of its errors.
     socket.on('error', () => socket.destroy());
     const rejection = new ServerResponse(request);
-    const response = this.#openResponse(socket, rejection);
+    const response = this.openResponse(socket, rejection);
     if (response === undefined) return;
     try {
       rejection.assignSocket(socket);
@@ -149,15 +149,15 @@ export class NodeListener implements Listener {
     }
     rejection.shouldKeepAlive = false;
     rejection.once('finish', () => socket.destroySoon());
-    const sockets = this.#routes.get(pathOf(request))!;
+    const sockets = this.routes.get(pathOf(request))!;
     sockets.route.upgrade(response, new NodeRequest(request), {
       remoteAddress: socket.remoteAddress!,
       certificate: socket instanceof TLSSocket ? shownCertificate(socket) : undefined,
       accept: (data, protocol, requestId) => {
         response.isOpen = false;
         rejection.detachSocket(socket);
-        this.#webSockets++;
-        socket.once('close', () => this.#webSockets--);
+        this.webSockets++;
+        socket.once('close', () => this.webSockets--);
         sockets.accept(request, head, data, protocol, requestId);
       },
     });

@@ -14,19 +14,19 @@ const TEXT = { binary: false } as const;
 
 export class NodeSockets<Data> {
   readonly route: SocketRoute<Data>;
-  readonly #server: WebSocketServer;
-  readonly #sockets = new Set<NodeSocket<Data>>();
-  readonly #timer: NodeJS.Timeout;
+  private readonly server: WebSocketServer;
+  private readonly sockets = new Set<NodeSocket<Data>>();
+  private readonly timer: NodeJS.Timeout;
 
   constructor(route: SocketRoute<Data>) {
     this.route = route;
-    this.#server = new WebSocketServer({
+    this.server = new WebSocketServer({
       noServer: true,
       clientTracking: false,
       maxPayload: route.messageBytesMax,
     });
-    const checkAll = (): void => this.#sockets.forEach((socket) => socket.checkIdle());
-    this.#timer = setInterval(checkAll, (route.idleSeconds * 1_000) / CHECKS_PER_IDLE_LIMIT).unref();
+    const checkAll = (): void => this.sockets.forEach((socket) => socket.checkIdle());
+    this.timer = setInterval(checkAll, (route.idleSeconds * 1_000) / CHECKS_PER_IDLE_LIMIT).unref();
   }
 
   /** Completes a handshake. `head`: the bytes that arrived after the request. */
@@ -34,33 +34,33 @@ export class NodeSockets<Data> {
     // ws selects the first protocol of this header, so it only gets to see the one that was chosen.
     request.headers['sec-websocket-protocol'] = protocol === '' ? undefined : protocol;
     const addRequestId = (lines: string[]): void => void lines.push(`X-Request-Id: ${requestId}`);
-    if (requestId !== '') this.#server.on('headers', addRequestId);
+    if (requestId !== '') this.server.on('headers', addRequestId);
     let socket: NodeSocket<Data> | undefined;
     // Without `verifyClient`, ws calls back at once, or never if it rejects the handshake.
-    this.#server.handleUpgrade(request, request.socket, head, (ws) => {
-      socket = new NodeSocket(ws, request, data, this.route, this.#sockets);
+    this.server.handleUpgrade(request, request.socket, head, (ws) => {
+      socket = new NodeSocket(ws, request, data, this.route, this.sockets);
     });
-    this.#server.off('headers', addRequestId);
+    this.server.off('headers', addRequestId);
     if (socket === undefined) this.route.close(data);
     else this.route.open(socket);
   }
 
   close(): void {
-    clearInterval(this.#timer);
+    clearInterval(this.timer);
   }
 }
 
 class NodeSocket<Data> implements WebSocket<Data> {
-  readonly #ws: WsSocket;
-  readonly #connection: IncomingMessage['socket'];
-  readonly #remoteAddress: string;
-  readonly #data: Data;
-  readonly #route: SocketRoute<Data>;
+  private readonly ws: WsSocket;
+  private readonly connection: IncomingMessage['socket'];
+  private readonly remoteAddress: string;
+  private readonly data: Data;
+  private readonly route: SocketRoute<Data>;
   /** The open sockets of the route. This one is among them until the route is told that it has closed. */
-  readonly #open: Set<NodeSocket<Data>>;
-  #idleChecks = 0;
+  private readonly open: Set<NodeSocket<Data>>;
+  private idleChecks = 0;
   /** A `send` has reported buffered bytes, so the route waits for `drain`. */
-  #isBuffering = false;
+  private isBuffering = false;
 
   constructor(
     ws: WsSocket,
@@ -69,94 +69,94 @@ class NodeSocket<Data> implements WebSocket<Data> {
     route: SocketRoute<Data>,
     open: Set<NodeSocket<Data>>,
   ) {
-    this.#ws = ws;
-    this.#connection = socket;
-    this.#remoteAddress = socket.remoteAddress!;
-    this.#data = data;
-    this.#route = route;
-    this.#open = open.add(this);
+    this.ws = ws;
+    this.connection = socket;
+    this.remoteAddress = socket.remoteAddress!;
+    this.data = data;
+    this.route = route;
+    this.open = open.add(this);
     ws.on('message', (message: Buffer, isBinary) => {
-      if (this.#heard()) route.message(this, arrayBufferOf(message), isBinary);
+      if (this.heard()) route.message(this, arrayBufferOf(message), isBinary);
     });
     ws.on('pong', (payload) => {
-      if (this.#heard()) route.pong(this, arrayBufferOf(payload));
+      if (this.heard()) route.pong(this, arrayBufferOf(payload));
     });
     // ws responds to pings by itself, and those responses must not pile up either.
     ws.on('ping', () => {
-      if (this.#heard() && this.#isFull()) this.close();
+      if (this.heard() && this.isFull()) this.close();
     });
     // The client broke the protocol or a limit, and ws has sent it a close frame with the code.
-    ws.on('error', () => this.#closed());
-    ws.on('close', () => this.#closed());
+    ws.on('error', () => this.closed());
+    ws.on('close', () => this.closed());
   }
 
   getUserData(): Data {
-    return this.#data;
+    return this.data;
   }
 
   getRemoteAddress(): ArrayBuffer {
-    return addressBytes(this.#remoteAddress);
+    return addressBytes(this.remoteAddress);
   }
 
   send(message: Uint8Array, isBinary: boolean): number {
-    if (this.#isFull()) return SendResult.dropped;
-    this.#ws.send(Buffer.from(message), isBinary ? BINARY : TEXT, this.#written);
-    this.#isBuffering = this.getBufferedAmount() > 0;
-    return this.#isBuffering ? SendResult.buffered : SendResult.sent;
+    if (this.isFull()) return SendResult.dropped;
+    this.ws.send(Buffer.from(message), isBinary ? BINARY : TEXT, this.written);
+    this.isBuffering = this.getBufferedAmount() > 0;
+    return this.isBuffering ? SendResult.buffered : SendResult.sent;
   }
 
   getBufferedAmount(): number {
-    return this.#connection.writableLength;
+    return this.connection.writableLength;
   }
 
   cork(send: () => void): void {
-    this.#connection.cork();
+    this.connection.cork();
     try {
       send();
     } finally {
-      this.#connection.uncork();
+      this.connection.uncork();
     }
   }
 
   ping(text: string): void {
-    this.#ws.ping(text);
+    this.ws.ping(text);
   }
 
   end(code: number, reason: Uint8Array): void {
     // As a stream, the decoder holds back a character that was cut in two.
     const text = new TextDecoder().decode(reason.subarray(0, CLOSE_REASON_BYTES_MAX), { stream: true });
-    this.#ws.close(code, text);
-    this.#closed();
+    this.ws.close(code, text);
+    this.closed();
   }
 
   close(): void {
-    this.#ws.terminate();
-    this.#closed();
+    this.ws.terminate();
+    this.closed();
   }
 
   checkIdle(): void {
-    this.#idleChecks++;
-    if (this.#idleChecks > CHECKS_PER_IDLE_LIMIT) this.close();
-    else if (this.#idleChecks === CHECKS_BEFORE_PING) this.ping('');
+    this.idleChecks++;
+    if (this.idleChecks > CHECKS_PER_IDLE_LIMIT) this.close();
+    else if (this.idleChecks === CHECKS_BEFORE_PING) this.ping('');
   }
 
-  readonly #written = (): void => {
-    if (!this.#isBuffering || !this.#open.has(this)) return;
-    this.#isBuffering = this.getBufferedAmount() > 0;
-    this.#route.drain(this);
+  private readonly written = (): void => {
+    if (!this.isBuffering || !this.open.has(this)) return;
+    this.isBuffering = this.getBufferedAmount() > 0;
+    this.route.drain(this);
   };
 
-  #isFull(): boolean {
-    return this.getBufferedAmount() > this.#route.unsentBytesMax;
+  private isFull(): boolean {
+    return this.getBufferedAmount() > this.route.unsentBytesMax;
   }
 
   /** Records a sign of life. False: the socket is closed, and ws only delivers what it had read before. */
-  #heard(): boolean {
-    this.#idleChecks = 0;
-    return this.#open.has(this);
+  private heard(): boolean {
+    this.idleChecks = 0;
+    return this.open.has(this);
   }
 
-  #closed(): void {
-    if (this.#open.delete(this)) this.#route.close(this.#data);
+  private closed(): void {
+    if (this.open.delete(this)) this.route.close(this.data);
   }
 }

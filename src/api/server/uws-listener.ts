@@ -65,7 +65,7 @@ export class UwsListener implements Listener {
     const taken = this.uws.us_socket_local_port(socket);
     // The port was free. From here on an app with a new certificate may listen on it as well.
     if (this.certificate !== undefined) {
-      this.refuseConnections();
+      this.rejectConnections();
       await this.share(taken);
     }
     return taken;
@@ -90,13 +90,13 @@ export class UwsListener implements Listener {
     }
   }
 
-  refuseConnections(): void {
+  rejectConnections(): void {
     if (this.socket !== undefined) this.uws.us_listen_socket_close(this.socket);
     this.socket = undefined;
   }
 
   async close(): Promise<void> {
-    this.refuseConnections();
+    this.rejectConnections();
     for (const { app } of this.apps.splice(0)) app.close();
   }
 
@@ -163,7 +163,7 @@ export class UwsListener implements Listener {
     if (before !== undefined) await allAccepted();
     const isStopping = this.socket !== before;
     if (isStopping) return this.uws.us_listen_socket_close(socket);
-    this.refuseConnections();
+    this.rejectConnections();
     this.socket = socket;
   }
 }

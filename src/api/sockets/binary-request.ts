@@ -1,18 +1,18 @@
 /**
  * A request of a binary socket that takes more than one op: a wait, a watch, or a
  * request on a session. Its coordinator sends the answers (coordination.ts). They are
- * passed on as the lanes wrote them, with the id that the client chose.
+ * passed on as the workers wrote them, with the id that the client chose.
  */
 import { CODES, type ErrorCode } from '../../platform/errors.ts';
 import { type Op, OpFlag } from '../../platform/op.ts';
-import { ANSWER_CODE_AT, ANSWER_ID_AT, type AnswerBytes } from '../../protocol/binary/response.ts';
+import { RESPONSE_CODE_AT, RESPONSE_ID_AT, type ResponseBytes } from '../../protocol/binary/response.ts';
 import { copyOf } from '../../protocol/bytes.ts';
 import type { Identity } from '../auth/identity.ts';
 import type { OpenRequest, Responder } from '../multi-step/coordination.ts';
 
 /** The socket that received the request. */
 export interface BinaryRequestHost {
-  pass(source: AnswerBytes, at: number, end: number): void;
+  pass(source: ResponseBytes, at: number, end: number): void;
   /** The request gets its final answer now: its id is free. */
   finished(id: number): void;
   fault(id: number, code: ErrorCode, token: Uint8Array): void;
@@ -46,25 +46,25 @@ export class BinaryRequest implements Responder {
     this.handle?.cancel();
   }
 
-  interim(source: AnswerBytes, at: number, end: number): void {
+  interim(source: ResponseBytes, at: number, end: number): void {
     if (!this.isForbidden) this.pass(source, at, end);
   }
 
-  final(source: AnswerBytes, at: number, end: number): void {
-    const isCancelled = source.view.getUint8(at + ANSWER_CODE_AT) === CODES.cancelled.wire;
-    if (this.isForbidden && isCancelled) return this.refused('cancelled');
+  final(source: ResponseBytes, at: number, end: number): void {
+    const isCancelled = source.view.getUint8(at + RESPONSE_CODE_AT) === CODES.cancelled.wire;
+    if (this.isForbidden && isCancelled) return this.rejected('cancelled');
     this.host.finished(this.id);
     this.pass(source, at, end);
   }
 
-  refused(code: ErrorCode): void {
+  rejected(code: ErrorCode): void {
     this.host.finished(this.id);
     const shown = this.isForbidden && code === 'cancelled' ? 'forbidden' : code;
     this.host.fault(this.id, shown, code === 'outcome_unknown' ? this.madeToken : NO_TOKEN);
   }
 
-  private pass(source: AnswerBytes, at: number, end: number): void {
-    source.view.setUint32(at + ANSWER_ID_AT, this.id, true);
+  private pass(source: ResponseBytes, at: number, end: number): void {
+    source.view.setUint32(at + RESPONSE_ID_AT, this.id, true);
     this.host.pass(source, at, end);
   }
 }

@@ -1,6 +1,6 @@
 /**
  * One socket with the protocol holdfast.v1.bin. This is the hot path of the service:
- * requests are parsed in place in the frame, answers are sent as the lane wrote them,
+ * requests are parsed in place in the frame, answers are sent as the worker wrote them,
  * and no object is created for each op.
  *
  *   open ─► closed      by the client, a malformed frame (1007), a text frame (1003),
@@ -13,17 +13,17 @@ import { codeOfWire, type ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind, Op, OpFlag, PING } from '../../platform/op.ts';
 import {
-  Answer,
-  ANSWER_CODE_AT,
-  ANSWER_ID_AT,
-  ANSWER_STATUS_AT,
-  AnswerBytes,
+  OpResponse,
+  RESPONSE_CODE_AT,
+  RESPONSE_ID_AT,
+  RESPONSE_STATUS_AT,
+  ResponseBytes,
   FINAL_STATUS_MIN,
-  writeAnswer,
+  writeResponse,
 } from '../../protocol/binary/response.ts';
 import type { KeyedTokens } from '../../protocol/keyed-token.ts';
 import { countRequests, parseRequest, readRequestId } from '../../protocol/binary/request.ts';
-import { writeRefusal } from '../../protocol/binary/rejection.ts';
+import { writeRejection } from '../../protocol/binary/rejection.ts';
 import { type Restriction, MAYBE_STALE } from '../admission/admission.ts';
 import type { Identity } from '../auth/identity.ts';
 import { BinaryRequest, type BinaryRequestHost } from './binary-request.ts';
@@ -56,7 +56,7 @@ export interface SocketContext {
 
 const NO_TOKEN: Uint8Array = new Uint8Array(0);
 const op = new Op();
-const answer = new Answer();
+const response = new OpResponse();
 /** Larger answers are sent directly instead of being copied into the buffer. */
 const LARGE_BYTES = 64 * 1024;
 /** Frames that fit are copied to it, which takes less time than making a DataView of each. */
@@ -77,11 +77,11 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   private readonly coordinated = new Map<number, BinaryRequest>();
   /** Counters that find unanswered requests: see `sweep`. */
   private received = 0;
-  private answered = 0;
+  private responded = 0;
   private mark = 0;
   private markedAt = 0;
   /** Answers written by the front, until they are flushed. */
-  private readonly own = new AnswerBytes(new ArrayBuffer(64));
+  private readonly own = new ResponseBytes(new ArrayBuffer(64));
   private flushing = false;
   /** undefined: there are no traces. */
   private readonly spans: OpenSpans | undefined;
@@ -107,9 +107,9 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   /** Handles a frame. Its memory is only valid during the call. */
   message(message: ArrayBuffer, isBinary: boolean): void {
     if (this.identity.revoked) return this.writer.end(1008, this.identity.endReason);
-    if (!isBinary) return this.refuseFrame('bad_request', 'this socket accepts only binary frames', 1003);
+    if (!isBinary) return this.rejectFrame('bad_request', 'this socket accepts only binary frames', 1003);
     if (message.byteLength > LIMITS.frameBytesMax) {
-      return this.refuseFrame('too_large', `a frame must have at most ${LIMITS.frameBytesMax} bytes`, 1009);
+      return this.rejectFrame('too_large', `a frame must have at most ${LIMITS.frameBytesMax} bytes`, 1009);
     }
     let bytes = new Uint8Array(message);
     const { length } = bytes;
@@ -120,14 +120,14 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     const view = viewOf(bytes);
     const count = countRequests(view, length);
     if (count < 0)
-      return this.refuseFrame(
+      return this.rejectFrame(
         'bad_request',
         'the sizes of the requests do not add up to the size of the frame',
         1007,
       );
     this.flushing = true;
     const isFull = this.open + count > LIMITS.socketRequestsMax || this.context.connections.full(count);
-    if (isFull) this.refuseAll(length, view);
+    if (isFull) this.rejectAll(length, view);
     else this.take(bytes, view, count, this.context.clock.now());
     this.flush();
   }
@@ -137,16 +137,16 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     for (const request of [...this.coordinated.values()]) request.endUnlessPermitted(identity);
   }
 
-  answers(source: AnswerBytes, at: number, end: number): void {
-    this.countAnswered(this.countFinal(source, at, end));
+  responses(source: ResponseBytes, at: number, end: number): void {
+    this.countResponded(this.countFinal(source, at, end));
     this.writer.send(source.bytes.subarray(at, end), true);
   }
 
   /** Counts the final answers among these, and logs failures of the service. */
-  private countFinal({ view }: AnswerBytes, at: number, end: number): number {
+  private countFinal({ view }: ResponseBytes, at: number, end: number): number {
     let count = 0;
     for (let next = at; next < end; next += view.getUint32(next, true)) {
-      const status = view.getUint16(next + ANSWER_STATUS_AT, true);
+      const status = view.getUint16(next + RESPONSE_STATUS_AT, true);
       // Events do not answer a request.
       if (status >= FINAL_STATUS_MIN) count++;
       if (status >= FAILURE_STATUS_MIN) this.failed(view, next);
@@ -157,30 +157,30 @@ export class BinarySocket implements Connection, BinaryRequestHost {
 
   private endSpans(spans: OpenSpans, view: DataView, at: number, end: number): void {
     for (let next = at; next < end; next += view.getUint32(next, true)) {
-      const status = view.getUint16(next + ANSWER_STATUS_AT, true);
+      const status = view.getUint16(next + RESPONSE_STATUS_AT, true);
       if (status < FINAL_STATUS_MIN) continue;
       spans.end(
-        view.getUint32(next + ANSWER_ID_AT, true),
+        view.getUint32(next + RESPONSE_ID_AT, true),
         status,
-        codeOfWire(view.getUint8(next + ANSWER_CODE_AT)),
+        codeOfWire(view.getUint8(next + RESPONSE_CODE_AT)),
       );
     }
   }
 
   private failed(view: DataView, at: number): void {
     this.context.failures.add(() => {
-      const id = view.getUint32(at + ANSWER_ID_AT, true);
+      const id = view.getUint32(at + RESPONSE_ID_AT, true);
       return {
         requestId: `${this.requestId}.${id}`,
         traceId: this.spans?.traceOf(id),
-        code: codeOfWire(view.getUint8(at + ANSWER_CODE_AT)) ?? 'internal',
+        code: codeOfWire(view.getUint8(at + RESPONSE_CODE_AT)) ?? 'internal',
       };
     });
   }
 
-  refuse(id: number, code: ErrorCode): void {
-    this.countAnswered(1);
-    writeRefusal(this.own, id, code);
+  reject(id: number, code: ErrorCode): void {
+    this.countResponded(1);
+    writeRejection(this.own, id, code);
     this.flushLater();
   }
 
@@ -195,11 +195,11 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   /**
    * Finds unanswered requests without a list of their ids. It sets a mark at the number of
    * requests received so far. All of these must be answered within the time limit; then it
-   * sets a new mark. If a lane does not answer in time, the socket is closed, which
+   * sets a new mark. If a worker does not answer in time, the socket is closed, which
    * clients treat as outcome_unknown.
    */
   sweep(now: number, overdue: number): void {
-    if (this.answered >= this.mark) {
+    if (this.responded >= this.mark) {
       this.mark = this.received;
       this.markedAt = now;
     } else if (this.markedAt < overdue) {
@@ -233,7 +233,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   // ---- requests of more than one op
 
   /** Sends an answer to one of them, which already has the id of the client. */
-  pass(source: AnswerBytes, at: number, end: number): void {
+  pass(source: ResponseBytes, at: number, end: number): void {
     const { own } = this;
     if (end - at >= LARGE_BYTES) {
       const { flushing } = this;
@@ -254,7 +254,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
 
   /** `token`: the lock token that the server generated, if the client needs to know it. */
   fault(id: number, code: ErrorCode, token: Uint8Array): void {
-    writeRefusal(this.own, id, code, token);
+    writeRejection(this.own, id, code, token);
     this.flushLater();
   }
 
@@ -281,19 +281,19 @@ export class BinarySocket implements Connection, BinaryRequestHost {
       }
       const wrong = parseRequest(bytes, view, at, op, this.identity.caller, keyedTokens);
       if (wrong !== '') {
-        writeRefusal(this.own, op.id, 'bad_request', NO_TOKEN, wrong);
+        writeRejection(this.own, op.id, 'bad_request', NO_TOKEN, wrong);
         done++;
       } else if (op.kind === PING) {
         this.pong(op.id);
         done++;
       } else if (!this.identity.permits(op)) {
-        writeRefusal(this.own, op.id, 'forbidden', NO_TOKEN, this.identity.refuse(op));
+        writeRejection(this.own, op.id, 'forbidden', NO_TOKEN, this.identity.reject(op));
         done++;
       } else if (op.kind === Kind.cancel) {
         this.coordinated.get(op.id)?.handle?.cancel();
         done++;
       } else if (restriction !== undefined && !restriction.allows(op.kind)) {
-        writeRefusal(this.own, op.id, restriction.code, NO_TOKEN, restriction.detail);
+        writeRejection(this.own, op.id, restriction.code, NO_TOKEN, restriction.detail);
         done++;
       } else {
         op.connection = this.number;
@@ -309,14 +309,14 @@ export class BinarySocket implements Connection, BinaryRequestHost {
         }
       }
     }
-    this.countAnswered(done);
+    this.countResponded(done);
   }
 
   /** Rejects a request that the rate of the principal does not allow, unparsed. Returns whether it did. */
   private isOverRate(view: DataView, at: number, now: number): boolean {
     const { identity } = this;
     if (identity.admitOp(view.getUint8(at + 2), now)) return false;
-    writeRefusal(this.own, readRequestId(view, at), 'rate_limited', NO_TOKEN, '', identity.rate.waitMs);
+    writeRejection(this.own, readRequestId(view, at), 'rate_limited', NO_TOKEN, '', identity.rate.waitMs);
     return true;
   }
 
@@ -325,7 +325,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     const kind = view.getUint8(at + 2);
     const isFrequent = kind === Kind.acquire || kind === Kind.renew || kind === Kind.get;
     if (!isFrequent || restriction.code !== 'overloaded' || restriction.allows(kind)) return false;
-    writeRefusal(this.own, readRequestId(view, at), restriction.code, NO_TOKEN, restriction.detail);
+    writeRejection(this.own, readRequestId(view, at), restriction.code, NO_TOKEN, restriction.detail);
     return true;
   }
 
@@ -334,37 +334,37 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     const { id } = op;
     // An error with this id would look like the answer to the first request, so it gets NO_ID.
     if (this.coordinated.has(id)) {
-      writeRefusal(this.own, NO_ID, 'bad_request', NO_TOKEN, `request ${id} is still open; use another id`);
+      writeRejection(this.own, NO_ID, 'bad_request', NO_TOKEN, `request ${id} is still open; use another id`);
       return;
     }
-    if (this.coordinated.size >= LIMITS.socketStandingMax) return writeRefusal(this.own, id, 'overloaded');
+    if (this.coordinated.size >= LIMITS.socketStandingMax) return writeRejection(this.own, id, 'overloaded');
     const request = new BinaryRequest(this, op);
     request.handle = coordinator.submit(op, request);
-    if (request.handle === undefined) writeRefusal(this.own, id, 'overloaded');
+    if (request.handle === undefined) writeRejection(this.own, id, 'overloaded');
     else this.coordinated.set(id, request);
   }
 
   /** Rejects all requests of a frame. Only cancellations are carried out, because they have no response. */
-  private refuseAll(end: number, view: DataView): void {
+  private rejectAll(end: number, view: DataView): void {
     for (let at = 0; at < end; at += view.getUint16(at, true)) {
       const id = readRequestId(view, at);
       if (view.getUint8(at + 2) === Kind.cancel) this.coordinated.get(id)?.handle?.cancel();
-      else writeRefusal(this.own, id, 'overloaded');
+      else writeRejection(this.own, id, 'overloaded');
     }
   }
 
-  private countAnswered(count: number): void {
+  private countResponded(count: number): void {
     this.open -= count;
-    this.answered += count;
+    this.responded += count;
     this.context.connections.open -= count;
   }
 
   private pong(id: number): void {
-    answer.id = id;
-    answer.status = 200;
-    answer.code = 0;
-    answer.sections = 0;
-    writeAnswer(this.own, answer);
+    response.id = id;
+    response.status = 200;
+    response.code = 0;
+    response.sections = 0;
+    writeResponse(this.own, response);
   }
 
   private flushLater(): void {
@@ -377,8 +377,8 @@ export class BinarySocket implements Connection, BinaryRequestHost {
    * Refuses the whole frame and closes the socket: the client's encoder is broken, so its
    * later frames cannot be trusted either.
    */
-  private refuseFrame(code: ErrorCode, detail: string, closeCode: number): void {
-    writeRefusal(this.own, NO_ID, code, NO_TOKEN, detail);
+  private rejectFrame(code: ErrorCode, detail: string, closeCode: number): void {
+    writeRejection(this.own, NO_ID, code, NO_TOKEN, detail);
     this.flush();
     this.writer.end(closeCode, detail);
   }

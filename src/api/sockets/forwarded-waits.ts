@@ -7,45 +7,45 @@ import { Event, FINAL_STATUS_MIN } from '../../protocol/binary/response.ts';
 
 export class ForwardedWaits {
   /**
-   * How many have no answer yet. That may take long for a wait whose lane does not know
+   * How many have no answer yet. That may take long for a wait whose worker does not know
    * whether its place was committed.
    */
   unanswered = 0;
   /** By id: whether it has had an answer. */
-  private readonly answered = new Map<number, boolean>();
+  private readonly responded = new Map<number, boolean>();
 
   get size(): number {
-    return this.answered.size;
+    return this.responded.size;
   }
 
   /** False: the limit is reached. */
   add(id: number): boolean {
-    if (this.answered.size >= LIMITS.standingMax) return false;
-    this.answered.set(id, false);
+    if (this.responded.size >= LIMITS.standingMax) return false;
+    this.responded.set(id, false);
     this.unanswered++;
     return true;
   }
 
   forget(id: number): void {
-    if (this.answered.get(id) === false) this.unanswered--;
-    this.answered.delete(id);
+    if (this.responded.get(id) === false) this.unanswered--;
+    this.responded.delete(id);
   }
 
   clear(): void {
     this.unanswered = 0;
-    this.answered.clear();
+    this.responded.clear();
   }
 
   /** Called for each answer or event that is sent. True when it is the first answer to its request. */
-  isFirstAnswer(id: number, status: number): boolean {
+  isFirstResponse(id: number, status: number): boolean {
     // An event about a claim: its id is not the id of a forward.
     if (status > Event.changed && status < FINAL_STATUS_MIN) return false;
-    const answered = this.answered.get(id);
+    const responded = this.responded.get(id);
     // The place in the queue may be reported after the final answer, if the wait timed out first.
-    if (answered === undefined) return status >= FINAL_STATUS_MIN;
-    if (status >= FINAL_STATUS_MIN) this.answered.delete(id);
-    else this.answered.set(id, true);
-    if (!answered) this.unanswered--;
-    return !answered;
+    if (responded === undefined) return status >= FINAL_STATUS_MIN;
+    if (status >= FINAL_STATUS_MIN) this.responded.delete(id);
+    else this.responded.set(id, true);
+    if (!responded) this.unanswered--;
+    return !responded;
   }
 }

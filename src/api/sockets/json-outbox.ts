@@ -26,7 +26,7 @@ class Frames {
     const { out } = this;
     if (writer !== this.writer || out.at + bytes + BRACKETS > BUFFER_BYTES) this.send();
     this.writer = writer;
-    out.makeRoom(bytes + BRACKETS);
+    out.ensureCapacity(bytes + BRACKETS);
     if (inArray && this.isArrayOpen) out.character(',');
     else {
       this.closeArray();

@@ -6,7 +6,7 @@
  *   watch    open ─► watching ─► ended        answered when it is in place, then events
  */
 import { CODES, codeOfWire, type ErrorCode } from '../../platform/errors.ts';
-import { Answer, type AnswerBytes, Event, readAnswer } from '../../protocol/binary/response.ts';
+import { OpResponse, type ResponseBytes, Event, readResponse } from '../../protocol/binary/response.ts';
 import { detailOf, renderFault, renderOutcome } from '../../protocol/json/response.ts';
 import { renderChanged, renderQueued } from '../../protocol/json/event.ts';
 import type { JsonRequest } from '../../protocol/json/request.ts';
@@ -22,14 +22,14 @@ export interface RequestHost {
   finished(request: CoordinatedRequest): void;
   /** The watch has ended. */
   unwatched(watch: WatchRequest): void;
-  answer(clientId: ClientId | null, status: number, members: string, inArray: boolean): void;
+  respond(clientId: ClientId | null, status: number, members: string, inArray: boolean): void;
   fault(clientId: ClientId | null, code: ErrorCode, inArray: boolean, request: JsonRequest): void;
   event(text: string): void;
   /** Logs a failure of the service. Returns what its answer says of it. */
   failed(clientId: ClientId | null, code: ErrorCode, request: JsonRequest): string;
 }
 
-const answer = new Answer();
+const response = new OpResponse();
 
 export function quoted(clientId: ClientId | null): string {
   return typeof clientId === 'string' ? JSON.stringify(clientId) : String(clientId);
@@ -39,13 +39,13 @@ export function quoted(clientId: ClientId | null): string {
 export function renderFor(
   host: RequestHost,
   clientId: ClientId | null,
-  source: AnswerBytes,
-  answer: Answer,
+  source: ResponseBytes,
+  response: OpResponse,
   request: JsonRequest,
 ): string {
-  const members = renderOutcome(source, answer, request);
-  if (answer.status < FAILURE_STATUS_MIN) return members;
-  return members + host.failed(clientId, codeOfWire(answer.code) ?? 'internal', request);
+  const members = renderOutcome(source, response, request);
+  if (response.status < FAILURE_STATUS_MIN) return members;
+  return members + host.failed(clientId, codeOfWire(response.code) ?? 'internal', request);
 }
 
 export class CoordinatedRequest implements Responder {
@@ -73,23 +73,23 @@ export class CoordinatedRequest implements Responder {
     this.handle?.cancel();
   }
 
-  interim(source: AnswerBytes, at: number, _end: number): void {
+  interim(source: ResponseBytes, at: number, _end: number): void {
     if (this.isForbidden) return;
-    readAnswer(source, at, answer);
-    if (answer.status === Event.queued) this.host.event(renderQueued(answer, quoted(this.clientId)));
+    readResponse(source, at, response);
+    if (response.status === Event.queued) this.host.event(renderQueued(response, quoted(this.clientId)));
   }
 
-  final(source: AnswerBytes, at: number): void {
-    readAnswer(source, at, answer);
-    if (this.isForbidden && answer.code === CODES.cancelled.wire) return this.refused('cancelled');
-    const members = renderFor(this.host, this.clientId, source, answer, this.request);
+  final(source: ResponseBytes, at: number): void {
+    readResponse(source, at, response);
+    if (this.isForbidden && response.code === CODES.cancelled.wire) return this.rejected('cancelled');
+    const members = renderFor(this.host, this.clientId, source, response, this.request);
     this.host.finished(this);
     // HTTP answers 204 when there is no body, so the socket does the same.
-    const status = members === '' ? 204 : answer.status;
-    this.host.answer(this.clientId, status, members, this.inArray);
+    const status = members === '' ? 204 : response.status;
+    this.host.respond(this.clientId, status, members, this.inArray);
   }
 
-  refused(code: ErrorCode): void {
+  rejected(code: ErrorCode): void {
     this.host.finished(this);
     const shown = this.isForbidden && code === 'cancelled' ? 'forbidden' : code;
     this.host.fault(this.clientId, shown, this.inArray, this.request);
@@ -99,33 +99,33 @@ export class CoordinatedRequest implements Responder {
 export class WatchRequest extends CoordinatedRequest {
   private isInPlace = false;
 
-  override interim(source: AnswerBytes, at: number): void {
+  override interim(source: ResponseBytes, at: number): void {
     if (this.isForbidden) return;
     if (!this.isInPlace) {
       this.isInPlace = true;
       this.host.finished(this);
-      this.host.answer(this.clientId, 200, '', this.inArray);
+      this.host.respond(this.clientId, 200, '', this.inArray);
     }
-    readAnswer(source, at, answer);
-    this.host.event(renderChanged(source, answer, this.request.quotedName));
+    readResponse(source, at, response);
+    this.host.event(renderChanged(source, response, this.request.quotedName));
   }
 
-  override final(source: AnswerBytes, at: number): void {
-    if (this.isForbidden) return this.refused('cancelled');
+  override final(source: ResponseBytes, at: number): void {
+    if (this.isForbidden) return this.rejected('cancelled');
     this.host.unwatched(this);
     if (!this.isInPlace) return super.final(source, at);
-    readAnswer(source, at, answer);
-    const members = renderFor(this.host, null, source, answer, this.request);
-    this.host.answer(null, answer.status, members, false);
+    readResponse(source, at, response);
+    const members = renderFor(this.host, null, source, response, this.request);
+    this.host.respond(null, response.status, members, false);
   }
 
   /**
    * A watch that was in place ends without a message when the client cancelled it or the
    * process is shutting down.
    */
-  override refused(code: ErrorCode): void {
+  override rejected(code: ErrorCode): void {
     this.host.unwatched(this);
-    if (!this.isInPlace) super.refused(code);
+    if (!this.isInPlace) super.rejected(code);
     else if (this.isForbidden) {
       const fault = renderFault({
         code: 'forbidden',
@@ -133,7 +133,7 @@ export class WatchRequest extends CoordinatedRequest {
         problems: [],
         retryAfterMs: 0,
       });
-      this.host.answer(null, CODES.forbidden.status, `${fault},"name":${this.request.quotedName}`, false);
+      this.host.respond(null, CODES.forbidden.status, `${fault},"name":${this.request.quotedName}`, false);
     } else if (code !== 'cancelled' && code !== 'draining') this.host.fault(null, code, false, this.request);
   }
 }

@@ -11,7 +11,12 @@
 import { CODES, type ErrorCode, type Problem } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind, type Op, OpFlag } from '../../platform/op.ts';
-import { Answer, type AnswerBytes, FINAL_STATUS_MIN, readAnswer } from '../../protocol/binary/response.ts';
+import {
+  OpResponse,
+  type ResponseBytes,
+  FINAL_STATUS_MIN,
+  readResponse,
+} from '../../protocol/binary/response.ts';
 import { detailOf, renderFault, renderUnknown } from '../../protocol/json/response.ts';
 import { renderPush } from '../../protocol/json/event.ts';
 import { type Fields, Place, SOCKET_OPS } from '../../protocol/json/fields.ts';
@@ -46,7 +51,7 @@ const SKIPPED = ['id', 'op', 'traceparent'];
 const CODE_IN_MEMBERS = /^"code":"(\w+)"/;
 
 const builder = new OpBuilder();
-const answer = new Answer();
+const response = new OpResponse();
 
 export class JsonSocket implements Connection, RequestHost {
   private readonly context: SocketContext;
@@ -110,36 +115,41 @@ export class JsonSocket implements Connection, RequestHost {
       request.endUnlessPermitted(identity);
   }
 
-  answers(source: AnswerBytes, from: number, end: number): void {
+  responses(source: ResponseBytes, from: number, end: number): void {
     this.flushing = true;
     for (let at = from; at < end;) {
-      at = readAnswer(source, at, answer);
-      if (answer.status < FINAL_STATUS_MIN) {
-        const push = renderPush(answer);
+      at = readResponse(source, at, response);
+      if (response.status < FINAL_STATUS_MIN) {
+        const push = renderPush(response);
         if (push !== '') this.outbox.add(push, false);
         continue;
       }
-      const open = this.finish(answer.id);
+      const open = this.finish(response.id);
       if (open === undefined) continue;
-      if (this.writer.closed) this.answeredAfterClose(open, mayHoldLock(answer));
+      if (this.writer.closed) this.respondedAfterClose(open, mayHoldLock(response));
       else this.pass(source, open);
     }
     this.flush();
   }
 
   /** Renders the answer that was read last. */
-  private pass(source: AnswerBytes, open: KeptRequest): void {
+  private pass(source: ResponseBytes, open: KeptRequest): void {
     const { clientId, inArray } = open;
-    if (!open.isFrequent(answer))
-      return this.answer(clientId, answer.status, renderFor(this, clientId, source, answer, open), inArray);
-    this.spans?.end(clientId, answer.status);
-    open.writeFrequent(this.outbox.begin(FREQUENT_BYTES_MAX, inArray), answer);
+    if (!open.isFrequent(response))
+      return this.respond(
+        clientId,
+        response.status,
+        renderFor(this, clientId, source, response, open),
+        inArray,
+      );
+    this.spans?.end(clientId, response.status);
+    open.writeFrequent(this.outbox.begin(FREQUENT_BYTES_MAX, inArray), response);
   }
 
-  refuse(id: number, code: ErrorCode): void {
+  reject(id: number, code: ErrorCode): void {
     const open = this.finish(id);
     if (open === undefined) return;
-    if (this.writer.closed) return this.answeredAfterClose(open, code === 'outcome_unknown');
+    if (this.writer.closed) return this.respondedAfterClose(open, code === 'outcome_unknown');
     this.fault(open.clientId, code, open.inArray, open);
     this.flushLater();
   }
@@ -151,7 +161,7 @@ export class JsonSocket implements Connection, RequestHost {
 
   sweep(_now: number, overdue: number): void {
     for (const { id, receivedAt } of this.requests.all())
-      if (receivedAt < overdue) this.refuse(id, 'outcome_unknown');
+      if (receivedAt < overdue) this.reject(id, 'outcome_unknown');
   }
 
   closeWhenIdle(isTimeUp: boolean): void {
@@ -159,7 +169,7 @@ export class JsonSocket implements Connection, RequestHost {
   }
 
   shutDown(): void {
-    for (const { id } of this.requests.all()) this.refuse(id, 'outcome_unknown');
+    for (const { id } of this.requests.all()) this.reject(id, 'outcome_unknown');
     this.flush();
     this.writer.end(1012, 'this process is shutting down');
   }
@@ -177,7 +187,7 @@ export class JsonSocket implements Connection, RequestHost {
   }
 
   /** Handles the answer to a request whose socket is closed. */
-  private answeredAfterClose(request: KeptRequest, mayHoldLock: boolean): void {
+  private respondedAfterClose(request: KeptRequest, mayHoldLock: boolean): void {
     const { connections, coordinators } = this.context;
     if (mayHoldLock) coordinators.orphans.release(request, this.identity.caller);
     if (this.requests.size === 0) connections.remove(this.number);
@@ -186,9 +196,9 @@ export class JsonSocket implements Connection, RequestHost {
   // ---- frames and requests
 
   private take(message: ArrayBuffer, isBinary: boolean): void {
-    if (isBinary) return this.refuseFrame('bad_request', 'this socket accepts only text frames');
+    if (isBinary) return this.rejectFrame('bad_request', 'this socket accepts only text frames');
     if (message.byteLength > LIMITS.frameBytesMax) {
-      return this.refuseFrame('too_large', `a frame must have at most ${LIMITS.frameBytesMax} bytes`);
+      return this.rejectFrame('too_large', `a frame must have at most ${LIMITS.frameBytesMax} bytes`);
     }
     const frame = new Uint8Array(message);
     if (scan.read(frame)) return this.takeScanned(keepFrame(frame, scan.count));
@@ -196,13 +206,13 @@ export class JsonSocket implements Connection, RequestHost {
     try {
       value = JSON.parse(Buffer.from(message).toString('utf8'));
     } catch {
-      return this.refuseFrame('bad_request', 'the frame is not JSON');
+      return this.rejectFrame('bad_request', 'the frame is not JSON');
     }
     const isArray = Array.isArray(value);
     const requests = (isArray ? value : [value]) as readonly unknown[];
-    if (requests.length === 0) return this.refuseFrame('bad_request', 'the array has no requests');
+    if (requests.length === 0) return this.rejectFrame('bad_request', 'the array has no requests');
     if (requests.length > LIMITS.frameRequestsMax) {
-      return this.refuseFrame('too_large', `a frame must have at most ${LIMITS.frameRequestsMax} requests`);
+      return this.rejectFrame('too_large', `a frame must have at most ${LIMITS.frameRequestsMax} requests`);
     }
     for (const one of requests) this.request(one, isArray);
   }
@@ -223,12 +233,12 @@ export class JsonSocket implements Connection, RequestHost {
 
   private request(value: unknown, inArray: boolean): void {
     if (typeof value !== 'object' || value === null || Array.isArray(value)) {
-      return this.refused(null, 'a request must be a JSON object', [], inArray);
+      return this.rejected(null, 'a request must be a JSON object', [], inArray);
     }
     const fields = value as Fields;
     const clientId = clientIdOf(fields.id);
     if (clientId === undefined) {
-      return this.refused(null, CLIENT_ID_ALLOWED, [{ pointer: '/id', detail: CLIENT_ID_ALLOWED }], inArray);
+      return this.rejected(null, CLIENT_ID_ALLOWED, [{ pointer: '/id', detail: CLIENT_ID_ALLOWED }], inArray);
     }
     if (fields.op === 'cancel') return this.coordinated.get(clientId)?.handle?.cancel();
     const kind = typeof fields.op === 'string' ? SOCKET_OPS.get(fields.op) : undefined;
@@ -236,14 +246,14 @@ export class JsonSocket implements Connection, RequestHost {
     if (fields.op === 'ping') return this.ping(clientId, fields, inArray);
     if (kind === undefined) {
       const detail = `must be one of ${[...SOCKET_OPS.keys(), 'ping', 'cancel'].join(', ')}`;
-      return this.refused(clientId, 'unknown op', [{ pointer: '/op', detail }], inArray);
+      return this.rejected(clientId, 'unknown op', [{ pointer: '/op', detail }], inArray);
     }
     builder.clear();
     builder.begin(kind, '', this.identity.caller);
     builder.fields(fields, Place.socket, SKIPPED);
     builder.end(this.context.keyedTokens);
     if (builder.problems.length > 0)
-      return this.refused(clientId, 'the request is malformed', builder.problems, inArray);
+      return this.rejected(clientId, 'the request is malformed', builder.problems, inArray);
     if (!this.identity.permits(builder.op)) return this.forbidden(clientId, inArray);
     if (kind === Kind.cancel) return this.unwatch(clientId, inArray);
     // Nobody else knows the token. So if the client is gone when the wait is granted, the lock is
@@ -258,7 +268,7 @@ export class JsonSocket implements Connection, RequestHost {
   private isAdmitted(clientId: ClientId, kind: number | undefined, inArray: boolean): boolean {
     if (this.requests.has(clientId) || (this.coordinated.size > 0 && this.coordinated.has(clientId))) {
       const detail = 'another open request has this id';
-      this.refused(null, detail, [{ pointer: '/id', detail }], inArray);
+      this.rejected(null, detail, [{ pointer: '/id', detail }], inArray);
       return false;
     }
     if (this.identity.admitOp(kind, this.receivedAt)) return true;
@@ -318,16 +328,16 @@ export class JsonSocket implements Connection, RequestHost {
 
   private unwatch(clientId: ClientId, inArray: boolean): void {
     this.watches.get(builder.quotedName)?.handle?.cancel();
-    this.answer(clientId, 200, '', inArray);
+    this.respond(clientId, 200, '', inArray);
   }
 
   private ping(clientId: ClientId, fields: Fields, inArray: boolean): void {
     for (const field of Object.keys(fields)) {
       if (SKIPPED.includes(field)) continue;
       const problem = { pointer: `/${field.slice(0, 64)}`, detail: 'unknown field' };
-      return this.refused(clientId, 'the request is malformed', [problem], inArray);
+      return this.rejected(clientId, 'the request is malformed', [problem], inArray);
     }
-    this.answer(clientId, 200, '', inArray);
+    this.respond(clientId, 200, '', inArray);
   }
 
   private finish(id: number): KeptRequest | undefined {
@@ -353,7 +363,7 @@ export class JsonSocket implements Connection, RequestHost {
   }
 
   /** Renders an answer, which is sent with the next flush. */
-  answer(clientId: ClientId | null, status: number, members: string, inArray: boolean): void {
+  respond(clientId: ClientId | null, status: number, members: string, inArray: boolean): void {
     this.spans?.end(clientId, status, CODE_IN_MEMBERS.exec(members)?.[1]);
     const separator = members === '' ? '' : ',';
     this.outbox.add(`{"id":${quoted(clientId)},"status":${status}${separator}${members}}`, inArray);
@@ -374,7 +384,7 @@ export class JsonSocket implements Connection, RequestHost {
         ? renderUnknown(request)
         : renderFault({ code, detail: detail || detailOf(code), problems: [], retryAfterMs });
     const more = status < FAILURE_STATUS_MIN ? '' : this.failed(clientId, code, request);
-    this.answer(clientId, status, members + more, inArray);
+    this.respond(clientId, status, members + more, inArray);
   }
 
   failed(clientId: ClientId | null, code: ErrorCode, request: JsonRequest): string {
@@ -391,24 +401,24 @@ export class JsonSocket implements Connection, RequestHost {
   }
 
   private forbidden(clientId: ClientId, inArray: boolean): void {
-    this.refusedWith('forbidden', clientId, this.identity.refuse(builder.op), [], inArray);
+    this.rejectedWith('forbidden', clientId, this.identity.reject(builder.op), [], inArray);
   }
 
   private rateLimited(clientId: ClientId, inArray: boolean): void {
     const { waitMs } = this.identity.rate;
-    this.refusedWith('rate_limited', clientId, detailOf('rate_limited'), [], inArray, waitMs);
+    this.rejectedWith('rate_limited', clientId, detailOf('rate_limited'), [], inArray, waitMs);
   }
 
-  private refused(
+  private rejected(
     clientId: ClientId | null,
     detail: string,
     problems: readonly Problem[],
     inArray: boolean,
   ): void {
-    this.refusedWith('bad_request', clientId, detail, problems, inArray);
+    this.rejectedWith('bad_request', clientId, detail, problems, inArray);
   }
 
-  private refusedWith(
+  private rejectedWith(
     code: ErrorCode,
     clientId: ClientId | null,
     detail: string,
@@ -417,11 +427,11 @@ export class JsonSocket implements Connection, RequestHost {
     retryAfterMs = 0,
   ): void {
     const members = renderFault({ code, detail, problems, retryAfterMs });
-    this.answer(clientId, CODES[code].status, members, inArray);
+    this.respond(clientId, CODES[code].status, members, inArray);
   }
 
-  private refuseFrame(code: ErrorCode, detail: string): void {
-    this.refusedWith(code, null, detail, [], false);
+  private rejectFrame(code: ErrorCode, detail: string): void {
+    this.rejectedWith(code, null, detail, [], false);
   }
 }
 

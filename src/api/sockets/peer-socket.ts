@@ -10,8 +10,8 @@
  * Nothing is read from a closed link. So an op that the sender gave up with the old link
  * cannot arrive after the ops of the new one.
  *
- * A wait or watch counts as answered after its first answer, and then stays with a lane
- * until its final one. When the socket closes, the lanes are told that the clients of
+ * A wait or watch counts as answered after its first answer, and then stays with a worker
+ * until its final one. When the socket closes, the workers are told that the clients of
  * its waits and watches cannot be reached this way any more.
  *
  * An op is answered `not_owner`, with nothing done, when
@@ -27,14 +27,14 @@ import { LIMITS } from '../../platform/limits.ts';
 import { Op, OpFlag } from '../../platform/op.ts';
 import { FrameReader, writeNotOwner, writePong } from '../../cluster/peers/frame.ts';
 import { Acceptor, type PeerIdentity, type RandomBytes } from '../../cluster/peers/handshake.ts';
-import { isActivityQuestion, writeActivity } from '../../protocol/binary/activity.ts';
+import { isActivityQuery, writeActivity } from '../../protocol/binary/activity.ts';
 import {
-  ANSWER_ID_AT,
-  ANSWER_STATUS_AT,
-  AnswerBytes,
+  RESPONSE_ID_AT,
+  RESPONSE_STATUS_AT,
+  ResponseBytes,
   FINAL_STATUS_MIN,
 } from '../../protocol/binary/response.ts';
-import { writeRefusal } from '../../protocol/binary/rejection.ts';
+import { writeRejection } from '../../protocol/binary/rejection.ts';
 import type { Connection, Connections } from '../connections.ts';
 import type { Overload } from '../admission/overload.ts';
 import { ForwardedWaits } from './forwarded-waits.ts';
@@ -54,7 +54,7 @@ export interface PeerRouting {
   readonly slots: number;
   /** False: `term` is not a term of this process, or has lost the slot. */
   submitForwarded(op: Op, term: string): boolean;
-  /** The connection is closed, and lanes may still have waits or watches of it. */
+  /** The connection is closed, and workers may still have waits or watches of it. */
   connectionClosed(connection: number): void;
 }
 
@@ -65,7 +65,7 @@ export interface PeerContext {
   readonly requestTimeoutMs: number;
   readonly identity: PeerIdentity;
   readonly randomBytes: RandomBytes;
-  /** Says what is refused while the lanes are offered too much. */
+  /** Says what is refused while the workers are offered too much. */
   readonly overload?: Overload | undefined;
   readonly peers: InboundPeers;
   /** What this process has done since its start, as JSON. */
@@ -101,18 +101,18 @@ export class PeerSocket implements Connection {
    * Number of `not_owner` answers so far; and by slot the number of the latest one, until
    * the sender knows about it.
    */
-  private refusals = 0;
-  private readonly refused = new Map<number, number>();
+  private rejections = 0;
+  private readonly rejected = new Map<number, number>();
   /** Number of open requests. */
   private open = 0;
   /** Counters that find unanswered requests: see `sweep`. */
   private received = 0;
-  private answered = 0;
+  private responded = 0;
   private mark = 0;
   private markedAt = 0;
   private readonly waits = new ForwardedWaits();
   /** Answers written by this front, until they are flushed. */
-  private readonly own = new AnswerBytes();
+  private readonly own = new ResponseBytes();
   private flushing = false;
   private hasDemand = false;
 
@@ -151,7 +151,7 @@ export class PeerSocket implements Connection {
     if (this.state === 'handshake') return this.handshake(bytes, now);
     const { reader } = this;
     if (!reader.begin(bytes, new DataView(message), op)) return this.finish(1007, 'the frame is malformed');
-    if (!this.acknowledge(reader.seenRefusals))
+    if (!this.acknowledge(reader.seenRejections))
       return this.finish(1007, 'the frame acknowledges refusals that were never sent');
     if (reader.wanted !== undefined) this.want(reader.wanted);
     this.flushing = true;
@@ -161,22 +161,22 @@ export class PeerSocket implements Connection {
     this.flush();
   }
 
-  answers(source: AnswerBytes, at: number, end: number): void {
+  responses(source: ResponseBytes, at: number, end: number): void {
     const { view } = source;
     let count = 0;
     for (let next = at; next < end; next += view.getUint32(next, true)) {
-      const status = view.getUint16(next + ANSWER_STATUS_AT, true);
+      const status = view.getUint16(next + RESPONSE_STATUS_AT, true);
       if (status >= FINAL_STATUS_MIN && this.waits.size === 0) count++;
-      else if (this.waits.isFirstAnswer(view.getUint32(next + ANSWER_ID_AT, true), status)) count++;
+      else if (this.waits.isFirstResponse(view.getUint32(next + RESPONSE_ID_AT, true), status)) count++;
     }
-    this.countAnswered(count);
+    this.countResponded(count);
     this.writer.send(source.bytes.subarray(at, end), true);
   }
 
-  refuse(id: number, code: ErrorCode): void {
+  reject(id: number, code: ErrorCode): void {
     this.waits.forget(id);
-    this.countAnswered(1);
-    writeRefusal(this.own, id, code);
+    this.countResponded(1);
+    writeRejection(this.own, id, code);
     this.flushLater();
   }
 
@@ -185,10 +185,10 @@ export class PeerSocket implements Connection {
    * the id of the forward.
    */
   notOwner(op: Op): void {
-    this.refusals = (this.refusals + 1) >>> 0;
-    this.refused.set(op.slot, this.refusals);
+    this.rejections = (this.rejections + 1) >>> 0;
+    this.rejected.set(op.slot, this.rejections);
     this.waits.forget(op.id);
-    this.countAnswered(1);
+    this.countResponded(1);
     writeNotOwner(this.own, op);
     this.flushLater();
   }
@@ -212,7 +212,7 @@ export class PeerSocket implements Connection {
       this.end();
       return this.writer.cut();
     }
-    if (this.answered + this.waits.unanswered >= this.mark) {
+    if (this.responded + this.waits.unanswered >= this.mark) {
       this.mark = this.received;
       this.markedAt = now;
     } else if (this.markedAt < overdue) {
@@ -242,10 +242,10 @@ export class PeerSocket implements Connection {
 
   private handshake(bytes: Uint8Array, now: number): void {
     if (this.context.identity.key === undefined && !isLoopback(this.address)) {
-      return this.refusePeer('without a cluster key only loopback addresses are accepted');
+      return this.rejectPeer('without a cluster key only loopback addresses are accepted');
     }
     const step = this.acceptor.message(bytes, now);
-    if (step.kind === 'refused') return this.refusePeer(step.reason);
+    if (step.kind === 'refused') return this.rejectPeer(step.reason);
     if (step.kind === 'done') {
       this.context.peers.joined(this.acceptor.opener, this);
       this.state = 'open';
@@ -253,9 +253,9 @@ export class PeerSocket implements Connection {
     if (step.send !== undefined) this.writer.send(step.send, true);
   }
 
-  private refusePeer(reason: string): void {
+  private rejectPeer(reason: string): void {
     const { peers, log } = this.context;
-    if (peers.firstRefusal(reason, this.address)) {
+    if (peers.firstRejection(reason, this.address)) {
       log.warn({ address: this.address, reason }, 'refused a link from another process');
     }
     this.finish(4003, reason);
@@ -264,7 +264,7 @@ export class PeerSocket implements Connection {
   private take(now: number): void {
     const { connections, routing, requestTimeoutMs } = this.context;
     const { reader, number } = this;
-    const { count, seenRefusals } = reader;
+    const { count, seenRejections } = reader;
     const full = this.open + count > LIMITS.peerRequestsMax || connections.full(count);
     this.open += count;
     this.received += count;
@@ -276,7 +276,7 @@ export class PeerSocket implements Connection {
     const restriction = this.context.overload?.restriction();
     while (reader.next(op)) {
       if (full || restriction?.allows(op.kind) === false) {
-        this.refuse(op.id, 'overloaded');
+        this.reject(op.id, 'overloaded');
         continue;
       }
       const waitedMs = op.receivedAt;
@@ -284,36 +284,36 @@ export class PeerSocket implements Connection {
       op.flags |= OpFlag.forwarded;
       op.receivedAt = now - waitedMs;
       const isFresh =
-        !isTooOld && waitedMs + ageMs <= requestTimeoutMs && !this.wouldOvertake(op.slot, seenRefusals);
+        !isTooOld && waitedMs + ageMs <= requestTimeoutMs && !this.wouldOvertake(op.slot, seenRejections);
       if (!isFresh) {
         this.notOwner(op);
         continue;
       }
-      if (isActivityQuestion(op)) {
-        this.countAnswered(1);
+      if (isActivityQuery(op)) {
+        this.countResponded(1);
         writeActivity(this.own, op.id, this.context.activity());
         continue;
       }
-      if (op.isWaitOrWatch && !this.waits.add(op.id)) this.refuse(op.id, 'overloaded');
+      if (op.isWaitOrWatch && !this.waits.add(op.id)) this.reject(op.id, 'overloaded');
       else if (!routing.submitForwarded(op, reader.term)) this.notOwner(op);
     }
   }
 
-  /** Notes that the sender knows about the first `seen` refusals. False: there were fewer. */
+  /** Notes that the sender knows about the first `seen` rejections. False: there were fewer. */
   private acknowledge(seen: number): boolean {
-    if (seen === this.refusals) this.refused.clear();
-    return ((this.refusals - seen) | 0) >= 0;
+    if (seen === this.rejections) this.rejected.clear();
+    return ((this.rejections - seen) | 0) >= 0;
   }
 
   private wouldOvertake(slot: number, seen: number): boolean {
-    if (this.refused.size === 0) return false;
-    const last = this.refused.get(slot);
+    if (this.rejected.size === 0) return false;
+    const last = this.rejected.get(slot);
     return last !== undefined && ((last - seen) | 0) > 0;
   }
 
-  private countAnswered(count: number): void {
+  private countResponded(count: number): void {
     this.open -= count;
-    this.answered += count;
+    this.responded += count;
     this.context.connections.open -= count;
   }
 
@@ -345,13 +345,13 @@ export class PeerSocket implements Connection {
   }
 }
 
-const REFUSALS_KEPT_MAX = 1_000;
+const REJECTIONS_KEPT_MAX = 1_000;
 
 /** The peers with a link to this process: one socket for each. */
 export class InboundPeers {
   private readonly sockets = new Map<string, PeerSocket>();
-  /** Refusals that were already logged: address and reason. */
-  private readonly refusals = new Set<string>();
+  /** Rejections that were already logged: address and reason. */
+  private readonly rejections = new Set<string>();
 
   get count(): number {
     return this.sockets.size;
@@ -376,12 +376,12 @@ export class InboundPeers {
     return heard;
   }
 
-  /** Whether this refusal should be logged: once for each reason and address. */
-  firstRefusal(reason: string, address: string): boolean {
+  /** Whether this rejection should be logged: once for each reason and address. */
+  firstRejection(reason: string, address: string): boolean {
     const line = `${address} ${reason}`;
-    if (this.refusals.has(line)) return false;
-    if (this.refusals.size === REFUSALS_KEPT_MAX) this.refusals.clear();
-    this.refusals.add(line);
+    if (this.rejections.has(line)) return false;
+    if (this.rejections.size === REJECTIONS_KEPT_MAX) this.rejections.clear();
+    this.rejections.add(line);
     return true;
   }
 }

@@ -1,5 +1,5 @@
 /**
- * The open requests of a JSON socket, by the id that the lanes know and by that of the client. A Map
+ * The open requests of a JSON socket, by the id that the workers know and by that of the client. A Map
  * and a Set would do the same, but they are rebuilt again and again when entries come and go.
  */
 import { randomInt } from 'node:crypto';

@@ -76,7 +76,7 @@ const PEER_IDLE_SECONDS = 8;
 
 const NO_ADDRESS = new Uint8Array(0);
 
-type Refusal = (exchange: Exchange) => void;
+type Rejection = (exchange: Exchange) => void;
 
 export class WebSockets {
   /** Number of open sockets of clients. */
@@ -198,17 +198,17 @@ export class WebSockets {
     const authorization = authorizationOf(request.getHeader('authorization'), protocols);
     const protocol = offered === '' ? JSON_PROTOCOL : protocols.find((one) => PROTOCOLS.includes(one));
     if (exchange.origin !== '' && !http.originAllowed(exchange.origin)) {
-      http.auth.refusals.count('origin');
+      http.auth.rejections.count('origin');
       return exchange.fault('forbidden', UNKNOWN_ORIGIN);
     }
     authenticate(http, exchange, authorization, () => {
       // A handshake counts toward the rate but is never rejected for it: the client may have locks to renew.
       exchange.identity.rate.take(1, http.clock.now());
-      const refuse = this.refusal(exchange.query, protocol);
-      if (refuse !== undefined) return refuse(exchange);
-      const overQuota = this.settings.quotas.refusalOf(exchange.identity);
+      const reject = this.rejection(exchange.query, protocol);
+      if (reject !== undefined) return reject(exchange);
+      const overQuota = this.settings.quotas.rejectionOf(exchange.identity);
       if (overQuota !== '') {
-        http.auth.refusals.count('quota');
+        http.auth.rejections.count('quota');
         return exchange.fault('quota_exceeded', overQuota);
       }
       this.settings.quotas.count(exchange.identity, 1);
@@ -222,7 +222,7 @@ export class WebSockets {
     });
   }
 
-  private refusal(query: string, protocol: string | undefined): Refusal | undefined {
+  private rejection(query: string, protocol: string | undefined): Rejection | undefined {
     const { http } = this.settings;
     if (query !== '')
       return (exchange) =>

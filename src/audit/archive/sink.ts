@@ -3,7 +3,7 @@ import { once, setMaxListeners } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { HostAndPort } from '../../platform/config/urls/address.ts';
 import type { KafkaSettings } from '../../platform/config/kafka.ts';
-import type { S3Place } from '../../platform/config/urls/s3-url.ts';
+import type { S3Location } from '../../platform/config/urls/s3-url.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { Report } from '../stage.ts';
 import { Database } from './postgres/database.ts';
@@ -20,7 +20,7 @@ export interface SinkSettings {
   readonly kafka: KafkaSettings;
   readonly postgres: string;
   /** Where days go that PostgreSQL has kept long enough. undefined: they are deleted. */
-  readonly s3: S3Place | undefined;
+  readonly s3: S3Location | undefined;
   /** Where Prometheus finds the metrics. undefined: nowhere. */
   readonly metrics: HostAndPort | undefined;
 }

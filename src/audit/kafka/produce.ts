@@ -1,4 +1,4 @@
-/** Kafka's request «Produce», for batches that are ready (record-batch.ts). In version 7, which Kafka 2.1 to 4 have. */
+/** Kafka's request "Produce", for batches that are ready (record-batch.ts). In version 7, which Kafka 2.1 to 4 have. */
 import {
   type BrokerWithRack,
   type ClusterTopicMetadata,

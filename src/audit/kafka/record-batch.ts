@@ -47,7 +47,7 @@ export class RecordBatch {
     const keyBytes = keyLength + other.length;
     const valueBytes = to - from;
     const lengths = varintBytes(this.count) + varintBytes(keyBytes) + varintBytes(valueBytes);
-    this.makeRoom(VARINT_BYTES_MAX + FIXED_BYTES + lengths + keyBytes + valueBytes);
+    this.ensureCapacity(VARINT_BYTES_MAX + FIXED_BYTES + lengths + keyBytes + valueBytes);
     this.varint(FIXED_BYTES + lengths + keyBytes + valueBytes);
     this.bytes[this.at++] = 0;
     this.bytes[this.at++] = 0;
@@ -92,7 +92,7 @@ export class RecordBatch {
     this.bytes[this.at++] = rest;
   }
 
-  private makeRoom(needed: number): void {
+  private ensureCapacity(needed: number): void {
     if (this.at + needed <= this.bytes.length) return;
     const larger = Buffer.allocUnsafe(Math.max(this.at + needed, 2 * this.bytes.length));
     this.bytes.copy(larger, 0, 0, this.at);

@@ -2,19 +2,19 @@
  * Publishes refused requests to a topic of their own. That topic is lossy: it has counts
  * of each second, and only a few of the requests. What can't be sent is dropped.
  */
-import type { RefusedRequest, RefusedRequests } from '../../worker/channel/rejected.ts';
+import type { RejectedRequest, RejectedRequests } from '../../worker/channel/rejected.ts';
 
-export const REFUSALS_TOPIC = 'holdfast.refusals';
+export const REJECTIONS_TOPIC = 'holdfast.refusals';
 
-export type RefusalCode = 'lock_held' | 'forbidden' | 'rate_limited';
+export type RejectionCode = 'lock_held' | 'forbidden' | 'rate_limited';
 
 /** The value of a message, beside `version`, `lossy`, `time` and `process`. */
 interface Report {
-  readonly counts: Record<RefusalCode, number>;
+  readonly counts: Record<RejectionCode, number>;
   readonly samples: object[];
 }
 
-export class Refusals {
+export class Rejections {
   private readonly process: string;
   private readonly send: (key: string, value: string) => Promise<void>;
   private report: Report = newReport();
@@ -26,7 +26,7 @@ export class Refusals {
     this.send = send;
   }
 
-  add(code: RefusalCode, { count, samples }: RefusedRequests): void {
+  add(code: RejectionCode, { count, samples }: RejectedRequests): void {
     this.report.counts[code] += count;
     this.report.samples.push(...samples.map((one) => sampleOf(code, one)));
   }
@@ -53,7 +53,7 @@ function newReport(): Report {
   return { counts: { lock_held: 0, forbidden: 0, rate_limited: 0 }, samples: [] };
 }
 
-function sampleOf(code: RefusalCode, { key, principal, owner }: RefusedRequest): object {
+function sampleOf(code: RejectionCode, { key, principal, owner }: RejectedRequest): object {
   const zero = key.indexOf('\0');
   return {
     code,

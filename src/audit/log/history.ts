@@ -5,7 +5,7 @@ import type { ShardStore } from '../../storage/store.ts';
 import type { ChainIdentity } from '../chain.ts';
 import { Follower, type Sink, UNDELIVERED } from '../follower.ts';
 import type { AuditLog } from './log.ts';
-import { AuditUnavailable, type Found, type Question } from '../query.ts';
+import { AuditUnavailable, type Found, type Query } from '../query.ts';
 import type { Stage } from '../stage.ts';
 
 export class History {
@@ -40,7 +40,7 @@ export class History {
   }
 
   /** The result has everything that was committed before the query. @throws AuditUnavailable */
-  async find(question: Question): Promise<Found> {
+  async find(query: Query): Promise<Found> {
     // There may be space again.
     if (this.failure !== undefined) await this.write();
     await new Promise<void>((resolve, reject) => {
@@ -51,7 +51,7 @@ export class History {
         .finally(() => this.waiting.delete(reject));
     });
     await this.write();
-    return this.log.find(question);
+    return this.log.find(query);
   }
 
   async stop(): Promise<void> {

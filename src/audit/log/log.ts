@@ -27,7 +27,7 @@ import type { ChainedEvent, Head } from '../chain.ts';
 import { type AuditEvent, eventText, hashOfEvent } from '../event.ts';
 import type { Positions } from '../follower.ts';
 import { PendingEvents } from './pending-events.ts';
-import { type Found, matches, type Question } from '../query.ts';
+import { type Found, matches, type Query } from '../query.ts';
 
 /** Names of locks, owners and addresses are nobody else's business. */
 const PRIVATE = 0o700;
@@ -226,8 +226,8 @@ export class AuditLog {
   }
 
   /** Answers a question, newest events first. */
-  find(question: Question): Found {
-    const { about, cursor } = question;
+  find(query: Query): Found {
+    const { about, cursor } = query;
     const group = cursor?.group ?? LAST_GROUP;
     if ('slot' in about) {
       const range = { start: slotKey(about.slot, group), end: slotKey(about.slot, 0), reverse: true };
@@ -235,7 +235,7 @@ export class AuditLog {
         group: at.readUIntBE(3, GROUP_BYTES),
         texts: () => this.textsIn(value),
       }));
-      return collect(groups, question);
+      return collect(groups, query);
     }
     const { principal } = about;
     const range = { start: principalKey(principal, group), end: principalKey(principal, 0), reverse: true };
@@ -243,7 +243,7 @@ export class AuditLog {
       const number = at.readUIntBE(at.length - GROUP_BYTES, GROUP_BYTES);
       return { group: number, texts: () => this.textsOfGroup(number, slotsIn(value)) };
     });
-    return collect(groups, question);
+    return collect(groups, query);
   }
 
   /** The events of some slots in one group, by time. */
@@ -315,15 +315,15 @@ function stateIn(db: RootDatabase<Buffer, Buffer>, folder: string): State | unde
 /** Takes events from groups, newest first, until there are enough. */
 function collect(
   groups: Iterable<{ readonly group: number; readonly texts: () => string[] }>,
-  question: Question,
+  query: Query,
 ): Found {
-  const { cursor, limit } = question;
+  const { cursor, limit } = query;
   const events: string[] = [];
   for (const { group, texts } of groups) {
     const lines = texts().reverse();
     for (let i = cursor?.group === group ? cursor.skip : 0; i < lines.length; i++) {
       if (events.length === limit) return { events, next: { group, skip: i } };
-      if (matches(question, JSON.parse(lines[i]) as AuditEvent)) events.push(lines[i]);
+      if (matches(query, JSON.parse(lines[i]) as AuditEvent)) events.push(lines[i]);
     }
   }
   return { events, next: undefined };

@@ -5,9 +5,9 @@ import { absolutePath } from '../../platform/config/path.ts';
 import { ConfigError, shown } from '../../platform/config/error.ts';
 import { BROKERS, parseBrokers } from '../../platform/config/kafka.ts';
 import { checkPostgresUrl, POSTGRES_URL } from '../../platform/config/urls/postgres-url.ts';
-import { parseS3Place, S3_URL, type S3Place } from '../../platform/config/urls/s3-url.ts';
+import { parseS3Location, S3_URL, type S3Location } from '../../platform/config/urls/s3-url.ts';
 import { environmentName } from '../../platform/config/settings.ts';
-import { answer, clientCommand } from '../client/program.ts';
+import { respond, clientCommand } from '../client/program.ts';
 import type { AtFlags, HistoryFlags } from '../client/history.ts';
 import type { VerifyFlags } from './verify.ts';
 import type { SinkFlags } from './sink.ts';
@@ -28,7 +28,7 @@ holdfast audit history deploy
 holdfast audit history deploy --at 2026-12-18T03:12:00Z    # who held it then, and how that ended`,
     ).option('--at <time>', 'who held it at this time'),
   ).action((name: string, flags: AtFlags & ArchiveFlags) =>
-    answer(flags, async () => {
+    respond(flags, async () => {
       const postgres = archiveOf(flags);
       if (postgres === undefined) await (await import('../client/history.ts')).history(name, flags);
       else await (await import('./queries.ts')).archivedHistory(name, { ...flags, postgres });
@@ -42,7 +42,7 @@ holdfast audit history deploy --at 2026-12-18T03:12:00Z    # who held it then, a
       'holdfast audit who billing --from 2026-12-18',
     ),
   ).action((principal: string, flags: HistoryFlags & ArchiveFlags) =>
-    answer(flags, async () => {
+    respond(flags, async () => {
       const postgres = archiveOf(flags);
       if (postgres === undefined) await (await import('../client/history.ts')).who(principal, flags);
       else await (await import('./queries.ts')).archivedWho(principal, { ...flags, postgres });
@@ -83,7 +83,7 @@ holdfast audit verify --postgres postgres://db/audit --s3 s3://bucket/folder    
     .option('--s3-endpoint <url>', "with --postgres: server, if not Amazon's", variable('s3-endpoint'))
     .option('--key <key>', 'with --postgres: the key that must have signed')
     .action((flags: Partial<VerifyFlags> & StoreOptions & { readonly key?: string }) =>
-      answer(flags, async () => {
+      respond(flags, async () => {
         const { audit: folder } = flags;
         if (flags.postgres === undefined) {
           if (folder === undefined) throw new ConfigError('--audit is missing; allowed: the folder of a log');
@@ -182,11 +182,11 @@ function withStores(command: Command): Command {
 
 function storesOf({ postgres, s3, s3Endpoint, s3StorageClass }: StoreOptions): {
   postgres: string;
-  s3: S3Place | undefined;
+  s3: S3Location | undefined;
 } {
   return {
     postgres: checkPostgresUrl(postgres ?? variable('postgres') ?? '', '--postgres'),
-    s3: s3 === undefined ? undefined : parseS3Place(s3, s3Endpoint, s3StorageClass),
+    s3: s3 === undefined ? undefined : parseS3Location(s3, s3Endpoint, s3StorageClass),
   };
 }
 

@@ -9,7 +9,7 @@ import { ConfigError } from '../../platform/config/error.ts';
 import { readKafka } from '../../platform/config/kafka.ts';
 import type { Report } from '../../audit/stage.ts';
 import { runSink } from '../../audit/archive/sink.ts';
-import type { S3Place } from '../../platform/config/urls/s3-url.ts';
+import type { S3Location } from '../../platform/config/urls/s3-url.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { type LogFormat, openLog } from '../../platform/log.ts';
 import { CommandError, Exit } from '../exit.ts';
@@ -21,7 +21,7 @@ export interface SinkFlags {
   readonly kafkaCert?: string;
   readonly kafkaKey?: string;
   readonly postgres: string;
-  readonly s3: S3Place | undefined;
+  readonly s3: S3Location | undefined;
   readonly metrics: HostAndPort | undefined;
   readonly log: LogFormat;
 }
@@ -50,7 +50,7 @@ export async function sink(flags: SinkFlags): Promise<void> {
 }
 
 /** @throws CommandError */
-export async function restore(day: string, postgres: string, s3: S3Place): Promise<void> {
+export async function restore(day: string, postgres: string, s3: S3Location): Promise<void> {
   const database = new Database(postgres);
   try {
     const events = await restoreDay(database, new Objects(s3), day);
@@ -81,7 +81,7 @@ export interface VerifyStoredFlags {
  */
 export async function verifyStored(
   postgres: string,
-  s3: S3Place,
+  s3: S3Location,
   { key, json }: VerifyStoredFlags,
 ): Promise<boolean> {
   const database = new Database(postgres);

@@ -43,7 +43,7 @@ const HOURS_A_MONTH = 730;
 const GIB = 1024 ** 3;
 /** Of a machine's memory that may be in use. */
 const MEMORY_SHARE = 0.7;
-/** Threads of a process beside its lanes that need a processor: the front, and all others together. */
+/** Threads of a process beside its workers that need a processor: the front, and all others together. */
 const OTHER_THREADS = 2;
 /** Of each event, on as many brokers. */
 const COPIES = 3;
@@ -73,7 +73,7 @@ function* machines({ opsPerSecond, locks, regions }: Load, plan: Plan, prices: P
     const [count, eachMonthly] = [ofRegion * regions, hourly * HOURS_A_MONTH];
     return { what, count, unit: name, eachMonthly, monthly: count * eachMonthly, why };
   };
-  const { processes, lanes, shards } = plan;
+  const { processes, lanes: workers, shards } = plan;
   const clusters = Math.max(plan.cells, Math.ceil(locks / regions / shards / LOCKS_OF_SHARD_MAX));
   const locksOfCluster = locks / regions / clusters;
   // One process may be down.
@@ -82,8 +82,8 @@ function* machines({ opsPerSecond, locks, regions }: Load, plan: Plan, prices: P
   yield line(
     'Holdfast',
     clusters * processes,
-    machineFor(prices, lanes + OTHER_THREADS, processBytes),
-    `model: ${processes} processes with ${counted(lanes, 'lane')} ${inClusters}; measured: ${gib(processBytes)} GiB`,
+    machineFor(prices, workers + OTHER_THREADS, processBytes),
+    `model: ${processes} processes with ${counted(workers, 'lane')} ${inClusters}; measured: ${gib(processBytes)} GiB`,
   );
   const { membersPerShard, memberCores } = DEFAULT_LIMITS;
   const etcdBytes = memoryFor(locksOfCluster / shards, 'etcd');

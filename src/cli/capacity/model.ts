@@ -1,7 +1,7 @@
 /**
  * What a load costs, and how long its answers take, as formulas. Pure.
  *
- * A chain is one lane's commits on one shard: processes × lanes × shards of
+ * A chain is one worker's commits on one shard: processes × workers × shards of
  * them, each with at most one commit in flight. With R, the round trip of a
  * commit, and v, how often new ops reach a chain (frames that carry several
  * ops for it count once):
@@ -12,13 +12,13 @@
  *   ops of a commit               k = ops of the chain a second / C
  *   round trip                    R = base + perOp · k · shards + perNeighbour · (chains of the shard − 1)
  *                                     + queue · u / (1 − u) + distance
- *       k · shards is what the lane decides meanwhile, for all its shards: its answer waits for that;
+ *       k · shards is what the worker decides meanwhile, for all its shards: its answer waits for that;
  *       u is the part in use of the busiest thread, or of the processors when that is more: what is ready to run waits
  *   latency, P50                  = overhead + overheadQueue · u / (1 − u) + hop · forwarded + R · (1 + wait · R·C)
  *       an op waits for what is left of the commit that is under way, if one is (R·C of the time), and then
  *       for its own: half of it for ops that come at any time; all of it for those that follow the answers of
  *       the commit before, because the next commit leaves before those answers do
- *   processor time a second       = Σ cost × how often, of each part
+ *   CPU time a second       = Σ cost × how often, of each part
  *
  * R needs k and u, both need C, and C needs R: they are solved by iteration.
  */
@@ -47,7 +47,7 @@ export interface Setting {
   readonly extraCores: number;
 }
 
-/** Processor time, in µs, for each … */
+/** CPU time, in µs, for each … */
 export interface FrontCosts {
   readonly op: number;
   readonly frame: number;
@@ -59,7 +59,7 @@ export interface FrontCosts {
   readonly second: number;
 }
 
-export interface LaneCosts {
+export interface WorkerCosts {
   readonly op: number;
   readonly commit: number;
   readonly second: number;
@@ -71,7 +71,7 @@ export interface EtcdCosts {
   readonly second: number;
 }
 
-/** Threads of a process that are neither its front nor a lane: garbage collection, compiler, leases. */
+/** Threads of a process that are neither its front nor a worker: garbage collection, compiler, leases. */
 export interface OtherCosts {
   readonly op: number;
   readonly second: number;
@@ -100,7 +100,7 @@ export interface Answering {
 
 export interface Coefficients {
   readonly front: FrontCosts;
-  readonly lanes: LaneCosts;
+  readonly lanes: WorkerCosts;
   readonly other: OtherCosts;
   readonly etcd: EtcdCosts;
   readonly load: LoadCosts;
@@ -108,7 +108,7 @@ export interface Coefficients {
   readonly answering: Answering;
 }
 
-/** Cores by part, all processes, lanes and shards together. */
+/** Cores by part, all processes, workers and shards together. */
 export interface Cores {
   readonly front: number;
   readonly lanes: number;
@@ -139,8 +139,8 @@ const DAMPING = 0.2;
 const CLOSE_MS = 1e-7;
 const MICRO = 1e-6;
 
-export function chainsOf({ processes, lanes, shards }: Setting): number {
-  return processes * lanes * shards;
+export function chainsOf({ processes, lanes: workers, shards }: Setting): number {
+  return processes * workers * shards;
 }
 
 /** How often a second something new reaches one chain. */
@@ -171,14 +171,14 @@ export function commitLatencyMs(commitMs: number, commitsOfOneChain: number, wai
 
 /** @param commits of all chains together, a second */
 export function coresOf(costs: Coefficients, setting: Setting, commits: number): Cores {
-  const { opsPerSecond: ops, opsPerFrame, processes, lanes, shards, forwarded } = setting;
+  const { opsPerSecond: ops, opsPerFrame, processes, lanes: workers, shards, forwarded } = setting;
   const frames = ops / opsPerFrame;
-  const { front, lanes: lane, other, etcd, load } = costs;
+  const { front, lanes: worker, other, etcd, load } = costs;
   const frontUs =
     front.op * ops + front.frame * frames + front.round * commits + front.forward * forwarded * ops;
   return {
     front: MICRO * (frontUs + front.second * processes),
-    lanes: MICRO * (lane.op * ops + lane.commit * commits + lane.second * processes * lanes),
+    lanes: MICRO * (worker.op * ops + worker.commit * commits + worker.second * processes * workers),
     other: MICRO * (other.op * ops + other.second * processes),
     etcd: MICRO * (etcd.op * ops + etcd.commit * commits + etcd.second * shards),
     load: MICRO * (load.op * ops + load.frame * frames + load.second),
@@ -186,15 +186,15 @@ export function coresOf(costs: Coefficients, setting: Setting, commits: number):
 }
 
 /**
- * Of the busiest front or lane, and of the processors that are shared, or else of an etcd member: the largest.
+ * Of the busiest front or worker, and of the processors that are shared, or else of an etcd member: the largest.
  *
  * @param memberCores of one etcd member, where nothing is shared
  */
 export function utilizationOf(setting: Setting, cores: Cores, memberCores: number): number {
-  const { sharedCores, extraCores, processes, lanes, shards } = setting;
+  const { sharedCores, extraCores, processes, lanes: workers, shards } = setting;
   const used = cores.front + cores.lanes + cores.other + cores.etcd + cores.load + extraCores;
   const machine = sharedCores === undefined ? cores.etcd / (shards * memberCores) : used / sharedCores;
-  return Math.max(machine, cores.front / processes, cores.lanes / (processes * lanes));
+  return Math.max(machine, cores.front / processes, cores.lanes / (processes * workers));
 }
 
 /** @param memberCores processors of one etcd member, for a setting without shared ones */
@@ -216,10 +216,10 @@ export function predict(costs: Coefficients, setting: Setting, memberCores = 1):
   const commits = commitsOfChain(commitMs / 1000, arrivals);
   const cores = coresOf(costs, setting, commits * chains);
   const utilization = utilizationOf(setting, cores, memberCores);
-  const { overheadMs, queueMs: answerQueueMs, hopMs, p95OfP50 } = costs.answering;
+  const { overheadMs, queueMs: responseQueueMs, hopMs, p95OfP50 } = costs.answering;
   const p50Ms =
     overheadMs +
-    answerQueueMs * queueing(utilization) +
+    responseQueueMs * queueing(utilization) +
     hopMs * setting.forwarded +
     commitLatencyMs(commitMs, commits, setting.wait);
   return {

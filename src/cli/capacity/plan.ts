@@ -3,14 +3,14 @@
  * Pure.
  *
  * Processes that share shards are a cell: a Holdfast cluster of its own, and
- * its names are known by something that clients can compute. Every lane of a
- * cell commits to every shard of it, so commits a shard grow with lanes ×
+ * its names are known by something that clients can compute. Every worker of a
+ * cell commits to every shard of it, so commits a shard grow with workers ×
  * processes, and one cell for everything would spend its etcd on small commits.
  */
 import { predict, type Coefficients, type Prediction, type Setting } from './model.ts';
 
 export interface PlanLimits {
-  /** Part of a front's or a lane's core that may be in use. */
+  /** Part of a front's or a worker's core that may be in use. */
   readonly threadUtilization: number;
   /** Processors of each etcd member, and the part of them that may be in use. */
   readonly memberCores: number;
@@ -60,7 +60,7 @@ export const DEFAULT_LIMITS: PlanLimits = {
 
 const SHARDS = [1, 2, 3, 4, 6, 8, 12, 16];
 const PROCESSES_MAX = 16;
-const LANES = [1, 2, 4];
+const WORKERS = [1, 2, 4];
 const STEPS = 20;
 
 interface Shape {
@@ -103,7 +103,7 @@ export function coresOf({ holdfastCores, etcdCores }: Plan): number {
 function* shapes(limits: PlanLimits): Generator<Shape> {
   for (const shards of SHARDS) {
     for (let processes = limits.processesMin; processes <= PROCESSES_MAX; processes++) {
-      for (const lanes of LANES) yield { shards, processes, lanes };
+      for (const workers of WORKERS) yield { shards, processes, lanes: workers };
     }
   }
 }
@@ -144,10 +144,10 @@ function complete(
 ): Plan {
   const cellOpsPerSecond = opsPerSecond / cells;
   const prediction = predictFor(costs, cellOpsPerSecond, shape, limits);
-  const { front, lanes, other, etcd } = prediction.cores;
+  const { front, lanes: workers, other, etcd } = prediction.cores;
   return {
     ...{ opsPerSecond, cells, ...shape, cellOpsPerSecond, prediction, limit },
-    holdfastCores: cells * (front + lanes + other),
+    holdfastCores: cells * (front + workers + other),
     etcdCores: cells * etcd * limits.membersPerShard,
   };
 }
@@ -167,11 +167,11 @@ function predictFor(costs: Coefficients, opsPerSecond: number, shape: Shape, lim
 function brokenLimit(
   { cores, opsPerCommit, p50Ms }: Prediction,
   opsPerSecond: number,
-  { shards, processes, lanes }: Shape,
+  { shards, processes, lanes: workers }: Shape,
   limits: PlanLimits,
 ): string {
   if (cores.front / processes > limits.threadUtilization) return 'the fronts';
-  if (cores.lanes / (processes * lanes) > limits.threadUtilization) return 'the lanes';
+  if (cores.lanes / (processes * workers) > limits.threadUtilization) return 'the lanes';
   if (cores.etcd / shards > limits.memberCores * limits.memberUtilization) return "etcd's processors";
   if ((opsPerSecond * limits.bytesPerOp) / shards > limits.diskBytesPerSecond) return "etcd's disk";
   if (opsPerCommit * limits.bytesPerOp > limits.entryBytes) return "an entry's size";

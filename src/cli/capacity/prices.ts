@@ -65,7 +65,7 @@ export function readPrices(path: string): Prices {
   const text = readText(path, WHAT);
   const isJson = text.trimStart().startsWith('{') || text.trimStart().startsWith('//');
   const plain = isJson ? withoutComments(text) : text.replaceAll(/(^|\s)#.*/gm, '$1');
-  refuseCommas(plain, path);
+  rejectCommas(plain, path);
   const document = parseYaml(plain, path, WHAT);
   const value = plainValue(document, path, WHAT);
   const result = schema.safeParse(value);
@@ -74,7 +74,7 @@ export function readPrices(path: string): Prices {
 }
 
 /** In a list in braces, YAML would take `hourly: 0,0816` for the price 0 and something else. */
-function refuseCommas(text: string, path: string): void {
+function rejectCommas(text: string, path: string): void {
   const found = /:[ \t]*["']?(\d+,\d+)/.exec(text);
   if (found === null) return;
   const line = text.slice(0, found.index).split('\n').length;

@@ -34,16 +34,16 @@ interface Seen {
 }
 
 export class Activities {
-  #seen = new Map<string, Seen>();
-  #seenAt: number | undefined;
+  private seen = new Map<string, Seen>();
+  private seenAt: number | undefined;
 
   /** `now`: milliseconds on any clock. Sorted, the busiest first. */
   update(locks: readonly LockState[], now: number, order: FollowFlags['sort']): Activity[] {
-    const seconds = this.#seenAt === undefined ? Infinity : (now - this.#seenAt) / 1_000;
+    const seconds = this.seenAt === undefined ? Infinity : (now - this.seenAt) / 1_000;
     const seen = new Map<string, Seen>();
     const all = locks.map((state): Activity => {
       const { name, revision, holders, queueLength } = state;
-      const before = this.#seen.get(name);
+      const before = this.seen.get(name);
       const fencingToken = holders[0]?.fencingToken;
       const isSame = before !== undefined && before.fencingToken === fencingToken;
       const since = isSame ? before.since : now;
@@ -52,8 +52,8 @@ export class Activities {
       const heldMs = fencingToken === undefined ? 0 : now - since;
       return { name, queueLength, heldMs, changesPerSecond: changes / seconds, state };
     });
-    this.#seen = seen;
-    this.#seenAt = now;
+    this.seen = seen;
+    this.seenAt = now;
     const key = KEYS[order];
     return all.sort((a, b) => b[key] - a[key] || b.queueLength - a.queueLength || (a.name < b.name ? -1 : 1));
   }

@@ -70,7 +70,7 @@ function oneLine(text: string): string {
 }
 
 /** Runs it to its end, whatever connections are open, and tells programs as JSON what went wrong. */
-export async function answer(flags: ServiceFlags, work: () => Promise<number | void>): Promise<void> {
+export async function respond(flags: ServiceFlags, work: () => Promise<number | void>): Promise<void> {
   const { explained } = await import('./service.ts');
   const { exitWith } = await import('./output.ts');
   let code: number | void;
@@ -108,7 +108,7 @@ holdfast release deploy`,
         .default(0, '0: only try'),
     );
   withMode(command).action((name: string, flags: AcquireFlags) =>
-    answer(flags, async () => (await import('./claims.ts')).acquire(name, flags)),
+    respond(flags, async () => (await import('./claims.ts')).acquire(name, flags)),
   );
 }
 
@@ -122,7 +122,7 @@ function addRenewAndRelease(program: Command): void {
   )
     .option('--ttl <duration>', 'from now on (default: as before)', duration(TTL_MS_MIN, TTL_MS_MAX))
     .action((name: string, flags: RenewFlags) =>
-      answer(flags, async () => (await import('./claims.ts')).renew(name, flags)),
+      respond(flags, async () => (await import('./claims.ts')).renew(name, flags)),
     );
   clientCommand(
     program,
@@ -132,7 +132,7 @@ function addRenewAndRelease(program: Command): void {
 holdfast release deploy
 holdfast release deploy < token-file`,
   ).action((name: string, flags: ServiceFlags) =>
-    answer(flags, async () => (await import('./claims.ts')).release(name, flags)),
+    respond(flags, async () => (await import('./claims.ts')).release(name, flags)),
   );
 }
 
@@ -145,7 +145,7 @@ function addGetAndList(program: Command): void {
 holdfast get deploy
 holdfast get --json deploy | jq .held`,
   ).action((name: string, flags: ServiceFlags) =>
-    answer(flags, async () => (await import('./states.ts')).get(name, flags)),
+    respond(flags, async () => (await import('./states.ts')).get(name, flags)),
   );
   clientCommand(
     program,
@@ -157,7 +157,7 @@ holdfast ls --owner root@web-1 | cut -f 1`,
   )
     .option('--owner <label>', 'only what this owner holds')
     .action((prefix: string | undefined, flags: ListFlags) =>
-      answer(flags, async () => (await import('./states.ts')).ls(prefix, flags)),
+      respond(flags, async () => (await import('./states.ts')).ls(prefix, flags)),
     );
 }
 
@@ -168,7 +168,7 @@ function addWatchAndVerify(program: Command): void {
     'show a lock now and after each change',
     'holdfast watch deploy',
   ).action((name: string, flags: ServiceFlags) =>
-    answer(flags, async () => (await import('./states.ts')).watch(name, flags)),
+    respond(flags, async () => (await import('./states.ts')).watch(name, flags)),
   );
   clientCommand(
     program,
@@ -181,7 +181,7 @@ holdfast verify deploy --fencing-token 7 || exit`,
   )
     .option('--fencing-token <n>', 'this one', integer(1, Number.MAX_SAFE_INTEGER))
     .action((name: string | undefined, flags: VerifyFlags) =>
-      answer(flags, async () => ((await (await import('./states.ts')).verify(name, flags)) ? 0 : 1)),
+      respond(flags, async () => ((await (await import('./states.ts')).verify(name, flags)) ? 0 : 1)),
     );
 }
 
@@ -199,7 +199,7 @@ holdfast top --json --prefix order-      # once`,
     .addOption(
       new Option('--interval <duration>', 'refresh interval').argParser(duration(100)).default(2_000, '2s'),
     )
-    .action((flags: TopFlags) => answer(flags, async () => (await import('./top.ts')).top(flags)));
+    .action((flags: TopFlags) => respond(flags, async () => (await import('./top.ts')).top(flags)));
 }
 
 function addForceRelease(program: Command): void {
@@ -212,7 +212,7 @@ function addForceRelease(program: Command): void {
     .requiredOption('--reason <text>', 'is kept with the lock’s history')
     .option('--fencing-token <n>', 'only the holder with this one', integer(1, Number.MAX_SAFE_INTEGER))
     .action((name: string, flags: ForceFlags) =>
-      answer(flags, async () => (await import('./states.ts')).forceRelease(name, flags)),
+      respond(flags, async () => (await import('./states.ts')).forceRelease(name, flags)),
     );
 }
 
@@ -249,7 +249,7 @@ function addShards(program: Command): void {
     rate(command).option('--shards <file>', 'the shards file (HOLDFAST_SHARDS; default: shards.yaml)');
   const load = () => import('./shards.ts');
   const run = (command: Command, work: (flags: ShardsFlags) => Promise<void>): void => {
-    command.action((flags: ShardsFlags) => answer(flags, () => work(flags)));
+    command.action((flags: ShardsFlags) => respond(flags, () => work(flags)));
   };
   run(
     clientCommand(
@@ -339,7 +339,7 @@ function addRestored(group: Command): void {
     )
     .option('--unnoticed', 'the shard is not halted, but was restored all the same')
     .action((shard: string, flags: RestoredFlags) =>
-      answer(flags, async () => (await import('./shards.ts')).restored(shard, flags)),
+      respond(flags, async () => (await import('./shards.ts')).restored(shard, flags)),
     );
 }
 
@@ -381,7 +381,7 @@ holdfast run mail-api --limit 3 -- ./send-mails.sh  # at most three at a time`,
     )
     .option('--lost-exit-code <code>', 'exit code if the lock was lost', integer(0, 255), Exit.lost);
   withMode(command).action((name: string, words: string[], flags: RunFlags) =>
-    answer(flags, async () => {
+    respond(flags, async () => {
       // Behind a first -- that makes a name of "-x", the second one is still there.
       const own = words[0] === '--' ? words.slice(1) : words;
       if (own.length === 0) {

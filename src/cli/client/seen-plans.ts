@@ -22,11 +22,11 @@ interface PlanRecord extends ShardsSeen {
 }
 
 export class SeenPlan {
-  readonly #name: string;
+  private readonly name: string;
 
   /** @param shardsFile its path */
   constructor(cluster: string, shardsFile: string) {
-    this.#name = hashOf([cluster, resolve(shardsFile)]);
+    this.name = hashOf([cluster, resolve(shardsFile)]);
   }
 
   /**
@@ -34,7 +34,7 @@ export class SeenPlan {
    * edited after the plan, the plan no longer says what will move, and only other weights conflict.
    */
   expectedVersion(content: object, now: ShardsSeen): number {
-    const seen = this.#read();
+    const seen = this.read();
     if (seen === undefined) return now.version;
     return seen.content === hashOf(content) || seen.weights !== now.weights ? seen.version : now.version;
   }
@@ -43,7 +43,7 @@ export class SeenPlan {
   write(content: object, seen: ShardsSeen): void {
     const record: PlanRecord = { ...seen, content: hashOf(content) };
     mkdirSync(folder(), { recursive: true, mode: 0o700 });
-    writeFileSync(join(folder(), this.#name), JSON.stringify(record));
+    writeFileSync(join(folder(), this.name), JSON.stringify(record));
     for (const name of readdirSync(folder())) {
       const path = join(folder(), name);
       if (isExpired(path)) rmSync(path, { force: true });
@@ -52,12 +52,12 @@ export class SeenPlan {
 
   /** @throws Error: the folder can't be written */
   delete(): void {
-    if (this.#read() !== undefined) rmSync(join(folder(), this.#name), { force: true });
+    if (this.read() !== undefined) rmSync(join(folder(), this.name), { force: true });
   }
 
-  #read(): PlanRecord | undefined {
+  private read(): PlanRecord | undefined {
     try {
-      const path = join(folder(), this.#name);
+      const path = join(folder(), this.name);
       const record = JSON.parse(readFileSync(path, 'utf8')) as PlanRecord;
       return Number.isSafeInteger(record.version) && !isExpired(path) ? record : undefined;
     } catch {

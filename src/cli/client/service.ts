@@ -1,4 +1,4 @@
-/** Where the service is, and what its refusals mean for an exit code. */
+/** Where the service is, and what its rejections mean for an exit code. */
 import { userInfo, hostname } from 'node:os';
 import { Holdfast, HoldfastError, LockHeldError, type LockMode } from '../../client/index.ts';
 import { urlsOf } from '../../client/holdfast.ts';

@@ -229,9 +229,9 @@ function reasonOf({ waitFrom }: Accepted): string {
 async function askToType(name: string): Promise<string> {
   if (!process.stdin.isTTY || !process.stderr.isTTY) return '';
   const terminal = createInterface({ input: process.stdin, output: process.stderr });
-  const question = `All locks of shard ${name} will be forgotten. Make sure that none of its old members can come back.\nType its name to go on: `;
+  const query = `All locks of shard ${name} will be forgotten. Make sure that none of its old members can come back.\nType its name to go on: `;
   try {
-    return (await terminal.question(question)).trim();
+    return (await terminal.question(query)).trim();
   } finally {
     terminal.close();
   }
@@ -324,9 +324,9 @@ function showBytes(bytes: number): string {
 
 async function ask<T>(flags: ServiceFlags, method: string, path: string, body?: object): Promise<T> {
   const { url, apiKey } = serviceOf(flags);
-  let answer: Response;
+  let response: Response;
   try {
-    answer = await fetch(`${url}/v1/shards${path}`, {
+    response = await fetch(`${url}/v1/shards${path}`, {
       method,
       headers: {
         ...(apiKey !== undefined && { authorization: `Bearer ${apiKey}` }),
@@ -339,15 +339,15 @@ async function ask<T>(flags: ServiceFlags, method: string, path: string, body?: 
     const why = cause instanceof Error ? cause.message : message;
     throw new CommandError(Exit.unavailable, `${url} does not answer: ${why}`);
   }
-  const text = await answer.text();
-  if (answer.ok) return JSON.parse(text) as T;
+  const text = await response.text();
+  if (response.ok) return JSON.parse(text) as T;
   let problem: { code?: string; detail?: string } = {};
   try {
     problem = JSON.parse(text) as typeof problem;
   } catch {
     // Not from the service, but from something in between.
   }
-  const { code = `http_${answer.status}`, detail = text.slice(0, 200) } = problem;
+  const { code = `http_${response.status}`, detail = text.slice(0, 200) } = problem;
   const advice =
     code === 'shards_changed' && (path === '/plan' || path === '/apply') ? `: ${CHANGED_ADVICE}` : '';
   throw new CommandError(exitCodeFor(code), detail + advice, { cause: { code } });

@@ -82,14 +82,14 @@ async function busiest(flags: TopFlags): Promise<{ locks: Shown[]; note: string 
   const servers = serversOf(flags);
   const ask = (by: string): Promise<Busiest> =>
     readJson(servers, `/v1/top?${queryOf({ by, limit: LIMIT, prefix: flags.prefix })}`, TIMEOUT_MS);
-  const answers = await Promise.all(
+  const responses = await Promise.all(
     flags.sort === 'held' ? [ask('held')] : [ask(BY[flags.sort]), ask('held')],
   );
   const locks = new Map<string, Shown>();
-  for (const { locks: some, windowMs } of answers) {
+  for (const { locks: some, windowMs } of responses) {
     for (const lock of some) if (!locks.has(lock.name)) locks.set(lock.name, shownOf(lock, windowMs));
   }
-  const missing = new Set(answers.flatMap((answer) => answer.missing));
+  const missing = new Set(responses.flatMap((response) => response.missing));
   const note = missing.size === 0 ? '' : `without ${missing.size} processes that did not respond`;
   return { locks: [...locks.values()], note };
 }

@@ -73,51 +73,51 @@ export async function runProcesses(options: ProcessesOptions): Promise<void> {
 }
 
 class Processes {
-  readonly #options: ProcessesOptions;
-  readonly #children: Child[] = [];
-  #haproxy: Haproxy | undefined;
-  #isStopping = false;
+  private readonly options: ProcessesOptions;
+  private readonly children: Child[] = [];
+  private haproxy: Haproxy | undefined;
+  private isStopping = false;
 
   constructor(options: ProcessesOptions) {
-    this.#options = options;
+    this.options = options;
   }
 
   async start(): Promise<void> {
-    const { backends, folder, port, haproxy, tls } = this.#options;
+    const { backends, folder, port, haproxy, tls } = this.options;
     // Starts the first process alone: on new shards it creates the records.
-    await this.#ready(backends[0], this.#spawn(backends[0]));
-    const others = backends.slice(1).map((backend) => [backend, this.#spawn(backend)] as const);
-    for (const [backend, child] of others) await this.#ready(backend, child);
-    this.#haproxy = await Haproxy.start({ binary: haproxy, folder, port, backends, tls });
-    const { commandLine, child } = this.#haproxy;
-    this.#watch('HAProxy', child, commandLine, 'the processes can only be reached at their own ports');
+    await this.ready(backends[0], this.spawn(backends[0]));
+    const others = backends.slice(1).map((backend) => [backend, this.spawn(backend)] as const);
+    for (const [backend, child] of others) await this.ready(backend, child);
+    this.haproxy = await Haproxy.start({ binary: haproxy, folder, port, backends, tls });
+    const { commandLine, child } = this.haproxy;
+    this.watch('HAProxy', child, commandLine, 'the processes can only be reached at their own ports');
   }
 
   announce(): void {
-    const { say, log, backends } = this.#options;
-    say(`HAProxy ${this.#options.haproxy.version} in front: its configuration is in ${this.#options.folder}`);
+    const { say, log, backends } = this.options;
+    say(`HAProxy ${this.options.haproxy.version} in front: its configuration is in ${this.options.folder}`);
     for (const [i, backend] of backends.entries()) {
-      say(`process ${backend.name}: ${this.#urlOf(backend)}, pid ${this.#children[i].pid}`);
+      say(`process ${backend.name}: ${this.urlOf(backend)}, pid ${this.children[i].pid}`);
     }
-    const first = this.#children[0]!;
+    const first = this.children[0]!;
     say(`try kill -9 ${first.pid}: the others take over. To start it again, run in another terminal:`);
-    say(`  ${shellLine(this.#commandLine(backends[0]))}`);
-    announceListening(openLog(log), log, this.#haproxy!.url);
+    say(`  ${shellLine(this.commandLine(backends[0]))}`);
+    announceListening(openLog(log), log, this.haproxy!.url);
   }
 
   async stop(): Promise<void> {
-    this.#isStopping = true;
-    await Promise.all(this.#children.map((child) => child.stop(STOP_MS)));
-    await this.#haproxy?.stop();
-    await this.#options.stopShards();
+    this.isStopping = true;
+    await Promise.all(this.children.map((child) => child.stop(STOP_MS)));
+    await this.haproxy?.stop();
+    await this.options.stopShards();
   }
 
-  #urlOf({ port }: Backend): string {
-    return `${this.#options.tls === undefined ? 'http' : 'https'}://127.0.0.1:${port}`;
+  private urlOf({ port }: Backend): string {
+    return `${this.options.tls === undefined ? 'http' : 'https'}://127.0.0.1:${port}`;
   }
 
-  #commandLine({ name, port }: Backend): string[] {
-    const { shardsFile, folder, port: balancerPort, log, tls, flags: more } = this.#options;
+  private commandLine({ name, port }: Backend): string[] {
+    const { shardsFile, folder, port: balancerPort, log, tls, flags: more } = this.options;
     const flags = [
       '--port',
       String(port),
@@ -135,35 +135,31 @@ class Processes {
     return [process.execPath, MAIN, 'serve', ...flags];
   }
 
-  #spawn(backend: Backend): Child {
-    const folder = join(this.#options.folder, backend.name);
+  private spawn(backend: Backend): Child {
+    const folder = join(this.options.folder, backend.name);
     mkdirSync(folder, { recursive: true });
-    const commandLine = this.#commandLine(backend);
+    const commandLine = this.commandLine(backend);
     const [command, ...args] = commandLine;
     const child = new Child({ command, args, cwd: folder, stdio: ['ignore', 'pipe', 'pipe'] });
-    this.#children.push(child);
-    const prefix = this.#options.log === 'pretty' ? `${backend.name} ` : '';
-    copyLines(
-      child.process.stdout!,
-      this.#options.log === 'pretty' ? process.stderr : process.stdout,
-      prefix,
-    );
+    this.children.push(child);
+    const prefix = this.options.log === 'pretty' ? `${backend.name} ` : '';
+    copyLines(child.process.stdout!, this.options.log === 'pretty' ? process.stderr : process.stdout, prefix);
     copyLines(child.process.stderr!, process.stderr, prefix);
-    this.#watch(`process ${backend.name}`, child, commandLine, 'the other processes take over its locks');
+    this.watch(`process ${backend.name}`, child, commandLine, 'the other processes take over its locks');
     return child;
   }
 
-  #watch(what: string, child: Child, commandLine: readonly string[], then: string): void {
+  private watch(what: string, child: Child, commandLine: readonly string[], then: string): void {
     void child.ended.then((how) => {
-      if (this.#isStopping) return;
-      this.#options.say(`\n${what} (pid ${child.pid}) ended: ${how}; ${then}. To start it again:`);
-      this.#options.say(`  ${shellLine(commandLine)}\n`);
+      if (this.isStopping) return;
+      this.options.say(`\n${what} (pid ${child.pid}) ended: ${how}; ${then}. To start it again:`);
+      this.options.say(`  ${shellLine(commandLine)}\n`);
     });
   }
 
-  async #ready(backend: Backend, child: Child): Promise<void> {
+  private async ready(backend: Backend, child: Child): Promise<void> {
     const until = Date.now() + READY_MS;
-    while (!(await isReady(this.#urlOf(backend), this.#options.tls))) {
+    while (!(await isReady(this.urlOf(backend), this.options.tls))) {
       if (!child.isRunning) throw new Error(`process ${backend.name} ended while starting`);
       if (Date.now() > until) throw new Error(`process ${backend.name} is not ready`);
       await pause(LOOK_AGAIN_MS);

@@ -87,18 +87,18 @@ export function readRegionsFile(path: string, { places }: ShardsFile): RegionsFi
   const content = readYaml(path, WHAT);
   const parsed = schema.safeParse(content);
   if (!parsed.success) throw configErrorOf(parsed.error, path, content);
-  const refuse = (setting: string, value: unknown, allowed: string): never => {
+  const reject = (setting: string, value: unknown, allowed: string): never => {
     throw new ConfigError(`${path}: ${setting} is ${shown(value)}; allowed: ${allowed}`);
   };
   const { regions, ...rest } = parsed.data;
   const served = [...new Set(places?.flatMap((place) => place.regions))];
   if (served.length === 0) throw new ConfigError('the shards file has no places, so no regions');
   for (const name of Object.keys(regions)) {
-    if (!served.includes(name)) refuse('regions', name, `those of the shards file: ${served.join(', ')}`);
+    if (!served.includes(name)) reject('regions', name, `those of the shards file: ${served.join(', ')}`);
   }
-  for (const name of served) if (!(name in regions)) refuse(`regions.${name}`, undefined, ADDRESSES);
+  for (const name of served) if (!(name in regions)) reject(`regions.${name}`, undefined, ADDRESSES);
   if (served.every((name) => regions[name].share === 0)) {
-    refuse(`regions.${served[0]}.share`, 0, 'at least one above 0');
+    reject(`regions.${served[0]}.share`, 0, 'at least one above 0');
   }
   return {
     ...rest,

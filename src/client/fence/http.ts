@@ -68,7 +68,7 @@ export function fenceRequests<Request extends FencedRequest>(
   const admit = async (request: Request, response: FencedResponse, token: number): Promise<boolean> => {
     const resource = resourceOf(request);
     if (typeof resource !== 'string' || resource === '' || resource.length > RESOURCE_CHARACTERS_MAX) {
-      refuse(response, 400, 'bad_request', `The resource has 1 to ${RESOURCE_CHARACTERS_MAX} characters`);
+      reject(response, 400, 'bad_request', `The resource has 1 to ${RESOURCE_CHARACTERS_MAX} characters`);
       return false;
     }
     // Others must see this request before the store does: whoever has a higher token then waits for it.
@@ -83,7 +83,7 @@ export function fenceRequests<Request extends FencedRequest>(
     const highest = await store.raise(resource, token);
     if (highest > token) {
       const detail = `Token ${token} comes too late: ${highest} has been seen. Its lock was lost`;
-      refuse(response, 412, 'stale_fencing_token', detail, { fencingToken: token, highestToken: highest });
+      reject(response, 412, 'stale_fencing_token', detail, { fencingToken: token, highestToken: highest });
       return false;
     }
     await Promise.all([...requests].filter((one) => one.token < token).map((one) => one.ended));
@@ -98,9 +98,9 @@ export function fenceRequests<Request extends FencedRequest>(
     if (text === undefined && READS.has(request.method ?? '')) return next();
     const token = tokenOf(text);
     if (text === undefined) {
-      refuse(response, 428, 'fencing_token_required', `Send the lock's token as ${FENCING_TOKEN_HEADER}`);
+      reject(response, 428, 'fencing_token_required', `Send the lock's token as ${FENCING_TOKEN_HEADER}`);
     } else if (token === undefined) {
-      refuse(response, 400, 'bad_request', `${FENCING_TOKEN_HEADER} is one whole number from 1 to 2^53 - 1`);
+      reject(response, 400, 'bad_request', `${FENCING_TOKEN_HEADER} is one whole number from 1 to 2^53 - 1`);
     } else {
       admit(request, response, token).then(
         (isAdmitted) => {
@@ -109,7 +109,7 @@ export function fenceRequests<Request extends FencedRequest>(
         },
         (error: unknown) => {
           process.emitWarning(error instanceof Error ? error : String(error));
-          refuse(response, 503, 'unavailable', 'The fencing token could not be checked. Nothing was done');
+          reject(response, 503, 'unavailable', 'The fencing token could not be checked. Nothing was done');
         },
       );
     }
@@ -126,20 +126,20 @@ function tokenOf(text: string | string[] | undefined): number | undefined {
 function follow(response: FencedResponse, token: number, graceMs: number): Running {
   let end = (): void => {};
   const ended = new Promise<void>((resolve) => (end = resolve));
-  const answer = response.end;
-  let hasAnswered = false;
+  const reply = response.end;
+  let hasResponded = false;
   response.end = (...args: unknown[]) => {
-    hasAnswered = true;
+    hasResponded = true;
     end();
-    return answer.apply(response, args);
+    return reply.apply(response, args);
   };
   response.once('close', () => {
-    if (!hasAnswered) setTimeout(end, graceMs).unref();
+    if (!hasResponded) setTimeout(end, graceMs).unref();
   });
   return { token, ended, end };
 }
 
-function refuse(
+function reject(
   response: FencedResponse,
   status: number,
   code: string,

@@ -32,13 +32,13 @@ export class MemoryTokens implements TokenStore {
     const atMs = performance.now();
     const before = this.#seen.get(resource);
     if (before !== undefined && before.token > token) return before.token;
-    if (before === undefined) this.#makeRoom(atMs);
+    if (before === undefined) this.#ensureCapacity(atMs);
     this.#seen.delete(resource);
     this.#seen.set(resource, { token, atMs });
     return token;
   }
 
-  #makeRoom(nowMs: number): void {
+  #ensureCapacity(nowMs: number): void {
     if (this.#seen.size < this.#resourcesMax) return;
     const [oldest] = this.#seen;
     if (oldest === undefined || nowMs - oldest[1].atMs < this.#keptMs)

@@ -7,7 +7,7 @@
  *     └─── refused, and time is left to wait
  *          refused, aborted, no answer ─► rejected, and whatever may be held is released
  */
-import type { Answer } from '../protocol/response.ts';
+import type { OpResponse } from '../protocol/response.ts';
 import { Call, type Terms } from '../transport/call.ts';
 import * as Op from '../protocol/ops.ts';
 import { deadlineOf } from './deadline.ts';
@@ -80,10 +80,10 @@ class Acquiring extends Call implements HoldTerms {
     this.#ask();
   }
 
-  override answered(answer: Answer): void {
-    const { status, code, receivedAt, retryAfterMs } = answer;
+  override responded(response: OpResponse): void {
+    const { status, code, receivedAt, retryAfterMs } = response;
     if (status < 200) return;
-    if (code === '') return this.#granted(answer);
+    if (code === '') return this.#granted(response);
     // An earlier copy of the request was granted, and that claim has ended before the client heard of it.
     if (code === 'not_held' && receivedAt < this.giveUpAt) return this.#ask(BACKOFF_MS);
     // This request, or an earlier copy that is still on its way, may take the lock. So release it.
@@ -92,11 +92,13 @@ class Acquiring extends Call implements HoldTerms {
     // The service ends a long wait that was not continued in time. Other rejections may be over after a pause.
     const pauseMs = isHeld ? BACKOFF_MS : Math.min(retryAfterMs, BACKOFF_MS_MAX);
     if (pauseMs > 0 && receivedAt + pauseMs < this.waitUntil) {
-      this.rejection = errorOf(answer, this.name);
+      this.rejection = errorOf(response, this.name);
       return this.#ask(pauseMs);
     }
     this.#fail(
-      isHeld ? new WaitTimeoutError(this.name, answer, this.#options.waitMs!) : errorOf(answer, this.name),
+      isHeld
+        ? new WaitTimeoutError(this.name, response, this.#options.waitMs!)
+        : errorOf(response, this.name),
     );
   }
 
@@ -111,13 +113,13 @@ class Acquiring extends Call implements HoldTerms {
     this.#fail(this.#options.signal!.reason);
   }
 
-  #granted(answer: Answer): void {
-    const { receivedAt, waitedMs, expiresInMs } = answer;
+  #granted(response: OpResponse): void {
+    const { receivedAt, waitedMs, expiresInMs } = response;
     // The end of the session may have overtaken this response, and nothing would renew the lock.
     const hasSessionEnded = this.session?.remainingMs() === 0;
     if (!hasSessionEnded && receivedAt < deadlineOf(this.sentAt, waitedMs, expiresInMs)) {
       this.#end();
-      return this.#resolve(new HeldLock(this.#keeper, this, answer, this));
+      return this.#resolve(new HeldLock(this.#keeper, this, response, this));
     }
     this.#letGo();
     if (hasSessionEnded) return this.#fail(new HoldfastError('session_ended', 'The session has ended'));

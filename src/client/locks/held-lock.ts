@@ -5,7 +5,7 @@
  *   held ─release─► released
  *     └─ deadline, `lost` event, 410 ─► lost: the signal aborts
  */
-import type { Answer } from '../protocol/response.ts';
+import type { OpResponse } from '../protocol/response.ts';
 import { Call, PLAIN_TERMS } from '../transport/call.ts';
 import * as Op from '../protocol/ops.ts';
 import { deadlineOf } from './deadline.ts';
@@ -55,15 +55,15 @@ export class HeldLock implements KeptLock {
   #events: EventTarget | undefined;
 
   /** `call` is the acquire that was granted, or the request that opened the session. */
-  constructor(keeper: Keeper, call: Call, answer: Answer, { maxHoldMs, session }: HoldTerms) {
+  constructor(keeper: Keeper, call: Call, response: OpResponse, { maxHoldMs, session }: HoldTerms) {
     this.name = call.name;
     this.#token = call.token;
-    this.fencingToken = answer.fencingToken;
+    this.fencingToken = response.fencingToken;
     this.session = session;
     this.#keeper = keeper;
-    this.#heldSince = answer.receivedAt;
-    this.#renewUntil = call.sentAt + answer.waitedMs + maxHoldMs;
-    this.#prolong(answer, call);
+    this.#heldSince = response.receivedAt;
+    this.#renewUntil = call.sentAt + response.waitedMs + maxHoldMs;
+    this.#prolong(response, call);
   }
 
   /** A getter, so that logging or serializing the lock does not show the secret. */
@@ -203,7 +203,7 @@ export class HeldLock implements KeptLock {
     return now;
   }
 
-  #prolong({ waitedMs, expiresInMs, ttlMs }: Answer, { sentAt }: Call): void {
+  #prolong({ waitedMs, expiresInMs, ttlMs }: OpResponse, { sentAt }: Call): void {
     const shortestMs = this.#shortestTtlMs(sentAt);
     // The retry of an acquire returns a claim that has less than its TTL left.
     const leftMs = Math.min(expiresInMs, shortestMs);
@@ -242,16 +242,16 @@ export class HeldLock implements KeptLock {
     const call: Call = Object.assign(new Call(op, this.name, this.#token, this.#deadline), {
       ttlMs,
       terms: metadata === '' ? PLAIN_TERMS : { ...PLAIN_TERMS, metadata },
-      answered: (answer: Answer) => {
+      responded: (response: OpResponse) => {
         // No other copy of this request can arrive.
-        if (call.sends === 1 && answer.status < 500) {
+        if (call.sends === 1 && response.status < 500) {
           this.#ttlChanges = this.#ttlChanges?.filter((one) => one !== call);
         }
-        if (answer.code !== '') {
-          if (isGone(answer.code)) this.lose(answer.code);
-          return failed(errorOf(answer, this.name));
+        if (response.code !== '') {
+          if (isGone(response.code)) this.lose(response.code);
+          return failed(errorOf(response, this.name));
         }
-        if (call === this.#renewal && !this.#isOver) this.#renewed(answer, call);
+        if (call === this.#renewal && !this.#isOver) this.#renewed(response, call);
         done?.();
       },
       failed,
@@ -262,15 +262,15 @@ export class HeldLock implements KeptLock {
     return call;
   }
 
-  #renewed(answer: Answer, call: Call): void {
+  #renewed(response: OpResponse, call: Call): void {
     // Kept until the next one, it would outlive its generation, which costs the garbage collector more.
     this.#renewal = undefined;
     this.#stopRenewing();
     this.#cause = undefined;
-    this.#prolong(answer, call);
+    this.#prolong(response, call);
     for (const lock of this.#locks()) {
       // A keep-alive that was sent before a lock was acquired did not renew it.
-      if (call.sentAt >= lock.#heldSince) lock.#prolong(answer, call);
+      if (call.sentAt >= lock.#heldSince) lock.#prolong(response, call);
     }
   }
 
@@ -329,11 +329,11 @@ class Releasing extends Call {
     this.#resolve = resolve;
   }
 
-  override answered(answer: Answer): void {
-    const { code } = answer;
+  override responded(response: OpResponse): void {
+    const { code } = response;
     // If the release was sent more than once, an earlier copy may have ended the claim.
     if (code === '' || (isGone(code) && this.sends > 1)) return this.#resolve();
-    this.failed(isGone(code) ? new LockLostError(this.name, code) : errorOf(answer, this.name));
+    this.failed(isGone(code) ? new LockLostError(this.name, code) : errorOf(response, this.name));
   }
 
   override failed(error: HoldfastError): void {

@@ -3,7 +3,7 @@
  * One timer serves all of them. They are in no order, because most locks are released
  * before anything is due, and looking at thousands takes microseconds.
  */
-import type { Answer } from '../protocol/response.ts';
+import type { OpResponse } from '../protocol/response.ts';
 import { Connection, type ConnectionEvents, type ConnectionSettings } from '../transport/connection.ts';
 import type { LossReason } from '../errors.ts';
 import type { Host } from '../host.ts';
@@ -77,7 +77,7 @@ export class Keeper implements ConnectionEvents {
   }
 
   /** An event that the service sent without a request. */
-  event({ status, detail, token }: Answer): void {
+  event({ status, detail, token }: OpResponse): void {
     if (status === CONTENDED) {
       for (const lock of this.find((lock) => lock.name === detail)) lock.emit('contended');
       return;

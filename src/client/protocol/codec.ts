@@ -6,7 +6,7 @@
  *   request := size:u16 op:u8 flags:u8 id:u32 body          the bodies: BODIES
  *   answer := size:u32 id:u32 status:u16 code:u8 sections:u8 section*
  */
-import { type Answer, type Holder, MODES } from './response.ts';
+import { type OpResponse, type Holder, MODES } from './response.ts';
 import { Reader, TOO_SHORT, type Writer } from './bytes.ts';
 import { PLAIN_TERMS, type Call } from '../transport/call.ts';
 import * as Op from './ops.ts';
@@ -81,7 +81,7 @@ function writeBody(out: Writer, { name, token, ttlMs, waitMs, terms }: Call, fie
  * Calls `take` for each answer of a frame. The same object is reused for all of them.
  * Throws a RangeError if the frame does not follow the protocol.
  */
-export function readAnswers(frame: Uint8Array, answer: Answer, take: (id: number) => void): void {
+export function readResponses(frame: Uint8Array, response: OpResponse, take: (id: number) => void): void {
   const reader = new Reader(frame);
   for (let next = 0; next < reader.length;) {
     reader.at = next;
@@ -89,44 +89,44 @@ export function readAnswers(frame: Uint8Array, answer: Answer, take: (id: number
     if (size < 12 || next + size > reader.length) throw new RangeError(TOO_SHORT);
     next += size;
     const id = reader.u32();
-    answer.status = reader.u16();
+    response.status = reader.u16();
     const wire = reader.u8();
-    answer.code = wire === 0 ? '' : codeOf(wire, answer.status);
-    readSections(reader, answer, reader.u8());
+    response.code = wire === 0 ? '' : codeOf(wire, response.status);
+    readSections(reader, response, reader.u8());
     take(id);
   }
 }
 
-function readSections(reader: Reader, answer: Answer, sections: number): void {
+function readSections(reader: Reader, response: OpResponse, sections: number): void {
   if (sections & Wire.CLAIM) {
-    answer.fencingToken = reader.u64();
-    answer.ttlMs = reader.u32();
-    answer.waitedMs = reader.u32();
-    answer.expiresInMs = reader.u32();
+    response.fencingToken = reader.u64();
+    response.ttlMs = reader.u32();
+    response.waitedMs = reader.u32();
+    response.expiresInMs = reader.u32();
     if (sections === Wire.CLAIM) return;
   }
-  answer.token = sections & Wire.LOCK_TOKEN ? reader.text(reader.u8()) : '';
-  answer.holder = sections & Wire.HOLDER ? readHolder(reader, false) : undefined;
-  answer.queueLength = sections & Wire.QUEUE ? reader.u32() : 0;
-  answer.retryAfterMs = sections & Wire.QUEUE ? reader.u32() : 0;
-  if (sections & Wire.STATE) readState(reader, answer);
+  response.token = sections & Wire.LOCK_TOKEN ? reader.text(reader.u8()) : '';
+  response.holder = sections & Wire.HOLDER ? readHolder(reader, false) : undefined;
+  response.queueLength = sections & Wire.QUEUE ? reader.u32() : 0;
+  response.retryAfterMs = sections & Wire.QUEUE ? reader.u32() : 0;
+  if (sections & Wire.STATE) readState(reader, response);
   if (sections & Wire.VERDICT) {
     const current = reader.u8() === 1;
     const fencingToken = reader.u64();
     const expiresInMs = reader.u32();
-    answer.verdict = current ? { current, fencingToken, expiresInMs } : { current };
+    response.verdict = current ? { current, fencingToken, expiresInMs } : { current };
   }
-  answer.detail = '';
+  response.detail = '';
   if (!(sections & Wire.DETAIL)) return;
-  if (sections & Wire.STATE) readDelay(reader, answer);
-  else answer.detail = reader.text(answer.code === '' ? reader.u32() : reader.u16());
+  if (sections & Wire.STATE) readDelay(reader, response);
+  else response.detail = reader.text(response.code === '' ? reader.u32() : reader.u16());
 }
 
 /** Behind a state: what is left of a lock delay, 0 = none. The rest is about states from a cache. */
-function readDelay(reader: Reader, answer: Answer): void {
+function readDelay(reader: Reader, response: OpResponse): void {
   reader.u32();
   const delayEndsInMs = reader.u32();
-  if (delayEndsInMs > 0) answer.state = { ...answer.state!, delayEndsInMs };
+  if (delayEndsInMs > 0) response.state = { ...response.state!, delayEndsInMs };
 }
 
 function readHolder(reader: Reader, hasMetadata: boolean): Holder {
@@ -141,7 +141,7 @@ function readHolder(reader: Reader, hasMetadata: boolean): Holder {
   return { ...holder, metadata: JSON.parse(reader.text(metadataLength)) as Record<string, unknown> };
 }
 
-function readState(reader: Reader, answer: Answer): void {
+function readState(reader: Reader, response: OpResponse): void {
   const held = reader.u8() === 1;
   const mode = MODES[reader.u8()] ?? 'exclusive';
   const limit = reader.u16();
@@ -149,5 +149,5 @@ function readState(reader: Reader, answer: Answer): void {
   const revision = reader.u64();
   const holders = Array.from({ length: reader.u16() }, () => readHolder(reader, true));
   const inForce = held ? { mode, ...(limit > 0 && { limit }) } : {};
-  answer.state = { name: '', held, ...inForce, holders, queueLength, revision };
+  response.state = { name: '', held, ...inForce, holders, queueLength, revision };
 }

@@ -46,7 +46,7 @@ export interface Verdict {
   readonly expiresInMs?: number;
 }
 
-export class Answer {
+export class OpResponse {
   /** Time on the client's clock. */
   receivedAt = 0;
   /** The HTTP status. Below 200 it is an event, and the final answer is still to come. */

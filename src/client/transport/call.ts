@@ -1,5 +1,5 @@
 /** One request to the service. Subclasses receive its result. */
-import type { Answer } from '../protocol/response.ts';
+import type { OpResponse } from '../protocol/response.ts';
 import type { HoldfastError } from '../errors.ts';
 
 /**
@@ -69,7 +69,7 @@ export class Call {
   }
 
   /** Called with the final answer, and with events before it. `answer` is valid only during the call. */
-  answered(_answer: Answer): void {}
+  responded(_response: OpResponse): void {}
 
   /** Called when there is no answer: no server answered in time, or none can be asked. */
   failed(_error: HoldfastError): void {}

@@ -9,7 +9,7 @@
  *   only cleanups are open ─► resting: the process may exit ─► dialing
  *   any ─close─► closing: only releases go on ─► closed
  */
-import type { Answer } from '../protocol/response.ts';
+import type { OpResponse } from '../protocol/response.ts';
 import { Call } from './call.ts';
 import { backoffMs, Dialer, type Servers } from './dialer.ts';
 import { errorOf, HoldfastError, UnavailableError } from '../errors.ts';
@@ -41,7 +41,7 @@ export interface ConnectionEvents {
   /** There is a new link. The client must ask again for events that the service sends to one socket. */
   linked(): void;
   /** An event that belongs to no call. */
-  event(answer: Answer): void;
+  event(response: OpResponse): void;
   /** Whether the process must stay alive even if no call is open. */
   isNeeded(): boolean;
 }
@@ -80,7 +80,7 @@ export class Connection {
     this.#dialer = new Dialer(host, settings, {
       found: (link) => this.#linked(link),
       rejected: (error) => this.#disconnected(error),
-      answered: (id, answer) => this.#answered(id, answer),
+      responded: (id, response) => this.#responded(id, response),
       closed: (link, error) => link === this.#link && this.#disconnected(error),
     });
   }
@@ -199,32 +199,32 @@ export class Connection {
     link.send(calls);
   }
 
-  #answered(id: number, answer: Answer): void {
-    if (id === NO_REQUEST) return this.#events.event(answer);
+  #responded(id: number, response: OpResponse): void {
+    if (id === NO_REQUEST) return this.#events.event(response);
     const call = this.#open.get(id);
     if (call === undefined) return;
     this.#wasAccepted = true;
     this.#keyRejectedAt = -Infinity;
     this.#dialer.worked();
-    if (answer.status < 200) {
+    if (response.status < 200) {
       call.rejection = undefined;
-      return call.answered(answer);
+      return call.responded(response);
     }
-    if (answer.code !== '' && this.#retry(call, answer)) return;
+    if (response.code !== '' && this.#retry(call, response)) return;
     this.#open.delete(id);
-    call.answered(answer);
+    call.responded(response);
   }
 
   /** Decides from the error whether to send the call again. Returns true if so. */
-  #retry(call: Call, answer: Answer): boolean {
-    const { code, status, retryAfterMs } = answer;
+  #retry(call: Call, response: OpResponse): boolean {
+    const { code, status, retryAfterMs } = response;
     // A wait is `cancelled` when a late copy from an earlier connection replaces it. Other
     // errors concern the call itself, not the server: the caller decides whether to retry.
     if (status <= 502 && code !== 'rate_limited' && code !== 'cancelled') return false;
     const leftMs = call.giveUpAt - this.#host.now();
     const pauseMs = retryAfterMs / 2 + Math.min(leftMs / 3, backoffMs(call.sends, this.#host.random));
     if (pauseMs + BACKOFF_MS >= leftMs) return false;
-    const error = (call.rejection = errorOf(answer, call.name));
+    const error = (call.rejection = errorOf(response, call.name));
     const isCutOff = code === 'shard_unavailable' || code === 'outcome_unknown';
     // Another server, or the successor of this one, gets all open calls.
     if (code === 'draining' || (isCutOff && this.#dialer.avoid())) this.#disconnected(error);

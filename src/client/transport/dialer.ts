@@ -145,7 +145,7 @@ export class Dialer {
     let failure: HoldfastError | undefined;
     let left = urls.length;
     const events: LinkEvents = {
-      answered: this.#events.answered,
+      responded: this.#events.responded,
       opened: (link) => this.#opened(link),
       closed: (link, error) => {
         if (!this.#remove(link)) return this.#events.closed(link, error);
@@ -160,13 +160,13 @@ export class Dialer {
       },
     };
     for (const url of urls) {
-      this.#makeRoom(url, startedAt);
+      this.#ensureCapacity(url, startedAt);
       this.#attempts.set(open(url, events), { startedAt });
     }
   }
 
   /** The oldest attempt gets all the time that there is. So the second oldest makes room for a new one. */
-  #makeRoom(url: string, now: number): void {
+  #ensureCapacity(url: string, now: number): void {
     for (const [link, { startedAt }] of this.#attempts) {
       if (now - startedAt > this.#servers.patienceMs) this.#giveUp(link);
     }

@@ -1,5 +1,5 @@
 /** Sends one HTTP request and reads its JSON answer. */
-import { Answer, type Holder, type LockState, type Verdict } from '../protocol/response.ts';
+import { OpResponse, type Holder, type LockState, type Verdict } from '../protocol/response.ts';
 import { type ApiKey, currentKey } from './api-key.ts';
 import { UnavailableError } from '../errors.ts';
 
@@ -9,12 +9,12 @@ export interface HttpServer<Key extends ApiKey = string> {
   readonly apiKey: Key | undefined;
 }
 
-export interface HttpAnswer {
+export interface HttpResponse {
   readonly status: number;
   readonly text: string;
 }
 
-export type SendHttp = (url: string, request: RequestInit) => Promise<HttpAnswer>;
+export type SendHttp = (url: string, request: RequestInit) => Promise<HttpResponse>;
 
 export const sendHttp: SendHttp = async (url, request) => {
   const response = await fetch(url, request);
@@ -27,7 +27,7 @@ export async function callHttp(
   path: string,
   { headers, ...request }: RequestInit,
   send: SendHttp = sendHttp,
-): Promise<HttpAnswer> {
+): Promise<HttpResponse> {
   const key = await currentKey(apiKey);
   const authorization = key === undefined ? {} : { authorization: `Bearer ${key}` };
   try {
@@ -38,7 +38,7 @@ export async function callHttp(
 }
 
 /** The fields that a JSON answer can have. */
-export interface JsonAnswer extends Partial<Verdict>, Partial<LockState> {
+export interface JsonResponse extends Partial<Verdict>, Partial<LockState> {
   readonly type?: string;
   readonly ready?: boolean;
   readonly status?: number;
@@ -51,12 +51,12 @@ export interface JsonAnswer extends Partial<Verdict>, Partial<LockState> {
   readonly requestId?: string;
   readonly holder?: Holder;
   readonly errors?: readonly { readonly pointer: string; readonly detail: string }[];
-  readonly results?: readonly JsonAnswer[];
+  readonly results?: readonly JsonResponse[];
 }
 
 /** Builds an answer from JSON. Most fields have the same names. */
-export function answerOf(status: number, json: JsonAnswer): Answer {
-  return Object.assign(new Answer(), json, {
+export function responseOf(status: number, json: JsonResponse): OpResponse {
+  return Object.assign(new OpResponse(), json, {
     status,
     detail: isOnlyHeld(json) ? '' : (json.detail ?? ''),
     queueLength: json.released ?? json.queueLength ?? 0,
@@ -65,8 +65,8 @@ export function answerOf(status: number, json: JsonAnswer): Answer {
   });
 }
 
-/** In JSON each refusal has a detail. */
-function isOnlyHeld({ code, delayEndsInMs }: JsonAnswer): boolean {
+/** In JSON each rejection has a detail. */
+function isOnlyHeld({ code, delayEndsInMs }: JsonResponse): boolean {
   return (code === 'lock_held' || code === 'wait_timeout') && delayEndsInMs === undefined;
 }
 

@@ -1,10 +1,10 @@
 /** A link sends calls to one server and receives the answers. A closed link is never opened again. */
-import { Answer } from '../protocol/response.ts';
+import { OpResponse } from '../protocol/response.ts';
 import { type ApiKey, currentKey } from './api-key.ts';
 import { Writer } from '../protocol/bytes.ts';
 import { Call } from './call.ts';
 import * as Op from '../protocol/ops.ts';
-import { readAnswers, writeCall } from '../protocol/codec.ts';
+import { readResponses, writeCall } from '../protocol/codec.ts';
 import { type HoldfastError, UnavailableError } from '../errors.ts';
 import type { Host } from '../host.ts';
 import { Silence } from './silence.ts';
@@ -16,7 +16,7 @@ export interface LinkEvents {
   /** The server has answered something, so the link is ready. */
   opened(link: Link): void;
   /** `answer` is valid only during the call. The id NO_REQUEST means an event about a lock. */
-  answered(id: number, answer: Answer): void;
+  responded(id: number, response: OpResponse): void;
   /** Called once, even if the link never opened. */
   closed(link: Link, error: HoldfastError): void;
 }
@@ -45,7 +45,7 @@ export class WebSocketLink implements Link {
   readonly #events: LinkEvents;
   /** Undefined until the API key is known. */
   #socket: Socket | undefined;
-  readonly #answer = new Answer();
+  readonly #response = new OpResponse();
   readonly #out = new Writer();
   readonly #silence = new Silence();
   #isOpen = false;
@@ -122,18 +122,18 @@ export class WebSocketLink implements Link {
 
   #received(frame: Uint8Array): void {
     this.#silence.heard();
-    this.#answer.receivedAt = this.#host.now();
+    this.#response.receivedAt = this.#host.now();
     if (!this.#isOpen) {
       this.#isOpen = true;
       this.#events.opened(this);
     }
     try {
-      readAnswers(frame, this.#answer, (id) => {
+      readResponses(frame, this.#response, (id) => {
         // An earlier response of this frame may have closed the link.
         if (this.#isClosed) return;
-        const isLogged = this.#requestId && this.#answer.status >= 500;
-        this.#answer.requestId = isLogged ? `${this.#requestId}.${id}` : '';
-        this.#events.answered(id, this.#answer);
+        const isLogged = this.#requestId && this.#response.status >= 500;
+        this.#response.requestId = isLogged ? `${this.#requestId}.${id}` : '';
+        this.#events.responded(id, this.#response);
       });
     } catch (error) {
       if (!(error instanceof RangeError || error instanceof SyntaxError)) throw error;

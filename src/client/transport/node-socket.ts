@@ -2,14 +2,14 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
-import { REFUSAL_CHARACTERS_MAX } from '../limits.ts';
+import { REJECTION_CHARACTERS_MAX } from '../limits.ts';
 import type { AnySocket } from './web-socket.ts';
 
 export function openInNode(
   url: string,
   protocol: string,
   apiKey: string | undefined,
-  refused: (status: number, text: string) => void,
+  rejected: (status: number, text: string) => void,
 ): AnySocket {
   const headers = apiKey === undefined ? {} : { authorization: `Bearer ${apiKey}` };
   const socket = new WebSocket(url, protocol, { headers, perMessageDeflate: false });
@@ -19,7 +19,7 @@ export function openInNode(
     Object.assign(socket, { requestId: response.headers['x-request-id'] });
   });
   socket.on('unexpected-response', async (_request, response) => {
-    refused(response.statusCode ?? 0, await textOf(response));
+    rejected(response.statusCode ?? 0, await textOf(response));
   });
   const keepProcess = (isWanted: boolean): void => void (isWanted ? stream?.ref() : stream?.unref());
   return Object.assign(socket, { keepProcess }) as unknown as AnySocket;
@@ -30,7 +30,7 @@ async function textOf(response: IncomingMessage): Promise<string> {
   try {
     for await (const chunk of response.setEncoding('utf8')) {
       text += String(chunk);
-      if (text.length > REFUSAL_CHARACTERS_MAX) break;
+      if (text.length > REJECTION_CHARACTERS_MAX) break;
     }
   } catch {
     // The text that was read so far is enough.

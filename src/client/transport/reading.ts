@@ -2,7 +2,7 @@
 import type { ApiKey } from './api-key.ts';
 import { type HoldfastError, UnavailableError } from '../errors.ts';
 import { callHttp, type HttpServer } from './http.ts';
-import { jsonOf, refusalOf } from './socket.ts';
+import { jsonOf, rejectionOf } from './socket.ts';
 
 /** @param path with its query; begins with `/v1` */
 export async function readJson<T>(
@@ -24,7 +24,7 @@ export async function readJson<T>(
     try {
       const { status, text } = await Promise.race([timedOut, callHttp(server, path, { signal })]);
       const json = status === 200 && text !== '' && jsonOf(text);
-      if (!json) throw refusalOf(url, status, text);
+      if (!json) throw rejectionOf(url, status, text);
       clearTimeout(timer);
       return json as T;
     } catch (error) {

@@ -1,10 +1,10 @@
 /** Calls that need one request and one answer. */
-import type { Answer } from '../protocol/response.ts';
+import type { OpResponse } from '../protocol/response.ts';
 import { Call, PLAIN_TERMS, type Terms } from './call.ts';
 import { errorOf, located } from '../errors.ts';
 import type { Keeper } from '../locks/keeper.ts';
 
-export interface Question extends Partial<Terms> {
+export interface Query extends Partial<Terms> {
   readonly op: number;
   /** The name of the lock, as the caller gave it; empty for sessions. */
   readonly name: string;
@@ -16,16 +16,16 @@ export interface Question extends Partial<Terms> {
 /** Sends the request. Rejects if the answer is an error. `read` extracts the result from the answer. */
 export function ask<T>(
   keeper: Keeper,
-  { op, name, token = '', ttlMs = 0, ...terms }: Question,
-  read: (answer: Answer, call: Call) => T,
+  { op, name, token = '', ttlMs = 0, ...terms }: Query,
+  read: (response: OpResponse, call: Call) => T,
 ): Promise<T> {
   const { connection, host, timeoutMs } = keeper;
   return new Promise((resolve) => {
     const call = Object.assign(new Call(op, keeper.nameOf(name), token, host.now() + timeoutMs), {
       ttlMs,
       terms: { ...PLAIN_TERMS, ...terms },
-      answered: (answer: Answer) =>
-        resolve(answer.code === '' ? read(answer, call) : located(errorOf(answer, call.name))),
+      responded: (response: OpResponse) =>
+        resolve(response.code === '' ? read(response, call) : located(errorOf(response, call.name))),
       failed: (error: unknown) => resolve(located(error)),
     });
     connection.ask(call);

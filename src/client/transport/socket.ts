@@ -1,7 +1,7 @@
 /** One WebSocket: the package `ws` in Node, the browser's own elsewhere. */
 import { openAnySocket } from './any-socket.ts';
 import type { AnySocket } from './web-socket.ts';
-import type { JsonAnswer } from './http.ts';
+import type { JsonResponse } from './http.ts';
 import { badRequest, HoldfastError, isRetryable, UnavailableError } from '../errors.ts';
 
 const PROTOCOL = 'holdfast.v1.bin';
@@ -67,7 +67,7 @@ class HostSocket implements Socket {
 
   async #open(apiKey: string | undefined): Promise<void> {
     const socket = await openAnySocket(this.#url, PROTOCOL, apiKey, (status, text) => {
-      this.#end(refusalOf(this.#url, status, text));
+      this.#end(rejectionOf(this.#url, status, text));
       this.close();
     });
     this.#socket = socket;
@@ -101,7 +101,7 @@ class HostSocket implements Socket {
  * Converts an HTTP response that is not about a lock to an error. Only Holdfast itself
  * can give a final response. Whatever a proxy says may change when the service is back.
  */
-export function refusalOf(url: string, status: number, text: string): HoldfastError {
+export function rejectionOf(url: string, status: number, text: string): HoldfastError {
   const json = jsonOf(text);
   const message = `${url} responded with status ${status}`;
   if (!isProblem(json)) {
@@ -114,15 +114,15 @@ export function refusalOf(url: string, status: number, text: string): HoldfastEr
 }
 
 /** Whether this is a problem document of Holdfast. The JSON errors of gateways may have a `code` too. */
-export function isProblem(json: JsonAnswer | undefined): json is JsonAnswer & { code: string } {
+export function isProblem(json: JsonResponse | undefined): json is JsonResponse & { code: string } {
   return json?.type === `urn:holdfast:error:${json?.code}`;
 }
 
 /** Returns undefined if the text is not a JSON object, for example when a proxy wrote it. */
-export function jsonOf(text: string): JsonAnswer | undefined {
+export function jsonOf(text: string): JsonResponse | undefined {
   try {
     const value: unknown = JSON.parse(text || '{}');
-    return value === Object(value) ? (value as JsonAnswer) : undefined;
+    return value === Object(value) ? (value as JsonResponse) : undefined;
   } catch {
     return undefined;
   }

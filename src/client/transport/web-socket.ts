@@ -20,7 +20,7 @@ export type OpenAnySocket = (
   url: string,
   protocol: string,
   apiKey: string | undefined,
-  refused: (status: number, text: string) => void,
+  rejected: (status: number, text: string) => void,
 ) => Promise<AnySocket>;
 
 export const openAnySocket: OpenAnySocket = async (url, protocol, apiKey) => {

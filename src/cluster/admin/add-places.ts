@@ -2,7 +2,7 @@
  * Adds places to a cluster that had none. Its locks stay where they are: in the first place.
  *
  *   no process serves it, and no lock's name begins with a place
- *     ──► the records say «adding»: no other program starts on them
+ *     ──► the records say "adding": no other program starts on them
  *     ──► both are still true of what began before ──► added
  *           └─ else the records become what they were
  *
@@ -88,9 +88,9 @@ async function change(
 
 function begin(record: ClusterRecord, file: PlacedFile): ClusterRecord {
   if (record.adding !== undefined) return record;
-  const { slots, birth, born, format } = record;
+  const { slots, birth: bootstrap, born, format } = record;
   const [first, ...others] = plannedPlaces(file);
-  const places = [{ ...first, slots, birth, born }, ...others];
+  const places = [{ ...first, slots, birth: bootstrap, born }, ...others];
   return { ...record, format: 3, place: first.name, places, adding: format as 1 | 2 };
 }
 

@@ -5,13 +5,13 @@
 import { eachEntry, type ShardStore } from '../../storage/store.ts';
 import { decodeTermRecord, TERM_PREFIX, type TermRecord } from '../../storage/slots/records.ts';
 import {
-  changeNote,
+  changeTtlRecord,
   hasOlderOwner,
-  keepsNotes,
+  recordsTtls,
   keptMsMax,
-  mergeNotes,
+  mergeTtlRecords,
   promisedMs,
-  readNote,
+  readTtlRecord,
   untilFreeMs,
   withTtls,
 } from '../longest-ttl/records.ts';
@@ -37,11 +37,11 @@ export async function waitForLocks(
   siblings: readonly ShardStore[],
   statedMs: number | undefined,
 ): Promise<Wait> {
-  const notes = await Promise.all(siblings.map(async (sibling) => (await readNote(sibling)).note));
-  const known = mergeNotes(notes);
+  const notes = await Promise.all(siblings.map(async (sibling) => (await readTtlRecord(sibling)).note));
+  const known = mergeTtlRecords(notes);
   const areComplete = await Promise.all(siblings.map(isComplete));
   const keptMs = areComplete.includes(false) ? 0 : known.keptMs;
-  await changeNote(store, (own) => ({ ...withTtls(own, known.askedMs, known.notedMs), keptMs }));
+  await changeTtlRecord(store, (own) => ({ ...withTtls(own, known.askedMs, known.notedMs), keptMs }));
   if (statedMs !== undefined) return { waitMs: untilFreeMs(statedMs), waitFrom: 'stated' };
   const notedMs = promisedMs(known);
   const unnotedMs = keptMsMax() - keptMs;
@@ -56,5 +56,5 @@ async function isComplete(store: ShardStore): Promise<boolean> {
   await eachEntry(store, TERM_PREFIX, {}, ({ key, value }) => {
     living.set(key.slice(TERM_PREFIX.length), decodeTermRecord(value));
   });
-  return [...living.values()].every(keepsNotes) && !(await hasOlderOwner(store, new Set(living.keys())));
+  return [...living.values()].every(recordsTtls) && !(await hasOlderOwner(store, new Set(living.keys())));
 }

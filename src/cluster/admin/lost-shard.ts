@@ -2,11 +2,11 @@
  * Gives a cluster back the slots of a shard that has lost everything, after an operator has said
  * so. An empty etcd is there in its place.
  *
- *   empty ──► halted, with a cluster record that says «not born» ──► all lanes have given up the
+ *   empty ──► halted, with a cluster record that says "not born" ──► all workers have given up the
  *     lost shard: what left it in its last moments is in another shard now, or nowhere
  *     ──► the others say for how long clients may still rely on its locks (lost-locks.ts)
  *     ──► each slot that is in no other shard is made anew, with a raised counter
- *     ──► born; lanes serve the shard when no lost lock can be held any more
+ *     ──► born; workers serve the shard when no lost lock can be held any more
  *
  * If this ends halfway, it is done again from the start.
  */
@@ -36,7 +36,7 @@ import { acceptRestored, hasData, type RestoreOptions, ShardChanged } from './re
 
 /** Only a shard that was alone in its place knows how often it was restored: certainly fewer times. */
 const RESTORES_ALONE = 1_024;
-/** Lanes finish old moves into the shard at the same time, each only once. */
+/** Workers finish old moves into the shard at the same time, each only once. */
 const ATTEMPTS = 4;
 
 /** The shard can't be declared lost. */
@@ -127,8 +127,8 @@ function recordIn(place: string | undefined, records: readonly ClusterRecord[]):
   const places = newest.places!.map((one) => {
     return { ...one, born: one.born || records.some((record) => record.place === one.name) };
   });
-  const { slots, birth } = places.find(({ name }) => name === place)!;
-  return { ...newest, place, places, slots, birth };
+  const { slots, birth: bootstrap } = places.find(({ name }) => name === place)!;
+  return { ...newest, place, places, slots, birth: bootstrap };
 }
 
 /** The shard has data: is it there because the same was asked before? Then the operator may have another TTL to say. */

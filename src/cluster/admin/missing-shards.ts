@@ -2,7 +2,7 @@
 import type { Logger } from 'pino';
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import { eachEntry, ShardError, type ShardStore } from '../../storage/store.ts';
-import { answeredSoon, missingShards } from '../../storage/slots/bootstrap.ts';
+import { respondsSoon, missingShards } from '../../storage/slots/bootstrap.ts';
 import { type ClusterRecord, SLOT_PREFIX } from '../../storage/slots/records.ts';
 import type { ShardsPlan } from '../../storage/slots/shards-plan.ts';
 
@@ -25,7 +25,9 @@ export async function checkNoneMissing(
   const places = (cluster.places ?? [{ ...cluster, name: '' }]).filter(({ born }, i) => i === 0 || born);
   // A plan without places is about the first place. It knows nothing of places that were added later.
   const planned = applied === undefined ? [] : (applied.places ?? [places[0].name]);
-  const unplanned = places.filter(({ name }) => !planned.includes(name)).flatMap(({ birth }) => birth);
+  const unplanned = places
+    .filter(({ name }) => !planned.includes(name))
+    .flatMap(({ birth: bootstrap }) => bootstrap);
   const missing = [...(applied?.shards ?? []), ...unplanned.filter(({ weight }) => weight > 0)]
     .map(({ name }) => name)
     .filter((name) => !used.some((shard) => shard.name === name));
@@ -42,7 +44,7 @@ async function countSlots(stores: readonly ShardStore[]): Promise<number | undef
   const read = (store: ShardStore): Promise<void> =>
     eachEntry(store, SLOT_PREFIX, { keysOnly: true }, ({ key }) => void keys.add(key));
   try {
-    await Promise.all(stores.map((store) => answeredSoon(store, read(store))));
+    await Promise.all(stores.map((store) => respondsSoon(store, read(store))));
   } catch (error) {
     if (error instanceof ShardError) return undefined;
     throw error;

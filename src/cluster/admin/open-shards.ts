@@ -32,7 +32,7 @@ export interface OpenedShards {
 }
 
 /**
- * Opens the stores only for this check; the lanes open their own.
+ * Opens the stores only for this check; the workers open their own.
  * @param lockData locks the data folder to this process, unless it is locked already
  */
 export async function openShards(

@@ -1,12 +1,12 @@
 /** Reads and writes the copies of the shards plan that the shards have. */
 import { getMany, ShardError, type ShardStore } from '../../storage/store.ts';
-import { answeredSoon } from '../../storage/slots/bootstrap.ts';
+import { respondsSoon } from '../../storage/slots/bootstrap.ts';
 import { PLAN_KEY } from '../../storage/slots/records.ts';
 import { decidingShard, decodePlan, encodePlan, type ShardsPlan } from '../../storage/slots/shards-plan.ts';
 
 /** Returns the newest plan of the shards that answer; undefined: nobody has changed the shards yet. */
 export async function readPlan(stores: readonly ShardStore[]): Promise<ShardsPlan | undefined> {
-  const reads = await Promise.allSettled(stores.map((store) => answeredSoon(store, store.get(PLAN_KEY))));
+  const reads = await Promise.allSettled(stores.map((store) => respondsSoon(store, store.get(PLAN_KEY))));
   let newest: ShardsPlan | undefined;
   for (const read of reads) {
     if (read.status !== 'fulfilled' || read.value === undefined) continue;

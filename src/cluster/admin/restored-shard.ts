@@ -7,7 +7,7 @@
  *     in this shard      its counter is raised: above all fencing tokens that it ever gave
  *     came after the copy   created again, empty, with a raised counter
  *     left after the copy   its old record is deleted: another shard has the slot
- *   ──► the key `halted` says how long to wait ──► lanes serve the shard after that time
+ *   ──► the key `halted` says how long to wait ──► workers serve the shard after that time
  *       (worker/maintenance/older-copy.ts)
  *
  * The upper part of a counter is the number of restores that the cluster has had, the lower
@@ -60,7 +60,7 @@ export interface RestoreOptions {
   readonly restoresForgotten?: number;
   /** Unique: names the checkpoints that are written. */
   readonly id: string;
-  /** The shard has lost everything, and no lane has anything of it any more: its slots are made anew, empty. */
+  /** The shard has lost everything, and no worker has anything of it any more: its slots are made anew, empty. */
   readonly isLost?: boolean;
   now(): number;
 }

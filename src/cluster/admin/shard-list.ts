@@ -1,5 +1,5 @@
 /**
- * The shards that this process works with, in the order in which lanes, routing and metrics
+ * The shards that this process works with, in the order in which workers, routing and metrics
  * number them. It follows what an operator applies, without a restart:
  *
  *   a newer plan ──► new shards are opened, weights change, slots begin to move
@@ -7,8 +7,8 @@
  */
 import type { Logger } from 'pino';
 import { changedConnection, nearFirst, type ShardSettings } from '../../platform/config/shards.ts';
-import { type ShardsPlan, wishesOf } from '../../storage/slots/shards-plan.ts';
-import type { LaneShards } from '../../worker/channel/messages.ts';
+import { type ShardsPlan, targetsOf } from '../../storage/slots/shards-plan.ts';
+import type { WorkerShards } from '../../worker/channel/messages.ts';
 
 /** The name of a shard that was removed. */
 const REMOVED = '';
@@ -16,8 +16,8 @@ const REMOVED = '';
 export interface ShardListHost {
   /** Gets ready for a new shard. @throws Error: this process can't use it */
   prepare(shard: ShardSettings): void;
-  /** Tells the lanes and the thread that keeps leases. */
-  tell(change: Omit<LaneShards, 'kind'>): void;
+  /** Tells the workers and the thread that keeps leases. */
+  tell(change: Omit<WorkerShards, 'kind'>): void;
   readonly log: Pick<Logger, 'info' | 'warn' | 'error'>;
 }
 
@@ -53,14 +53,14 @@ export class ShardList {
     return this.settings.filter(({ name }) => name !== REMOVED);
   }
 
-  /** Begins to follow changes. To be called when the lanes run. */
+  /** Begins to follow changes. To be called when the workers run. */
   start(host: ShardListHost): void {
     this.host = host;
     if (this.plan.version > 0) this.tell([]);
     if (this.early !== undefined) this.follow(this.early);
   }
 
-  /** Takes a plan that a lane found in a shard. */
+  /** Takes a plan that a worker found in a shard. */
   follow(plan: ShardsPlan): void {
     const { host, names, settings } = this;
     // A plan from before there were places knows none.
@@ -108,7 +108,7 @@ export class ShardList {
   }
 
   private tell(removed: readonly string[]): void {
-    this.host!.tell({ shards: this.settings, removed, wishes: wishesOf(this.plan) });
+    this.host!.tell({ shards: this.settings, removed, targets: targetsOf(this.plan) });
   }
 }
 

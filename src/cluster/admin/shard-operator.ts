@@ -2,7 +2,7 @@
  * Changes the shards of the running cluster for an operator.
  *
  *   plan    compares where slots are with where another shards file would have them
- *   apply   stores that file's shards as the next plan in all shards. The lanes follow it and
+ *   apply   stores that file's shards as the next plan in all shards. The workers follow it and
  *           move slots by themselves (worker/handover/shard-moves.ts)
  *   pause, resume, undo   store a plan with the same shards
  *
@@ -47,7 +47,7 @@ import { restartNotes, type ShardList } from './shard-list.ts';
 import { countOf, type Homes, homesOf, obstacles, type PlannedMoves, plannedMoves } from './shards-report.ts';
 
 /** The operator asked for something that can't be done. */
-export class OperatorRefusal extends Error {
+export class OperatorRejection extends Error {
   override readonly name = 'OperatorRefusal';
   readonly code: ErrorCode;
 
@@ -223,7 +223,7 @@ export class ShardOperator {
     const old = [...routing.map.living()].find(({ info }) => info.knowsMoves !== true);
     if (old !== undefined) {
       const { address, version: its } = old.info;
-      throw refused(
+      throw rejected(
         `process ${address} has version ${its}, which knows no moves between shards: upgrade it first`,
       );
     }
@@ -243,7 +243,7 @@ export class ShardOperator {
   async setPaused(paused: boolean, by: string, movesPerSecond?: number): Promise<void> {
     const { list } = this.dependencies;
     const { plan } = list;
-    if (plan.version === 0) throw refused('the shards have not been changed since the birth of the cluster');
+    if (plan.version === 0) throw rejected('the shards have not been changed since the birth of the cluster');
     const change = { paused, ...(movesPerSecond !== undefined && { movesPerSecond }) };
     await this.withStores(list.current, (stores) => this.decide(stores, plan, change, by));
   }
@@ -257,7 +257,7 @@ export class ShardOperator {
       (name) => before[name] > 0 && !plan.shards.some((shard) => shard.name === name),
     );
     if (plan.version > 0 && gone !== undefined)
-      throw refused(
+      throw rejected(
         `the last change of weights can't be undone, because shard ${gone} was removed since: add it to the shards file and apply that`,
       );
     // A place that was added since keeps its weights: its slots must be somewhere.
@@ -268,7 +268,7 @@ export class ShardOperator {
       places.has(shard.place?.name) ? { ...shard, weight: weightIn(before, shard.name) } : shard,
     );
     if (plan.version === 0 || areSameWeights(weightsOf({ shards }), weightsOf(plan)))
-      throw refused('there is no change to undo');
+      throw rejected('there is no change to undo');
     await this.withStores(list.current, (stores) =>
       this.decide(stores, plan, { shards, movesPerSecond, paused: false }, by),
     );
@@ -280,12 +280,12 @@ export class ShardOperator {
     const own = this.shardNamed(shard);
     return this.repair(own, this.siblingsOf(own), async (store, others) => {
       if (!(await hasData(store)))
-        throw refused(
+        throw rejected(
           `shard ${shard} has lost its data: restore a backup first, or give it up (holdfast shards apply --lost ${shard})`,
         );
       if (unnoticed) await haltShard(store, 'an operator said that it was restored');
       else if ((await store.get(HALTED_KEY)) === undefined)
-        throw refused(`shard ${shard} is not halted: nothing shows that it went back in time`);
+        throw rejected(`shard ${shard} is not halted: nothing shows that it went back in time`);
       await checkUnserved(store);
       const position = await new PositionFiles(dataFolder).read(await shardId(store, randomHex(8)));
       const wait = await waitForLocks(store, others, longestTtlMs);
@@ -300,7 +300,7 @@ export class ShardOperator {
   /** Gives the cluster back the slots of a shard that has lost everything. */
   async lost(name: string, longestTtlMs?: number): Promise<object> {
     const shard = this.shardNamed(name);
-    if (shard.engine !== 'etcd') throw refused(`shard ${name} is a folder: restore a copy of it`);
+    if (shard.engine !== 'etcd') throw rejected(`shard ${name} is a folder: restore a copy of it`);
     const options = { ...this.restoreOptions(), longestTtlMs };
     const siblings = this.siblingsOf(shard);
     const all = this.dependencies.list.current;
@@ -326,8 +326,8 @@ export class ShardOperator {
       try {
         return await work(store, rest);
       } catch (error) {
-        if (error instanceof NotLost) throw refused(error.message);
-        if (error instanceof ShardChanged) throw new OperatorRefusal('shards_changed', error.message);
+        if (error instanceof NotLost) throw rejected(error.message);
+        if (error instanceof ShardChanged) throw new OperatorRejection('shards_changed', error.message);
         throw error;
       }
     });
@@ -340,7 +340,7 @@ export class ShardOperator {
 
   private shardNamed(name: string): ShardSettings {
     const shard = this.dependencies.list.current.find((one) => one.name === name);
-    if (shard === undefined) throw refused(`there is no shard ${name}`);
+    if (shard === undefined) throw rejected(`there is no shard ${name}`);
     return shard;
   }
 
@@ -375,7 +375,7 @@ export class ShardOperator {
       const isLate = clock.now() >= until;
       if (unknown === 0 || (isLate && onlyAdds)) return homes;
       if (isLate)
-        throw new OperatorRefusal(
+        throw new OperatorRejection(
           'shard_unavailable',
           `nobody serves ${unknown} of the ${homes.size} slots yet, so it is not known in which shard they are: try again when all shards are up`,
         );
@@ -393,7 +393,7 @@ export class ShardOperator {
   private checkKept({ shards: wanted, places }: ShardsFile): void {
     const [now, then] = [this.places, places].map(textOf);
     if (now !== then)
-      throw refused(
+      throw rejected(
         `the places are ${now}, not ${then}: to change them, restart the processes with the new file (docs/operating/regions.md)`,
       );
     for (const { name, engine, place } of this.dependencies.list.current) {
@@ -402,7 +402,7 @@ export class ShardOperator {
       const [before, after] =
         shard.engine === engine ? [place?.name, shard.place?.name] : [engine, shard.engine];
       if (before !== after)
-        throw refused(
+        throw rejected(
           `shard ${name} is ${shard.engine === engine ? 'in ' : ''}${before}, not ${after}: add a shard with another name, and give this one weight 0`,
         );
     }
@@ -415,7 +415,7 @@ export class ShardOperator {
       const slots = countOf(homes, name);
       if (slots > 0) throw notEmpty(name, slots);
       if (weight > 0 && plan.version > 0 && !plan.paused)
-        throw refused(
+        throw rejected(
           `slots may be on their way to shard ${name}: give it weight 0 and apply that, then delete its lines`,
         );
     }
@@ -444,7 +444,7 @@ export class ShardOperator {
     try {
       return await work(stores);
     } catch (error) {
-      if (error instanceof ShardError) throw new OperatorRefusal('shard_unavailable', error.message);
+      if (error instanceof ShardError) throw new OperatorRejection('shard_unavailable', error.message);
       throw error;
     } finally {
       await Promise.all(stores.map((store) => store.close()));
@@ -457,9 +457,9 @@ export class ShardOperator {
       await this.open(stores, file);
       await raiseFormat(stores);
     } catch (error) {
-      if (error instanceof ClusterMismatch) throw refused(error.message);
+      if (error instanceof ClusterMismatch) throw rejected(error.message);
       if (!(error instanceof ClusterUnreachable)) throw error;
-      throw new OperatorRefusal('shard_unavailable', error.message);
+      throw new OperatorRejection('shard_unavailable', error.message);
     }
   }
 
@@ -554,28 +554,28 @@ function loadOf(
 async function checkUnserved(store: ShardStore): Promise<void> {
   for (const { value } of (await store.range(TERM_PREFIX, prefixEnd(TERM_PREFIX), { limit: 1 })).entries) {
     const { address, version } = decodeTermRecord(value);
-    throw refused(
+    throw rejected(
       `process ${address} with version ${version} serves shard ${store.name} all the same: stop it first`,
     );
   }
 }
 
-function notEmpty(name: string, slots: number): OperatorRefusal {
-  return refused(
+function notEmpty(name: string, slots: number): OperatorRejection {
+  return rejected(
     `shard ${name} still has ${slots} slots: give it weight 0 and apply that; its lines can be deleted once it has none`,
   );
 }
 
-function changed({ version, at, by }: ShardsPlan): OperatorRefusal {
+function changed({ version, at, by }: ShardsPlan): OperatorRejection {
   const who = by === '' ? 'somebody' : by;
-  return new OperatorRefusal(
+  return new OperatorRejection(
     'shards_changed',
     `${who} has changed the shards meanwhile (version ${version}, ${at})`,
   );
 }
 
-function refused(detail: string): OperatorRefusal {
-  return new OperatorRefusal('shards_refused', detail);
+function rejected(detail: string): OperatorRejection {
+  return new OperatorRejection('shards_refused', detail);
 }
 
 function sum<T>(all: Iterable<T>, of: (one: T) => number): number {

@@ -15,7 +15,7 @@ export interface PlannedMoves {
   bytes: number;
 }
 
-/** By slot: the name of its shard; undefined: no lane says that it has the slot. */
+/** By slot: the name of its shard; undefined: no worker says that it has the slot. */
 export type Homes = ReadonlyMap<number, string | undefined>;
 
 export function homesOf({ names }: ShardList, routing: Routing): Homes {

@@ -59,7 +59,7 @@ export async function place(
 }
 
 /**
- * The same when the shard has lost everything, and no lane has anything of it any more. A slot
+ * The same when the shard has lost everything, and no worker has anything of it any more. A slot
  * that is in no other shard and not on its way to one was in the lost one.
  */
 export async function placeLost(

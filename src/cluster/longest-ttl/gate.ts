@@ -2,7 +2,7 @@
  * Holds back ops whose TTL is longer than what the shards have noted: if one of them is lost, the
  * others must know for how long clients may still rely on its locks (records.ts).
  *
- *   held back ──► a lane is asked to note it ──► noted: the op is routed
+ *   held back ──► a worker is asked to note it ──► noted: the op is routed
  *                                            └─► it can't be noted now: `shard_unavailable`
  *
  * That happens a few times in the life of a cluster, and once in that of a process. All other ops
@@ -15,12 +15,12 @@ import { classOfDelays } from './records.ts';
 export class LongTtls {
   private ttlMsMax = Infinity;
   private lockDelayMsMax = Infinity;
-  /** What a lane is noting just now; 0: nothing. */
+  /** What a worker is noting just now; 0: nothing. */
   private askedMs = 0;
   private ask: (ttlMs: number) => void = () => {};
 
   /** From now on longer TTLs than those that need no note are held back until `ask` has them noted. */
-  noteBy(ask: (ttlMs: number) => void): void {
+  recordWith(ask: (ttlMs: number) => void): void {
     this.ask = ask;
     this.allow(LIMITS.ttlUnnotedMs);
   }
@@ -39,7 +39,7 @@ export class LongTtls {
     return true;
   }
 
-  /** A lane has noted this TTL. Returns false if that is less than it was asked for. */
+  /** A worker has noted this TTL. Returns false if that is less than it was asked for. */
   noted(ttlMs: number): boolean {
     const isDone = ttlMs >= this.askedMs;
     this.askedMs = 0;

@@ -22,13 +22,13 @@ import {
   type TermRecord,
 } from '../../storage/slots/records.ts';
 
-const NOTE_KEY = 'holdfast/longest-ttl';
+const TTL_RECORD_KEY = 'holdfast/longest-ttl';
 /** TTLs are noted in classes, each twice as long as the one before: a cluster makes at most eleven notes in its life. */
 const CLASS_FACTOR = 2;
 /** With one of them lost, another one still has the note. */
 const SHARDS_THAT_KNOW = 2;
 
-export interface TtlNote {
+export interface TtlRecord {
   /** Nobody lets a longer TTL through, except programs that note nothing. */
   readonly askedMs: number;
   /** Another shard has this, or more, as `askedMs`. */
@@ -37,12 +37,12 @@ export interface TtlNote {
   readonly keptMs: number;
 }
 
-export interface SeenNote {
-  readonly note: TtlNote;
+export interface SeenTtlRecord {
+  readonly note: TtlRecord;
   readonly modRevision: number;
 }
 
-const NO_NOTE: TtlNote = { askedMs: 0, notedMs: 0, keptMs: 0 };
+const EMPTY_TTL_RECORD: TtlRecord = { askedMs: 0, notedMs: 0, keptMs: 0 };
 
 /** How long a lock can still be held that was granted until now with this TTL. */
 export function untilFreeMs(ttlMs: number): number {
@@ -67,48 +67,55 @@ export function classOfDelays(): number {
 }
 
 /** How long clients may still rely on a lock of another shard, if all its programs kept these notes. */
-export function promisedMs({ askedMs }: TtlNote): number {
+export function promisedMs({ askedMs }: TtlRecord): number {
   const isShort = askedMs <= LIMITS.ttlUnnotedMs;
   return untilFreeMs(isShort ? LIMITS.ttlUnnotedMs : askedMs + LIMITS.lockDelayMsMax);
 }
 
-export async function readNote(store: ShardStore): Promise<SeenNote> {
-  const entry = await store.get(NOTE_KEY);
-  if (entry === undefined) return { note: NO_NOTE, modRevision: 0 };
-  const note = JSON.parse(Buffer.from(entry.value).toString('utf8')) as TtlNote;
+export async function readTtlRecord(store: ShardStore): Promise<SeenTtlRecord> {
+  const entry = await store.get(TTL_RECORD_KEY);
+  if (entry === undefined) return { note: EMPTY_TTL_RECORD, modRevision: 0 };
+  const note = JSON.parse(Buffer.from(entry.value).toString('utf8')) as TtlRecord;
   return { note, modRevision: entry.modRevision };
 }
 
 /** Notes in a shard of a new cluster, which nobody serves yet, that no program has ever granted anything. */
-export async function noteBirth(store: ShardStore): Promise<void> {
-  await replaceNote(store, { note: NO_NOTE, modRevision: 0 }, { ...NO_NOTE, keptMs: keptMsMax() });
+export async function recordBootstrap(store: ShardStore): Promise<void> {
+  await replaceTtlRecord(
+    store,
+    { note: EMPTY_TTL_RECORD, modRevision: 0 },
+    { ...EMPTY_TTL_RECORD, keptMs: keptMsMax() },
+  );
 }
 
 /** Replaces the note that was seen. Returns undefined if somebody else has done that. */
-export async function replaceNote(
+export async function replaceTtlRecord(
   store: ShardStore,
-  { modRevision }: SeenNote,
-  note: TtlNote,
-): Promise<SeenNote | undefined> {
-  const compares = [{ key: NOTE_KEY, modRevision }];
-  const changes = [{ put: NOTE_KEY, value: Buffer.from(JSON.stringify(note)) }];
+  { modRevision }: SeenTtlRecord,
+  note: TtlRecord,
+): Promise<SeenTtlRecord | undefined> {
+  const compares = [{ key: TTL_RECORD_KEY, modRevision }];
+  const changes = [{ put: TTL_RECORD_KEY, value: Buffer.from(JSON.stringify(note)) }];
   const { succeeded, revision } = await store.txn({ compares, changes });
   return succeeded ? { note, modRevision: revision } : undefined;
 }
 
 /** @param change returns the same object if nothing is to be written */
-export async function changeNote(store: ShardStore, change: (note: TtlNote) => TtlNote): Promise<SeenNote> {
+export async function changeTtlRecord(
+  store: ShardStore,
+  change: (note: TtlRecord) => TtlRecord,
+): Promise<SeenTtlRecord> {
   for (;;) {
-    const seen = await readNote(store);
+    const seen = await readTtlRecord(store);
     const next = change(seen.note);
-    const written = next === seen.note ? seen : await replaceNote(store, seen, next);
+    const written = next === seen.note ? seen : await replaceTtlRecord(store, seen, next);
     if (written !== undefined) return written;
   }
 }
 
 /** What several shards know together. */
-export function mergeNotes(notes: readonly TtlNote[]): TtlNote {
-  if (notes.length === 0) return NO_NOTE;
+export function mergeTtlRecords(notes: readonly TtlRecord[]): TtlRecord {
+  if (notes.length === 0) return EMPTY_TTL_RECORD;
   return {
     askedMs: Math.max(...notes.map(({ askedMs }) => askedMs)),
     notedMs: Math.max(...notes.map(({ notedMs }) => notedMs)),
@@ -117,7 +124,7 @@ export function mergeNotes(notes: readonly TtlNote[]): TtlNote {
 }
 
 /** The same note with these TTLs, or longer ones if it had them. */
-export function withTtls(note: TtlNote, askedMs: number, notedMs: number): TtlNote {
+export function withTtls(note: TtlRecord, askedMs: number, notedMs: number): TtlRecord {
   if (note.askedMs >= askedMs && note.notedMs >= notedMs) return note;
   return { ...note, askedMs: Math.max(note.askedMs, askedMs), notedMs: Math.max(note.notedMs, notedMs) };
 }
@@ -127,10 +134,10 @@ export function withTtls(note: TtlNote, askedMs: number, notedMs: number): TtlNo
  * @param places the shards of each place: those of the others know nothing of the slots there
  * @throws Error: too few shards answer
  */
-export async function noteTtl(places: readonly (readonly ShardStore[])[], ttlMs: number): Promise<number> {
+export async function recordTtl(places: readonly (readonly ShardStore[])[], ttlMs: number): Promise<number> {
   const classMs = classOf(ttlMs);
-  const isNoted = async (store: ShardStore): Promise<void> => {
-    const { note } = await readNote(store);
+  const isRecorded = async (store: ShardStore): Promise<void> => {
+    const { note } = await readTtlRecord(store);
     if (note.notedMs < classMs) throw new Error(`shard ${store.name} has no note`);
   };
   const write = async (): Promise<void> => {
@@ -138,21 +145,21 @@ export async function noteTtl(places: readonly (readonly ShardStore[])[], ttlMs:
     await changeInTwo(places, (note) => withTtls(note, classMs, classMs));
   };
   // One shard that knows it is enough, whoever else is down.
-  await Promise.any([write(), ...places.flat().map(isNoted)]);
+  await Promise.any([write(), ...places.flat().map(isRecorded)]);
   return classMs;
 }
 
 /** Resolves when two shards of each place have the change, or its only one. The others get it when they answer. */
 async function changeInTwo(
   places: readonly (readonly ShardStore[])[],
-  change: (note: TtlNote) => TtlNote,
+  change: (note: TtlRecord) => TtlRecord,
 ): Promise<void> {
   await Promise.all(
     places.map((stores) => {
       const needed = Math.min(SHARDS_THAT_KNOW, stores.length);
       return settleSome(
         needed,
-        stores.map((store) => changeNote(store, change)),
+        stores.map((store) => changeTtlRecord(store, change)),
       );
     }),
   );
@@ -173,7 +180,7 @@ function settleSome(needed: number, all: readonly Promise<unknown>[]): Promise<v
 
 // ---- which programs keep notes
 
-export function keepsNotes(term: Pick<TermRecord, 'formats'>): boolean {
+export function recordsTtls(term: Pick<TermRecord, 'formats'>): boolean {
   return writableFormats([term]).ttls > 0;
 }
 
@@ -192,7 +199,7 @@ export function ownerToLookUp({ owner, next, notesTtls }: SlotRecord): string | 
 }
 
 /** Returns those of the terms that are over whose programs kept no notes, or whose journals are gone. */
-export async function withoutNotes(store: ShardStore, terms: Iterable<string>): Promise<string[]> {
+export async function withoutTtlRecords(store: ShardStore, terms: Iterable<string>): Promise<string[]> {
   const all = [...terms];
   const entries = await Promise.all(all.map((term) => store.get(journalKey(term, 0))));
   return all.filter((_, i) => entries[i] === undefined);
@@ -209,7 +216,7 @@ export async function hasOlderOwner(store: ShardStore, judged: ReadonlySet<strin
       const last = ownerToLookUp(decodeSlotRecord(value));
       if (last !== undefined && !judged.has(last)) owners.add(last);
     });
-    const found = await withoutNotes(store, owners);
+    const found = await withoutTtlRecords(store, owners);
     // The journal of a term can be deleted once no slot names it, perhaps since its name was read.
     if (found.length === 0 || found.some((term) => before.includes(term))) return found.length > 0;
     before = found;

@@ -2,7 +2,7 @@
  * Keeps what one shard knows of the longest TTLs complete (records.ts), in three ways:
  *
  *   TTLs that others have noted, or that older versions granted   are noted here as well
- *   all programs of all shards keep notes     ──► one lane adds up for how long
+ *   all programs of all shards keep notes     ──► one worker adds up for how long
  *   one is found that doesn't                 ──► that time begins anew
  *
  * A program that doesn't is found while its term lives, or when a slot is claimed that it had.
@@ -12,24 +12,24 @@ import { LIMITS } from '../../platform/limits.ts';
 import type { ShardStore } from '../../storage/store.ts';
 import type { SlotRecord, TermRecord } from '../../storage/slots/records.ts';
 import {
-  changeNote,
+  changeTtlRecord,
   classOf,
   hasOlderOwner,
-  keepsNotes,
+  recordsTtls,
   keptMsMax,
   ownerToLookUp,
-  readNote,
-  replaceNote,
-  type SeenNote,
-  withoutNotes,
+  readTtlRecord,
+  replaceTtlRecord,
+  type SeenTtlRecord,
+  withoutTtlRecords,
   withTtls,
 } from './records.ts';
 import type { ShardReport } from '../../worker/shard-report.ts';
-import type { LaneTtls } from './worker-tracker.ts';
+import type { WorkerTtls } from './worker-tracker.ts';
 
 export interface TtlKeeperHost {
   readonly clock: Clock;
-  readonly ttls: LaneTtls;
+  readonly ttls: WorkerTtls;
   readonly counters: { readonly longestTtlMs: number };
 }
 
@@ -40,9 +40,9 @@ export class TtlKeeper {
   private readonly store: ShardStore;
   private readonly host: TtlKeeperHost;
   private readonly report: Pick<ShardReport, 'tasks'>;
-  private seen: SeenNote | undefined;
+  private seen: SeenTtlRecord | undefined;
   private readAt = 0;
-  /** The time from here on is not in `keptMs` yet. undefined: it is not this lane that counts, or notes may be missing. */
+  /** The time from here on is not in `keptMs` yet. undefined: it is not this worker that counts, or notes may be missing. */
   private countedTo: number | undefined;
   private clearedAt = -Infinity;
   /** Terms that need not be looked at again. */
@@ -66,14 +66,14 @@ export class TtlKeeper {
     if (this.judged.size > TERMS_MAX) this.judged.clear();
     let hasOlder = false;
     for (const [id, record] of living) {
-      if (keepsNotes(record)) this.judged.add(id);
+      if (recordsTtls(record)) this.judged.add(id);
       else hasOlder = true;
     }
     if (hasOlder && !this.hasOlder) this.found();
     this.hasOlder = hasOlder;
   }
 
-  /** To be called before this lane claims slots, because that hides who had them. @throws ShardError */
+  /** To be called before this worker claims slots, because that hides who had them. @throws ShardError */
   async beforeClaims(records: Iterable<{ readonly record: SlotRecord }>): Promise<void> {
     const owners = new Set<string>();
     for (const { record } of records) {
@@ -81,8 +81,8 @@ export class TtlKeeper {
       if (last !== undefined && !this.judged.has(last)) owners.add(last);
     }
     if (owners.size === 0) return;
-    const found = await withoutNotes(this.store, owners);
-    // What this lane knows of the slots may be old.
+    const found = await withoutTtlRecords(this.store, owners);
+    // What this worker knows of the slots may be old.
     if (found.length > 0 && (await hasOlderOwner(this.store, this.judged))) {
       this.found();
       await this.clear();
@@ -90,7 +90,7 @@ export class TtlKeeper {
     for (const term of owners) this.judged.add(term);
   }
 
-  /** Does what is due. @param counts whether this lane adds up the time, for all */
+  /** Does what is due. @param counts whether this worker adds up the time, for all */
   async keep(counts: boolean): Promise<void> {
     if (!counts) this.countedTo = undefined;
     if (this.busy) return;
@@ -114,8 +114,8 @@ export class TtlKeeper {
   private async clear(): Promise<void> {
     const now = this.host.clock.now();
     this.countedTo = undefined;
-    // In any case with a write: then a lane that is about to add to the old time can't.
-    this.seen = await changeNote(this.store, (note) => ({ ...note, keptMs: 0 }));
+    // In any case with a write: then a worker that is about to add to the old time can't.
+    this.seen = await changeTtlRecord(this.store, (note) => ({ ...note, keptMs: 0 }));
     this.clearedAt = now;
   }
 
@@ -123,11 +123,11 @@ export class TtlKeeper {
   private async share(): Promise<void> {
     const { clock, ttls, counters } = this.host;
     const now = clock.now();
-    if (this.seen === undefined || now - this.readAt >= LIMITS.ttlNotesEveryMs) {
+    if (this.seen === undefined || now - this.readAt >= LIMITS.ttlRecordsEveryMs) {
       const before = this.seen?.modRevision;
-      this.seen = await readNote(this.store);
+      this.seen = await readTtlRecord(this.store);
       this.readAt = now;
-      // Another lane counts.
+      // Another worker counts.
       if (this.seen.modRevision !== before) this.countedTo = undefined;
     }
     const { note } = this.seen;
@@ -136,7 +136,7 @@ export class TtlKeeper {
     const longestMs = Math.max(ttls.askedMs, counters.longestTtlMs);
     const askedMs = longestMs > LIMITS.ttlUnnotedMs ? classOf(longestMs) : 0;
     if (withTtls(note, askedMs, ttls.notedMs) === note) return;
-    this.seen = await changeNote(this.store, (newest) => withTtls(newest, askedMs, ttls.notedMs));
+    this.seen = await changeTtlRecord(this.store, (newest) => withTtls(newest, askedMs, ttls.notedMs));
     this.countedTo = undefined;
   }
 
@@ -149,11 +149,11 @@ export class TtlKeeper {
       return;
     }
     // Long TTLs of claims that were just taken over are noted meanwhile.
-    this.countedTo ??= now + LIMITS.ttlNotesEveryMs;
+    this.countedTo ??= now + LIMITS.ttlRecordsEveryMs;
     const passedMs = now - this.countedTo;
-    if (passedMs < LIMITS.ttlNotesEveryMs) return;
+    if (passedMs < LIMITS.ttlRecordsEveryMs) return;
     const keptMs = Math.min(keptMsMax(), seen.note.keptMs + Math.floor(passedMs));
     this.countedTo = now;
-    this.seen = await replaceNote(this.store, seen, { ...seen.note, keptMs });
+    this.seen = await replaceTtlRecord(this.store, seen, { ...seen.note, keptMs });
   }
 }

@@ -1,37 +1,37 @@
-/** What a lane knows over all its shards of the longest TTLs, and how it notes new ones there (records.ts). */
+/** What a worker knows over all its shards of the longest TTLs, and how it notes new ones there (records.ts). */
 import { LIMITS } from '../../platform/limits.ts';
 import type { ShardStore } from '../../storage/store.ts';
 import { writableFormats } from '../../storage/slots/formats.ts';
 import type { PlaceRegions } from '../../storage/slots/places.ts';
 import type { TermRecord } from '../../storage/slots/records.ts';
-import { classOfDelays, noteTtl } from './records.ts';
-import type { LaneMessage } from '../../worker/channel/messages.ts';
+import { classOfDelays, recordTtl } from './records.ts';
+import type { WorkerMessage } from '../../worker/channel/messages.ts';
 
-/** The lane's work on a shard. */
-interface NotedShard {
+/** The worker's work on a shard. */
+interface TrackedShard {
   readonly store: ShardStore;
   readonly isStopping: boolean;
   readonly currentTerm: object | undefined;
   readonly living: ReadonlyMap<string, TermRecord>;
 }
 
-export interface LaneTtlsHost {
+export interface WorkerTtlsHost {
   readonly clock: { now(): number };
-  readonly shards: readonly NotedShard[];
+  readonly shards: readonly TrackedShard[];
   placeOf(shard: string): PlaceRegions | undefined;
-  emit(message: LaneMessage): void;
+  emit(message: WorkerMessage): void;
 }
 
-export class LaneTtls {
+export class WorkerTtls {
   /** The longest TTL that each shard has to have as `askedMs`, and as `notedMs`. */
   askedMs = 0;
   notedMs = 0;
   /** When a program was found last that keeps no notes (monotonic ms). */
   foundAt = -Infinity;
-  private readonly host: LaneTtlsHost;
+  private readonly host: WorkerTtlsHost;
   private complainedAt = -Infinity;
 
-  constructor(host: LaneTtlsHost) {
+  constructor(host: WorkerTtlsHost) {
     this.host = host;
   }
 
@@ -44,7 +44,7 @@ export class LaneTtls {
     }
     let notedMs = 0;
     try {
-      notedMs = await noteTtl([...places.values()], ttlMs);
+      notedMs = await recordTtl([...places.values()], ttlMs);
       this.askedMs = Math.max(this.askedMs, notedMs);
     } catch (error) {
       this.complain(ttlMs, error as AggregateError);
@@ -69,7 +69,7 @@ export class LaneTtls {
     return processes.size === 1;
   }
 
-  private shards(): NotedShard[] {
+  private shards(): TrackedShard[] {
     return this.host.shards.filter(({ isStopping }) => !isStopping);
   }
 

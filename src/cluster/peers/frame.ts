@@ -4,7 +4,7 @@
  * and answers the other way.
  *
  *   to the owner                                                         little-endian
- *     frame   := seenRefusals:u32 sentAt:f64 wanted? group*    without groups it is a ping
+ *     frame   := seenRejections:u32 sentAt:f64 wanted? group*    without groups it is a ping
  *     wanted  := ff:8 size:u32 slot:u16*               all slots that requests of the sender wait for, in rising order
  *     group   := term:8 size:u32 forward*              the 16 hex digits of the term; bytes of its forwards
  *     forward                                          as in forward.ts
@@ -19,8 +19,8 @@
  * - `sentAt`: when the first forward was put into the frame, or earlier, on the
  *   owner's clock. So arrival − sentAt is never less than the frame's age, and the
  *   owner can recognise forwards that their sender has given up.
- * - `seenRefusals`: how many `not_owner` answers on this socket the sender had
- *   received by then. Forwards that it added before it knew of a refusal could
+ * - `seenRejections`: how many `not_owner` answers on this socket the sender had
+ *   received by then. Forwards that it added before it knew of a rejection could
  *   overtake the refused op, so the owner refuses them as well.
  * - `wanted`: replaces the sender's earlier list on this socket, which is empty at
  *   first. It begins like a group whose term has all bits set. Terms are 64 random
@@ -29,7 +29,7 @@
  */
 import { CODES } from '../../platform/errors.ts';
 import type { Op } from '../../platform/op.ts';
-import { Answer, ANSWER_HEAD_BYTES, Section, writeAnswer } from '../../protocol/binary/response.ts';
+import { OpResponse, RESPONSE_HEAD_BYTES, Section, writeResponse } from '../../protocol/binary/response.ts';
 import { type ByteSource, GrowingBytes } from '../../protocol/bytes.ts';
 import { readForward, writeForward } from './forward.ts';
 
@@ -41,9 +41,9 @@ export const FRAME_SEAL_BYTES = 256 * 1024;
 
 const FRAME_HEAD_BYTES = 12;
 const GROUP_HEAD_BYTES = 12;
-/** Either half of the term that marks the wanted slots; no lane has it. */
+/** Either half of the term that marks the wanted slots; no worker has it. */
 const WANTED_HALF = 0xffff_ffff;
-const PONG_BYTES = ANSWER_HEAD_BYTES + 12;
+const PONG_BYTES = RESPONSE_HEAD_BYTES + 12;
 
 interface Group {
   term: string;
@@ -72,12 +72,12 @@ export class FrameWriter {
    *
    * @param wanted in rising order; undefined if the list has not changed
    */
-  seal(seenRefusals: number, sentAt: number, wanted?: Uint16Array): Uint8Array {
+  seal(seenRejections: number, sentAt: number, wanted?: Uint16Array): Uint8Array {
     const { out } = this;
     const wantedBytes = wanted === undefined ? 0 : GROUP_HEAD_BYTES + 2 * wanted.length;
     out.reset();
     out.ensure(FRAME_HEAD_BYTES + wantedBytes + this.length + this.used * GROUP_HEAD_BYTES);
-    out.view.setUint32(0, seenRefusals, true);
+    out.view.setUint32(0, seenRejections, true);
     out.view.setFloat64(4, sentAt, true);
     if (wanted !== undefined) writeWanted(out.view, FRAME_HEAD_BYTES, wanted);
     let at = FRAME_HEAD_BYTES + wantedBytes;
@@ -140,7 +140,7 @@ const TERM_TEXTS_MAX = 256;
 
 /** Reads a frame that was sent to the owner: a cursor over its forwards. */
 export class FrameReader {
-  seenRefusals = 0;
+  seenRejections = 0;
   sentAt = 0;
   /** Number of forwards in the frame. */
   count = 0;
@@ -165,7 +165,7 @@ export class FrameReader {
     this.bytes = bytes;
     this.view = view;
     if (bytes.length < FRAME_HEAD_BYTES) return false;
-    this.seenRefusals = view.getUint32(0, true);
+    this.seenRejections = view.getUint32(0, true);
     this.sentAt = view.getFloat64(4, true);
     this.count = 0;
     const groups = this.readWanted();
@@ -236,7 +236,7 @@ export class FrameReader {
   }
 }
 
-const answer = new Answer();
+const response = new OpResponse();
 const forward = new GrowingBytes();
 const pong = new GrowingBytes();
 
@@ -244,20 +244,20 @@ const pong = new GrowingBytes();
 export function writeNotOwner(out: GrowingBytes, op: Op): void {
   forward.reset();
   writeForward(forward, op, op.id, 0);
-  answer.id = op.id;
-  answer.status = CODES.not_owner.status;
-  answer.code = CODES.not_owner.wire;
-  answer.sections = Section.detail;
-  answer.detailBytes = forward.bytes;
-  answer.detailAt = 0;
-  answer.detailLength = forward.length;
-  writeAnswer(out, answer);
+  response.id = op.id;
+  response.status = CODES.not_owner.status;
+  response.code = CODES.not_owner.wire;
+  response.sections = Section.detail;
+  response.detailBytes = forward.bytes;
+  response.detailAt = 0;
+  response.detailLength = forward.length;
+  writeResponse(out, response);
 }
 
 /** Points `op` at the forward in the answer `not_owner` at source[at, end). False: there is no valid forward in it. */
 export function readNotOwner(source: ByteSource, at: number, end: number, op: Op): boolean {
   const { bytes, view } = source;
-  const from = at + ANSWER_HEAD_BYTES + 2;
+  const from = at + RESPONSE_HEAD_BYTES + 2;
   if (from > end || view.getUint8(at + 11) !== Section.detail) return false;
   if (from + view.getUint16(from - 2, true) !== end) return false;
   return readForward(bytes, view, from, end, op) === end && op.id === view.getUint32(at + 4, true);
@@ -266,14 +266,14 @@ export function readNotOwner(source: ByteSource, at: number, end: number, op: Op
 /** Appends the answer to a ping. */
 export function writePong(out: GrowingBytes, now: number): void {
   pong.view.setFloat64(0, now, true);
-  answer.id = NO_FORWARD;
-  answer.status = 200;
-  answer.code = 0;
-  answer.sections = Section.detail;
-  answer.detailBytes = pong.bytes;
-  answer.detailAt = 0;
-  answer.detailLength = 8;
-  writeAnswer(out, answer);
+  response.id = NO_FORWARD;
+  response.status = 200;
+  response.code = 0;
+  response.sections = Section.detail;
+  response.detailBytes = pong.bytes;
+  response.detailAt = 0;
+  response.detailLength = 8;
+  writeResponse(out, response);
 }
 
 /** Returns the owner's clock from the answer to a ping at source[at, end); NaN if this is no such answer. */
@@ -283,17 +283,17 @@ export function readPong({ view }: ByteSource, at: number, end: number): number 
     view.getUint32(at + 4, true) === NO_FORWARD &&
     view.getUint8(at + 10) === 0 &&
     view.getUint8(at + 11) === Section.detail &&
-    view.getUint32(at + ANSWER_HEAD_BYTES, true) === 8;
-  return isPong ? view.getFloat64(at + ANSWER_HEAD_BYTES + 4, true) : NaN;
+    view.getUint32(at + RESPONSE_HEAD_BYTES, true) === 8;
+  return isPong ? view.getFloat64(at + RESPONSE_HEAD_BYTES + 4, true) : NaN;
 }
 
 /** Returns the number of answers in the frame, or -1 if it is empty or their sizes don't add up to its length. */
-export function countAnswers({ view, length }: ByteSource): number {
+export function countResponses({ view, length }: ByteSource): number {
   let count = 0;
   let at = 0;
-  while (at + ANSWER_HEAD_BYTES <= length) {
+  while (at + RESPONSE_HEAD_BYTES <= length) {
     const size = view.getUint32(at, true);
-    if (size < ANSWER_HEAD_BYTES) return -1;
+    if (size < RESPONSE_HEAD_BYTES) return -1;
     at += size;
     count++;
   }

@@ -13,7 +13,7 @@
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind, OpFlag, type Op } from '../../platform/op.ts';
 import type { GrowingBytes } from '../../protocol/bytes.ts';
-import { writeRefusal } from '../../protocol/binary/rejection.ts';
+import { writeRejection } from '../../protocol/binary/rejection.ts';
 
 /** Enough for LIMITS.peerRequestsMax in flight and LIMITS.standingMax attached. */
 const INDEX_BITS = 18;
@@ -94,8 +94,8 @@ export class InFlight {
 
   /** Appends the answer to a forward that was given up. A write may have taken effect, or may still do so. */
   writeGivenUp(out: GrowingBytes, i: number): void {
-    if (READS.has(this.kind[i])) writeRefusal(out, this.id[i], 'shard_unavailable');
-    else writeRefusal(out, this.id[i], 'outcome_unknown', this.tokenOf(i));
+    if (READS.has(this.kind[i])) writeRejection(out, this.id[i], 'shard_unavailable');
+    else writeRejection(out, this.id[i], 'outcome_unknown', this.tokenOf(i));
   }
 
   /** Sets the fields of `op` that the forward didn't carry. */
@@ -112,7 +112,7 @@ export class InFlight {
 
   /**
    * Attaches a wait or watch at its first answer. From then on a watch has no
-   * time-out, and that of a wait begins when its waiting time is over. False: it
+   * timeout, and that of a wait begins when its waiting time is over. False: it
    * was attached before.
    */
   attach(i: number): boolean {

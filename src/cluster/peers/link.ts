@@ -31,17 +31,24 @@ import { CODES } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind, Op } from '../../platform/op.ts';
 import {
-  ANSWER_ID_AT,
-  ANSWER_STATUS_AT,
-  AnswerBytes,
+  RESPONSE_ID_AT,
+  RESPONSE_STATUS_AT,
+  ResponseBytes,
   Event,
   FINAL_STATUS_MIN,
 } from '../../protocol/binary/response.ts';
-import { ANSWER_CODE_AT } from '../../protocol/binary/response-peek.ts';
-import { countAnswers, FRAME_SEAL_BYTES, FrameWriter, NO_FORWARD, readNotOwner, readPong } from './frame.ts';
+import { RESPONSE_CODE_AT } from '../../protocol/binary/response-peek.ts';
+import {
+  countResponses,
+  FRAME_SEAL_BYTES,
+  FrameWriter,
+  NO_FORWARD,
+  readNotOwner,
+  readPong,
+} from './frame.ts';
 import { Opener, type PeerIdentity, type RandomBytes } from './handshake.ts';
 import { InFlight } from './in-flight.ts';
-import { AnswerGroups, type Deliver } from './response-groups.ts';
+import { ResponseGroups, type Deliver } from './response-groups.ts';
 import { WantedSlotsUpdate } from './wanted-slots-update.ts';
 import type { OpenWire, Wire } from './wire.ts';
 
@@ -86,9 +93,9 @@ export interface LinkSettings {
 
 const RETRY_MS_MAX = 4 * LIMITS.peerConnectMs;
 /** How long a peer that lost a slot has to send the last answers to its waits and watches. */
-const LAST_WAIT_ANSWERS_MS = LIMITS.termPollMs;
+const LAST_WAIT_RESPONSES_MS = LIMITS.termPollMs;
 /** How long to wait, at most, for the owner's own answer to a request whose time is over. */
-const LAST_ANSWER_MS_MAX = 500;
+const LAST_RESPONSE_MS_MAX = 500;
 
 export class PeerLink {
   readonly process: string;
@@ -105,17 +112,17 @@ export class PeerLink {
   private retiring = false;
   private readonly inFlight = new InFlight();
   private readonly frame = new FrameWriter();
-  private readonly groups = new AnswerGroups();
+  private readonly groups = new ResponseGroups();
   /** The frame of answers that is being read. */
-  private readonly source = new AnswerBytes(new ArrayBuffer(0));
+  private readonly source = new ResponseBytes(new ArrayBuffer(0));
   /** Answers to forwards that were given up. */
-  private readonly ownAnswers = new AnswerBytes();
+  private readonly ownResponses = new ResponseBytes();
   private readonly op = new Op();
   /** When the first forward was put into the open frame. */
   private frameBegunAt = 0;
   private deferred = false;
   private readonly wanted = new WantedSlotsUpdate();
-  private seenRefusals = 0;
+  private seenRejections = 0;
   /** The peer's clock minus this process's clock; at most the true value. */
   private clockOffset = 0;
   private failures = 0;
@@ -136,7 +143,7 @@ export class PeerLink {
     this.address = address;
     this.tls = tls;
     this.giveUpAfterMs =
-      settings.requestTimeoutMs + Math.min(LAST_ANSWER_MS_MAX, settings.requestTimeoutMs / 2);
+      settings.requestTimeoutMs + Math.min(LAST_RESPONSE_MS_MAX, settings.requestTimeoutMs / 2);
     this.sweptAt = settings.clock.now();
     if (settings.identity.key === undefined && !isLoopbackAddress(address)) {
       this.state = 'barred';
@@ -181,7 +188,7 @@ export class PeerLink {
 
   /** The peer no longer owns these slots. Gives up their waits and watches after a short time for the last answers. */
   endWaitsAndWatches(slots: ReadonlySet<number>): void {
-    this.inFlight.limitAge(slots, this.settings.clock.now() + LAST_WAIT_ANSWERS_MS - this.giveUpAfterMs);
+    this.inFlight.limitAge(slots, this.settings.clock.now() + LAST_WAIT_RESPONSES_MS - this.giveUpAfterMs);
   }
 
   /** Connects, sends pings and gives up late forwards. Called several times a second. */
@@ -248,7 +255,7 @@ export class PeerLink {
     source.bytes = frame;
     source.view = new DataView(frame.buffer, frame.byteOffset, frame.length);
     source.length = frame.length;
-    const fault = countAnswers(source) < 0 ? 'malformed answers' : this.takeAnswers(now);
+    const fault = countResponses(source) < 0 ? 'malformed answers' : this.takeResponses(now);
     this.groups.deliver(source, this.settings.deliver);
     if (fault !== '') this.down(fault, now);
   }
@@ -263,7 +270,7 @@ export class PeerLink {
     this.detail = '';
     this.since = now;
     this.pingedAt = now;
-    this.seenRefusals = 0;
+    this.seenRejections = 0;
     if (this.wanted.restart()) this.flushLater();
     this.clockOffset = opener.acceptorNow - now;
     this.settings.log.info({ process: this.process, address: this.address }, 'connected to a peer');
@@ -271,16 +278,16 @@ export class PeerLink {
   }
 
   /** Matches every answer of the frame with its forward. Returns what is wrong with the frame, or ''. */
-  private takeAnswers(now: number): string {
+  private takeResponses(now: number): string {
     const { source, inFlight } = this;
     const { view, length } = source;
     for (let at = 0; at < length;) {
       const end = at + view.getUint32(at, true);
-      const id = view.getUint32(at + ANSWER_ID_AT, true);
-      const status = view.getUint16(at + ANSWER_STATUS_AT, true);
+      const id = view.getUint32(at + RESPONSE_ID_AT, true);
+      const status = view.getUint16(at + RESPONSE_STATUS_AT, true);
       if (status < FINAL_STATUS_MIN) {
         this.takeInterim(id, status, at, end);
-      } else if (view.getUint8(at + ANSWER_CODE_AT) === CODES.not_owner.wire) {
+      } else if (view.getUint8(at + RESPONSE_CODE_AT) === CODES.not_owner.wire) {
         if (!this.takeNotOwner(at, end)) return 'a refusal that does not match its forward';
       } else if (id === NO_FORWARD) {
         const peerNow = readPong(source, at, end);
@@ -289,7 +296,7 @@ export class PeerLink {
       } else {
         const i = inFlight.find(id);
         if (i >= 0) {
-          view.setUint32(at + ANSWER_ID_AT, inFlight.id[i], true);
+          view.setUint32(at + RESPONSE_ID_AT, inFlight.id[i], true);
           this.groups.add(inFlight.connection[i], at, end);
           this.finish(i);
         }
@@ -303,22 +310,22 @@ export class PeerLink {
   private takeInterim(id: number, status: number, at: number, end: number): void {
     const { source, inFlight } = this;
     if (status > Event.changed) {
-      source.view.setUint32(at + ANSWER_ID_AT, NO_FORWARD, true);
+      source.view.setUint32(at + RESPONSE_ID_AT, NO_FORWARD, true);
       this.groups.add(id, at, end);
       return;
     }
     const i = inFlight.find(id);
     if (i < 0) return;
-    source.view.setUint32(at + ANSWER_ID_AT, inFlight.id[i], true);
+    source.view.setUint32(at + RESPONSE_ID_AT, inFlight.id[i], true);
     this.groups.add(inFlight.connection[i], at, end);
     if (inFlight.attach(i)) this.settings.routing.forwardDone(inFlight.slot[i]);
   }
 
-  /** The peer refused a forward with `not_owner`: routes the op again. False: the refusal is malformed. */
+  /** The peer refused a forward with `not_owner`: routes the op again. False: the rejection is malformed. */
   private takeNotOwner(at: number, end: number): boolean {
-    // The open frame may have newer ops of the slot. Sent with the old `seenRefusals`, they are refused as well.
+    // The open frame may have newer ops of the slot. Sent with the old `seenRejections`, they are refused as well.
     this.flush();
-    this.seenRefusals = (this.seenRefusals + 1) >>> 0;
+    this.seenRejections = (this.seenRejections + 1) >>> 0;
     const { op, inFlight, source } = this;
     if (!readNotOwner(source, at, end, op)) return false;
     const i = inFlight.find(op.id);
@@ -355,7 +362,7 @@ export class PeerLink {
       if (wanted === undefined) return;
       this.frameBegunAt = this.settings.clock.now();
     }
-    this.wire!.send(this.frame.seal(this.seenRefusals, this.frameBegunAt + this.clockOffset, wanted));
+    this.wire!.send(this.frame.seal(this.seenRejections, this.frameBegunAt + this.clockOffset, wanted));
   }
 
   /** The wanted slots, if the peer doesn't know them yet. A slow peer gets only the latest ones, when it has caught up. */
@@ -371,20 +378,20 @@ export class PeerLink {
     this.giveUp(this.inFlight.receivedBy(now - this.giveUpAfterMs));
     if (now - this.pingedAt < LIMITS.peerPingMs) return;
     this.pingedAt = now;
-    this.wire!.send(this.frame.seal(this.seenRefusals, now + this.clockOffset));
+    this.wire!.send(this.frame.seal(this.seenRejections, now + this.clockOffset));
   }
 
   /** Answers the forwards in place of the peer. They may have taken effect, or may still do so. */
   private giveUp(indexes: readonly number[]): void {
-    const { ownAnswers, groups, inFlight } = this;
+    const { ownResponses, groups, inFlight } = this;
     if (indexes.length === 0) return;
-    ownAnswers.reset();
+    ownResponses.reset();
     for (const i of indexes) {
-      const at = ownAnswers.length;
-      inFlight.writeGivenUp(ownAnswers, i);
-      groups.add(inFlight.connection[i], at, ownAnswers.length);
+      const at = ownResponses.length;
+      inFlight.writeGivenUp(ownResponses, i);
+      groups.add(inFlight.connection[i], at, ownResponses.length);
     }
-    groups.deliver(ownAnswers, this.settings.deliver);
+    groups.deliver(ownResponses, this.settings.deliver);
     for (const i of indexes) this.finish(i);
   }
 

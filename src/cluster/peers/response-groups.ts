@@ -1,14 +1,14 @@
 /** Groups the answers of one frame by connection, so that each gets all of its answers with one call. */
-import { AnswerRuns, NO_RUN } from '../../protocol/binary/response-runs.ts';
-import { AnswerBytes } from '../../protocol/binary/response.ts';
+import { ResponseRuns, NO_RUN } from '../../protocol/binary/response-runs.ts';
+import { ResponseBytes } from '../../protocol/binary/response.ts';
 
 /** Gives whole answers to a connection of the front. They follow each other in source[at, end). */
-export type Deliver = (connection: number, source: AnswerBytes, at: number, end: number) => void;
+export type Deliver = (connection: number, source: ResponseBytes, at: number, end: number) => void;
 
-export class AnswerGroups {
-  private readonly runs = new AnswerRuns();
+export class ResponseGroups {
+  private readonly runs = new ResponseRuns();
   /** The joined runs of a connection that has more than one. */
-  private readonly joined = new AnswerBytes();
+  private readonly joined = new ResponseBytes();
 
   /** Adds the answer at [start, end) for `connection`. */
   add(connection: number, start: number, end: number): void {
@@ -16,7 +16,7 @@ export class AnswerGroups {
   }
 
   /** Delivers all added answers, which are in `source`, and removes them. */
-  deliver(source: AnswerBytes, deliver: Deliver): void {
+  deliver(source: ResponseBytes, deliver: Deliver): void {
     const { runs } = this;
     for (const [connection, first] of runs.firstOf) {
       if (runs.next[first] === NO_RUN) {

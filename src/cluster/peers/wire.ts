@@ -36,7 +36,7 @@ export type OpenWire = (address: string, events: WireEvents, tls?: boolean) => W
 export const PEER_PATH = '/v1/peer';
 
 /** The largest frame of answers: those of one round, and one more page of a listing. */
-const FRAME_BYTES_MAX = 2 * LIMITS.roundAnswerBytesMax;
+const FRAME_BYTES_MAX = 2 * LIMITS.roundResponseBytesMax;
 
 /**
  * Opens a WebSocket without compression and with a mask of zeros, to save time.

@@ -1,5 +1,5 @@
 /**
- * Routes the ops of this process's own clients: to the lane or the process that
+ * Routes the ops of this process's own clients: to the worker or the process that
  * owns the slot. An op waits while its slot has no owner, and while older ops of
  * the slot are on their way back from one that lost it. Those go first: otherwise
  * requests of one client could overtake each other. It also waits while its TTL has yet
@@ -15,12 +15,12 @@ import { NOBODY } from './local-ownership.ts';
 import { LongTtls } from '../longest-ttl/gate.ts';
 import { OpenForwards } from './forwarding/open-forwards.ts';
 import type { Term } from './owner-map.ts';
-import { NO_REFUSER } from './rejecter.ts';
+import { NO_REJECTER } from './rejecter.ts';
 import type { SlotOwnership } from './slot-ownership.ts';
 import { UnroutedOps } from './unrouted-ops.ts';
 
 export class ClientRouter {
-  refuser = NO_REFUSER;
+  rejecter = NO_REJECTER;
   forwarder = NO_FORWARDER;
   readonly longTtls = new LongTtls();
   private readonly collector: Collector;
@@ -54,20 +54,20 @@ export class ClientRouter {
 
   /** Sends the op to the owner of its slot, or keeps it until that is possible. */
   route(op: Op): void {
-    if ((this.waiting.has(op.slot) || !this.send(op)) && !this.waiting.add(op)) this.refuseOverloaded(op);
+    if ((this.waiting.has(op.slot) || !this.send(op)) && !this.waiting.add(op)) this.rejectOverloaded(op);
   }
 
-  /** Keeps an op that a lane sent back. */
+  /** Keeps an op that a worker sent back. */
   returned(op: Op): void {
-    if (!this.waiting.addReturned(op)) this.refuseOverloaded(op);
+    if (!this.waiting.addReturned(op)) this.rejectOverloaded(op);
   }
 
   /** Sends the ops that wait for the slot, as far as possible now. */
   sendWaiting(slot: number): void {
-    const { waiting, refuser } = this;
+    const { waiting, rejecter } = this;
     for (let op = waiting.peek(slot); op !== undefined; op = waiting.peek(slot)) {
-      if (op.isWaitOrWatch && refuser.isCancelled(op.connection, op.id))
-        refuser.refuse(op.connection, op.id, 'moving');
+      if (op.isWaitOrWatch && rejecter.isCancelled(op.connection, op.id))
+        rejecter.reject(op.connection, op.id, 'moving');
       else if (!this.send(op)) break;
       waiting.drop(slot);
     }
@@ -88,13 +88,13 @@ export class ClientRouter {
     return this.waiting.expire(before, give);
   }
 
-  /** A lane has noted a TTL, or could not. Returns the slots whose ops may go on. */
+  /** A worker has noted a TTL, or could not. Returns the slots whose ops may go on. */
   noted(ttlMs: number): readonly number[] {
-    const { longTtls, waiting, refuser } = this;
+    const { longTtls, waiting, rejecter } = this;
     if (longTtls.noted(ttlMs)) return [...waiting.slots()];
     return waiting.remove(
       (op) => longTtls.isTooLong(op),
-      (op) => refuser.refuse(op.connection, op.id, 'shard_unavailable'),
+      (op) => rejecter.reject(op.connection, op.id, 'shard_unavailable'),
     );
   }
 
@@ -138,10 +138,10 @@ export class ClientRouter {
     const { slot } = op;
     const { ownership } = this;
     if (!ownership.isSettled(slot)) return false;
-    const lane = ownership.laneOf(slot);
-    if (lane !== NOBODY) {
+    const worker = ownership.workerOf(slot);
+    if (worker !== NOBODY) {
       if (this.forwards.isOpen(slot) || this.longTtls.holdBack(op)) return false;
-      this.collector.add(lane, op);
+      this.collector.add(worker, op);
       return true;
     }
     const term = ownership.map.remote(slot);
@@ -149,12 +149,12 @@ export class ClientRouter {
     if (this.longTtls.holdBack(op)) return false;
     const outcome = this.forwarder.forward(term, op);
     if (outcome === 'taken') this.forwards.begin(slot, term.id);
-    else if (outcome === 'full') this.refuseOverloaded(op);
+    else if (outcome === 'full') this.rejectOverloaded(op);
     return outcome !== 'noLink';
   }
 
-  private refuseOverloaded(op: Op): void {
-    this.refuser.refuse(op.connection, op.id, 'overloaded');
+  private rejectOverloaded(op: Op): void {
+    this.rejecter.reject(op.connection, op.id, 'overloaded');
   }
 
   private retryLater(): void {

@@ -3,7 +3,12 @@
  * It may be out of date; then the process that gets an op by mistake refuses it
  * with `not_owner`.
  */
-import { type LaneOwners, type LaneTerms, NO_TERM, type TermInfo } from '../../worker/channel/messages.ts';
+import {
+  type WorkerOwners,
+  type WorkerTerms,
+  NO_TERM,
+  type TermInfo,
+} from '../../worker/channel/messages.ts';
 
 export interface Term {
   readonly id: string;
@@ -32,7 +37,7 @@ export class OwnerMap {
   }
 
   /** Takes the living terms of a shard; calls `ended` for each term that lived before. */
-  terms(message: LaneTerms, ended: (term: TermInfo) => void): void {
+  terms(message: WorkerTerms, ended: (term: TermInfo) => void): void {
     const shard = this.shards.indexOf(message.shard);
     if (shard < 0) return;
     const living = new Set(message.terms.map(({ id }) => id));
@@ -47,7 +52,7 @@ export class OwnerMap {
   }
 
   /** Takes new owners of slots; calls `changed` for each slot whose owner changed. */
-  owners(message: LaneOwners, changed: (slot: number, before: Term | undefined) => void): void {
+  owners(message: WorkerOwners, changed: (slot: number, before: Term | undefined) => void): void {
     const shard = this.shards.indexOf(message.shard);
     if (shard < 0) return;
     const { slots, epochs, owners, terms } = message;

@@ -1,6 +1,6 @@
 /**
- * How many slots each lane of this process and each term of other processes
- * serves. For its own lanes their announcements count, for other processes the
+ * How many slots each worker of this process and each term of other processes
+ * serves. For its own workers their announcements count, for other processes the
  * records in the shards.
  */
 import type { TermInfo } from '../../worker/channel/messages.ts';
@@ -10,11 +10,11 @@ import type { OwnerMap } from './owner-map.ts';
 export interface OwnerShare {
   /** Index of the shard. */
   readonly shard: number;
-  /** Number of the lane, within the process that serves them. */
-  readonly lane: number;
-  /** undefined: a lane of this process whose term is not in the map yet. */
+  /** Number of the worker, within the process that serves them. */
+  readonly worker: number;
+  /** undefined: a worker of this process whose term is not in the map yet. */
   readonly term: TermInfo | undefined;
-  /** A lane of this process serves them. */
+  /** A worker of this process serves them. */
   readonly here: boolean;
   slots: number;
 }
@@ -22,17 +22,17 @@ export interface OwnerShare {
 export function sharesOf(slots: number, localOwnership: LocalOwnership, owners: OwnerMap): OwnerShare[] {
   const shares = new Map<string, OwnerShare>();
   for (let slot = 0; slot < slots; slot++) {
-    const lane = localOwnership.laneOf[slot];
-    const here = lane !== NOBODY;
+    const worker = localOwnership.workerOf[slot];
+    const here = worker !== NOBODY;
     const remote = here ? undefined : owners.remote(slot);
     if (!here && remote === undefined) continue;
     const shard = here ? localOwnership.shardOf[slot] : owners.at(slot)!.shard;
-    const id = here ? `${shard} ${lane}` : remote!.id;
+    const id = here ? `${shard} ${worker}` : remote!.id;
     const share = shares.get(id);
     if (share !== undefined) share.slots++;
     else {
       const term = here ? owners.own(localOwnership.servingTerm(slot) ?? '')?.info : remote;
-      shares.set(id, { shard, lane: here ? lane : remote!.lane, term, here, slots: 1 });
+      shares.set(id, { shard, worker: here ? worker : remote!.worker, term, here, slots: 1 });
     }
   }
   return [...shares.values()].sort((a, b) => a.shard - b.shard);

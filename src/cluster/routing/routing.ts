@@ -1,13 +1,13 @@
 /**
  * Decides where an op goes, by its slot:
  *
- *   a lane of this process serves it    the op joins the lane's open batch
+ *   a worker of this process serves it    the op joins the worker's open batch
  *   another process's term owns it      the op is forwarded to that process
  *   neither, or ops of the slot are     the op waits; it is refused when its time
  *   on their way back                   is over (`moving`, or `shard_unavailable`
  *                                       if the shard is down), or at once when too
  *                                       many ops wait (`overloaded`)
- *   it is a cached read, and no lane     the cache takes it, if there is one
+ *   it is a cached read, and no worker     the cache takes it, if there is one
  *   of this process owns the slot
  *   its TTL is longer than the shards    it waits until they know (cluster/longest-ttl/gate.ts)
  *   know
@@ -24,10 +24,10 @@ import { Kind, Op, OpFlag } from '../../platform/op.ts';
 import type { HashKey } from '../../storage/slots/hash.ts';
 import type { Places } from '../../storage/slots/places.ts';
 import type {
-  LaneOwners,
-  LaneOwnership,
-  LaneReturnsDone,
-  LaneTerms,
+  WorkerOwners,
+  WorkerOwnership,
+  WorkerReturnsDone,
+  WorkerTerms,
   TermInfo,
 } from '../../worker/channel/messages.ts';
 import { BatchBytes, readRecord } from '../../worker/channel/op-record.ts';
@@ -39,7 +39,7 @@ import type { LongTtls } from '../longest-ttl/gate.ts';
 import type { OwnerMap } from './owner-map.ts';
 import type { OwnerShare } from './owner-shares.ts';
 import { NO_READ_CACHE, type ReadCache, type ReadChecker } from './read-cache.ts';
-import { NO_REFUSER, type Refuser } from './rejecter.ts';
+import { NO_REJECTER, type Rejecter } from './rejecter.ts';
 import { PlaceLocator, SlotLocator } from './slot-locator.ts';
 import { SlotOwnership } from './slot-ownership.ts';
 import { UnownedSlots } from './unowned-slots.ts';
@@ -73,15 +73,15 @@ export class Routing {
   private readonly clients: ClientRouter;
   private readonly longTtls: LongTtls;
   private readonly admission: ForwardAdmission;
-  /** By slot: the lane that new ops can go to without waiting. NOBODY: ask `clients` or `admission`. */
-  private readonly readyLane: Int16Array;
+  /** By slot: the worker that new ops can go to without waiting. NOBODY: ask `clients` or `admission`. */
+  private readonly readyWorker: Int16Array;
   private readonly wantedSlots: WantedSlots;
   private readonly op = new Op();
-  private refuser = NO_REFUSER;
+  private rejecter = NO_REJECTER;
   private readCache = NO_READ_CACHE;
   private readChecker: ReadChecker | undefined;
-  private readonly refuseTimedOut = (op: Op): void =>
-    this.refuser.refuse(op.connection, op.id, this.ownership.errorWithoutOwner(op.slot));
+  private readonly rejectTimedOut = (op: Op): void =>
+    this.rejecter.reject(op.connection, op.id, this.ownership.errorWithoutOwner(op.slot));
 
   constructor(collector: Collector, settings: RoutingSettings) {
     const { slots, places, shards, clock } = settings;
@@ -93,7 +93,7 @@ export class Routing {
         ? new SlotLocator(slots, settings.hashKey)
         : new PlaceLocator(places, settings.hashKey);
     this.requestTimeoutMs = settings.requestTimeoutMs;
-    this.readyLane = new Int16Array(slots).fill(NOBODY);
+    this.readyWorker = new Int16Array(slots).fill(NOBODY);
     this.wantedSlots = new WantedSlots(clock, () => this.wanted());
     const onWaitingSlots = (): void => this.wantedSlots.changed();
     this.ownership = new SlotOwnership(slots, shards, settings.process);
@@ -106,10 +106,10 @@ export class Routing {
   }
 
   /** Sets who answers refused ops; the front calls it before it takes requests. */
-  answerWith(refuser: Refuser): void {
-    this.refuser = refuser;
-    this.clients.refuser = refuser;
-    this.admission.refuser = refuser;
+  respondWith(rejecter: Rejecter): void {
+    this.rejecter = rejecter;
+    this.clients.rejecter = rejecter;
+    this.admission.rejecter = rejecter;
   }
 
   /** Sets who sends ops to other processes. */
@@ -124,8 +124,8 @@ export class Routing {
   }
 
   /** Calls `note` when clients want to rely on locks for longer than the shards know; `noted` has to follow. */
-  noteTtlsBy(note: (ttlMs: number) => void): void {
-    this.longTtls.noteBy(note);
+  recordTtlsWith(note: (ttlMs: number) => void): void {
+    this.longTtls.recordWith(note);
   }
 
   /** Calls `listener` with all slots that ops wait for, whenever they have changed. */
@@ -150,14 +150,14 @@ export class Routing {
 
   /** Sends a read that the cache could not answer to the owner of its slot; slot and hash are set. */
   submitMissed(op: Op): void {
-    const lane = this.readyLane[op.slot];
-    if (lane !== NOBODY) this.collector.add(lane, op);
+    const worker = this.readyWorker[op.slot];
+    if (worker !== NOBODY) this.collector.add(worker, op);
     else this.clients.route(op);
   }
 
-  /** Sends a page of a listing to this lane, whatever its slot. */
-  submitTo(lane: number, op: Op): void {
-    this.collector.add(lane, op);
+  /** Sends a page of a listing to this worker, whatever its slot. */
+  submitTo(worker: number, op: Op): void {
+    this.collector.add(worker, op);
   }
 
   /** Sends a page of a listing to this term of another process. */
@@ -171,16 +171,16 @@ export class Routing {
    * and the op had no effect. True: the op will be answered, perhaps with `notOwner`.
    */
   submitForwarded(op: Op, term: string): boolean {
-    return op.slot < this.slots && this.admission.submit(op, term, this.readyLane[op.slot]);
+    return op.slot < this.slots && this.admission.submit(op, term, this.readyWorker[op.slot]);
   }
 
   /** Takes no forwarded op any more: this process is about to give up its terms. */
-  refuseForwarded(): void {
+  rejectForwarded(): void {
     this.admission.close();
     for (const slot of [...this.admission.waitingSlots()]) this.sendWaiting(slot);
   }
 
-  /** No op is open any more, and the lanes are about to stop. */
+  /** No op is open any more, and the workers are about to stop. */
   drained(): void {
     this.admission.drained();
   }
@@ -191,29 +191,29 @@ export class Routing {
     this.collector.connectionClosed(connection);
   }
 
-  // ---- messages of lanes
+  // ---- messages of workers
 
-  /** The lane serves slots from now on, or has lost them. */
-  laneOwnership(lane: number, message: LaneOwnership): void {
-    this.collector.setSeen(lane, message.announcement);
-    if (message.kind === 'lost') this.collector.reportSeen(lane);
-    this.ownership.laneOwnership(lane, message, (slot, isLost) => {
+  /** The worker serves slots from now on, or has lost them. */
+  workerOwnership(worker: number, message: WorkerOwnership): void {
+    this.collector.setSeen(worker, message.announcement);
+    if (message.kind === 'lost') this.collector.reportSeen(worker);
+    this.ownership.workerOwnership(worker, message, (slot, isLost) => {
       if (isLost) this.admission.slotLost(slot);
       this.sendWaiting(slot);
     });
   }
 
-  /** The lane has sent back all ops of the slots that it lost, up to this announcement. */
-  returnsDone(lane: number, message: LaneReturnsDone): void {
-    for (const slot of this.ownership.returnsDone(lane, message.announcement)) this.sendWaiting(slot);
+  /** The worker has sent back all ops of the slots that it lost, up to this announcement. */
+  returnsDone(worker: number, message: WorkerReturnsDone): void {
+    for (const slot of this.ownership.returnsDone(worker, message.announcement)) this.sendWaiting(slot);
   }
 
-  terms(message: LaneTerms): void {
+  terms(message: WorkerTerms): void {
     this.ownership.terms(message, (term) => this.clients.termEnded(term));
     for (const slot of this.wanted()) this.sendWaiting(slot);
   }
 
-  owners(message: LaneOwners): void {
+  owners(message: WorkerOwners): void {
     this.ownership.owners(message, (slot, before) => {
       this.clients.ownerChanged(slot, before);
       this.sendWaiting(slot);
@@ -231,7 +231,7 @@ export class Routing {
     this.ownership.shardDown(name, isDown);
   }
 
-  /** Routes ops again that a lane sent back, in the form of records. */
+  /** Routes ops again that a worker sent back, in the form of records. */
   bounced(buffer: ArrayBuffer, length: number, now: number): void {
     const batch = new BatchBytes(buffer, length);
     const slots = new Set<number>();
@@ -239,10 +239,10 @@ export class Routing {
     for (let at = 0; at < length;) {
       at = readRecord(batch, at, op);
       if (op.receivedAt + this.requestTimeoutMs <= now) {
-        this.refuseTimedOut(op);
+        this.rejectTimedOut(op);
         continue;
       }
-      this.readyLane[op.slot] = NOBODY;
+      this.readyWorker[op.slot] = NOBODY;
       if ((op.flags & OpFlag.forwarded) === 0) this.clients.returned(op);
       else this.admission.returned(op);
       slots.add(op.slot);
@@ -259,8 +259,8 @@ export class Routing {
 
   /** A forward was refused because its term doesn't own the slot. The op is as it was before it was forwarded. */
   returned(op: Op): void {
-    if (op.kind === Kind.list) return this.refuser.refuse(op.connection, op.id, 'moving');
-    this.readyLane[op.slot] = NOBODY;
+    if (op.kind === Kind.list) return this.rejecter.reject(op.connection, op.id, 'moving');
+    this.readyWorker[op.slot] = NOBODY;
     this.clients.forwardReturned(op);
     this.forwardDone(op.slot);
   }
@@ -272,10 +272,10 @@ export class Routing {
     }
   }
 
-  /** Refuses ops that waited for the whole request time-out; called a few times a second. */
+  /** Refuses ops that waited for the whole request timeout; called a few times a second. */
   sweep(now: number): void {
     for (const part of [this.clients, this.admission]) {
-      const slots = part.expire(now - this.requestTimeoutMs, this.refuseTimedOut);
+      const slots = part.expire(now - this.requestTimeoutMs, this.rejectTimedOut);
       for (const slot of slots) this.sendWaiting(slot);
     }
     this.unowned.sweep(now);
@@ -300,12 +300,12 @@ export class Routing {
     return this.ownership.shardOf(slot);
   }
 
-  /** Slots that lanes of this process serve. */
+  /** Slots that workers of this process serve. */
   get ownedCount(): number {
     return this.ownership.ownedCount;
   }
 
-  /** How many slots each lane and each term serves, as far as this process knows. */
+  /** How many slots each worker and each term serves, as far as this process knows. */
   shares(): OwnerShare[] {
     return this.ownership.shares();
   }
@@ -322,17 +322,17 @@ export class Routing {
 
   private route(op: Op): void {
     const { slot } = op;
-    const lane = this.readyLane[slot];
-    if (lane !== NOBODY && !this.longTtls.isTooLong(op)) {
+    const worker = this.readyWorker[slot];
+    if (worker !== NOBODY && !this.longTtls.isTooLong(op)) {
       if (op.isCachedRead) {
         if (this.readCache.takeOwn(op)) return;
         this.readChecker?.watch(op);
       }
-      this.collector.add(lane, op);
+      this.collector.add(worker, op);
     } else if (!op.isCachedRead || !this.readCache.take(op)) {
       this.clients.route(op);
       // Its TTL has to be noted: younger ops wait behind it.
-      if (lane !== NOBODY && this.clients.isBusy(slot)) this.readyLane[slot] = NOBODY;
+      if (worker !== NOBODY && this.clients.isBusy(slot)) this.readyWorker[slot] = NOBODY;
     }
   }
 
@@ -342,6 +342,6 @@ export class Routing {
     this.clients.sendWaiting(slot);
     const mustWait =
       this.clients.isBusy(slot) || this.admission.isWaiting(slot) || !this.ownership.isSettled(slot);
-    this.readyLane[slot] = mustWait ? NOBODY : this.ownership.laneOf(slot);
+    this.readyWorker[slot] = mustWait ? NOBODY : this.ownership.workerOf(slot);
   }
 }

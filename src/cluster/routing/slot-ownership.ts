@@ -1,13 +1,13 @@
 /**
  * Follows who owns each slot. It has two sources:
  *
- *   lanes of this process   announce each slot that they serve or lose:
+ *   workers of this process   announce each slot that they serve or lose:
  *                           exact (local-ownership.ts)
  *   records in the shards   name the owning term, of any process:
  *                           may be out of date (owner-map.ts)
  */
 import type { ErrorCode } from '../../platform/errors.ts';
-import type { LaneOwners, LaneOwnership, LaneTerms, TermInfo } from '../../worker/channel/messages.ts';
+import type { WorkerOwners, WorkerOwnership, WorkerTerms, TermInfo } from '../../worker/channel/messages.ts';
 import { LocalOwnership, NOBODY } from './local-ownership.ts';
 import { OwnerMap, type Term } from './owner-map.ts';
 import { type OwnerShare, sharesOf } from './owner-shares.ts';
@@ -32,10 +32,10 @@ export class SlotOwnership {
 
   // ---- updates
 
-  /** A lane serves slots from now on, or has lost them; calls `changed` for each slot. */
-  laneOwnership(
-    lane: number,
-    message: LaneOwnership,
+  /** A worker serves slots from now on, or has lost them; calls `changed` for each slot. */
+  workerOwnership(
+    worker: number,
+    message: WorkerOwnership,
     changed: (slot: number, isLost: boolean) => void,
   ): void {
     const { slots, kind, term } = message;
@@ -43,19 +43,19 @@ export class SlotOwnership {
     for (let i = 0; i < slots.length; i++) {
       const slot = slots[i];
       let isLost = false;
-      if (kind === 'owned') this.local.owned(lane, shard, slot, term);
-      else isLost = this.local.lost(lane, shard, slot, message);
+      if (kind === 'owned') this.local.owned(worker, shard, slot, term);
+      else isLost = this.local.lost(worker, shard, slot, message);
       changed(slot, isLost);
     }
   }
 
-  /** The lane has sent back all ops of the slots that it lost, up to this announcement. Returns those slots. */
-  returnsDone(lane: number, announcement: number): number[] {
-    return this.local.returnsDone(lane, announcement);
+  /** The worker has sent back all ops of the slots that it lost, up to this announcement. Returns those slots. */
+  returnsDone(worker: number, announcement: number): number[] {
+    return this.local.returnsDone(worker, announcement);
   }
 
   /** Takes the living terms of a shard; calls `ended` for each term that lived before. */
-  terms(message: LaneTerms, ended: (term: TermInfo) => void): void {
+  terms(message: WorkerTerms, ended: (term: TermInfo) => void): void {
     this.map.terms(message, (term) => {
       this.local.forgetTerm(term.id);
       ended(term);
@@ -63,7 +63,7 @@ export class SlotOwnership {
   }
 
   /** Takes new owners from the records of a shard; calls `changed` for each slot whose owner changed. */
-  owners(message: LaneOwners, changed: (slot: number, before: Term | undefined) => void): void {
+  owners(message: WorkerOwners, changed: (slot: number, before: Term | undefined) => void): void {
     this.map.owners(message, (slot, before) => {
       if (before !== undefined && this.map.isOwn(before)) this.local.recordOwner(slot, before.id, false);
       const after = this.map.at(slot);
@@ -83,27 +83,27 @@ export class SlotOwnership {
 
   // ---- one slot
 
-  /** A lane of this process serves the slot, or its record names a living term of another process. */
+  /** A worker of this process serves the slot, or its record names a living term of another process. */
   hasOwner(slot: number): boolean {
-    return this.local.laneOf[slot] !== NOBODY || this.map.remote(slot) !== undefined;
+    return this.local.workerOf[slot] !== NOBODY || this.map.remote(slot) !== undefined;
   }
 
-  /** The lane of this process that serves the slot, or NOBODY. */
-  laneOf(slot: number): number {
-    return this.local.laneOf[slot];
+  /** The worker of this process that serves the slot, or NOBODY. */
+  workerOf(slot: number): number {
+    return this.local.workerOf[slot];
   }
 
-  /** False while ops of the slot may be on their way back from a lane: newer ops have to wait for them. */
+  /** False while ops of the slot may be on their way back from a worker: newer ops have to wait for them. */
   isSettled(slot: number): boolean {
     return this.local.isSettled(slot);
   }
 
-  /** The term under which a lane of this process serves the slot. */
+  /** The term under which a worker of this process serves the slot. */
   servingTerm(slot: number): string | undefined {
     return this.local.servingTerm(slot);
   }
 
-  /** `term` is a living term of this process and has not lost the slot: one of its lanes may announce it soon. */
+  /** `term` is a living term of this process and has not lost the slot: one of its workers may announce it soon. */
   mayServeSoon(slot: number, term: string): boolean {
     return this.map.own(term) !== undefined && !this.local.hasLost(slot, term);
   }
@@ -116,12 +116,12 @@ export class SlotOwnership {
 
   /** The number of the slot's shard; NOBODY: it is not known. */
   shardOf(slot: number): number {
-    return this.laneOf(slot) === NOBODY
+    return this.workerOf(slot) === NOBODY
       ? (this.map.at(slot)?.shard ?? this.local.shardOf[slot])
       : this.local.shardOf[slot];
   }
 
-  /** The error for an op that found no owner before its time-out. */
+  /** The error for an op that found no owner before its timeout. */
   errorWithoutOwner(slot: number): ErrorCode {
     const shard = this.map.at(slot)?.shard ?? this.local.shardOf[slot];
     const isDown = shard === NOBODY ? this.isDown.includes(true) : this.isDown[shard];
@@ -130,12 +130,12 @@ export class SlotOwnership {
 
   // ---- all slots
 
-  /** Slots that lanes of this process serve. */
+  /** Slots that workers of this process serve. */
   get ownedCount(): number {
     return this.local.count;
   }
 
-  /** How many slots each lane and each term serves, as far as this process knows. */
+  /** How many slots each worker and each term serves, as far as this process knows. */
   shares(): OwnerShare[] {
     return sharesOf(this.slots, this.local, this.map);
   }

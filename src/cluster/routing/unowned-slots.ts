@@ -10,7 +10,7 @@
  * can't load the slot, it reports the slot itself.
  */
 import { LIMITS } from '../../platform/limits.ts';
-import type { LaneShardState } from '../../worker/channel/messages.ts';
+import type { WorkerShardState } from '../../worker/channel/messages.ts';
 import type { SlotOwnership } from './slot-ownership.ts';
 
 /** Slots that have no owner for the same cause. */
@@ -32,7 +32,7 @@ export interface UnownedLog {
 }
 
 type Cause = Pick<UnownedGroup, 'shard' | 'reason' | 'detail'>;
-type Failure = Pick<LaneShardState, 'reason' | 'detail'> & { readonly at: number };
+type Failure = Pick<WorkerShardState, 'reason' | 'detail'> & { readonly at: number };
 
 const RUNBOOK = 'docs/operating/cluster.md, "Slots without an owner"';
 
@@ -73,7 +73,7 @@ export class UnownedSlots {
   }
 
   /** Records why a worker failed to use a shard, as a possible cause. */
-  shardFailed({ shard, reason, detail }: LaneShardState, now: number): void {
+  shardFailed({ shard, reason, detail }: WorkerShardState, now: number): void {
     this.failures.set(shard, { reason, detail, at: now });
   }
 

@@ -3,7 +3,7 @@
  * owner. They wait in order until they can be sent or their time is over. They
  * had no effect yet, so it is safe to refuse them.
  *
- * Each slot has two queues. Ops that a lane or another process sent back are
+ * Each slot has two queues. Ops that a worker or another process sent back are
  * older than the ops that already wait here, so they go first, in the order in
  * which they came back.
  */
@@ -35,7 +35,7 @@ class Fifo {
   }
 
   add(op: Op, size: number): void {
-    if (this.batch.length + size > this.batch.bytes.length) this.makeRoom(size);
+    if (this.batch.length + size > this.batch.bytes.length) this.ensureCapacity(size);
     writeRecord(this.batch, op);
     if (op.receivedAt < this.lastReceivedAt) this.isUnsorted = true;
     this.lastReceivedAt = op.receivedAt;
@@ -70,7 +70,7 @@ class Fifo {
   }
 
   /** Reclaims the space of removed records, or doubles the buffer. */
-  private makeRoom(size: number): void {
+  private ensureCapacity(size: number): void {
     const { batch, at } = this;
     const left = batch.length - at;
     const target =
@@ -117,7 +117,7 @@ export class UnroutedOps {
     return this.addTo(op, false);
   }
 
-  /** Adds an op that a lane or another process sent back. False: there is no room for it. */
+  /** Adds an op that a worker or another process sent back. False: there is no room for it. */
   addReturned(op: Op): boolean {
     return this.addTo(op, true);
   }

@@ -1,6 +1,6 @@
 /**
  * Reports the wanted slots, which are the slots that requests wait for, whenever
- * they have changed. Lanes take over wanted slots first. A slot that changes its
+ * they have changed. Workers take over wanted slots first. A slot that changes its
  * owner is wanted only for milliseconds, so changes are reported after a delay.
  */
 import type { Clock, Timer } from '../../platform/clock.ts';

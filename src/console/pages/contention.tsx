@@ -5,7 +5,7 @@ import type { TopHistory } from '../state/responses.ts';
 import { type Group, groupsOf, levelOf } from '../state/heat.ts';
 import { useLive } from '../state/live.ts';
 import { LockLink } from './locks.tsx';
-import { Refused, Table } from '../parts.tsx';
+import { Rejected, Table } from '../parts.tsx';
 import { look } from '../state/service.ts';
 import { count } from '../format.ts';
 
@@ -36,7 +36,7 @@ export function ContentionPage() {
           </label>
         ))}
       </fieldset>
-      <Refused refusal={history.refusal} />
+      <Rejected rejection={history.rejection} />
       {history.value && <HeatMap history={history.value} cell={cell} onCell={setCell} by={by} />}
     </>
   );

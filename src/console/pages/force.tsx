@@ -2,7 +2,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Holder } from '../state/responses.ts';
 import { Owner } from '../parts.tsx';
-import { ask, lockPath, type Refusal } from '../state/service.ts';
+import { ask, lockPath, type Rejection } from '../state/service.ts';
 import { count, counted } from '../format.ts';
 
 interface ForceDialogProps {
@@ -20,7 +20,7 @@ const SHOWN_MAX = 10;
 export function ForceDialog({ name, holders, isAll, queueLength, onEnd }: ForceDialogProps) {
   const dialog = useRef<HTMLDialogElement>(null);
   const [reason, setReason] = useState('');
-  const [refused, setRefused] = useState('');
+  const [rejected, setRejected] = useState('');
   useEffect(() => dialog.current!.showModal(), []);
   const release = async (event: Event): Promise<void> => {
     event.preventDefault();
@@ -28,8 +28,8 @@ export function ForceDialog({ name, holders, isAll, queueLength, onEnd }: ForceD
       const released = await forceRelease(name, holders, reason);
       onEnd(`${counted(released, 'claim')} released by force.`);
     } catch (error) {
-      const { code, message } = error as Refusal;
-      setRefused(
+      const { code, message } = error as Rejection;
+      setRejected(
         code === 'not_held' ? 'This claim has ended in the meantime. Nothing was released.' : message,
       );
     }
@@ -63,7 +63,7 @@ export function ForceDialog({ name, holders, isAll, queueLength, onEnd }: ForceD
           onInput={(event) => setReason(event.currentTarget.value)}
         />
         <p role="alert" class="bad">
-          {refused}
+          {rejected}
         </p>
         <div class="actions">
           <button type="button" onClick={() => dialog.current!.close()}>

@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks';
 import type { Holder, LockEvent, LockState } from '../state/responses.ts';
 import { ForceDialog } from './force.tsx';
 import { useLive, useNow } from '../state/live.ts';
-import { Owner, Refused, Table, TimeLeft } from '../parts.tsx';
+import { Owner, Rejected, Table, TimeLeft } from '../parts.tsx';
 import { ask, lockPath } from '../state/service.ts';
 import { count, counted, duration, moment } from '../format.ts';
 
@@ -27,7 +27,7 @@ export function LockPage({ name, mayForce }: LockPageProps) {
       <h1>
         <bdi>{name}</bdi>
       </h1>
-      <Refused refusal={state.refusal} />
+      <Rejected rejection={state.rejection} />
       <p role="status" class="good">
         {done}
       </p>
@@ -155,11 +155,11 @@ function History({ path, version }: { readonly path: string; readonly version: s
     () => ask<{ events: readonly LockEvent[] }>(`${path}/history?limit=50`),
     HISTORY_EVERY_MS,
   );
-  if (history.refusal?.status === 404) {
+  if (history.rejection?.status === 404) {
     return <p class="quiet">There is no history: this process keeps no audit log (start it with --audit).</p>;
   }
   const events = history.value?.events;
-  if (events === undefined) return <Refused refusal={history.refusal} />;
+  if (events === undefined) return <Rejected rejection={history.rejection} />;
   if (events.length === 0) return <p class="quiet">The audit log has nothing about it.</p>;
   return (
     <Table

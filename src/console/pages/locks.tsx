@@ -2,7 +2,7 @@
 import { useEffect, useState } from 'preact/hooks';
 import type { BusyLock, LockList, LockState, Top } from '../state/responses.ts';
 import { useLive, useNow } from '../state/live.ts';
-import { Holders, Refused, Table, TimeLeft } from '../parts.tsx';
+import { Holders, Rejected, Table, TimeLeft } from '../parts.tsx';
 import { linkToLock, linkToLocks } from '../route.ts';
 import { ask, look } from '../state/service.ts';
 import { count, counted, duration } from '../format.ts';
@@ -78,7 +78,7 @@ function Busiest() {
   const missing = contended.value?.missing.length ?? 0;
   return (
     <div class="pair">
-      <Refused refusal={contended.refusal ?? held.refusal} />
+      <Rejected rejection={contended.rejection ?? held.rejection} />
       {missing > 0 && (
         <p class="warn">
           Without the locks of {counted(missing, 'process', 'processes')} that did not answer.
@@ -150,7 +150,7 @@ function Found(wanted: Wanted) {
     STATES_PACE,
   );
   const now = useNow();
-  if (list.value === undefined) return <Refused refusal={list.refusal} />;
+  if (list.value === undefined) return <Rejected rejection={list.rejection} />;
   const shown = (states.value ?? found).filter(({ held, queueLength }) => held || queueLength > 0);
   const ageMs = now - (states.value === undefined ? list.at : states.at);
   if (shown.length === 0) {
@@ -160,7 +160,7 @@ function Found(wanted: Wanted) {
   const more = list.value.nextCursor === undefined ? '' : ', there are more: search for a longer prefix';
   return (
     <>
-      <Refused refusal={list.refusal ?? states.refusal} />
+      <Rejected rejection={list.rejection ?? states.rejection} />
       <Table caption={`${counted(shown.length, 'lock')}${more}`} columns={COLUMNS}>
         {shown.map((lock) => (
           <LockRow key={lock.name} lock={lock} ageMs={Math.max(0, ageMs)} />

@@ -3,7 +3,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Activity, Cluster, ClusterActivity, Process, Shard } from '../state/responses.ts';
 import { Chart, CHART_SECONDS } from '../chart.tsx';
 import { useLive } from '../state/live.ts';
-import { Refused, Table } from '../parts.tsx';
+import { Rejected, Table } from '../parts.tsx';
 import { problemsOf } from '../state/problems.ts';
 import { type Rates, ratesBetween } from '../state/rates.ts';
 import { ask, look } from '../state/service.ts';
@@ -29,8 +29,8 @@ export function OverviewPage() {
   return (
     <>
       <h1>Overview</h1>
-      <Refused refusal={cluster.refusal ?? activity.refusal} />
-      {cluster.value && !cluster.refusal && <Problems cluster={cluster.value} rates={rates} />}
+      <Rejected rejection={cluster.rejection ?? activity.rejection} />
+      {cluster.value && !cluster.rejection && <Problems cluster={cluster.value} rates={rates} />}
       {activity.value && <Figures {...activity.value} />}
       {activity.value && <Charts samples={samples} />}
       {cluster.value && <Shards cluster={cluster.value} />}
@@ -113,7 +113,7 @@ function Charts({ samples }: { readonly samples: readonly Sample[] }) {
         show={count}
         lines={[
           line('all', 'blue', ({ requests }) => requests),
-          line('lock was held', 'amber', ({ refused }) => refused),
+          line('lock was held', 'amber', ({ rejected }) => rejected),
           line('failed', 'red', ({ failures }) => failures),
         ]}
       />

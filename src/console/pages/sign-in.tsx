@@ -1,10 +1,10 @@
 /** Asks for the API key or access token, which stays in the memory of this page. */
 import { useState } from 'preact/hooks';
-import { ask, Refusal, useKey } from '../state/service.ts';
+import { ask, Rejection, useKey } from '../state/service.ts';
 
 export function SignIn({ onDone }: { readonly onDone: () => void }) {
   const [typed, setTyped] = useState('');
-  const [refused, setRefused] = useState('');
+  const [rejected, setRejected] = useState('');
   const signIn = async (event: Event): Promise<void> => {
     event.preventDefault();
     useKey(typed.trim());
@@ -13,8 +13,8 @@ export function SignIn({ onDone }: { readonly onDone: () => void }) {
       onDone();
     } catch (error) {
       useKey('');
-      const isWrong = error instanceof Refusal && error.status === 401;
-      setRefused(isWrong ? 'The service does not accept this key.' : (error as Error).message);
+      const isWrong = error instanceof Rejection && error.status === 401;
+      setRejected(isWrong ? 'The service does not accept this key.' : (error as Error).message);
     }
   };
   return (
@@ -37,7 +37,7 @@ export function SignIn({ onDone }: { readonly onDone: () => void }) {
           It is kept in the memory of this page only, and forgotten when you close or reload it.
         </p>
         <p role="alert" class="bad">
-          {refused}
+          {rejected}
         </p>
       </form>
     </main>

@@ -1,6 +1,6 @@
 /** Keeps what a page shows up to date, as long as somebody looks at it. */
 import { useEffect, useState } from 'preact/hooks';
-import { Refusal } from './service.ts';
+import { Rejection } from './service.ts';
 
 export interface Live<T> {
   /** The last answer; undefined: none yet. */
@@ -8,7 +8,7 @@ export interface Live<T> {
   /** When it came, in ms of performance.now(). */
   readonly at: number;
   /** Why the last request failed. */
-  readonly refusal: Refusal | undefined;
+  readonly rejection: Rejection | undefined;
 }
 
 /**
@@ -35,33 +35,33 @@ export interface Pace {
  */
 export function useLive<T>(
   id: string,
-  question: ((maxAgeS: number) => Promise<T>) | undefined,
+  query: ((maxAgeS: number) => Promise<T>) | undefined,
   pace: number | Pace,
   cost: keyof typeof REST_PER_MS = 'cheap',
 ): Live<T> {
   const { everyMs, calmMs } = typeof pace === 'number' ? { everyMs: pace, calmMs: pace } : pace;
   const [live, setLive] = useState<Live<T> & { readonly id: string }>({ ...NOTHING, id });
   useEffect(() => {
-    if (question === undefined) return undefined;
+    if (query === undefined) return undefined;
     let isOver = false;
     let timer = 0;
     let last: string | undefined;
     let paceMs = everyMs;
     const next = async (): Promise<void> => {
       const from = performance.now();
-      const answer = await settle(() => question(last === undefined ? 1 : everyMs / 1_000));
+      const response = await settle(() => query(last === undefined ? 1 : everyMs / 1_000));
       const at = performance.now();
       if (isOver) return;
       setLive((before) => ({
         ...(before.id === id ? before : NOTHING),
-        ...answer,
-        ...(answer.value && { at }),
+        ...response,
+        ...(response.value && { at }),
         id,
       }));
-      const content = contentOf(answer.value);
-      paceMs = content === last && !answer.refusal ? Math.min(calmMs, paceMs * 2) : everyMs;
+      const content = contentOf(response.value);
+      paceMs = content === last && !response.rejection ? Math.min(calmMs, paceMs * 2) : everyMs;
       last = content;
-      const restMs = answer.refusal?.status === 403 ? FORBIDDEN_REST_MS : paceMs;
+      const restMs = response.rejection?.status === 403 ? FORBIDDEN_REST_MS : paceMs;
       timer = window.setTimeout(whenVisible, Math.max(restMs, (at - from) * REST_PER_MS[cost]));
     };
     const whenVisible = (): void => {
@@ -74,23 +74,23 @@ export function useLive<T>(
       clearTimeout(timer);
       document.removeEventListener('visibilitychange', whenVisible);
     };
-  }, [id, everyMs, question === undefined]);
+  }, [id, everyMs, query === undefined]);
   return live.id === id ? live : NOTHING;
 }
 
-const NOTHING = { value: undefined, at: 0, refusal: undefined } as const;
+const NOTHING = { value: undefined, at: 0, rejection: undefined } as const;
 
 /** Without times, which pass by themselves. */
-function contentOf(answer: unknown): string {
-  return JSON.stringify(answer, (name, value: unknown) => (name.endsWith('Ms') ? undefined : value)) ?? '';
+function contentOf(response: unknown): string {
+  return JSON.stringify(response, (name, value: unknown) => (name.endsWith('Ms') ? undefined : value)) ?? '';
 }
 
-async function settle<T>(question: () => Promise<T>): Promise<Partial<Live<T>>> {
+async function settle<T>(query: () => Promise<T>): Promise<Partial<Live<T>>> {
   try {
-    return { value: await question(), refusal: undefined };
+    return { value: await query(), rejection: undefined };
   } catch (error) {
-    if (!(error instanceof Refusal)) throw error;
-    return { refusal: error };
+    if (!(error instanceof Rejection)) throw error;
+    return { rejection: error };
   }
 }
 

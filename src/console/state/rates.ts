@@ -4,12 +4,12 @@ import type { Activity } from './responses.ts';
 export interface Rates {
   /** All answers a second. */
   readonly requests: number;
-  /** Errors a second that are faults of the service, and no refusals. */
+  /** Errors a second that are faults of the service, and no rejections. */
   readonly failures: number;
   /** The most frequent code among them. */
   readonly failure: string | undefined;
-  /** Refusals a second, because somebody else holds the lock. */
-  readonly refused: number;
+  /** Rejections a second, because somebody else holds the lock. */
+  readonly rejected: number;
   /** Latencies in ms; undefined: there was no request. */
   readonly p50: number | undefined;
   readonly p95: number | undefined;
@@ -39,19 +39,19 @@ export function ratesBetween(
   const errors = new Map<string, number>();
   const durations: number[] = [];
   let requests = 0;
-  let answered = 0;
+  let responded = 0;
   for (const activity of now) {
     const last = before.get(activity.process);
     const seconds = last === undefined ? 0 : (activity.atMs - last.atMs) / 1_000;
     if (last === undefined || seconds <= 0) continue;
-    answered++;
+    responded++;
     requests += (sum(activity.ops) - sum(last.ops) + sum(activity.errors) - sum(last.errors)) / seconds;
     for (const [code, count] of Object.entries(activity.errors))
       errors.set(code, (errors.get(code) ?? 0) + (count - (last.errors[code] ?? 0)) / seconds);
     for (const [i, count] of activity.durations.counts.entries())
       durations[i] = (durations[i] ?? 0) + (count - last.durations.counts[i]) / seconds;
   }
-  if (answered === 0) return undefined;
+  if (responded === 0) return undefined;
   const rateOf = (codes: readonly string[]): number =>
     codes.reduce((all, code) => all + (errors.get(code) ?? 0), 0);
   const faults = FAULTS.filter((code) => rateOf([code]) > 0);
@@ -60,7 +60,7 @@ export function ratesBetween(
     requests,
     failures: rateOf(FAULTS),
     failure: faults.sort((a, b) => rateOf([b]) - rateOf([a]))[0],
-    refused: rateOf(HELD),
+    rejected: rateOf(HELD),
     p50: at(0.5),
     p95: at(0.95),
     p99: at(0.99),

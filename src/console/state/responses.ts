@@ -66,7 +66,7 @@ export interface ClusterActivity {
 export interface Owner {
   readonly process?: string;
   readonly address?: string;
-  readonly lane: number;
+  readonly worker: number;
   readonly state: string;
   readonly slots: number;
 }
@@ -91,7 +91,7 @@ export interface Process {
 }
 
 export interface Cluster {
-  readonly process: { readonly id: string; readonly address: string; readonly lanes: number };
+  readonly process: { readonly id: string; readonly address: string; readonly workers: number };
   readonly processes: readonly Process[];
   readonly slots: number;
   readonly shards: readonly Shard[];

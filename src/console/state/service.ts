@@ -15,7 +15,7 @@ export function useKey(next: string): void {
 }
 
 /** The service refused the request, or did not answer (status 0). */
-export class Refusal extends Error {
+export class Rejection extends Error {
   readonly status: number;
   readonly code: string;
 
@@ -30,13 +30,13 @@ export class Refusal extends Error {
  * What a person looks at may be what another one was shown up to `maxAgeS` seconds ago: the service then
  * answers all of them at once.
  *
- * @throws Refusal
+ * @throws Rejection
  */
 export function look<T>(path: string, maxAgeS: number): Promise<T> {
   return ask(path, 'GET', undefined, { 'Cache-Control': `max-age=${maxAgeS}` });
 }
 
-/** @param path after `/v1/` @throws Refusal */
+/** @param path after `/v1/` @throws Rejection */
 export async function ask<T>(
   path: string,
   method = 'GET',
@@ -59,24 +59,24 @@ export async function ask<T>(
     });
     text = await response.text();
   } catch {
-    throw new Refusal(0, 'no_answer', 'The service does not answer.');
+    throw new Rejection(0, 'no_answer', 'The service does not answer.');
   }
-  let answer: unknown;
+  let reply: unknown;
   try {
-    answer = text === '' ? undefined : JSON.parse(text);
+    reply = text === '' ? undefined : JSON.parse(text);
   } catch {
-    throw new Refusal(
+    throw new Rejection(
       response.status,
       'no_answer',
       `Something else than Holdfast answers: ${response.status}.`,
     );
   }
-  if (response.ok) return answer as T;
-  const { code = 'no_answer', detail = `Status ${response.status}` } = (answer ?? {}) as Record<
+  if (response.ok) return reply as T;
+  const { code = 'no_answer', detail = `Status ${response.status}` } = (reply ?? {}) as Record<
     string,
     string
   >;
-  throw new Refusal(response.status, code, detail);
+  throw new Rejection(response.status, code, detail);
 }
 
 /** A lock's path after `/v1/`. */

@@ -7,7 +7,7 @@
  *   record     := head:u8 body                          head = kind | flags
  *   claim, waiter, delay := number:varint claim          a lock's in this order, each by number
  *   stub       := number:varint stub                     a session, or the stub of one or of a batch
- *   left       := leftMs:varint                          time left of the record before; hand-over only
+ *   left       := leftMs:varint                          time left of the record before; handover only
  *   joined     := slot:varint                            a slot of the session before
  *   ended, keyed := ageMs:varint low:u32 high:u32        each oldest first
  *   sum        := claims:varint ended:varint             last record of the last chunk
@@ -139,22 +139,22 @@ function readRecord(reader: ByteReader, totals: Totals, visitor: CheckpointVisit
       return visitor.stub(record);
     case RecordKind.joined:
       if (!HAVE_SLOTS.includes(before)) reader.fail('a joined record does not follow a session', headAt);
-      refuseFlags(reader, flags & ~JOINED_ACTIVE, headAt);
+      rejectFlags(reader, flags & ~JOINED_ACTIVE, headAt);
       return visitor.joined(
         reader.varint('slot', 0, SLOT_MAX),
         flags === 0 ? SessionSlot.pending : SessionSlot.active,
       );
     case RecordKind.left:
-      refuseFlags(reader, flags, headAt);
+      rejectFlags(reader, flags, headAt);
       if (!HAVE_TIMES.includes(before))
         reader.fail('a left record does not follow a claim, delay or session', headAt);
       return visitor.left(reader.varint('leftMs', 0, Number.MAX_SAFE_INTEGER));
     case RecordKind.ended:
     case RecordKind.keyed:
-      refuseFlags(reader, flags, headAt);
+      rejectFlags(reader, flags, headAt);
       return readEnded(reader, kind === RecordKind.keyed, totals, visitor);
     case RecordKind.sum:
-      refuseFlags(reader, flags, headAt);
+      rejectFlags(reader, flags, headAt);
       return readSum(reader, totals, headAt);
     default:
       reader.fail(`unknown record kind ${kind}`, headAt);
@@ -165,7 +165,7 @@ function readRecord(reader: ByteReader, totals: Totals, visitor: CheckpointVisit
 const HAVE_TIMES: readonly number[] = [RecordKind.claim, RecordKind.delay, RecordKind.stub];
 const HAVE_SLOTS: readonly number[] = [RecordKind.stub, RecordKind.left, RecordKind.joined];
 
-function refuseFlags(reader: ByteReader, flags: number, headAt: number): void {
+function rejectFlags(reader: ByteReader, flags: number, headAt: number): void {
   if (flags !== 0) reader.fail('the record has flags of a later version', headAt);
 }
 

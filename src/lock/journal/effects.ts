@@ -302,7 +302,7 @@ function readEffect(): void {
       readClaim(reader, flags, effect);
       return;
     case EffectKind.renewed:
-      refuseFlags(flags & ~ClaimFlag.metadata, headAt);
+      rejectFlags(flags & ~ClaimFlag.metadata, headAt);
       readMeant();
       effect.ttlMs = readTtl(reader);
       effect.metadataLength = flags === 0 ? 0 : readMetadataLength(reader);
@@ -316,7 +316,7 @@ function readEffect(): void {
       return readReason(flags, EndReason.expired, headAt);
     case EffectKind.promoted:
     case EffectKind.confirmed:
-      refuseFlags(flags, headAt);
+      rejectFlags(flags, headAt);
       return readMeant();
     case EffectKind.cleared:
       return readCleared(flags, headAt);
@@ -324,7 +324,7 @@ function readEffect(): void {
       effect.fencingToken = effect.number;
       return readStub(reader, flags, effect);
     case EffectKind.joined:
-      refuseFlags(flags & ~JOINED_ACTIVE, headAt);
+      rejectFlags(flags & ~JOINED_ACTIVE, headAt);
       readMeant();
       effect.joinedSlot = reader.varint('slot', 0, SLOT_MAX);
       effect.joinedState = flags === 0 ? 0 : 1;
@@ -341,7 +341,7 @@ function readReason(flags: number, max: number, headAt: number): void {
 }
 
 function readCleared(flags: number, headAt: number): void {
-  refuseFlags(flags & ~(ClearedFlag.one | ClearedFlag.reason | ClearedFlag.principal), headAt);
+  rejectFlags(flags & ~(ClearedFlag.one | ClearedFlag.reason | ClearedFlag.principal), headAt);
   readMeant();
   effect.cleared = flags;
   effect.metadataLength =
@@ -352,7 +352,7 @@ function readCleared(flags: number, headAt: number): void {
 }
 
 /** Refuses flags that this version does not know. */
-function refuseFlags(flags: number, headAt: number): void {
+function rejectFlags(flags: number, headAt: number): void {
   if (flags !== 0) reader.fail('the effect has flags of a later version', headAt);
 }
 

@@ -66,7 +66,7 @@ export class TrailWriter {
   }
 
   /** False: nothing more should be decided before some entries have left. */
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return this.full.length < LIMITS.trailEntriesMax;
   }
 

@@ -44,7 +44,7 @@ export const TrailWhy = {
   released: 3,
   cancelled: 4,
   timedOut: 5,
-  /** Nobody came back for it after a take-over. */
+  /** Nobody came back for it after a takeover. */
   lost: 6,
   ended: 7,
   expired: 8,

@@ -36,7 +36,7 @@ const NEXT = 8;
 /** Byte offset of the size class in a row. */
 const CLASS = 58;
 
-/** No row uses the first units of an arena: id 0 means «none» and reads as zeros. */
+/** No row uses the first units of an arena: id 0 means "none" and reads as zeros. */
 const RESERVED_UNITS = 8;
 const UNITS_MIN = 128;
 /**
@@ -70,7 +70,7 @@ export class Arena extends RowIndex {
   base = 0;
   /** Size class of the block that allocateBlock returned last. */
   allocatedClass = 0;
-  /** The number of this arena in the lane's timing wheel; 0 = none yet. */
+  /** The number of this arena in the worker's timing wheel; 0 = none yet. */
   wheelTable = 0;
   private ended: EndedTokens | undefined;
   private heard: Listeners | undefined;

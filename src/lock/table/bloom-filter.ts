@@ -19,7 +19,7 @@ export function emptyFilter(entries: number, old: Int32Array): Int32Array {
   return words === old.length ? old.fill(0) : new Int32Array(words);
 }
 
-export function roomOf(filter: Int32Array): number {
+export function capacityOf(filter: Int32Array): number {
   return filter.length * ENTRIES_PER_WORD;
 }
 

@@ -19,7 +19,7 @@
  */
 import { LIMITS } from '../../platform/limits.ts';
 import { partialWord, viewOf } from '../../platform/byte-ranges.ts';
-import { addTo, emptyFilter, mayHave, NO_FILTER, roomOf } from './bloom-filter.ts';
+import { addTo, emptyFilter, mayHave, NO_FILTER, capacityOf } from './bloom-filter.ts';
 
 // Words of an entry. A recent entry also has its table.
 const LOW = 0;
@@ -33,7 +33,7 @@ const RECENT_MAX = 128;
 const CHUNK_WORDS = 64;
 const NEXT = 63;
 const IN_CHUNK = CHUNK_WORDS - 1;
-/** The first chunk is never used, because position 0 means «none». */
+/** The first chunk is never used, because position 0 means "none". */
 const CHUNKS_MIN = 4;
 /** Memory is released when there are this many times more chunks than are in use. */
 const SHRINK_AT = 8;
@@ -60,7 +60,7 @@ export class EndedTokens {
   private chunksUsed = 0;
   private filter = NO_FILTER;
   /** How many more entries the filter takes. */
-  private filterRoom = 0;
+  private filterCapacity = 0;
   /** Monotonic ms from which the times of entries count. */
   private origin = 0;
   /** By table: position of the oldest entry in its list (0 = none), and the position after the newest. */
@@ -140,7 +140,7 @@ export class EndedTokens {
     if (this.recentCount === RECENT_MAX || this.counts[table] === LIMITS.endedTokensMax)
       this.moveRecentToLists();
     if (this.counts[table] === LIMITS.endedTokensMax) this.dropOldest(table);
-    if (this.filterRoom === 0) this.rebuildFilter();
+    if (this.filterCapacity === 0) this.rebuildFilter();
     if (this.recent === NONE) this.recent = new Int32Array(RECENT_WORDS * RECENT_MAX);
     const { recent } = this;
     const at = RECENT_WORDS * this.recentCount++;
@@ -150,7 +150,7 @@ export class EndedTokens {
     recent[at + RECENT_TABLE] = table;
     this.counts[table]++;
     this.total++;
-    this.filterRoom--;
+    this.filterCapacity--;
     addTo(this.filter, lowWord, highWord);
   }
 
@@ -239,7 +239,7 @@ export class EndedTokens {
   private rebuildFilter(): void {
     this.moveRecentToLists();
     this.filter = emptyFilter(FILTER_GROWTH * this.total, this.filter);
-    this.filterRoom = roomOf(this.filter) - this.total;
+    this.filterCapacity = capacityOf(this.filter) - this.total;
     const { words, oldest, end } = this;
     for (let table = 0; table < oldest.length; table++) {
       for (let at = oldest[table]; at !== 0; at = nextOf(words, at, end[table]))
@@ -291,7 +291,7 @@ export class EndedTokens {
     this.free = 0;
     this.chunksUsed = 0;
     this.filter = NO_FILTER;
-    this.filterRoom = 0;
+    this.filterCapacity = 0;
     this.oldest.fill(0);
     this.end.fill(0);
     this.counts.fill(0);
@@ -322,8 +322,8 @@ let high = 0;
 
 /**
  * Computes a 64-bit fingerprint of (key hash, token). Lock tokens are random and secret,
- * so the fingerprint only has to spread them evenly. It uses two lanes of multiply and
- * shift with different constants. Each step is reversible, and then the lanes are mixed.
+ * so the fingerprint only has to spread them evenly. It uses two workers of multiply and
+ * shift with different constants. Each step is reversible, and then the workers are mixed.
  * The fingerprint is part of the checkpoint's format (docs/internals/journal.md): it must never
  * change.
  */

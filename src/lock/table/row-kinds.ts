@@ -51,6 +51,6 @@ export const MODE_UNIT = 0x0008;
 export const EndReason = { released: 1, expired: 2, forced: 3, sessionEnded: 4 } as const;
 export type EndReason = (typeof EndReason)[keyof typeof EndReason];
 
-/** Why a waiter left the queue. `lost`: its client did not come back after a take-over. */
+/** Why a waiter left the queue. `lost`: its client did not come back after a takeover. */
 export const WithdrawReason = { released: 1, cancelled: 2, timedOut: 3, lost: 4 } as const;
 export type WithdrawReason = (typeof WithdrawReason)[keyof typeof WithdrawReason];

@@ -1,6 +1,6 @@
 /**
  * Tells when each claim has to be checked again: a hierarchical timing wheel
- * (Varghese and Lauck), one per lane, for all rows of all its tables.
+ * (Varghese and Lauck), one per worker, for all rows of all its tables.
  *
  *    level 0: 64 buckets of one tick (10 ms) ── level 1: 64 of 64 ticks ──
  *    level 2: 64 of 4,096 ── level 3: 64 of 262,144: 46 hours in all
@@ -94,9 +94,9 @@ export class TimingWheel {
   private moveTo(tick: number): void {
     this.tick = tick;
     this.moving = LEVELS - 1;
-    const bucket = this.buckets[placeAt(0, tick)];
+    const bucket = this.buckets[bucketAt(0, tick)];
     if (bucket === undefined) return;
-    this.buckets[placeAt(0, tick)] = undefined;
+    this.buckets[bucketAt(0, tick)] = undefined;
     this.due = bucket;
   }
 
@@ -117,7 +117,7 @@ export class TimingWheel {
   private moveDown(budget: number): number {
     let moved = 0;
     while (this.moving > 0 && moved < budget) {
-      const at = placeAt(this.moving, this.tick);
+      const at = bucketAt(this.moving, this.tick);
       const bucket = this.buckets[at];
       if (bucket === undefined || bucket.chunks.length === 0) {
         this.buckets[at] = undefined;
@@ -142,7 +142,7 @@ export class TimingWheel {
     }
     const near = Math.min(tick, this.tick + SPAN_TICKS);
     const level = Math.min(LEVELS - 1, ((31 - Math.clz32(near ^ this.tick)) / LEVEL_BITS) | 0);
-    const at = placeAt(level, near);
+    const at = bucketAt(level, near);
     this.push((this.buckets[at] ??= new Bucket()), table, row, tick);
   }
 
@@ -192,6 +192,6 @@ export class TimingWheel {
 }
 
 /** Returns the index of the bucket for `tick` at `level`. */
-function placeAt(level: number, tick: number): number {
+function bucketAt(level: number, tick: number): number {
   return level * BUCKETS + ((tick >>> (level * LEVEL_BITS)) & (BUCKETS - 1));
 }

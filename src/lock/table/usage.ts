@@ -1,6 +1,6 @@
 /**
  * Counts the locks, waiters and sessions of each principal and namespace in the slots of a
- * lane, for its quotas. Without quotas nothing is counted.
+ * worker, for its quotas. Without quotas nothing is counted.
  */
 import { latin1 } from './latin1.ts';
 import { RowKind } from './row-kinds.ts';

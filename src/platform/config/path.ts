@@ -19,7 +19,7 @@ export function hasVariable(text: string): boolean {
  * a folder called `~`.
  *
  * @param folder what a relative path is relative to
- * @param setting where the path stands, for messages («--data»)
+ * @param setting where the path stands, for messages ("--data")
  * @throws ConfigError
  */
 export function absolutePath(path: string, folder: string, setting: string): string {

@@ -28,29 +28,29 @@ export const placesSchema = z
 
 /** Checks what the schema cannot. @throws ConfigError */
 export function checkPlaces(places: readonly PlaceSettings[], path: string): void {
-  const refuse = (at: string, value: unknown, allowed: string): never => {
+  const reject = (at: string, value: unknown, allowed: string): never => {
     throw new ConfigError(`${path}: ${at} is ${shown(value)}; allowed: ${allowed}`);
   };
   const isTwice = (all: readonly string[], i: number): boolean => all.indexOf(all[i]) < i;
   const names = places.map((place) => place.name);
   for (const [i, { regions }] of places.entries()) {
-    if (isTwice(names, i)) refuse(`places[${i}].name`, names[i], 'a name that no other place has');
+    if (isTwice(names, i)) reject(`places[${i}].name`, names[i], 'a name that no other place has');
     for (const [j, region] of regions.entries())
       if (isTwice(regions, j))
-        refuse(`places[${i}].regions[${j}]`, region, 'a region that is not in this list already');
+        reject(`places[${i}].regions[${j}]`, region, 'a region that is not in this list already');
   }
 }
 
 /** Checks the region of this process. @throws ConfigError */
 export function checkRegion(region: string | undefined, places: readonly PlaceSettings[] | undefined): void {
-  const refuse = (allowed: string): never => {
+  const reject = (allowed: string): never => {
     throw new ConfigError(`region is ${shown(region)}; allowed: ${allowed}`);
   };
   if (places === undefined) {
-    if (region !== undefined) refuse('nothing, as long as the shards file has no places');
+    if (region !== undefined) reject('nothing, as long as the shards file has no places');
     return;
   }
   const regions = [...new Set(places.flatMap((place) => place.regions))];
   if (region === undefined || !regions.includes(region))
-    refuse(`one of the regions in the shards file: ${regions.join(', ')}`);
+    reject(`one of the regions in the shards file: ${regions.join(', ')}`);
 }

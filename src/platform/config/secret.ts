@@ -12,7 +12,7 @@ const FILE_BYTES_MAX = 16 * 1024;
 /**
  * Returns the bytes without the white space around them. No message shows them.
  *
- * @param setting the setting that names the file, for messages («--cluster-key»)
+ * @param setting the setting that names the file, for messages ("--cluster-key")
  * @param bytes the allowed length
  * @throws ConfigError: it can't be read, or is too short or too long
  */

@@ -54,7 +54,7 @@ export interface Settings extends FoundTraces {
   readonly data: string;
   /** Absolute path of the keys file. undefined: no keys, every client has all rights. */
   readonly keys: string | undefined;
-  /** Lanes, each a worker thread. */
+  /** Workers, each a worker thread. */
   readonly workers: number;
   /** Normalised origins whose web pages may call the API. */
   readonly allowOrigin: readonly string[];
@@ -483,25 +483,25 @@ export function readSettings(flags: Flags, environment: Environment = process.en
  * trusted, a certificate needs its key, and a burst its rate.
  */
 function checkTogether(values: ReadonlyMap<string, unknown>, sources: ReadonlyMap<string, string>): void {
-  const refuse = (name: string, allowed: string): never => {
+  const reject = (name: string, allowed: string): never => {
     throw new ConfigError(`${sources.get(name) ?? name} is ${shown(values.get(name))}; allowed: ${allowed}`);
   };
   const host = values.get('host') as string | undefined;
   const advertise = values.get('advertise') as string | undefined;
-  if (host !== undefined && !values.has('keys') && !isLoopback(host)) refuse('host', HOSTS);
+  if (host !== undefined && !values.has('keys') && !isLoopback(host)) reject('host', HOSTS);
   if (values.has('cluster-key')) {
     if (advertise === undefined && host !== undefined && isWildcard(host))
-      refuse('advertise', ADVERTISE_NEEDED);
+      reject('advertise', ADVERTISE_NEEDED);
   } else if (advertise !== undefined && !isLoopbackAddress(advertise))
-    refuse('advertise', ADVERTISE_LOOPBACK);
+    reject('advertise', ADVERTISE_LOOPBACK);
   for (const limit of ['rate-limit', 'address-rate-limit']) {
     const burst = limit.replace('limit', 'burst');
-    if (values.has(burst) && !values.has(limit)) refuse(limit, `requests a second, beside ${burst}`);
+    if (values.has(burst) && !values.has(limit)) reject(limit, `requests a second, beside ${burst}`);
   }
   if ([...values.keys()].some((name) => name.startsWith('kafka-')) && !values.has('kafka'))
-    refuse('kafka', BROKERS);
-  if (values.has('tls-cert') && !values.has('tls-key')) refuse('tls-key', 'the key file of tls-cert');
-  if (values.has('tls-key') && !values.has('tls-cert')) refuse('tls-cert', 'the certificate file of tls-key');
+    reject('kafka', BROKERS);
+  if (values.has('tls-cert') && !values.has('tls-key')) reject('tls-key', 'the key file of tls-cert');
+  if (values.has('tls-key') && !values.has('tls-cert')) reject('tls-cert', 'the certificate file of tls-key');
 }
 
 function kafkaFrom(values: ReadonlyMap<string, unknown>): KafkaSettings | undefined {
@@ -515,7 +515,7 @@ function kafkaFrom(values: ReadonlyMap<string, unknown>): KafkaSettings | undefi
   });
 }
 
-/** Leaves one processor for the front and the store. More than 8 lanes only help with many clients. */
+/** Leaves one processor for the front and the store. More than 8 workers only help with many clients. */
 export function workersDefault(processors: number): number {
   return Math.min(WORKERS_DEFAULT_MAX, Math.max(1, processors - 1));
 }

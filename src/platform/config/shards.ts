@@ -211,32 +211,32 @@ export function changedConnection(before: ShardSettings, after: ShardSettings): 
 
 /** Checks what the schema cannot: rules between settings and between shards. */
 class ShardReader {
-  readonly #path: string;
-  readonly #folder: string;
-  readonly #names = new Set<string>();
-  readonly #owners = new Map<string, string>();
-  readonly #checkFile: typeof checkReadable;
+  private readonly path: string;
+  private readonly folder: string;
+  private readonly names = new Set<string>();
+  private readonly owners = new Map<string, string>();
+  private readonly checkFile: typeof checkReadable;
 
   /** @param checkFile called for each file that a setting names */
   constructor(path: string, checkFile: typeof checkReadable) {
-    this.#checkFile = checkFile;
-    this.#path = path;
-    this.#folder = dirname(resolve(path));
+    this.checkFile = checkFile;
+    this.path = path;
+    this.folder = dirname(resolve(path));
   }
 
   shard(input: ShardInput, at: string): ShardSettings {
     const { name, engine, weight } = input;
-    if (this.#names.has(name)) this.#refuse(`${at}.name`, name, 'a name that no other shard has');
-    this.#names.add(name);
-    if (engine === 'embedded') return this.#embedded(input, at);
-    if (input.endpoints === undefined) this.#refuse(`${at}.endpoints`, undefined, ENDPOINTS);
-    const endpoints = input.endpoints.map((one, i) => this.#endpoint(one, `${at}.endpoints[${i}]`, name));
+    if (this.names.has(name)) this.reject(`${at}.name`, name, 'a name that no other shard has');
+    this.names.add(name);
+    if (engine === 'embedded') return this.embedded(input, at);
+    if (input.endpoints === undefined) this.reject(`${at}.endpoints`, undefined, ENDPOINTS);
+    const endpoints = input.endpoints.map((one, i) => this.endpoint(one, `${at}.endpoints[${i}]`, name));
     const https = endpoints.filter((one) => one.startsWith('https:')).length;
     if (https !== 0 && https !== endpoints.length) {
-      this.#refuse(`${at}.endpoints`, endpoints, 'either only http:// or only https:// addresses');
+      this.reject(`${at}.endpoints`, endpoints, 'either only http:// or only https:// addresses');
     }
-    const tls = this.#tls(input.tls, https !== 0, `${at}.tls`);
-    const auth = this.#auth(input.auth, `${at}.auth`);
+    const tls = this.tls(input.tls, https !== 0, `${at}.tls`);
+    const auth = this.auth(input.auth, `${at}.auth`);
     const { quotaBytes } = input;
     const optional = { ...(tls && { tls }), ...(auth && { auth }), ...(quotaBytes && { quotaBytes }) };
     return { name, engine, endpoints, weight, ...optional };
@@ -251,23 +251,19 @@ class ShardReader {
   ): ShardSettings {
     const place = places.find(({ name }) => name === placeName);
     if (place === undefined)
-      this.#refuse(
-        `${at}.place`,
-        placeName,
-        `one of the places ${places.map(({ name }) => name).join(', ')}`,
-      );
+      this.reject(`${at}.place`, placeName, `one of the places ${places.map(({ name }) => name).join(', ')}`);
     if (input.engine === 'embedded')
-      this.#refuse(`${at}.engine`, 'embedded', 'etcd, since processes of other regions must reach the shard');
+      this.reject(`${at}.engine`, 'embedded', 'etcd, since processes of other regions must reach the shard');
     const { regions } = place;
     const unknown = Object.keys(byRegion).find((name) => !regions.includes(name));
     if (unknown !== undefined)
-      this.#refuse(
+      this.reject(
         `${at}.endpoints`,
         { [unknown]: byRegion[unknown] },
         `regions of ${placeName}: ${regions.join(', ')}`,
       );
     const without = regions.find((name) => byRegion[name] === undefined);
-    if (without !== undefined) this.#refuse(`${at}.endpoints.${without}`, undefined, ENDPOINTS);
+    if (without !== undefined) this.reject(`${at}.endpoints.${without}`, undefined, ENDPOINTS);
     // Regions may share members.
     const endpoints = [...new Set(regions.flatMap((name) => byRegion[name]))];
     const shard = this.shard({ ...input, endpoints }, at);
@@ -276,67 +272,66 @@ class ShardReader {
     return nearFirst({ ...shard, place, byRegion: Object.fromEntries(urls) }, region);
   }
 
-  #embedded(input: ShardInput, at: string): ShardSettings {
+  private embedded(input: ShardInput, at: string): ShardSettings {
     for (const setting of ['endpoints', 'tls', 'auth', 'quotaBytes'] as const) {
       if (input[setting] === undefined) continue;
       const value = setting === 'endpoints' ? input.endpoints : 'set';
-      this.#refuse(`${at}.${setting}`, value, 'nothing, an embedded shard is a folder under the data folder');
+      this.reject(`${at}.${setting}`, value, 'nothing, an embedded shard is a folder under the data folder');
     }
     return { name: input.name, engine: 'embedded', endpoints: [], weight: input.weight };
   }
 
   /** Refuses an address that two shards have: both would store their keys in one etcd. */
-  #endpoint(address: string, at: string, shard: string): string {
+  private endpoint(address: string, at: string, shard: string): string {
     if (hasVariable(withoutPassword(address))) {
-      this.#refuse(at, address, 'an address written out, since variables are not expanded');
+      this.reject(at, address, 'an address written out, since variables are not expanded');
     }
     const url = URL.canParse(address) ? new URL(address) : undefined;
     if (url === undefined || (url.protocol !== 'http:' && url.protocol !== 'https:')) {
-      this.#refuse(at, address, 'an http:// or https:// address');
+      this.reject(at, address, 'an http:// or https:// address');
     }
     if (url.username !== '' || url.password !== '') {
-      this.#refuse(at, address, 'an address without a user name or password: use auth');
+      this.reject(at, address, 'an address without a user name or password: use auth');
     }
     if (url.pathname !== '/' || url.search !== '' || url.hash !== '') {
-      this.#refuse(at, address, 'an address without a path, such as http://127.0.0.1:2379');
+      this.reject(at, address, 'an address without a path, such as http://127.0.0.1:2379');
     }
     const endpoint = parseEndpoint(address).url;
-    const owner = this.#owners.get(endpoint);
-    if (owner !== undefined)
-      this.#refuse(at, address, `an address that shard ${owner} does not have already`);
-    this.#owners.set(endpoint, shard);
+    const owner = this.owners.get(endpoint);
+    if (owner !== undefined) this.reject(at, address, `an address that shard ${owner} does not have already`);
+    this.owners.set(endpoint, shard);
     return endpoint;
   }
 
-  #tls(input: ShardInput['tls'], https: boolean, at: string): ShardSettings['tls'] {
+  private tls(input: ShardInput['tls'], https: boolean, at: string): ShardSettings['tls'] {
     if (input === undefined) return undefined;
-    if (!https) this.#refuse(at, 'set', 'tls only with https:// endpoints');
+    if (!https) this.reject(at, 'set', 'tls only with https:// endpoints');
     if ((input.cert === undefined) !== (input.key === undefined)) {
       const missing = input.cert === undefined ? 'cert' : 'key';
-      this.#refuse(`${at}.${missing}`, undefined, 'cert and key together, or neither');
+      this.reject(`${at}.${missing}`, undefined, 'cert and key together, or neither');
     }
     const tls: { ca?: string; cert?: string; key?: string } = {};
     for (const setting of ['ca', 'cert', 'key'] as const) {
       const file = input[setting];
-      if (file !== undefined) tls[setting] = this.#file(file, `${at}.${setting}`);
+      if (file !== undefined) tls[setting] = this.file(file, `${at}.${setting}`);
     }
     return tls;
   }
 
-  #auth(input: ShardInput['auth'], at: string): ShardSettings['auth'] {
+  private auth(input: ShardInput['auth'], at: string): ShardSettings['auth'] {
     if (input === undefined) return undefined;
-    return { username: input.username, passwordFile: this.#file(input.passwordFile, `${at}.passwordFile`) };
+    return { username: input.username, passwordFile: this.file(input.passwordFile, `${at}.passwordFile`) };
   }
 
-  #file(path: string, at: string): string {
-    const setting = `${this.#path}: ${at}`;
-    const absolute = absolutePath(path, this.#folder, setting);
-    this.#checkFile(absolute, setting);
+  private file(path: string, at: string): string {
+    const setting = `${this.path}: ${at}`;
+    const absolute = absolutePath(path, this.folder, setting);
+    this.checkFile(absolute, setting);
     return absolute;
   }
 
-  #refuse(setting: string, value: unknown, allowed: string): never {
-    throw new ConfigError(`${this.#path}: ${setting} is ${shown(value)}; allowed: ${allowed}`);
+  private reject(setting: string, value: unknown, allowed: string): never {
+    throw new ConfigError(`${this.path}: ${setting} is ${shown(value)}; allowed: ${allowed}`);
   }
 }
 
@@ -344,10 +339,10 @@ class ShardReader {
  * Returns the shards of a process without a shards file: two embedded ones in
  * its data folder.
  *
- * Two shards, although a single lane is a little faster on one (measured at
+ * Two shards, although a single worker is a little faster on one (measured at
  * 67,000 ops/s: P50 0.55 ms on one, 0.79 ms on two). The number is fixed for the
  * life of the cluster, and the folder may move to a larger machine. LMDB allows
- * one writer at a time, so there all lanes would wait for each other on a single
+ * one writer at a time, so there all workers would wait for each other on a single
  * shard.
  */
 export function defaultShards(): ShardsFile {

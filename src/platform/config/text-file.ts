@@ -3,7 +3,7 @@
  * encodings:
  *
  *   UTF-8, with or without a byte-order mark ─► text
- *   UTF-16 with one (Windows' «Unicode»)     ─► text
+ *   UTF-16 with one (Windows' "Unicode")     ─► text
  *   anything else (Windows-1252, …)          ─► refused: guessing would turn one name into another
  *
  * The returned text uses `\n` as line end, whatever the file uses.
@@ -13,7 +13,7 @@ import { LIMITS } from '../limits.ts';
 import { ConfigError } from './error.ts';
 
 /**
- * @param what the kind of file, for messages («the shards file»)
+ * @param what the kind of file, for messages ("the shards file")
  * @throws ConfigError that names the file and the line that is not text. It
  * shows none of the content.
  */

@@ -73,7 +73,7 @@ export function readTraces(
   const url = collector ?? endpointOf(environment);
   if (url === undefined) return undefined;
   const [timeoutName, timeout = String(TIMEOUT_MS)] = given(environment, 'TIMEOUT');
-  if (!/^[1-9]\d{0,5}$/.test(timeout)) refuse(timeoutName, timeout, 'milliseconds, 1–999999');
+  if (!/^[1-9]\d{0,5}$/.test(timeout)) reject(timeoutName, timeout, 'milliseconds, 1–999999');
   const resource = pairsOf('OTEL_RESOURCE_ATTRIBUTES', environment['OTEL_RESOURCE_ATTRIBUTES']);
   return {
     url,
@@ -111,8 +111,8 @@ function endpointOf(environment: Environment): string | undefined {
   const value = environment[name];
   if (value === undefined || value === '') return undefined;
   const [protocolName, protocol = PROTOCOLS[0]] = given(environment, 'PROTOCOL');
-  if (!PROTOCOLS.includes(protocol)) refuse(protocolName, protocol, PROTOCOL);
-  return parseCollector(value, name === ENDPOINT ? PATH : '') ?? refuse(name, value, COLLECTOR);
+  if (!PROTOCOLS.includes(protocol)) reject(protocolName, protocol, PROTOCOL);
+  return parseCollector(value, name === ENDPOINT ? PATH : '') ?? reject(name, value, COLLECTOR);
 }
 
 /** The variable for traces comes before the one for everything. */
@@ -130,11 +130,11 @@ function samplerOf(
   const name = environment[SAMPLER] || 'parentbased_traceidratio';
   const own = name.replace(/^parentbased_/, '');
   if (!Object.hasOwn(SAMPLERS, own)) {
-    refuse(SAMPLER, name, `${Object.keys(SAMPLERS).join(', ')}, or one of them after parentbased_`);
+    reject(SAMPLER, name, `${Object.keys(SAMPLERS).join(', ')}, or one of them after parentbased_`);
   }
   const share = environment['OTEL_TRACES_SAMPLER_ARG'] || '1';
   const ratio = ownShare ?? SAMPLERS[own] ?? Number(share);
-  if (!(ratio >= 0 && ratio <= 1)) refuse('OTEL_TRACES_SAMPLER_ARG', share, 'a number from 0 to 1');
+  if (!(ratio >= 0 && ratio <= 1)) reject('OTEL_TRACES_SAMPLER_ARG', share, 'a number from 0 to 1');
   return { ratio, followsClient: own !== name };
 }
 
@@ -166,6 +166,6 @@ function pairsOf(variable: string, text = ''): Record<string, string> {
   );
 }
 
-function refuse(name: string, value: string, allowed: string): never {
+function reject(name: string, value: string, allowed: string): never {
   throw new ConfigError(`${name} is ${shown(value)}; allowed: ${allowed}`);
 }

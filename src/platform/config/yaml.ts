@@ -10,7 +10,7 @@ import { isSecretSetting, redactMissingPath } from './redact.ts';
 import { readText } from './text-file.ts';
 
 /**
- * @param what the kind of file, for messages («the shards file»)
+ * @param what the kind of file, for messages ("the shards file")
  * @throws ConfigError
  */
 export function readYaml(path: string, what: string): unknown {

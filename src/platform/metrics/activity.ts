@@ -4,7 +4,7 @@
  */
 import { CODES } from '../errors.ts';
 import { KIND_NAMES } from '../op.ts';
-import { DURATION_BOUNDS_MS, histogramSize, type LaneCounters } from './counters.ts';
+import { DURATION_BOUNDS_MS, histogramSize, type WorkerCounters } from './counters.ts';
 
 const ERRORS = Object.entries(CODES);
 /** Steps of an op that clients don't see: from here on, ops are sent by fronts only. */
@@ -22,21 +22,21 @@ export interface Activity {
   readonly waiters: number;
 }
 
-export function activityOf(lanes: readonly LaneCounters[]): Activity {
+export function activityOf(workers: readonly WorkerCounters[]): Activity {
   const ops: Record<string, number> = {};
   const errors: Record<string, number> = {};
   const durations = new Float64Array(histogramSize(DURATION_BOUNDS_MS));
   let held = 0;
   let waiters = 0;
-  for (const lane of lanes) {
+  for (const worker of workers) {
     for (let kind = 1; kind < INNER_KINDS_FROM; kind++) {
-      add(ops, KIND_NAMES[kind], lane.ops(kind, 0));
-      for (const [code, { wire }] of ERRORS) add(errors, code, lane.ops(kind, wire));
-      lane.addDurations(kind, durations);
+      add(ops, KIND_NAMES[kind], worker.ops(kind, 0));
+      for (const [code, { wire }] of ERRORS) add(errors, code, worker.ops(kind, wire));
+      worker.addDurations(kind, durations);
     }
-    for (let shard = 0; shard < lane.shardNames.length; shard++) {
-      held += lane.held(shard);
-      waiters += lane.waiters(shard);
+    for (let shard = 0; shard < worker.shardNames.length; shard++) {
+      held += worker.held(shard);
+      waiters += worker.waiters(shard);
     }
   }
   const counts = [...durations.subarray(0, DURATION_BOUNDS_MS.length + 1)];

@@ -1,5 +1,5 @@
 /**
- * The counters of one lane, in shared memory. Only the lane writes them; the
+ * The counters of one worker, in shared memory. Only the worker writes them; the
  * main thread reads them when Prometheus scrapes. Counting is one addition to a
  * typed array, without locks, messages or allocation.
  *
@@ -32,7 +32,7 @@ export const COMMIT_OPS_BOUNDS: readonly number[] = [
   1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000,
 ];
 
-/** What a lane does for a shard in the background. The names are values of a label, so they do not change. */
+/** What a worker does for a shard in the background. The names are values of a label, so they do not change. */
 export const BACKGROUND_TASKS = [
   'compaction',
   'cleanup',
@@ -75,16 +75,16 @@ const FAILING_AT = TOO_LARGE_AT + 1;
 const SHARD_SIZE = FAILING_AT + BACKGROUND_TASKS.length;
 
 /**
- * The counters of one writer: a lane, or the front, which has no shards. Shards
+ * The counters of one writer: a worker, or the front, which has no shards. Shards
  * are numbered in the order of their names.
  */
-export class LaneCounters {
+export class WorkerCounters {
   readonly shardNames: readonly string[];
   private readonly cells: Float64Array;
 
-  /** `buffer` holds at least LaneCounters.bytes(shardNames.length), zeroed. */
+  /** `buffer` holds at least WorkerCounters.bytes(shardNames.length), zeroed. */
   constructor(buffer: SharedArrayBuffer, shardNames: readonly string[]) {
-    const bytes = LaneCounters.bytes(shardNames.length);
+    const bytes = WorkerCounters.bytes(shardNames.length);
     if (buffer.byteLength < bytes) {
       throw new RangeError(
         `counters for ${shardNames.length} shards need ${bytes} bytes, got ${buffer.byteLength}`,
@@ -99,7 +99,7 @@ export class LaneCounters {
     return 8 * (SHARDS_AT + shards * SHARD_SIZE);
   }
 
-  // ---- written by the lane
+  // ---- written by the worker
 
   /** Counts `n` answers to ops of `kind` with `wireCode` of errors.ts; 0 = no error. */
   countOp(kind: number, wireCode: number, n = 1): void {
@@ -141,7 +141,7 @@ export class LaneCounters {
     this.record(LOOP_DELAY_AT, DURATION_BOUNDS_MS, ms);
   }
 
-  /** How many of the ops that the lane was sent wait no more. The front reads it all the time. */
+  /** How many of the ops that the worker was sent wait no more. The front reads it all the time. */
   setDecided(ops: number): void {
     this.cells[DECIDED_AT] = ops;
   }
@@ -161,7 +161,7 @@ export class LaneCounters {
     this.cells[this.shardAt(shard) + OWNED_AT] = slots;
   }
 
-  /** Claims held in the slots that this lane owns on `shard`. */
+  /** Claims held in the slots that this worker owns on `shard`. */
   setHeld(shard: number, claims: number): void {
     this.cells[this.shardAt(shard) + HELD_AT] = claims;
   }
@@ -171,7 +171,7 @@ export class LaneCounters {
   }
 
   /**
-   * @param region of the shard's leader, as its number in the place from 1 on; 0: this lane doesn't know it
+   * @param region of the shard's leader, as its number in the place from 1 on; 0: this worker doesn't know it
    * @param isAway whether the owners of the slots are in another one
    */
   setLeader(shard: number, region: number, isAway: boolean): void {

@@ -1,5 +1,5 @@
 /**
- * Builds the answer to `GET /metrics`: the counters of all lanes, summed at each
+ * Builds the answer to `GET /metrics`: the counters of all workers, summed at each
  * scrape, and the metrics of the process. Dashboards rely on the names, so they
  * do not change. Labels are operations, error codes and shards, never lock
  * names.
@@ -14,7 +14,7 @@ import {
   DURATION_BOUNDS_MS,
   SPAN_BOUNDS_MS,
   histogramSize,
-  type LaneCounters,
+  type WorkerCounters,
 } from './counters.ts';
 
 /**
@@ -32,27 +32,27 @@ const FAULT_WIRES = new Set<number>(
 );
 const KINDS: readonly number[] = [...KIND_NAMES.keys()].slice(1);
 
-/** One label set of a histogram, and a function that adds the lanes' counters for it. */
+/** One label set of a histogram, and a function that adds the workers' counters for it. */
 interface Series {
   readonly labels: Readonly<Record<string, string>>;
   readonly add: (sum: Float64Array) => void;
 }
 
 export interface MetricsSources {
-  /** All writers: each lane, and the front, which counts what it answers without a lane. */
-  readonly writers: readonly LaneCounters[];
-  /** The shards in the order by which lanes number them. It may grow; '' is a removed one. */
+  /** All writers: each worker, and the front, which counts what it answers without a worker. */
+  readonly writers: readonly WorkerCounters[];
+  /** The shards in the order by which workers number them. It may grow; '' is a removed one. */
   readonly shardNames: readonly string[];
   /** How many slots the cluster has. */
   readonly slots: number;
   /** How many of them have had no owner for longer than a failover takes. */
   readonly unownedSlots?: () => number;
-  /** The regions of a shard, as lanes number them; none if there are no places. */
+  /** The regions of a shard, as workers number them; none if there are no places. */
   readonly regionsOf: (shard: string) => readonly string[];
   /** Open WebSockets. */
   readonly sockets: () => number;
   /** How many callers and requests were refused, by cause. */
-  readonly refusals: () => Iterable<readonly [cause: string, count: number]>;
+  readonly rejections: () => Iterable<readonly [cause: string, count: number]>;
   /** undefined: the process has no cache. */
   readonly cache?: (() => CacheCounts) | undefined;
   /** undefined: the process has no audit trail. */
@@ -80,16 +80,16 @@ export class Metrics {
   private readonly registry = new Registry();
   private readonly sources: MetricsSources;
   /** The writers with shards, so without the front. */
-  private readonly lanes: readonly LaneCounters[];
+  private readonly workers: readonly WorkerCounters[];
 
   constructor(sources: MetricsSources) {
     this.sources = sources;
-    this.lanes = sources.writers.filter((writer) => writer.shardNames.length > 0);
+    this.workers = sources.writers.filter((writer) => writer.shardNames.length > 0);
     this.addOps();
     this.addSpans();
     this.addShards();
     this.addLoopDelays();
-    this.addRefusals();
+    this.addRejections();
     if (sources.cache !== undefined) this.addCache(sources.cache);
     if (sources.audit !== undefined) addAuditMetrics(this.registry, sources.audit);
     collectDefaultMetrics({ register: this.registry, eventLoopMonitoringPrecision: EVENT_LOOP_PRECISION_MS });
@@ -131,8 +131,8 @@ export class Metrics {
     );
   }
 
-  private addRefusals(): void {
-    const { refusals } = this.sources;
+  private addRejections(): void {
+    const { rejections } = this.sources;
     const counter = new Counter({
       name: 'holdfast_refusals_total',
       help: 'Callers and requests that were refused because of who sent them, by cause.',
@@ -140,7 +140,7 @@ export class Metrics {
       registers: [this.registry],
       collect() {
         this.reset();
-        for (const [cause, count] of refusals()) this.inc({ cause }, count);
+        for (const [cause, count] of rejections()) this.inc({ cause }, count);
       },
     });
     void counter;
@@ -166,10 +166,10 @@ export class Metrics {
       [{ labels: {}, add: (sum) => writers.forEach((writer) => writer.addMoves(sum)) }],
     );
     this.addGauge('holdfast_held', 'Claims held now, in the slots this process owns.', () =>
-      this.overShards((lane, shard) => lane.held(shard)),
+      this.overShards((worker, shard) => worker.held(shard)),
     );
     this.addGauge('holdfast_waiters', 'Claims waiting now, in the slots this process owns.', () =>
-      this.overShards((lane, shard) => lane.waiters(shard)),
+      this.overShards((worker, shard) => worker.waiters(shard)),
     );
     this.addGauge(
       'holdfast_longest_ttl_seconds',
@@ -180,31 +180,31 @@ export class Metrics {
   }
 
   private addLoopDelays(): void {
-    const series = (thread: string, writers: readonly LaneCounters[]): Series => ({
+    const series = (thread: string, writers: readonly WorkerCounters[]): Series => ({
       labels: { thread },
       add: (sum) => writers.forEach((writer) => writer.addLoopDelays(sum)),
     });
-    const { lanes } = this;
-    const front = this.sources.writers.filter((writer) => !lanes.includes(writer));
+    const { workers } = this;
+    const front = this.sources.writers.filter((writer) => !workers.includes(writer));
     this.addHistogram(
       'holdfast_event_loop_delay_seconds',
       'How late the event loops were: that of the main thread, and those of the lanes.',
       DURATION_BOUNDS_MS,
       1_000,
-      [series('main', front), series('lane', lanes)],
+      [series('main', front), series('lane', workers)],
     );
   }
 
   private addShards(): void {
-    const { lanes } = this;
+    const { workers } = this;
     const { shardNames } = this.sources;
     this.addShardGauge(
       'holdfast_shard_up',
       '1 while every lane of this process reaches the shard.',
-      (shard) => (lanes.length > 0 && lanes.every((lane) => lane.up(shard)) ? 1 : 0),
+      (shard) => (workers.length > 0 && workers.every((worker) => worker.up(shard)) ? 1 : 0),
     );
     this.addShardGauge('holdfast_slots_owned', 'Slots of the shard that this process owns.', (shard) =>
-      total(lanes, (lane) => lane.slotsOwned(shard)),
+      total(workers, (worker) => worker.slotsOwned(shard)),
     );
     this.addGauge('holdfast_slots', 'Slots that the cluster has.', () => this.sources.slots);
     this.addGauge(
@@ -214,29 +214,32 @@ export class Metrics {
     );
     this.addLeaders();
     this.addShardFaults();
-    const series = (add: (lane: LaneCounters, shard: number, sum: Float64Array) => void) => (): Series[] =>
-      shardNames.flatMap((name, shard) => {
-        if (name === '') return [];
-        return [{ labels: { shard: name }, add: (sum) => lanes.forEach((lane) => add(lane, shard, sum)) }];
-      });
+    const series =
+      (add: (worker: WorkerCounters, shard: number, sum: Float64Array) => void) => (): Series[] =>
+        shardNames.flatMap((name, shard) => {
+          if (name === '') return [];
+          return [
+            { labels: { shard: name }, add: (sum) => workers.forEach((worker) => add(worker, shard, sum)) },
+          ];
+        });
     this.addHistogram(
       'holdfast_commit_duration_seconds',
       'From sending a commit to the shard to its answer.',
       DURATION_BOUNDS_MS,
       1_000,
-      series((lane, shard, sum) => lane.addCommitDurations(shard, sum)),
+      series((worker, shard, sum) => worker.addCommitDurations(shard, sum)),
     );
     this.addHistogram(
       'holdfast_commit_ops',
       'Operations that one commit made durable.',
       COMMIT_OPS_BOUNDS,
       1,
-      series((lane, shard, sum) => lane.addCommitOps(shard, sum)),
+      series((worker, shard, sum) => worker.addCommitOps(shard, sum)),
     );
   }
 
   private addShardFaults(): void {
-    const { lanes } = this;
+    const { workers } = this;
     const shards = () => [...this.sources.shardNames.entries()].filter(([, name]) => name !== '');
     const failing = new Gauge({
       name: 'holdfast_background_task_failing',
@@ -247,7 +250,7 @@ export class Metrics {
         this.reset();
         for (const [number, shard] of shards())
           for (const task of BACKGROUND_TASKS)
-            this.set({ shard, task }, lanes.some((lane) => lane.isFailing(number, task)) ? 1 : 0);
+            this.set({ shard, task }, workers.some((worker) => worker.isFailing(number, task)) ? 1 : 0);
       },
     });
     const tooLarge = new Counter({
@@ -260,7 +263,7 @@ export class Metrics {
         for (const [number, shard] of shards())
           this.inc(
             { shard },
-            total(lanes, (lane) => lane.commitsTooLarge(number)),
+            total(workers, (worker) => worker.commitsTooLarge(number)),
           );
       },
     });
@@ -269,7 +272,7 @@ export class Metrics {
 
   /** Only one process of the cluster knows the leader of a shard. */
   private addLeaders(): void {
-    const { lanes } = this;
+    const { workers } = this;
     const { shardNames, regionsOf } = this.sources;
     const gauge = new Gauge({
       name: 'holdfast_shard_leader_away',
@@ -279,8 +282,8 @@ export class Metrics {
       collect() {
         this.reset();
         for (const [number, shard] of shardNames.entries())
-          for (const lane of shard === '' ? [] : lanes) {
-            const { region, isAway } = lane.leader(number);
+          for (const worker of shard === '' ? [] : workers) {
+            const { region, isAway } = worker.leader(number);
             if (region > 0) this.set({ shard, region: regionsOf(shard)[region - 1] }, isAway ? 1 : 0);
           }
       },
@@ -289,7 +292,7 @@ export class Metrics {
   }
 
   private addCache(counts: () => CacheCounts): void {
-    const { lanes } = this;
+    const { workers } = this;
     this.addGauge('holdfast_cache_up', '1 while Redis can be used for cached reads.', () =>
       counts().isUp ? 1 : 0,
     );
@@ -298,7 +301,7 @@ export class Metrics {
       'Cached reads answered without the owner of the lock, by where the answer came from.',
       'source',
       {
-        memory: () => counts().recentHits + total(lanes, (lane) => lane.memoryReads),
+        memory: () => counts().recentHits + total(workers, (worker) => worker.memoryReads),
         redis: () => counts().hits,
       },
     );
@@ -341,10 +344,10 @@ export class Metrics {
     void counter;
   }
 
-  private overShards(read: (lane: LaneCounters, shard: number) => number): number {
+  private overShards(read: (worker: WorkerCounters, shard: number) => number): number {
     let sum = 0;
-    for (const lane of this.lanes)
-      for (let shard = 0; shard < lane.shardNames.length; shard++) sum += read(lane, shard);
+    for (const worker of this.workers)
+      for (let shard = 0; shard < worker.shardNames.length; shard++) sum += read(worker, shard);
     return sum;
   }
 
@@ -421,7 +424,7 @@ function histogramLines(name: string, bounds: readonly number[], perUnit: number
   return lines;
 }
 
-function total(writers: readonly LaneCounters[], read: (writer: LaneCounters) => number): number {
+function total(writers: readonly WorkerCounters[], read: (writer: WorkerCounters) => number): number {
   let sum = 0;
   for (const writer of writers) sum += read(writer);
   return sum;

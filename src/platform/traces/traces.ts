@@ -90,15 +90,15 @@ export class Traces {
     const sender = { attributes: attributesOf({ ...resource, 'service.version': this.version }) };
     const scopeSpans = [{ scope: { name: 'holdfast', version: this.version }, spans }];
     try {
-      const answer = await fetch(url, {
+      const response = await fetch(url, {
         method: 'POST',
         headers: { 'content-type': 'application/json', ...headers },
         body: JSON.stringify({ resourceSpans: [{ resource: sender, scopeSpans }] }),
         redirect: 'error',
         signal: AbortSignal.timeout(timeoutMs),
       });
-      await answer.body?.cancel();
-      this.report(answer.ok ? '' : `status ${answer.status}`);
+      await response.body?.cancel();
+      this.report(response.ok ? '' : `status ${response.status}`);
     } catch (error) {
       const { message, cause } = error as Error;
       this.report(cause instanceof Error ? cause.message : message);

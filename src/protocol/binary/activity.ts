@@ -7,11 +7,11 @@
  */
 import { Buffer } from 'node:buffer';
 import { Kind, Op } from '../../platform/op.ts';
-import { Answer, Section, writeAnswer, type AnswerBytes } from './response.ts';
+import { OpResponse, Section, writeResponse, type ResponseBytes } from './response.ts';
 
-const answer = new Answer();
+const response = new OpResponse();
 
-export function activityQuestion(): Op {
+export function activityQuery(): Op {
   const op = new Op();
   op.kind = Kind.list;
   op.bytes = new Uint8Array(1);
@@ -19,23 +19,23 @@ export function activityQuestion(): Op {
   return op;
 }
 
-export function isActivityQuestion({ kind, tokenLength }: Op): boolean {
+export function isActivityQuery({ kind, tokenLength }: Op): boolean {
   return kind === Kind.list && tokenLength === 1;
 }
 
-export function writeActivity(target: AnswerBytes, id: number, activity: string): void {
-  answer.id = id;
-  answer.status = 200;
-  answer.code = 0;
-  answer.sections = Section.detail;
-  answer.detailBytes = Buffer.from(activity);
-  answer.detailAt = 0;
-  answer.detailLength = answer.detailBytes.length;
-  writeAnswer(target, answer);
+export function writeActivity(target: ResponseBytes, id: number, activity: string): void {
+  response.id = id;
+  response.status = 200;
+  response.code = 0;
+  response.sections = Section.detail;
+  response.detailBytes = Buffer.from(activity);
+  response.detailAt = 0;
+  response.detailLength = response.detailBytes.length;
+  writeResponse(target, response);
 }
 
 /** undefined: the process is of a version that doesn't know the question. */
-export function readActivity({ detailBytes, detailAt, detailLength }: Answer): object | undefined {
+export function readActivity({ detailBytes, detailAt, detailLength }: OpResponse): object | undefined {
   const text = Buffer.from(detailBytes.buffer, detailBytes.byteOffset + detailAt, detailLength);
   // A page of a listing begins with a slot as a number of 32 bits, so that these bytes are 0.
   return text[2] === 0 ? undefined : (JSON.parse(text.toString()) as object);

@@ -3,15 +3,15 @@
  * last section is `aged` (response.ts).
  */
 import {
-  Answer,
-  ANSWER_HEAD_BYTES,
-  ANSWER_ID_AT,
-  ANSWER_STATUS_AT,
-  endAnswer,
-  placeExpiresAt,
-  readAnswer,
+  OpResponse,
+  RESPONSE_HEAD_BYTES,
+  RESPONSE_ID_AT,
+  RESPONSE_STATUS_AT,
+  endResponse,
+  entryExpiresAt,
+  readResponse,
   readDelay,
-  readPlace,
+  readClaimEntry,
   Section,
   STATE_HEAD_BYTES,
 } from './response.ts';
@@ -19,10 +19,10 @@ import type { ByteSource, GrowingBytes } from '../bytes.ts';
 
 const AGED_BYTES = 8;
 
-const answer = new Answer();
+const response = new OpResponse();
 
 /** How old the state in the answer may be, in ms. undefined: it was true when the request was handled. */
-export function readAge({ sections, detailBytes, detailAt, detailLength }: Answer): number | undefined {
+export function readAge({ sections, detailBytes, detailAt, detailLength }: OpResponse): number | undefined {
   if ((sections & Section.state) === 0 || (sections & Section.detail) === 0) return undefined;
   if (detailLength !== AGED_BYTES) return undefined;
   return new DataView(detailBytes.buffer, detailBytes.byteOffset).getUint32(detailAt + 4, true);
@@ -32,12 +32,12 @@ export function readAge({ sections, detailBytes, detailAt, detailLength }: Answe
 export function endAged(out: GrowingBytes, start: number, delayLeftMs: number, ageMs: number): void {
   out.ensure(4 + AGED_BYTES);
   const { view, length } = out;
-  view.setUint8(start + ANSWER_HEAD_BYTES - 1, Section.state | Section.detail);
+  view.setUint8(start + RESPONSE_HEAD_BYTES - 1, Section.state | Section.detail);
   view.setUint32(length, AGED_BYTES, true);
   view.setUint32(length + 4, delayLeftMs, true);
   view.setUint32(length + 8, ageMs, true);
   out.length += 4 + AGED_BYTES;
-  endAnswer(out, start);
+  endResponse(out, start);
 }
 
 /**
@@ -54,27 +54,28 @@ export function appendAged(
   id: number,
   ageMs: number,
 ): boolean {
-  readAnswer(source, at, answer);
-  if (answer.sections !== Section.state && answer.sections !== (Section.state | Section.detail)) return false;
-  const delayLeftMs = Math.max(0, readDelay(answer) - ageMs);
-  const { holderCount, placesAt } = answer;
+  readResponse(source, at, response);
+  if (response.sections !== Section.state && response.sections !== (Section.state | Section.detail))
+    return false;
+  const delayLeftMs = Math.max(0, readDelay(response) - ageMs);
+  const { holderCount, entriesAt } = response;
   const start = out.length;
-  let end = placesAt;
+  let end = entriesAt;
   for (let i = 0; i < holderCount; i++) {
-    end = readPlace(source, end, source.length, answer);
-    if (answer.expiresInMs <= ageMs) return false;
+    end = readClaimEntry(source, end, source.length, response);
+    if (response.expiresInMs <= ageMs) return false;
   }
   out.ensure(end - at);
   out.bytes.set(source.bytes.subarray(at, end), start);
   out.length = start + end - at;
-  out.view.setUint32(start + ANSWER_ID_AT, id, true);
+  out.view.setUint32(start + RESPONSE_ID_AT, id, true);
   // A state that was written for watchers has the status of an event.
-  out.view.setUint16(start + ANSWER_STATUS_AT, 200, true);
-  let place = start + ANSWER_HEAD_BYTES + STATE_HEAD_BYTES;
+  out.view.setUint16(start + RESPONSE_STATUS_AT, 200, true);
+  let place = start + RESPONSE_HEAD_BYTES + STATE_HEAD_BYTES;
   for (let i = 0; i < holderCount; i++) {
-    const time = placeExpiresAt(place);
+    const time = entryExpiresAt(place);
     out.view.setUint32(time, out.view.getUint32(time, true) - ageMs, true);
-    place = readPlace(out, place, out.length, answer);
+    place = readClaimEntry(out, place, out.length, response);
   }
   endAged(out, start, delayLeftMs, ageMs);
   return true;

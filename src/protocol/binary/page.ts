@@ -1,5 +1,5 @@
 /**
- * One page of a listing on its way from a lane to the front, possibly through another
+ * One page of a listing on its way from a worker to the front, possibly through another
  * process. It is the `page` section of an answer. Clients get it as JSON.
  *
  *   page  := next:u32 count:u32 entry* cover           little-endian
@@ -11,7 +11,7 @@
  * is in that slot, the next page begins after its key.
  *
  * The cover lists the slots that the page includes: bit i % 8 of byte i / 8 is set when
- * the lane owned slot from + i and searched it. Slots may change owners while pages are
+ * the worker owned slot from + i and searched it. Slots may change owners while pages are
  * collected. The covers show whether all pages together have a gap, or whether two pages
  * include the same slot.
  *
@@ -21,7 +21,14 @@
  * and metadata is the key after which that slot starts (empty: at its first key).
  */
 import { copyBytes, type GrowingBytes, ProtocolError, type ByteSource } from '../bytes.ts';
-import { addPlace, type Answer, readState, Section, STATE_HEAD_BYTES, writeStateHead } from './response.ts';
+import {
+  addClaimEntry,
+  type OpResponse,
+  readState,
+  Section,
+  STATE_HEAD_BYTES,
+  writeStateHead,
+} from './response.ts';
 
 const PAGE_HEAD_BYTES = 8;
 const ENTRY_HEAD_BYTES = 4;
@@ -41,14 +48,14 @@ export function addToListPage(
   keys: Uint8Array,
   keyAt: number,
   keyLength: number,
-  state: Answer,
+  state: OpResponse,
 ): void {
   beginListEntry(page, slot, keys, keyAt, keyLength, state);
-  if (state.holderCount > 0) addPlace(page, state);
+  if (state.holderCount > 0) addClaimEntry(page, state);
 }
 
 /**
- * Begins the entry of a lock with any number of holders. Call addPlace (response.ts) for
+ * Begins the entry of a lock with any number of holders. Call addClaimEntry (response.ts) for
  * each of `state.holderCount` after it.
  */
 export function beginListEntry(
@@ -57,7 +64,7 @@ export function beginListEntry(
   keys: Uint8Array,
   keyAt: number,
   keyLength: number,
-  state: Answer,
+  state: OpResponse,
 ): void {
   page.ensure(ENTRY_HEAD_BYTES + keyLength + STATE_HEAD_BYTES);
   const at = page.length;
@@ -65,7 +72,7 @@ export function beginListEntry(
   page.view.setUint16(at + 2, keyLength, true);
   const stateAt = copyBytes(keys, keyAt, keyLength, page.bytes, at + ENTRY_HEAD_BYTES);
   page.length = writeStateHead(page, stateAt, state);
-  state.placesAt = page.length;
+  state.entriesAt = page.length;
   page.view.setUint32(4, page.view.getUint32(4, true) + 1, true);
 }
 
@@ -77,16 +84,16 @@ export function endListPage(
   page: GrowingBytes,
   nextSlot: number,
   covered: readonly number[],
-  answer: Answer,
+  response: OpResponse,
 ): void {
   page.view.setUint32(0, nextSlot, true);
   writeCover(page, covered);
-  answer.status = 200;
-  answer.code = 0;
-  answer.sections = Section.detail;
-  answer.detailBytes = page.bytes;
-  answer.detailAt = 0;
-  answer.detailLength = page.length;
+  response.status = 200;
+  response.code = 0;
+  response.sections = Section.detail;
+  response.detailBytes = page.bytes;
+  response.detailAt = 0;
+  response.detailLength = page.length;
 }
 
 function writeCover(page: GrowingBytes, covered: readonly number[]): void {
@@ -126,7 +133,7 @@ export function readListEntry(
   at: number,
   end: number,
   page: ListPage,
-  state: Answer,
+  state: OpResponse,
 ): number {
   if (at + ENTRY_HEAD_BYTES > end) throw new ProtocolError(`entry at ${at}: incomplete head`);
   page.slot = source.view.getUint16(at, true);

@@ -1,10 +1,10 @@
-/** Writes an error that the front answers itself, without asking a lane. */
+/** Writes an error that the front answers itself, without asking a worker. */
 import { CODES, type ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { Answer, Section, writeAnswer } from './response.ts';
+import { OpResponse, Section, writeResponse } from './response.ts';
 import type { GrowingBytes } from '../bytes.ts';
 
-const answer = new Answer();
+const response = new OpResponse();
 const encoder = new TextEncoder();
 const NO_BYTES = new Uint8Array(0);
 
@@ -15,7 +15,7 @@ const NO_BYTES = new Uint8Array(0);
  * repeat the request
  * @param detail more than the code says; empty: the text of the code
  */
-export function writeRefusal(
+export function writeRejection(
   out: GrowingBytes,
   id: number,
   code: ErrorCode,
@@ -24,26 +24,26 @@ export function writeRefusal(
   retryAfterMs: number = LIMITS.retryAfterMs,
 ): void {
   const facts = CODES[code];
-  answer.id = id;
-  answer.status = facts.status;
-  answer.code = facts.wire;
-  answer.sections = 0;
+  response.id = id;
+  response.status = facts.status;
+  response.code = facts.wire;
+  response.sections = 0;
   if (token.length > 0) {
-    answer.sections |= Section.token;
-    answer.tokenBytes = token;
-    answer.tokenAt = 0;
-    answer.tokenLength = token.length;
+    response.sections |= Section.token;
+    response.tokenBytes = token;
+    response.tokenAt = 0;
+    response.tokenLength = token.length;
   }
   if (facts.retryable && code !== 'outcome_unknown') {
-    answer.sections |= Section.queue;
-    answer.queueLength = 0;
-    answer.retryAfterMs = retryAfterMs;
+    response.sections |= Section.queue;
+    response.queueLength = 0;
+    response.retryAfterMs = retryAfterMs;
   }
   if (detail !== '') {
-    answer.sections |= Section.detail;
-    answer.detailBytes = encoder.encode(detail);
-    answer.detailAt = 0;
-    answer.detailLength = answer.detailBytes.length;
+    response.sections |= Section.detail;
+    response.detailBytes = encoder.encode(detail);
+    response.detailAt = 0;
+    response.detailLength = response.detailBytes.length;
   }
-  writeAnswer(out, answer);
+  writeResponse(out, response);
 }

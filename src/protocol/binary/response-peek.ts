@@ -1,15 +1,17 @@
 /** Reads single fields of an answer (response.ts), for code that passes answers on without parsing them. */
-import { ANSWER_HEAD_BYTES, Section } from './response.ts';
+import { RESPONSE_HEAD_BYTES, Section } from './response.ts';
 import { type ByteSource, readU64 } from '../bytes.ts';
 
-export const ANSWER_CODE_AT = 10;
+export const RESPONSE_CODE_AT = 10;
 const SECTIONS_AT = 11;
 /** Offset of the revision in an answer that begins with the state section. */
-const REVISION_AT = ANSWER_HEAD_BYTES + 8;
+const REVISION_AT = RESPONSE_HEAD_BYTES + 8;
 
 /** Whether the answer at `at` reports a claim that is held. */
 export function isClaim({ view }: ByteSource, at: number): boolean {
-  return view.getUint8(at + ANSWER_CODE_AT) === 0 && (view.getUint8(at + SECTIONS_AT) & Section.claim) !== 0;
+  return (
+    view.getUint8(at + RESPONSE_CODE_AT) === 0 && (view.getUint8(at + SECTIONS_AT) & Section.claim) !== 0
+  );
 }
 
 /** The revision in the answer at `at`, whose first section must be the state of a lock. */

@@ -7,7 +7,7 @@ import { widen } from '../bytes.ts';
 export const NO_RUN = -1;
 const FIRST_CAPACITY = 256;
 
-export class AnswerRuns {
+export class ResponseRuns {
   /** By connection: its first run. */
   readonly firstOf = new Map<number, number>();
   // By run.

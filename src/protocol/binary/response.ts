@@ -1,5 +1,5 @@
 /**
- * Encodes and decodes answers in the public binary format (docs/reference/protocol.md). Lanes
+ * Encodes and decodes answers in the public binary format (docs/reference/protocol.md). Workers
  * write them, binary sockets send them unchanged, and the JSON answers are rendered from
  * them.
  *
@@ -66,15 +66,15 @@ export const Event = {
 /** From here on, a status is that of a final answer, with the same meaning as in HTTP. */
 export const FINAL_STATUS_MIN = 200;
 
-export const ANSWER_HEAD_BYTES = 12;
+export const RESPONSE_HEAD_BYTES = 12;
 
 /**
  * Offsets from the start of an answer: fields that are read without parsing it, and
  * times that are filled in when it is sent.
  */
-export const ANSWER_ID_AT = 4;
-export const ANSWER_STATUS_AT = 8;
-export const ANSWER_CODE_AT = 10;
+export const RESPONSE_ID_AT = 4;
+export const RESPONSE_STATUS_AT = 8;
+export const RESPONSE_CODE_AT = 10;
 export const CLAIM_WAITED_AT = 24;
 export const CLAIM_EXPIRES_AT = 28;
 /** In answers whose first section is `holder`, `state` (its first place) or `verdict`. */
@@ -89,11 +89,11 @@ export const STATE_REVISION_AT = 20;
 const FIXED_BYTES = 120;
 /** Size of a state section without its places, and of a place without its texts. */
 export const STATE_HEAD_BYTES = 18;
-export const PLACE_BYTES = 17;
+export const CLAIM_ENTRY_BYTES = 17;
 /** Size of a `delay`. */
 const DELAY_BYTES = 8;
 
-export { GrowingBytes as AnswerBytes } from '../bytes.ts';
+export { GrowingBytes as ResponseBytes } from '../bytes.ts';
 
 const EMPTY = new Uint8Array(0);
 
@@ -104,7 +104,7 @@ const EMPTY = new Uint8Array(0);
  * `claim`, `holder`, `verdict` and each place of `state` share the fields fencingToken,
  * expiresInMs, mode and owner, because no answer has two of them.
  */
-export class Answer {
+export class OpResponse {
   id = 0;
   /** The HTTP status. */
   status = 0;
@@ -123,12 +123,12 @@ export class Answer {
   revision = 0;
   current = false;
   /**
-   * Number of holders in a state. writeAnswer writes at most one of them, addPlace adds
-   * more, and readPlace reads them one at a time.
+   * Number of holders in a state. writeResponse writes at most one of them, addClaimEntry adds
+   * more, and readClaimEntry reads them one at a time.
    */
   holderCount = 0;
   /** Offset of the first place, in the bytes that were written or read last. */
-  placesAt = 0;
+  entriesAt = 0;
 
   tokenBytes: Uint8Array = EMPTY;
   tokenAt = 0;
@@ -149,84 +149,84 @@ export class Answer {
 }
 
 /** Appends the answer; returns the offset where it begins. */
-export function writeAnswer(out: GrowingBytes, answer: Answer): number {
-  const { sections } = answer;
+export function writeResponse(out: GrowingBytes, response: OpResponse): number {
+  const { sections } = response;
   let texts = 0;
-  if (sections & Section.token) texts += answer.tokenLength;
-  if (sections & (Section.labels | Section.holder | Section.state)) texts += answer.ownerLength;
-  if (sections & Section.labels) texts += answer.sessionLength;
-  if (sections & Section.state) texts += answer.metadataLength;
-  if (sections & Section.detail) texts += answer.detailLength;
+  if (sections & Section.token) texts += response.tokenLength;
+  if (sections & (Section.labels | Section.holder | Section.state)) texts += response.ownerLength;
+  if (sections & Section.labels) texts += response.sessionLength;
+  if (sections & Section.state) texts += response.metadataLength;
+  if (sections & Section.detail) texts += response.detailLength;
   out.ensure(FIXED_BYTES + texts);
   const { view } = out;
-  const start = writeHead(out, answer, sections);
-  let at = start + ANSWER_HEAD_BYTES;
+  const start = writeHead(out, response, sections);
+  let at = start + RESPONSE_HEAD_BYTES;
   if (sections & Section.claim) {
-    writeU64(view, at, answer.fencingToken);
-    view.setUint32(at + 8, answer.ttlMs, true);
-    view.setUint32(at + 12, answer.waitedMs, true);
-    view.setUint32(at + 16, answer.expiresInMs, true);
+    writeU64(view, at, response.fencingToken);
+    view.setUint32(at + 8, response.ttlMs, true);
+    view.setUint32(at + 12, response.waitedMs, true);
+    view.setUint32(at + 16, response.expiresInMs, true);
     at += 20;
   }
   if (sections & Section.token) {
-    view.setUint8(at, answer.tokenLength);
-    at = copyBytes(answer.tokenBytes, answer.tokenAt, answer.tokenLength, out.bytes, at + 1);
+    view.setUint8(at, response.tokenLength);
+    at = copyBytes(response.tokenBytes, response.tokenAt, response.tokenLength, out.bytes, at + 1);
   }
-  if (sections & Section.labels) at = writeLabels(out, at, answer);
-  if (sections & Section.holder) at = writeHolder(out, at, answer);
+  if (sections & Section.labels) at = writeLabels(out, at, response);
+  if (sections & Section.holder) at = writeHolder(out, at, response);
   if (sections & Section.queue) {
-    view.setUint32(at, answer.queueLength, true);
-    view.setUint32(at + 4, answer.retryAfterMs, true);
+    view.setUint32(at, response.queueLength, true);
+    view.setUint32(at + 4, response.retryAfterMs, true);
     at += 8;
   }
-  if (sections & Section.state) at = writeState(out, at, answer);
+  if (sections & Section.state) at = writeState(out, at, response);
   if (sections & Section.verdict) {
-    view.setUint8(at, answer.current ? 1 : 0);
-    writeU64(view, at + 1, answer.fencingToken);
-    view.setUint32(at + 9, answer.expiresInMs, true);
+    view.setUint8(at, response.current ? 1 : 0);
+    writeU64(view, at + 1, response.fencingToken);
+    view.setUint32(at + 9, response.expiresInMs, true);
     at += 13;
   }
-  if (sections & Section.detail) at = writeDetail(out, at, answer);
+  if (sections & Section.detail) at = writeDetail(out, at, response);
   view.setUint32(start, at - start, true);
   out.length = at;
   return start;
 }
 
-function writeHead({ view, length }: GrowingBytes, answer: Answer, sections: number): number {
-  view.setUint32(length + ANSWER_ID_AT, answer.id, true);
-  view.setUint16(length + ANSWER_STATUS_AT, answer.status, true);
-  view.setUint8(length + 10, answer.code);
+function writeHead({ view, length }: GrowingBytes, response: OpResponse, sections: number): number {
+  view.setUint32(length + RESPONSE_ID_AT, response.id, true);
+  view.setUint16(length + RESPONSE_STATUS_AT, response.status, true);
+  view.setUint8(length + 10, response.code);
   view.setUint8(length + 11, sections);
   return length;
 }
 
-function writeLabels({ bytes, view }: GrowingBytes, start: number, answer: Answer): number {
-  view.setUint8(start, answer.mode);
-  view.setUint16(start + 1, answer.limit, true);
-  view.setUint16(start + 3, answer.ownerLength, true);
-  const at = copyBytes(answer.ownerBytes, answer.ownerAt, answer.ownerLength, bytes, start + 5);
-  view.setUint8(at, answer.sessionLength);
-  return copyBytes(answer.sessionBytes, answer.sessionAt, answer.sessionLength, bytes, at + 1);
+function writeLabels({ bytes, view }: GrowingBytes, start: number, response: OpResponse): number {
+  view.setUint8(start, response.mode);
+  view.setUint16(start + 1, response.limit, true);
+  view.setUint16(start + 3, response.ownerLength, true);
+  const at = copyBytes(response.ownerBytes, response.ownerAt, response.ownerLength, bytes, start + 5);
+  view.setUint8(at, response.sessionLength);
+  return copyBytes(response.sessionBytes, response.sessionAt, response.sessionLength, bytes, at + 1);
 }
 
-function writeHolder({ bytes, view }: GrowingBytes, at: number, answer: Answer): number {
-  view.setUint32(at, answer.expiresInMs, true);
-  writeU64(view, at + 4, answer.fencingToken);
-  view.setUint8(at + 12, answer.mode);
-  view.setUint16(at + 13, answer.ownerLength, true);
-  return copyBytes(answer.ownerBytes, answer.ownerAt, answer.ownerLength, bytes, at + 15);
+function writeHolder({ bytes, view }: GrowingBytes, at: number, response: OpResponse): number {
+  view.setUint32(at, response.expiresInMs, true);
+  writeU64(view, at + 4, response.fencingToken);
+  view.setUint8(at + 12, response.mode);
+  view.setUint16(at + 13, response.ownerLength, true);
+  return copyBytes(response.ownerBytes, response.ownerAt, response.ownerLength, bytes, at + 15);
 }
 
 /**
  * Begins an answer whose only section is the state of a lock with any number of holders.
- * Call addPlace for each of `answer.holderCount`, then endAnswer. Returns the offset of
+ * Call addClaimEntry for each of `answer.holderCount`, then endResponse. Returns the offset of
  * the answer.
  */
-export function beginStateAnswer(out: GrowingBytes, answer: Answer): number {
-  out.ensure(ANSWER_HEAD_BYTES + STATE_HEAD_BYTES);
-  const start = writeHead(out, answer, Section.state);
-  out.length = writeStateHead(out, start + ANSWER_HEAD_BYTES, answer);
-  answer.placesAt = out.length;
+export function beginStateResponse(out: GrowingBytes, response: OpResponse): number {
+  out.ensure(RESPONSE_HEAD_BYTES + STATE_HEAD_BYTES);
+  const start = writeHead(out, response, Section.state);
+  out.length = writeStateHead(out, start + RESPONSE_HEAD_BYTES, response);
+  response.entriesAt = out.length;
   return start;
 }
 
@@ -234,16 +234,16 @@ export function beginStateAnswer(out: GrowingBytes, answer: Answer): number {
  * Appends one holder; returns the offset of its place. Leaves out its metadata once the
  * places exceed their size limit.
  */
-export function addPlace(out: GrowingBytes, answer: Answer): number {
-  out.ensure(PLACE_BYTES + answer.ownerLength + answer.metadataLength);
+export function addClaimEntry(out: GrowingBytes, response: OpResponse): number {
+  out.ensure(CLAIM_ENTRY_BYTES + response.ownerLength + response.metadataLength);
   const place = out.length;
-  const isLong = place - answer.placesAt >= LIMITS.statePlacesBytesMax;
-  out.length = writePlace(out, place, answer, isLong ? 0 : answer.metadataLength);
+  const isLong = place - response.entriesAt >= LIMITS.stateEntriesBytesMax;
+  out.length = writePlace(out, place, response, isLong ? 0 : response.metadataLength);
   return place;
 }
 
 /** Offset of `expiresInMs` in the place at `place`, which is filled in when the answer is sent. */
-export function placeExpiresAt(place: number): number {
+export function entryExpiresAt(place: number): number {
   return place;
 }
 
@@ -258,7 +258,7 @@ export function addDelay(out: GrowingBytes, start: number, delayLeftMs: number):
 }
 
 /** Reads the remaining lock delay from an answer with a state; 0 = none. */
-export function readDelay({ sections, detailBytes, detailAt, detailLength }: Answer): number {
+export function readDelay({ sections, detailBytes, detailAt, detailLength }: OpResponse): number {
   if ((sections & Section.state) === 0 || (sections & Section.detail) === 0) return 0;
   return detailLength < 4
     ? 0
@@ -281,7 +281,7 @@ export const WAITING_TEXT_AT = 4;
 export const WAITING_TEXT_FROM = 8;
 
 /** Ends the answer that began at `start`; returns `start`. */
-export function endAnswer(out: GrowingBytes, start: number): number {
+export function endResponse(out: GrowingBytes, start: number): number {
   out.view.setUint32(start, out.length - start, true);
   return start;
 }
@@ -290,42 +290,48 @@ export function endAnswer(out: GrowingBytes, start: number): number {
  * Writes a state section with at most one holder at `at`; returns its end. The caller
  * has reserved the space.
  */
-export function writeState(out: GrowingBytes, at: number, answer: Answer): number {
-  const place = writeStateHead(out, at, answer);
-  return answer.holderCount === 0 ? place : writePlace(out, place, answer, answer.metadataLength);
+export function writeState(out: GrowingBytes, at: number, response: OpResponse): number {
+  const place = writeStateHead(out, at, response);
+  return response.holderCount === 0 ? place : writePlace(out, place, response, response.metadataLength);
 }
 
-export function writeStateHead({ view }: GrowingBytes, at: number, answer: Answer): number {
-  view.setUint8(at, answer.holderCount > 0 ? 1 : 0);
-  view.setUint8(at + 1, answer.mode);
-  view.setUint16(at + 2, answer.limit, true);
-  view.setUint32(at + 4, answer.queueLength, true);
-  writeU64(view, at + 8, answer.revision);
-  view.setUint16(at + 16, answer.holderCount, true);
+export function writeStateHead({ view }: GrowingBytes, at: number, response: OpResponse): number {
+  view.setUint8(at, response.holderCount > 0 ? 1 : 0);
+  view.setUint8(at + 1, response.mode);
+  view.setUint16(at + 2, response.limit, true);
+  view.setUint32(at + 4, response.queueLength, true);
+  writeU64(view, at + 8, response.revision);
+  view.setUint16(at + 16, response.holderCount, true);
   return at + STATE_HEAD_BYTES;
 }
 
-function writePlace(out: GrowingBytes, at: number, answer: Answer, metadataLength: number): number {
+function writePlace(out: GrowingBytes, at: number, response: OpResponse, metadataLength: number): number {
   const { bytes, view } = out;
-  view.setUint32(at, answer.expiresInMs, true);
-  writeU64(view, at + 4, answer.fencingToken);
-  view.setUint8(at + 12, answer.mode);
-  view.setUint16(at + 13, answer.ownerLength, true);
+  view.setUint32(at, response.expiresInMs, true);
+  writeU64(view, at + 4, response.fencingToken);
+  view.setUint8(at + 12, response.mode);
+  view.setUint16(at + 13, response.ownerLength, true);
   view.setUint16(at + 15, metadataLength, true);
-  const end = copyBytes(answer.ownerBytes, answer.ownerAt, answer.ownerLength, bytes, at + PLACE_BYTES);
-  return copyBytes(answer.metadataBytes, answer.metadataAt, metadataLength, bytes, end);
+  const end = copyBytes(
+    response.ownerBytes,
+    response.ownerAt,
+    response.ownerLength,
+    bytes,
+    at + CLAIM_ENTRY_BYTES,
+  );
+  return copyBytes(response.metadataBytes, response.metadataAt, metadataLength, bytes, end);
 }
 
-function writeDetail({ bytes, view }: GrowingBytes, at: number, answer: Answer): number {
-  const { detailAt, detailLength } = answer;
+function writeDetail({ bytes, view }: GrowingBytes, at: number, response: OpResponse): number {
+  const { detailAt, detailLength } = response;
   let to = at + 4;
-  if (answer.code === 0) {
+  if (response.code === 0) {
     view.setUint32(at, detailLength, true);
   } else {
     view.setUint16(at, detailLength, true);
     to = at + 2;
   }
-  bytes.set(answer.detailBytes.subarray(detailAt, detailAt + detailLength), to);
+  bytes.set(response.detailBytes.subarray(detailAt, detailAt + detailLength), to);
   return to + detailLength;
 }
 
@@ -335,119 +341,124 @@ function writeDetail({ bytes, view }: GrowingBytes, at: number, answer: Answer):
  * @throws ProtocolError when the bytes are not exactly one answer of the size in its
  * head
  */
-export function readAnswer(source: ByteSource, at: number, answer: Answer): number {
+export function readResponse(source: ByteSource, at: number, response: OpResponse): number {
   const { view, bytes } = source;
-  if (at + ANSWER_HEAD_BYTES > source.length) throw new ProtocolError(`answer at ${at}: incomplete head`);
+  if (at + RESPONSE_HEAD_BYTES > source.length) throw new ProtocolError(`answer at ${at}: incomplete head`);
   const size = view.getUint32(at, true);
   const end = at + size;
-  if (size < ANSWER_HEAD_BYTES || end > source.length) {
+  if (size < RESPONSE_HEAD_BYTES || end > source.length) {
     throw new ProtocolError(`answer at ${at}: size ${size} with ${source.length - at} bytes left`);
   }
-  answer.id = view.getUint32(at + 4, true);
-  answer.status = view.getUint16(at + 8, true);
-  answer.code = view.getUint8(at + 10);
+  response.id = view.getUint32(at + 4, true);
+  response.status = view.getUint16(at + 8, true);
+  response.code = view.getUint8(at + 10);
   const sections = view.getUint8(at + 11);
-  answer.sections = sections;
-  let next = at + ANSWER_HEAD_BYTES;
+  response.sections = sections;
+  let next = at + RESPONSE_HEAD_BYTES;
   if (sections & Section.claim) {
     const from = next;
     next = need(from, 20, end);
-    answer.fencingToken = integerAt(view, from);
-    answer.ttlMs = view.getUint32(from + 8, true);
-    answer.waitedMs = view.getUint32(from + 12, true);
-    answer.expiresInMs = view.getUint32(from + 16, true);
+    response.fencingToken = integerAt(view, from);
+    response.ttlMs = view.getUint32(from + 8, true);
+    response.waitedMs = view.getUint32(from + 12, true);
+    response.expiresInMs = view.getUint32(from + 16, true);
   }
   if (sections & Section.token) {
-    answer.tokenBytes = bytes;
-    answer.tokenAt = need(next, 1, end);
-    answer.tokenLength = view.getUint8(next);
-    next = need(answer.tokenAt, answer.tokenLength, end);
+    response.tokenBytes = bytes;
+    response.tokenAt = need(next, 1, end);
+    response.tokenLength = view.getUint8(next);
+    next = need(response.tokenAt, response.tokenLength, end);
   }
-  if (sections & Section.labels) next = readLabels(source, next, end, answer);
-  if (sections & Section.holder) next = readHolder(source, next, end, answer);
+  if (sections & Section.labels) next = readLabels(source, next, end, response);
+  if (sections & Section.holder) next = readHolder(source, next, end, response);
   if (sections & Section.queue) {
     const from = next;
     next = need(from, 8, end);
-    answer.queueLength = view.getUint32(from, true);
-    answer.retryAfterMs = view.getUint32(from + 4, true);
+    response.queueLength = view.getUint32(from, true);
+    response.retryAfterMs = view.getUint32(from + 4, true);
   }
-  if (sections & Section.state) next = readState(source, next, end, answer);
+  if (sections & Section.state) next = readState(source, next, end, response);
   if (sections & Section.verdict) {
     const from = next;
     next = need(from, 13, end);
-    answer.current = flagAt(view, from);
-    answer.fencingToken = integerAt(view, from + 1);
-    answer.expiresInMs = view.getUint32(from + 9, true);
+    response.current = flagAt(view, from);
+    response.fencingToken = integerAt(view, from + 1);
+    response.expiresInMs = view.getUint32(from + 9, true);
   }
-  if (sections & Section.detail) next = readDetail(source, next, end, answer);
+  if (sections & Section.detail) next = readDetail(source, next, end, response);
   if (next !== end) throw new ProtocolError(`answer at ${at}: ${end - next} bytes after its last section`);
   return end;
 }
 
-function readLabels({ bytes, view }: ByteSource, from: number, end: number, answer: Answer): number {
-  answer.ownerBytes = bytes;
-  answer.sessionBytes = bytes;
-  answer.ownerAt = need(from, 5, end);
-  answer.mode = modeAt(view, from);
-  answer.limit = view.getUint16(from + 1, true);
-  answer.ownerLength = view.getUint16(from + 3, true);
-  const at = need(answer.ownerAt, answer.ownerLength, end);
-  answer.sessionAt = need(at, 1, end);
-  answer.sessionLength = view.getUint8(at);
-  return need(answer.sessionAt, answer.sessionLength, end);
+function readLabels({ bytes, view }: ByteSource, from: number, end: number, response: OpResponse): number {
+  response.ownerBytes = bytes;
+  response.sessionBytes = bytes;
+  response.ownerAt = need(from, 5, end);
+  response.mode = modeAt(view, from);
+  response.limit = view.getUint16(from + 1, true);
+  response.ownerLength = view.getUint16(from + 3, true);
+  const at = need(response.ownerAt, response.ownerLength, end);
+  response.sessionAt = need(at, 1, end);
+  response.sessionLength = view.getUint8(at);
+  return need(response.sessionAt, response.sessionLength, end);
 }
 
-function readHolder({ bytes, view }: ByteSource, from: number, end: number, answer: Answer): number {
-  answer.ownerBytes = bytes;
-  answer.ownerAt = need(from, 15, end);
-  answer.expiresInMs = view.getUint32(from, true);
-  answer.fencingToken = integerAt(view, from + 4);
-  answer.mode = modeAt(view, from + 12);
-  answer.ownerLength = view.getUint16(from + 13, true);
-  return need(answer.ownerAt, answer.ownerLength, end);
+function readHolder({ bytes, view }: ByteSource, from: number, end: number, response: OpResponse): number {
+  response.ownerBytes = bytes;
+  response.ownerAt = need(from, 15, end);
+  response.expiresInMs = view.getUint32(from, true);
+  response.fencingToken = integerAt(view, from + 4);
+  response.mode = modeAt(view, from + 12);
+  response.ownerLength = view.getUint16(from + 13, true);
+  return need(response.ownerAt, response.ownerLength, end);
 }
 
 /**
  * Reads the fields and the first place of the state section at `from` into `answer`.
  * Returns the end of the section, which is at most `end`.
  */
-export function readState(source: ByteSource, from: number, end: number, answer: Answer): number {
+export function readState(source: ByteSource, from: number, end: number, response: OpResponse): number {
   const { view } = source;
-  answer.placesAt = need(from, STATE_HEAD_BYTES, end);
+  response.entriesAt = need(from, STATE_HEAD_BYTES, end);
   const held = flagAt(view, from);
-  answer.mode = modeAt(view, from + 1);
-  answer.limit = view.getUint16(from + 2, true);
-  answer.queueLength = view.getUint32(from + 4, true);
-  answer.revision = integerAt(view, from + 8);
-  answer.holderCount = view.getUint16(from + 16, true);
-  if (held !== answer.holderCount > 0)
+  response.mode = modeAt(view, from + 1);
+  response.limit = view.getUint16(from + 2, true);
+  response.queueLength = view.getUint32(from + 4, true);
+  response.revision = integerAt(view, from + 8);
+  response.holderCount = view.getUint16(from + 16, true);
+  if (held !== response.holderCount > 0)
     throw new ProtocolError(`state at ${from}: held does not match the number of holders`);
-  let next = answer.placesAt;
-  for (let i = 0; i < answer.holderCount; i++) next = readPlace(source, next, end, answer);
-  if (answer.holderCount > 1) readPlace(source, answer.placesAt, end, answer);
+  let next = response.entriesAt;
+  for (let i = 0; i < response.holderCount; i++) next = readClaimEntry(source, next, end, response);
+  if (response.holderCount > 1) readClaimEntry(source, response.entriesAt, end, response);
   return next;
 }
 
 /** Reads one holder of a state; returns the offset of the next one. */
-export function readPlace({ bytes, view }: ByteSource, from: number, end: number, answer: Answer): number {
-  answer.ownerBytes = bytes;
-  answer.metadataBytes = bytes;
-  answer.ownerAt = need(from, PLACE_BYTES, end);
-  answer.expiresInMs = view.getUint32(from, true);
-  answer.fencingToken = integerAt(view, from + 4);
-  answer.mode = modeAt(view, from + 12);
-  answer.ownerLength = view.getUint16(from + 13, true);
-  answer.metadataLength = view.getUint16(from + 15, true);
-  answer.metadataAt = need(answer.ownerAt, answer.ownerLength, end);
-  return need(answer.metadataAt, answer.metadataLength, end);
+export function readClaimEntry(
+  { bytes, view }: ByteSource,
+  from: number,
+  end: number,
+  response: OpResponse,
+): number {
+  response.ownerBytes = bytes;
+  response.metadataBytes = bytes;
+  response.ownerAt = need(from, CLAIM_ENTRY_BYTES, end);
+  response.expiresInMs = view.getUint32(from, true);
+  response.fencingToken = integerAt(view, from + 4);
+  response.mode = modeAt(view, from + 12);
+  response.ownerLength = view.getUint16(from + 13, true);
+  response.metadataLength = view.getUint16(from + 15, true);
+  response.metadataAt = need(response.ownerAt, response.ownerLength, end);
+  return need(response.metadataAt, response.metadataLength, end);
 }
 
-function readDetail({ bytes, view }: ByteSource, from: number, end: number, answer: Answer): number {
-  const lengthBytes = answer.code === 0 ? 4 : 2;
-  answer.detailBytes = bytes;
-  answer.detailAt = need(from, lengthBytes, end);
-  answer.detailLength = answer.code === 0 ? view.getUint32(from, true) : view.getUint16(from, true);
-  return need(answer.detailAt, answer.detailLength, end);
+function readDetail({ bytes, view }: ByteSource, from: number, end: number, response: OpResponse): number {
+  const lengthBytes = response.code === 0 ? 4 : 2;
+  response.detailBytes = bytes;
+  response.detailAt = need(from, lengthBytes, end);
+  response.detailLength = response.code === 0 ? view.getUint32(from, true) : view.getUint16(from, true);
+  return need(response.detailAt, response.detailLength, end);
 }
 
 function modeAt(view: DataView, at: number): number {

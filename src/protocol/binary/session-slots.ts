@@ -1,10 +1,10 @@
 /**
  * The list of slots in which a session has locks. It is the detail of answers of the
- * session's home, and is only used between lane and front.
+ * session's home, and is only used between worker and front.
  *
  *   slots := (slot:u16 state:u8)*          little-endian
  */
-import type { Answer } from './response.ts';
+import type { OpResponse } from './response.ts';
 import { type GrowingBytes, ProtocolError } from '../bytes.ts';
 
 /** pending: a request was about to acquire a lock there. active: a request did. */
@@ -26,8 +26,8 @@ export function addSessionSlot(out: GrowingBytes, slot: number, state: number): 
 }
 
 /** Reads the slots in the detail of `answer`. @throws ProtocolError */
-export function readSessionSlots(answer: Answer): SessionSlot[] {
-  const { detailBytes, detailAt, detailLength } = answer;
+export function readSessionSlots(response: OpResponse): SessionSlot[] {
+  const { detailBytes, detailAt, detailLength } = response;
   if (detailLength % SLOT_BYTES !== 0)
     throw new ProtocolError(`a list of slots cannot have ${detailLength} bytes`);
   const slots: SessionSlot[] = [];

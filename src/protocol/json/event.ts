@@ -2,30 +2,30 @@
  * Renders events as JSON messages (docs/reference/api.md), from answers with a status below
  * FINAL_STATUS_MIN.
  */
-import { type Answer, Event, Section } from '../binary/response.ts';
+import { type OpResponse, Event, Section } from '../binary/response.ts';
 import type { ByteSource } from '../bytes.ts';
 import { renderState } from './response.ts';
 import { decodeText, tokenText } from '../field-checks.ts';
 
 /** Renders that a request is waiting. `quotedId` is its id as JSON: digits, or a string with quotes. */
-export function renderQueued(answer: Answer, quotedId: string): string {
-  return `{"event":"queued","id":${quotedId},"position":${answer.queueLength}}`;
+export function renderQueued(response: OpResponse, quotedId: string): string {
+  return `{"event":"queued","id":${quotedId},"position":${response.queueLength}}`;
 }
 
 /** Renders that a watched lock changed. `answer` must have been read from `source` just before. */
-export function renderChanged(source: ByteSource, answer: Answer, quotedName: string): string {
-  return `{"event":"changed",${renderState(source, answer, quotedName)}}`;
+export function renderChanged(source: ByteSource, response: OpResponse, quotedName: string): string {
+  return `{"event":"changed",${renderState(source, response, quotedName)}}`;
 }
 
 /** Renders an event that belongs to no request: a claim was lost or is contended. '' for any other status. */
-export function renderPush(answer: Answer): string {
-  const { status } = answer;
-  if ((answer.sections & Section.detail) === 0) return '';
-  const name = JSON.stringify(decodeText(answer.detailBytes, answer.detailAt, answer.detailLength));
+export function renderPush(response: OpResponse): string {
+  const { status } = response;
+  if ((response.sections & Section.detail) === 0) return '';
+  const name = JSON.stringify(decodeText(response.detailBytes, response.detailAt, response.detailLength));
   if (status === Event.contended) return `{"event":"contended","name":${name}}`;
   const reason = LOST_REASONS.get(status);
-  if (reason === undefined || (answer.sections & Section.token) === 0) return '';
-  const lockToken = tokenText(answer.tokenBytes, answer.tokenAt, answer.tokenLength);
+  if (reason === undefined || (response.sections & Section.token) === 0) return '';
+  const lockToken = tokenText(response.tokenBytes, response.tokenAt, response.tokenLength);
   return `{"event":"lost","name":${name},"lockToken":"${lockToken}","reason":"${reason}"}`;
 }
 

@@ -70,7 +70,7 @@ const { waitMs: _, ...ITEM } = SOCKET;
 const BY_PLACE = [BODY, ITEM, SOCKET] as const;
 
 /** Returns '' when an op of `kind` can have `field` there, else an error text. */
-export function fieldRefusal(kind: number, place: Place, field: string): string {
+export function fieldRejection(kind: number, place: Place, field: string): string {
   const fields = BY_PLACE[place];
   if (Object.hasOwn(fields, field) && (fields[field] & (1 << kind)) !== 0) return '';
   if (place === Place.item && field === 'waitMs' && kind === Kind.acquire)

@@ -6,7 +6,7 @@
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind, MODE_NAMES } from '../../platform/op.ts';
 import { Phrase, TextWriter, UTF8_BYTES_MAX } from '../../platform/text-writer.ts';
-import type { Answer } from '../binary/response.ts';
+import type { OpResponse } from '../binary/response.ts';
 import { tokenText } from '../field-checks.ts';
 import type { JsonRequest, OpBuilder } from './request.ts';
 import { type JsonScan, ScannedText } from './scan.ts';
@@ -32,7 +32,7 @@ const WAITED = new Phrase(',"waitedMs":');
 /** Copies a frame that was scanned, for `keepScanned`. Returns where it is. */
 export function keepFrame(frame: Uint8Array, requests: number): number {
   // With room for tokens that are generated, so that all is in one buffer.
-  kept.makeRoom(frame.length + requests * LIMITS.tokenBytesMax);
+  kept.ensureCapacity(frame.length + requests * LIMITS.tokenBytesMax);
   const { at } = kept;
   kept.bytes.set(frame, at);
   kept.at += frame.length;
@@ -73,7 +73,7 @@ export class KeptRequest implements JsonRequest {
 
   /** Keeps a request of the general parser. */
   keep({ kind, madeToken, sessionId, quotedName, lockToken }: JsonRequest): void {
-    kept.makeRoom(UTF8_BYTES_MAX * quotedName.length + lockToken.length);
+    kept.ensureCapacity(UTF8_BYTES_MAX * quotedName.length + lockToken.length);
     this.kind = kind;
     this.madeToken = madeToken;
     this.sessionId = sessionId;
@@ -97,25 +97,25 @@ export class KeptRequest implements JsonRequest {
     if (builder.madeToken) this.keepToken(builder.lockToken);
   }
 
-  isFrequent({ code }: Answer): boolean {
+  isFrequent({ code }: OpResponse): boolean {
     const { kind } = this;
     return code === 0 && (kind === Kind.acquire || kind === Kind.renew || kind === Kind.release);
   }
 
   /** Writes the whole message, with the members that `renderOutcome` has. */
-  writeFrequent(out: TextWriter, answer: Answer): void {
+  writeFrequent(out: TextWriter, response: OpResponse): void {
     const { clientId: id } = this;
     out.phrase(ID);
     if (typeof id === 'number') out.number(id);
     else out.text(JSON.stringify(id));
     out.phrase(STATUS);
-    out.number(answer.status);
+    out.number(response.status);
     if (this.kind !== Kind.release) {
       out.phrase(NAME);
       out.copy(this.view, this.nameAt, this.nameLength);
       out.phrase(LOCK_TOKEN);
       out.copy(this.view, this.tokenAt, this.tokenLength);
-      writeClaim(out, answer);
+      writeClaim(out, response);
     }
     out.character('}');
   }
@@ -127,24 +127,26 @@ export class KeptRequest implements JsonRequest {
   }
 }
 
-function writeClaim(out: TextWriter, answer: Answer): void {
+function writeClaim(out: TextWriter, response: OpResponse): void {
   out.phrase(FENCING_TOKEN);
-  out.number(answer.fencingToken);
-  out.phrase(MODES[answer.mode]);
-  if (answer.limit !== 0) {
+  out.number(response.fencingToken);
+  out.phrase(MODES[response.mode]);
+  if (response.limit !== 0) {
     out.phrase(LIMIT);
-    out.number(answer.limit);
+    out.number(response.limit);
   }
-  if (answer.ownerLength !== 0) {
+  if (response.ownerLength !== 0) {
     out.phrase(OWNER);
-    out.quoted(answer.ownerBytes, answer.ownerAt, answer.ownerLength);
+    out.quoted(response.ownerBytes, response.ownerAt, response.ownerLength);
   }
-  if (answer.sessionLength !== 0)
-    out.ascii(`,"sessionId":"${tokenText(answer.sessionBytes, answer.sessionAt, answer.sessionLength)}"`);
+  if (response.sessionLength !== 0)
+    out.ascii(
+      `,"sessionId":"${tokenText(response.sessionBytes, response.sessionAt, response.sessionLength)}"`,
+    );
   out.phrase(TTL);
-  out.number(answer.ttlMs);
+  out.number(response.ttlMs);
   out.phrase(EXPIRES);
-  out.number(answer.expiresInMs);
+  out.number(response.expiresInMs);
   out.phrase(WAITED);
-  out.number(answer.waitedMs);
+  out.number(response.waitedMs);
 }

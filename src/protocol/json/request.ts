@@ -7,7 +7,7 @@ import type { Problem } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind, Mode, MODE_NAMES, Op, OpFlag, SESSION_KEY } from '../../platform/op.ts';
 import { ANONYMOUS, type CallerBytes } from '../caller.ts';
-import { fieldRefusal, type Fields, type Place } from './fields.ts';
+import { fieldRejection, type Fields, type Place } from './fields.ts';
 import { type JsonScan, ScannedText } from './scan.ts';
 import type { KeyedTokens } from '../keyed-token.ts';
 import { Scratch } from '../scratch.ts';
@@ -170,8 +170,8 @@ export class OpBuilder {
   fields(fields: Fields, place: Place, skip: readonly string[]): void {
     for (const field of Object.keys(fields)) {
       if (skip.includes(field)) continue;
-      const refusal = fieldRefusal(this.op.kind, place, field);
-      if (refusal !== '') this.problem(this.at(field), refusal);
+      const rejection = fieldRejection(this.op.kind, place, field);
+      if (rejection !== '') this.problem(this.at(field), rejection);
       else this.field(field, fields[field]);
     }
   }

@@ -6,9 +6,9 @@
 import { CODES, codeOfWire, type ErrorCode, type Problem } from '../../platform/errors.ts';
 import { Kind, MODE_NAMES } from '../../platform/op.ts';
 import {
-  type Answer,
+  type OpResponse,
   readDelay,
-  readPlace,
+  readClaimEntry,
   Section,
   WAITING_TEXT_AT,
   WAITING_TEXT_FROM,
@@ -66,66 +66,66 @@ export interface Fault {
 }
 
 /** Renders the outcome of an op as members of a JSON object, without braces; '' for 204. */
-export function renderOutcome(source: ByteSource, answer: Answer, request: JsonRequest): string {
-  if (answer.code !== 0) return renderRefusal(answer, request);
+export function renderOutcome(source: ByteSource, response: OpResponse, request: JsonRequest): string {
+  if (response.code !== 0) return renderRejection(response, request);
   switch (request.kind) {
     case Kind.acquire:
     case Kind.renew:
-      return renderClaim(answer, request);
+      return renderClaim(response, request);
     case Kind.get:
-      return renderState(source, answer, request.quotedName);
+      return renderState(source, response, request.quotedName);
     case Kind.verify:
-      return renderVerdict(answer);
+      return renderVerdict(response);
     case Kind.force:
-      return `"released":${answer.queueLength}`;
+      return `"released":${response.queueLength}`;
     case Kind.sessionOpen:
     case Kind.sessionRenew:
     case Kind.sessionGet:
-      return renderSession(answer, request);
+      return renderSession(response, request);
     default:
       return '';
   }
 }
 
-function renderClaim(answer: Answer, request: JsonRequest): string {
-  let text = `"name":${request.quotedName},"lockToken":"${request.lockToken}","fencingToken":${answer.fencingToken}`;
-  text += `,"mode":"${MODE_NAMES[answer.mode]}"`;
-  if (answer.limit !== 0) text += `,"limit":${answer.limit}`;
-  if (answer.ownerLength !== 0)
-    text += `,"owner":${quote(answer.ownerBytes, answer.ownerAt, answer.ownerLength)}`;
-  if (answer.sessionLength !== 0) {
-    text += `,"sessionId":"${tokenText(answer.sessionBytes, answer.sessionAt, answer.sessionLength)}"`;
+function renderClaim(response: OpResponse, request: JsonRequest): string {
+  let text = `"name":${request.quotedName},"lockToken":"${request.lockToken}","fencingToken":${response.fencingToken}`;
+  text += `,"mode":"${MODE_NAMES[response.mode]}"`;
+  if (response.limit !== 0) text += `,"limit":${response.limit}`;
+  if (response.ownerLength !== 0)
+    text += `,"owner":${quote(response.ownerBytes, response.ownerAt, response.ownerLength)}`;
+  if (response.sessionLength !== 0) {
+    text += `,"sessionId":"${tokenText(response.sessionBytes, response.sessionAt, response.sessionLength)}"`;
   }
-  return text + renderTimes(answer);
+  return text + renderTimes(response);
 }
 
-function renderSession(answer: Answer, request: JsonRequest): string {
+function renderSession(response: OpResponse, request: JsonRequest): string {
   let text = `"sessionId":"${request.sessionId}"`;
-  if (answer.sections & Section.labels && answer.ownerLength !== 0)
-    text += `,"owner":${quote(answer.ownerBytes, answer.ownerAt, answer.ownerLength)}`;
-  return text + renderTimes(answer);
+  if (response.sections & Section.labels && response.ownerLength !== 0)
+    text += `,"owner":${quote(response.ownerBytes, response.ownerAt, response.ownerLength)}`;
+  return text + renderTimes(response);
 }
 
-function renderTimes({ ttlMs, expiresInMs, waitedMs }: Answer): string {
+function renderTimes({ ttlMs, expiresInMs, waitedMs }: OpResponse): string {
   return `,"ttlMs":${ttlMs},"expiresInMs":${expiresInMs},"waitedMs":${waitedMs}`;
 }
 
 /** Renders the error of an op: code, retryable, detail, and the fields of the op. */
-function renderRefusal(answer: Answer, request: JsonRequest): string {
-  const code = codeOfWire(answer.code) ?? 'internal';
-  const hasDetail = answer.sections & Section.detail;
+function renderRejection(response: OpResponse, request: JsonRequest): string {
+  const code = codeOfWire(response.code) ?? 'internal';
+  const hasDetail = response.sections & Section.detail;
   const detail = hasDetail
-    ? decodeText(answer.detailBytes, answer.detailAt, answer.detailLength)
+    ? decodeText(response.detailBytes, response.detailAt, response.detailLength)
     : detailOf(code);
   let text = renderFault({ code, detail, problems: [], retryAfterMs: 0 });
-  if (answer.sections & Section.holder) text += `,"holder":{${renderHolder(answer)}}`;
-  if (answer.sections & Section.queue) {
-    if (WITH_QUEUE_LENGTH.has(code)) text += `,"queueLength":${answer.queueLength}`;
-    if (answer.retryAfterMs !== 0) text += `,"retryAfterMs":${answer.retryAfterMs}`;
-    if (hasDetail && MAY_BE_DELAYED.has(code)) text += `,"delayEndsInMs":${answer.retryAfterMs}`;
+  if (response.sections & Section.holder) text += `,"holder":{${renderHolder(response)}}`;
+  if (response.sections & Section.queue) {
+    if (WITH_QUEUE_LENGTH.has(code)) text += `,"queueLength":${response.queueLength}`;
+    if (response.retryAfterMs !== 0) text += `,"retryAfterMs":${response.retryAfterMs}`;
+    if (hasDetail && MAY_BE_DELAYED.has(code)) text += `,"delayEndsInMs":${response.retryAfterMs}`;
   }
   // For a session that was not renewed in all its slots: the time that is left.
-  if (answer.sections & Section.claim) text += `,"expiresInMs":${answer.expiresInMs}`;
+  if (response.sections & Section.claim) text += `,"expiresInMs":${response.expiresInMs}`;
   return code === 'outcome_unknown' ? text + renderIds(request) : text;
 }
 
@@ -162,46 +162,46 @@ export function renderProblem(members: string, code: ErrorCode, requestId: strin
 }
 
 /** Renders the state of one lock, as GET returns it. */
-export function renderState(source: ByteSource, answer: Answer, quotedName: string): string {
-  const { holderCount, queueLength, revision } = answer;
-  const delayMs = readDelay(answer);
-  const age = readAge(answer);
+export function renderState(source: ByteSource, response: OpResponse, quotedName: string): string {
+  const { holderCount, queueLength, revision } = response;
+  const delayMs = readDelay(response);
+  const age = readAge(response);
   const held = holderCount > 0;
   let text = `"name":${quotedName},"held":${held}`;
   // While nobody holds the lock, the waiters determine its mode.
-  if (held || queueLength > 0) text += `,"mode":"${MODE_NAMES[answer.mode]}"`;
-  if (answer.limit !== 0) text += `,"limit":${answer.limit}`;
+  if (held || queueLength > 0) text += `,"mode":"${MODE_NAMES[response.mode]}"`;
+  if (response.limit !== 0) text += `,"limit":${response.limit}`;
   text += ',"holders":[';
-  let at = answer.placesAt;
+  let at = response.entriesAt;
   for (let i = 0; i < holderCount; i++) {
-    at = readPlace(source, at, source.length, answer);
-    text += `${i > 0 ? ',' : ''}{${renderHolder(answer)}`;
-    if (answer.metadataLength !== 0) {
-      text += `,"metadata":${decodeText(answer.metadataBytes, answer.metadataAt, answer.metadataLength)}`;
+    at = readClaimEntry(source, at, source.length, response);
+    text += `${i > 0 ? ',' : ''}{${renderHolder(response)}`;
+    if (response.metadataLength !== 0) {
+      text += `,"metadata":${decodeText(response.metadataBytes, response.metadataAt, response.metadataLength)}`;
     }
     text += '}';
   }
   const delay = delayMs === 0 ? '' : `,"delayEndsInMs":${delayMs}`;
   const freshness = age === undefined ? '"source":"shard","ageMs":0' : `"source":"cache","ageMs":${age}`;
-  return `${text}],"queueLength":${queueLength}${renderWaiting(answer)}${delay},"revision":${revision},${freshness}`;
+  return `${text}],"queueLength":${queueLength}${renderWaiting(response)}${delay},"revision":${revision},${freshness}`;
 }
 
 /** Who waits, if the request wanted to know. */
-function renderWaiting({ sections, detailBytes, detailAt, detailLength }: Answer): string {
+function renderWaiting({ sections, detailBytes, detailAt, detailLength }: OpResponse): string {
   if ((sections & Section.state) === 0 || (sections & Section.detail) === 0) return '';
   if (detailLength <= WAITING_TEXT_FROM) return '';
   return `,${decodeText(detailBytes, detailAt + WAITING_TEXT_AT, detailLength - WAITING_TEXT_AT)}`;
 }
 
-function renderHolder(answer: Answer): string {
-  const owner = quote(answer.ownerBytes, answer.ownerAt, answer.ownerLength);
-  const mode = MODE_NAMES[answer.mode];
-  return `"owner":${owner},"fencingToken":${answer.fencingToken},"mode":"${mode}","expiresInMs":${answer.expiresInMs}`;
+function renderHolder(response: OpResponse): string {
+  const owner = quote(response.ownerBytes, response.ownerAt, response.ownerLength);
+  const mode = MODE_NAMES[response.mode];
+  return `"owner":${owner},"fencingToken":${response.fencingToken},"mode":"${mode}","expiresInMs":${response.expiresInMs}`;
 }
 
-function renderVerdict(answer: Answer): string {
-  if (!answer.current) return '"current":false';
-  return `"current":true,"fencingToken":${answer.fencingToken},"expiresInMs":${answer.expiresInMs}`;
+function renderVerdict(response: OpResponse): string {
+  if (!response.current) return '"current":false';
+  return `"current":true,"fencingToken":${response.fencingToken},"expiresInMs":${response.expiresInMs}`;
 }
 
 function quote(bytes: Uint8Array, at: number, length: number): string {

@@ -218,8 +218,8 @@ class JsonScan {
     while (FIELDS[i].name.head !== head) if (++i === FIELDS.length) return FAILED;
     const { name, word } = FIELDS[i];
     const at = name.skip(from);
-    const isRepeated = this.words[start + word] !== (word === ID ? NO_ID : 0);
-    if (at === FAILED || isRepeated) return FAILED;
+    const isDuplicate = this.words[start + word] !== (word === ID ? NO_ID : 0);
+    if (at === FAILED || isDuplicate) return FAILED;
     switch (word) {
       case ID:
         return this.readId(at, start + ID);

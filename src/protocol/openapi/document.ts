@@ -19,7 +19,7 @@ const PUBLIC_LIMITS = {
   lockDelayMsMax: LIMITS.lockDelayMsMax,
   holdersMax: LIMITS.holdersMax,
   waitersMax: LIMITS.waitersMax,
-  statePlacesBytesMax: LIMITS.statePlacesBytesMax,
+  stateEntriesBytesMax: LIMITS.stateEntriesBytesMax,
   reasonBytesMax: LIMITS.reasonBytesMax,
   idempotencyKeyBytesMax: LIMITS.idempotencyKeyBytesMax,
   idempotencyWindowMs: LIMITS.idempotencyWindowMs,

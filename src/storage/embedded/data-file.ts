@@ -61,60 +61,60 @@ export function checkDataFile(folder: string): void {
 }
 
 class DataFile {
-  readonly #descriptor: number;
-  readonly #visited = new Set<number>();
-  #pageBytes = 0;
-  #fileBytes = 0;
-  #lastPage = 0;
+  private readonly descriptor: number;
+  private readonly visited = new Set<number>();
+  private pageBytes = 0;
+  private fileBytes = 0;
+  private lastPage = 0;
 
   constructor(descriptor: number) {
-    this.#descriptor = descriptor;
+    this.descriptor = descriptor;
   }
 
   check(): void {
-    const meta = this.#newestMeta();
-    this.#fileBytes = fstatSync(this.#descriptor).size;
-    this.#lastPage = numberAt(meta, MetaAt.lastPage);
+    const meta = this.newestMeta();
+    this.fileBytes = fstatSync(this.descriptor).size;
+    this.lastPage = numberAt(meta, MetaAt.lastPage);
     try {
-      this.#checkTree(meta.subarray(MetaAt.freeTree));
-      const entries = this.#checkTree(meta.subarray(MetaAt.dataTree));
+      this.checkTree(meta.subarray(MetaAt.freeTree));
+      const entries = this.checkTree(meta.subarray(MetaAt.dataTree));
       const expected = numberAt(meta, MetaAt.dataTree + TreeAt.entries);
       if (entries !== expected) throw new Damage(`it has ${entries} of its ${expected} keys`);
     } catch (error) {
       // A writer has the file open and has reused pages meanwhile, which says nothing against the file.
-      if (this.#newestMeta().equals(meta)) throw error;
+      if (this.newestMeta().equals(meta)) throw error;
     }
   }
 
   /** LMDB would use the other meta page in place of a damaged one, and so forget a commit. */
-  #newestMeta(): Buffer {
-    const first = this.#meta(0);
-    this.#pageBytes = first.readUInt32LE(MetaAt.freeTree + TreeAt.pageBytes);
-    const isPowerOfTwo = (this.#pageBytes & (this.#pageBytes - 1)) === 0;
-    if (!isPowerOfTwo || this.#pageBytes < PAGE_BYTES_MIN || this.#pageBytes > PAGE_BYTES_MAX)
-      throw new Damage(`its header names a page size of ${this.#pageBytes} bytes`);
-    const second = this.#meta(1);
+  private newestMeta(): Buffer {
+    const first = this.meta(0);
+    this.pageBytes = first.readUInt32LE(MetaAt.freeTree + TreeAt.pageBytes);
+    const isPowerOfTwo = (this.pageBytes & (this.pageBytes - 1)) === 0;
+    if (!isPowerOfTwo || this.pageBytes < PAGE_BYTES_MIN || this.pageBytes > PAGE_BYTES_MAX)
+      throw new Damage(`its header names a page size of ${this.pageBytes} bytes`);
+    const second = this.meta(1);
     return numberAt(first, MetaAt.txn) >= numberAt(second, MetaAt.txn) ? first : second;
   }
 
-  #meta(number: number): Buffer {
-    const meta = this.#read(number, META_BYTES);
+  private meta(number: number): Buffer {
+    const meta = this.read(number, META_BYTES);
     if (kindOf(meta) !== PageKind.meta || meta.readUInt32LE(MetaAt.magic) !== MAGIC)
       throw new Damage(`page ${number} is not a header of LMDB`);
     return meta;
   }
 
   /** Returns the number of entries. */
-  #checkTree(tree: Buffer): number {
+  private checkTree(tree: Buffer): number {
     if (tree.readBigUInt64LE(TreeAt.root) === NO_ROOT) return 0;
     const depth = tree.readUInt16LE(TreeAt.depth);
     if (depth < 1 || depth > DEPTH_MAX) throw new Damage(`its header names a tree of depth ${depth}`);
-    return this.#checkPage(numberAt(tree, TreeAt.root), depth);
+    return this.checkPage(numberAt(tree, TreeAt.root), depth);
   }
 
   /** Returns the number of entries in and below the page. @param depth 1 for a leaf */
-  #checkPage(number: number, depth: number): number {
-    const page = this.#page(number, depth > 1 ? PageKind.branch : PageKind.leaf, this.#pageBytes);
+  private checkPage(number: number, depth: number): number {
+    const page = this.page(number, depth > 1 ? PageKind.branch : PageKind.leaf, this.pageBytes);
     const lower = page.readUInt16LE(PageAt.lower);
     const upper = page.readUInt16LE(PageAt.upper);
     if (lower < 2 || lower > upper || HEADER_BYTES + upper > page.length) throw overwritten(number);
@@ -125,41 +125,40 @@ class DataFile {
       if (offset < upper || at + NODE_HEADER_BYTES > page.length) throw overwritten(number);
       const valueAt = at + NODE_HEADER_BYTES + page.readUInt16LE(at + 6);
       if (valueAt > page.length) throw overwritten(number);
-      if (depth > 1) entries += this.#checkPage(page.readUIntLE(at, 6), depth - 1);
+      if (depth > 1) entries += this.checkPage(page.readUIntLE(at, 6), depth - 1);
       else {
-        if (!this.#isLeafNode(page, at, valueAt)) throw overwritten(number);
+        if (!this.isLeafNode(page, at, valueAt)) throw overwritten(number);
         entries++;
       }
     }
     return entries;
   }
 
-  #isLeafNode(page: Buffer, at: number, valueAt: number): boolean {
+  private isLeafNode(page: Buffer, at: number, valueAt: number): boolean {
     const valueBytes = page.readUInt32LE(at);
     const flags = page.readUInt16LE(at + 4);
     if (valueAt === at + NODE_HEADER_BYTES) return false;
     if (flags !== NODE_HAS_LARGE_VALUE) return flags === 0 && valueAt + valueBytes <= page.length;
     if (valueAt + LARGE_VALUE_BYTES > page.length) return false;
     const first = numberAt(page, valueAt);
-    this.#page(first, PageKind.overflow, HEADER_BYTES);
-    if (first * this.#pageBytes + HEADER_BYTES + valueBytes > this.#fileBytes) throw truncated(first);
+    this.page(first, PageKind.overflow, HEADER_BYTES);
+    if (first * this.pageBytes + HEADER_BYTES + valueBytes > this.fileBytes) throw truncated(first);
     return true;
   }
 
-  #page(number: number, kind: number, bytes: number): Buffer {
-    if (number < META_PAGES || number > this.#lastPage || this.#visited.has(number))
+  private page(number: number, kind: number, bytes: number): Buffer {
+    if (number < META_PAGES || number > this.lastPage || this.visited.has(number))
       throw new Damage(`it has a wrong reference to page ${number}`);
-    if ((number + 1) * this.#pageBytes > this.#fileBytes) throw truncated(number);
-    this.#visited.add(number);
-    const page = this.#read(number, bytes);
+    if ((number + 1) * this.pageBytes > this.fileBytes) throw truncated(number);
+    this.visited.add(number);
+    const page = this.read(number, bytes);
     if (numberAt(page, PageAt.number) !== number || kindOf(page) !== kind) throw overwritten(number);
     return page;
   }
 
-  #read(number: number, bytes: number): Buffer {
+  private read(number: number, bytes: number): Buffer {
     const buffer = Buffer.allocUnsafe(bytes);
-    if (readSync(this.#descriptor, buffer, 0, bytes, number * this.#pageBytes) < bytes)
-      throw truncated(number);
+    if (readSync(this.descriptor, buffer, 0, bytes, number * this.pageBytes) < bytes) throw truncated(number);
     return buffer;
   }
 }

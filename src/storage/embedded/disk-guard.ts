@@ -33,53 +33,53 @@ const NO_SPACE_CODES: ReadonlySet<number | undefined> = new Set([MDB_MAP_FULL, E
 const SHORT_WRITE_FULL_BYTES = 64 * 1024 * 1024;
 
 export class DiskGuard {
-  readonly #folder: string;
-  #plentyUntil = -Infinity;
+  private readonly folder: string;
+  private plentyUntil = -Infinity;
   /** Why the last write failed, until a test write succeeds. */
-  #failure: ShardError | undefined;
-  #probedAt = 0;
+  private failure: ShardError | undefined;
+  private probedAt = 0;
 
   constructor(folder: string) {
-    this.#folder = folder;
+    this.folder = folder;
   }
 
   /** Returns a `refused` error if a write must not be tried now. */
   obstacle(onlyDeletes = false): ShardError | undefined {
     const now = performance.now();
-    if (this.#failure !== undefined && now - this.#probedAt >= LIMITS.diskProbeMs) {
-      this.#probedAt = now;
-      this.#failure = this.#probe();
+    if (this.failure !== undefined && now - this.probedAt >= LIMITS.diskProbeMs) {
+      this.probedAt = now;
+      this.failure = this.probe();
     }
-    if (this.#failure !== undefined || now < this.#plentyUntil) return this.#failure;
-    const { free, size } = this.#space();
-    if (free >= PLENTY_BYTES) this.#plentyUntil = now + PLENTY_MS;
+    if (this.failure !== undefined || now < this.plentyUntil) return this.failure;
+    const { free, size } = this.space();
+    if (free >= PLENTY_BYTES) this.plentyUntil = now + PLENTY_MS;
     const reserve = Math.min(LIMITS.diskReserveBytes, size * RESERVE_SHARE_MAX);
     if (free >= (onlyDeletes ? reserve * DELETION_SHARE : reserve)) return undefined;
-    const detail = `${this.#folder} is full: less than ${Math.round(reserve / 1024)} KiB are free`;
+    const detail = `${this.folder} is full: less than ${Math.round(reserve / 1024)} KiB are free`;
     return new ShardError('refused', detail, { noSpace: true });
   }
 
   /** Records that LMDB could not write, and returns the error for that write. */
   failed(cause: unknown, outcome: ShardOutcome = 'refused'): ShardError {
     const { code } = cause as { code?: number };
-    this.#failure = this.#errorOf(cause, code, 'refused');
-    this.#probedAt = performance.now();
-    return this.#errorOf(cause, code, outcome);
+    this.failure = this.errorOf(cause, code, 'refused');
+    this.probedAt = performance.now();
+    return this.errorOf(cause, code, outcome);
   }
 
-  #errorOf(cause: unknown, code: number | undefined, outcome: ShardOutcome): ShardError {
+  private errorOf(cause: unknown, code: number | undefined, outcome: ShardOutcome): ShardError {
     // LMDB reports EIO if only a part of a write succeeded.
-    const noSpace = NO_SPACE_CODES.has(code) || (code === EIO && this.#space().free < SHORT_WRITE_FULL_BYTES);
+    const noSpace = NO_SPACE_CODES.has(code) || (code === EIO && this.space().free < SHORT_WRITE_FULL_BYTES);
     const message = cause instanceof Error ? cause.message : String(cause);
-    const detail = `${this.#folder} ${noSpace ? 'is full' : 'cannot be written'}: ${message}`;
+    const detail = `${this.folder} ${noSpace ? 'is full' : 'cannot be written'}: ${message}`;
     return new ShardError(outcome, detail, { noSpace, cause });
   }
 
   /** Writes the size of a commit to a sparse file, where the data file ends: the size of files may be limited too. */
-  #probe(): ShardError | undefined {
-    const path = join(this.#folder, `probe-${threadId}`);
+  private probe(): ShardError | undefined {
+    const path = join(this.folder, `probe-${threadId}`);
     try {
-      const end = statSync(dataFileOf(this.#folder)).size;
+      const end = statSync(dataFileOf(this.folder)).size;
       const bytes = Buffer.alloc(LIMITS.commitBytesMax);
       const descriptor = openSync(path, 'w');
       try {
@@ -91,14 +91,14 @@ export class DiskGuard {
       }
       return undefined;
     } catch (error) {
-      return this.#errorOf(error, -((error as NodeJS.ErrnoException).errno ?? 0), 'refused');
+      return this.errorOf(error, -((error as NodeJS.ErrnoException).errno ?? 0), 'refused');
     }
   }
 
   /** In bytes. Infinity if the file system doesn't tell: then only a failed write can. */
-  #space(): DiskSpace {
+  private space(): DiskSpace {
     try {
-      return diskSpaceOf(this.#folder) ?? UNKNOWN_SPACE;
+      return diskSpaceOf(this.folder) ?? UNKNOWN_SPACE;
     } catch {
       return UNKNOWN_SPACE;
     }

@@ -8,10 +8,10 @@
  * unflushed state could be reused. So this mode is off. LMDB then writes and
  * flushes the pages (fdatasync), then writes the meta page through (O_DSYNC),
  * and only then does the promise resolve and any reader see the change.
- * (Measured with 30 KB entries: the default mode saves nothing with one lane,
+ * (Measured with 30 KB entries: the default mode saves nothing with one worker,
  * and a quarter of the latency with two.)
  *
- * Threads. Every lane's thread opens the folder. lmdb-js shares one LMDB
+ * Threads. Every worker's thread opens the folder. lmdb-js shares one LMDB
  * environment between them, whose writer lock orders their transactions. The
  * function of a transaction runs on the thread that started it, while a thread
  * of libuv's pool holds the lock; that pool thread then writes and flushes. So
@@ -73,22 +73,22 @@ const FIRST = Buffer.of(0);
  */
 const opened = new Map<string, Environment>();
 
-/** Folders whose files were checked. The main thread opens each shard before the lanes do, and often later. */
+/** Folders whose files were checked. The main thread opens each shard before the workers do, and often later. */
 const checked = new Set<string>();
 
 export class Environment {
   readonly folder: string;
   readonly disk: DiskGuard;
   readonly db: RootDatabase<Uint8Array, Buffer>;
-  #users = 1;
-  #lastBytes = 0;
+  private users = 1;
+  private measuredBytes = 0;
 
   /** Opens the folder, and creates it if needed. Reuses the environment that this thread has open. */
   static open(folder: string): Environment {
     const path = resolve(folder);
     const present = opened.get(path);
     if (present !== undefined) {
-      present.#users++;
+      present.users++;
       return present;
     }
     const environment = new Environment(path);
@@ -101,7 +101,7 @@ export class Environment {
     this.disk = new DiskGuard(folder);
     const isNew = !existsSync(dataFileOf(folder));
     if (isNew) mkdirSync(folder, { recursive: true });
-    if (isMainThread && !checked.has(folder)) this.#checkFiles(isNew);
+    if (isMainThread && !checked.has(folder)) this.checkFiles(isNew);
     const options: RootDatabaseOptionsWithPath = {
       path: folder,
       noSubdir: false,
@@ -116,11 +116,11 @@ export class Environment {
     };
     this.db = lmdb().open<Uint8Array, Buffer>(options);
     if (isNew) flushFolders(folder);
-    this.#checkFormat();
+    this.checkFormat();
   }
 
   /** Finds what would make LMDB crash instead of reporting an error. */
-  #checkFiles(isNew: boolean): void {
+  private checkFiles(isNew: boolean): void {
     const { folder } = this;
     const lockFile = join(folder, 'lock.mdb');
     for (const path of [dataFileOf(folder), lockFile])
@@ -131,7 +131,7 @@ export class Environment {
     checked.add(folder);
   }
 
-  #checkFormat(): void {
+  private checkFormat(): void {
     const format = this.db.getBinary(REVISION_KEY);
     if (format === undefined ? this.db.getKeysCount({ limit: 1 }) === 0 : FORMAT.equals(format)) return;
     void this.db.close();
@@ -140,7 +140,7 @@ export class Environment {
 
   /** Closes the environment when its last user in this thread closes it. */
   async close(): Promise<void> {
-    if (--this.#users > 0) return;
+    if (--this.users > 0) return;
     opened.delete(this.folder);
     await this.db.close();
   }
@@ -158,7 +158,7 @@ export class Environment {
       phase = 'written';
       return run();
     });
-    return this.#inTime(transaction as Promise<T>, () => {
+    return this.inTime(transaction as Promise<T>, () => {
       const outcome = phase === 'written' ? 'unknown' : 'refused';
       phase = 'over';
       return outcome;
@@ -169,16 +169,16 @@ export class Environment {
    * Makes the writes of `run` durable if the store is at `revision`, else resolves with
    * false. A thread of the pool does all of it, and needn't wait until this one has time
    * for a function. It reads the values until `over` is called, which may be after a
-   * time-out.
+   * timeout.
    */
   writeAt(revision: number, run: () => void, over: () => void): Promise<boolean> {
     const written = this.db.ifVersion(REVISION_KEY, revision, run);
     written.then(over, over);
-    return this.#inTime(written, () => 'unknown');
+    return this.inTime(written, () => 'unknown');
   }
 
   /** @param late says what may become of a write that takes too long */
-  #inTime<T>(written: Promise<T>, late: () => ShardOutcome): Promise<T> {
+  private inTime<T>(written: Promise<T>, late: () => ShardOutcome): Promise<T> {
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => {
         reject(new ShardError(late(), `the disk took more than ${LIMITS.commitTimeoutMs} ms`));
@@ -189,7 +189,7 @@ export class Environment {
           resolve(result);
         },
         async (error: unknown) => {
-          const failure = await this.#toShardError(error);
+          const failure = await this.toShardError(error);
           clearTimeout(timer);
           reject(failure);
         },
@@ -203,7 +203,7 @@ export class Environment {
    * page itself failed, LMDB refuses all further calls, including reads; then
    * nobody knows what the next process will find.
    */
-  async #toShardError(error: unknown): Promise<ShardError> {
+  private async toShardError(error: unknown): Promise<ShardError> {
     if (error instanceof ShardError) return error;
     // lmdb-js reports the cause of a failed commit in a separate promise.
     const { commitError } = error as { commitError?: Promise<never> };
@@ -226,13 +226,13 @@ export class Environment {
   /** Returns the mod revision of a key, or 0 if it is absent. */
   modRevision(key: Buffer): number {
     const value = this.db.getBinaryFast(key);
-    this.#lastBytes = value?.length ?? 0;
+    this.measuredBytes = value?.length ?? 0;
     return value === undefined ? 0 : lmdb().getLastVersion();
   }
 
   /** Size of the value that `modRevision` read last, in bytes. */
   lastBytes(): number {
-    return this.#lastBytes;
+    return this.measuredBytes;
   }
 
   revision(): number {

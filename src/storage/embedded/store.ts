@@ -4,7 +4,7 @@
  *
  * The data folder is locked to one process (folder-lock.ts), so there are no
  * leases. All terms of the previous process have ended, and main deletes them
- * before the first lane starts.
+ * before the first worker starts.
  *
  * Differences from etcd, all allowed by the interface:
  * - there is no history: a range at any revision but the current one rejects
@@ -67,36 +67,36 @@ type Step =
 class EmbeddedStore implements ShardStore {
   readonly name: string;
   readonly engine = 'embedded';
-  readonly #environment: Environment;
-  readonly #watches = new Set<EmbeddedWatch>();
-  #closed = false;
+  private readonly environment: Environment;
+  private readonly watches = new Set<EmbeddedWatch>();
+  private closed = false;
   /** The revision after the last write of this store, and how many commits are still careful. */
-  #revision = 0;
-  #careful = 0;
-  /** LMDB may still read `#copy`: the term's value and the entry of the last plain commit. */
-  #isWriting = false;
-  #copy = new Uint8Array(0);
+  private revision = 0;
+  private careful = 0;
+  /** LMDB may still read `copy`: the term's value and the entry of the last plain commit. */
+  private isWriting = false;
+  private copy = new Uint8Array(0);
 
   constructor(name: string, environment: Environment) {
     this.name = name;
-    this.#environment = environment;
-    this.#revision = environment.revision();
+    this.environment = environment;
+    this.revision = environment.revision();
   }
 
   async get(key: string): Promise<KeyValue | undefined> {
-    this.#refresh();
-    return this.#read(encodeKey(key), key);
+    this.refresh();
+    return this.read(encodeKey(key), key);
   }
 
-  #read(bytes: Buffer, key: string): KeyValue | undefined {
-    const value = this.#environment.db.getBinary(bytes);
+  private read(bytes: Buffer, key: string): KeyValue | undefined {
+    const value = this.environment.db.getBinary(bytes);
     if (value === undefined) return undefined;
     return { key, value, modRevision: lmdb().getLastVersion() };
   }
 
   async range(from: string, to: string, options: RangeOptions): Promise<Page> {
-    this.#refresh();
-    const revision = this.#environment.revision();
+    this.refresh();
+    const revision = this.environment.revision();
     if (options.revision !== undefined && options.revision !== revision) {
       throw new ShardError(
         'refused',
@@ -109,30 +109,30 @@ class EmbeddedStore implements ShardStore {
     if (Buffer.compare(start, end) >= 0) return { entries: [], revision, more: false };
     // Read one more entry than requested, to know whether there are more.
     const { entries, more } = keys
-      ? this.#readKeys(start, end, options.limit + 1)
-      : this.#readEntries(start, end, options.limit + 1);
+      ? this.readKeys(start, end, options.limit + 1)
+      : this.readEntries(start, end, options.limit + 1);
     if (entries.length <= options.limit) return { entries, revision, more };
     return { entries: entries.slice(0, options.limit), revision, more: true };
   }
 
   async changedAfter(from: string, to: string, revision: number, limit: number): Promise<Page> {
-    this.#refresh();
+    this.refresh();
     const entries: KeyValue[] = [];
     const range = { start: encodeBound(from), end: encodeBound(to), versions: true };
     let more = false;
-    for (const { key, value, version } of this.#environment.db.getRange(range)) {
+    for (const { key, value, version } of this.environment.db.getRange(range)) {
       if (version! <= revision) continue;
       more = entries.length === limit;
       if (more) break;
       entries.push({ key: key.toString('utf8'), value, modRevision: version! });
     }
-    return { entries, revision: this.#environment.revision(), more };
+    return { entries, revision: this.environment.revision(), more };
   }
 
-  #readEntries(start: Buffer, end: Buffer, limit: number): { entries: KeyValue[]; more: boolean } {
+  private readEntries(start: Buffer, end: Buffer, limit: number): { entries: KeyValue[]; more: boolean } {
     const entries: KeyValue[] = [];
     let bytes = 0;
-    for (const { key, value, version } of this.#environment.db.getRange({
+    for (const { key, value, version } of this.environment.db.getRange({
       start,
       end,
       limit,
@@ -146,64 +146,64 @@ class EmbeddedStore implements ShardStore {
   }
 
   /** lmdb-js returns the version of a key only with its value, so this reads every value. */
-  #readKeys(start: Buffer, end: Buffer, limit: number): { entries: KeyValue[]; more: boolean } {
+  private readKeys(start: Buffer, end: Buffer, limit: number): { entries: KeyValue[]; more: boolean } {
     const entries: KeyValue[] = [];
     let bytes = 0;
-    for (const key of this.#environment.db.getKeys({ start, end, limit })) {
+    for (const key of this.environment.db.getKeys({ start, end, limit })) {
       if (bytes >= KEYS_PAGE_BYTES) return { entries, more: true };
       entries.push({
         key: key.toString('utf8'),
         value: NOTHING,
-        modRevision: this.#environment.modRevision(key),
+        modRevision: this.environment.modRevision(key),
       });
-      bytes += this.#environment.lastBytes();
+      bytes += this.environment.lastBytes();
     }
     return { entries, more: false };
   }
 
   async txn(txn: Txn): Promise<TxnResult> {
-    this.#check();
+    this.check();
     const compares = txn.compares.map(({ key, modRevision }) => ({ key: encodeKey(key), modRevision }));
     const gets = (txn.orElseGet ?? []).map((key) => ({ key, bytes: encodeKey(key) }));
     const steps = txn.changes.map(stepOf);
     const deletesOnly = steps.every((step) => 'delete' in step);
-    if (steps.length > 0) this.#checkDisk(deletesOnly);
-    const environment = this.#environment;
+    if (steps.length > 0) this.checkDisk(deletesOnly);
+    const environment = this.environment;
     for (;;) {
       let complete = true;
       const result = await environment.write((): TxnResult => {
         const revision = environment.revision();
         for (const { key, modRevision } of compares) {
           if (environment.modRevision(key) === modRevision) continue;
-          const found = gets.map(({ key, bytes }) => this.#read(bytes, key));
+          const found = gets.map(({ key, bytes }) => this.read(bytes, key));
           return { succeeded: false, revision, found: found.filter((entry) => entry !== undefined) };
         }
-        const done = this.#apply(steps, revision + 1, deletesOnly ? DELETE_KEYS : Infinity);
+        const done = this.apply(steps, revision + 1, deletesOnly ? DELETE_KEYS : Infinity);
         complete = done.complete;
         if (!done.changed) return { succeeded: true, revision, found: [] };
         environment.advance(revision + 1, !txn.changes.every(isUnwatched));
         return { succeeded: true, revision: revision + 1, found: [] };
       });
-      this.#revision = result.revision;
+      this.revision = result.revision;
       if (complete) return result;
     }
   }
 
   /** Asynchronous, so that an invalid key rejects like every other error. */
   async commit(commit: Commit): Promise<CommitResult> {
-    this.#check();
-    this.#checkDisk(false);
-    if (commit.changes.length === 0 && this.#careful === 0 && !this.#isWriting) {
-      const done = await this.#commitNext(commit);
+    this.check();
+    this.checkDisk(false);
+    if (commit.changes.length === 0 && this.careful === 0 && !this.isWriting) {
+      const done = await this.commitNext(commit);
       if (done !== undefined) return done;
-      this.#careful = CAREFUL_COMMITS;
+      this.careful = CAREFUL_COMMITS;
     }
-    if (this.#careful > 0) this.#careful--;
+    if (this.careful > 0) this.careful--;
     const termKey = encodeKey(commit.termKey);
     const journalKey = encodeKey(commit.journalKey);
     const entry = commit.buffer.subarray(commit.entryAt, commit.entryEnd);
     const steps = commit.changes.map(stepOf);
-    const environment = this.#environment;
+    const environment = this.environment;
     const result = await environment.write((): CommitResult => {
       const revision = environment.revision();
       const last = environment.modRevision(termKey);
@@ -211,11 +211,11 @@ class EmbeddedStore implements ShardStore {
       const next = revision + 1;
       void environment.db.put(termKey, commit.termValue, next);
       void environment.db.put(journalKey, entry, next);
-      this.#apply(steps, next, Infinity);
+      this.apply(steps, next, Infinity);
       environment.advance(next, !commit.changes.every(isUnwatched));
       return { succeeded: true, revision: next };
     });
-    this.#revision = result.revision;
+    this.revision = result.revision;
     return result;
   }
 
@@ -223,50 +223,50 @@ class EmbeddedStore implements ShardStore {
    * Makes the commit the next write after the last one of this store. Resolves with
    * undefined if another thread has written in between; then nothing was done.
    */
-  async #commitNext(commit: Commit): Promise<CommitResult | undefined> {
+  private async commitNext(commit: Commit): Promise<CommitResult | undefined> {
     const { termValue, buffer, entryAt, entryEnd, expectedRevision } = commit;
     const termKey = encodeKey(commit.termKey);
     const journalKey = encodeKey(commit.journalKey);
-    const { db } = this.#environment;
-    const revision = this.#revision;
+    const { db } = this.environment;
+    const revision = this.revision;
     const next = revision + 1;
-    // The caller may use its memory again after a time-out, when LMDB has perhaps not read it yet.
+    // The caller may use its memory again after a timeout, when LMDB has perhaps not read it yet.
     const end = termValue.length + entryEnd - entryAt;
-    if (end > this.#copy.length) this.#copy = new Uint8Array(2 * end);
-    const copy = this.#copy;
+    if (end > this.copy.length) this.copy = new Uint8Array(2 * end);
+    const copy = this.copy;
     copy.set(termValue);
     copy.set(buffer.subarray(entryAt, entryEnd), termValue.length);
     let isOwnTerm = Promise.resolve(false);
-    this.#isWriting = true;
-    const isNext = await this.#environment.writeAt(
+    this.isWriting = true;
+    const isNext = await this.environment.writeAt(
       revision,
       () => {
         isOwnTerm = db.ifVersion(termKey, expectedRevision, () => {
           void db.put(termKey, copy.subarray(0, termValue.length), next);
           void db.put(journalKey, copy.subarray(termValue.length, end), next);
-          this.#environment.advance(next, false);
+          this.environment.advance(next, false);
         });
         // `writeAt` reports a failure.
         isOwnTerm.catch(() => undefined);
       },
-      () => (this.#isWriting = false),
+      () => (this.isWriting = false),
     );
     if (!isNext) return undefined;
     const succeeded = await isOwnTerm;
-    if (succeeded) this.#revision = next;
-    return { succeeded, revision: this.#revision };
+    if (succeeded) this.revision = next;
+    return { succeeded, revision: this.revision };
   }
 
   /**
    * Applies the steps within a transaction. `complete` is false if more than
    * `deletesMax` keys had to be deleted.
    */
-  #apply(
+  private apply(
     steps: readonly Step[],
     revision: number,
     deletesMax: number,
   ): { changed: boolean; complete: boolean } {
-    const { db } = this.#environment;
+    const { db } = this.environment;
     let changed = false;
     let room = deletesMax;
     for (const step of steps) {
@@ -274,12 +274,12 @@ class EmbeddedStore implements ShardStore {
         void db.put(step.put, step.value, revision);
         changed = true;
       } else if (step.upTo === undefined) {
-        if (this.#environment.modRevision(step.delete) === 0) continue;
+        if (this.environment.modRevision(step.delete) === 0) continue;
         void db.remove(step.delete);
         changed = true;
         room--;
       } else {
-        const keys = this.#keys(step.delete, step.upTo, room + 1);
+        const keys = this.keys(step.delete, step.upTo, room + 1);
         const more = keys.length > room;
         if (more) keys.length = room;
         for (const key of keys) void db.remove(key);
@@ -291,16 +291,16 @@ class EmbeddedStore implements ShardStore {
     return { changed, complete: true };
   }
 
-  #keys(from: Buffer, to: Buffer, limit: number): Buffer[] {
+  private keys(from: Buffer, to: Buffer, limit: number): Buffer[] {
     if (Buffer.compare(from, to) >= 0) return [];
     const options: LmdbRange = { start: from, end: to };
     if (limit !== Infinity) options.limit = limit;
-    return [...this.#environment.db.getKeys(options)];
+    return [...this.environment.db.getKeys(options)];
   }
 
   async confirm(termKey: string): Promise<number> {
-    this.#refresh();
-    return this.#environment.modRevision(encodeKey(termKey));
+    this.refresh();
+    return this.environment.modRevision(encodeKey(termKey));
   }
 
   watch(
@@ -310,13 +310,13 @@ class EmbeddedStore implements ShardStore {
     onEvents: (events: readonly WatchEvent[]) => void,
     onReset: (reason: Error) => void,
   ): Watch {
-    this.#check();
-    const watch = new EmbeddedWatch(this.#environment, from, to, afterRevision, {
+    this.check();
+    const watch = new EmbeddedWatch(this.environment, from, to, afterRevision, {
       onEvents,
       onReset,
-      onClose: () => this.#watches.delete(watch),
+      onClose: () => this.watches.delete(watch),
     });
-    this.#watches.add(watch);
+    this.watches.add(watch);
     return watch;
   }
 
@@ -329,38 +329,38 @@ class EmbeddedStore implements ShardStore {
   async compact(): Promise<void> {}
 
   async status(): Promise<ShardStatus> {
-    this.#refresh();
-    const stats = this.#environment.db.getStats() as TreeStats;
+    this.refresh();
+    const stats = this.environment.db.getStats() as TreeStats;
     const pages = stats.treeBranchPageCount + stats.treeLeafPageCount + stats.overflowPages;
     return {
-      bytes: statSync(dataFileOf(this.#environment.folder)).size,
+      bytes: statSync(dataFileOf(this.environment.folder)).size,
       bytesInUse: pages * stats.pageSize,
       quotaBytes: 0,
-      noSpace: this.#environment.disk.obstacle()?.noSpace ?? false,
+      noSpace: this.environment.disk.obstacle()?.noSpace ?? false,
       version: lmdbVersion(),
-      revision: this.#environment.revision(),
+      revision: this.environment.revision(),
     };
   }
 
   async close(): Promise<void> {
-    if (this.#closed) return;
-    this.#closed = true;
-    for (const watch of this.#watches) watch.close();
-    await this.#environment.close();
+    if (this.closed) return;
+    this.closed = true;
+    for (const watch of this.watches) watch.close();
+    await this.environment.close();
   }
 
-  #check(): void {
-    if (this.#closed) throw new ShardError('refused', `shard ${this.name} is closed`);
+  private check(): void {
+    if (this.closed) throw new ShardError('refused', `shard ${this.name} is closed`);
   }
 
-  #checkDisk(onlyDeletes: boolean): void {
-    const obstacle = this.#environment.disk.obstacle(onlyDeletes);
+  private checkDisk(onlyDeletes: boolean): void {
+    const obstacle = this.environment.disk.obstacle(onlyDeletes);
     if (obstacle !== undefined) throw obstacle;
   }
 
-  #refresh(): void {
-    this.#check();
-    this.#environment.refresh();
+  private refresh(): void {
+    this.check();
+    this.environment.refresh();
   }
 }
 

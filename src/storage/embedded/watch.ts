@@ -22,85 +22,85 @@ interface Listener {
 }
 
 export class EmbeddedWatch implements Watch {
-  readonly #environment: Environment;
-  readonly #from: Buffer;
-  readonly #to: Buffer;
-  readonly #listener: Listener;
-  readonly #timer: NodeJS.Timeout;
-  #known = new Map<string, number>();
-  #revision: number;
-  #shape: number;
-  #readAt = 0;
-  #closed = false;
+  private readonly environment: Environment;
+  private readonly from: Buffer;
+  private readonly to: Buffer;
+  private readonly listener: Listener;
+  private readonly timer: NodeJS.Timeout;
+  private known = new Map<string, number>();
+  private revision: number;
+  private shape: number;
+  private readAt = 0;
+  private closed = false;
 
   constructor(environment: Environment, from: string, to: string, afterRevision: number, listener: Listener) {
-    this.#environment = environment;
-    this.#from = encodeBound(from);
-    this.#to = encodeBound(to);
-    this.#listener = listener;
-    this.#revision = afterRevision;
-    this.#timer = setInterval(() => this.#poll(), POLL_MS);
-    this.#timer.unref();
+    this.environment = environment;
+    this.from = encodeBound(from);
+    this.to = encodeBound(to);
+    this.listener = listener;
+    this.revision = afterRevision;
+    this.timer = setInterval(() => this.poll(), POLL_MS);
+    this.timer.unref();
     environment.refresh();
-    this.#shape = environment.shapeRevision();
-    if (this.#shape > afterRevision) {
+    this.shape = environment.shapeRevision();
+    if (this.shape > afterRevision) {
       // A key may have been deleted since, which the current data cannot show.
-      setImmediate(() => this.#reset());
+      setImmediate(() => this.reset());
       return;
     }
     // There were only plain commits, which delete nothing, so the first poll will find all new keys.
-    for (const { key, modRevision } of this.#read()) {
-      if (modRevision <= afterRevision) this.#known.set(key, modRevision);
+    for (const { key, modRevision } of this.read()) {
+      if (modRevision <= afterRevision) this.known.set(key, modRevision);
     }
   }
 
   close(): void {
-    this.#closed = true;
-    clearInterval(this.#timer);
-    this.#listener.onClose();
+    this.closed = true;
+    clearInterval(this.timer);
+    this.listener.onClose();
   }
 
-  #reset(): void {
-    if (this.#closed) return;
+  private reset(): void {
+    if (this.closed) return;
     this.close();
-    this.#listener.onReset(new Error('changes were made before the watch began'));
+    this.listener.onReset(new Error('changes were made before the watch began'));
   }
 
-  #poll(): void {
-    this.#environment.refresh();
-    const revision = this.#environment.revision();
-    if (revision === this.#revision) return;
-    const shape = this.#environment.shapeRevision();
+  private poll(): void {
+    this.environment.refresh();
+    const revision = this.environment.revision();
+    if (revision === this.revision) return;
+    const shape = this.environment.shapeRevision();
     const now = performance.now();
-    if (shape === this.#shape && now < this.#readAt + COMMITS_MS) return;
-    this.#readAt = now;
-    this.#shape = shape;
-    this.#revision = revision;
-    const events = this.#difference(revision);
-    if (events.length > 0) this.#listener.onEvents(events);
+    if (shape === this.shape && now < this.readAt + COMMITS_MS) return;
+    this.readAt = now;
+    this.shape = shape;
+    this.revision = revision;
+    const events = this.difference(revision);
+    if (events.length > 0) this.listener.onEvents(events);
   }
 
-  #difference(revision: number): WatchEvent[] {
+  private difference(revision: number): WatchEvent[] {
     const events: WatchEvent[] = [];
     const known = new Map<string, number>();
-    for (const { bytes, key, modRevision } of this.#read()) {
+    for (const { bytes, key, modRevision } of this.read()) {
       known.set(key, modRevision);
-      if (this.#known.get(key) === modRevision) continue;
-      events.push({ key, value: this.#environment.db.getBinary(bytes), modRevision });
+      if (this.known.get(key) === modRevision) continue;
+      events.push({ key, value: this.environment.db.getBinary(bytes), modRevision });
     }
-    for (const key of this.#known.keys()) {
+    for (const key of this.known.keys()) {
       if (!known.has(key)) events.push({ key, value: undefined, modRevision: revision });
     }
-    this.#known = known;
+    this.known = known;
     return events.sort((a, b) => a.modRevision - b.modRevision);
   }
 
-  #read(): { bytes: Buffer; key: string; modRevision: number }[] {
-    if (Buffer.compare(this.#from, this.#to) >= 0) return [];
+  private read(): { bytes: Buffer; key: string; modRevision: number }[] {
+    if (Buffer.compare(this.from, this.to) >= 0) return [];
     const found: { bytes: Buffer; key: string; modRevision: number }[] = [];
-    const keys = [...this.#environment.db.getKeys({ start: this.#from, end: this.#to })];
+    const keys = [...this.environment.db.getKeys({ start: this.from, end: this.to })];
     for (const bytes of keys) {
-      found.push({ bytes, key: bytes.toString('utf8'), modRevision: this.#environment.modRevision(bytes) });
+      found.push({ bytes, key: bytes.toString('utf8'), modRevision: this.environment.modRevision(bytes) });
     }
     return found;
   }

@@ -6,7 +6,7 @@
 import { type AddressFailure, ShardError, type StoreLeader } from '../store.ts';
 import type { Address } from './grpc/addresses.ts';
 import type { Access } from './grpc/credentials.ts';
-import { addressesOf, decodeAnswer, noneReached } from './grpc/failure.ts';
+import { addressesOf, decodeResponse, noneReached } from './grpc/failure.ts';
 import type { Login } from './grpc/login.ts';
 import { decodeMember, encodeEmpty, grpcPieces, type Member } from './grpc/messages.ts';
 import { Method } from './grpc/methods.ts';
@@ -18,41 +18,41 @@ interface MemberAt extends Member {
 }
 
 export class EtcdLeader implements StoreLeader {
-  readonly #access: Access;
-  readonly #login: Login;
-  readonly #regions: Readonly<Record<string, readonly string[]>>;
+  private readonly access: Access;
+  private readonly login: Login;
+  private readonly currentRegions: Readonly<Record<string, readonly string[]>>;
 
   /** @param regions the addresses of the members, by region */
   constructor(access: Access, login: Login, regions: Readonly<Record<string, readonly string[]>>) {
-    this.#access = access;
-    this.#login = login;
-    this.#regions = regions;
+    this.access = access;
+    this.login = login;
+    this.currentRegions = regions;
   }
 
   async regions(): Promise<readonly string[]> {
-    const { url } = leaderOf(await this.#members(), this.#access.shard).address;
-    return Object.keys(this.#regions).filter((region) => this.#regions[region].includes(url));
+    const { url } = leaderOf(await this.members(), this.access.shard).address;
+    return Object.keys(this.currentRegions).filter((region) => this.currentRegions[region].includes(url));
   }
 
   async moveTo(region: string): Promise<void> {
-    const members = await this.#members();
-    const leader = leaderOf(members, this.#access.shard);
-    const there = members.filter(({ address }) => this.#regions[region].includes(address.url));
+    const members = await this.members();
+    const leader = leaderOf(members, this.access.shard);
+    const there = members.filter(({ address }) => this.currentRegions[region].includes(address.url));
     if (there.length === 0)
-      throw new ShardError('refused', `${this.#access.shard}: no member in ${region} can be reached`);
+      throw new ShardError('refused', `${this.access.shard}: no member in ${region} can be reached`);
     if (there.some(({ id }) => id === leader.id)) return;
-    await this.#ask(leader.address, Method.moveLeader, grpcPieces(encodeMoveLeader(there[0].id)));
+    await this.ask(leader.address, Method.moveLeader, grpcPieces(encodeMoveLeader(there[0].id)));
   }
 
   /** Returns the members that respond. @throws ShardError with the causes if none does */
-  async #members(): Promise<MemberAt[]> {
-    const { shard, endpoints, addresses, limits } = this.#access;
+  private async members(): Promise<MemberAt[]> {
+    const { shard, endpoints, addresses, limits } = this.access;
     const failures: AddressFailure[] = [];
     const members: MemberAt[] = [];
     const ask = async (address: Address): Promise<void> => {
       try {
-        const status = await this.#ask(address, Method.status, [encodeEmpty()]);
-        members.push({ ...decodeAnswer(decodeMember, status, address.label), address });
+        const status = await this.ask(address, Method.status, [encodeEmpty()]);
+        members.push({ ...decodeResponse(decodeMember, status, address.label), address });
       } catch (error) {
         failures.push(...addressesOf(error, address.label));
       }
@@ -65,10 +65,10 @@ export class EtcdLeader implements StoreLeader {
     return members;
   }
 
-  async #ask(address: Address, path: string, pieces: readonly Uint8Array[]): Promise<Uint8Array> {
-    const token = await this.#login.token();
-    const timeoutMs = this.#access.limits.commitTimeoutMs;
-    const session = await Session.open(this.#access, address, timeoutMs);
+  private async ask(address: Address, path: string, pieces: readonly Uint8Array[]): Promise<Uint8Array> {
+    const token = await this.login.token();
+    const timeoutMs = this.access.limits.commitTimeoutMs;
+    const session = await Session.open(this.access, address, timeoutMs);
     try {
       return await session.call(path, token, pieces, timeoutMs);
     } finally {

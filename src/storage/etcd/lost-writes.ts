@@ -1,7 +1,7 @@
 /**
  * Finds writes that were lost when etcd got another leader. A member passes writes on to the
  * leader. If that one has lost its role, or is giving it away, it drops them and tells nobody:
- * their callers would wait for the time-out.
+ * their callers would wait for the timeout.
  *
  *   open ─ answered ─► forgotten
  *    │ └─ no answer for lostWriteMs ─► the member is asked for Raft's term ─ as before ─► open
@@ -14,55 +14,55 @@ export interface OpenWrite {
 }
 
 export class LostWrites {
-  readonly #askTerm: () => void;
-  readonly #open = new Map<OpenWrite, { readonly term: number; readonly sentAt: number }>();
+  private readonly askTerm: () => void;
+  private readonly open = new Map<OpenWrite, { readonly term: number; readonly sentAt: number }>();
   /** Raft's term, as the member knew it last; 0: it has said nothing yet. */
-  #term = 0;
-  #timer: NodeJS.Timeout | undefined;
+  private term = 0;
+  private timer: NodeJS.Timeout | undefined;
 
   /** @param askTerm has the member say something, so that `heard` gets its term */
   constructor(askTerm: () => void) {
-    this.#askTerm = askTerm;
+    this.askTerm = askTerm;
   }
 
   begin(write: OpenWrite): void {
-    this.#open.set(write, { term: this.#term, sentAt: performance.now() });
-    this.#lookLater();
+    this.open.set(write, { term: this.term, sentAt: performance.now() });
+    this.lookLater();
   }
 
   end(write: OpenWrite): void {
-    this.#open.delete(write);
+    this.open.delete(write);
   }
 
   /** The member has answered something in this term. */
   heard(term: number): void {
-    if (term <= this.#term) return;
-    this.#term = term;
-    this.#endLost();
+    if (term <= this.term) return;
+    this.term = term;
+    this.endLost();
   }
 
   stop(): void {
-    clearTimeout(this.#timer);
+    clearTimeout(this.timer);
   }
 
-  #lookLater(): void {
-    this.#timer ??= setTimeout(() => {
-      this.#timer = undefined;
-      this.#endLost();
-      if (this.#late().length > 0) this.#askTerm();
-      if (this.#open.size > 0) this.#lookLater();
+  private lookLater(): void {
+    this.timer ??= setTimeout(() => {
+      this.timer = undefined;
+      this.endLost();
+      if (this.late().length > 0) this.askTerm();
+      if (this.open.size > 0) this.lookLater();
     }, LIMITS.lostWriteMs / 4);
   }
 
-  #endLost(): void {
-    for (const write of this.#late()) {
-      const { term } = this.#open.get(write)!;
-      if (term !== 0 && term < this.#term) write.lost('leader changed before it answered');
+  private endLost(): void {
+    for (const write of this.late()) {
+      const { term } = this.open.get(write)!;
+      if (term !== 0 && term < this.term) write.lost('leader changed before it answered');
     }
   }
 
-  #late(): OpenWrite[] {
+  private late(): OpenWrite[] {
     const before = performance.now() - LIMITS.lostWriteMs;
-    return [...this.#open].flatMap(([write, { sentAt }]) => (sentAt <= before ? [write] : []));
+    return [...this.open].flatMap(([write, { sentAt }]) => (sentAt <= before ? [write] : []));
   }
 }

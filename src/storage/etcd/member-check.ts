@@ -3,7 +3,7 @@
  * 3.4.42+, 3.5.28–3.5.31 and 3.6.0–3.6.11 allow it only to the role root. Other users learn the
  * same from reading a key.
  */
-import { decodeAnswer, EtcdError, isDenied } from './grpc/failure.ts';
+import { decodeResponse, EtcdError, isDenied } from './grpc/failure.ts';
 import { clusterOf, decodeMember, encodeEmpty } from './grpc/messages.ts';
 import { Method } from './grpc/methods.ts';
 import { encodeProbe } from './grpc/rare-messages.ts';
@@ -24,7 +24,7 @@ export async function readMemberState(
   const { label } = session.address;
   try {
     const status = await session.call(Method.status, token, [encodeEmpty()], timeoutMs);
-    const { cluster, leader, isLearner } = decodeAnswer(decodeMember, status, label);
+    const { cluster, leader, isLearner } = decodeResponse(decodeMember, status, label);
     return { cluster, hasLeader: leader !== 0n, isLearner };
   } catch (error) {
     if (!isDenied(error)) throw error;
@@ -33,7 +33,7 @@ export async function readMemberState(
   const read = async (hasLeader: boolean): Promise<MemberState> => {
     const request = encodeProbe({ serializable: !hasLeader });
     const page = await session.call(Method.range, token, request, timeoutMs, hasLeader);
-    return { cluster: decodeAnswer(clusterOf, page, label), hasLeader, isLearner: false };
+    return { cluster: decodeResponse(clusterOf, page, label), hasLeader, isLearner: false };
   };
   try {
     return await read(true);

@@ -18,40 +18,40 @@ type Point = Pick<RangeRequest, 'revision' | 'serializable'>;
 const NEWEST: Point = {};
 
 export class NearReader implements Reader {
-  readonly #channel: Channel;
-  #revision: number;
+  private readonly channel: Channel;
+  private revision: number;
 
   constructor(channel: Channel, revision: number) {
-    this.#channel = channel;
-    this.#revision = revision;
+    this.channel = channel;
+    this.revision = revision;
   }
 
   range(from: string, to: string, { limit }: Pick<RangeOptions, 'limit'>): Promise<Page> {
-    return this.#read((point) => {
+    return this.read((point) => {
       const request = encodeRange({ key: from, to, limit, ...point });
-      return this.#channel.ask('repeatable', Method.range, request, decodePage);
+      return this.channel.ask('repeatable', Method.range, request, decodePage);
     });
   }
 
   async getMany(keys: readonly string[]): Promise<readonly KeyValue[]> {
     if (keys.length === 0) return [];
-    const { found } = await this.#read((point) => {
+    const { found } = await this.read((point) => {
       const request = encodeReads(keys.map((key) => ({ key, limit: 1, ...point })));
-      return this.#channel.ask('repeatable', Method.txn, request, decodeTxn);
+      return this.channel.ask('repeatable', Method.txn, request, decodeTxn);
     });
     return found;
   }
 
-  async #read<Answer extends { readonly revision: number }>(
+  private async read<Answer extends { readonly revision: number }>(
     read: (point: Point) => Promise<Answer>,
   ): Promise<Answer> {
     try {
-      return await read({ revision: this.#revision, serializable: true });
+      return await read({ revision: this.revision, serializable: true });
     } catch (error) {
       if (!(error instanceof EtcdError) || error.status !== GrpcStatus.outOfRange) throw error;
-      const answer = await read(NEWEST);
-      this.#revision = answer.revision;
-      return answer;
+      const response = await read(NEWEST);
+      this.revision = response.revision;
+      return response;
     }
   }
 }

@@ -12,10 +12,10 @@ const FIRST_LIMIT = 8;
 
 export class PageSizer {
   /** Average bytes of a value by kind of key: its first two parts, `holdfast/journal`. */
-  readonly #averages = new Map<string, number>();
+  private readonly averages = new Map<string, number>();
 
   limit(from: string, wanted: number): number {
-    const average = this.#averages.get(kindOf(from));
+    const average = this.averages.get(kindOf(from));
     if (average === undefined) return Math.min(wanted, FIRST_LIMIT);
     return Math.min(wanted, Math.max(1, Math.floor(LIMITS.pageBytesMax / average)));
   }
@@ -28,8 +28,8 @@ export class PageSizer {
     if (entries.length === 0) return;
     let bytes = 0;
     for (const entry of entries) bytes += entry.value.length + entry.key.length;
-    const before = this.#averages.get(kindOf(from)) ?? LIMITS.pageBytesMax / FIRST_LIMIT;
-    this.#averages.set(kindOf(from), Math.max(bytes / entries.length, before / 8));
+    const before = this.averages.get(kindOf(from)) ?? LIMITS.pageBytesMax / FIRST_LIMIT;
+    this.averages.set(kindOf(from), Math.max(bytes / entries.length, before / 8));
   }
 }
 

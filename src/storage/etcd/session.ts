@@ -2,7 +2,7 @@
  * One HTTP/2 connection to one etcd member, with unary gRPC calls on it.
  *
  *   connecting ─ settings arrived ─► ready ─ GOAWAY ─► draining ─► gone
- *        └─ error, time-out ─► gone ◄─ error, close, cut ─┘
+ *        └─ error, timeout ─► gone ◄─ error, close, cut ─┘
  *
  * A connection is ready once the peer's SETTINGS have arrived. An open TCP
  * connection is not enough, because the kernel accepts connections for a stopped
@@ -43,19 +43,19 @@ export class Session implements CallConnection {
   hasLeader = true;
   /** The member tells its status only to the role root, which this user lacks. */
   isStatusDenied = false;
-  readonly #transport: Transport;
-  readonly #onReady: () => void;
-  readonly #onEnd: (session: Session, reason: string) => void;
-  readonly #calls = new Set<Call>();
-  readonly #writes = new LostWrites(() => this.#askTerm());
+  private readonly transport: Transport;
+  private readonly onReady: () => void;
+  private readonly onEnd: (session: Session, reason: string) => void;
+  private readonly calls = new Set<Call>();
+  private readonly writes = new LostWrites(() => this.askTerm());
   /** Of the last call. */
-  #token = '';
+  private token = '';
   /** Asks for Raft's term. */
-  #question: Call | undefined;
-  #state: State = 'connecting';
-  #ping: (Ping & { readonly sentAt: number }) | undefined;
+  private query: Call | undefined;
+  private state: State = 'connecting';
+  private currentPing: (Ping & { readonly sentAt: number }) | undefined;
   /** etcd has sent an answer since the last ping, so another ping is allowed. */
-  #answeredSincePing = false;
+  private respondedSincePing = false;
 
   /** `onEnd` is called once, when the connection accepts no more calls. */
   private constructor(
@@ -66,10 +66,10 @@ export class Session implements CallConnection {
     onEnd: (session: Session, reason: string) => void,
   ) {
     this.address = address;
-    this.#onReady = onReady;
-    this.#onEnd = onEnd;
-    this.#transport = openTransport(address, certificates, {
-      ready: () => this.#ready(),
+    this.onReady = onReady;
+    this.onEnd = onEnd;
+    this.transport = openTransport(address, certificates, {
+      ready: () => this.ready(),
       goingAway: () => this.retire('the member is going away'),
       lost: (reason) => this.cut(reason),
     });
@@ -111,15 +111,15 @@ export class Session implements CallConnection {
     });
   }
 
-  #ready(): void {
-    if (this.#state !== 'connecting') return;
-    this.#state = 'ready';
-    this.#onReady();
+  private ready(): void {
+    if (this.state !== 'connecting') return;
+    this.state = 'ready';
+    this.onReady();
   }
 
   /** Whether new calls are possible. */
   get usable(): boolean {
-    return this.#state === 'ready' && this.#transport.isOpen;
+    return this.state === 'ready' && this.transport.isOpen;
   }
 
   /**
@@ -134,34 +134,34 @@ export class Session implements CallConnection {
     timeoutMs: number,
     needsLeader = false,
   ): Promise<Uint8Array> {
-    this.#token = token;
+    this.token = token;
     return new Promise((resolve, reject) => {
-      this.#send(new Call(this, timeoutMs, resolve, reject), { path, token, pieces, timeoutMs, needsLeader });
+      this.send(new Call(this, timeoutMs, resolve, reject), { path, token, pieces, timeoutMs, needsLeader });
     });
   }
 
-  #send(call: Call, request: Request): void {
-    this.#calls.add(call);
-    this.#writes.begin(call);
+  private send(call: Call, request: Request): void {
+    this.calls.add(call);
+    this.writes.begin(call);
     try {
-      this.#transport.request(request, call);
+      this.transport.request(request, call);
     } catch (error) {
       call.notSent(error as Error);
     }
   }
 
   /** The answer has the term. It comes from the member alone, so it also comes while there is no leader. */
-  #askTerm(): void {
-    if (this.#question !== undefined || !this.usable) return;
+  private askTerm(): void {
+    if (this.query !== undefined || !this.usable) return;
     const ignore = () => {};
-    this.#question = new Call(this, ASK_MS_MAX, ignore, ignore);
+    this.query = new Call(this, ASK_MS_MAX, ignore, ignore);
     const request = {
       path: this.isStatusDenied ? Method.range : Method.status,
-      token: this.#token,
+      token: this.token,
       pieces: this.isStatusDenied ? encodeProbe({ serializable: true }) : [encodeEmpty()],
       timeoutMs: ASK_MS_MAX,
     };
-    this.#send(this.#question, request);
+    this.send(this.query, request);
   }
 
   /**
@@ -170,44 +170,45 @@ export class Session implements CallConnection {
    */
   ping(): Ping {
     const now = performance.now();
-    const last = this.#ping;
+    const last = this.currentPing;
     const maySend =
-      last === undefined || (last.answered && (this.#answeredSincePing || now - last.sentAt > PING_EVERY_MS));
-    if (!maySend) return last ?? { answered: false };
-    const ping = { answered: false, sentAt: now };
-    this.#ping = ping;
-    this.#answeredSincePing = false;
-    this.#transport.ping(() => (ping.answered = true));
+      last === undefined ||
+      (last.responded && (this.respondedSincePing || now - last.sentAt > PING_EVERY_MS));
+    if (!maySend) return last ?? { responded: false };
+    const ping = { responded: false, sentAt: now };
+    this.currentPing = ping;
+    this.respondedSincePing = false;
+    this.transport.ping(() => (ping.responded = true));
     return ping;
   }
 
   /** Removes a call that has ended. `message`: its answer, if it succeeded. */
-  release(call: Call, isAnswered: boolean, message?: Uint8Array): void {
-    if (call === this.#question) this.#question = undefined;
-    else this.#answeredSincePing ||= isAnswered;
-    this.#calls.delete(call);
-    this.#writes.end(call);
-    if (message !== undefined) this.#writes.heard(raftTermOf(message));
-    if (this.#state === 'draining' && this.#calls.size === 0) this.cut('drained');
+  release(call: Call, hasResponse: boolean, message?: Uint8Array): void {
+    if (call === this.query) this.query = undefined;
+    else this.respondedSincePing ||= hasResponse;
+    this.calls.delete(call);
+    this.writes.end(call);
+    if (message !== undefined) this.writes.heard(raftTermOf(message));
+    if (this.state === 'draining' && this.calls.size === 0) this.cut('drained');
   }
 
   /** Accepts no new calls; open ones may finish. */
   retire(reason: string): void {
-    if (this.#state !== 'ready') return;
-    this.#state = 'draining';
-    this.#onEnd(this, reason);
-    if (this.#calls.size === 0) this.cut(reason);
+    if (this.state !== 'ready') return;
+    this.state = 'draining';
+    this.onEnd(this, reason);
+    if (this.calls.size === 0) this.cut(reason);
   }
 
   /** Closes the socket immediately. Data that the kernel does not have yet is never sent. */
   cut(reason: string): void {
-    if (this.#state === 'gone') return;
-    const before = this.#state;
-    this.#state = 'gone';
-    this.#transport.destroy();
-    this.#writes.stop();
+    if (this.state === 'gone') return;
+    const before = this.state;
+    this.state = 'gone';
+    this.transport.destroy();
+    this.writes.stop();
     const detail = this.hasLeader ? reason : `the member knows no leader; ${reason}`;
-    for (const call of this.#calls) call.lost(detail);
-    if (before !== 'draining') this.#onEnd(this, reason);
+    for (const call of this.calls) call.lost(detail);
+    if (before !== 'draining') this.onEnd(this, reason);
   }
 }

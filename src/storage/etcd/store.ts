@@ -18,7 +18,7 @@ import type {
 import { Channel } from './grpc/channel.ts';
 import { readAccess } from './grpc/credentials.ts';
 import type { Access } from './grpc/credentials.ts';
-import { EtcdError, isDenied, neverSent, decodeAnswer } from './grpc/failure.ts';
+import { EtcdError, isDenied, neverSent, decodeResponse } from './grpc/failure.ts';
 import { EtcdLeader } from './leader.ts';
 import {
   clusterOf,
@@ -57,44 +57,44 @@ export function openEtcdStore(settings: ShardSettings): EtcdStore {
 export class EtcdStore implements ShardStore {
   readonly name: string;
   readonly engine = 'etcd';
-  readonly #access: Access;
+  private readonly access: Access;
   /** From the settings, because etcd 3.4 and 3.5 do not report it. */
-  readonly #quotaBytes: number;
-  readonly #channel: Channel;
+  private readonly quotaBytes: number;
+  private readonly channel: Channel;
   /** A call that takes too long ends its connection, which must not be that of the commits. */
-  readonly #compactions: Channel;
-  readonly #watches = new Set<EtcdWatch>();
-  readonly #pages = new PageSizer();
+  private readonly compactions: Channel;
+  private readonly watches = new Set<EtcdWatch>();
+  private readonly pages = new PageSizer();
   readonly leader: EtcdLeader | undefined;
   /** The watch that etcd cancelled last, until another one is started. */
-  #cancelled: EtcdWatch | undefined;
+  private cancelled: EtcdWatch | undefined;
   /** etcd rejected the last commit for lack of space, and has granted no lease since. */
-  #wasFull = false;
-  #closed = false;
+  private wasFull = false;
+  private closed = false;
 
   constructor(
     access: Access,
     { quotaBytes = 0, byRegion }: Pick<ShardSettings, 'quotaBytes' | 'byRegion'> = {},
   ) {
     this.name = access.shard;
-    this.#access = access;
-    this.#quotaBytes = quotaBytes;
-    this.#channel = new Channel(access, access.limits.commitTimeoutMs, (address) => {
-      for (const watch of this.#watches) watch.addressLost(address);
+    this.access = access;
+    this.quotaBytes = quotaBytes;
+    this.channel = new Channel(access, access.limits.commitTimeoutMs, (address) => {
+      for (const watch of this.watches) watch.addressLost(address);
     });
-    this.#compactions = new Channel(access, access.limits.commitTimeoutMs);
-    this.leader = byRegion && new EtcdLeader(access, this.#channel.login, byRegion);
+    this.compactions = new Channel(access, access.limits.commitTimeoutMs);
+    this.leader = byRegion && new EtcdLeader(access, this.channel.login, byRegion);
   }
 
   async commit(commit: Commit): Promise<CommitResult> {
     const pieces = encodeCommit(commit);
     try {
-      const response = await this.#channel.call(Method.txn, pieces);
-      this.#wasFull = false;
-      return decodeAnswer(decodeCommit, response);
+      const response = await this.channel.call(Method.txn, pieces);
+      this.wasFull = false;
+      return decodeResponse(decodeCommit, response);
     } catch (error) {
       if (!(error instanceof EtcdError)) throw error;
-      if (error.noSpace) return this.#resolveNoSpace(commit, error);
+      if (error.noSpace) return this.resolveNoSpace(commit, error);
       if (error.reason !== 'too_large') throw error;
       const bytes = pieces.reduce((sum, piece) => sum + piece.length, 0);
       throw new CommitTooLarge(bytes, error);
@@ -102,13 +102,13 @@ export class EtcdStore implements ShardStore {
   }
 
   /**
-   * Finds out whether a commit took effect that etcd answered with «no space».
+   * Finds out whether a commit took effect that etcd answered with "no space".
    * etcd applies the commit that crosses the quota, but not the later ones, and
    * gives all of them this answer. The commit is no longer in progress, so a
    * read shows the result.
    */
-  async #resolveNoSpace(commit: Commit, error: EtcdError): Promise<CommitResult> {
-    this.#wasFull = true;
+  private async resolveNoSpace(commit: Commit, error: EtcdError): Promise<CommitResult> {
+    this.wasFull = true;
     const term = await this.get(commit.termKey).catch(() => {
       throw error;
     });
@@ -122,25 +122,25 @@ export class EtcdStore implements ShardStore {
   }
 
   async confirm(termKey: string): Promise<number> {
-    return decodeAnswer(decodeConfirm, await this.#channel.call(Method.range, [encodeConfirm(termKey)]));
+    return decodeResponse(decodeConfirm, await this.channel.call(Method.range, [encodeConfirm(termKey)]));
   }
 
   async status(): Promise<ShardStatus> {
     try {
-      const status = decodeAnswer(decodeStatus, await this.#channel.call(Method.status, [encodeEmpty()]));
-      return { ...status, quotaBytes: status.quotaBytes || this.#quotaBytes };
+      const status = decodeResponse(decodeStatus, await this.channel.call(Method.status, [encodeEmpty()]));
+      return { ...status, quotaBytes: status.quotaBytes || this.quotaBytes };
     } catch (error) {
       if (!isDenied(error)) throw error;
     }
-    const page = await this.#channel.call(Method.range, encodeProbe({ serializable: false }));
-    const { revision } = decodeAnswer(decodePage, page);
+    const page = await this.channel.call(Method.range, encodeProbe({ serializable: false }));
+    const { revision } = decodeResponse(decodePage, page);
     const unknown = { bytes: 0, bytesInUse: 0, version: '', isDenied: true } as const;
-    return { ...unknown, quotaBytes: this.#quotaBytes, noSpace: this.#wasFull, revision };
+    return { ...unknown, quotaBytes: this.quotaBytes, noSpace: this.wasFull, revision };
   }
 
   async get(key: string): Promise<KeyValue | undefined> {
     const request = encodeRange({ key, limit: 1 });
-    return (await this.#channel.ask('repeatable', Method.range, request, decodePage)).entries[0];
+    return (await this.channel.ask('repeatable', Method.range, request, decodePage)).entries[0];
   }
 
   /**
@@ -149,29 +149,29 @@ export class EtcdStore implements ShardStore {
    */
   async range(from: string, to: string, options: RangeOptions): Promise<Page> {
     const { keysOnly = false, revision } = options;
-    const limit = keysOnly ? options.limit : this.#pages.limit(from, options.limit);
+    const limit = keysOnly ? options.limit : this.pages.limit(from, options.limit);
     const request = encodeRange({ key: from, to, limit, revision, keysOnly });
-    const page = await this.#channel.ask('repeatable', Method.range, request, (answer) => ({
-      ...decodePage(answer),
-      cluster: clusterOf(answer),
+    const page = await this.channel.ask('repeatable', Method.range, request, (response) => ({
+      ...decodePage(response),
+      cluster: clusterOf(response),
     }));
-    if (!keysOnly) this.#pages.learn(from, page.entries);
+    if (!keysOnly) this.pages.learn(from, page.entries);
     return page;
   }
 
   /** Asks the member in use alone, and so needs no quorum. */
   get readerFrom(): ShardStore['readerFrom'] {
-    if (this.#access.near === 0) return undefined;
-    return (revision) => new NearReader(this.#channel, revision);
+    if (this.access.near === 0) return undefined;
+    return (revision) => new NearReader(this.channel, revision);
   }
 
   changedAfter(from: string, to: string, revision: number, limit: number): Promise<Page> {
     const request = encodeRange({ key: from, to, limit, afterRevision: revision });
-    return this.#channel.ask('repeatable', Method.range, request, decodePage);
+    return this.channel.ask('repeatable', Method.range, request, decodePage);
   }
 
   txn(txn: Txn): Promise<TxnResult> {
-    return this.#channel.ask('once', Method.txn, encodeTxn(txn), decodeTxn);
+    return this.channel.ask('once', Method.txn, encodeTxn(txn), decodeTxn);
   }
 
   watch(
@@ -181,48 +181,48 @@ export class EtcdStore implements ShardStore {
     onEvents: (events: readonly WatchEvent[]) => void,
     onReset: (reason: Error) => void,
   ): Watch {
-    if (this.#closed) throw neverSent(`${this.name}: closed`);
-    let member = Math.floor(Math.random() * this.#access.endpoints.length);
-    const pick = (tries: number): number => (this.#access.near > 0 ? this.#channel.member + tries : member++);
+    if (this.closed) throw neverSent(`${this.name}: closed`);
+    let member = Math.floor(Math.random() * this.access.endpoints.length);
+    const pick = (tries: number): number => (this.access.near > 0 ? this.channel.member + tries : member++);
     const watch = new EtcdWatch(
-      this.#access,
-      this.#channel.login,
+      this.access,
+      this.channel.login,
       pick,
       { from, to, afterRevision },
       onEvents,
       (reason) => {
-        this.#watches.delete(watch);
-        this.#cancelled = watch;
+        this.watches.delete(watch);
+        this.cancelled = watch;
         onReset(reason);
       },
     );
     // Whoever retries after a cancellation has not succeeded until etcd creates the new watch.
-    watch.failure = this.#cancelled?.failure;
-    this.#cancelled = undefined;
-    this.#watches.add(watch);
+    watch.failure = this.cancelled?.failure;
+    this.cancelled = undefined;
+    this.watches.add(watch);
     return {
       close: () => {
-        this.#watches.delete(watch);
+        this.watches.delete(watch);
         watch.close();
       },
     };
   }
 
   get watchFailure(): ShardError | undefined {
-    return [this.#cancelled, ...this.#watches].find((watch) => watch?.failure !== undefined)?.failure;
+    return [this.cancelled, ...this.watches].find((watch) => watch?.failure !== undefined)?.failure;
   }
 
-  /** etcd uses whole seconds, and extends short leases to about two election time-outs. */
+  /** etcd uses whole seconds, and extends short leases to about two election timeouts. */
   async grantLease(ttlMs: number): Promise<string> {
     const request = encodeLeaseGrant(Math.ceil(ttlMs / 1000));
-    const { lease, error } = await this.#channel.ask('once', Method.leaseGrant, request, decodeLeaseGrant);
+    const { lease, error } = await this.channel.ask('once', Method.leaseGrant, request, decodeLeaseGrant);
     if (error !== '') throw neverSent(`${this.name}: ${error}`);
-    this.#wasFull = false;
+    this.wasFull = false;
     return lease;
   }
 
   revokeLease(lease: string): Promise<void> {
-    const call = this.#channel.ask(
+    const call = this.channel.ask(
       'repeatable',
       Method.leaseRevoke,
       encodeLeaseRevoke(lease),
@@ -233,20 +233,18 @@ export class EtcdStore implements ShardStore {
 
   compact(revision: number): Promise<void> {
     const pieces = grpcPieces(encodeCompaction(revision));
-    const call = this.#compactions.run(
-      'repeatable',
-      this.#access.limits.callTimeoutMs,
-      ({ session, token }) => session.call(Method.compact, token, pieces, LIMITS.compactionMsMax),
+    const call = this.compactions.run('repeatable', this.access.limits.callTimeoutMs, ({ session, token }) =>
+      session.call(Method.compact, token, pieces, LIMITS.compactionMsMax),
     );
     return unless('required revision has been compacted', call);
   }
 
   async close(): Promise<void> {
-    this.#closed = true;
-    for (const watch of this.#watches) watch.close();
-    this.#watches.clear();
-    this.#channel.close();
-    this.#compactions.close();
+    this.closed = true;
+    for (const watch of this.watches) watch.close();
+    this.watches.clear();
+    this.channel.close();
+    this.compactions.close();
   }
 }
 

@@ -10,86 +10,86 @@ import { GrpcMessages } from './grpc/grpc-messages.ts';
 import { openFrameConnection } from './http2/connection.ts';
 import { grpcPieces } from './grpc/messages.ts';
 import { Method } from './grpc/methods.ts';
-import { decodeWatchAnswer, type WatchAnswer } from './grpc/rare-messages.ts';
+import { decodeWatchResponse, type WatchResponse } from './grpc/rare-messages.ts';
 import type { Receiver, Transport } from './grpc/transport.ts';
 import { WireError } from './grpc/wire.ts';
 
 /** etcd allows a ping every 5 s, and only while a call is open. */
 const PING_MS = 6_000;
-const PING_ANSWER_MS_MAX = 2_000;
+const PING_RESPONSE_MS_MAX = 2_000;
 
 export interface WatchListener {
-  answered(answer: WatchAnswer): void;
+  responded(response: WatchResponse): void;
   /** The stream has ended, or the member is gone. Called at most once. */
   lost(reason: string): void;
 }
 
 export class WatchStream implements Receiver {
   isOpen = true;
-  readonly #listener: WatchListener;
-  readonly #transport: Transport;
-  readonly #messages = new GrpcMessages();
-  #timer: NodeJS.Timeout | undefined;
+  private readonly listener: WatchListener;
+  private readonly transport: Transport;
+  private readonly messages = new GrpcMessages();
+  private timer: NodeJS.Timeout | undefined;
 
   /** @throws ConfigError when a certificate can't be read */
   constructor(access: Access, address: Address, token: string, request: Uint8Array, listener: WatchListener) {
-    this.#listener = listener;
-    const lost = (reason: string) => this.#lose(reason);
-    const goingAway = () => this.#lose('the member is going away');
+    this.listener = listener;
+    const lost = (reason: string) => this.lose(reason);
+    const goingAway = () => this.lose('the member is going away');
     const ready = () => {
-      this.#transport.request(
+      this.transport.request(
         { path: Method.watch, token, needsLeader: true, pieces: grpcPieces(request) },
         this,
       );
-      this.#pingLater();
+      this.pingLater();
     };
     const certificates = access.tls ? access.certificates() : undefined;
-    this.#transport = openFrameConnection(address, certificates, { ready, goingAway, lost });
+    this.transport = openFrameConnection(address, certificates, { ready, goingAway, lost });
   }
 
   headers(get: (name: string) => string | undefined): void {
     const http = get(':status') ?? '200';
     const status = get('grpc-status') ?? '0';
-    if (http !== '200') this.#lose(`HTTP status ${http}`);
-    else if (status !== '0') this.#lose(`${get('grpc-message') ?? ''} (gRPC status ${status})`);
+    if (http !== '200') this.lose(`HTTP status ${http}`);
+    else if (status !== '0') this.lose(`${get('grpc-message') ?? ''} (gRPC status ${status})`);
   }
 
   data(chunk: Uint8Array): boolean {
     try {
-      this.#messages.add(chunk);
-      for (let message; this.isOpen && (message = this.#messages.next()) !== undefined;) {
-        this.#listener.answered(decodeWatchAnswer(message));
+      this.messages.add(chunk);
+      for (let message; this.isOpen && (message = this.messages.next()) !== undefined;) {
+        this.listener.responded(decodeWatchResponse(message));
       }
     } catch (error) {
       if (!(error instanceof WireError)) throw error;
-      this.#lose(`the response was not understood: ${error.message}`);
+      this.lose(`the response was not understood: ${error.message}`);
     }
     return true;
   }
 
   closed(): void {
-    this.#lose('the stream ended');
+    this.lose('the stream ended');
   }
 
   close(): void {
     this.isOpen = false;
-    clearTimeout(this.#timer);
-    this.#transport.destroy();
+    clearTimeout(this.timer);
+    this.transport.destroy();
   }
 
-  #pingLater(): void {
-    this.#timer = setTimeout(() => {
-      this.#timer = setTimeout(() => this.#lose('the member does not answer pings'), PING_ANSWER_MS_MAX);
-      this.#transport.ping(() => {
-        clearTimeout(this.#timer);
-        if (this.isOpen) this.#pingLater();
+  private pingLater(): void {
+    this.timer = setTimeout(() => {
+      this.timer = setTimeout(() => this.lose('the member does not answer pings'), PING_RESPONSE_MS_MAX);
+      this.transport.ping(() => {
+        clearTimeout(this.timer);
+        if (this.isOpen) this.pingLater();
       });
     }, PING_MS);
   }
 
-  #lose(reason: string): void {
+  private lose(reason: string): void {
     if (!this.isOpen) return;
     this.close();
-    this.#listener.lost(reason);
+    this.listener.lost(reason);
   }
 }

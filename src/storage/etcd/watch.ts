@@ -15,7 +15,7 @@ import type { Address } from './grpc/addresses.ts';
 import type { Access } from './grpc/credentials.ts';
 import { isStaleToken, neverSent } from './grpc/failure.ts';
 import type { Login } from './grpc/login.ts';
-import { encodeWatch, type WatchAnswer } from './grpc/rare-messages.ts';
+import { encodeWatch, type WatchResponse } from './grpc/rare-messages.ts';
 import { WatchStream } from './watch-stream.ts';
 
 const PAUSE_MS_MIN = 50;
@@ -24,22 +24,22 @@ const PAUSE_MS_MAX = 1_000;
 export class EtcdWatch implements Watch {
   /** Why the watch is not connected, or why etcd cancelled it. undefined: nothing has failed since it connected. */
   failure: ShardError | undefined;
-  readonly #access: Access;
-  readonly #login: Login;
-  readonly #from: string;
-  readonly #to: string;
-  readonly #onEvents: (events: readonly WatchEvent[]) => void;
-  readonly #onReset: (reason: Error) => void;
-  readonly #pick: (tries: number) => number;
-  #afterRevision: number;
-  #address: Address | undefined;
+  private readonly access: Access;
+  private readonly login: Login;
+  private readonly from: string;
+  private readonly to: string;
+  private readonly onEvents: (events: readonly WatchEvent[]) => void;
+  private readonly onReset: (reason: Error) => void;
+  private readonly pick: (tries: number) => number;
+  private afterRevision: number;
+  private address: Address | undefined;
   /** How often it has connected since it was open. */
-  #tries = 0;
-  #stream: WatchStream | undefined;
-  #timer: NodeJS.Timeout | undefined;
-  #token = '';
-  #pauseMs = 0;
-  #closed = false;
+  private tries = 0;
+  private stream: WatchStream | undefined;
+  private timer: NodeJS.Timeout | undefined;
+  private token = '';
+  private pauseMs = 0;
+  private closed = false;
 
   /** @param pick returns the number of the member to use, by how many were tried since the watch was open */
   constructor(
@@ -50,15 +50,15 @@ export class EtcdWatch implements Watch {
     onEvents: (events: readonly WatchEvent[]) => void,
     onReset: (reason: Error) => void,
   ) {
-    this.#access = access;
-    this.#login = login;
-    this.#pick = pick;
-    this.#from = range.from;
-    this.#to = range.to;
-    this.#afterRevision = range.afterRevision;
-    this.#onEvents = onEvents;
-    this.#onReset = onReset;
-    void this.#open();
+    this.access = access;
+    this.login = login;
+    this.pick = pick;
+    this.from = range.from;
+    this.to = range.to;
+    this.afterRevision = range.afterRevision;
+    this.onEvents = onEvents;
+    this.onReset = onReset;
+    void this.open();
   }
 
   /**
@@ -66,79 +66,79 @@ export class EtcdWatch implements Watch {
    * alone would need 8 s to notice.
    */
   addressLost(lost: Address | Endpoint): void {
-    const address = this.#address;
-    if (this.#stream === undefined || address?.url !== lost.url || !this.#access.addresses.areSeveral) return;
-    if (!('ip' in lost) || lost.ip === address.ip) this.#reconnect();
+    const address = this.address;
+    if (this.stream === undefined || address?.url !== lost.url || !this.access.addresses.areSeveral) return;
+    if (!('ip' in lost) || lost.ip === address.ip) this.reconnect();
   }
 
   close(): void {
-    this.#closed = true;
-    this.#disconnect();
+    this.closed = true;
+    this.disconnect();
   }
 
-  async #open(): Promise<void> {
-    const { endpoints, addresses, limits } = this.#access;
-    const endpoint = endpoints[this.#pick(this.#tries++) % endpoints.length];
+  private async open(): Promise<void> {
+    const { endpoints, addresses, limits } = this.access;
+    const endpoint = endpoints[this.pick(this.tries++) % endpoints.length];
     try {
-      this.#token = await this.#login.token();
+      this.token = await this.login.token();
       const [address] = await addresses.of(endpoint, limits.commitTimeoutMs);
-      if (this.#closed) return;
-      const request = encodeWatch(this.#from, this.#to, this.#afterRevision + 1);
-      const stream = new WatchStream(this.#access, address, this.#token, request, {
-        answered: (answer) => this.#answered(answer),
-        lost: (reason) => this.#stream === stream && this.#lost(address, reason),
+      if (this.closed) return;
+      const request = encodeWatch(this.from, this.to, this.afterRevision + 1);
+      const stream = new WatchStream(this.access, address, this.token, request, {
+        responded: (response) => this.responded(response),
+        lost: (reason) => this.stream === stream && this.lost(address, reason),
       });
-      this.#address = address;
-      this.#stream = stream;
+      this.address = address;
+      this.stream = stream;
       const late = `the watch was not created within ${limits.callTimeoutMs} ms`;
-      this.#timer = setTimeout(() => this.#lost(address, late), limits.callTimeoutMs);
+      this.timer = setTimeout(() => this.lost(address, late), limits.callTimeoutMs);
     } catch (error) {
       // There is no login or no address, or a certificate can't be read now.
       this.failure = neverSent((error as Error).message, { cause: error });
-      if (!this.#closed) this.#reconnect();
+      if (!this.closed) this.reconnect();
     }
   }
 
-  #lost(address: Address, reason: string): void {
+  private lost(address: Address, reason: string): void {
     this.failure = neverSent(reason, { address: address.label });
-    if (isStaleToken(reason)) this.#login.renew(this.#token);
-    else this.#access.addresses.failed(address);
-    this.#reconnect();
+    if (isStaleToken(reason)) this.login.renew(this.token);
+    else this.access.addresses.failed(address);
+    this.reconnect();
   }
 
-  #answered(answer: WatchAnswer): void {
-    const { canceled, compactRevision, cancelReason } = answer;
+  private responded(response: WatchResponse): void {
+    const { canceled, compactRevision, cancelReason } = response;
     if (canceled) {
-      if (isStaleToken(cancelReason)) return this.#lost(this.#address!, cancelReason);
+      if (isStaleToken(cancelReason)) return this.lost(this.address!, cancelReason);
       const reason = compactRevision > 0 ? `history is compacted up to ${compactRevision}` : cancelReason;
-      const error = new ShardError('refused', `${this.#access.shard}: watch ended: ${reason}`);
+      const error = new ShardError('refused', `${this.access.shard}: watch ended: ${reason}`);
       this.failure = compactRevision > 0 ? undefined : error;
       this.close();
-      this.#onReset(error);
+      this.onReset(error);
       return;
     }
-    if (answer.created) {
-      clearTimeout(this.#timer);
+    if (response.created) {
+      clearTimeout(this.timer);
       this.failure = undefined;
-      this.#pauseMs = 0;
-      this.#tries = 0;
+      this.pauseMs = 0;
+      this.tries = 0;
     }
-    const { events } = answer;
+    const { events } = response;
     if (events.length === 0) return;
-    this.#afterRevision = Math.max(this.#afterRevision, events[events.length - 1].modRevision);
-    this.#onEvents(events);
+    this.afterRevision = Math.max(this.afterRevision, events[events.length - 1].modRevision);
+    this.onEvents(events);
   }
 
   /** Connects to the next member after a pause. */
-  #reconnect(): void {
-    this.#disconnect();
-    this.#pauseMs = Math.min(PAUSE_MS_MAX, Math.max(PAUSE_MS_MIN, this.#pauseMs * 2));
-    this.#timer = setTimeout(() => void this.#open(), this.#pauseMs);
+  private reconnect(): void {
+    this.disconnect();
+    this.pauseMs = Math.min(PAUSE_MS_MAX, Math.max(PAUSE_MS_MIN, this.pauseMs * 2));
+    this.timer = setTimeout(() => void this.open(), this.pauseMs);
   }
 
-  #disconnect(): void {
-    clearTimeout(this.#timer);
-    this.#stream?.close();
-    this.#stream = undefined;
+  private disconnect(): void {
+    clearTimeout(this.timer);
+    this.stream?.close();
+    this.stream = undefined;
   }
 }

@@ -31,7 +31,7 @@ import {
 import { slotsOf } from './places.ts';
 import { shardOf } from './rendezvous.ts';
 import { decodePlan } from './shards-plan.ts';
-import { noteBirth } from '../../cluster/longest-ttl/records.ts';
+import { recordBootstrap } from '../../cluster/longest-ttl/records.ts';
 
 /**
  * 1: slots stay in the shard where they were born. 2: they may move to others. Programs that
@@ -65,7 +65,7 @@ export interface Part {
   /** What the records of a place have in common with those of the others. */
   readonly shared?: Pick<ClusterRecord, 'format' | 'place' | 'places'> & Partial<ClusterRecord>;
   /** It is known to have been born: if all its shards are empty, they have lost their data. */
-  readonly wasBorn?: boolean;
+  readonly wasBootstrapped?: boolean;
 }
 
 interface Found {
@@ -98,7 +98,8 @@ export async function openPart(
   let known = found.filter((f) => f.record !== undefined).map((f) => f.record!);
   if (known.length === 0 && failures.size > 0) throw new ClusterUnreachable(failures);
   if (known.length < found.length) await checkDistinct(found, randomHex);
-  if (part.wasBorn && !known.some(({ born }) => born)) throw await whyEmpty(stores[0], part.shared!.id!);
+  if (part.wasBootstrapped && !known.some(({ born }) => born))
+    throw await whyEmpty(stores[0], part.shared!.id!);
   if (known.length === 0) known = [await createCluster(stores, part, randomHex)];
   for (const record of known) checkSame(known[0], record);
   const cluster = known[0];
@@ -123,8 +124,8 @@ export async function openPart(
   checkFirstShards(stores, cluster);
   if (failures.size > 0) throw new ClusterUnreachable(failures);
   await createSlotRecords(stores, cluster);
-  for (const store of stores) await asUnreachable(store, noteBirth(store));
-  for (const store of stores) await asUnreachable(store, markBorn(store));
+  for (const store of stores) await asUnreachable(store, recordBootstrap(store));
+  for (const store of stores) await asUnreachable(store, markBootstrapped(store));
   return { ...cluster, born: true };
 }
 
@@ -137,7 +138,7 @@ export async function readAll(
     stores.map(async (store) => {
       try {
         const read = store.range(CLUSTER_KEY, `${CLUSTER_KEY}\0`, { limit: 1 });
-        const { entries, cluster } = await answeredSoon(store, read);
+        const { entries, cluster } = await respondsSoon(store, read);
         const record = entries.length === 0 ? undefined : readRecord(store, entries[0].value);
         found.push({ store, record, etcd: cluster });
       } catch (error) {
@@ -154,7 +155,7 @@ export async function readAll(
 const lateAt = new WeakMap<ShardStore, number>();
 
 /** Rejects with a ShardError when the shard takes too long for a process that starts. */
-export async function answeredSoon<T>(store: ShardStore, read: Promise<T>): Promise<T> {
+export async function respondsSoon<T>(store: ShardStore, read: Promise<T>): Promise<T> {
   const wasLate = performance.now() - (lateAt.get(store) ?? -Infinity) < 4 * LIMITS.openingReadMs;
   const mostMs = wasLate ? LIMITS.openingReadMs / 8 : LIMITS.openingReadMs;
   let timer: NodeJS.Timeout | undefined;
@@ -240,7 +241,7 @@ function checkSame(a: ClusterRecord, b: ClusterRecord): void {
 /** Writes the first cluster record, or reads it if another process was first. */
 async function createCluster(
   stores: readonly ShardStore[],
-  { slots, birth, shared }: Part,
+  { slots, birth: bootstrap, shared }: Part,
   randomHex: (bytes: number) => string,
 ): Promise<ClusterRecord> {
   const first = [...stores].sort((a, b) => (a.name < b.name ? -1 : 1))[0];
@@ -252,7 +253,7 @@ async function createCluster(
     hashKey: randomHex(8),
     secret: randomHex(32),
     shard: first.name,
-    birth,
+    birth: bootstrap,
     born: false,
     ...shared,
   };
@@ -288,8 +289,8 @@ async function checkHalted(store: ShardStore, cluster: ClusterRecord): Promise<v
 }
 
 /** A bootstrap that another process began can be finished only with all of its shards. */
-function checkFirstShards(stores: readonly ShardStore[], { birth }: ClusterRecord): void {
-  const missing = birth.filter(
+function checkFirstShards(stores: readonly ShardStore[], { birth: bootstrap }: ClusterRecord): void {
+  const missing = bootstrap.filter(
     ({ name, weight }) => weight > 0 && !stores.some((store) => store.name === name),
   );
   if (missing.length > 0) throw missingShards(missing.map(({ name }) => name));
@@ -369,7 +370,7 @@ export async function raiseFormat(stores: readonly ShardStore[]): Promise<void> 
     await changeRecord(store, (record) => (record.format > 1 ? record : { ...record, format: 2 }));
 }
 
-async function markBorn(store: ShardStore): Promise<void> {
+async function markBootstrapped(store: ShardStore): Promise<void> {
   await changeRecord(store, (record) => (record.born ? record : { ...record, born: true }));
 }
 

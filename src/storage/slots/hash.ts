@@ -6,7 +6,7 @@
  * could put all their locks into one slot. HalfSipHash works on 32-bit words, which
  * JavaScript handles without allocating. One pass over a name gives the slot, the
  * position in the table and the short form of the name in the journal. (Aumasson and
- * Bernstein, «SipHash: a fast short-input PRF»; HalfSipHash is its 32-bit form.)
+ * Bernstein, "SipHash: a fast short-input PRF"; HalfSipHash is its 32-bit form.)
  *
  * The result is part of the stored format: it must never change.
  */

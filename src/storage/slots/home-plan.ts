@@ -10,7 +10,7 @@ export interface HomeShard extends Candidate {
   readonly place?: number | undefined;
 }
 
-export interface HomeWishes {
+export interface HomeTargets {
   readonly shards: readonly HomeShard[];
   /** Slots that all processes together may move in a second. 0: none, the moves are paused. */
   readonly movesPerSecond: number;
@@ -20,21 +20,21 @@ export interface HomeWishes {
 const BURST_SECONDS = 0.1;
 
 export class HomePlan {
-  private wishes: HomeWishes | undefined;
+  private targets: HomeTargets | undefined;
   /** By slot. Computed on first use. */
   private readonly homes = new Map<number, string>();
   private allowed = 0;
   private allowedAt = 0;
 
-  update(wishes: HomeWishes, now: number): void {
-    this.wishes = wishes;
+  update(targets: HomeTargets, now: number): void {
+    this.targets = targets;
     this.homes.clear();
     this.allowed = 0;
     this.allowedAt = now;
   }
 
   get isMoving(): boolean {
-    return this.wishes !== undefined && this.wishes.movesPerSecond > 0;
+    return this.targets !== undefined && this.targets.movesPerSecond > 0;
   }
 
   /** The name of the shard that should have the slot. Only while `isMoving`. */
@@ -44,23 +44,23 @@ export class HomePlan {
       const own = placeOf(slot);
       home = shardOf(
         slot,
-        this.wishes!.shards.filter(({ place }) => place === undefined || place === own),
+        this.targets!.shards.filter(({ place }) => place === undefined || place === own),
       );
       this.homes.set(slot, home);
     }
     return home;
   }
 
-  /** How many slots one of `lanes` lanes may move now. */
-  allowance(now: number, lanes: number): number {
-    const perSecond = this.wishes!.movesPerSecond / Math.max(1, lanes);
+  /** How many slots one of `lanes` workers may move now. */
+  allowance(now: number, workers: number): number {
+    const perSecond = this.targets!.movesPerSecond / Math.max(1, workers);
     const most = Math.max(1, perSecond * BURST_SECONDS);
     this.allowed = Math.min(most, this.allowed + ((now - this.allowedAt) / 1_000) * perSecond);
     this.allowedAt = now;
     return Math.floor(this.allowed);
   }
 
-  /** The lane moves a slot. */
+  /** The worker moves a slot. */
   moved(): void {
     this.allowed--;
   }

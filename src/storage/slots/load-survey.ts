@@ -1,4 +1,4 @@
-/** Asks all lanes of all processes what their slots hold (queries.ts). */
+/** Asks all workers of all processes what their slots hold (queries.ts). */
 import { Buffer } from 'node:buffer';
 import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
@@ -18,8 +18,8 @@ export interface SlotLoad {
 }
 
 /** The key for the answer of this term. */
-export function surveyKey(question: Uint8Array, term: string): string {
-  return `${SURVEYS_PREFIX}${Buffer.from(question).toString('utf8')}/${term}`;
+export function surveyKey(query: Uint8Array, term: string): string {
+  return `${SURVEYS_PREFIX}${Buffer.from(query).toString('utf8')}/${term}`;
 }
 
 export function encodeLoads(loads: Iterable<SlotLoad>): Uint8Array {
@@ -44,7 +44,7 @@ function decodeLoads(value: Uint8Array): SlotLoad[] {
  * @throws ShardError
  */
 export async function surveyLoads(store: ShardStore, clock: Clock, id: string): Promise<SlotLoad[]> {
-  const question = { key: SURVEY_KEY, value: Buffer.from(id), answers: `${SURVEYS_PREFIX}${id}/` };
-  const { found } = await askTerms(store, clock, question, LIMITS.surveyMs);
+  const query = { key: SURVEY_KEY, value: Buffer.from(id), responses: `${SURVEYS_PREFIX}${id}/` };
+  const { found } = await askTerms(store, clock, query, LIMITS.surveyMs);
   return found.flatMap(decodeLoads);
 }

@@ -1,7 +1,7 @@
 /**
- * Makes all lanes give up a shard that is lost, before its slots are made anew: a lane may still
+ * Makes all workers give up a shard that is lost, before its slots are made anew: a worker may still
  * have a slot in memory that left the shard in its last moments. Such a slot is in its new shard
- * when the lane has answered there, or nowhere.
+ * when the worker has answered there, or nowhere.
  */
 import { Buffer } from 'node:buffer';
 import type { Clock } from '../../platform/clock.ts';
@@ -10,18 +10,18 @@ import type { ShardStore } from '../store.ts';
 import { askTerms } from './queries.ts';
 import { GIVEN_UP_PREFIX, LOST_KEY } from './records.ts';
 
-interface LostQuestion {
+interface LostQuery {
   readonly id: string;
   /** Name of the lost shard. */
   readonly shard: string;
 }
 
-export function decodeLostQuestion(value: Uint8Array): LostQuestion {
-  return JSON.parse(Buffer.from(value).toString('utf8')) as LostQuestion;
+export function decodeLostQuery(value: Uint8Array): LostQuery {
+  return JSON.parse(Buffer.from(value).toString('utf8')) as LostQuery;
 }
 
 /** The key for the answer of this term. */
-export function givenUpKey({ id }: LostQuestion, term: string): string {
+export function givenUpKey({ id }: LostQuery, term: string): string {
   return `${GIVEN_UP_PREFIX}${id}/${term}`;
 }
 
@@ -32,12 +32,12 @@ export function givenUpKey({ id }: LostQuestion, term: string): string {
 export async function askToGiveUp(
   store: ShardStore,
   clock: Clock,
-  question: LostQuestion,
+  query: LostQuery,
 ): Promise<readonly string[]> {
   const asked = {
     key: LOST_KEY,
-    value: Buffer.from(JSON.stringify(question)),
-    answers: givenUpKey(question, ''),
+    value: Buffer.from(JSON.stringify(query)),
+    responses: givenUpKey(query, ''),
   };
   return (await askTerms(store, clock, asked, LIMITS.givenUpMs)).missing;
 }

@@ -30,8 +30,13 @@ export type PlacedFile = ShardsFile & { readonly places: readonly PlaceSettings[
 export function plannedPlaces({ places, shards }: PlacedFile): PlaceRecord[] {
   return places.map(({ name, regions }) => {
     const own = shards.filter(({ place }) => place!.name === name);
-    const birth = own.map((shard) => ({ name: shard.name, weight: shard.weight }));
-    return { name, slots: regions.length > 1 ? LIMITS.slotsOverRegions : LIMITS.slots, birth, born: false };
+    const bootstrap = own.map((shard) => ({ name: shard.name, weight: shard.weight }));
+    return {
+      name,
+      slots: regions.length > 1 ? LIMITS.slotsOverRegions : LIMITS.slots,
+      birth: bootstrap,
+      born: false,
+    };
   });
 }
 
@@ -58,7 +63,7 @@ export async function openPlaces(
     cluster = await openFirst(firstStores, others, file, region, randomHex);
   } catch (error) {
     if (!(error instanceof ClusterUnreachable)) throw error;
-    const known = await readBorn(own, file, stores);
+    const known = await readBootstrapped(own, file, stores);
     if (known === undefined) throw error;
     return known;
   }
@@ -83,14 +88,19 @@ async function openFirst(
     throw notYet(stores, 'places are being added to the cluster');
   if (cluster !== undefined) checkListed(cluster.places!, file);
   if (first.regions.includes(region)) {
-    const { slots, birth } = cluster ?? planned[0];
+    const { slots, birth: bootstrap } = cluster ?? planned[0];
     // Other places are born later.
     const later = cluster?.born
       ? undefined
       : (await readAll(others)).found.find(({ record }) => record)?.record;
     const shared = { format: 3, place: first.name, places: cluster?.places ?? planned } as const;
     const known = later && { id: later.id };
-    const part = { slots, birth, shared: { ...shared, ...known }, wasBorn: later !== undefined };
+    const part = {
+      slots,
+      birth: bootstrap,
+      shared: { ...shared, ...known },
+      wasBootstrapped: later !== undefined,
+    };
     cluster = await openPart(stores, part, randomHex);
   } else if (cluster?.born !== true) {
     if (failures.size > 0) throw new ClusterUnreachable(failures);
@@ -114,11 +124,15 @@ async function openOther(
   firstStores: readonly ShardStore[],
   randomHex: (bytes: number) => string,
 ): Promise<void> {
-  const { slots, birth, born } = places.find((place) => place.name === name)!;
+  const { slots, birth: bootstrap, born } = places.find((place) => place.name === name)!;
   const { id, hashKey, secret } = cluster;
   const shared = { format: 3, id, hashKey, secret, place: name, places } as const;
   try {
-    const record = await openPart(stores, { slots, birth, shared, wasBorn: born }, randomHex);
+    const record = await openPart(
+      stores,
+      { slots, birth: bootstrap, shared, wasBootstrapped: born },
+      randomHex,
+    );
     if (record.id !== id)
       throw new ClusterMismatch(
         `shards ${cluster.shard} and ${record.shard} belong to different clusters (${id}, ${record.id})`,
@@ -126,7 +140,7 @@ async function openOther(
     // Without the first place, the region knows of other places only by this copy.
     if (record.places!.length < places.length) await changePlaces(stores, () => places);
   } catch (error) {
-    // Its lanes go on trying.
+    // Its workers go on trying.
     if (born && error instanceof ClusterUnreachable) return;
     throw error;
   }
@@ -137,7 +151,7 @@ async function openOther(
 }
 
 /** Returns the newest record of these places; undefined: one of them was not born yet, or the file has newer places. */
-async function readBorn(
+async function readBootstrapped(
   places: readonly PlaceSettings[],
   file: PlacedFile,
   stores: readonly ShardStore[],

@@ -6,7 +6,7 @@
 import { LIMITS } from '../../platform/limits.ts';
 import { writableFormats } from './formats.ts';
 import type { TermRecord } from './records.ts';
-import { heirOf, ownerOf } from './rendezvous.ts';
+import { successorOf, ownerOf } from './rendezvous.ts';
 
 export class Placement {
   private terms: readonly string[] = [];
@@ -19,7 +19,7 @@ export class Placement {
 
   /**
    * Sets the terms that may own slots, at monotonic time `now`.
-   * @param names what is drawn for slots in place of a term's id: see `laneNames`
+   * @param names what is drawn for slots in place of a term's id: see `workerNames`
    */
   update(terms: readonly string[], now: number, names: ReadonlyMap<string, string> = new Map()): void {
     const byName = new Map(terms.filter((term) => !names.has(term)).map((term) => [term, term]));
@@ -53,22 +53,22 @@ export class Placement {
   }
 
   /** Returns the one term that takes over all slots of a dead term. */
-  heirOf(dead: string): string | undefined {
-    return heirOf(dead, this.terms);
+  successorOf(dead: string): string | undefined {
+    return successorOf(dead, this.terms);
   }
 }
 
 /**
- * Names each term after its lane, so that a lane owns the same slots whatever shard they are
- * in: a slot that moves to another shard stays with its lane. Processes that don't know such
+ * Names each term after its worker, so that a worker owns the same slots whatever shard they are
+ * in: a slot that moves to another shard stays with its worker. Processes that don't know such
  * moves draw the ids of the terms. While one of them lives, all must do that, or they would
- * hand slots to and fro. The oldest terms come first: of two terms of a lane, the younger one counts.
+ * hand slots to and fro. The oldest terms come first: of two terms of a worker, the younger one counts.
  */
-export function laneNames(living: ReadonlyMap<string, TermRecord>): ReadonlyMap<string, string> {
+export function workerNames(living: ReadonlyMap<string, TermRecord>): ReadonlyMap<string, string> {
   const names = new Map<string, string>();
   if (writableFormats(living.values()).moves === 0) return names;
   const byAge = [...living].sort(([a, x], [b, y]) => x.born - y.born || (a < b ? -1 : 1));
-  for (const [id, { process, lane }] of byAge) names.set(id, `${process}/${lane}`);
+  for (const [id, { process, lane: worker }] of byAge) names.set(id, `${process}/${worker}`);
   return names;
 }
 

@@ -1,20 +1,20 @@
 /**
- * Asks all lanes that have a term on a shard. The question is a key that every lane watches; each
+ * Asks all workers that have a term on a shard. The question is a key that every worker watches; each
  * answers with one key of its own, on the lease of its term.
  */
 import { type Clock, sleep } from '../../platform/clock.ts';
 import { eachEntry, prefixEnd, type ShardStore } from '../store.ts';
 import { TERM_PREFIX } from './records.ts';
 
-export interface Question {
+export interface Query {
   readonly key: string;
   readonly value: Uint8Array;
   /** Each term puts its answer under this prefix and its id. Unique for each question. */
-  readonly answers: string;
+  readonly responses: string;
 }
 
 const POLL_MS = 20;
-/** A lane that begins its term while the question is there may not have seen it. */
+/** A worker that begins its term while the question is there may not have seen it. */
 const AGAIN_MS = 1_000;
 
 /**
@@ -24,7 +24,7 @@ const AGAIN_MS = 1_000;
 export async function askTerms(
   store: ShardStore,
   clock: Clock,
-  { key, value, answers }: Question,
+  { key, value, responses }: Query,
   withinMs: number,
 ): Promise<{ found: Uint8Array[]; missing: string[] }> {
   const until = clock.now() + withinMs;
@@ -43,9 +43,9 @@ export async function askTerms(
         missing.add(term.key.slice(TERM_PREFIX.length));
       });
       const found: Uint8Array[] = [];
-      await eachEntry(store, answers, {}, (answer) => {
-        missing.delete(answer.key.slice(answers.length));
-        found.push(answer.value);
+      await eachEntry(store, responses, {}, (response) => {
+        missing.delete(response.key.slice(responses.length));
+        found.push(response.value);
       });
       if (missing.size === 0 || clock.now() >= until) return { found, missing: [...missing] };
       await sleep(clock, POLL_MS);
@@ -53,7 +53,7 @@ export async function askTerms(
   } finally {
     await store.txn({
       compares: [],
-      changes: [{ delete: key }, { delete: answers, upTo: prefixEnd(answers) }],
+      changes: [{ delete: key }, { delete: responses, upTo: prefixEnd(responses) }],
     });
     if (lease !== '') await store.revokeLease(lease);
   }

@@ -19,20 +19,20 @@ export const SLOT_PREFIX = `${PREFIX}slot/`;
 export const MOVED_PREFIX = `${PREFIX}slot-moved/`;
 /** The shards as they were applied last (shards-plan.ts). Each shard has a copy. */
 export const PLAN_KEY = `${PREFIX}slot-plan`;
-/** While this key exists, each lane writes what its slots hold under the prefix that the key names (load-survey.ts). */
+/** While this key exists, each worker writes what its slots hold under the prefix that the key names (load-survey.ts). */
 export const SURVEY_KEY = `${PREFIX}slot-survey`;
 export const SURVEYS_PREFIX = `${PREFIX}survey/`;
-/** While this key exists, each lane gives up the shard that it names, and says so (lost-shard.ts). */
+/** While this key exists, each worker gives up the shard that it names, and says so (lost-shard.ts). */
 export const LOST_KEY = `${PREFIX}slot-lost`;
 export const GIVEN_UP_PREFIX = `${PREFIX}given-up/`;
-/** All keys that lanes follow begin with this, so one read and one watch cover them. */
+/** All keys that workers follow begin with this, so one read and one watch cover them. */
 export const HOMES_PREFIX = `${PREFIX}slot`;
 export const TERM_PREFIX = `${PREFIX}term/`;
 /** The entries of the audit trail, in the same commits as those of the journal. */
 export const TRAIL_PREFIX = `${PREFIX}trail/`;
 /** How far each reader of the audit trail got. */
 export const TRAIL_READER_PREFIX = `${PREFIX}trail-reader/`;
-/** What principals and namespaces have in the slots of each lane, for their quotas. */
+/** What principals and namespaces have in the slots of each worker, for their quotas. */
 export const USAGE_PREFIX = `${PREFIX}usage/`;
 /** In one shard: which process publishes the audit trail to Kafka, and how far it got. */
 export const PUBLISHER_KEY = `${PREFIX}publisher`;
@@ -52,8 +52,8 @@ export function termKey(term: string): string {
   return TERM_PREFIX + term;
 }
 
-export function usageKey(process: string, lane: number): string {
-  return `${USAGE_PREFIX}${process}-${lane}`;
+export function usageKey(process: string, worker: number): string {
+  return `${USAGE_PREFIX}${process}-${worker}`;
 }
 
 export function probeKey(nonce: string): string {
@@ -183,6 +183,7 @@ export interface TermRecord {
   readonly process: string;
   readonly address: string;
   readonly version: string;
+  /** The number of the worker in its process. The name is part of the stored format. */
   readonly lane: number;
   /** The store's revision just before the term began. It orders terms by age. */
   readonly born: number;
@@ -238,7 +239,7 @@ export interface HaltedRecord {
   readonly waitMs?: number;
   /**
    * Set once the slots of a lost shard are there again, empty: the shard may be served this long
-   * after a lane has seen it. Versions that don't know it keep the shard halted.
+   * after a worker has seen it. Versions that don't know it keep the shard halted.
    */
   readonly emptyWaitMs?: number;
 }

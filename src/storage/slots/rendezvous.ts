@@ -1,12 +1,12 @@
 /**
- * Decides which shard should hold a slot, and which lane should own it, by weighted
+ * Decides which shard should hold a slot, and which worker should own it, by weighted
  * rendezvous hashing. Each candidate gets a pseudo-random number that depends only on
  * the slot and its own name, and the best number wins. So adding, removing or
  * reweighting one candidate moves only the slots that it wins or loses.
  *
  * The number has an exponential distribution with rate `weight`: −ln(u) / weight, and
  * the smallest wins. So the share of each candidate is its part of the sum of weights
- * (Schindelhauer and Schomaker, «Weighted distributed hash tables»).
+ * (Schindelhauer and Schomaker, "Weighted distributed hash tables").
  *
  * All machines must compute the same numbers. `Math.log` is only an approximation, and
  * engines may differ in it. So the logarithm here uses only + − × ÷, whose results IEEE
@@ -22,11 +22,11 @@ export interface Candidate {
 
 /**
  * Placement is no secret and must not depend on the cluster, so the keys are fixed. They
- * differ, so that shards, lanes and heirs are chosen independently.
+ * differ, so that shards, workers and successors are chosen independently.
  */
 const SHARD_DRAW: HashKey = { k0: 0x72616873, k1: 0x64736f74 };
-const LANE_DRAW: HashKey = { k0: 0x656e616c, k1: 0x736f7473 };
-const HEIR_DRAW: HashKey = { k0: 0x72696568, k1: 0x736f7473 };
+const WORKER_DRAW: HashKey = { k0: 0x656e616c, k1: 0x736f7473 };
+const SUCCESSOR_DRAW: HashKey = { k0: 0x72696568, k1: 0x736f7473 };
 
 /**
  * Returns the name of the shard that should hold the slot. If two numbers are equal, the
@@ -52,9 +52,9 @@ export function ownerOf(slot: number, terms: readonly string[]): string | undefi
 }
 
 /** Returns the living term that inherits all slots of a dead term. */
-export function heirOf(term: string, terms: readonly string[]): string | undefined {
+export function successorOf(term: string, terms: readonly string[]): string | undefined {
   const { written } = encoder.encodeInto(term, scratch);
-  return lowestDraw(hashBytes(scratch, 0, written, HEIR_DRAW), terms);
+  return lowestDraw(hashBytes(scratch, 0, written, SUCCESSOR_DRAW), terms);
 }
 
 /** If two numbers are equal, the name that sorts first wins. */
@@ -63,7 +63,7 @@ function lowestDraw(number: number, names: readonly string[]): string | undefine
   let winner: string | undefined;
   let smallest = Infinity;
   for (const name of names) {
-    const cost = draw(number, name, LANE_DRAW);
+    const cost = draw(number, name, WORKER_DRAW);
     if (cost < smallest || (cost === smallest && name < winner!)) {
       smallest = cost;
       winner = name;

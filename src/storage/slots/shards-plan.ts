@@ -8,7 +8,7 @@
  */
 import { Buffer } from 'node:buffer';
 import type { ShardSettings } from '../../platform/config/shards.ts';
-import type { HomeShard, HomeWishes } from './home-plan.ts';
+import type { HomeShard, HomeTargets } from './home-plan.ts';
 import type { ClusterRecord } from './records.ts';
 import type { Candidate } from './rendezvous.ts';
 
@@ -40,7 +40,7 @@ export function decodePlan(value: Uint8Array): ShardsPlan {
 }
 
 /** Where slots should be by this plan. */
-export function wishesOf({ version, shards, places, movesPerSecond, paused }: ShardsPlan): HomeWishes {
+export function targetsOf({ version, shards, places, movesPerSecond, paused }: ShardsPlan): HomeTargets {
   const isMoving = version > 0 && !paused;
   return {
     shards: homeShards(shards, places),
@@ -82,6 +82,6 @@ export function weightIn(weights: Readonly<Record<string, number>>, shard: strin
 }
 
 /** The shards over which the slots of all places were spread at bootstrap. */
-export function firstShards({ birth, places }: ClusterRecord): ClusterRecord['birth'] {
-  return places?.flatMap((place) => place.birth) ?? birth;
+export function firstShards({ birth: bootstrap, places }: ClusterRecord): ClusterRecord['birth'] {
+  return places?.flatMap((place) => place.birth) ?? bootstrap;
 }

@@ -1,5 +1,5 @@
 /**
- * Which locks of this lane are contended most and taken most. It costs the ops next to
+ * Which locks of this worker are contended most and taken most. It costs the ops next to
  * nothing, because a sample of them is counted when there are many.
  */
 import type { Clock } from '../../platform/clock.ts';
@@ -10,7 +10,7 @@ import { Sampler } from './sampler.ts';
 const MINUTE_MS = 60_000;
 
 export interface Events {
-  /** Waits and refusals. */
+  /** Waits and rejections. */
   readonly waited: number;
   /** Grants. */
   readonly taken: number;
@@ -30,7 +30,7 @@ export class Activity {
     this.tick(clock.now());
   }
 
-  /** To be called at every tick of the lane. */
+  /** To be called at every tick of the worker. */
   tick(now: number): void {
     this.waits.tick();
     this.grants.tick();

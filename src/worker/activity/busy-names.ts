@@ -1,6 +1,6 @@
 /**
  * Counts events by lock and minute, for the locks that have most of them: a sketch of
- * fixed size, like the table of the algorithm «space-saving».
+ * fixed size, like the table of the algorithm "space-saving".
  *
  *   unknown ─► counted ─► replaced by another lock, the likelier the fewer events it had
  *

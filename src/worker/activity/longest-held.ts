@@ -1,5 +1,5 @@
 /**
- * Finds the locks of this lane that have been held longest. Nothing is kept for that
+ * Finds the locks of this worker that have been held longest. Nothing is kept for that
  * while nobody asks: a question looks at the claims in memory.
  *
  * With more than LIMITS.topClaimsMax of them, it looks at a part, and the next question

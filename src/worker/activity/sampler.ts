@@ -24,7 +24,7 @@ export class Sampler {
     return 0;
   }
 
-  /** To be called at every tick of the lane: adapts to fewer events. */
+  /** To be called at every tick of the worker: adapts to fewer events. */
   tick(): void {
     if (this.distance > 1 && this.counted < LIMITS.topCountedATick / 4) {
       this.distance /= 2;

@@ -1,5 +1,5 @@
 /**
- * Answers a question for the busiest locks (protocol/binary/top.ts) from the memory of the lane,
+ * Answers a question for the busiest locks (protocol/binary/top.ts) from the memory of the worker,
  * without a round trip: the answer may be a moment old, as those to cached reads.
  */
 import { Buffer } from 'node:buffer';
@@ -8,40 +8,40 @@ import { holdersOf, queueLength } from '../../lock/lock-view.ts';
 import type { Slot } from '../../lock/slot.ts';
 import { latin1 } from '../../lock/table/latin1.ts';
 import { MODE_NAMES, type Op } from '../../platform/op.ts';
-import { Answer, Section, writeAnswer } from '../../protocol/binary/response.ts';
+import { OpResponse, Section, writeResponse } from '../../protocol/binary/response.ts';
 import { decodeText } from '../../protocol/field-checks.ts';
-import type { TopAnswer, TopHolder, TopLock, TopQuestion, TopState } from '../../protocol/binary/top.ts';
+import type { TopResponse, TopHolder, TopLock, TopQuery, TopState } from '../../protocol/binary/top.ts';
 import type { Round } from '../responses/round.ts';
 import type { OwnedSlot } from '../ownership/owned-slot.ts';
 import type { Activity, Events } from './activity.ts';
 import { type BusyNames, Event } from './busy-names.ts';
 import type { ArenaSlots, LongestHeld } from './longest-held.ts';
 
-export interface BusyLane {
+export interface BusyWorker {
   readonly activity: Activity;
   readonly longestHeld: LongestHeld;
-  /** The slots that the lane serves, by number, and by arena. */
+  /** The slots that the worker serves, by number, and by arena. */
   readonly ownedSlots: readonly (OwnedSlot | undefined)[];
   readonly arenas: readonly ArenaSlots[];
 }
 
-const answer = new Answer();
+const response = new OpResponse();
 
 /** Writes the answer to `op`, which asks `question`, into `round`. */
-export function answerTop(round: Round, op: Op, question: TopQuestion, lane: BusyLane, now: number): void {
+export function respondWithTop(round: Round, op: Op, query: TopQuery, worker: BusyWorker, now: number): void {
   const prefix = op.bytes.subarray(op.keyAt, op.keyAt + op.keyLength);
   const locks =
-    question.by === 'held' ? heldLocks(lane, prefix, now) : countedLocks(lane, prefix, question, now);
-  const minute = Math.floor(lane.activity.minutesAt(now));
-  const found: TopAnswer = { minute, locks: firstOf(locks, question.limit) };
-  answer.id = op.id;
-  answer.status = 200;
-  answer.code = 0;
-  answer.sections = Section.detail;
-  answer.detailBytes = Buffer.from(JSON.stringify(found));
-  answer.detailAt = 0;
-  answer.detailLength = answer.detailBytes.length;
-  round.add(op, 0, 0, writeAnswer(round.answers, answer));
+    query.by === 'held' ? heldLocks(worker, prefix, now) : countedLocks(worker, prefix, query, now);
+  const minute = Math.floor(worker.activity.minutesAt(now));
+  const found: TopResponse = { minute, locks: firstOf(locks, query.limit) };
+  response.id = op.id;
+  response.status = 200;
+  response.code = 0;
+  response.sections = Section.detail;
+  response.detailBytes = Buffer.from(JSON.stringify(found));
+  response.detailAt = 0;
+  response.detailLength = response.detailBytes.length;
+  round.add(op, 0, 0, writeResponse(round.responses, response));
 }
 
 /** The first `limit` locks. */
@@ -52,8 +52,8 @@ function firstOf(locks: Iterable<TopLock>, limit: number): TopLock[] {
 }
 
 /** The locks that have been held longest, and what else is known of them. */
-function* heldLocks(lane: BusyLane, prefix: Uint8Array, now: number): IterableIterator<TopLock> {
-  const { activity, longestHeld, ownedSlots, arenas } = lane;
+function* heldLocks(worker: BusyWorker, prefix: Uint8Array, now: number): IterableIterator<TopLock> {
+  const { activity, longestHeld, ownedSlots, arenas } = worker;
   const seen = new Set<string>();
   for (const { slot: number, row, fencingToken } of longestHeld.find(prefix, arenas)) {
     const slot = ownedSlots[number]?.slot;
@@ -68,9 +68,9 @@ function* heldLocks(lane: BusyLane, prefix: Uint8Array, now: number): IterableIt
 
 /** The locks with most events of the kind that `by` names, most first. */
 function* countedLocks(
-  { activity, ownedSlots }: BusyLane,
+  { activity, ownedSlots }: BusyWorker,
   prefix: Uint8Array,
-  { by, isHistory }: TopQuestion,
+  { by, isHistory }: TopQuery,
   now: number,
 ): IterableIterator<TopLock> {
   const [names, event] = by === 'rate' ? [activity.taken, Event.grant] : [activity.contended, Event.wait];
@@ -103,7 +103,7 @@ function isVisible(key: string, prefixLength: number): boolean {
   return !key.includes('\0', prefixLength);
 }
 
-/** undefined: the lane doesn't serve the lock. */
+/** undefined: the worker doesn't serve the lock. */
 function stateNow(
   slot: Slot | undefined,
   names: BusyNames,

@@ -1,26 +1,26 @@
 /**
- * All messages between the main thread, the lanes' worker threads and the thread
+ * All messages between the main thread, the workers' worker threads and the thread
  * that keeps leases alive.
  *
- *   main → lane     on the lane's channel: batches, disconnected
+ *   main → worker     on the worker's channel: batches, disconnected
  *                   piscina tasks: start, wanted, reachable, silent, shards, quotas, sockets, note, leave, stop
- *   lane → main     on the lane's channel: answers, ownership, the map of owners, shard state,
+ *   worker → main     on the worker's channel: answers, ownership, the map of owners, shard state,
  *                   changed shards, sockets elsewhere, logs
- *   lane → keeper   on the lane's keeper port: keep, drop
+ *   worker → keeper   on the worker's keeper port: keep, drop
  */
 import type { MessagePort } from 'node:worker_threads';
 import type { Quota } from '../../platform/config/access/allowances.ts';
 import type { ShardSettings } from '../../platform/config/shards.ts';
-import type { HomeWishes } from '../../storage/slots/home-plan.ts';
-import type { RefusedRequests } from './rejected.ts';
+import type { HomeTargets } from '../../storage/slots/home-plan.ts';
+import type { RejectedRequests } from './rejected.ts';
 import type { TermState } from '../../storage/slots/records.ts';
 import type { ShardsPlan } from '../../storage/slots/shards-plan.ts';
 
-export interface LaneStart {
+export interface WorkerStart {
   readonly kind: 'start';
-  /** 0-based; the same lane is always the same worker thread. */
-  readonly lane: number;
-  readonly lanes: number;
+  /** 0-based; the same worker is always the same worker thread. */
+  readonly worker: number;
+  readonly workers: number;
   readonly process: ProcessIdentity;
   readonly shards: readonly ShardSettings[];
   /** Slots of the cluster. */
@@ -32,13 +32,13 @@ export interface LaneStart {
   readonly hasTrail: boolean;
   /** Whether these have all renewals; else those that change something. */
   readonly trailsRenewals?: boolean;
-  readonly channel: LaneChannel;
+  readonly channel: WorkerChannel;
   readonly keeperPort: MessagePort;
-  /** Laid out by platform/metrics/counters.ts. Only this lane writes to it. */
+  /** Laid out by platform/metrics/counters.ts. Only this worker writes to it. */
   readonly counters: SharedArrayBuffer;
   /** The connection that gets the changes of cached names; 0: the process has no cache, and answers cached reads as strong ones. */
   readonly cacheConnection: number;
-  /** Int32Array(lanes + 1): each lane raises its own element while it makes progress, the main thread the last one. */
+  /** Int32Array(workers + 1): each worker raises its own element while it makes progress, the main thread the last one. */
   readonly progress: SharedArrayBuffer;
 }
 
@@ -52,60 +52,60 @@ export interface ProcessIdentity {
   readonly region?: string;
 }
 
-/** What the two ends of a lane's channel share (channel.ts). `port` is transferred. */
-export interface LaneChannel {
+/** What the two ends of a worker's channel share (channel.ts). `port` is transferred. */
+export interface WorkerChannel {
   readonly port: MessagePort;
   readonly batches: SharedArrayBuffer;
-  readonly answers: SharedArrayBuffer;
+  readonly responses: SharedArrayBuffer;
   readonly taken: SharedArrayBuffer;
 }
 
 /** Requests wait for these slots, so they are to be taken over before others. */
-export interface LaneWanted {
+export interface WorkerWanted {
   readonly kind: 'wanted';
   readonly slots: Uint16Array;
 }
 
 /** Whether other processes can reach this one. While they can't, it hands its slots over. */
-export interface LaneReachable {
+export interface WorkerReachable {
   readonly kind: 'reachable';
   readonly reachable: boolean;
   /** Whose slots this is about; undefined: there are no places. */
   readonly place?: string | undefined;
 }
 
-/** These processes have terms, but seem to have died: their heirs read ahead. Replaces what was said before. */
-export interface LaneSilent {
+/** These processes have terms, but seem to have died: their successors read ahead. Replaces what was said before. */
+export interface WorkerSilent {
   readonly kind: 'silent';
   readonly processes: readonly string[];
 }
 
 /** The connection has ended. Its waiters are not granted until their clients come back, by another connection. */
-export interface LaneDisconnected {
+export interface WorkerDisconnected {
   readonly kind: 'disconnected';
   readonly connection: number;
 }
 
 /**
- * The shards after a change by an operator. Those that the lane has already keep their
+ * The shards after a change by an operator. Those that the worker has already keep their
  * places; others are opened.
  */
-export interface LaneShards {
+export interface WorkerShards {
   readonly kind: 'shards';
   readonly shards: readonly ShardSettings[];
-  /** Shards that have no slots any more: the lane ends its terms there. */
+  /** Shards that have no slots any more: the worker ends its terms there. */
   readonly removed: readonly string[];
-  readonly wishes: HomeWishes;
+  readonly targets: HomeTargets;
 }
 
 /** What principals and namespaces may have. Replaces what was said before. */
-export interface LaneQuotas {
+export interface WorkerQuotas {
   readonly kind: 'quotas';
   readonly quotas: readonly Quota[];
 }
 
-/** How many sockets principals and namespaces have open at this process. Only for lane 0, which tells the others. */
-export interface LaneSockets extends SocketCounts {
+/** How many sockets principals and namespaces have open at this process. Only for worker 0, which tells the others. */
+export interface WorkerSockets extends SocketCounts {
   readonly kind: 'sockets';
 }
 
@@ -115,52 +115,52 @@ export interface SocketCounts {
   readonly namespaces: ReadonlyMap<string, number>;
 }
 
-/** Clients want to rely on locks for so long: it has to be noted in the shards first. Only for lane 0, which says `noted`. */
-export interface LaneNote {
+/** Clients want to rely on locks for so long: it has to be noted in the shards first. Only for worker 0, which says `noted`. */
+export interface WorkerRecordTtl {
   readonly kind: 'note';
   readonly ttlMs: number;
 }
 
-/** Hand all slots over to other processes, if there are any. The task ends when that is done, or after the request time-out. */
-export interface LaneLeave {
+/** Hand all slots over to other processes, if there are any. The task ends when that is done, or after the request timeout. */
+export interface WorkerLeave {
   readonly kind: 'leave';
 }
 
-/** Answer the ops under way, for no longer than the request time-out, then end the terms and close the stores. */
-export interface LaneStop {
+/** Answer the ops under way, for no longer than the request timeout, then end the terms and close the stores. */
+export interface WorkerStop {
   readonly kind: 'stop';
 }
 
-export type LaneTask =
-  | LaneStart
-  | LaneWanted
-  | LaneReachable
-  | LaneSilent
-  | LaneShards
-  | LaneQuotas
-  | LaneSockets
-  | LaneNote
-  | LaneLeave
-  | LaneStop;
+export type WorkerTask =
+  | WorkerStart
+  | WorkerWanted
+  | WorkerReachable
+  | WorkerSilent
+  | WorkerShards
+  | WorkerQuotas
+  | WorkerSockets
+  | WorkerRecordTtl
+  | WorkerLeave
+  | WorkerStop;
 
 /**
  * Answers of one round, or a part of them, grouped by connection:
  *   answers := group*
  *   group   := connection:u32 size:u32 answer*       size = bytes of the answers
- * Each answer has the binary form of protocol/binary/response.ts. The lane gives `buffer` away.
+ * Each answer has the binary form of protocol/binary/response.ts. The worker gives `buffer` away.
  */
-export interface LaneAnswers {
-  readonly kind: 'answers';
+export interface WorkerResponses {
+  readonly kind: 'responses';
   readonly buffer: ArrayBuffer;
   readonly length: number;
 }
 
 export const GROUP_HEAD_BYTES = 8;
 
-/** An announcement: the lane serves these slots from now on, or no longer does. */
-export interface LaneOwnership {
+/** An announcement: the worker serves these slots from now on, or no longer does. */
+export interface WorkerOwnership {
   readonly kind: 'owned' | 'lost';
-  /** Numbered 1, 2, 3 … for each lane. */
+  /** Numbered 1, 2, 3 … for each worker. */
   readonly announcement: number;
   readonly shard: string;
   readonly term: string;
@@ -168,10 +168,10 @@ export interface LaneOwnership {
 }
 
 /**
- * The lane has handled every batch that was sealed before the front knew of the slots
+ * The worker has handled every batch that was sealed before the front knew of the slots
  * lost up to this announcement. So no more ops on them will be sent back.
  */
-export interface LaneReturnsDone {
+export interface WorkerReturnsDone {
   readonly kind: 'returnsDone';
   readonly announcement: number;
 }
@@ -187,7 +187,7 @@ export interface TermInfo {
   readonly version: string;
   /** Where the process runs, if the cluster has places. */
   readonly region?: string;
-  readonly lane: number;
+  readonly worker: number;
   readonly state: TermState;
   /** False: slots can't move between shards while this process lives. */
   readonly knowsMoves?: boolean;
@@ -195,15 +195,15 @@ export interface TermInfo {
   readonly takesAddresses?: boolean;
 }
 
-/** All living terms of a shard, sent whenever they change. Only lane 0 of a process sends it. */
-export interface LaneTerms {
+/** All living terms of a shard, sent whenever they change. Only worker 0 of a process sends it. */
+export interface WorkerTerms {
   readonly kind: 'terms';
   readonly shard: string;
   readonly terms: readonly TermInfo[];
 }
 
-/** The owners of slots of a shard, or the terms that they were handed to. Changes only, and only from lane 0. */
-export interface LaneOwners {
+/** The owners of slots of a shard, or the terms that they were handed to. Changes only, and only from worker 0. */
+export interface WorkerOwners {
   readonly kind: 'owners';
   readonly shard: string;
   readonly slots: Uint16Array;
@@ -216,14 +216,14 @@ export interface LaneOwners {
 
 export const NO_TERM = 0xffff;
 
-/** Records of ops that the lane sends back, to be routed again. */
-export interface LaneBounced {
+/** Records of ops that the worker sends back, to be routed again. */
+export interface WorkerBounced {
   readonly kind: 'bounced';
   readonly buffer: ArrayBuffer;
   readonly length: number;
 }
 
-export interface LaneShardState {
+export interface WorkerShardState {
   readonly kind: 'shard';
   readonly shard: string;
   readonly up: boolean;
@@ -232,7 +232,7 @@ export interface LaneShardState {
   readonly detail: string;
 }
 
-export interface LaneLog {
+export interface WorkerLog {
   readonly kind: 'log';
   readonly level: 'debug' | 'info' | 'warn' | 'error';
   readonly message: string;
@@ -240,45 +240,45 @@ export interface LaneLog {
 }
 
 /** Requests that were refused with `lock_held` since the last message. Only with an audit trail. */
-export interface LaneRefused {
+export interface WorkerRejected {
   readonly kind: 'refused';
-  readonly refused: RefusedRequests;
+  readonly rejected: RejectedRequests;
 }
 
-/** An operator has changed the shards. Only lane 0 sends it, perhaps once for each shard. */
-export interface LanePlan {
+/** An operator has changed the shards. Only worker 0 sends it, perhaps once for each shard. */
+export interface WorkerPlan {
   readonly kind: 'plan';
   readonly plan: ShardsPlan;
 }
 
-/** The sockets that other processes have open. Only from lane 0. */
-export interface LaneSocketsElsewhere extends SocketCounts {
+/** The sockets that other processes have open. Only from worker 0. */
+export interface WorkerSocketsElsewhere extends SocketCounts {
   readonly kind: 'socketsElsewhere';
 }
 
 /** Clients may rely on locks for so long from now on. Less than was asked for: it could not be noted. */
-export interface LaneNoted {
+export interface WorkerTtlRecorded {
   readonly kind: 'noted';
   readonly ttlMs: number;
 }
 
-export type LaneMessage =
-  | LaneAnswers
-  | LaneOwnership
-  | LaneReturnsDone
-  | LaneTerms
-  | LaneOwners
-  | LaneBounced
-  | LaneShardState
-  | LanePlan
-  | LaneRefused
-  | LaneSocketsElsewhere
-  | LaneNoted
-  | LaneLog;
+export type WorkerMessage =
+  | WorkerResponses
+  | WorkerOwnership
+  | WorkerReturnsDone
+  | WorkerTerms
+  | WorkerOwners
+  | WorkerBounced
+  | WorkerShardState
+  | WorkerPlan
+  | WorkerRejected
+  | WorkerSocketsElsewhere
+  | WorkerTtlRecorded
+  | WorkerLog;
 
 export interface KeeperMessage {
   readonly kind: 'keep' | 'drop';
-  readonly lane: number;
+  readonly worker: number;
   readonly shard: string;
   readonly lease: string;
 }

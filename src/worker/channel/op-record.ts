@@ -1,5 +1,5 @@
 /**
- * The binary form of an op in a batch from the front to a lane. It is used only
+ * The binary form of an op in a batch from the front to a worker. It is used only
  * inside one process, so it may change with any version. The public form is in
  * protocol/.
  *

@@ -1,27 +1,27 @@
-/** Counts refused requests and keeps a few of them, for the audit trail's topic of refusals. */
+/** Counts refused requests and keeps a few of them, for the audit trail's topic of rejections. */
 import { LIMITS } from '../../platform/limits.ts';
 import type { Op } from '../../platform/op.ts';
 
-export interface RefusedRequest {
+export interface RejectedRequest {
   /** As in a slot: `namespace \0` before the name, outside the namespace `default`. */
   readonly key: string;
   readonly principal: string;
   readonly owner: string;
 }
 
-export interface RefusedRequests {
+export interface RejectedRequests {
   readonly count: number;
-  /** The first of them, at most LIMITS.refusedSamplesMax. */
-  readonly samples: readonly RefusedRequest[];
+  /** The first of them, at most LIMITS.rejectedSamplesMax. */
+  readonly samples: readonly RejectedRequest[];
 }
 
-export class Refused {
+export class Rejected {
   private count = 0;
-  private samples: RefusedRequest[] = [];
+  private samples: RejectedRequest[] = [];
 
   see({ bytes, keyAt, keyLength, principalAt, principalLength, ownerAt, ownerLength }: Op): void {
     this.count++;
-    if (this.samples.length === LIMITS.refusedSamplesMax) return;
+    if (this.samples.length === LIMITS.rejectedSamplesMax) return;
     const text = (at: number, length: number): string =>
       Buffer.from(bytes.buffer, bytes.byteOffset + at, length).toString();
     this.samples.push({
@@ -32,7 +32,7 @@ export class Refused {
   }
 
   /** Returns those since the last call; undefined: there were none. */
-  take(): RefusedRequests | undefined {
+  take(): RejectedRequests | undefined {
     if (this.count === 0) return undefined;
     const { count, samples } = this;
     this.count = 0;

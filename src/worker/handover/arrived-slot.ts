@@ -1,6 +1,6 @@
 /**
  * A slot that came from another shard, read back from the checkpoint that left it. So it is
- * the same as after a hand-over to another lane: claims keep the time that they have left, and
+ * the same as after a handover to another worker: claims keep the time that they have left, and
  * clients who wait come back to their places.
  */
 import { loadCheckpoint } from '../../lock/journal/checkpoint.ts';

@@ -1,9 +1,9 @@
 /**
- * The slots of one shard that this lane hands over to other terms.
+ * The slots of one shard that this worker hands over to other terms.
  *
  *   planned ──a commit has room──► frozen ──its record names `next`──► handed over ──claimed──► done
  *      └─ dropped when the                  (in the same commit)         └─ if `next` is over,
- *         plan changes                                                      its heir claims the slot
+ *         plan changes                                                      its successor claims the slot
  *
  * The number of slots that are handed over and not yet claimed is bounded,
  * because nobody serves them until the new owner claims them. A leaving process
@@ -12,7 +12,7 @@
 import { LIMITS } from '../../platform/limits.ts';
 import type { SlotRecord } from '../../storage/slots/records.ts';
 
-export class HandOvers {
+export class Handovers {
   /** By slot: the term that should own it. */
   private planned = new Map<number, string>();
   /** Frozen or handed over, and not known to be claimed. By slot: its new term. */
@@ -47,7 +47,7 @@ export class HandOvers {
     return undefined;
   }
 
-  /** True while the slot is being handed over: this lane no longer serves it, and no other term has claimed it. */
+  /** True while the slot is being handed over: this worker no longer serves it, and no other term has claimed it. */
   isOpen(slot: number): boolean {
     return this.open.has(slot);
   }

@@ -4,9 +4,9 @@
  *   record deleted here, move pending ──the owner creates the record there──► moved
  *        │                                                                      │
  *        ├── its term there is over: anybody copies the slot's checkpoint       ▼
- *        │   and creates the record in that term's name; its heir takes over   the checkpoint here
- *        └── its term there lives, but the lane has lost the state:            is deleted
- *            that lane does the same
+ *        │   and creates the record in that term's name; its successor takes over   the checkpoint here
+ *        └── its term there lives, but the worker has lost the state:            is deleted
+ *            that worker does the same
  *
  * A slot's epoch rises with each move, and its new shard always has a newer record of the
  * slot, or of its next move, once it has had the slot. So a move can't be finished twice.
@@ -36,11 +36,11 @@ import type { SeenMove, SlotView } from '../ownership/slot-view.ts';
 import type { Term } from '../ownership/term.ts';
 
 export interface FinisherHost {
-  /** The lane's work on the shard with this name. undefined: this process doesn't know the shard. */
+  /** The worker's work on the shard with this name. undefined: this process doesn't know the shard. */
   shardNamed(
     name: string,
   ): { readonly store: ShardStore; readonly currentTerm: Term | undefined } | undefined;
-  /** The lane serves the slot, or has its state in memory while it moves. */
+  /** The worker serves the slot, or has its state in memory while it moves. */
   keepsSlot(slot: number): boolean;
 }
 
@@ -63,7 +63,7 @@ export class MoveFinisher {
     this.host = host;
   }
 
-  /** @param deletes whether this lane deletes what finished moves left in the shard. @throws ShardError */
+  /** @param deletes whether this worker deletes what finished moves left in the shard. @throws ShardError */
   async finish(deletes: boolean): Promise<void> {
     const byShard = new Map<string, Pending[]>();
     for (const [slot, move] of this.view.moved) {

@@ -1,13 +1,13 @@
 /**
- * Picks the slots of one shard that this lane moves to other shards.
+ * Picks the slots of one shard that this worker moves to other shards.
  *
  *   its home is another shard ──the rate allows it, and that shard is ready──► due
  *     ──a commit has room──► frozen (slot-freezer.ts)
  *
- * A move is a hand-over from this lane to itself: from its term on one shard to its term on
+ * A move is a handover from this worker to itself: from its term on one shard to its term on
  * another. One commit in the old shard carries the slot's whole state, deletes its record and
- * writes where it is now. That commit decides. Then the lane goes on in the new shard, whose
- * next commit creates the record there. If the lane dies in between, move-finisher.ts does that.
+ * writes where it is now. That commit decides. Then the worker goes on in the new shard, whose
+ * next commit creates the record there. If the worker dies in between, move-finisher.ts does that.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import { writableFormats } from '../../storage/slots/formats.ts';
@@ -17,18 +17,18 @@ import type { TermRecord } from '../../storage/slots/records.ts';
 import type { OwnedSlot } from '../ownership/owned-slot.ts';
 import type { Term } from '../ownership/term.ts';
 
-/** The lane's work on a shard that gives slots away or takes them. */
+/** The worker's work on a shard that gives slots away or takes them. */
 export interface MovingShard {
   readonly store: ShardStore;
   readonly currentTerm: Term | undefined;
   readonly ownedSlots: ReadonlyMap<number, Pick<OwnedSlot, 'lacksRecord'>>;
-  /** The living terms of the shard, as this lane read them last. */
+  /** The living terms of the shard, as this worker read them last. */
   readonly living: ReadonlyMap<string, TermRecord>;
   /** The shard answers and has space, and no slot waits for a commit there. */
   readonly isReadyForSlots: boolean;
 }
 
-/** The lane, which moves slots between its shards. */
+/** The worker, which moves slots between its shards. */
 export interface MovesHost {
   readonly homes: HomePlan;
   shardNamed(name: string): MovingShard | undefined;
@@ -37,7 +37,7 @@ export interface MovesHost {
 export interface ShardMove {
   readonly slot: number;
   readonly shard: string;
-  /** The lane's term on that shard. */
+  /** The worker's term on that shard. */
   readonly term: string;
 }
 

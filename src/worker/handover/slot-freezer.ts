@@ -4,17 +4,17 @@
  *
  *   served ──the commit has room for it──► frozen ──the commit is planned──► announced
  *
- * To announce a slot means: the front is told that the lane has lost it and gets
+ * To announce a slot means: the front is told that the worker has lost it and gets
  * the slot's undecided ops back, and waiters and watchers get the answer `moving`
  * when the round has succeeded.
  */
 import type { TermRecord } from '../../storage/slots/records.ts';
-import { keepsNotes } from '../../cluster/longest-ttl/records.ts';
+import { recordsTtls } from '../../cluster/longest-ttl/records.ts';
 import type { Leaving } from '../maintenance/checkpoints.ts';
-import type { HandOvers } from './handovers.ts';
+import type { Handovers } from './handovers.ts';
 import type { ShardMoves } from './shard-moves.ts';
 import type { OwnedSlot, ServingShard } from '../ownership/owned-slot.ts';
-import type { LaneHost } from '../worker-host.ts';
+import type { WorkerHost } from '../worker-host.ts';
 import type { UndecidedOps } from '../undecided-ops.ts';
 import type { Round } from '../responses/round.ts';
 import type { AttachedClients } from '../attached-clients.ts';
@@ -22,7 +22,7 @@ import type { AttachedClients } from '../attached-clients.ts';
 interface Freezable extends ServingShard {
   readonly index: number;
   readonly ownedSlots: Map<number, OwnedSlot>;
-  readonly handOvers: HandOvers;
+  readonly handovers: Handovers;
   readonly moves: ShardMoves;
   readonly living: ReadonlyMap<string, TermRecord>;
 }
@@ -30,11 +30,11 @@ interface Freezable extends ServingShard {
 export class SlotFreezer {
   private frozen: OwnedSlot[] = [];
   private readonly shard: Freezable;
-  private readonly host: LaneHost;
+  private readonly host: WorkerHost;
   private readonly undecided: UndecidedOps;
   private readonly attached: AttachedClients;
 
-  constructor(shard: Freezable, host: LaneHost, undecided: UndecidedOps, attached: AttachedClients) {
+  constructor(shard: Freezable, host: WorkerHost, undecided: UndecidedOps, attached: AttachedClients) {
     this.shard = shard;
     this.host = host;
     this.undecided = undecided;
@@ -43,17 +43,17 @@ export class SlotFreezer {
 
   /** Freezes the next slot that is to go to another term or shard: it takes no more ops. */
   next(): Leaving | undefined {
-    const { ownedSlots, handOvers, moves, living } = this.shard;
+    const { ownedSlots, handovers, moves, living } = this.shard;
     const mayLeave = (slot: number): boolean => ownedSlots.get(slot)?.lacksRecord !== true;
-    for (let move = handOvers.next(mayLeave); move !== undefined; move = handOvers.next(mayLeave)) {
+    for (let move = handovers.next(mayLeave); move !== undefined; move = handovers.next(mayLeave)) {
       const owned = ownedSlots.get(move.slot);
       const term = living.get(move.next);
       if (owned !== undefined && term !== undefined) {
-        const notesTtls = keepsNotes(term) ? move.next : undefined;
+        const notesTtls = recordsTtls(term) ? move.next : undefined;
         return { owned: this.freeze(owned), next: move.next, notesTtls };
       }
       // Since the plan was made the slot has moved to another shard, or the term has ended.
-      handOvers.forget(move.slot);
+      handovers.forget(move.slot);
     }
     const move = moves.next();
     if (move === undefined) return undefined;

@@ -1,10 +1,10 @@
 /**
- * Reports a lane's background tasks on one shard when they keep failing. The tasks retry by
+ * Reports a worker's background tasks on one shard when they keep failing. The tasks retry by
  * themselves and no request waits for them, so nothing else would show it.
  *
  *   working ──several failures in a row, for some time──► failing: the metric is 1, and the
  *      ▲                                                  log has the cause once a minute
- *      └──────── a success, or another lane takes the task over ────────┘
+ *      └──────── a success, or another worker takes the task over ────────┘
  */
 import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
@@ -62,7 +62,7 @@ export class BackgroundTasks {
       this.host.log('info', `the background task ${task} works again`, undefined, { task });
   }
 
-  /** This lane no longer runs the task. Returns whether it was reported as failing. */
+  /** This worker no longer runs the task. Returns whether it was reported as failing. */
   clear(task: BackgroundTask): boolean {
     const wasReported = this.streaks.get(task)?.loggedAt !== undefined;
     this.streaks.delete(task);

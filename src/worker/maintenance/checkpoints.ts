@@ -11,7 +11,7 @@
  *   entries older than all dirty slots ──► deleted
  *
  * Slots that come from another shard are first: the commit with their last chunk also
- * creates their record here. If they are small, that is the next commit, so the lane serves
+ * creates their record here. If they are small, that is the next commit, so the worker serves
  * them already: whatever it decides on them is in the same commit or later ones. Next are
  * slots that are handed over. They stay frozen, and
  * the commit with the last chunk names the new owner in their record. If the slot moves to
@@ -113,7 +113,7 @@ export class Checkpoints {
     this.nextLeaving = nextLeaving;
   }
 
-  /** The lane serves this slot from now on. */
+  /** The worker serves this slot from now on. */
   add(owned: OwnedSlot): void {
     this.stateBytes += owned.checkpointBytes;
     if (owned.record.segments.every((segment) => segment.term === this.term)) return;
@@ -123,7 +123,7 @@ export class Checkpoints {
 
   /**
    * The slot comes from another shard. Returns true when the next commit will create its
-   * record, so that the lane can serve it at once. If not, the lane serves it as soon as the
+   * record, so that the worker can serve it at once. If not, the worker serves it as soon as the
    * record is planned.
    */
   arrive(owned: OwnedSlot, chunks: readonly Uint8Array[]): boolean {
@@ -171,13 +171,13 @@ export class Checkpoints {
    * `entryBytes` long and whose effects are in the slots already. Adds the slots
    * whose owner changes with this commit to `changing`. To be called once per entry.
    *
-   * @param roomBytes how many more bytes the commit can carry
+   * @param spareBytes how many more bytes the commit can carry
    */
-  plan(seq: number, entryBytes: number, roomBytes: number, now: number, changing: Changing): Change[] {
+  plan(seq: number, entryBytes: number, spareBytes: number, now: number, changing: Changing): Change[] {
     this.written += entryBytes;
     const changes: Change[] = [];
     const { arrived } = this;
-    let room = roomBytes - this.putArrived(seq, now, changes, changing);
+    let room = spareBytes - this.putArrived(seq, now, changes, changing);
     let share = Math.min(room, Math.max(LIMITS.checkpointShareBytes, entryBytes));
     while (changes.length < CHANGES_MAX) {
       if (share > 0) this.writing ??= this.beginNext(seq, now);
@@ -265,7 +265,7 @@ export class Checkpoints {
     const wanted = Math.max(LIMITS.journalBytesMax / 2, this.stateBytes);
     // The journal grows to twice the budget, and history that is not compacted yet needs space as well.
     const fits = (this.space.shareBytes - this.stateBytes) / 4;
-    return Math.min(wanted, Math.max(LIMITS.laneRoomBytesMin / 4, fits));
+    return Math.min(wanted, Math.max(LIMITS.workerSpaceBytesMin / 4, fits));
   }
 
   /** Adds the next chunk to `changes`, and the slot's record with the last one. Returns their size in bytes. */

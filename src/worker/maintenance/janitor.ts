@@ -39,7 +39,7 @@ export class Janitor {
   private isSwept = true;
   private statusAt = 0;
 
-  /** @param isFirst whether this is the first lane of its process: only that one logs how full the store is */
+  /** @param isFirst whether this is the first worker of its process: only that one logs how full the store is */
   constructor(store: ShardStore, clock: Clock, report: Pick<ShardReport, 'log' | 'tasks'>, isFirst: boolean) {
     this.store = store;
     this.clock = clock;
@@ -50,15 +50,15 @@ export class Janitor {
 
   /**
    * Does what is due. Never rejects.
-   * @param lanes how many lanes share the shard
-   * @param isOldest whether this lane does the work that is needed only once for the shard
-   * @param recordsAreCurrent whether the records of this lane's slots no longer name dead terms
+   * @param workers how many workers share the shard
+   * @param isOldest whether this worker does the work that is needed only once for the shard
+   * @param recordsAreCurrent whether the records of this worker's slots no longer name dead terms
    */
-  async tidy(lanes: number, isOldest: boolean, recordsAreCurrent: boolean): Promise<void> {
+  async tidy(workers: number, isOldest: boolean, recordsAreCurrent: boolean): Promise<void> {
     const now = this.clock.now();
     if (now - this.statusAt > LIMITS.statusEveryMs) {
       this.statusAt = now;
-      await this.tasks.run('size_check', () => this.space.check(lanes));
+      await this.tasks.run('size_check', () => this.space.check(workers));
     }
     const { watchFailure } = this.store;
     if (watchFailure === undefined) this.tasks.succeeded('watch');

@@ -8,7 +8,7 @@ import type { TermRecord } from '../../storage/slots/records.ts';
 import type { ShardReport } from '../shard-report.ts';
 import type { SeenRecord } from '../ownership/slot-view.ts';
 
-export class LeaderPlace {
+export class LeaderRegion {
   private readonly store: Pick<ShardStore, 'leader'>;
   /** Of the shard's place. */
   private readonly regions: readonly string[];
@@ -27,7 +27,7 @@ export class LeaderPlace {
     this.report = report;
   }
 
-  /** @param owners the region of the owners; undefined: there are none, or another lane takes care */
+  /** @param owners the region of the owners; undefined: there are none, or another worker takes care */
   async check(owners: string | undefined, now: number): Promise<void> {
     const { leader } = this.store;
     if (leader === undefined) return;

@@ -52,7 +52,7 @@ export class OlderCopyDetector {
   private seqs = new Map<string, number>();
   /** How an older state was found; undefined: none was, or the shard has been halted for it. */
   private found: string | undefined;
-  /** Since when this lane has found the shard halted (monotonic ms). Nothing was granted there since. */
+  /** Since when this worker has found the shard halted (monotonic ms). Nothing was granted there since. */
   private haltedSince: number | undefined;
   /** The same with empty slots in the place of those that were lost. */
   private emptySince: number | undefined;
@@ -73,7 +73,7 @@ export class OlderCopyDetector {
     return this.found !== undefined;
   }
 
-  /** Records what this lane's own term has written so far. */
+  /** Records what this worker's own term has written so far. */
   recordOwnTerm({ id, seq, keyRevision }: Pick<Term, 'id' | 'seq' | 'keyRevision'>): void {
     this.revision = Math.max(this.revision, keyRevision);
     this.seqs.set(id, seq);

@@ -61,7 +61,7 @@ export class ShardPositions {
     return found;
   }
 
-  /** @param inShards another lane doesn't write it into the other shards */
+  /** @param inShards another worker doesn't write it into the other shards */
   async write(shard: string, position: ShardPosition, inShards: boolean): Promise<void> {
     const put = { put: positionKey(shard), value: encodePosition(position) };
     const stores = inShards ? this.othersOf(shard).slice(0, SHARDS_THAT_REMEMBER) : [];

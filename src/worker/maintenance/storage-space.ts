@@ -18,30 +18,30 @@ const MiB = 1024 ** 2;
 
 export class StorageSpace {
   state: 'enough' | 'low' | 'full' = 'enough';
-  /** This lane's share of the bytes that may be in use before acquires are refused. */
+  /** This worker's share of the bytes that may be in use before acquires are refused. */
   shareBytes = Infinity;
   private readonly store: ShardStore;
   private readonly report: Pick<ShardReport, 'log'> | undefined;
   /** Advice that has been logged. */
   private readonly given = new Set<string>();
 
-  /** @param report undefined: another lane of the process logs this */
+  /** @param report undefined: another worker of the process logs this */
   constructor(store: ShardStore, report: Pick<ShardReport, 'log'> | undefined) {
     this.store = store;
     this.report = report;
   }
 
   /** The store refused a write because it is full. */
-  writeRefused(): void {
+  writeRejected(): void {
     this.enter('full', 'etcd is full');
   }
 
-  /** Reads the state of the store. @param lanes how many lanes share it */
-  async check(lanes: number): Promise<void> {
+  /** Reads the state of the store. @param workers how many workers share it */
+  async check(workers: number): Promise<void> {
     const status = await this.store.status();
     const { quotaBytes, bytesInUse, noSpace } = status;
-    this.shareBytes = quotaBytes > 0 ? quotaBytes / 2 / lanes : Infinity;
-    this.adviseOn(status, lanes);
+    this.shareBytes = quotaBytes > 0 ? quotaBytes / 2 / workers : Infinity;
+    this.adviseOn(status, workers);
     const quota = quotaBytes > 0 ? ` of the quota of ${mib(quotaBytes)}` : '';
     const used = `${mib(bytesInUse)}${quota} are in use`;
     if (noSpace) this.enter('full', 'etcd has raised its alarm NOSPACE');
@@ -69,9 +69,9 @@ export class StorageSpace {
   }
 
   /** Warns about settings that would cause an outage later. */
-  private adviseOn({ quotaBytes, version, isDenied }: ShardStatus, lanes: number): void {
+  private adviseOn({ quotaBytes, version, isDenied }: ShardStatus, workers: number): void {
     if (this.store.engine !== 'etcd') return;
-    const least = 2 * lanes * LIMITS.laneRoomBytesMin;
+    const least = 2 * workers * LIMITS.workerSpaceBytesMin;
     if (isDenied)
       this.warnOnce(
         'this etcd tells its size only to users with the role root, so it can fill up without a warning: ' +
@@ -84,7 +84,7 @@ export class StorageSpace {
       );
     else if (quotaBytes < least)
       this.warnOnce(
-        `the quota of this etcd, ${mib(quotaBytes)}, is small for ${lanes} lanes: acquires may be refused ` +
+        `the quota of this etcd, ${mib(quotaBytes)}, is small for ${workers} lanes: acquires may be refused ` +
           `(overloaded) under load. Start etcd with --quota-backend-bytes=${least} or more`,
       );
   }

@@ -1,6 +1,6 @@
 /**
- * Tells the other lanes and processes what principals and namespaces have in the slots of
- * this lane, and reads what they tell. Each lane has one key, on the lease of its term.
+ * Tells the other workers and processes what principals and namespaces have in the slots of
+ * this worker, and reads what they tell. Each worker has one key, on the lease of its term.
  *
  *   write own counts, if they changed ─► read those of others ─► pause ─┐
  *     ▲                                                                 │
@@ -19,10 +19,10 @@ import type { BackgroundTasks } from './background-tasks.ts';
 
 export interface UsageExchangeHost {
   readonly clock: Clock;
-  readonly lane: number;
+  readonly worker: number;
   readonly process: ProcessIdentity;
   readonly quotas: Quotas | undefined;
-  /** A shard on which this lane has a term, the same for all lanes. */
+  /** A shard on which this worker has a term, the same for all workers. */
   readonly exchangeShard:
     | {
         readonly store: ShardStore;
@@ -77,7 +77,7 @@ export class UsageExchange {
     const { quotas, exchangeShard: shard } = this.host;
     const term = shard?.currentTerm;
     if (quotas === undefined || shard === undefined || term === undefined) return;
-    const key = usageKey(this.host.process.id, this.host.lane);
+    const key = usageKey(this.host.process.id, this.host.worker);
     const value = JSON.stringify({
       principals: largest(quotas.usage.principals),
       namespaces: largest(quotas.usage.namespaces),

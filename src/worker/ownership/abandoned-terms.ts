@@ -14,7 +14,7 @@ import { termKey, type TermRecord } from '../../storage/slots/records.ts';
 
 export interface TermHolder {
   readonly process: string;
-  readonly lane: number;
+  readonly worker: number;
   /** Id of the term that the worker uses; undefined between two terms. */
   readonly term: string | undefined;
 }
@@ -32,8 +32,8 @@ export async function endAbandonedTerms(
   holder: TermHolder,
 ): Promise<string[]> {
   const abandoned: string[] = [];
-  for (const [id, { process, lane }] of living)
-    if (process !== holder.process || (lane === holder.lane && id !== holder.term)) abandoned.push(id);
+  for (const [id, { process, lane: worker }] of living)
+    if (process !== holder.process || (worker === holder.worker && id !== holder.term)) abandoned.push(id);
   for (let at = 0; at < abandoned.length; at += LIMITS.txnOpsMax) {
     const changes = abandoned.slice(at, at + LIMITS.txnOpsMax).map((id) => ({ delete: termKey(id) }));
     await store.txn({ compares: [], changes });

@@ -1,4 +1,4 @@
-/** A slot that this lane serves, and the interface of the work on its shard. */
+/** A slot that this worker serves, and the interface of the work on its shard. */
 import type { Slot } from '../../lock/slot.ts';
 import type { MovedRecord, SlotRecord } from '../../storage/slots/records.ts';
 import type { Op } from '../../platform/op.ts';
@@ -16,7 +16,7 @@ export interface MovingSlot {
 
 export interface OwnedSlot {
   readonly slot: Slot;
-  /** The lane's work on the slot's shard; undefined until the lane serves the slot. */
+  /** The worker's work on the slot's shard; undefined until the worker serves the slot. */
   shard: ServingShard | undefined;
   /** Number of the announcement that told the front about this slot. */
   announcement: number;
@@ -42,7 +42,7 @@ export interface OwnedSlot {
   moving?: MovingSlot;
 }
 
-/** The work on one shard, as the lane and its slots use it. */
+/** The work on one shard, as the worker and its slots use it. */
 export interface ServingShard {
   /** The shard's number in this process. */
   readonly index: number;

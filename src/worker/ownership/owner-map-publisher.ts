@@ -1,20 +1,20 @@
 /**
  * Tells the front of this process which term owns which slots of a shard. It
- * sends changes only. One lane of each process does this for all its lanes.
+ * sends changes only. One worker of each process does this for all its workers.
  */
 import { writableFormats } from '../../storage/slots/formats.ts';
 import type { SlotRecord, TermRecord } from '../../storage/slots/records.ts';
 import { decodePlan } from '../../storage/slots/shards-plan.ts';
-import { type LaneMessage, NO_TERM, type TermInfo } from '../channel/messages.ts';
+import { type WorkerMessage, NO_TERM, type TermInfo } from '../channel/messages.ts';
 import type { SlotView } from './slot-view.ts';
 
 export class OwnerMapPublisher {
   private readonly shard: string;
-  private readonly emit: (message: LaneMessage) => void;
+  private readonly emit: (message: WorkerMessage) => void;
   /** The terms that were sent last, as JSON. */
   private lastTerms = '';
 
-  constructor(shard: string, emit: (message: LaneMessage) => void) {
+  constructor(shard: string, emit: (message: WorkerMessage) => void) {
     this.shard = shard;
     this.emit = emit;
   }
@@ -22,11 +22,11 @@ export class OwnerMapPublisher {
   publishTerms(living: ReadonlyMap<string, TermRecord>): void {
     const terms: TermInfo[] = [];
     for (const [id, record] of living) {
-      const { process, address, tls, version, region, lane, state } = record;
+      const { process, address, tls, version, region, lane: worker, state } = record;
       const { moves, forwards } = writableFormats([record]);
       const knows = { knowsMoves: moves > 0, takesAddresses: forwards > 0 };
       const own = { ...(tls && { tls }), ...(region !== undefined && { region }) };
-      terms.push({ id, process, address, ...own, version, lane, state, ...knows });
+      terms.push({ id, process, address, ...own, version, worker, state, ...knows });
     }
     const text = JSON.stringify(terms);
     if (text === this.lastTerms) return;

@@ -1,17 +1,17 @@
 /**
- * A lane's answers to what operators ask all lanes of a shard (storage/slots/queries.ts): what its
+ * A worker's answers to what operators ask all workers of a shard (storage/slots/queries.ts): what its
  * slots hold, and to give up another shard that is lost.
  */
 import type { ShardStore } from '../../storage/store.ts';
 import { encodeLoads, surveyKey } from '../../storage/slots/load-survey.ts';
-import { decodeLostQuestion, givenUpKey } from '../../storage/slots/lost-shard.ts';
+import { decodeLostQuery, givenUpKey } from '../../storage/slots/lost-shard.ts';
 import { LOST_KEY, SURVEY_KEY } from '../../storage/slots/records.ts';
 import type { ShardReport } from '../shard-report.ts';
 import type { OwnedSlot } from './owned-slot.ts';
 import type { Term } from './term.ts';
 
-/** The lane's work on the shard that was asked. */
-export interface QuestionedShard {
+/** The worker's work on the shard that was asked. */
+export interface QueriedShard {
   readonly store: ShardStore;
   readonly currentTerm: Term | undefined;
   readonly ownedSlots: ReadonlyMap<number, OwnedSlot>;
@@ -20,27 +20,27 @@ export interface QuestionedShard {
   settled(): Promise<void>;
 }
 
-export interface QuestionsHost {
-  /** Ends this lane's work on the shard with this name. */
+export interface QueriesHost {
+  /** Ends this worker's work on the shard with this name. */
   giveUp(shard: string): Promise<void>;
 }
 
-export class Questions {
-  private readonly shard: QuestionedShard;
-  private readonly host: QuestionsHost;
+export class Queries {
+  private readonly shard: QueriedShard;
+  private readonly host: QueriesHost;
 
-  constructor(shard: QuestionedShard, host: QuestionsHost) {
+  constructor(shard: QueriedShard, host: QueriesHost) {
     this.shard = shard;
     this.host = host;
   }
 
   /** Answers if `key` is a question. */
-  async asked(key: string, question: Uint8Array): Promise<void> {
+  async asked(key: string, query: Uint8Array): Promise<void> {
     const term = this.shard.currentTerm;
     if (term === undefined) return;
     try {
-      if (key === SURVEY_KEY) await this.answer(term, surveyKey(question, term.id), this.loads());
-      if (key === LOST_KEY) await this.giveUp(term, question);
+      if (key === SURVEY_KEY) await this.respond(term, surveyKey(query, term.id), this.loads());
+      if (key === LOST_KEY) await this.giveUp(term, query);
     } catch (error) {
       this.shard.report.log('debug', "an operator's question could not be answered", error);
     }
@@ -55,15 +55,15 @@ export class Questions {
   }
 
   /** First nothing can come from the lost shard any more; then what has come is in this one. */
-  private async giveUp(term: Term, question: Uint8Array): Promise<void> {
-    const lost = decodeLostQuestion(question);
+  private async giveUp(term: Term, query: Uint8Array): Promise<void> {
+    const lost = decodeLostQuery(query);
     await this.host.giveUp(lost.shard);
     await this.shard.settled();
     if (this.shard.currentTerm === term)
-      await this.answer(term, givenUpKey(lost, term.id), new Uint8Array(0));
+      await this.respond(term, givenUpKey(lost, term.id), new Uint8Array(0));
   }
 
-  private async answer({ lease }: Term, key: string, value: Uint8Array): Promise<void> {
+  private async respond({ lease }: Term, key: string, value: Uint8Array): Promise<void> {
     const put = { put: key, value, ...(lease !== '' && { lease }) };
     await this.shard.store.txn({ compares: [], changes: [put] });
   }

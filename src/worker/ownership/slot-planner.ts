@@ -1,35 +1,35 @@
 /**
- * Plans which slots of this lane go to which other term, and knows which term
+ * Plans which slots of this worker go to which other term, and knows which term
  * may claim slots that nobody serves.
  */
 import { LIMITS } from '../../platform/limits.ts';
-import { candidates, laneNames, Placement, servingElsewhere } from '../../storage/slots/placement.ts';
+import { candidates, workerNames, Placement, servingElsewhere } from '../../storage/slots/placement.ts';
 import type { TermRecord, TermState } from '../../storage/slots/records.ts';
-import type { HandOvers } from '../handover/handovers.ts';
+import type { Handovers } from '../handover/handovers.ts';
 import type { OwnedSlot } from './owned-slot.ts';
 import type { SlotView } from './slot-view.ts';
 
 export interface PlannedShard {
   readonly ownedSlots: ReadonlyMap<number, OwnedSlot>;
-  readonly handOvers: HandOvers;
+  readonly handovers: Handovers;
   /** Of its place, the home first; none if there are no places. */
   readonly regions: readonly string[];
 }
 
 /** What a plan depends on. */
 export interface PlanInputs {
-  /** Id of this lane's term. */
+  /** Id of this worker's term. */
   readonly term: string;
   readonly living: ReadonlyMap<string, TermRecord>;
   readonly state: TermState;
-  /** How often this lane has begun to serve slots. */
+  /** How often this worker has begun to serve slots. */
   readonly takeovers: number;
   readonly now: number;
 }
 
 export class SlotPlanner {
   /** Says which term may claim a slot that nobody serves. */
-  readonly heirs = new Placement();
+  readonly successors = new Placement();
   /** Says which term should own each slot. */
   private readonly targets = new Placement();
   private readonly shard: PlannedShard;
@@ -38,7 +38,7 @@ export class SlotPlanner {
   /** The inputs of the last plan, as text; '' when there is none. */
   private plannedFor = '';
 
-  /** @param process id of this lane's process */
+  /** @param process id of this worker's process */
   constructor(shard: PlannedShard, process: string, view: SlotView) {
     this.shard = shard;
     this.process = process;
@@ -52,18 +52,18 @@ export class SlotPlanner {
 
   /** Plans anew when something has changed that matters. Returns whether it did. */
   plan({ term, living, state, takeovers, now }: PlanInputs): boolean {
-    const { ownedSlots, handOvers, regions } = this.shard;
+    const { ownedSlots, handovers, regions } = this.shard;
     const all = candidates(living, regions);
     const isLeaving = state !== 'serving';
-    const names = laneNames(living);
-    this.heirs.update(all, now, names);
+    const names = workerNames(living);
+    this.successors.update(all, now, names);
     this.targets.update(isLeaving ? servingElsewhere(living, this.process, regions) : all, now, names);
     const goesHome = living.get(all[0])?.region !== living.get(term)?.region;
     const mayMove = isLeaving || this.targets.isStable(now, goesHome ? LIMITS.homecomingMs : undefined);
     const plannedFor = `${[...living.keys()].join()} ${all.join()} ${names.size} ${state} ${mayMove} ${ownedSlots.size} ${takeovers}`;
     if (plannedFor === this.plannedFor) return false;
     this.plannedFor = plannedFor;
-    handOvers.forgetDead((slot, next) => {
+    handovers.forgetDead((slot, next) => {
       return living.has(next) || this.view.records.get(slot)?.record.owner === term;
     });
     const moves = new Map<number, string>();
@@ -71,13 +71,13 @@ export class SlotPlanner {
       const to = this.targets.ownerOf(slot);
       if (to !== undefined && to !== term) moves.set(slot, to);
     }
-    handOvers.plan(moves, isLeaving ? LIMITS.handoversStoppingMax : LIMITS.handoversOpenMax);
+    handovers.plan(moves, isLeaving ? LIMITS.handoversStoppingMax : LIMITS.handoversOpenMax);
     return true;
   }
 
-  /** True when this lane has no slot left that another process could take. */
+  /** True when this worker has no slot left that another process could take. */
   isHandedOver(living: ReadonlyMap<string, TermRecord>): boolean {
     if (servingElsewhere(living, this.process).length === 0) return true;
-    return this.shard.ownedSlots.size === 0 && this.shard.handOvers.openCount === 0;
+    return this.shard.ownedSlots.size === 0 && this.shard.handovers.openCount === 0;
   }
 }

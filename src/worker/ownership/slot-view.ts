@@ -1,5 +1,5 @@
 /**
- * A lane's copy of the slot records of one shard. It reads them from time to time
+ * A worker's copy of the slot records of one shard. It reads them from time to time
  * and watches them in between. The copy may be out of date, which is safe: every
  * claim is a transaction that compares the revision seen here.
  *
@@ -38,7 +38,7 @@ export interface SeenMove {
   readonly modRevision: number;
 }
 
-/** What lanes hear through the shard, besides the slot records. */
+/** What workers hear through the shard, besides the slot records. */
 export interface Notices {
   /** Slots have another owner or next owner than before, or are gone. */
   ownersChanged(slots: readonly number[]): void;
@@ -97,14 +97,14 @@ export class SlotView {
     this.report(changed);
   }
 
-  /** Takes records that this lane wrote at `modRevision`. */
+  /** Takes records that this worker wrote at `modRevision`. */
   recordsWritten(records: Iterable<readonly [number, SlotRecord]>, modRevision: number): void {
     const changed: number[] = [];
     for (const [slot, record] of records) this.set(slot, record, modRevision, changed);
     this.report(changed);
   }
 
-  /** Takes moves to other shards that this lane wrote at `modRevision`. */
+  /** Takes moves to other shards that this worker wrote at `modRevision`. */
   movesWritten(moves: Iterable<readonly [number, MovedRecord]>, modRevision: number): void {
     const changed: number[] = [];
     for (const [slot, record] of moves) this.setMoved(slot, record, modRevision, changed);

@@ -1,5 +1,5 @@
 /**
- * The background loop of one lane on one shard. It begins a term, reads which
+ * The background loop of one worker on one shard. It begins a term, reads which
  * terms are living, has slots claimed and handed over, and begins a new term
  * when the old one is over. No request passes through here.
  *
@@ -22,7 +22,7 @@ import {
 } from '../../storage/slots/records.ts';
 import type { ProcessIdentity } from '../channel/messages.ts';
 import { Janitor } from '../maintenance/janitor.ts';
-import { LeaderPlace, regionOfOwners } from '../maintenance/leader-region.ts';
+import { LeaderRegion, regionOfOwners } from '../maintenance/leader-region.ts';
 import { OlderCopyDetector, ShardHalted } from '../maintenance/older-copy.ts';
 import type { ShardPositions } from '../maintenance/shard-positions.ts';
 import type { StorageSpace } from '../maintenance/storage-space.ts';
@@ -31,17 +31,17 @@ import { endAbandonedTerms } from './abandoned-terms.ts';
 import { type FinisherHost, MoveFinisher } from '../handover/move-finisher.ts';
 import type { OwnedSlot } from './owned-slot.ts';
 import type { OwnerMapPublisher } from './owner-map-publisher.ts';
-import { type QuestionedShard, Questions, type QuestionsHost } from './queries.ts';
+import { type QueriedShard, Queries, type QueriesHost } from './queries.ts';
 import { type ClaimerHost, type ClaimerShard, SlotClaimer } from '../takeover/slot-claimer.ts';
 import { SlotPlanner } from './slot-planner.ts';
 import { SlotView } from './slot-view.ts';
 import { readTerms } from '../takeover/takeover.ts';
 import { Term, type TermObserver } from './term.ts';
 
-/** What the loop needs of its lane. */
-export interface TermLoopHost extends ClaimerHost, FinisherHost, QuestionsHost, TtlKeeperHost {
-  readonly lane: number;
-  readonly lanes: number;
+/** What the loop needs of its worker. */
+export interface TermLoopHost extends ClaimerHost, FinisherHost, QueriesHost, TtlKeeperHost {
+  readonly worker: number;
+  readonly workers: number;
   readonly process: ProcessIdentity;
   readonly keeper: LeaseKeeper;
   /** undefined: nobody remembers how far the shards are. */
@@ -51,9 +51,9 @@ export interface TermLoopHost extends ClaimerHost, FinisherHost, QuestionsHost, 
   mainHeartbeat(): number;
 }
 
-/** The lane's work on the shard, which the loop directs. */
-export interface TermLoopShard extends ClaimerShard, QuestionedShard {
-  /** Publishes the map of owners; undefined when another lane of the process does. */
+/** The worker's work on the shard, which the loop directs. */
+export interface TermLoopShard extends ClaimerShard, QueriedShard {
+  /** Publishes the map of owners; undefined when another worker of the process does. */
   readonly publisher: OwnerMapPublisher | undefined;
   /** Number of slots whose records still name dead terms. */
   readonly inheritedLeft: number;
@@ -68,9 +68,9 @@ export interface TermLoopShard extends ClaimerShard, QuestionedShard {
   countClaims(): void;
 }
 
-/** How long a lane waits for the other lanes of its process, so that all get their share from the start. */
-const LANES_MS = 1_000;
-const LANES_POLL_MS = 20;
+/** How long a worker waits for the other workers of its process, so that all get their share from the start. */
+const WORKERS_MS = 1_000;
+const WORKERS_POLL_MS = 20;
 const REST_POLL_MS = 5;
 
 export class TermLoop {
@@ -79,14 +79,14 @@ export class TermLoop {
   private readonly store: ShardStore;
   private readonly clock: Clock;
   private readonly janitor: Janitor;
-  private readonly leaderPlace: LeaderPlace;
+  private readonly leaderRegion: LeaderRegion;
   private readonly view: SlotView;
   private readonly olderCopy: OlderCopyDetector;
   private readonly ttlKeeper: TtlKeeper;
   private readonly planner: SlotPlanner;
   private readonly claimer: SlotClaimer;
   private readonly finisher: MoveFinisher;
-  private readonly questions: Questions;
+  private readonly queries: Queries;
   private living: ReadonlyMap<string, TermRecord> = new Map();
   private state: TermState = 'serving';
   private stateSetAt = -Infinity;
@@ -113,7 +113,7 @@ export class TermLoop {
     this.store = shard.store;
     this.clock = host.clock;
     this.janitor = new Janitor(shard.store, host.clock, shard.report, shard.publisher !== undefined);
-    this.leaderPlace = new LeaderPlace(shard.store, shard.regions, shard.report);
+    this.leaderRegion = new LeaderRegion(shard.store, shard.regions, shard.report);
     this.view = new SlotView(shard.store, host.clock, {
       ownersChanged: (slots) => this.ownersChanged(slots),
       noticed: (key, value) => this.noticed(key, value),
@@ -123,7 +123,7 @@ export class TermLoop {
     this.planner = new SlotPlanner(shard, host.process.id, this.view);
     this.claimer = new SlotClaimer(shard, host, this.view);
     this.finisher = new MoveFinisher(shard.store, this.view, host);
-    this.questions = new Questions(shard, host);
+    this.queries = new Queries(shard, host);
   }
 
   get space(): StorageSpace {
@@ -158,12 +158,12 @@ export class TermLoop {
     this.wake();
   }
 
-  /** The lane serves other slots now, so their owners have to be planned anew. */
+  /** The worker serves other slots now, so their owners have to be planned anew. */
   slotsChanged(): void {
     this.planner.reset();
   }
 
-  /** While the state is not `serving`, this lane's slots go to other processes. `leaving` is final. */
+  /** While the state is not `serving`, this worker's slots go to other processes. `leaving` is final. */
   setState(state: TermState): void {
     if (this.state === state || this.state === 'leaving') return;
     this.state = state;
@@ -173,14 +173,14 @@ export class TermLoop {
     this.wake();
   }
 
-  /** True when this lane has no slot left that another process could take. */
+  /** True when this worker has no slot left that another process could take. */
   get isHandedOver(): boolean {
     if (this.shard.currentTerm === undefined) return true;
     // Terms that were read earlier may lack a process that has just begun.
     return this.readAt >= this.stateSetAt && this.planner.isHandedOver(this.living);
   }
 
-  /** Resolves when this lane finishes no moves out of the shard. */
+  /** Resolves when this worker finishes no moves out of the shard. */
   async movesRest(): Promise<void> {
     while (this.finishing) await sleep(this.clock, REST_POLL_MS);
   }
@@ -195,7 +195,7 @@ export class TermLoop {
     await this.deleteTerm(term);
   }
 
-  /** This lane's own commit wrote the records of these slots. */
+  /** This worker's own commit wrote the records of these slots. */
   recordsWritten(ownedSlots: readonly OwnedSlot[], revision: number): void {
     const records: [number, SlotRecord][] = [];
     const moves: [number, MovedRecord][] = [];
@@ -217,7 +217,7 @@ export class TermLoop {
         if (term !== undefined && this.claimer.isDue)
           await this.ttlKeeper.beforeClaims(this.view.records.values());
         if (term !== undefined && this.claimer.isDue && this.shard.currentTerm === term && !this.stopped)
-          await this.claimer.claim(term, this.living, this.planner.heirs, this.areLanesMissing());
+          await this.claimer.claim(term, this.living, this.planner.successors, this.areWorkersMissing());
       } catch (error) {
         this.claimer.request();
         this.readAt = this.clock.now();
@@ -240,7 +240,7 @@ export class TermLoop {
     return heartbeat !== this.heartbeatAtEnd;
   }
 
-  /** Logs from one lane of the process that the shard is halted, and once more when an operator has accepted its data. */
+  /** Logs from one worker of the process that the shard is halted, and once more when an operator has accepted its data. */
   private reportHalt({ message, leftMs }: ShardHalted): void {
     const { report, publisher, store } = this.shard;
     const state = leftMs === undefined ? 'halted' : 'accepted';
@@ -269,7 +269,7 @@ export class TermLoop {
     await this.olderCopy.checkBeforeTerm();
     // Before the next attempt, so that a disk that stays slow doesn't collect terms.
     if (this.store.engine === 'embedded') await this.endAbandoned((await readTerms(this.store)).living);
-    const identity = { process: this.host.process, lane: this.host.lane, id: this.host.randomHex(8) };
+    const identity = { process: this.host.process, worker: this.host.worker, id: this.host.randomHex(8) };
     const term = await Term.begin(this.store, this.clock, this.shard.observer, this.host.keeper, identity);
     this.begunAt = this.clock.now();
     this.terms++;
@@ -319,14 +319,14 @@ export class TermLoop {
     if (this.shard.regions.length > 1) {
       const isOldest = oldestOf(living) === term.id;
       const owners = isOldest ? regionOfOwners(this.view.records.values(), living) : undefined;
-      void this.leaderPlace.check(owners, now);
+      void this.leaderRegion.check(owners, now);
     }
     void this.finishMoves(term);
   }
 
   /** Returns true if some of the `living` terms were abandoned, and are gone now. */
   private async endAbandoned(living: ReadonlyMap<string, TermRecord>, own?: Term): Promise<boolean> {
-    const holder = { process: this.host.process.id, lane: this.host.lane, term: own?.id };
+    const holder = { process: this.host.process.id, worker: this.host.worker, term: own?.id };
     const terms = await endAbandonedTerms(this.store, living, holder);
     if (terms.length > 0) this.shard.report.log('info', 'abandoned terms ended', undefined, { terms });
     return terms.length > 0;
@@ -342,7 +342,7 @@ export class TermLoop {
 
   /** Slot records have a new owner: tells the front, and claims at once what was handed to this term. */
   private ownersChanged(slots: readonly number[]): void {
-    const { publisher, handOvers, currentTerm } = this.shard;
+    const { publisher, handovers, currentTerm } = this.shard;
     if (this.stopped) return;
     publisher?.publishOwners(slots, this.view);
     let hasPlace = false;
@@ -351,7 +351,7 @@ export class TermLoop {
     for (const slot of slots) {
       const record = this.view.records.get(slot)?.record;
       if (record === undefined || currentTerm === undefined) continue;
-      if (handOvers.recordChanged(slot, record, currentTerm.id)) hasPlace = true;
+      if (handovers.recordChanged(slot, record, currentTerm.id)) hasPlace = true;
       if (record.owner === null && record.next === currentTerm.id) wasGivenSlot = true;
     }
     if (wasGivenSlot) this.goOn();
@@ -360,19 +360,19 @@ export class TermLoop {
 
   private noticed(key: string, value: Uint8Array): void {
     if (key === PLAN_KEY) this.shard.publisher?.publishPlan(value);
-    else if (!this.stopped) void this.questions.asked(key, value);
+    else if (!this.stopped) void this.queries.asked(key, value);
   }
 
-  /** True while other lanes of this process are about to begin their terms: they should get their share of slots. */
-  private areLanesMissing(): boolean {
-    if (this.clock.now() - this.begunAt > LANES_MS) return false;
-    const lanes = new Set<number>();
-    for (const { process, lane } of this.living.values())
-      if (process === this.host.process.id) lanes.add(lane);
-    return lanes.size < this.host.lanes;
+  /** True while other workers of this process are about to begin their terms: they should get their share of slots. */
+  private areWorkersMissing(): boolean {
+    if (this.clock.now() - this.begunAt > WORKERS_MS) return false;
+    const workers = new Set<number>();
+    for (const { process, lane: worker } of this.living.values())
+      if (process === this.host.process.id) workers.add(worker);
+    return workers.size < this.host.workers;
   }
 
-  /** Cleans the shard up. The lane of the oldest term does what is needed only once for the shard. */
+  /** Cleans the shard up. The worker of the oldest term does what is needed only once for the shard. */
   private async tidy(term: Term): Promise<void> {
     if (this.tidying) return;
     this.tidying = true;
@@ -402,7 +402,7 @@ export class TermLoop {
     const isAlone = [...this.living.values()].every(({ process }) => process === this.host.process.id);
     // A failed claim is tried again with what is read then.
     const everyMs = isAlone && !this.claimer.isDue ? LIMITS.termPollAloneMs : LIMITS.termPollMs;
-    return this.readAt + (this.areLanesMissing() ? LANES_POLL_MS : everyMs) - this.clock.now();
+    return this.readAt + (this.areWorkersMissing() ? WORKERS_POLL_MS : everyMs) - this.clock.now();
   }
 
   /** Ends the current pause, or leaves the next one out. */

@@ -1,5 +1,5 @@
 /**
- * A term: one lane's right to write to one shard, from the creation of its key
+ * A term: one worker's right to write to one shard, from the creation of its key
  * until that key is gone. Its commits form a chain: each one succeeds only if the
  * term key still has the revision that the last commit gave it.
  *
@@ -48,7 +48,7 @@ export interface EntryBytes {
   readonly changes: readonly Change[];
 }
 
-/** Learns when a commit or read has no answer, so that the lane stops deciding ops. */
+/** Learns when a commit or read has no answer, so that the worker stops deciding ops. */
 export interface TermObserver {
   doubt(cause: ShardError): void;
   resolved(): void;
@@ -108,15 +108,15 @@ export class Term {
     clock: Clock,
     observer: TermObserver,
     keeper: LeaseKeeper,
-    identity: { process: ProcessIdentity; lane: number; id: string },
+    identity: { process: ProcessIdentity; worker: number; id: string },
   ): Promise<Term> {
-    const { process, lane, id } = identity;
+    const { process, worker, id } = identity;
     const { revision: born } = await store.range(termKey(''), termKey('0'), { limit: 1, keysOnly: true });
     const record: TermRecord = {
       process: process.id,
       address: process.address,
       version: process.version,
-      lane,
+      lane: worker,
       born,
       formats: READABLE_FORMATS,
       ...(process.tls && { tls: true }),

@@ -1,6 +1,6 @@
 /**
- * Runs the lanes in worker threads: a piscina pool with one worker for each
- * lane. Every task of a lane runs on that lane's worker. Batches take a channel of their
+ * Runs the workers in worker threads: a piscina pool with one worker for each
+ * worker. Every task of a worker runs on that worker's worker. Batches take a channel of their
  * own, because a task of the pool costs both threads more than most batches.
  *
  *   starting ─► running ─► stopping ─► stopped
@@ -9,7 +9,7 @@
  *                      its open requests are lost. The process has to exit, so that
  *                      another process (or this one after a restart) takes over.
  *
- * A task carries its lane in piscina's queue options, where the load balancer
+ * A task carries its worker in piscina's queue options, where the load balancer
  * finds it. Atomics are off: with them a worker blocks between tasks, and so
  * does its I/O.
  */
@@ -19,44 +19,44 @@ import { Piscina, queueOptionsSymbol } from 'piscina';
 import { Buffers } from '../channel/buffers.ts';
 import { MainEnd } from '../channel/channel.ts';
 import type {
-  LaneMessage,
-  LaneQuotas,
-  LaneShards,
-  LaneStart,
-  LaneTask,
+  WorkerMessage,
+  WorkerQuotas,
+  WorkerShards,
+  WorkerStart,
+  WorkerTask,
   SocketCounts,
 } from '../channel/messages.ts';
-import type { LaneGate } from './collector.ts';
+import type { WorkerGate } from './collector.ts';
 
-export interface LanesSettings {
-  readonly lanes: number;
-  /** URL of the worker's file, whose default export runs LaneTasks. */
-  readonly worker: string;
+export interface PoolSettings {
+  readonly workers: number;
+  /** URL of the worker's file, whose default export runs WorkerTasks. */
+  readonly entry: string;
   /** A worker died or threw. Called once. */
   onFailure(error: Error): void;
 }
 
-/** The start parameters of a lane, without those that the pool adds. */
-export type LaneSetup = Omit<LaneStart, 'kind' | 'lane' | 'lanes' | 'channel'>;
+/** The start parameters of a worker, without those that the pool adds. */
+export type WorkerSetup = Omit<WorkerStart, 'kind' | 'worker' | 'workers' | 'channel'>;
 
 /** More than can ever be in flight: the front's own limits refuse requests, never the pool. */
 const TASKS_PER_WORKER = 1_000_000;
-/** Handing over and stopping take a lane at most the request time-out; the pool waits this much longer. */
+/** Handing over and stopping take a worker at most the request timeout; the pool waits this much longer. */
 const TASK_SLACK_MS = 7_000;
 
-interface LaneOption {
-  readonly lane: number;
+interface WorkerOption {
+  readonly worker: number;
 }
 
-export class Lanes implements LaneGate {
+export class WorkerPool implements WorkerGate {
   /** For batches and answers. */
   readonly buffers = new Buffers();
-  private readonly settings: LanesSettings;
+  private readonly settings: PoolSettings;
   private readonly pool: Piscina;
   private readonly ends: MainEnd[] = [];
-  /** Thread id of each lane's worker. */
+  /** Thread id of each worker's worker. */
   private readonly threads: number[];
-  private readonly options: { readonly [queueOptionsSymbol]: LaneOption }[] = [];
+  private readonly options: { readonly [queueOptionsSymbol]: WorkerOption }[] = [];
   private taskTimeoutMs = TASK_SLACK_MS;
   private ending = false;
   private readonly fail = (error: unknown): void => {
@@ -65,50 +65,50 @@ export class Lanes implements LaneGate {
     this.settings.onFailure(error instanceof Error ? error : new Error(String(error)));
   };
 
-  constructor(settings: LanesSettings) {
+  constructor(settings: PoolSettings) {
     this.settings = settings;
     this.pool = new Piscina({
-      filename: settings.worker,
-      minThreads: settings.lanes,
-      maxThreads: settings.lanes,
+      filename: settings.entry,
+      minThreads: settings.workers,
+      maxThreads: settings.workers,
       concurrentTasksPerWorker: TASKS_PER_WORKER,
       maxQueue: TASKS_PER_WORKER,
       idleTimeout: Infinity,
       atomics: 'disabled',
       recordTiming: false,
-      loadBalancer: (task, workers) => {
-        const { lane } = task[queueOptionsSymbol] as LaneOption;
-        return workers.find((worker) => worker.id === this.threads[lane]) ?? null;
+      loadBalancer: (task, threads) => {
+        const { worker } = task[queueOptionsSymbol] as WorkerOption;
+        return threads.find((thread) => thread.id === this.threads[worker]) ?? null;
       },
     });
-    this.threads = this.pool.threads.map((worker) => worker.threadId);
-    for (let lane = 0; lane < settings.lanes; lane++) {
-      this.options.push({ [queueOptionsSymbol]: { lane } });
-      this.pool.threads[lane].on('exit', (code) =>
-        this.fail(new Error(`the thread of lane ${lane} exited with code ${code}`)),
+    this.threads = this.pool.threads.map((thread) => thread.threadId);
+    for (let worker = 0; worker < settings.workers; worker++) {
+      this.options.push({ [queueOptionsSymbol]: { worker } });
+      this.pool.threads[worker].on('exit', (code) =>
+        this.fail(new Error(`the thread of lane ${worker} exited with code ${code}`)),
       );
     }
     this.pool.on('error', this.fail);
   }
 
-  /** Starts a lane, which sends messages from then on; resolves when it is ready. `keeperPort` is transferred. */
+  /** Starts a worker, which sends messages from then on; resolves when it is ready. `keeperPort` is transferred. */
   async start(
-    lane: number,
-    setup: LaneSetup,
-    onMessage: (lane: number, message: LaneMessage) => void,
+    worker: number,
+    setup: WorkerSetup,
+    onMessage: (worker: number, message: WorkerMessage) => void,
   ): Promise<void> {
-    this.ends[lane] = new MainEnd(this.buffers, (message) => onMessage(lane, message));
+    this.ends[worker] = new MainEnd(this.buffers, (message) => onMessage(worker, message));
     this.taskTimeoutMs = setup.requestTimeoutMs + TASK_SLACK_MS;
-    const { channel } = this.ends[lane];
-    const task: LaneStart = { kind: 'start', lane, lanes: this.settings.lanes, channel, ...setup };
-    await this.run(lane, task, [channel.port, setup.keeperPort]);
+    const { channel } = this.ends[worker];
+    const task: WorkerStart = { kind: 'start', worker, workers: this.settings.workers, channel, ...setup };
+    await this.run(worker, task, [channel.port, setup.keeperPort]);
   }
 
-  send(lane: number, buffer: ArrayBuffer, length: number, seen: number, taken: () => void): void {
-    this.ends[lane].send(buffer, length, seen, taken);
+  send(worker: number, buffer: ArrayBuffer, length: number, seen: number, taken: () => void): void {
+    this.ends[worker].send(buffer, length, seen, taken);
   }
 
-  /** Tells the lanes which slots requests wait for, so that they take these over first. */
+  /** Tells the workers which slots requests wait for, so that they take these over first. */
   setWantedSlots(slots: Uint16Array): void {
     this.sendToAll({ kind: 'wanted', slots });
   }
@@ -118,44 +118,44 @@ export class Lanes implements LaneGate {
     for (const end of this.ends) end.connectionClosed(connection);
   }
 
-  /** Tells the lanes whether other processes can reach this one. */
+  /** Tells the workers whether other processes can reach this one. */
   setReachable(reachable: boolean, place?: string): void {
     this.sendToAll({ kind: 'reachable', reachable, place });
   }
 
-  /** Tells the lanes which other processes seem to have died. */
+  /** Tells the workers which other processes seem to have died. */
   setSilent(processes: readonly string[]): void {
     this.sendToAll({ kind: 'silent', processes });
   }
 
-  /** Tells the lanes which shards there are, and in which of them slots should be. */
-  setShards(change: Omit<LaneShards, 'kind'>): void {
+  /** Tells the workers which shards there are, and in which of them slots should be. */
+  setShards(change: Omit<WorkerShards, 'kind'>): void {
     this.sendToAll({ kind: 'shards', ...change });
   }
 
-  /** Tells the lanes what principals and namespaces may have. */
-  setQuotas(quotas: LaneQuotas['quotas']): void {
+  /** Tells the workers what principals and namespaces may have. */
+  setQuotas(quotas: WorkerQuotas['quotas']): void {
     this.sendToAll({ kind: 'quotas', quotas });
   }
 
-  /** Tells the first lane, which tells other processes, who has sockets open here. */
+  /** Tells the first worker, which tells other processes, who has sockets open here. */
   setSockets(sockets: SocketCounts): void {
     if (!this.ending && this.ends.length > 0)
       this.run(0, { kind: 'sockets', ...sockets }, []).catch(this.fail);
   }
 
-  /** Has the first lane note a TTL in the shards. */
-  noteTtl(ttlMs: number): void {
+  /** Has the first worker note a TTL in the shards. */
+  recordTtl(ttlMs: number): void {
     if (!this.ending) this.run(0, { kind: 'note', ttlMs }, []).catch(this.fail);
   }
 
-  /** Lets every lane hand its slots over to other processes, if there are any. Has a time-out; ops go on meanwhile. */
+  /** Lets every worker hand its slots over to other processes, if there are any. Has a timeout; ops go on meanwhile. */
   async handOverSlots(): Promise<void> {
     if (!this.ending)
-      await this.withTimeout(this.ends.map((_, lane) => this.run(lane, { kind: 'leave' }, [])));
+      await this.withTimeout(this.ends.map((_, worker) => this.run(worker, { kind: 'leave' }, [])));
   }
 
-  /** Lets every lane finish, with a time-out, then ends the threads. Answers arrive until then. */
+  /** Lets every worker finish, with a timeout, then ends the threads. Answers arrive until then. */
   async stop(): Promise<void> {
     if (!this.ending) await this.finish();
     this.ending = true;
@@ -165,16 +165,16 @@ export class Lanes implements LaneGate {
 
   private async finish(): Promise<void> {
     await this.withTimeout(
-      this.ends.map(async (end, lane) => {
+      this.ends.map(async (end, worker) => {
         while (end.countUntaken() > 0 && !this.ending) await turn();
-        if (!this.ending) await this.run(lane, { kind: 'stop' }, []);
+        if (!this.ending) await this.run(worker, { kind: 'stop' }, []);
       }),
     );
     // The last answers travel on other ports, which are read in the next event-loop turn.
     await turn();
   }
 
-  /** Waits for the tasks, with a time-out for a lane that hangs: lanes have their own time-outs. */
+  /** Waits for the tasks, with a timeout for a worker that hangs: workers have their own timeouts. */
   private async withTimeout(tasks: readonly Promise<unknown>[]): Promise<void> {
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise<void>((resolve) => {
@@ -184,14 +184,14 @@ export class Lanes implements LaneGate {
     clearTimeout(timer);
   }
 
-  private sendToAll(task: LaneTask): void {
+  private sendToAll(task: WorkerTask): void {
     if (this.ending) return;
-    for (let lane = 0; lane < this.ends.length; lane++) {
-      this.run(lane, { ...task }, []).catch(this.fail);
+    for (let worker = 0; worker < this.ends.length; worker++) {
+      this.run(worker, { ...task }, []).catch(this.fail);
     }
   }
 
-  private run(lane: number, task: LaneTask, transferList: TransferListItem[]): Promise<unknown> {
-    return this.pool.run(Object.assign(task, this.options[lane]), { transferList });
+  private run(worker: number, task: WorkerTask, transferList: TransferListItem[]): Promise<unknown> {
+    return this.pool.run(Object.assign(task, this.options[worker]), { transferList });
   }
 }

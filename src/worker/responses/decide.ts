@@ -10,24 +10,24 @@ import { Outcome } from '../../lock/outcome.ts';
 import type { Slot } from '../../lock/slot.ts';
 import { Kind, Mode, type Op, OpFlag } from '../../platform/op.ts';
 import {
-  Answer,
+  OpResponse,
   CLAIM_EXPIRES_AT,
   Event,
   HOLDER_EXPIRES_AT,
   Section,
   STATE_HOLDER_EXPIRES_AT,
   VERDICT_EXPIRES_AT,
-  writeAnswer,
+  writeResponse,
 } from '../../protocol/binary/response.ts';
 import { GrowingBytes } from '../../protocol/bytes.ts';
 import { addSessionSlot } from '../../protocol/binary/session-slots.ts';
 import type { Activity } from '../activity/activity.ts';
-import { describeClaim, describeDelay, describeHolder, describePlace, writeLock } from './describe.ts';
+import { describeClaim, describeDelay, describeHolder, describeClaimEntry, writeLock } from './describe.ts';
 import type { NotificationWriter } from './notification-writer.ts';
-import { AnswerFlag, type Round } from './round.ts';
+import { ResponseFlag, type Round } from './round.ts';
 import { recipientOf } from './watches.ts';
 
-/** Refusals because others hold the lock, or want it too. */
+/** Rejections because others hold the lock, or want it too. */
 const CONTENTION: ReadonlySet<number> = new Set([
   CODES.lock_held.wire,
   CODES.mode_conflict.wire,
@@ -35,7 +35,7 @@ const CONTENTION: ReadonlySet<number> = new Set([
 ]);
 
 const outcome = new Outcome();
-const answer = new Answer();
+const response = new OpResponse();
 const detail = new GrowingBytes();
 const encoder = new TextEncoder();
 
@@ -61,32 +61,32 @@ export function decide(slot: Slot, op: Op, now: number, notifications: Notificat
   round.effects.begins(op);
   apply(slot, op, now, round.effects, outcome, notifications);
   round.effects.begins(undefined);
-  answer.id = op.id;
-  answer.status = outcome.status;
-  answer.code = outcome.code;
-  answer.sections = 0;
+  response.id = op.id;
+  response.status = outcome.status;
+  response.code = outcome.code;
+  response.sections = 0;
   timeAt = 0;
   const isWhole = (op.flags & OpFlag.waiters) !== 0 || outcome.holders > 1 || outcome.retryAfterMs > 0;
   if (op.kind === Kind.get && outcome.code === 0 && isWhole) {
     const row = findLock(slot, op.bytes, op.keyAt, op.keyLength, op.hash);
-    round.add(op, 0, 0, writeLock(round, answer, slot, row, now, (op.flags & OpFlag.waiters) !== 0));
+    round.add(op, 0, 0, writeLock(round, response, slot, row, now, (op.flags & OpFlag.waiters) !== 0));
     return outcome.changed;
   }
   let flags: number;
   if (op.kind === Kind.acquire) count(op, notifications.activity);
   if (outcome.queued !== 0) flags = describeWait();
   else if (outcome.code !== 0) {
-    flags = describeRefusal(slot);
-    if (outcome.code === CODES.lock_held.wire) notifications.refusedRequests?.see(op);
+    flags = describeRejection(slot);
+    if (outcome.code === CODES.lock_held.wire) notifications.rejectedRequests?.see(op);
   } else flags = describe(slot, op, notifications);
-  const start = writeAnswer(round.answers, answer);
+  const start = writeResponse(round.responses, response);
   const i = round.add(op, outcome.code, flags, start);
-  if (flags & AnswerFlag.isEvent) round.since[i] = Infinity;
+  if (flags & ResponseFlag.isEvent) round.since[i] = Infinity;
   round.row[i] = outcome.row;
   round.fencingToken[i] = outcome.fencingToken;
   round.ttlMs[i] = outcome.ttlMs;
   round.expiresAt[i] = start + timeAt;
-  if (flags & AnswerFlag.promisesClaim) round.promisedUntil[i] = slot.claims.promisedUntil(outcome.row);
+  if (flags & ResponseFlag.promisesClaim) round.promisedUntil[i] = slot.claims.promisedUntil(outcome.row);
   return outcome.changed;
 }
 
@@ -108,36 +108,36 @@ export function isShed(slot: Slot, op: Op): boolean {
 }
 
 /** Answers `op` with the error `code`; the op has no effect. `why`: more than the code says. */
-export function refuse(round: Round, op: Op, code: number, why = ''): void {
-  round.add(op, code, 0, writeRefusal(round, op.id, code, why));
+export function reject(round: Round, op: Op, code: number, why = ''): void {
+  round.add(op, code, 0, writeRejection(round, op.id, code, why));
 }
 
 /** Writes an answer with the error `code`. Returns its offset. */
-export function writeRefusal(round: Round, id: number, code: number, why = ''): number {
-  answer.id = id;
-  answer.status = CODES[codeOfWire(code) ?? 'internal'].status;
-  answer.code = code;
-  answer.sections = Section.queue;
-  answer.queueLength = 0;
-  answer.retryAfterMs = LIMITS.retryAfterMs;
+export function writeRejection(round: Round, id: number, code: number, why = ''): number {
+  response.id = id;
+  response.status = CODES[codeOfWire(code) ?? 'internal'].status;
+  response.code = code;
+  response.sections = Section.queue;
+  response.queueLength = 0;
+  response.retryAfterMs = LIMITS.retryAfterMs;
   if (why !== '') {
-    answer.sections |= Section.detail;
-    answer.detailBytes = encoder.encode(why);
-    answer.detailAt = 0;
-    answer.detailLength = answer.detailBytes.length;
+    response.sections |= Section.detail;
+    response.detailBytes = encoder.encode(why);
+    response.detailAt = 0;
+    response.detailLength = response.detailBytes.length;
   }
-  return writeAnswer(round.answers, answer);
+  return writeResponse(round.responses, response);
 }
 
-/** Describes an op that succeeded. Returns AnswerFlags. */
+/** Describes an op that succeeded. Returns ResponseFlags. */
 function describe(slot: Slot, op: Op, notifications: NotificationWriter): number {
   switch (op.kind) {
     case Kind.acquire:
     case Kind.renew:
       return (
-        AnswerFlag.hasEffect |
-        describeClaim(answer, slot, outcome.row, op.flags) |
-        (outcome.armable ? AnswerFlag.startsTtl : 0)
+        ResponseFlag.hasEffect |
+        describeClaim(response, slot, outcome.row, op.flags) |
+        (outcome.armable ? ResponseFlag.startsTtl : 0)
       );
     case Kind.get:
       return describeState(slot);
@@ -145,15 +145,15 @@ function describe(slot: Slot, op: Op, notifications: NotificationWriter): number
       return describeVerdict();
     case Kind.release:
       notifications.counters.recordHold(outcome.heldMs);
-      return AnswerFlag.hasEffect;
+      return ResponseFlag.hasEffect;
     case Kind.cancel:
-      return AnswerFlag.hasEffect;
+      return ResponseFlag.hasEffect;
     case Kind.force:
     case Kind.stubEnd:
-      answer.sections = Section.queue;
-      answer.queueLength = outcome.released;
-      answer.retryAfterMs = 0;
-      return AnswerFlag.hasEffect;
+      response.sections = Section.queue;
+      response.queueLength = outcome.released;
+      response.retryAfterMs = 0;
+      return ResponseFlag.hasEffect;
     default:
       return describeSession(slot, op);
   }
@@ -162,29 +162,29 @@ function describe(slot: Slot, op: Op, notifications: NotificationWriter): number
 /** Describes ops on sessions in their own slots, and on their stubs. */
 function describeSession(slot: Slot, op: Op): number {
   if (op.kind === Kind.sessionEnd || op.kind === Kind.sessionActivate || op.kind === Kind.confirm)
-    return AnswerFlag.hasEffect | describeSlots();
+    return ResponseFlag.hasEffect | describeSlots();
   const isRead = op.kind === Kind.sessionGet;
-  let flags = describeClaim(answer, slot, outcome.row, 0);
+  let flags = describeClaim(response, slot, outcome.row, 0);
   // A session has no fencing token: its row's number is only internal.
-  answer.fencingToken = 0;
+  response.fencingToken = 0;
   timeAt = CLAIM_EXPIRES_AT;
   if (isRead) {
-    flags = AnswerFlag.hasTimes | AnswerFlag.hasWaitedMs;
-    answer.sections |= Section.labels;
-    answer.mode = Mode.exclusive;
-    answer.limit = 0;
-    answer.ownerBytes = slot.claims.bytes;
-    answer.ownerAt = slot.claims.ownerAt(outcome.row);
-    answer.ownerLength = slot.claims.ownerLength(outcome.row);
-    answer.sessionLength = 0;
+    flags = ResponseFlag.hasTimes | ResponseFlag.hasWaitedMs;
+    response.sections |= Section.labels;
+    response.mode = Mode.exclusive;
+    response.limit = 0;
+    response.ownerBytes = slot.claims.bytes;
+    response.ownerAt = slot.claims.ownerAt(outcome.row);
+    response.ownerLength = slot.claims.ownerLength(outcome.row);
+    response.sessionLength = 0;
   } else {
-    flags |= outcome.armable ? AnswerFlag.hasEffect | AnswerFlag.startsTtl : AnswerFlag.hasEffect;
+    flags |= outcome.armable ? ResponseFlag.hasEffect | ResponseFlag.startsTtl : ResponseFlag.hasEffect;
   }
   if (op.kind === Kind.stubRenew) {
     // The number of locks that the session has in this slot.
-    answer.sections |= Section.queue;
-    answer.queueLength = slot.extras.boundRows.get(outcome.row)?.size ?? 0;
-    answer.retryAfterMs = 0;
+    response.sections |= Section.queue;
+    response.queueLength = slot.extras.boundRows.get(outcome.row)?.size ?? 0;
+    response.retryAfterMs = 0;
   }
   if (op.kind === Kind.sessionJoin) {
     detail.reset();
@@ -206,43 +206,43 @@ function describeSlots(): number {
 }
 
 function attachDetail(): void {
-  answer.sections |= Section.detail;
-  answer.detailBytes = detail.bytes;
-  answer.detailAt = 0;
-  answer.detailLength = detail.length;
+  response.sections |= Section.detail;
+  response.detailBytes = detail.bytes;
+  response.detailAt = 0;
+  response.detailLength = detail.length;
 }
 
 /** Describes a request that waits: its position in the queue. */
 function describeWait(): number {
-  answer.status = Event.queued;
-  answer.code = 0;
-  answer.sections = Section.queue;
-  answer.queueLength = outcome.queued;
-  answer.retryAfterMs = 0;
-  return AnswerFlag.isEvent;
+  response.status = Event.queued;
+  response.code = 0;
+  response.sections = Section.queue;
+  response.queueLength = outcome.queued;
+  response.retryAfterMs = 0;
+  return ResponseFlag.isEvent;
 }
 
-function describeRefusal(slot: Slot): number {
+function describeRejection(slot: Slot): number {
   const { code } = outcome;
-  answer.queueLength = outcome.queueLength;
-  answer.retryAfterMs = outcome.retryAfterMs || LIMITS.retryAfterMs;
+  response.queueLength = outcome.queueLength;
+  response.retryAfterMs = outcome.retryAfterMs || LIMITS.retryAfterMs;
   if (code === CODES.lock_held.wire) {
     timeAt = HOLDER_EXPIRES_AT;
-    const flags = describeHolder(answer, slot, outcome.row);
-    if (outcome.retryAfterMs > 0) describeDelay(answer, outcome.retryAfterMs, outcome.row !== 0);
+    const flags = describeHolder(response, slot, outcome.row);
+    if (outcome.retryAfterMs > 0) describeDelay(response, outcome.retryAfterMs, outcome.row !== 0);
     return flags;
   }
   if (code === CODES.mode_conflict.wire) {
-    const flags = outcome.row === 0 ? 0 : describeHolder(answer, slot, outcome.row);
-    answer.sections &= ~Section.queue;
-    answer.sections |= Section.detail;
-    answer.detailBytes = encoder.encode(describeMode(outcome.mode, outcome.limit));
-    answer.detailAt = 0;
-    answer.detailLength = answer.detailBytes.length;
+    const flags = outcome.row === 0 ? 0 : describeHolder(response, slot, outcome.row);
+    response.sections &= ~Section.queue;
+    response.sections |= Section.detail;
+    response.detailBytes = encoder.encode(describeMode(outcome.mode, outcome.limit));
+    response.detailAt = 0;
+    response.detailLength = response.detailBytes.length;
     timeAt = HOLDER_EXPIRES_AT;
     return flags;
   }
-  if (CODES[codeOfWire(code)!].retryable) answer.sections = Section.queue;
+  if (CODES[codeOfWire(code)!].retryable) response.sections = Section.queue;
   return 0;
 }
 
@@ -255,25 +255,25 @@ function describeMode(mode: number, limit: number): string {
 function describeState(slot: Slot): number {
   const { row } = outcome;
   const { claims } = slot;
-  answer.sections = Section.state;
-  answer.queueLength = outcome.queueLength;
-  answer.revision = slot.counter;
-  answer.holderCount = outcome.holders;
-  answer.mode = row === 0 ? outcome.mode : claims.mode(row);
-  answer.limit = row === 0 ? outcome.limit : claims.limit(row);
+  response.sections = Section.state;
+  response.queueLength = outcome.queueLength;
+  response.revision = slot.counter;
+  response.holderCount = outcome.holders;
+  response.mode = row === 0 ? outcome.mode : claims.mode(row);
+  response.limit = row === 0 ? outcome.limit : claims.limit(row);
   if (row === 0) return 0;
-  describePlace(answer, slot, row);
+  describeClaimEntry(response, slot, row);
   timeAt = STATE_HOLDER_EXPIRES_AT;
-  return AnswerFlag.hasTimes;
+  return ResponseFlag.hasTimes;
 }
 
 function describeVerdict(): number {
-  answer.sections = Section.verdict;
-  answer.current = outcome.current;
-  answer.fencingToken = outcome.current ? outcome.fencingToken : 0;
-  answer.expiresInMs = 0;
+  response.sections = Section.verdict;
+  response.current = outcome.current;
+  response.fencingToken = outcome.current ? outcome.fencingToken : 0;
+  response.expiresInMs = 0;
   timeAt = VERDICT_EXPIRES_AT;
-  return outcome.current ? AnswerFlag.hasTimes : 0;
+  return outcome.current ? ResponseFlag.hasTimes : 0;
 }
 
 /** Ends a watch. The watch and the cancel each get an answer. */
@@ -290,9 +290,9 @@ function cancelWatch(slot: Slot, op: Op, now: number, notifications: Notificatio
 }
 
 function writePlain(round: Round, id: number, status: number, code: number): number {
-  answer.id = id;
-  answer.status = status;
-  answer.code = code;
-  answer.sections = 0;
-  return writeAnswer(round.answers, answer);
+  response.id = id;
+  response.status = status;
+  response.code = code;
+  response.sections = 0;
+  return writeResponse(round.responses, response);
 }

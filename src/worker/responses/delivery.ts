@@ -7,26 +7,26 @@
  *   an error code     the op has no effect and never will
  *   outcome_unknown   the op may have taken effect; with the token if the server made it
  *
- * Events and interim answers (AnswerFlag.isEvent) leave as decided or not at all.
+ * Events and interim answers (ResponseFlag.isEvent) leave as decided or not at all.
  */
 import { CODES, codeOfWire } from '../../platform/errors.ts';
 import { LIMITS, ttlPadMs } from '../../platform/limits.ts';
 import type { Slot } from '../../lock/slot.ts';
-import type { LaneCounters } from '../../platform/metrics/counters.ts';
+import type { WorkerCounters } from '../../platform/metrics/counters.ts';
 import {
-  Answer,
-  AnswerBytes,
+  OpResponse,
+  ResponseBytes,
   CLAIM_EXPIRES_AT,
   CLAIM_WAITED_AT,
-  readAnswer,
+  readResponse,
   Section,
-  writeAnswer,
+  writeResponse,
 } from '../../protocol/binary/response.ts';
-import { AnswerRuns, NO_RUN } from '../../protocol/binary/response-runs.ts';
+import { ResponseRuns, NO_RUN } from '../../protocol/binary/response-runs.ts';
 import type { Buffers } from '../channel/buffers.ts';
-import { GROUP_HEAD_BYTES, type LaneMessage } from '../channel/messages.ts';
-import { AnswerMessages } from './response-messages.ts';
-import { AnswerFlag, type Round } from './round.ts';
+import { GROUP_HEAD_BYTES, type WorkerMessage } from '../channel/messages.ts';
+import { ResponseMessages } from './response-messages.ts';
+import { ResponseFlag, type Round } from './round.ts';
 
 /** When the round trip was sent and when its reply came (monotonic ms), and the number of its shard. */
 export interface RoundTimes {
@@ -35,14 +35,14 @@ export interface RoundTimes {
   readonly returnedAt: number;
 }
 
-/** What delivery needs of its lane. */
+/** What delivery needs of its worker. */
 export interface DeliveryHost {
-  /** The state of the slot that answers from this shard are about. undefined: the lane has none any more. */
+  /** The state of the slot that answers from this shard are about. undefined: the worker has none any more. */
   slotOf(slot: number, shard: number): Slot | undefined;
-  /** The lane is to call `expire` for the row at `at`. */
+  /** The worker is to call `expire` for the row at `at`. */
   scheduleExpiry(slot: Slot, row: number, at: number): void;
-  emit(message: LaneMessage): void;
-  readonly counters: LaneCounters;
+  emit(message: WorkerMessage): void;
+  readonly counters: WorkerCounters;
   readonly buffers: Buffers;
 }
 
@@ -50,23 +50,23 @@ export interface DeliveryHost {
 const RUN_BYTES_MAX = LIMITS.batchSealBytes - GROUP_HEAD_BYTES;
 /** The source of a run that is in `replaced`, not in the round's answers. */
 const REPLACED = 1;
-/** Refusals are not about the state of a slot. */
+/** Rejections are not about the state of a slot. */
 const NO_SHARD = -1;
 
 export class Delivery {
   private readonly host: DeliveryHost;
-  private readonly messages: AnswerMessages;
+  private readonly messages: ResponseMessages;
   /** Answers that are sent in place of the decided ones. */
-  private readonly replaced = new AnswerBytes();
-  private readonly answer = new Answer();
+  private readonly replaced = new ResponseBytes();
+  private readonly response = new OpResponse();
   /** By answer: the offset of its replacement in `replaced`; -1: it leaves as decided. */
   private replacementStart = new Int32Array(1_024);
   private replacementEnd = new Int32Array(1_024);
-  private readonly runs = new AnswerRuns(RUN_BYTES_MAX);
+  private readonly runs = new ResponseRuns(RUN_BYTES_MAX);
 
   constructor(host: DeliveryHost) {
     this.host = host;
-    this.messages = new AnswerMessages(host);
+    this.messages = new ResponseMessages(host);
   }
 
   /** Sends all answers of the round as decided. */
@@ -76,20 +76,20 @@ export class Delivery {
       this.startTtl(slot, row, fencingToken, ttlMs, times);
     for (let i = 0; i < round.count; i++) {
       const flags = round.flags[i];
-      if (flags & AnswerFlag.startsTtl)
+      if (flags & ResponseFlag.startsTtl)
         this.startTtl(round.slot[i], round.row[i], round.fencingToken[i], round.ttlMs[i], times);
-      if (flags & AnswerFlag.sent) continue;
-      if (flags & AnswerFlag.hasTimes) this.fillTimes(round, i, times);
+      if (flags & ResponseFlag.sent) continue;
+      if (flags & ResponseFlag.hasTimes) this.fillTimes(round, i, times);
       this.append(round, i, times.returnedAt);
     }
     this.fillHolderTimes(round, times);
     this.send(round);
   }
 
-  /** Sends refusals that need no round trip, and empties the round. */
-  refuse(refusals: Round, now: number): void {
-    this.succeed(refusals, { shard: NO_SHARD, sentAt: now, returnedAt: now });
-    refusals.reset();
+  /** Sends rejections that need no round trip, and empties the round. */
+  reject(rejections: Round, now: number): void {
+    this.succeed(rejections, { shard: NO_SHARD, sentAt: now, returnedAt: now });
+    rejections.reset();
   }
 
   /**
@@ -101,8 +101,8 @@ export class Delivery {
     if (round.waiting === 0) return;
     this.begin(round.count);
     for (let i = 0; i < round.count; i++) {
-      if (round.flags[i] & AnswerFlag.sent || round.since[i] > before) continue;
-      const unknown = !certain && (round.flags[i] & AnswerFlag.hasEffect) !== 0;
+      if (round.flags[i] & ResponseFlag.sent || round.since[i] > before) continue;
+      const unknown = !certain && (round.flags[i] & ResponseFlag.hasEffect) !== 0;
       this.replace(round, i, unknown ? CODES.outcome_unknown.wire : code);
       this.append(round, i, now);
     }
@@ -139,7 +139,7 @@ export class Delivery {
   }
 
   private fillHolderTimes(round: Round, { shard, returnedAt: now }: RoundTimes): void {
-    const { view } = round.answers;
+    const { view } = round.responses;
     for (const { at, slot, row, fencingToken } of round.holderTimes) {
       const claims = this.host.slotOf(slot, shard)?.claims;
       if (claims === undefined || !claims.hasNumber(row, fencingToken)) continue;
@@ -152,11 +152,11 @@ export class Delivery {
     const claims = this.host.slotOf(round.slot[i], times.shard)?.claims;
     const row = round.row[i];
     const isHeld = claims !== undefined && claims.hasNumber(row, round.fencingToken[i]);
-    const { view } = round.answers;
-    if ((round.flags[i] & AnswerFlag.promisesClaim) === 0) {
+    const { view } = round.responses;
+    if ((round.flags[i] & ResponseFlag.promisesClaim) === 0) {
       const left = isHeld ? Math.max(0, Math.floor(claims.promisedUntil(row) - returnedAt)) : 0;
       view.setUint32(round.expiresAt[i], left, true);
-      if (round.flags[i] & AnswerFlag.hasWaitedMs) fillWaited(round, i, returnedAt);
+      if (round.flags[i] & ResponseFlag.hasWaitedMs) fillWaited(round, i, returnedAt);
       return;
     }
     const left = Math.floor((isHeld ? claims.promisedUntil(row) : promiseOf(round, i, times)) - returnedAt);
@@ -170,32 +170,32 @@ export class Delivery {
 
   /** Writes an answer with `code` that is sent in place of the decided one. */
   private replace(round: Round, i: number, code: number): void {
-    const answer = this.answer;
+    const response = this.response;
     const definition = CODES[codeOfWire(code) ?? 'internal'];
     let sections = 0;
-    if (code === CODES.outcome_unknown.wire && round.flags[i] & AnswerFlag.hasToken) {
-      readAnswer(round.answers, round.start[i], answer);
+    if (code === CODES.outcome_unknown.wire && round.flags[i] & ResponseFlag.hasToken) {
+      readResponse(round.responses, round.start[i], response);
       sections = Section.token;
     }
     if (code !== CODES.outcome_unknown.wire && definition.retryable) {
       sections |= Section.queue;
-      answer.queueLength = 0;
-      answer.retryAfterMs = LIMITS.retryAfterMs;
+      response.queueLength = 0;
+      response.retryAfterMs = LIMITS.retryAfterMs;
     }
-    answer.id = round.id[i];
-    answer.status = definition.status;
-    answer.code = code;
-    answer.sections = sections;
+    response.id = round.id[i];
+    response.status = definition.status;
+    response.code = code;
+    response.sections = sections;
     round.code[i] = code;
-    this.replacementStart[i] = writeAnswer(this.replaced, answer);
+    this.replacementStart[i] = writeResponse(this.replaced, response);
     this.replacementEnd[i] = this.replaced.length;
   }
 
   /** Counts the answer and appends its bytes to the runs of its connection. */
   private append(round: Round, i: number, now: number): void {
-    round.flags[i] |= AnswerFlag.sent;
+    round.flags[i] |= ResponseFlag.sent;
     round.waiting--;
-    if ((round.flags[i] & AnswerFlag.isEvent) === 0) {
+    if ((round.flags[i] & ResponseFlag.isEvent) === 0) {
       this.host.counters.countOp(round.kind[i], round.code[i]);
       this.host.counters.recordDuration(round.kind[i], now - round.receivedAt[i]);
     }
@@ -208,7 +208,7 @@ export class Delivery {
     const { runs } = this;
     for (const [connection, first] of runs.firstOf) {
       for (let run = first; run !== NO_RUN; run = runs.next[run]) {
-        const from = runs.source[run] === REPLACED ? this.replaced.bytes : round.answers.bytes;
+        const from = runs.source[run] === REPLACED ? this.replaced.bytes : round.responses.bytes;
         this.messages.add(connection, from.subarray(runs.start[run], runs.end[run]));
       }
     }
@@ -219,7 +219,7 @@ export class Delivery {
 
 function fillWaited(round: Round, i: number, now: number): void {
   const waitedMs = Math.max(0, Math.floor(now - round.receivedAt[i]));
-  round.answers.view.setUint32(round.start[i] + CLAIM_WAITED_AT, waitedMs, true);
+  round.responses.view.setUint32(round.start[i] + CLAIM_WAITED_AT, waitedMs, true);
 }
 
 /**
@@ -230,6 +230,6 @@ function fillWaited(round: Round, i: number, now: number): void {
  */
 function promiseOf(round: Round, i: number, times: RoundTimes): number {
   const before = round.promisedUntil[i];
-  if (round.flags[i] & AnswerFlag.startsTtl) return times.sentAt + round.ttlMs[i];
+  if (round.flags[i] & ResponseFlag.startsTtl) return times.sentAt + round.ttlMs[i];
   return before === 0 ? round.receivedAt[i] + round.ttlMs[i] : before;
 }

@@ -10,104 +10,104 @@ import { MODE_NAMES, type Op, OpFlag } from '../../platform/op.ts';
 import { endAged } from '../../protocol/binary/aged-response.ts';
 import {
   addDelay,
-  addPlace,
+  addClaimEntry,
   addWaiting,
-  Answer,
-  beginStateAnswer,
-  endAnswer,
-  placeExpiresAt,
+  OpResponse,
+  beginStateResponse,
+  endResponse,
+  entryExpiresAt,
   Section,
 } from '../../protocol/binary/response.ts';
 import type { GrowingBytes } from '../../protocol/bytes.ts';
 import { decodeText } from '../../protocol/field-checks.ts';
-import { AnswerFlag, type HolderTime, type Round } from './round.ts';
+import { ResponseFlag, type HolderTime, type Round } from './round.ts';
 
 const encoder = new TextEncoder();
-const aged = new Answer();
+const aged = new OpResponse();
 const NAMESPACE_END = 0;
 const CONTROL_END = 0x20;
 
-/** Describes the claim in `row` to its holder, who asked for it with `opFlags`. Returns AnswerFlags. */
-export function describeClaim(answer: Answer, slot: Slot, row: number, opFlags: number): number {
+/** Describes the claim in `row` to its holder, who asked for it with `opFlags`. Returns ResponseFlags. */
+export function describeClaim(response: OpResponse, slot: Slot, row: number, opFlags: number): number {
   const { claims } = slot;
-  answer.sections = Section.claim;
-  answer.fencingToken = claims.fencingToken(row);
-  answer.ttlMs = claims.effectiveTtlMs(row);
-  answer.waitedMs = 0;
-  answer.expiresInMs = 0;
-  let flags = AnswerFlag.promisesClaim | AnswerFlag.hasTimes;
+  response.sections = Section.claim;
+  response.fencingToken = claims.fencingToken(row);
+  response.ttlMs = claims.effectiveTtlMs(row);
+  response.waitedMs = 0;
+  response.expiresInMs = 0;
+  let flags = ResponseFlag.promisesClaim | ResponseFlag.hasTimes;
   if (opFlags & OpFlag.madeToken) {
-    describeToken(answer, slot, row);
-    flags |= AnswerFlag.hasToken;
+    describeToken(response, slot, row);
+    flags |= ResponseFlag.hasToken;
   }
   if (opFlags & OpFlag.full) {
-    answer.sections |= Section.labels;
-    answer.mode = claims.mode(row);
-    answer.limit = claims.limit(row);
-    describeOwner(answer, slot, row);
-    describeSession(answer, slot, row);
+    response.sections |= Section.labels;
+    response.mode = claims.mode(row);
+    response.limit = claims.limit(row);
+    describeOwner(response, slot, row);
+    describeSession(response, slot, row);
   }
   return flags;
 }
 
 /** Adds the token of the claim in `row`. */
-export function describeToken(answer: Answer, { claims }: Slot, row: number): void {
-  answer.sections |= Section.token;
-  answer.tokenBytes = claims.bytes;
-  answer.tokenAt = claims.tokenAt(row);
-  answer.tokenLength = claims.tokenLength(row);
+export function describeToken(response: OpResponse, { claims }: Slot, row: number): void {
+  response.sections |= Section.token;
+  response.tokenBytes = claims.bytes;
+  response.tokenAt = claims.tokenAt(row);
+  response.tokenLength = claims.tokenLength(row);
 }
 
-function describeOwner(answer: Answer, { claims }: Slot, row: number): void {
-  answer.ownerBytes = claims.bytes;
-  answer.ownerAt = claims.ownerAt(row);
-  answer.ownerLength = claims.ownerLength(row);
+function describeOwner(response: OpResponse, { claims }: Slot, row: number): void {
+  response.ownerBytes = claims.bytes;
+  response.ownerAt = claims.ownerAt(row);
+  response.ownerLength = claims.ownerLength(row);
 }
 
 /** Adds the id of the claim's session, which is in the key of the session's stub, behind STUB_KEY. */
-function describeSession(answer: Answer, { claims }: Slot, row: number): void {
+function describeSession(response: OpResponse, { claims }: Slot, row: number): void {
   const stub = claims.stub(row);
-  answer.sessionLength = 0;
+  response.sessionLength = 0;
   if (stub === 0) return;
   const at = claims.keyAt(stub);
   const end = at + claims.keyLength(stub);
-  answer.sessionBytes = claims.bytes;
-  answer.sessionAt = nameAt(claims.bytes, at, end) + 1;
-  answer.sessionLength = end - answer.sessionAt;
+  response.sessionBytes = claims.bytes;
+  response.sessionAt = nameAt(claims.bytes, at, end) + 1;
+  response.sessionLength = end - response.sessionAt;
 }
 
-/** Says why a claim is refused: the holder in `row` (0: none is shown) and the queue. Returns AnswerFlags. */
-export function describeHolder(answer: Answer, slot: Slot, row: number): number {
+/** Says why a claim is refused: the holder in `row` (0: none is shown) and the queue. Returns ResponseFlags. */
+export function describeHolder(response: OpResponse, slot: Slot, row: number): number {
   const { claims } = slot;
-  answer.sections |= Section.queue;
+  response.sections |= Section.queue;
   if (row === 0) return 0;
-  answer.sections |= Section.holder;
-  answer.fencingToken = claims.fencingToken(row);
-  answer.mode = claims.mode(row);
-  answer.expiresInMs = 0;
-  describeOwner(answer, slot, row);
-  return AnswerFlag.hasTimes;
+  response.sections |= Section.holder;
+  response.fencingToken = claims.fencingToken(row);
+  response.mode = claims.mode(row);
+  response.expiresInMs = 0;
+  describeOwner(response, slot, row);
+  return ResponseFlag.hasTimes;
 }
 
 /** Says that nobody gets the lock for so long, whether or not somebody holds it. */
-export function describeDelay(answer: Answer, delayMs: number, isHeld: boolean): void {
+export function describeDelay(response: OpResponse, delayMs: number, isHeld: boolean): void {
   const state = isHeld ? 'held, and delayed after another' : 'free, but delayed after its last';
   const text = `The lock is ${state} holder: nobody gets it for another ${delayMs} ms.`;
-  answer.retryAfterMs = delayMs;
-  answer.sections |= Section.detail;
-  answer.detailBytes = encoder.encode(text);
-  answer.detailAt = 0;
-  answer.detailLength = answer.detailBytes.length;
+  response.retryAfterMs = delayMs;
+  response.sections |= Section.detail;
+  response.detailBytes = encoder.encode(text);
+  response.detailAt = 0;
+  response.detailLength = response.detailBytes.length;
 }
 
 /** Adds the name of the lock of `row` as the detail, without its namespace. */
-export function describeName(answer: Answer, { claims }: Slot, row: number): void {
+export function describeName(response: OpResponse, { claims }: Slot, row: number): void {
   const at = claims.keyAt(row);
   const end = at + claims.keyLength(row);
-  answer.sections |= Section.detail;
-  answer.detailBytes = claims.bytes;
-  answer.detailAt = nameAt(claims.bytes, at, end);
-  answer.detailLength = end - answer.detailAt;
+  response.sections |= Section.detail;
+  response.detailBytes = claims.bytes;
+  response.detailAt = nameAt(claims.bytes, at, end);
+  response.detailLength = end - response.detailAt;
 }
 
 /** Offset where the name begins in a key. Keys of sessions and stubs begin with a control character, and their ids may have any byte. */
@@ -118,36 +118,36 @@ function nameAt(bytes: Uint8Array, at: number, end: number): number {
 }
 
 /** Describes the lock of `row` (0: no holder and no waiter), without the single holders. */
-export function describeLock(answer: Answer, slot: Slot, row: number): void {
+export function describeLock(response: OpResponse, slot: Slot, row: number): void {
   const { claims } = slot;
-  answer.mode = 0;
-  answer.limit = 0;
-  answer.queueLength = row === 0 ? 0 : queueLength(slot, row);
-  answer.revision = slot.counter;
-  answer.holderCount = 0;
+  response.mode = 0;
+  response.limit = 0;
+  response.queueLength = row === 0 ? 0 : queueLength(slot, row);
+  response.revision = slot.counter;
+  response.holderCount = 0;
   for (const holder of holdersOf(slot, row)) {
-    if (answer.holderCount === 0) {
-      answer.mode = claims.mode(holder);
-      answer.limit = claims.limit(holder);
+    if (response.holderCount === 0) {
+      response.mode = claims.mode(holder);
+      response.limit = claims.limit(holder);
     }
-    answer.holderCount++;
+    response.holderCount++;
   }
-  if (answer.holderCount > 0 || answer.queueLength === 0) return;
+  if (response.holderCount > 0 || response.queueLength === 0) return;
   const [waiter] = slot.contendedLockOf(row)!.waiters;
-  answer.mode = claims.mode(waiter);
-  answer.limit = claims.limit(waiter);
+  response.mode = claims.mode(waiter);
+  response.limit = claims.limit(waiter);
 }
 
 /** Describes the holder in `row` as one entry of a lock's state. */
-export function describePlace(answer: Answer, slot: Slot, row: number): void {
+export function describeClaimEntry(response: OpResponse, slot: Slot, row: number): void {
   const { claims } = slot;
-  answer.fencingToken = claims.fencingToken(row);
-  answer.expiresInMs = 0;
-  answer.mode = claims.mode(row);
-  describeOwner(answer, slot, row);
-  answer.metadataBytes = claims.bytes;
-  answer.metadataAt = claims.metadataAt(row);
-  answer.metadataLength = claims.metadataLength(row);
+  response.fencingToken = claims.fencingToken(row);
+  response.expiresInMs = 0;
+  response.mode = claims.mode(row);
+  describeOwner(response, slot, row);
+  response.metadataBytes = claims.bytes;
+  response.metadataAt = claims.metadataAt(row);
+  response.metadataLength = claims.metadataLength(row);
 }
 
 /**
@@ -156,25 +156,25 @@ export function describePlace(answer: Answer, slot: Slot, row: number): void {
  */
 export function writeLock(
   round: Round,
-  answer: Answer,
+  response: OpResponse,
   slot: Slot,
   row: number,
   now: number,
   withWaiters = false,
 ): number {
-  describeLock(answer, slot, row);
-  const out = round.answers;
-  const start = beginStateAnswer(out, answer);
+  describeLock(response, slot, row);
+  const out = round.responses;
+  const start = beginStateResponse(out, response);
   for (const holder of holdersOf(slot, row)) {
-    describePlace(answer, slot, holder);
-    const at = placeExpiresAt(addPlace(out, answer));
-    const time: HolderTime = { at, slot: slot.number, row: holder, fencingToken: answer.fencingToken };
+    describeClaimEntry(response, slot, holder);
+    const at = entryExpiresAt(addClaimEntry(out, response));
+    const time: HolderTime = { at, slot: slot.number, row: holder, fencingToken: response.fencingToken };
     round.holderTimes.push(time);
   }
   const delayMs = delayLeftMs(slot, row, now);
   if (withWaiters) addWaiting(out, start, delayMs, encoder.encode(describeWaiting(slot, row, now)));
   else if (delayMs > 0) addDelay(out, start, delayMs);
-  return endAnswer(out, start);
+  return endResponse(out, start);
 }
 
 /** Says for how long the oldest claim has been held, and who waits, as members of a JSON object. */
@@ -200,11 +200,11 @@ export function writeAgedLock(out: GrowingBytes, slot: Slot, op: Op, now: number
   aged.id = op.id;
   aged.status = 200;
   describeLock(aged, slot, row);
-  const start = beginStateAnswer(out, aged);
+  const start = beginStateResponse(out, aged);
   for (const holder of holdersOf(slot, row)) {
-    describePlace(aged, slot, holder);
+    describeClaimEntry(aged, slot, holder);
     aged.expiresInMs = Math.max(0, Math.floor(slot.claims.promisedUntil(holder) - now));
-    addPlace(out, aged);
+    addClaimEntry(out, aged);
   }
   endAged(out, start, delayLeftMs(slot, row, now), Math.ceil(ageMs));
   return start;

@@ -1,5 +1,5 @@
 /**
- * Writes one page of a listing: the held locks in this lane's slots of one shard,
+ * Writes one page of a listing: the held locks in this worker's slots of one shard,
  * ordered by slot and name, from a cursor on. A lock is listed when a get would show
  * a holder. Like any read, the answer leaves after a round trip. The number of rows
  * read for one page is bounded, not only the number of matches.
@@ -10,14 +10,14 @@ import { heldLocks, holdersOf } from '../../lock/lock-view.ts';
 import type { Slot } from '../../lock/slot.ts';
 import type { Arena } from '../../lock/table/arena.ts';
 import type { Op } from '../../platform/op.ts';
-import { addPlace, Answer, writeAnswer } from '../../protocol/binary/response.ts';
+import { addClaimEntry, OpResponse, writeResponse } from '../../protocol/binary/response.ts';
 import { GrowingBytes } from '../../protocol/bytes.ts';
 import { beginListEntry, beginListPage, endListPage } from '../../protocol/binary/page.ts';
-import { describeLock, describePlace } from './describe.ts';
+import { describeLock, describeClaimEntry } from './describe.ts';
 import type { OwnedSlot } from '../ownership/owned-slot.ts';
 import type { Round } from './round.ts';
 
-const answer = new Answer();
+const response = new OpResponse();
 const page = new GrowingBytes();
 
 /** The fields of a list op (protocol/binary/page.ts). */
@@ -69,9 +69,9 @@ export function list(
     }
     left -= added;
   }
-  answer.id = op.id;
-  endListPage(page, next, covered, answer);
-  round.add(op, 0, 0, writeAnswer(round.answers, answer));
+  response.id = op.id;
+  endListPage(page, next, covered, response);
+  round.add(op, 0, 0, writeResponse(round.responses, response));
 }
 
 /** Reads the rows of slots that share an arena together: their order there is nearly that of their numbers. */
@@ -113,12 +113,12 @@ function isFull(): boolean {
 
 function addRow(slot: Slot, row: number, now: number): void {
   const { claims } = slot;
-  describeLock(answer, slot, row);
-  beginListEntry(page, slot.number, claims.bytes, claims.keyAt(row), claims.keyLength(row), answer);
+  describeLock(response, slot, row);
+  beginListEntry(page, slot.number, claims.bytes, claims.keyAt(row), claims.keyLength(row), response);
   for (const holder of holdersOf(slot, row)) {
-    describePlace(answer, slot, holder);
-    answer.expiresInMs = Math.max(0, Math.floor(claims.promisedUntil(holder) - now));
-    addPlace(page, answer);
+    describeClaimEntry(response, slot, holder);
+    response.expiresInMs = Math.max(0, Math.floor(claims.promisedUntil(holder) - now));
+    addClaimEntry(page, response);
   }
 }
 

@@ -12,12 +12,12 @@ import { LIMITS } from '../../platform/limits.ts';
 import { delayLeftMs, oldestHolder, queueLength } from '../../lock/lock-view.ts';
 import type { Slot } from '../../lock/slot.ts';
 import type { Listener, LostEvent, Waiter, MachineObserver } from '../../lock/machine-observer.ts';
-import type { LaneCounters } from '../../platform/metrics/counters.ts';
+import type { WorkerCounters } from '../../platform/metrics/counters.ts';
 import { Kind } from '../../platform/op.ts';
-import { Answer, Event, HOLDER_EXPIRES_AT, writeAnswer } from '../../protocol/binary/response.ts';
+import { OpResponse, Event, HOLDER_EXPIRES_AT, writeResponse } from '../../protocol/binary/response.ts';
 import { describeClaim, describeDelay, describeHolder, describeName, describeToken } from './describe.ts';
-import { type Recipient, type Round, AnswerFlag } from './round.ts';
-import type { Refused } from '../channel/rejected.ts';
+import { type Recipient, type Round, ResponseFlag } from './round.ts';
+import type { Rejected } from '../channel/rejected.ts';
 import type { Activity } from '../activity/activity.ts';
 import { Watches } from './watches.ts';
 
@@ -26,15 +26,15 @@ export const NO_REQUEST = 0xffff_ffff;
 
 export interface NotificationHost {
   /** Gets the requests that are refused because the lock is held, if there is an audit trail. */
-  readonly refused: Refused;
+  readonly rejected: Rejected;
   readonly hasTrail: boolean;
-  readonly counters: LaneCounters;
+  readonly counters: WorkerCounters;
   readonly activity: Activity;
-  /** The lane is to call `expire` for this row at `at` (monotonic ms). */
+  /** The worker is to call `expire` for this row at `at` (monotonic ms). */
   scheduleExpiry(slot: Slot, row: number, at: number): void;
 }
 
-const answer = new Answer();
+const response = new OpResponse();
 
 /** One object that is used again for each answer, since rounds copy its fields. */
 class ReusedRecipient implements Recipient {
@@ -48,13 +48,13 @@ class ReusedRecipient implements Recipient {
 
 export class NotificationWriter implements MachineObserver {
   readonly watches = new Watches();
-  readonly counters: LaneCounters;
+  readonly counters: WorkerCounters;
   readonly activity: Activity;
   /** The open round and the current time. Both are to be set before the machine is called. */
   round: Round;
   now = 0;
   /** undefined: nobody wants to know. */
-  readonly refusedRequests: Refused | undefined;
+  readonly rejectedRequests: Rejected | undefined;
   private readonly host: NotificationHost;
   private readonly to = new ReusedRecipient();
 
@@ -62,19 +62,19 @@ export class NotificationWriter implements MachineObserver {
     this.host = host;
     this.counters = host.counters;
     this.activity = host.activity;
-    this.refusedRequests = host.hasTrail ? host.refused : undefined;
+    this.rejectedRequests = host.hasTrail ? host.rejected : undefined;
     this.round = round;
   }
 
   granted(slot: Slot, row: number, waiter: Waiter): void {
     const { round } = this;
     const { claims } = slot;
-    answer.id = waiter.id;
-    answer.status = 201;
-    answer.code = 0;
-    let flags = AnswerFlag.hasEffect | describeClaim(answer, slot, row, waiter.flags);
-    if (claims.hasOwnTime(row)) flags |= AnswerFlag.startsTtl;
-    const start = writeAnswer(round.answers, answer);
+    response.id = waiter.id;
+    response.status = 201;
+    response.code = 0;
+    let flags = ResponseFlag.hasEffect | describeClaim(response, slot, row, waiter.flags);
+    if (claims.hasOwnTime(row)) flags |= ResponseFlag.startsTtl;
+    const start = writeResponse(round.responses, response);
     const i = round.addFor(this.recipientOf(slot, waiter), 0, flags, start);
     round.row[i] = row;
     round.fencingToken[i] = claims.fencingToken(row);
@@ -84,39 +84,39 @@ export class NotificationWriter implements MachineObserver {
     this.activity.grantedRow(slot, row);
   }
 
-  refused(slot: Slot, waiter: Waiter, code: ErrorCode, row: number): void {
+  rejected(slot: Slot, waiter: Waiter, code: ErrorCode, row: number): void {
     const { round } = this;
     const { status, wire } = CODES[code];
-    answer.id = waiter.id;
-    answer.status = status;
-    answer.code = wire;
-    answer.sections = 0;
+    response.id = waiter.id;
+    response.status = status;
+    response.code = wire;
+    response.sections = 0;
     let flags = 0;
     const holder = code === 'wait_timeout' ? oldestHolder(slot, row) : 0;
     if (code === 'wait_timeout') {
-      flags = describeHolder(answer, slot, holder);
+      flags = describeHolder(response, slot, holder);
       // Without this waiter, whose row still exists.
-      answer.queueLength = queueLength(slot, row) - 1;
-      answer.retryAfterMs = LIMITS.retryAfterMs;
+      response.queueLength = queueLength(slot, row) - 1;
+      response.retryAfterMs = LIMITS.retryAfterMs;
       const delayMs = delayLeftMs(slot, row, this.now);
-      if (delayMs > 0) describeDelay(answer, delayMs, holder !== 0);
+      if (delayMs > 0) describeDelay(response, delayMs, holder !== 0);
     }
-    const start = writeAnswer(round.answers, answer);
+    const start = writeResponse(round.responses, response);
     const i = round.addFor(this.recipientOf(slot, waiter), wire, flags, start);
     if (flags === 0) return;
     round.row[i] = holder;
-    round.fencingToken[i] = answer.fencingToken;
+    round.fencingToken[i] = response.fencingToken;
     round.expiresAt[i] = start + HOLDER_EXPIRES_AT;
   }
 
   lost(slot: Slot, row: number, listener: Listener, event: LostEvent): void {
-    answer.sections = 0;
-    describeToken(answer, slot, row);
+    response.sections = 0;
+    describeToken(response, slot, row);
     this.writeEvent(slot, row, listener, event);
   }
 
   contended(slot: Slot, row: number, listener: Listener): void {
-    answer.sections = 0;
+    response.sections = 0;
     this.writeEvent(slot, row, listener, Event.contended);
   }
 
@@ -137,19 +137,19 @@ export class NotificationWriter implements MachineObserver {
   /** Writes an event about the claim in `row` to its holder's socket, or to the process that has this socket. */
   private writeEvent(slot: Slot, row: number, listener: Listener, event: number): void {
     const { round, to } = this;
-    describeName(answer, slot, row);
+    describeName(response, slot, row);
     to.connection = listener.peer || listener.origin;
     to.id = listener.peer === 0 ? NO_REQUEST : listener.origin;
     to.slot = slot.number;
     to.receivedAt = this.now;
     to.since = Infinity;
-    answer.id = to.id;
-    answer.status = event;
-    answer.code = 0;
-    round.addFor(to, 0, AnswerFlag.isEvent, writeAnswer(round.answers, answer));
+    response.id = to.id;
+    response.status = event;
+    response.code = 0;
+    round.addFor(to, 0, ResponseFlag.isEvent, writeResponse(round.responses, response));
   }
 
-  /** The request time-out of the answer counts from now, however long the client has waited. */
+  /** The request timeout of the answer counts from now, however long the client has waited. */
   private recipientOf(slot: Slot, waiter: Waiter): Recipient {
     const { to } = this;
     to.connection = waiter.connection;

@@ -1,6 +1,6 @@
 /**
  * A round: the effects and answers that leave with one round trip to the shard.
- * While one round is in flight, the lane fills the next one.
+ * While one round is in flight, the worker fills the next one.
  *
  * An answer is encoded when it is decided, in the binary form of
  * `protocol/binary/response.ts`. Its times are filled in when it leaves (`delivery.ts`).
@@ -11,12 +11,12 @@ import { LIMITS } from '../../platform/limits.ts';
 import { EFFECT_BYTES_MAX, EffectWriter } from '../../lock/journal/effects.ts';
 import type { TrailWriter } from '../../lock/journal/trail-writer.ts';
 import type { Kind, Op } from '../../platform/op.ts';
-import { AnswerBytes } from '../../protocol/binary/response.ts';
+import { ResponseBytes } from '../../protocol/binary/response.ts';
 import { widen } from '../../protocol/bytes.ts';
 import { COMMIT_HEADROOM } from '../../storage/store.ts';
 
 /** What delivery has to know about an answer. */
-export const AnswerFlag = {
+export const ResponseFlag = {
   /** A grant or renewal: the TTL of the claim starts when this round has succeeded. */
   startsTtl: 1,
   /** The answer promises a claim, so it is not sent after that promise has ended. */
@@ -25,7 +25,7 @@ export const AnswerFlag = {
   hasTimes: 4,
   /** The op may have taken effect: if the round trip fails, the outcome is unknown. */
   hasEffect: 8,
-  /** The answer has been sent already, because its time-out had passed. */
+  /** The answer has been sent already, because its timeout had passed. */
   sent: 16,
   /** The server made the token, and the answer has it in its token section. */
   hasToken: 32,
@@ -70,7 +70,7 @@ const FIRST_CAPACITY = 1_024;
 
 export class Round {
   readonly effects: EffectWriter;
-  readonly answers = new AnswerBytes();
+  readonly responses = new ResponseBytes();
   count = 0;
   /** Number of answers that have not been sent. */
   waiting = 0;
@@ -84,7 +84,7 @@ export class Round {
   code = new Uint8Array(FIRST_CAPACITY);
   flags = new Uint8Array(FIRST_CAPACITY);
   receivedAt = new Float64Array(FIRST_CAPACITY);
-  /** When the request time-out begins to count; later than receivedAt if the answer was decided long after. Infinity: never. */
+  /** When the request timeout begins to count; later than receivedAt if the answer was decided long after. Infinity: never. */
   since = new Float64Array(FIRST_CAPACITY);
   slot = new Uint16Array(FIRST_CAPACITY);
   row = new Uint32Array(FIRST_CAPACITY);
@@ -104,11 +104,11 @@ export class Round {
   }
 
   /** True when the round can take whatever one more op may add. */
-  hasRoom(): boolean {
+  hasCapacity(): boolean {
     return (
       this.effects.room() >= EFFECT_BYTES_MAX &&
-      this.count < LIMITS.roundAnswersMax &&
-      this.answers.length < LIMITS.roundAnswerBytesMax
+      this.count < LIMITS.roundResponsesMax &&
+      this.responses.length < LIMITS.roundResponseBytesMax
     );
   }
 
@@ -116,10 +116,10 @@ export class Round {
   isBelow(share: number): boolean {
     const { effects } = this;
     return (
-      this.hasRoom() &&
+      this.hasCapacity() &&
       effects.at - effects.headroom < share * LIMITS.entryBytesMax &&
-      this.count < share * LIMITS.roundAnswersMax &&
-      this.answers.length < share * LIMITS.roundAnswerBytesMax
+      this.count < share * LIMITS.roundResponsesMax &&
+      this.responses.length < share * LIMITS.roundResponseBytesMax
     );
   }
 
@@ -135,7 +135,7 @@ export class Round {
     this.connection[i] = op.connection;
     this.id[i] = op.id;
     this.start[i] = start;
-    this.end[i] = this.answers.length;
+    this.end[i] = this.responses.length;
     this.kind[i] = op.kind;
     this.code[i] = code;
     this.flags[i] = flags;
@@ -153,7 +153,7 @@ export class Round {
     this.connection[i] = to.connection;
     this.id[i] = to.id;
     this.start[i] = start;
-    this.end[i] = this.answers.length;
+    this.end[i] = this.responses.length;
     this.kind[i] = to.kind;
     this.code[i] = code;
     this.flags[i] = flags;
@@ -167,7 +167,7 @@ export class Round {
     this.holderTimes.length = 0;
     this.ttlStarts.length = 0;
     this.effects.reset();
-    this.answers.reset();
+    this.responses.reset();
     this.count = 0;
     this.waiting = 0;
   }

@@ -15,9 +15,9 @@ import { latin1 } from '../../lock/table/latin1.ts';
 import { findLock } from '../../lock/lock-view.ts';
 import type { Slot } from '../../lock/slot.ts';
 import { Kind, type Op } from '../../platform/op.ts';
-import { Answer, Event, Section, writeAnswer } from '../../protocol/binary/response.ts';
+import { OpResponse, Event, Section, writeResponse } from '../../protocol/binary/response.ts';
 import { writeLock } from './describe.ts';
-import { type Recipient, type Round, AnswerFlag } from './round.ts';
+import { type Recipient, type Round, ResponseFlag } from './round.ts';
 
 export interface Watcher {
   readonly connection: number;
@@ -41,7 +41,7 @@ class WatchedLock {
   }
 }
 
-const answer = new Answer();
+const response = new OpResponse();
 /** The identity of the cache among the watchers of a lock. */
 const CACHE = '';
 
@@ -124,10 +124,10 @@ export class Watches {
   /** Writes the due states into `round`, which is about to be sent; past roundWatchBytesMax they wait for the next. */
   writeDue(round: Round, now: number): void {
     if (this.pending.size === 0) return;
-    const end = round.answers.length + LIMITS.roundWatchBytesMax;
+    const end = round.responses.length + LIMITS.roundWatchBytesMax;
     for (const watch of this.pending) {
       for (const watcher of watch.due) {
-        if (round.answers.length >= end) return;
+        if (round.responses.length >= end) return;
         writeState(round, watch, watcher, now);
         watch.due.delete(watcher);
       }
@@ -149,21 +149,21 @@ export class Watches {
 
 function writeState(round: Round, watch: WatchedLock, watcher: Watcher, now: number): void {
   const { slot, key, hash } = watch;
-  answer.id = watcher.id;
-  answer.status = Event.changed;
-  answer.code = 0;
+  response.id = watcher.id;
+  response.status = Event.changed;
+  response.code = 0;
   const named = watcher.attempt === 0 ? writeKey(round, key) : undefined;
-  const start = writeLock(round, answer, slot, findLock(slot, key, 0, key.length, hash), now);
-  round.addFor(recipientOf(watcher, slot.number, Infinity), 0, AnswerFlag.isEvent, named ?? start);
+  const start = writeLock(round, response, slot, findLock(slot, key, 0, key.length, hash), now);
+  round.addFor(recipientOf(watcher, slot.number, Infinity), 0, ResponseFlag.isEvent, named ?? start);
 }
 
 /** Writes the key for the cache, which doesn't know its requests any more. */
 function writeKey(round: Round, key: Uint8Array): number {
-  answer.sections = Section.detail;
-  answer.detailBytes = key;
-  answer.detailAt = 0;
-  answer.detailLength = key.length;
-  return writeAnswer(round.answers, answer);
+  response.sections = Section.detail;
+  response.detailBytes = key;
+  response.detailAt = 0;
+  response.detailLength = key.length;
+  return writeResponse(round.responses, response);
 }
 
 /** The recipient of an answer that the watcher has awaited since `since`. */

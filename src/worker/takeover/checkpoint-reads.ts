@@ -1,6 +1,6 @@
 /**
  * Reads the checkpoints of many slots, a few pages ahead of whoever loads them. So the store works
- * while the lane does, and no more than these pages are in memory.
+ * while the worker does, and no more than these pages are in memory.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import type { KeyValue, Reader } from '../../storage/store.ts';

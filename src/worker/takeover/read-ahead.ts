@@ -1,8 +1,8 @@
 /**
  * Loads the checkpoints of a process that seems to have died, while its leases run out. So its
- * heir has less to read when it may claim the slots.
+ * successor has less to read when it may claim the slots.
  *
- *   idle ─ a process is silent, and this term would be its heir ─► reading ─► read
+ *   idle ─ a process is silent, and this term would be its successor ─► reading ─► read
  *     ▲                                                               │         │
  *     └──── the slots are taken over, the process is heard again, or its term stays too long
  *
@@ -15,10 +15,10 @@ import type { Arena } from '../../lock/table/arena.ts';
 import { newestReader, type ShardStore } from '../../storage/store.ts';
 import { candidates } from '../../storage/slots/placement.ts';
 import type { SlotRecord, TermRecord } from '../../storage/slots/records.ts';
-import { heirOf } from '../../storage/slots/rendezvous.ts';
+import { successorOf } from '../../storage/slots/rendezvous.ts';
 import type { ShardReport } from '../shard-report.ts';
 import { CheckpointReads } from './checkpoint-reads.ts';
-import { heirIn, loadCheckpoints, type Recovered } from './recovery.ts';
+import { successorIn, loadCheckpoints, type Recovered } from './recovery.ts';
 import type { SlotView } from '../ownership/slot-view.ts';
 import type { Claimed } from './takeover.ts';
 
@@ -38,7 +38,7 @@ export interface ReadAheadShard {
 
 /** What is read for one silence. */
 class Reading {
-  /** This lane's term, and those whose slots are read. */
+  /** This worker's term, and those whose slots are read. */
   readonly term: string;
   readonly suspects: readonly string[];
   readonly begunAt: number;
@@ -75,7 +75,7 @@ export class ReadAhead {
 
   /**
    * To be called whenever the living terms were read.
-   * @param isClaimDue the lane is about to claim slots, perhaps those that were read
+   * @param isClaimDue the worker is about to claim slots, perhaps those that were read
    */
   update(term: string, living: ReadonlyMap<string, TermRecord>, isClaimDue: boolean): void {
     const now = this.host.clock.now();
@@ -123,15 +123,15 @@ export class ReadAhead {
     if (reading.arenas.size === 0) this.restUntil = this.host.clock.now() + LIMITS.readAheadRestMs;
   }
 
-  /** The terms of silent processes whose heir `term` is if all of these have died. */
+  /** The terms of silent processes whose successor `term` is if all of these have died. */
   private suspectsOf(term: string, living: ReadonlyMap<string, TermRecord>): string[] {
     const { silent } = this.host;
     const { regions } = this.shard;
     // Over several regions these reads would delay the claims, which take the same long way.
     if (silent.size === 0 || regions.length > 1) return [];
     const heard = new Map([...living].filter(([, { process }]) => !silent.has(process)));
-    const heirs = candidates(heard, regions);
-    return [...living.keys()].filter((id) => !heard.has(id) && heirOf(id, heirs) === term);
+    const successors = candidates(heard, regions);
+    return [...living.keys()].filter((id) => !heard.has(id) && successorOf(id, successors) === term);
   }
 
   private begin(term: string, suspects: readonly string[], now: number): void {
@@ -148,12 +148,12 @@ export class ReadAhead {
   private async read(reading: Reading, claims: readonly Claimed[]): Promise<void> {
     try {
       const reads = new CheckpointReads(newestReader(this.shard.store), claims);
-      for await (const loaded of loadCheckpoints(reads, claims, heirIn(reading.term, this.host))) {
+      for await (const loaded of loadCheckpoints(reads, claims, successorIn(reading.term, this.host))) {
         reading.loaded.set(loaded.claimed.slot, loaded);
         if (reading.isStopped) return;
       }
     } catch (error) {
-      // An owner that lives replaces its checkpoints. Other faults come again in the take-over.
+      // An owner that lives replaces its checkpoints. Other faults come again in the takeover.
       this.shard.report.log('debug', 'checkpoints could not be read ahead', error);
     }
   }

@@ -1,5 +1,5 @@
 /**
- * Reads the state of slots after a take-over. First the journals that their records name are sorted by
+ * Reads the state of slots after a takeover. First the journals that their records name are sorted by
  * groups of slots that share an arena. Then each group is loaded from its checkpoints, and its effects are
  * replayed while its memory is in the processor's cache. So slots are complete step by step, and those that
  * requests wait for come first.
@@ -38,7 +38,7 @@ export class RecoveryError extends Error {
 }
 
 /** The term that reads. */
-interface Heir {
+interface Successor {
   readonly term: string;
   readonly endedKeepMs: number;
   now(): number;
@@ -46,11 +46,11 @@ interface Heir {
   pause?(): Promise<void>;
 }
 
-/** A lane's term as it reads. */
-export function heirIn(
+/** A worker's term as it reads. */
+export function successorIn(
   term: string,
   { clock, requestTimeoutMs }: { clock: Clock; requestTimeoutMs: number },
-): Heir {
+): Successor {
   return { term, endedKeepMs: 2 * requestTimeoutMs, now: () => clock.now(), pause: () => sleep(clock, 0) };
 }
 
@@ -73,7 +73,11 @@ class Group {
 }
 
 /** Returns the slots in the order of `claimed`. @throws ShardError, JournalError, RecoveryError */
-export async function recover(store: Reader, claimed: readonly Claimed[], me: Heir): Promise<Recovered[]> {
+export async function recover(
+  store: Reader,
+  claimed: readonly Claimed[],
+  me: Successor,
+): Promise<Recovered[]> {
   const recovered: Recovered[] = [];
   for await (const step of recoverInSteps(store, claimed, me, [], () => false)) recovered.push(...step);
   return recovered;
@@ -89,7 +93,7 @@ export async function recover(store: Reader, claimed: readonly Claimed[], me: He
 export async function* recoverInSteps(
   store: Reader,
   claimed: readonly Claimed[],
-  me: Heir,
+  me: Successor,
   loaded: readonly Recovered[],
   isWanted: IsWanted,
 ): AsyncGenerator<Recovered[]> {
@@ -159,7 +163,7 @@ function takeStep(left: Set<Group>, isWanted: IsWanted): Group[] {
 export async function* loadCheckpoints(
   checkpoints: CheckpointReads,
   claimed: readonly Claimed[],
-  me: Heir,
+  me: Successor,
 ): AsyncGenerator<Recovered> {
   let arena = new Arena();
   for (const [i, claim] of claimed.entries()) {
@@ -193,7 +197,7 @@ export async function* loadCheckpoints(
 const checkpointBytesOf = ({ record }: Claimed): number => record.checkpoint?.bytes ?? 0;
 
 /** Applies the effects to the slots of their group. */
-async function replay(effects: EffectList, group: readonly Recovered[], me: Heir): Promise<void> {
+async function replay(effects: EffectList, group: readonly Recovered[], me: Successor): Promise<void> {
   const slots = new Map(group.map(({ slot }) => [slot.number, slot]));
   const slotOf = (slot: number): Slot | undefined => slots.get(slot);
   let bytesSincePause = 0;

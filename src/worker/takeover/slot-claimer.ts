@@ -1,16 +1,16 @@
 /**
- * Takes slots over for this lane: claims them, reads their state from the shard,
- * and lets the lane serve them.
+ * Takes slots over for this worker: claims them, reads their state from the shard,
+ * and lets the worker serve them.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import type { Placement } from '../../storage/slots/placement.ts';
 import type { TermRecord } from '../../storage/slots/records.ts';
 import { newestReader, type ShardStore } from '../../storage/store.ts';
 import type { ShardReport } from '../shard-report.ts';
-import type { HandOvers } from '../handover/handovers.ts';
+import type { Handovers } from '../handover/handovers.ts';
 import type { OwnedSlot } from '../ownership/owned-slot.ts';
 import { ReadAhead, type ReadAheadHost } from './read-ahead.ts';
-import { heirIn, type Recovered, recoverInSteps } from './recovery.ts';
+import { successorIn, type Recovered, recoverInSteps } from './recovery.ts';
 import type { SlotView } from '../ownership/slot-view.ts';
 import { type Claim, type Claimant, claimSlots } from './takeover.ts';
 import type { Term } from '../ownership/term.ts';
@@ -18,7 +18,7 @@ import type { Term } from '../ownership/term.ts';
 export interface ClaimerHost extends ReadAheadHost {
   /** Slots that requests wait for. */
   readonly wanted: ReadonlySet<number>;
-  /** The lane serves the slot, or has its state in memory while it moves. */
+  /** The worker serves the slot, or has its state in memory while it moves. */
   keepsSlot(slot: number): boolean;
 }
 
@@ -27,12 +27,12 @@ export interface ClaimerShard {
   /** Of its place, the home first; none if there are no places. */
   readonly regions: readonly string[];
   readonly ownedSlots: ReadonlyMap<number, OwnedSlot>;
-  readonly handOvers: HandOvers;
+  readonly handovers: Handovers;
   readonly report: ShardReport;
   readonly currentTerm: Term | undefined;
   /** The lowest seq that the next effect can have in the journal. */
   readonly nextSeq: number;
-  /** Lets the lane decide ops on these slots. */
+  /** Lets the worker decide ops on these slots. */
   serve(ownedSlots: readonly OwnedSlot[]): void;
 }
 
@@ -69,32 +69,32 @@ export class SlotClaimer {
     this.readAhead.drop();
   }
 
-  /** Prepares the take-over of terms that seem to be about to end. To be called whenever the living terms were read. */
+  /** Prepares the takeover of terms that seem to be about to end. To be called whenever the living terms were read. */
   prepare(term: Term, living: ReadonlyMap<string, TermRecord>): void {
     if (!this.stopped) this.readAhead.update(term.id, living, this.due);
   }
 
   /**
-   * Claims and serves all slots that this lane should have.
-   * @param onlyHandedOver other lanes of the process are about to begin their terms: claims what was handed to this term
+   * Claims and serves all slots that this worker should have.
+   * @param onlyHandedOver other workers of the process are about to begin their terms: claims what was handed to this term
    */
   async claim(
     term: Term,
     living: ReadonlyMap<string, TermRecord>,
-    heirs: Placement,
+    successors: Placement,
     onlyHandedOver: boolean,
   ): Promise<void> {
     const { shard, host, view } = this;
     const claimant: Claimant = {
       term: term.id,
       living,
-      placement: heirs,
+      placement: successors,
       onlyHandedOver,
       wanted: host.wanted,
       claimsAtOnce: shard.regions.length > 1 ? LIMITS.farClaimsAtOnce : Infinity,
       nextSeq: () => shard.nextSeq,
       isServing: (slot) => shard.ownedSlots.has(slot),
-      isHandingOver: (slot) => shard.handOvers.isOpen(slot) || host.keepsSlot(slot),
+      isHandingOver: (slot) => shard.handovers.isOpen(slot) || host.keepsSlot(slot),
     };
     this.due = onlyHandedOver;
     for (let hasMore = true; hasMore;) {
@@ -121,7 +121,7 @@ export class SlotClaimer {
     const loaded = await this.readAhead.take(term.id, claimed);
     const isWanted = (slot: number): boolean => host.wanted.has(slot);
     let claims = 0;
-    for await (const step of recoverInSteps(reader, claimed, heirIn(term.id, host), loaded, isWanted)) {
+    for await (const step of recoverInSteps(reader, claimed, successorIn(term.id, host), loaded, isWanted)) {
       if (shard.currentTerm !== term || this.stopped) return false;
       for (const { slot } of step) claims += slot.claims.held;
       this.takeovers++;

@@ -1,20 +1,20 @@
 /**
- * Claims slots for a term, by transactions on their records. A lane may claim
+ * Claims slots for a term, by transactions on their records. A worker may claim
  * a slot in three cases:
  *
  *   the record                           the transaction compares
  *   was handed to this term              the record's revision
- *   names a dead term whose heir is      the record's revision, and that the
+ *   names a dead term whose successor is      the record's revision, and that the
  *     this term                            dead term's key is absent
  *   has never had an owner, and this     the record's revision
  *     term should own the slot
  *
- * So two lanes can't both succeed, and nobody can take a slot from a living owner.
+ * So two workers can't both succeed, and nobody can take a slot from a living owner.
  *
  * Where each claim crosses regions, only a few are made at once: those of slots that requests
  * wait for come first, and are served before the next ones are claimed.
  *
- * If the reply to a claim was lost, the record names this term although the lane
+ * If the reply to a claim was lost, the record names this term although the worker
  * does not serve the slot. The next call finds such slots.
  */
 import { LIMITS } from '../../platform/limits.ts';
@@ -69,7 +69,7 @@ export interface Claimant {
   readonly term: string;
   readonly living: ReadonlyMap<string, TermRecord>;
   readonly placement: Placement;
-  /** Claim only slots that were handed to this term, since other lanes of its process are about to begin. */
+  /** Claim only slots that were handed to this term, since other workers of its process are about to begin. */
   readonly onlyHandedOver: boolean;
   /** Slots that requests wait for. */
   readonly wanted: ReadonlySet<number>;
@@ -82,9 +82,9 @@ export interface Claimant {
 }
 
 /**
- * Claims every slot that this lane may and should have. Returns all slots whose
+ * Claims every slot that this worker may and should have. Returns all slots whose
  * record now names its term and that it does not serve yet. `complete` is false
- * when a claim failed or another lane changed a record meanwhile. `more`: there are slots left to
+ * when a claim failed or another worker changed a record meanwhile. `more`: there are slots left to
  * claim with the next call.
  */
 export async function claimSlots(
@@ -128,7 +128,7 @@ function mayClaim(slot: number, record: SlotRecord, me: Claimant): boolean {
   if (record.owner === null && last === me.term) return true;
   if (me.onlyHandedOver) return false;
   if (last === null) return me.placement.ownerOf(slot) === me.term;
-  return !me.living.has(last) && me.placement.heirOf(last) === me.term;
+  return !me.living.has(last) && me.placement.successorOf(last) === me.term;
 }
 
 /** Claims `slots` in one transaction. Returns undefined when one of the records has changed meanwhile. */

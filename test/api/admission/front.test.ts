@@ -5,7 +5,7 @@ import { Authenticator } from '../../../src/api/auth/auth.ts';
 import { Kind } from '../../../src/platform/op.ts';
 import { call, expectProblem, expectQuiet, fresh, TOKEN, withToken } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
-import { binaryAnswers, Client, frameOf, jsonAnswers } from '../rig/sockets.ts';
+import { binaryResponses, Client, frameOf, jsonResponses } from '../rig/sockets.ts';
 
 /** So slow that no token comes while a test runs. */
 const SLOW = 0.001;
@@ -47,28 +47,28 @@ async function connect(protocol: string, key: { key: string }): Promise<Client> 
 describe('rate limits', () => {
   test('HTTP: a principal has one rate for all its keys, and others have their own', async () => {
     for (let i = 0; i < BURST; i++) expect((await acquire(bearer(i % 2 ? one : sameOne))).status).toBe(201);
-    const before = rig.lane.ops;
-    const refused = await acquire(bearer(one));
-    expectProblem(refused, 'rate_limited');
-    expect(refused.headers.get('retry-after')).toBe(
-      String(Math.ceil(Number(refused.body.retryAfterMs) / 1_000)),
+    const before = rig.worker.ops;
+    const rejected = await acquire(bearer(one));
+    expectProblem(rejected, 'rate_limited');
+    expect(rejected.headers.get('retry-after')).toBe(
+      String(Math.ceil(Number(rejected.body.retryAfterMs) / 1_000)),
     );
-    expect(refused.body.retryAfterMs).toBeGreaterThan(500 / SLOW);
+    expect(rejected.body.retryAfterMs).toBeGreaterThan(500 / SLOW);
     expectProblem(await call(rig, 'GET', '/v1/locks', undefined, bearer(one)), 'rate_limited');
-    expect(rig.lane.ops).toBe(before);
+    expect(rig.worker.ops).toBe(before);
     expect((await acquire(bearer(other))).status).toBe(201);
     for (let i = 0; i < 4 * BURST; i++) expect((await acquire(bearer(free))).status).toBe(201);
     expect((await call(rig, 'GET', '/readyz', undefined, bearer(one))).status).toBe(200);
-    expect(Object.fromEntries(auth.refusals.entries()).rate).toBe(2);
+    expect(Object.fromEntries(auth.rejections.entries()).rate).toBe(2);
   });
 
   test('HTTP: each item of a batch counts', async () => {
     const ops = Array.from({ length: 4 * BURST }, (_, i) => ({ op: 'acquire', name: `batch/${i}` }));
     const { body } = await call(rig, 'POST', '/v1/batch', { ops }, bearer(one));
     expect(body.results).toHaveLength(ops.length);
-    const refused = await acquire(bearer(one));
-    expectProblem(refused, 'rate_limited');
-    expect(refused.body.retryAfterMs).toBeGreaterThan((3 * BURST * 1_000) / SLOW);
+    const rejected = await acquire(bearer(one));
+    expectProblem(rejected, 'rate_limited');
+    expect(rejected.body.retryAfterMs).toBeGreaterThan((3 * BURST * 1_000) / SLOW);
   });
 
   test('who has no valid key has the rate of the address, which harms nobody with one', async () => {
@@ -87,11 +87,11 @@ describe('rate limits', () => {
       name: `json/${id}`,
     }));
     client.ws.send(JSON.stringify([...requests, { op: 'cancel', id: 1 }]));
-    const answers = await jsonAnswers(client, requests.length);
-    const statuses = requests.map(({ id }) => answers.find((answer) => answer.id === id)!.status);
+    const responses = await jsonResponses(client, requests.length);
+    const statuses = requests.map(({ id }) => responses.find((response) => response.id === id)!.status);
     // The handshake was one request.
     expect(statuses).toEqual([201, 201, 201, 201, 429, 429]);
-    expect(answers.find(({ id }) => id === BURST)).toMatchObject({ code: 'rate_limited', retryable: true });
+    expect(responses.find(({ id }) => id === BURST)).toMatchObject({ code: 'rate_limited', retryable: true });
     client.ws.close();
     await client.end();
   });
@@ -100,8 +100,8 @@ describe('rate limits', () => {
     const client = await connect('holdfast.v1.bin', one);
     const frames = Array.from({ length: BURST + 1 }, (_, id) => frameOf({ id, name: `bin/${id}` }));
     client.ws.send(Buffer.concat(frames));
-    const answers = await binaryAnswers(client, frames.length);
-    const statuses = frames.map((_, id) => answers.find((answer) => answer.id === id)!.status);
+    const responses = await binaryResponses(client, frames.length);
+    const statuses = frames.map((_, id) => responses.find((response) => response.id === id)!.status);
     expect(statuses).toEqual([201, 201, 201, 201, 429, 429]);
     client.ws.close();
     await client.end();
@@ -152,8 +152,8 @@ describe('rate limits', () => {
             ? frameOf(...ops.map((op, id) => ({ id, kind: Kind[op], name: claim.name, token })))
             : JSON.stringify(ops.map((op, id) => ({ id, op, ...claim }))),
         );
-        const answers = await (isBinary ? binaryAnswers(client, 3) : jsonAnswers(client, 3));
-        expect(answers.map(({ status }) => status)).toEqual([429, 200, 204]);
+        const responses = await (isBinary ? binaryResponses(client, 3) : jsonResponses(client, 3));
+        expect(responses.map(({ status }) => status)).toEqual([429, 200, 204]);
         client.ws.close();
         await client.end();
       },

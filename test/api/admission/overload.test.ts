@@ -11,10 +11,10 @@ interface Offer {
   readonly kind?: Kind;
 }
 
-/** A lane that decides as many ops a millisecond as it is told to, and the front before it. */
+/** A worker that decides as many ops a millisecond as it is told to, and the front before it. */
 class Service {
   now = 0;
-  refused = 0;
+  rejected = 0;
   counted = 0;
   decided = 0;
   private sent = 0;
@@ -45,23 +45,23 @@ class Service {
     const restriction = this.overload.restriction();
     for (let i = 0; i < FRAME; i++) {
       if (restriction === undefined || restriction.allows(kind)) this.sent++;
-      else this.refused++;
+      else this.rejected++;
     }
   }
 }
 
-describe('a front whose lane is offered more than it can do', () => {
-  it('refuses what would wait for long, keeps the lane busy, and stops at once when the load falls', () => {
+describe('a front whose worker is offered more than it can do', () => {
+  it('refuses what would wait for long, keeps the worker busy, and stops at once when the load falls', () => {
     const service = new Service();
     service.run(3_000, 300, { rate: 600 });
     const before = service.decided;
     expect(service.run(5_000, 300, { rate: 600 }) / 300).toBeLessThan(25);
     expect(service.decided - before).toBeGreaterThan(0.99 * 300 * 5_000);
-    expect(service.counted).toBe(service.refused);
-    const { refused } = service;
+    expect(service.counted).toBe(service.rejected);
+    const { rejected } = service;
     service.run(1, 300);
     service.run(5_000, 300, { rate: 200 });
-    expect(service.refused).toBe(refused);
+    expect(service.rejected).toBe(rejected);
   });
 
   it('begins to refuse as soon as more than a burst has come', () => {
@@ -76,7 +76,7 @@ describe('a front whose lane is offered more than it can do', () => {
     expect(service.run(1_000, 60, { rate: 600 })).toBeLessThan(140_000);
   });
 
-  it('follows a lane that becomes slower', () => {
+  it('follows a worker that becomes slower', () => {
     const service = new Service();
     service.run(3_000, 300, { rate: 600 });
     service.run(1_000, 100, { rate: 600 });
@@ -88,9 +88,9 @@ describe('a front whose lane is offered more than it can do', () => {
     service.run(4_000, 300, { rate: 600 });
     service.run(1, 300, { rate: 15_000, kind: Kind.release });
     expect(service.waiting / 300).toBeGreaterThan(60);
-    const { refused } = service;
+    const { rejected } = service;
     service.run(100, 300, { rate: 100, kind: Kind.renew });
-    expect(service.refused).toBe(refused);
+    expect(service.rejected).toBe(rejected);
   });
 
   it.each([
@@ -105,46 +105,46 @@ describe('a front whose lane is offered more than it can do', () => {
   it('never refuses releases', () => {
     const service = new Service();
     service.run(3_000, 300, { rate: 600 });
-    const { refused } = service;
+    const { rejected } = service;
     service.run(1_000, 300, { rate: 400, kind: Kind.release });
-    expect(service.refused).toBe(refused);
+    expect(service.rejected).toBe(rejected);
   });
 });
 
-describe('a front whose lane keeps up', () => {
+describe('a front whose worker keeps up', () => {
   it.each([
     ['stands still for half a second, because its shard does not answer', 500, 66],
     ['gets a burst', 1, 40_000],
     ['gets a burst of nearly all that a socket may have open', 125, 1_024],
     ['is not warm yet', 900, 100],
-  ])('refuses nothing when the lane %s', (_, ms, rate) => {
+  ])('refuses nothing when the worker %s', (_, ms, rate) => {
     const service = new Service();
     service.run(1_000, 300, { rate: 66 });
     service.run(ms, rate === 66 ? 0 : 60, { rate });
     service.run(3_000, 300, { rate: 66 });
-    expect(service.refused).toBe(0);
+    expect(service.rejected).toBe(0);
   });
 
   it('rejects nothing of a light load while a new worker is slow for seconds', () => {
     const service = new Service();
     service.run(3_000, 2, { rate: 5 });
     service.run(3_000, 300, { rate: 5 });
-    expect([service.refused, service.waiting]).toEqual([0, 0]);
+    expect([service.rejected, service.waiting]).toEqual([0, 0]);
   });
 
-  it('refuses nothing when a busy lane catches up after a pause', () => {
+  it('refuses nothing when a busy worker catches up after a pause', () => {
     const service = new Service();
     service.run(1_000, 800, { rate: 600 });
     service.run(300, 0, { rate: 600 });
     service.run(3_000, 850, { rate: 600 });
-    expect(service.refused).toBe(0);
+    expect(service.rejected).toBe(0);
   });
 
-  it('refuses nothing when a busy lane falls a little further behind after a pause', () => {
+  it('refuses nothing when a busy worker falls a little further behind after a pause', () => {
     const service = new Service();
     service.run(200, 0, { rate: 600 });
     service.run(400, 550, { rate: 600 });
     service.run(3_000, 1_000, { rate: 600 });
-    expect(service.refused).toBe(0);
+    expect(service.rejected).toBe(0);
   });
 });

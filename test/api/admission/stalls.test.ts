@@ -8,13 +8,13 @@ import { Freshness, Stalls } from '../../../src/api/admission/stalls.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind } from '../../../src/platform/op.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
-import { binaryAnswers, Client, frameOf, jsonAnswers } from '../rig/sockets.ts';
+import { binaryResponses, Client, frameOf, jsonResponses } from '../rig/sockets.ts';
 
 const REQUEST_TIMEOUT_MS = 1_000;
 const LONG_MS = REQUEST_TIMEOUT_MS + 200;
 const SHORT_MS = 100;
 const TOKEN = '00112233-4455-4677-8899-aabbccddeeff';
-const REFUSED = { status: 503, code: MAYBE_STALE.code, retryable: true, detail: MAYBE_STALE.detail };
+const REJECTED = { status: 503, code: MAYBE_STALE.code, retryable: true, detail: MAYBE_STALE.detail };
 
 /** Blocks the front and its clients, which share this thread. The kernel keeps the data that was sent. */
 function stall(ms: number): void {
@@ -47,7 +47,7 @@ describe('requests from before the end of a stall', () => {
     const head = `POST /v1/locks/${name} HTTP/1.1\r\nHost: x\r\nContent-Type: application/json`;
     http.write(`${head}\r\nContent-Length: ${body.length}\r\n\r\n${body}`);
   };
-  const answer = async (): Promise<string> => String((await once(http, 'data'))[0]);
+  const respond = async (): Promise<string> => String((await once(http, 'data'))[0]);
 
   test('are refused with nothing done, and the next ones are served', async () => {
     json.ws.send(
@@ -56,11 +56,11 @@ describe('requests from before the end of a stall', () => {
     binary.ws.send(frameOf({ id: 3, name: 'b' }, { kind: Kind.get, id: 4, name: 'b' }));
     post('c');
     stall(LONG_MS);
-    expect(await jsonAnswers(json, 2)).toMatchObject([
-      { id: 1, ...REFUSED },
-      { id: 2, ...REFUSED },
+    expect(await jsonResponses(json, 2)).toMatchObject([
+      { id: 1, ...REJECTED },
+      { id: 2, ...REJECTED },
     ]);
-    expect(await binaryAnswers(binary, 2)).toMatchObject(
+    expect(await binaryResponses(binary, 2)).toMatchObject(
       [3, 4].map((id) => ({
         id,
         status: 503,
@@ -68,30 +68,30 @@ describe('requests from before the end of a stall', () => {
         detail: MAYBE_STALE.detail,
       })),
     );
-    const refused = await answer();
-    expect(refused).toMatch(/^HTTP\/1\.1 503 /);
-    expect(refused).toContain(MAYBE_STALE.detail);
-    expect(rig.lane.ops).toBe(0);
+    const rejected = await respond();
+    expect(rejected).toMatch(/^HTTP\/1\.1 503 /);
+    expect(rejected).toContain(MAYBE_STALE.detail);
+    expect(rig.worker.ops).toBe(0);
 
     json.ws.send('{"id":5,"op":"acquire","name":"a"}');
     binary.ws.send(frameOf({ id: 6, name: 'b' }));
-    expect(await jsonAnswers(json, 1)).toMatchObject([{ id: 5, status: 201 }]);
-    expect(await binaryAnswers(binary, 1)).toMatchObject([{ id: 6, status: 201 }]);
+    expect(await jsonResponses(json, 1)).toMatchObject([{ id: 5, status: 201 }]);
+    expect(await binaryResponses(binary, 1)).toMatchObject([{ id: 6, status: 201 }]);
     await expect
       .poll(() => {
         post('c');
-        return answer();
+        return respond();
       })
       .toMatch(/^HTTP\/1\.1 201 /);
   });
 
   test('are carried out when they give a lock back', async () => {
     json.ws.send(`{"id":1,"op":"acquire","name":"a","lockToken":"${TOKEN}"}`);
-    expect(await jsonAnswers(json, 1)).toMatchObject([{ status: 201 }]);
+    expect(await jsonResponses(json, 1)).toMatchObject([{ status: 201 }]);
     json.ws.send(`{"id":2,"op":"release","name":"a","lockToken":"${TOKEN}"}`);
     stall(LONG_MS);
-    expect((await jsonAnswers(json, 1))[0]).toMatchObject({ id: 2, status: 204 });
-    expect(rig.lane.claims.size).toBe(0);
+    expect((await jsonResponses(json, 1))[0]).toMatchObject({ id: 2, status: 204 });
+    expect(rig.worker.claims.size).toBe(0);
   });
 
   test('are served when it was a short one', async () => {
@@ -99,9 +99,9 @@ describe('requests from before the end of a stall', () => {
     binary.ws.send(frameOf({ id: 2, name: 'b' }));
     post('c');
     stall(SHORT_MS);
-    expect(await jsonAnswers(json, 1)).toMatchObject([{ id: 1, status: 201 }]);
-    expect(await binaryAnswers(binary, 1)).toMatchObject([{ id: 2, status: 201 }]);
-    expect(await answer()).toMatch(/^HTTP\/1\.1 201 /);
+    expect(await jsonResponses(json, 1)).toMatchObject([{ id: 1, status: 201 }]);
+    expect(await binaryResponses(binary, 1)).toMatchObject([{ id: 2, status: 201 }]);
+    expect(await respond()).toMatch(/^HTTP\/1\.1 201 /);
   });
 });
 
@@ -110,7 +110,7 @@ describe('a socket after a stall', () => {
 
   test('may bring old requests until its client answers the ping that was sent then', () => {
     const stalls = new Stalls(8_000);
-    stalls.noteTurn(0);
+    stalls.recordTurn(0);
     const freshness = new Freshness(stalls);
     expect(freshness.mayBeStale(LIMITS.peerSilenceMs)).toBe(false);
     expect(freshness.mayBeStale(3_000)).toBe(true);
@@ -126,12 +126,12 @@ describe('a socket after a stall', () => {
     expect(freshness.mayBeStale(6_001)).toBe(true);
   });
 
-  test('is believed after the request time-out when its client answers no pings', () => {
+  test('is believed after the request timeout when its client answers no pings', () => {
     const stalls = new Stalls(4_000);
-    stalls.noteTurn(0);
+    stalls.recordTurn(0);
     const freshness = new Freshness(stalls);
     for (let now = 10_000; now <= 14_000; now += 100) {
-      stalls.noteTurn(now);
+      stalls.recordTurn(now);
       expect(freshness.mayBeStale(now)).toBe(true);
     }
     expect(freshness.mayBeStale(14_001)).toBe(false);

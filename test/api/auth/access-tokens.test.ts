@@ -8,7 +8,7 @@ import { LIMITS } from '../../../src/platform/limits.ts';
 import { Authenticator } from '../../../src/api/auth/auth.ts';
 import { call as callRig, expectProblem, expectQuiet } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
-import { Client, jsonAnswers } from '../rig/sockets.ts';
+import { Client, jsonResponses } from '../rig/sockets.ts';
 
 const ISSUER = 'https://id.example.com';
 const NOW = Date.UTC(2027, 0, 1);
@@ -19,7 +19,7 @@ type KeyPair = Awaited<ReturnType<typeof generateKeyPair>>;
 
 let keys: Record<'a' | 'b', KeyPair>;
 let server: Server;
-let answer: { status: number; body: string; headers?: Record<string, string> };
+let reply: { status: number; body: string; headers?: Record<string, string> };
 let asked = 0;
 let wallNow: number;
 let auth: Authenticator;
@@ -31,8 +31,8 @@ beforeAll(async () => {
   keys = { a: await generateKeyPair('ES256'), b: await generateKeyPair('ES256') };
   server = createServer((_, response) => {
     asked++;
-    if (answer.status === HANGS) return;
-    response.writeHead(answer.status, answer.headers).end(answer.body);
+    if (reply.status === HANGS) return;
+    response.writeHead(reply.status, reply.headers).end(reply.body);
   });
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
 });
@@ -57,7 +57,7 @@ const callers = (rules: readonly object[] = [{ prefixes: ['${sub}/'], rights: ['
 };
 
 beforeEach(async () => {
-  answer = { status: 200, body: await jwksOf('a') };
+  reply = { status: 200, body: await jwksOf('a') };
   wallNow = NOW;
   asked = 0;
   warnings = [];
@@ -98,9 +98,9 @@ describe('access tokens', () => {
   test('allow what the rules make of their claims, at first sight and later', async () => {
     const token = await tokenOf();
     for (const name of ['ann/1', 'ann/2']) expect((await acquire(token, name)).status).toBe(201);
-    const refused = await acquire(token, 'bob/1');
-    expectProblem(refused, 'forbidden');
-    expect(refused.body.detail).toBe(
+    const rejected = await acquire(token, 'bob/1');
+    expectProblem(rejected, 'forbidden');
+    expect(rejected.body.detail).toBe(
       'This access token cannot be used for this name, only for names of the namespace default that begin with "ann/".',
     );
     expect((await acquire(apiKey.key)).status).toBe(409);
@@ -175,8 +175,8 @@ describe('access tokens', () => {
       expect(reply.body.detail).toBe(`This access token is refused: ${reason}.`);
       expect(reply.headers.get('www-authenticate')).toBe('Bearer error="invalid_token"');
     }
-    expect(rig.lane.ops).toBe(0);
-    const counts = Object.fromEntries(auth.refusals.entries());
+    expect(rig.worker.ops).toBe(0);
+    const counts = Object.fromEntries(auth.rejections.entries());
     expect(counts).toMatchObject({ expired_token: 1, wrong_token: table.length - 1 });
   });
 
@@ -202,7 +202,7 @@ describe('access tokens', () => {
     expectProblem(reply, 'unauthenticated');
     expect(reply.body.detail).toContain(`too long: it has ${token.length} bytes, and the limit is 8192`);
     await expect(connect([PROTOCOLS[0], `holdfast.bearer.${token}`])).rejects.toThrow('401');
-    expect(auth.refusals.of('wrong_token')).toBe(2);
+    expect(auth.rejections.of('wrong_token')).toBe(2);
   });
 
   test('keep their sockets under new rules, until no rule fits them', async () => {
@@ -210,7 +210,7 @@ describe('access tokens', () => {
     const client = await connect([PROTOCOLS[0], `holdfast.bearer.${token}`]);
     const statusOf = async (op: string): Promise<number> => {
       client.ws.send(JSON.stringify({ id: 1, op, name: 'other' }));
-      return (await jsonAnswers(client, 1))[0].status;
+      return (await jsonResponses(client, 1))[0].status;
     };
     expect(await statusOf('get')).toBe(403);
     rig.front.replaceCallers(callers([{ rights: ['read'] }]));
@@ -226,9 +226,9 @@ describe('access tokens', () => {
     [
       'has replaced its signing key',
       1008,
-      async () => ((answer.body = await jwksOf('b')), callers([{ rights: ['lock'] }])),
+      async () => ((reply.body = await jwksOf('b')), callers([{ rights: ['lock'] }])),
     ],
-    ['cannot be reached after an edit', 1012, () => ((answer.status = 500), callers([{ rights: ['lock'] }]))],
+    ['cannot be reached after an edit', 1012, () => ((reply.status = 500), callers([{ rights: ['lock'] }]))],
   ])('lose their sockets when the issuer %s', async (_, code, edit) => {
     const token = await tokenOf();
     const client = await connect([PROTOCOLS[0], `holdfast.bearer.${token}`]);
@@ -241,7 +241,7 @@ describe('access tokens', () => {
 describe('the keys of an issuer', () => {
   test('stay in use while it does not answer, and new ones are found when it does', async () => {
     expect((await acquire(await tokenOf())).status).toBe(201);
-    answer = { status: 500, body: '' };
+    reply = { status: 500, body: '' };
     expect((await acquire(await tokenOf({ jti: '2' }), 'ann/2')).status).toBe(201);
     // Not before the keys are some time old: otherwise anybody could make the service ask all the time.
     expectProblem(await acquire(await tokenOf({}, 'b')), 'unauthenticated');
@@ -250,7 +250,7 @@ describe('the keys of an issuer', () => {
     try {
       expectProblem(await acquire(await tokenOf({}, 'b')), 'overloaded');
       expect(warnings).toEqual(['it answered with status 500']);
-      answer = { status: 200, body: await jwksOf('a', 'b') };
+      reply = { status: 200, body: await jwksOf('a', 'b') };
       expect((await acquire(await tokenOf({}, 'b'), 'ann/3')).status).toBe(201);
     } finally {
       vi.useRealTimers();
@@ -258,7 +258,7 @@ describe('the keys of an issuer', () => {
   });
 
   test('while they are fetched, bodies of strangers do not fill the memory', async () => {
-    answer = { status: HANGS, body: '' };
+    reply = { status: HANGS, body: '' };
     rig.front.replaceCallers(callers([{ rights: ['lock'] }]));
     const token = await tokenOf();
     const ops = 'x'.repeat(LIMITS.batchBytesMax / 2);
@@ -280,12 +280,12 @@ describe('the keys of an issuer', () => {
     ['its answer is too large', { status: 200, body: ' '.repeat(LIMITS.issuerKeysBytesMax + 1) }],
     ['it answered with status 302', { status: 302, body: '', headers: { location: '/elsewhere' } }],
   ])('%s: nothing is done, and the log says why', async (why, bad) => {
-    answer = bad;
+    reply = bad;
     const changed = callers([{ rights: ['lock'] }]);
     await vi.waitFor(() => expect(asked).toBe(1));
     rig.front.replaceCallers(changed);
     expectProblem(await acquire(await tokenOf()), 'overloaded');
     expect(warnings.at(-1)).toContain(why);
-    expect(rig.lane.ops).toBe(0);
+    expect(rig.worker.ops).toBe(0);
   });
 });

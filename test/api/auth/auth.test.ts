@@ -179,7 +179,7 @@ describe('rights', () => {
     expect(who('inspect')).toEqual(['read', 'admin', 'operate']);
     expect(who('read')).toEqual(['lock', 'read', 'admin']);
     expect(who('operate')).toEqual(['operate']);
-    expect(identityOf(['operate']).refuseTo('lock')).toContain('lacks the right lock');
+    expect(identityOf(['operate']).rejectTo('lock')).toContain('lacks the right lock');
   });
 
   test('sessions have no names, so prefixes do not stand in their way', () => {

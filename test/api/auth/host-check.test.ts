@@ -4,7 +4,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { systemClock } from '../../../src/platform/clock.ts';
 import { HostCheck } from '../../../src/api/auth/host-check.ts';
 import { Outages } from '../../../src/api/health/outages.ts';
-import { answerWhileStarting } from '../../../src/api/health/starting.ts';
+import { respondWhileStarting } from '../../../src/api/health/starting.ts';
 import { newListener } from '../rig/listener.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
 
@@ -24,7 +24,7 @@ const HANDSHAKE = {
 let rejected = 0;
 const hosts = new HostCheck(SETTINGS, () => rejected++);
 const starting = newListener(
-  answerWhileStarting(['s0'], new Outages({ info() {}, warn() {} }, systemClock), hosts),
+  respondWhileStarting(['s0'], new Outages({ info() {}, warn() {} }, systemClock), hosts),
 );
 let startingPort: number;
 let rig: Rig;

@@ -10,7 +10,7 @@ import { Authenticator } from '../../../src/api/auth/auth.ts';
 import { Kind } from '../../../src/platform/op.ts';
 import { call as callRig, expectProblem, expectQuiet, type Reply, TOKEN } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
-import { binaryAnswers, Client, frameOf, jsonAnswers } from '../rig/sockets.ts';
+import { binaryResponses, Client, frameOf, jsonResponses } from '../rig/sockets.ts';
 
 const ENTRIES = {
   team: { principal: 'team', prefixes: ['team/', '{x}'], rights: ['lock'] },
@@ -57,8 +57,8 @@ const call = (who: Who | undefined, method: string, path: string, body?: unknown
   callRig(rig, method, path, body, who === undefined ? {} : bearer(who));
 
 /** The causes that were counted, with their counts. */
-const refusals = (): Record<string, number> =>
-  Object.fromEntries([...auth.refusals.entries()].filter(([, count]) => count > 0));
+const rejections = (): Record<string, number> =>
+  Object.fromEntries([...auth.rejections.entries()].filter(([, count]) => count > 0));
 
 const lock = (name: string): string => `/v1/locks/${encodeURIComponent(name)}`;
 
@@ -84,7 +84,7 @@ describe('who is nobody', () => {
     for (const authorization of ['Bearer', `Bearer ${makeKey().key}`, 'Basic dTpw', MADE.admin.key]) {
       expectProblem(await callRig(rig, method, path, undefined, { authorization }), 'unauthenticated');
     }
-    expect(rig.lane.ops).toBe(0);
+    expect(rig.worker.ops).toBe(0);
   });
 
   test('is told that the process lives, and is ready', async () => {
@@ -105,7 +105,7 @@ describe('who is nobody', () => {
   });
 
   test('gets no WebSocket, and nor does a wrong origin', async () => {
-    const refused = async (headers: Record<string, string>): Promise<number | undefined> => {
+    const rejected = async (headers: Record<string, string>): Promise<number | undefined> => {
       const client = new Client(`${rig.url}/v1/ws`, ['holdfast.v1.bin'], headers);
       const status = await new Promise<number | undefined>((resolve) => {
         client.ws.once('unexpected-response', (_, response) => {
@@ -118,11 +118,11 @@ describe('who is nobody', () => {
       await client.until(() => client.ws.readyState === client.ws.CLOSED && rig.front.sockets === 0);
       return status;
     };
-    expect(await refused({})).toBe(401);
-    expect(await refused({ authorization: `Bearer ${makeKey().key}` })).toBe(401);
-    expect(await refused({ ...bearer('admin'), origin: 'https://evil.example' })).toBe(403);
-    expect(await refused({ ...bearer('admin'), origin: 'https://app.example' })).toBe(undefined);
-    expect(refusals()).toEqual({ no_key: 1, wrong_key: 1, origin: 1 });
+    expect(await rejected({})).toBe(401);
+    expect(await rejected({ authorization: `Bearer ${makeKey().key}` })).toBe(401);
+    expect(await rejected({ ...bearer('admin'), origin: 'https://evil.example' })).toBe(403);
+    expect(await rejected({ ...bearer('admin'), origin: 'https://app.example' })).toBe(undefined);
+    expect(rejections()).toEqual({ no_key: 1, wrong_key: 1, origin: 1 });
   });
 });
 
@@ -137,7 +137,7 @@ describe('rights, over HTTP', () => {
     expect((await call('team', 'POST', `${lock('team/a')}/verify`, { fencingToken })).status).toBe(200);
     expect((await callRig(rig, 'DELETE', lock('team/a'), undefined, headers)).status).toBe(204);
     expect((await call('team', 'POST', lock('{x}y'), {})).status).toBe(201);
-    const before = rig.lane.ops;
+    const before = rig.worker.ops;
     for (const name of ['team', 'tea', 'teams/a', 'other', 'x{x}']) {
       expectProblem(await call('team', 'POST', lock(name), {}), 'forbidden');
       expectProblem(await call('team', 'GET', lock(name)), 'forbidden');
@@ -145,18 +145,18 @@ describe('rights, over HTTP', () => {
       expectProblem(await callRig(rig, 'PUT', lock(name), {}, headers), 'forbidden');
       expectProblem(await callRig(rig, 'DELETE', lock(name), undefined, headers), 'forbidden');
     }
-    expect(rig.lane.ops).toBe(before);
-    expect(refusals()).toEqual({ name: 25 });
+    expect(rig.worker.ops).toBe(before);
+    expect(rejections()).toEqual({ name: 25 });
   });
 
   test('read: only looks', async () => {
     const { body } = await call('admin', 'POST', lock('a'), {});
     expect((await call('reader', 'GET', lock('a'))).body.held).toBe(true);
     expect((await call('reader', 'GET', '/v1/locks')).body.locks).toHaveLength(1);
-    const refused = await call('reader', 'POST', lock('b'), {});
-    expectProblem(refused, 'forbidden');
-    expect(refused.body.detail).toBe('This API key lacks the right lock; it has read.');
-    expect(refusals()).toEqual({ right: 1 });
+    const rejected = await call('reader', 'POST', lock('b'), {});
+    expectProblem(rejected, 'forbidden');
+    expect(rejected.body.detail).toBe('This API key lacks the right lock; it has read.');
+    expect(rejections()).toEqual({ right: 1 });
     const headers = { 'holdfast-lock-token': body.lockToken as string, ...bearer('reader') };
     expectProblem(await callRig(rig, 'PUT', lock('a'), {}, headers), 'forbidden');
     expectProblem(await callRig(rig, 'DELETE', lock('a'), undefined, headers), 'forbidden');
@@ -210,11 +210,11 @@ describe('namespaces', () => {
     ];
     expect((await call('admin', 'POST', lock('a'), {})).status).toBe(201);
     binary.ws.send(frameOf({ name: 'a', token: TOKEN }));
-    expect((await binaryAnswers(binary, 1))[0].status).toBe(201);
+    expect((await binaryResponses(binary, 1))[0].status).toBe(201);
     json.ws.send(JSON.stringify({ id: 1, op: 'verify', name: 'a', lockToken: TOKEN }));
-    expect((await jsonAnswers(json, 1))[0]).toMatchObject({ status: 200, current: true });
+    expect((await jsonResponses(json, 1))[0]).toMatchObject({ status: 200, current: true });
     json.ws.send(JSON.stringify({ id: 1, op: 'release', name: 'a', lockToken: TOKEN }));
-    expect((await jsonAnswers(json, 1))[0]).toMatchObject({ status: 204 });
+    expect((await jsonResponses(json, 1))[0]).toMatchObject({ status: 204 });
     expect((await call('admin', 'GET', lock('a'))).body.held).toBe(true);
     await close(json);
     await close(binary);
@@ -222,7 +222,7 @@ describe('namespaces', () => {
 
   test('an op carries its principal, over every way', async () => {
     const seen: string[] = [];
-    rig.lane.onOp = (op) => {
+    rig.worker.onOp = (op) => {
       const { bytes, principalAt: at, principalLength } = op;
       seen.push(Buffer.from(bytes.slice(at, at + principalLength)).toString());
     };
@@ -231,9 +231,9 @@ describe('namespaces', () => {
     await call('reader', 'GET', lock('team/a'));
     await call('tenant', 'POST', '/v1/batch', { ops: [{ op: 'acquire', name: 'team/a' }] });
     json.ws.send(JSON.stringify({ id: 1, op: 'acquire', name: 'team/b' }));
-    await jsonAnswers(json, 1);
+    await jsonResponses(json, 1);
     binary.ws.send(frameOf({ name: 'team/c' }));
-    await binaryAnswers(binary, 1);
+    await binaryResponses(binary, 1);
     expect(seen).toEqual(['team', 'reader', 'team', 'team', 'team']);
     await close(json);
     await close(binary);
@@ -324,25 +324,25 @@ describe('sockets', () => {
     const client = await open('team', 'holdfast.v1.json');
     const names = ['team/a', 'other', 'team/b'];
     client.ws.send(JSON.stringify(names.map((name, id) => ({ id, op: 'acquire', name }))));
-    const answers = await jsonAnswers(client, 3);
-    const statuses = answers.sort((a, b) => Number(a.id) - Number(b.id)).map(({ status }) => status);
+    const responses = await jsonResponses(client, 3);
+    const statuses = responses.sort((a, b) => Number(a.id) - Number(b.id)).map(({ status }) => status);
     expect(statuses).toEqual([201, 403, 201]);
-    expect(answers[1]).toMatchObject({ id: 1, code: 'forbidden', retryable: false });
+    expect(responses[1]).toMatchObject({ id: 1, code: 'forbidden', retryable: false });
     client.ws.send(JSON.stringify({ id: 9, op: 'ping' }));
-    expect(await jsonAnswers(client, 1)).toEqual([{ id: 9, status: 200 }]);
+    expect(await jsonResponses(client, 1)).toEqual([{ id: 9, status: 200 }]);
     await close(client);
   });
 
   test('binary: each request of a frame is judged by itself', async () => {
     const client = await open('team', 'holdfast.v1.bin');
     client.ws.send(frameOf(...['team/a', 'other', 'team/b'].map((name, id) => ({ id, name }))));
-    const answers = await binaryAnswers(client, 3);
-    const statuses = answers.sort((a, b) => a.id - b.id).map(({ status }) => status);
+    const responses = await binaryResponses(client, 3);
+    const statuses = responses.sort((a, b) => a.id - b.id).map(({ status }) => status);
     expect(statuses).toEqual([201, 403, 201]);
     client.ws.send(
       frameOf({ kind: Kind.get, id: 7, name: 'other' }, { kind: Kind.get, id: 8, name: 'team/a' }),
     );
-    const looks = await binaryAnswers(client, 2);
+    const looks = await binaryResponses(client, 2);
     expect(looks.sort((a, b) => a.id - b.id).map(({ status }) => status)).toEqual([403, 200]);
     await close(client);
   });
@@ -378,7 +378,7 @@ describe('sockets', () => {
       const json = JSON.stringify({ id: 1, op: 'acquire', name: 'team/a' });
       client.ws.send(protocol === 'holdfast.v1.bin' ? frameOf({ name: 'team/a' }) : json);
       expect((await client.end()).code).toBe(1008);
-      expect(rig.lane.ops).toBe(0);
+      expect(rig.worker.ops).toBe(0);
     },
   );
 
@@ -400,7 +400,7 @@ describe('sockets', () => {
     /** Id and status of the next response that is not an event. */
     async function next(client: Client): Promise<[unknown, number]> {
       for (;;) {
-        const [one] = await (isBinary ? binaryAnswers(client, 1) : jsonAnswers(client, 1));
+        const [one] = await (isBinary ? binaryResponses(client, 1) : jsonResponses(client, 1));
         if (one.status > 200) return [one.id, one.status];
       }
     }
@@ -412,14 +412,14 @@ describe('sockets', () => {
       send(client, 2, 'acquire', '{x}', 60_000);
       send(client, 3, 'watch', '{x}');
       // Two places in a queue, a state, and in JSON the confirmation of the watch.
-      await (isBinary ? binaryAnswers(client, 3) : jsonAnswers(client, 4));
+      await (isBinary ? binaryResponses(client, 3) : jsonResponses(client, 4));
       rig.front.replaceCallers(
         entries(WHO, { team: { prefixes: ['team/', '{x}', 'new/'], expires: '2999-01-01' } }),
       );
       send(client, 4, 'acquire', 'new/a');
       expect(await next(client)).toEqual([4, 201]);
       rig.front.replaceCallers(entries(WHO, { team: { prefixes: ['team/'] } }));
-      const rejected = await (isBinary ? binaryAnswers(client, 2) : jsonAnswers(client, 2));
+      const rejected = await (isBinary ? binaryResponses(client, 2) : jsonResponses(client, 2));
       expect(rejected.sort((a, b) => Number(b.id === 2) - Number(a.id === 2))).toMatchObject([
         { id: 2, status: 403 },
         { ...(isBinary ? { id: 3 } : { id: null, name: '{x}' }), status: 403 },
@@ -445,21 +445,21 @@ describe('sockets', () => {
   test('of a key whose time is over are closed', async () => {
     const client = await open('brief', 'holdfast.v1.json');
     client.ws.send(JSON.stringify({ id: 1, op: 'acquire', name: 'a' }));
-    expect(await jsonAnswers(client, 1)).toMatchObject([{ id: 1, status: 201 }]);
+    expect(await jsonResponses(client, 1)).toMatchObject([{ id: 1, status: 201 }]);
     wallNow = EXPIRY;
     expect((await client.end()).code).toBe(1008);
     expectProblem(await call('brief', 'GET', lock('a')), 'unauthenticated');
   });
 
   test('what was asked for before the key went is done, what comes after it is not', async () => {
-    rig.lane.silent = true;
+    rig.worker.silent = true;
     const client = await open('team', 'holdfast.v1.bin');
     client.ws.send(frameOf({ name: 'team/a' }));
     await client.until(() => rig.front.connections.open === 1);
     rig.front.replaceCallers({ keys: [], issuers: [], allowances: { rates: [], quotas: [] } });
     client.ws.send(frameOf({ id: 2, name: 'team/b' }));
     expect((await client.end()).code).toBe(1008);
-    rig.lane.speak();
-    expect([...rig.lane.claims.keys()]).toEqual([Buffer.from('team/a').toString('hex')]);
+    rig.worker.speak();
+    expect([...rig.worker.claims.keys()]).toEqual([Buffer.from('team/a').toString('hex')]);
   });
 });

@@ -3,11 +3,11 @@ import { CacheChecker } from '../../../src/api/cache/checker.ts';
 import { Kind, Op, OpFlag } from '../../../src/platform/op.ts';
 import { endAged } from '../../../src/protocol/binary/aged-response.ts';
 import {
-  addPlace,
-  Answer,
-  AnswerBytes,
-  beginStateAnswer,
-  endAnswer,
+  addClaimEntry,
+  OpResponse,
+  ResponseBytes,
+  beginStateResponse,
+  endResponse,
 } from '../../../src/protocol/binary/response.ts';
 
 const SLOT = 3;
@@ -24,7 +24,7 @@ interface State {
 class Checked {
   now = 10_000;
   owner: State = { revision: 1, holder: 1 };
-  questions = 0;
+  queries = 0;
   readonly delivered: number[] = [];
   readonly errors: object[] = [];
   readonly checker: CacheChecker;
@@ -37,13 +37,13 @@ class Checked {
       random: Math.random,
       askOwner: ({ id, connection, flags }) => {
         expect([connection, flags]).toEqual([CHECKER, 0]);
-        this.questions++;
-        const { bytes } = answerOf(id, this.owner);
-        this.checker.answers(bytes, 0, bytes.length);
+        this.queries++;
+        const { bytes } = responseOf(id, this.owner);
+        this.checker.responses(bytes, 0, bytes.length);
       },
       deliver: (connection, source, at) =>
         this.delivered.push(connection, source.view.getUint32(at + 4, true)),
-      refuse: () => {},
+      reject: () => {},
       log: { error: (fields) => void this.errors.push(fields) },
     });
     this.checker.connection = CHECKER;
@@ -51,8 +51,8 @@ class Checked {
 
   /** A client was given this state from the cache. */
   given(state: State): void {
-    const { bytes } = answerOf(1, state, 200);
-    this.checker.answered(readOf(1), bytes, 0);
+    const { bytes } = responseOf(1, state, 200);
+    this.checker.responded(readOf(1), bytes, 0);
   }
 }
 
@@ -68,13 +68,13 @@ function readOf(id: number): Op {
   return op;
 }
 
-function answerOf(id: number, { revision, holder, expiresInMs = 5_000 }: State, ageMs?: number) {
-  const bytes = new AnswerBytes();
-  const answer = new Answer();
-  Object.assign(answer, { id, status: 200, revision, holderCount: 1, fencingToken: holder, expiresInMs });
-  const start = beginStateAnswer(bytes, answer);
-  addPlace(bytes, answer);
-  if (ageMs === undefined) endAnswer(bytes, start);
+function responseOf(id: number, { revision, holder, expiresInMs = 5_000 }: State, ageMs?: number) {
+  const bytes = new ResponseBytes();
+  const response = new OpResponse();
+  Object.assign(response, { id, status: 200, revision, holderCount: 1, fencingToken: holder, expiresInMs });
+  const start = beginStateResponse(bytes, response);
+  addClaimEntry(bytes, response);
+  if (ageMs === undefined) endResponse(bytes, start);
   else endAged(bytes, start, 0, ageMs);
   return { bytes };
 }
@@ -105,12 +105,12 @@ test.each<[string, State]>([
 test('the owner is asked once a second for answers of one revision, each of which is compared', () => {
   const checked = new Checked();
   for (let i = 0; i < 3; i++) checked.given({ revision: 1, holder: 1 });
-  expect(checked.questions).toBe(1);
+  expect(checked.queries).toBe(1);
   checked.given({ revision: 1, holder: 2 });
   expect(checked.checker.counts).toMatchObject({ same: 3, different: 1 });
   checked.now += 1_000;
   checked.given({ revision: 1, holder: 1 });
-  expect(checked.questions).toBe(2);
+  expect(checked.queries).toBe(2);
 });
 
 test('a state from before the last second is too old', () => {
@@ -134,8 +134,8 @@ test('a read of this process’s own slot is answered, and checked if it came fr
     const op = readOf(id);
     checked.checker.watch(op);
     expect(op.connection).toBe(CHECKER);
-    const { bytes } = answerOf(op.id, checked.owner, ageMs);
-    checked.checker.answers(bytes, 0, bytes.length);
+    const { bytes } = responseOf(op.id, checked.owner, ageMs);
+    checked.checker.responses(bytes, 0, bytes.length);
   }
   expect(checked.delivered).toEqual([CLIENT, 7, CLIENT, 8]);
   expect(checked.checker.counts).toEqual({ same: 1, newer: 0, different: 0, old: 0 });

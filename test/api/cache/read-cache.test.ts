@@ -8,12 +8,12 @@ import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind, Op, OpFlag } from '../../../src/platform/op.ts';
 import { endAged, readAge } from '../../../src/protocol/binary/aged-response.ts';
 import {
-  Answer,
-  AnswerBytes,
+  OpResponse,
+  ResponseBytes,
   Event,
-  readAnswer,
+  readResponse,
   Section,
-  writeAnswer,
+  writeResponse,
 } from '../../../src/protocol/binary/response.ts';
 
 const CLIENT = 7;
@@ -71,12 +71,12 @@ class Started {
         this.askedId = id;
       },
       deliver: (_connection, source, at) => {
-        const answer = new Answer();
-        readAnswer(source, at, answer);
-        this.agesMs.push(readAge(answer));
-        this.revisions.push(answer.revision);
+        const response = new OpResponse();
+        readResponse(source, at, response);
+        this.agesMs.push(readAge(response));
+        this.revisions.push(response.revision);
       },
-      refuse: () => {},
+      reject: () => {},
       checker: undefined,
       log: {
         info: (line) => this.log.push(line),
@@ -93,7 +93,7 @@ class Started {
     return started;
   }
 
-  /** A read of another process's slot, or with `isOwn` of one of a lane here. */
+  /** A read of another process's slot, or with `isOwn` of one of a worker here. */
   take(key: string, hash = 0, isOwn = false): boolean {
     const op = new Op();
     op.kind = Kind.get;
@@ -103,47 +103,47 @@ class Started {
     op.hash = hash;
     op.connection = CLIENT;
     if (!isOwn) return this.cache.take(op);
-    const isAnswered = this.cache.takeOwn(op);
-    if (!isAnswered) this.askedId = op.id;
-    return isAnswered;
+    const hasResponse = this.cache.takeOwn(op);
+    if (!hasResponse) this.askedId = op.id;
+    return hasResponse;
   }
 
   /** The owner answers the last read from memory. */
   ownerRemembers(ageMs: number, revision = 0): void {
-    const out = new AnswerBytes();
-    const answer = new Answer();
-    answer.id = this.askedId;
-    answer.status = 200;
-    answer.sections = Section.state;
-    answer.revision = revision;
-    writeAnswer(out, answer);
+    const out = new ResponseBytes();
+    const response = new OpResponse();
+    response.id = this.askedId;
+    response.status = 200;
+    response.sections = Section.state;
+    response.revision = revision;
+    writeResponse(out, response);
     endAged(out, 0, 0, ageMs);
-    this.cache.answers(out, 0, out.length);
+    this.cache.responses(out, 0, out.length);
   }
 
-  /** A lane reports a changed lock: its key, and its state. */
+  /** A worker reports a changed lock: its key, and its state. */
   change(key: string, revision = 0): void {
-    const out = new AnswerBytes();
-    const answer = new Answer();
-    answer.status = Event.changed;
-    answer.sections = Section.detail;
-    answer.detailBytes = Buffer.from(key);
-    answer.detailLength = answer.detailBytes.length;
-    writeAnswer(out, answer);
-    answer.sections = Section.state;
-    answer.revision = revision;
-    writeAnswer(out, answer);
-    this.cache.answers(out, 0, out.length);
+    const out = new ResponseBytes();
+    const response = new OpResponse();
+    response.status = Event.changed;
+    response.sections = Section.detail;
+    response.detailBytes = Buffer.from(key);
+    response.detailLength = response.detailBytes.length;
+    writeResponse(out, response);
+    response.sections = Section.state;
+    response.revision = revision;
+    writeResponse(out, response);
+    this.cache.responses(out, 0, out.length);
   }
 }
 
 /** A state that was true at `sinceMs` on the clock of Redis. */
 function entryFrom(sinceMs: number): Buffer {
-  const state = new AnswerBytes();
-  const answer = new Answer();
-  answer.status = 200;
-  answer.sections = Section.state;
-  writeAnswer(state, answer);
+  const state = new ResponseBytes();
+  const response = new OpResponse();
+  response.status = 200;
+  response.sections = Section.state;
+  writeResponse(state, response);
   return entryOf(1, sinceMs, state.bytes, 0, state.length);
 }
 
@@ -178,10 +178,10 @@ test('the time that Redis told is counted on for a moment, from before it was as
     return keys.map(() => entry);
   };
   const read = async (): Promise<void> => {
-    const answers = started.agesMs.length;
+    const responses = started.agesMs.length;
     // Another name each time, because the first answer is remembered.
-    started.take(`name-${answers}`);
-    await vi.waitFor(() => expect(started.agesMs).toHaveLength(answers + 1), { interval: 1 });
+    started.take(`name-${responses}`);
+    await vi.waitFor(() => expect(started.agesMs).toHaveLength(responses + 1), { interval: 1 });
   };
   await read();
   started.now += 50;
@@ -233,15 +233,15 @@ test('a state that is to be asked for again is not told from memory', async () =
   started.cache.shutDown();
 });
 
-test('what a lane here has told is told again until it reports a change, and then the new state', async () => {
+test('what a worker here has told is told again until it reports a change, and then the new state', async () => {
   const started = await Started.up();
   expect(started.take('one', 0, true)).toBe(false);
   started.ownerRemembers(5, 10);
   started.now += 2 * LIMITS.cacheRecentMs;
   const read = async (): Promise<void> => {
-    const answers = started.agesMs.length;
+    const responses = started.agesMs.length;
     expect(started.take('one', 0, true)).toBe(true);
-    await vi.waitFor(() => expect(started.agesMs).toHaveLength(answers + 1), { interval: 1 });
+    await vi.waitFor(() => expect(started.agesMs).toHaveLength(responses + 1), { interval: 1 });
   };
   await read();
   started.change('one', 12);
@@ -249,7 +249,7 @@ test('what a lane here has told is told again until it reports a change, and the
   started.change('one', 11);
   await read();
   expect(started.revisions).toEqual([10, 10, 12]);
-  // The state may have changed right after the lane was asked, so its age counts from then.
+  // The state may have changed right after the worker was asked, so its age counts from then.
   expect(started.agesMs).toEqual([5, 5 + 2 * LIMITS.cacheRecentMs, 5 + 2 * LIMITS.cacheRecentMs]);
   started.now += LIMITS.cacheRenewMs;
   expect(started.take('one', 0, true)).toBe(false);

@@ -5,7 +5,7 @@ import { OwnerMap } from '../../../src/cluster/routing/owner-map.ts';
 it('counts the processes of a place, not those that only serve others', () => {
   const map = new OwnerMap(64, ['g0', 'e0'], 'me');
   const termOf = (process: string) =>
-    ({ id: process, process, address: process, version: '', lane: 0, state: 'serving' }) as const;
+    ({ id: process, process, address: process, version: '', worker: 0, state: 'serving' }) as const;
   map.terms({ kind: 'terms', shard: 'g0', terms: ['far', 'further', 'near', 'me'].map(termOf) }, () => {});
   const inEurope = ['near', 'me'].map((process) => ({ ...termOf(process), id: `${process}-e0` }));
   map.terms({ kind: 'terms', shard: 'e0', terms: inEurope }, () => {});

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { Listener } from '../../../src/api/server/listener.ts';
 import { Outages } from '../../../src/api/health/outages.ts';
-import { answerWhileStarting } from '../../../src/api/health/starting.ts';
+import { respondWhileStarting } from '../../../src/api/health/starting.ts';
 import { newListener } from '../rig/listener.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { problem } from '../../../src/protocol/openapi/schemas.ts';
@@ -21,7 +21,7 @@ let url: string;
 beforeEach(async () => {
   lines = [];
   outages = new Outages(log, clock);
-  listener = newListener(answerWhileStarting(['s0', 's1'], outages));
+  listener = newListener(respondWhileStarting(['s0', 's1'], outages));
   url = `http://127.0.0.1:${await listener.listen('127.0.0.1', 0)}`;
 });
 
@@ -46,10 +46,10 @@ test('the process lives, is not ready, and does nothing, and says why', async ()
     ['GET', '/v1/locks'],
     ['GET', '/v1/ws'],
   ]) {
-    const answer = await fetch(url + path, { method, ...(method === 'POST' && { body: '{}' }) });
-    expect(answer.status).toBe(503);
-    expect(answer.headers.get('retry-after')).toBe('1');
-    const body = problem.parse(await answer.json());
+    const response = await fetch(url + path, { method, ...(method === 'POST' && { body: '{}' }) });
+    expect(response.status).toBe(503);
+    expect(response.headers.get('retry-after')).toBe('1');
+    const body = problem.parse(await response.json());
     expect(body).toMatchObject({ code: 'shard_unavailable', retryable: true });
     expect(body.detail).toBe('The service is starting and waits for shard s1: connection refused.');
   }
@@ -62,9 +62,9 @@ test('connections that were open before go over to the next who answers', async 
 });
 
 test('the log tells of an outage once, of another reason, and again after a minute', () => {
-  const refused = { reason: 'connection refused', detail: 'http://a:1: connection refused' };
+  const rejected = { reason: 'connection refused', detail: 'http://a:1: connection refused' };
   const unknown = { reason: 'name not found', detail: 'http://b:1: name not found' };
-  for (let i = 0; i < 30; i++, now += 1_000) outages.lost('s0', i % 2 === 0 ? refused : unknown);
+  for (let i = 0; i < 30; i++, now += 1_000) outages.lost('s0', i % 2 === 0 ? rejected : unknown);
   expect(lines).toEqual([
     "shard s0 can't be used: http://a:1: connection refused",
     "shard s0 can't be used: http://b:1: name not found",

@@ -29,11 +29,13 @@ interface Got {
 
 function ask(method: string, path: string, headers: Record<string, string> = {}): Promise<Got> {
   return new Promise((resolve, reject) => {
-    const asked = request(rig.url + path, { method, agent, headers }, (answer) => {
-      const port = answer.socket.localPort;
+    const asked = request(rig.url + path, { method, agent, headers }, (response) => {
+      const port = response.socket.localPort;
       let bytes = 0;
-      answer.on('data', (chunk: Buffer) => (bytes += chunk.length));
-      answer.on('end', () => resolve({ status: answer.statusCode, headers: answer.headers, bytes, port }));
+      response.on('data', (chunk: Buffer) => (bytes += chunk.length));
+      response.on('end', () =>
+        resolve({ status: response.statusCode, headers: response.headers, bytes, port }),
+      );
     });
     asked.on('error', reject);
     asked.end();
@@ -72,7 +74,7 @@ test.each([
 
 test('HEAD of what is refused', async () => {
   expect((await ask('HEAD', '/healthz', { origin: 'https://evil.example' })).status).toBe(403);
-  rig.lane.failWith = 'moving';
+  rig.worker.failWith = 'moving';
   const head = await ask('HEAD', '/v1/locks/a');
   expect([head.status, head.headers['retry-after'], head.bytes]).toEqual([503, '1', 0]);
 });

@@ -80,10 +80,10 @@ test('bodies that are not JSON', async () => {
     'application/jsonp',
     'application/json; charset=latin1',
   ]) {
-    const refused = await send(type);
-    expectProblem(refused, 'unsupported_media_type');
-    expect(refused.body.detail).toBe(`Send the header "Content-Type: application/json", not ${type}.`);
-    expect(refused.headers.get('accept')).toBe('application/json');
+    const rejected = await send(type);
+    expectProblem(rejected, 'unsupported_media_type');
+    expect(rejected.body.detail).toBe(`Send the header "Content-Type: application/json", not ${type}.`);
+    expect(rejected.headers.get('accept')).toBe('application/json');
   }
   const packed = await call('POST', fresh(), '{}', { 'content-encoding': 'gzip' });
   expectProblem(packed, 'unsupported_media_type');
@@ -115,7 +115,7 @@ test('a body over its limit', async () => {
     `POST /v1/locks/c HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n${chunks}0\r\n\r\n`,
   );
   expect(text).toContain('HTTP/1.1 413');
-  expect(rig.lane.claims.has(Buffer.from('c').toString('hex'))).toBe(false);
+  expect(rig.worker.claims.has(Buffer.from('c').toString('hex'))).toBe(false);
 });
 
 test('a body in many pieces is put together', async () => {
@@ -189,8 +189,8 @@ test.each<ErrorCode>([
   'outcome_unknown',
   'not_held',
   'internal',
-])('a lane that says %s', async (code) => {
-  rig.lane.failWith = code;
+])('a worker that says %s', async (code) => {
+  rig.worker.failWith = code;
   const reply = await call('POST', fresh(), { lockToken: TOKEN });
   expectProblem(reply, code);
   const retries = CODES[code].retryable && code !== 'outcome_unknown';

@@ -26,7 +26,7 @@ async function frontHasRead(): Promise<void> {
   for (let i = 0; i < 2; i++) await fetch(`${rig.url}/healthz`);
 }
 
-async function answerOf(socket: Socket): Promise<string> {
+async function responseOf(socket: Socket): Promise<string> {
   const [data] = (await once(socket, 'data')) as [Buffer];
   socket.destroy();
   return data.toString('latin1');
@@ -39,9 +39,9 @@ test('a request may be cut anywhere', async () => {
   await Promise.all(sockets.map((socket) => once(socket, 'connect')));
   for (const [i, cut] of cuts.entries()) sockets[i].write(request.slice(0, cut));
   await frontHasRead();
-  const answers = Promise.all(sockets.map(answerOf));
+  const responses = Promise.all(sockets.map(responseOf));
   for (const [i, cut] of cuts.entries()) sockets[i].write(request.slice(cut));
-  const statuses = (await answers).map((text, i) => [cuts[i], text.slice(9, 12)]);
+  const statuses = (await responses).map((text, i) => [cuts[i], text.slice(9, 12)]);
   expect(statuses.filter(([, status]) => status === '201')).toHaveLength(1);
   expect(statuses.filter(([, status]) => status !== '201' && status !== '409')).toEqual([]);
 });
@@ -54,7 +54,7 @@ test('the longest name comes through in segments', async () => {
   socket.write(request.slice(0, SEGMENT_BYTES));
   await frontHasRead();
   socket.write(request.slice(SEGMENT_BYTES));
-  expect(await answerOf(socket)).toMatch(/^HTTP\/1\.1 200/);
+  expect(await responseOf(socket)).toMatch(/^HTTP\/1\.1 200/);
 });
 
 test('long headers come through in segments, and so do 47 beside Host', async () => {
@@ -64,7 +64,7 @@ test('long headers come through in segments, and so do 47 beside Host', async ()
   socket.write(long.slice(0, SEGMENT_BYTES));
   await frontHasRead();
   socket.write(long.slice(SEGMENT_BYTES));
-  expect(await answerOf(socket)).toMatch(/^HTTP\/1\.1 200/);
+  expect(await responseOf(socket)).toMatch(/^HTTP\/1\.1 200/);
   const many = Array.from({ length: 47 }, (_, i) => `X-${i}: 1\r\n`).join('');
   expect((await raw(rig.port, `${start}${many}\r\n`)).text).toMatch(/^HTTP\/1\.1 200/);
 });
@@ -93,8 +93,8 @@ test('the headers of answers, byte for byte', async () => {
   expect(`${head}\r\n`).toBe(
     `HTTP/1.1 201 Created\r\n${common}Content-Type: application/json\r\nContent-Length: ${body.length}\r\n`,
   );
-  const refused = await send('POST /v1/locks/wire', '');
-  expect(refused).toMatch(
+  const rejected = await send('POST /v1/locks/wire', '');
+  expect(rejected).toMatch(
     `HTTP/1.1 409 Conflict\r\n${common}Retry-After: 1\r\nContent-Type: application/problem+json`,
   );
   const released = await send('DELETE /v1/locks/wire', `Holdfast-Lock-Token: ${token}\r\n`);

@@ -187,9 +187,9 @@ describe('batches', () => {
     ],
     [{ ops: [{ op: 'acquire', x: 1 }, { op: 'get' }] }, ['/ops/0/x', '/ops/1/name']],
   ])('%j is refused as a whole', async (body, pointers) => {
-    const before = rig.lane.ops;
+    const before = rig.worker.ops;
     expect(expectProblem(await call('POST', '/v1/batch', body), 'bad_request')).toEqual(pointers);
-    expect(rig.lane.ops).toBe(before);
+    expect(rig.worker.ops).toBe(before);
   });
 });
 
@@ -233,7 +233,7 @@ describe('the rest', () => {
   });
 
   test('a client that goes away leaves nothing behind', async () => {
-    rig.lane.silent = true;
+    rig.worker.silent = true;
     const aborts = Array.from({ length: 20 }, () => {
       const abort = new AbortController();
       const asked = fetch(rig.url + fresh(), { method: 'POST', signal: abort.signal }).catch(() => 'aborted');
@@ -242,7 +242,7 @@ describe('the rest', () => {
     await vi.waitFor(() => expect(rig.front.connections.open).toBe(20), SOON);
     for (const { abort } of aborts) abort.abort();
     await Promise.all(aborts.map(({ asked }) => asked));
-    rig.lane.speak();
+    rig.worker.speak();
     await vi.waitFor(() => expect(rig.front.connections.open).toBe(0), SOON);
   });
 });

@@ -11,7 +11,7 @@ const scopeOf = (identity: Identity, prefix = ''): ListScope | undefined =>
 const wire = (identity: Identity, prefix = ''): string | undefined =>
   scopeOf(identity, prefix)?.keyPrefix.toString();
 
-describe('what lanes are asked for', () => {
+describe('what workers are asked for', () => {
   test.each<[string[] | undefined, string, string | undefined]>([
     [undefined, '', ''],
     [undefined, 'a/', 'a/'],

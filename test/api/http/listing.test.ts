@@ -7,8 +7,8 @@ const JSON_TYPE = { 'content-type': 'application/json' };
 let rig: Rig;
 
 beforeEach(async () => {
-  // Two lanes: lane 0 owns the slots of s0, lane 1 those of s1.
-  rig = await startRig({ lanes: 2 });
+  // Two workers: worker 0 owns the slots of s0, worker 1 those of s1.
+  rig = await startRig({ workers: 2 });
 });
 
 afterEach(() => {
@@ -70,7 +70,7 @@ test('every lock is listed once, whatever the pages', async () => {
     [100, 3],
     [1, 1_000],
   ]) {
-    rig.lane.pageMax = pageMax;
+    rig.worker.pageMax = pageMax;
     const { names, pages } = await listAll(`prefix=list%2F&limit=${limit}`);
     expect([...names].sort()).toEqual([...NAMES].sort());
     expect(pages).toBeGreaterThanOrEqual(Math.ceil(NAMES.length / Math.min(limit, 2 * pageMax)));
@@ -149,13 +149,13 @@ test('a list with gaps is no list', async () => {
   await take(NAMES);
   const slots = Uint16Array.of(5);
   rig.announce(0, 'lost', slots);
-  rig.lane.uncovered.add(5);
+  rig.worker.uncovered.add(5);
   const gap = await fetch(`${rig.url}/v1/locks`);
   expect([gap.status, problem.parse(await gap.json()).code]).toEqual([503, 'shard_unavailable']);
   rig.announce(0, 'owned', slots);
-  rig.lane.uncovered.clear();
+  rig.worker.uncovered.clear();
   expect((await listAll('')).names.length).toBe(NAMES.length);
-  rig.lane.failWith = 'outcome_unknown';
+  rig.worker.failWith = 'outcome_unknown';
   const failed = await fetch(`${rig.url}/v1/locks`);
   expect([failed.status, problem.parse(await failed.json()).code]).toEqual([503, 'shard_unavailable']);
 });

@@ -4,7 +4,7 @@ import { CODES } from '../../../src/platform/errors.ts';
 import { Kind } from '../../../src/platform/op.ts';
 import { call, expectProblem, expectQuiet } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
-import { binaryAnswers, Client, frameOf, jsonAnswers } from '../rig/sockets.ts';
+import { binaryResponses, Client, frameOf, jsonResponses } from '../rig/sockets.ts';
 
 const ID = '99112233-4455-4677-8899-aabbccddeeff';
 const UNKNOWN = '00000000-4455-4677-8899-aabbccddeeff';
@@ -72,15 +72,15 @@ describe('a session over HTTP', () => {
 test('a session over JSON', async () => {
   const client = await open('holdfast.v1.json');
   client.ws.send(JSON.stringify({ id: 1, op: 'session.open', sessionId: ID }));
-  expect((await jsonAnswers(client, 1))[0]).toMatchObject({ id: 1, status: 201, sessionId: ID });
+  expect((await jsonResponses(client, 1))[0]).toMatchObject({ id: 1, status: 201, sessionId: ID });
   client.ws.send(JSON.stringify({ id: 2, op: 'session.keepalive', sessionId: ID }));
-  expect((await jsonAnswers(client, 1))[0]).toMatchObject({ id: 2, status: 200, sessionId: ID });
+  expect((await jsonResponses(client, 1))[0]).toMatchObject({ id: 2, status: 200, sessionId: ID });
   client.ws.send(JSON.stringify({ id: 3, op: 'acquire', name: 'json-session', sessionId: ID }));
-  expect((await jsonAnswers(client, 1))[0]).toMatchObject({ id: 3, status: 201 });
+  expect((await jsonResponses(client, 1))[0]).toMatchObject({ id: 3, status: 201 });
   client.ws.send(JSON.stringify({ id: 4, op: 'session.end', sessionId: ID }));
-  expect(await jsonAnswers(client, 1)).toEqual([{ id: 4, status: 204 }]);
+  expect(await jsonResponses(client, 1)).toEqual([{ id: 4, status: 204 }]);
   client.ws.send(JSON.stringify({ id: 5, op: 'session.keepalive', sessionId: ID }));
-  expect((await jsonAnswers(client, 1))[0]).toMatchObject({ id: 5, status: 410, code: 'session_ended' });
+  expect((await jsonResponses(client, 1))[0]).toMatchObject({ id: 5, status: 410, code: 'session_ended' });
 });
 
 test('a session over the binary protocol', async () => {
@@ -88,7 +88,7 @@ test('a session over the binary protocol', async () => {
   const name = Buffer.concat([Buffer.of(1), Buffer.from('a-session-of-22-letters')]);
   const says = async (kind: number): Promise<unknown> => {
     client.ws.send(frameOf({ kind, id: kind, name }));
-    const [{ id, status, code }] = await binaryAnswers(client, 1);
+    const [{ id, status, code }] = await binaryResponses(client, 1);
     return [id, status, code];
   };
   expect(await says(Kind.sessionOpen)).toEqual([Kind.sessionOpen, 201, 0]);
@@ -115,7 +115,7 @@ describe('an Idempotency-Key', () => {
     const { lockToken } = (await acquire('keyed-ws', 'k')).body;
     const client = await open('holdfast.v1.json');
     client.ws.send(JSON.stringify({ id: 1, op: 'acquire', name: 'keyed-ws', idempotencyKey: 'k' }));
-    expect((await jsonAnswers(client, 1))[0]).toMatchObject({ id: 1, status: 200, lockToken });
+    expect((await jsonResponses(client, 1))[0]).toMatchObject({ id: 1, status: 200, lockToken });
     const ops = [{ op: 'acquire', name: 'keyed-ws', idempotencyKey: 'k' }];
     expect((await call(rig, 'POST', '/v1/batch', { ops })).body).toMatchObject({
       results: [{ status: 200, lockToken }],

@@ -64,7 +64,7 @@ test('a wrong body is refused with the field that is wrong, and nothing is done'
   expect(asked).toEqual([]);
 });
 
-test('what is right is done, and a refusal keeps its code', async () => {
+test('what is right is done, and a rejection keeps its code', async () => {
   rig = await startRig({ shardOperations: operations });
   const http = new HttpClient(rig.url);
   asked.length = 0;

@@ -64,15 +64,15 @@ test('only who says so gets what another one was told, and never more than they 
 
 test('many who ask at once are one question', async () => {
   await take('admin', 'a');
-  const before = rig.lane.ops;
+  const before = rig.worker.ops;
   const lists = await Promise.all(Array.from({ length: 5 }, () => list('admin', 10)));
   expect(lists).toEqual(Array.from({ length: 5 }, () => ['a']));
-  expect(rig.lane.ops).toBe(before + OPS);
+  expect(rig.worker.ops).toBe(before + OPS);
 });
 
 test('if the first one leaves, the others still get their answers', async () => {
   await take('admin', 'a');
-  rig.lane.silent = true;
+  rig.worker.silent = true;
   const leaving = new AbortController();
   const first = list('admin', 10, leaving.signal).catch(() => 'left');
   await vi.waitFor(() => expect(rig.front.connections.open).toBe(OPS));
@@ -81,6 +81,6 @@ test('if the first one leaves, the others still get their answers', async () => 
   leaving.abort();
   expect(await first).toBe('left');
   await vi.waitFor(() => expect(rig.front.connections.open).toBe(2 * OPS));
-  rig.lane.speak();
+  rig.worker.speak();
   expect(await Promise.all(others)).toEqual([['a'], ['a']]);
 });

@@ -68,8 +68,8 @@ export function take(of: readonly string[], session = ''): AskedBatch {
 export function takeSingle(name: string): void {
   const op = acquireOp(name, freshToken(), '', 60_000);
   op.receivedAt = clock.now();
-  const refuse = (): void => {};
-  model.submit(op, slotOf(name), { answers() {}, refuse });
+  const reject = (): void => {};
+  model.submit(op, slotOf(name), { responses() {}, reject });
   clock.advance(5);
 }
 

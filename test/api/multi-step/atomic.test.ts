@@ -120,7 +120,7 @@ describe('a batch', () => {
 describe('when it goes wrong', () => {
   test('an acquire of unknown outcome: nothing is kept', () => {
     const of = names(4);
-    once(Kind.acquire, { delayMs: 1, loseAnswer: 'unknown' }, 2);
+    once(Kind.acquire, { delayMs: 1, loseResponse: 'unknown' }, 2);
     const asked = take(of);
     expect(asked.told).toEqual([{ held: undefined, index: -1, code: 'shard_unavailable' }]);
     expect(held(of)).toEqual(of.map(() => false));
@@ -140,7 +140,7 @@ describe('when it goes wrong', () => {
 
   test('a confirm whose answer is lost: a verify tells that it was one', () => {
     const of = names(4);
-    once(Kind.confirm, { delayMs: 1, loseAnswer: 'unknown' }, 1);
+    once(Kind.confirm, { delayMs: 1, loseResponse: 'unknown' }, 1);
     const asked = take(of);
     clock.advance(100);
     expect(asked.told[0].held).toHaveLength(4);
@@ -240,7 +240,7 @@ describe('when it goes wrong', () => {
     [5, 6],
   ])('its client is gone after %d ms: %d of its claims stand', (ms, count) => {
     const of = names(6);
-    const batch = a.atomic.begin({ held: lose, failed: lose, refused: lose })!;
+    const batch = a.atomic.begin({ held: lose, failed: lose, rejected: lose })!;
     for (const op of acquires(of)) {
       op.receivedAt = clock.now();
       batch.add(op);

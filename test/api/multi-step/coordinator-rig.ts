@@ -12,7 +12,7 @@ import { KnownSessions } from '../../../src/api/multi-step/known-sessions.ts';
 import { Sessions } from '../../../src/api/multi-step/sessions.ts';
 import { codeOfWire, type ErrorCode } from '../../../src/platform/errors.ts';
 import { Kind, Op, SESSION_KEY } from '../../../src/platform/op.ts';
-import { Answer, type AnswerBytes, readAnswer } from '../../../src/protocol/binary/response.ts';
+import { OpResponse, type ResponseBytes, readResponse } from '../../../src/protocol/binary/response.ts';
 import type { ModelSlots } from '../rig/model-slots.ts';
 
 const SWEEP_EVERY_MS = 500;
@@ -41,11 +41,11 @@ export class Asked implements Responder {
 
   interim(): void {}
 
-  final(source: AnswerBytes, at: number): void {
+  final(source: ResponseBytes, at: number): void {
     this.hear(readTold(source, at));
   }
 
-  refused(code: ErrorCode): void {
+  rejected(code: ErrorCode): void {
     this.hear({ ...NOTHING, code });
   }
 
@@ -80,16 +80,16 @@ export class AskedBatch implements BatchResponder {
     this.heard = heard;
   }
 
-  held(source: AnswerBytes, starts: readonly number[]): void {
+  held(source: ResponseBytes, starts: readonly number[]): void {
     const held = starts.slice(0, -1).map((at) => readTold(source, at));
     this.hear({ held, index: -1, code: undefined });
   }
 
-  failed(index: number, source: AnswerBytes, at: number): void {
+  failed(index: number, source: ResponseBytes, at: number): void {
     this.hear({ held: undefined, index, code: readTold(source, at).code });
   }
 
-  refused(code: ErrorCode): void {
+  rejected(code: ErrorCode): void {
     this.hear({ held: undefined, index: -1, code });
   }
 
@@ -99,11 +99,11 @@ export class AskedBatch implements BatchResponder {
   }
 }
 
-export function readTold(source: AnswerBytes, at: number): Told {
-  const answer = new Answer();
-  readAnswer(source, at, answer);
-  const { status, sections, expiresInMs, waitedMs, fencingToken, ttlMs } = answer;
-  return { status, sections, expiresInMs, waitedMs, fencingToken, ttlMs, code: codeOfWire(answer.code) };
+export function readTold(source: ResponseBytes, at: number): Told {
+  const response = new OpResponse();
+  readResponse(source, at, response);
+  const { status, sections, expiresInMs, waitedMs, fencingToken, ttlMs } = response;
+  return { status, sections, expiresInMs, waitedMs, fencingToken, ttlMs, code: codeOfWire(response.code) };
 }
 
 export class ModelProcess {
@@ -146,12 +146,12 @@ export class ModelProcess {
     this.sweepLater();
   }
 
-  answers(connection: number, source: AnswerBytes, at: number, end: number): void {
+  responses(connection: number, source: ResponseBytes, at: number, end: number): void {
     if (this.isAlive) this.connections.deliver(connection, source, at, end);
   }
 
-  refuse(connection: number, id: number, code: ErrorCode): void {
-    if (this.isAlive) this.connections.refuse(connection, id, code);
+  reject(connection: number, id: number, code: ErrorCode): void {
+    if (this.isAlive) this.connections.reject(connection, id, code);
   }
 
   /** Stops the process as kill -9 does. */
@@ -185,7 +185,7 @@ export class ModelProcess {
     op.receivedAt = this.model.clock.now();
     const asked = new Asked(heard);
     asked.handle = this.sessions.submit(op, asked);
-    if (asked.handle === undefined) asked.refused('overloaded');
+    if (asked.handle === undefined) asked.rejected('overloaded');
     return asked;
   }
 

@@ -32,7 +32,7 @@ const LATE_MS = 2_000;
 
 export interface Weather {
   /** Probabilities for each op, from 0 to 1. */
-  readonly refused: number;
+  readonly rejected: number;
   readonly unknown: number;
   readonly silent: number;
   readonly dropped: number;
@@ -119,11 +119,11 @@ export class World {
     if (this.isCalm) return { delayMs };
     let draw = random.next();
     const is = (share: number): boolean => (draw -= share) < 0;
-    if (is(weather.refused)) {
-      return { delayMs, refuse: random.pick(['moving', 'shard_unavailable', 'overloaded'] as const) };
+    if (is(weather.rejected)) {
+      return { delayMs, reject: random.pick(['moving', 'shard_unavailable', 'overloaded'] as const) };
     }
-    if (is(weather.unknown)) return { delayMs, loseAnswer: 'unknown' };
-    if (is(weather.silent)) return { delayMs, loseAnswer: 'silent' };
+    if (is(weather.unknown)) return { delayMs, loseResponse: 'unknown' };
+    if (is(weather.silent)) return { delayMs, loseResponse: 'silent' };
     if (is(weather.dropped)) return { delayMs, drop: true };
     if (is(weather.late)) return { delayMs, lateMs: random.next() * LATE_MS };
     return { delayMs };
@@ -203,7 +203,7 @@ export class World {
     const op = acquireOp(name, token);
     op.kind = Kind.release;
     op.receivedAt = this.clock.now();
-    this.model.submit(op, this.slotOf(name), { answers() {}, refuse() {} });
+    this.model.submit(op, this.slotOf(name), { responses() {}, reject() {} });
   }
 
   private batches(): void {

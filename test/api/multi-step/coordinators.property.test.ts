@@ -5,7 +5,7 @@ import { type Weather, World } from './coordinator-world.ts';
 
 const share = (max: number) => fc.integer({ min: 0, max: 100 }).map((percent) => (percent / 100) * max);
 const weathers: fc.Arbitrary<Weather> = fc.record({
-  refused: share(0.1),
+  rejected: share(0.1),
   unknown: share(0.08),
   silent: share(0.02),
   dropped: share(0.08),
@@ -17,7 +17,7 @@ const weathers: fc.Arbitrary<Weather> = fc.record({
 
 /** Every kind of fault, often. */
 const ROUGH: Weather = {
-  refused: 0.05,
+  rejected: 0.05,
   unknown: 0.06,
   silent: 0.01,
   dropped: 0.06,
@@ -66,7 +66,7 @@ test('without faults nobody is told of any, and an end leaves nothing', () => {
   fc.assert(
     fc.property(fc.integer(), (seed) => {
       const calm = {
-        refused: 0,
+        rejected: 0,
         unknown: 0,
         silent: 0,
         dropped: 0,

@@ -4,7 +4,7 @@ import { Connections } from '../../../src/api/connections.ts';
 import { CODES, codeOfWire, type ErrorCode } from '../../../src/platform/errors.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind, type Op } from '../../../src/platform/op.ts';
-import { Answer, AnswerBytes, writeAnswer } from '../../../src/protocol/binary/response.ts';
+import { OpResponse, ResponseBytes, writeResponse } from '../../../src/protocol/binary/response.ts';
 import { sessionOp } from './coordinator-rig.ts';
 import { SteppedClock } from '../rig/stepped-clock.ts';
 
@@ -26,14 +26,14 @@ let sent: Sent[];
 /** Results of the call: error codes, '' = success, with `!` if an earlier attempt may have taken effect. */
 let told: string[];
 /** Refuses ops at once with this code, as routing does. */
-let refuseWith: ErrorCode | undefined;
+let rejectWith: ErrorCode | undefined;
 
 beforeEach(() => {
   clock = new SteppedClock();
   connections = new Connections((run) => void clock.after(0, run));
   sent = [];
   told = [];
-  refuseWith = undefined;
+  rejectWith = undefined;
   calls = new InternalCalls({
     connections,
     clock,
@@ -44,7 +44,7 @@ beforeEach(() => {
         const { connection, id } = op;
         const key = Buffer.from(op.bytes.subarray(op.keyAt, op.keyAt + op.keyLength)).toString('latin1');
         sent.push({ connection, id, slot, at: clock.now(), key });
-        if (refuseWith !== undefined) connections.refuse(connection, id, refuseWith);
+        if (rejectWith !== undefined) connections.reject(connection, id, rejectWith);
       },
       map: { at: () => undefined },
     },
@@ -54,21 +54,21 @@ beforeEach(() => {
 function call(retryOn: RetryOn, slot?: number): void {
   const op: Op = sessionOp(Kind.sessionRenew, 'some-session-id-0123456789');
   op.receivedAt = clock.now();
-  const done = ({ answer, repeated }: Reply): void => {
-    told.push((codeOfWire(answer.code) ?? '') + (repeated ? '!' : ''));
+  const done = ({ response, repeated }: Reply): void => {
+    told.push((codeOfWire(response.code) ?? '') + (repeated ? '!' : ''));
   };
   if (slot === undefined) calls.call(op, retryOn, done);
   else calls.callAt(slot, op, retryOn, done);
   op.bytes.fill(0);
 }
 
-function answer({ connection, id }: Sent, code?: ErrorCode, status = 200): void {
-  const one = new Answer();
+function respond({ connection, id }: Sent, code?: ErrorCode, status = 200): void {
+  const one = new OpResponse();
   one.id = id;
   one.status = code === undefined ? status : CODES[code].status;
   one.code = code === undefined ? 0 : CODES[code].wire;
-  const out = new AnswerBytes();
-  writeAnswer(out, one);
+  const out = new ResponseBytes();
+  writeResponse(out, one);
   connections.deliver(connection, out, 0, out.length);
 }
 
@@ -86,23 +86,23 @@ describe('a call', () => {
     expect(sent.map(({ slot }) => slot)).toEqual([7, 12]);
     expect(sent[0].id).not.toBe(sent[1].id);
     expect(connections.open).toBe(2);
-    answer(sent[1]);
-    answer(sent[0], 'session_ended');
-    answer(sent[0]);
+    respond(sent[1]);
+    respond(sent[0], 'session_ended');
+    respond(sent[0]);
     expect(told).toEqual(['', 'session_ended']);
     expectSettled();
   });
 
   test('is not settled by what is not final', () => {
     call(RetryOn.never);
-    answer(last(), undefined, 100);
+    respond(last(), undefined, 100);
     expect(told).toEqual([]);
-    answer(last());
+    respond(last());
     expect(told).toEqual(['']);
   });
 
   test('is never answered before it returns', () => {
-    refuseWith = 'overloaded';
+    rejectWith = 'overloaded';
     call(RetryOn.unknown);
     expect(told).toEqual([]);
     clock.advance(0);
@@ -127,13 +127,13 @@ describe('a call', () => {
     for (const code of faults) {
       const before = sent.length;
       call(again);
-      answer(last(), code);
+      respond(last(), code);
       clock.advance(LIMITS.resumeMs);
       const isAgain = (codes as readonly string[]).includes(code);
       expect(sent.length - before).toBe(isAgain ? 2 : 1);
       if (isAgain) {
         expect(last().key).toBe(sent[before].key);
-        answer(last());
+        respond(last());
       }
       expect(told.pop()).toBe(!isAgain ? code : code === 'outcome_unknown' ? '!' : '');
     }
@@ -143,7 +143,7 @@ describe('a call', () => {
   test('is sent again ever more slowly until its time is up', () => {
     call(RetryOn.unserved);
     for (let ms = 0; ms < TIMEOUT_MS && told.length === 0; ms += 10) {
-      if (last().at === clock.now()) answer(last(), 'moving');
+      if (last().at === clock.now()) respond(last(), 'moving');
       clock.advance(10);
     }
     const waits = sent.slice(1).map(({ at }, i) => at - sent[i].at);
@@ -156,18 +156,18 @@ describe('a call', () => {
 
   test('stays in doubt when the repeats come to nothing', () => {
     call(RetryOn.unknown);
-    answer(last(), 'outcome_unknown');
+    respond(last(), 'outcome_unknown');
     clock.advance(LIMITS.resumeMs);
     // A late answer to an attempt that was given up.
-    answer(sent[0]);
+    respond(sent[0]);
     expect(told).toEqual([]);
     clock.advance(TIMEOUT_MS - LIMITS.resumeMs - 5);
-    answer(last(), 'moving');
+    respond(last(), 'moving');
     expect(told).toEqual(['outcome_unknown!']);
     expectSettled();
   });
 
-  test('that a wedged lane leaves unanswered is of unknown outcome', () => {
+  test('that a wedged worker leaves unanswered is of unknown outcome', () => {
     call(RetryOn.shed);
     clock.advance(TIMEOUT_MS + 500);
     connections.sweep(clock.now(), clock.now() - TIMEOUT_MS - 1_000);
@@ -175,7 +175,7 @@ describe('a call', () => {
     clock.advance(600);
     connections.sweep(clock.now(), clock.now() - TIMEOUT_MS - 1_000);
     expect(told).toEqual(['outcome_unknown']);
-    answer(last());
+    respond(last());
     expect(told).toHaveLength(1);
     expectSettled();
   });
@@ -183,7 +183,7 @@ describe('a call', () => {
   test('ends with the process, and no other begins', () => {
     call(RetryOn.shed);
     call(RetryOn.shed);
-    answer(last(), 'moving');
+    respond(last(), 'moving');
     connections.shutDown();
     expect(told).toEqual(['outcome_unknown', 'outcome_unknown']);
     call(RetryOn.shed);

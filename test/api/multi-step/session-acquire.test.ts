@@ -119,7 +119,7 @@ describe('an acquire in a session', () => {
     expect(waitedMs + expiresInMs).toBeGreaterThan(TTL_MS - 2);
   });
 
-  test('passes a refusal on', () => {
+  test('passes a rejection on', () => {
     open();
     const name = nameAway();
     hold(name);
@@ -151,9 +151,9 @@ describe('a wait in a session', () => {
 
   /** Answers the wait as an acquire without waiting would be answered now. */
   function serve(name: string): void {
-    const refuse = (): void => {};
+    const reject = (): void => {};
     model.requestTimeoutMs = 600_000;
-    model.submit(waiting, slotOf(name), { answers: (_, ...answer) => waits.final(...answer), refuse });
+    model.submit(waiting, slotOf(name), { responses: (_, ...response) => waits.final(...response), reject });
     clock.advance(20);
   }
 
@@ -178,7 +178,7 @@ describe('a wait in a session', () => {
   test('passes on how it ended without the lock', () => {
     const asked = a.acquire(nameAway(), freshToken(), S, 60_000);
     clock.advance(20);
-    waits.refused('wait_timeout');
+    waits.rejected('wait_timeout');
     expect(asked.told).toMatchObject([{ status: 409, code: 'wait_timeout' }]);
   });
 
@@ -202,7 +202,7 @@ describe('a wait in a session', () => {
     const late = a.acquire(nameAway(), freshToken(), S, 60_000);
     clock.advance(20);
     late.handle!.cancel();
-    waits.refused('cancelled');
+    waits.rejected('cancelled');
     expect(late.told).toMatchObject([{ code: 'cancelled' }]);
     expect(steps.slice(1)).toEqual(['cancel']);
   });
@@ -213,7 +213,7 @@ describe('a wait in a session', () => {
     const late = a.acquire(nameAway(), freshToken(), S, 60_000);
     clock.advance(20);
     late.handle!.leave();
-    waits.refused('cancelled');
+    waits.rejected('cancelled');
     clock.advance(20);
     expect(steps.slice(1)).toEqual(['leave']);
     expect([...early.told, ...late.told]).toEqual([]);

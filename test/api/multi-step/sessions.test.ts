@@ -89,7 +89,7 @@ describe('a session', () => {
   });
 
   test('opens once when the first answer is lost, and says so', () => {
-    once(isOf(Kind.sessionOpen), { delayMs: 1, loseAnswer: 'unknown' });
+    once(isOf(Kind.sessionOpen), { delayMs: 1, loseResponse: 'unknown' });
     const asked = a.session(Kind.sessionOpen, S, TTL_MS);
     clock.advance(100);
     expect(asked.told).toMatchObject([{ status: 201 }]);
@@ -160,7 +160,7 @@ describe('a keep-alive', () => {
     expect(renewed.told).toMatchObject([{ status: 503, code: 'shard_unavailable' }]);
     const [{ expiresInMs, sections }] = renewed.told;
     expect(sections).toBe(Section.claim | Section.queue);
-    // The answer came at the time-out after 2 s, when 2 of the 5 s were left.
+    // The answer came at the timeout after 2 s, when 2 of the 5 s were left.
     expect(expiresInMs).toBeLessThanOrEqual(stub.promisedUntil - (clock.now() - 1_500));
     expect(expiresInMs).toBeGreaterThan(1_900);
   });
@@ -179,7 +179,7 @@ describe('a keep-alive', () => {
   test('gets over a stub whose answer is lost', () => {
     open();
     hold(nameAway());
-    once(isOf(Kind.stubRenew), { delayMs: 1, loseAnswer: 'unknown' });
+    once(isOf(Kind.stubRenew), { delayMs: 1, loseResponse: 'unknown' });
     const renewed = a.session(Kind.sessionRenew, S);
     clock.advance(200);
     expect(renewed.told).toMatchObject([{ status: 200 }]);
@@ -194,9 +194,9 @@ describe('a keep-alive', () => {
     Object.defineProperty(claims, 'size', { value: LIMITS.sessionLocksMax, configurable: true });
     a.session(Kind.sessionRenew, S);
     clock.advance(20);
-    const refused = a.acquire(nameAway([name]), freshToken(), S);
+    const rejected = a.acquire(nameAway([name]), freshToken(), S);
     clock.advance(20);
-    expect(refused.told).toMatchObject([{ status: 429, code: 'quota_exceeded' }]);
+    expect(rejected.told).toMatchObject([{ status: 429, code: 'quota_exceeded' }]);
     Object.defineProperty(claims, 'size', { value: LIMITS.sessionLocksMax - 1 });
     a.session(Kind.sessionRenew, S);
     clock.advance(20);
@@ -208,7 +208,7 @@ describe('the end of a session', () => {
   test('is one also when its answer is lost, and reaches all slots', () => {
     open();
     hold(nameAway());
-    once(isOf(Kind.sessionEnd), { delayMs: 1, loseAnswer: 'unknown' });
+    once(isOf(Kind.sessionEnd), { delayMs: 1, loseResponse: 'unknown' });
     const ended = a.session(Kind.sessionEnd, S);
     clock.advance(200);
     expect(ended.told).toMatchObject([{ status: 204 }]);

@@ -21,8 +21,8 @@ export const fresh = (): string => `/v1/locks/http-${names++}`;
 
 /** Expects that no error was logged, and that no request or socket is open. */
 export function expectQuiet(rig: Rig): void {
-  rig.lane.failWith = undefined;
-  rig.lane.silent = false;
+  rig.worker.failWith = undefined;
+  rig.worker.silent = false;
   expect(rig.logged).toEqual([]);
   expect(rig.front.connections.open).toBe(0);
   expect(rig.front.sockets).toBe(0);

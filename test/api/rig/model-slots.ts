@@ -9,7 +9,7 @@ import { CODES } from '../../../src/platform/errors.ts';
 import { BatchBytes, readRecord, recordBytes, writeRecord } from '../../../src/worker/channel/op-record.ts';
 import { LIMITS, ttlPadMs } from '../../../src/platform/limits.ts';
 import { Kind, Op, OpFlag } from '../../../src/platform/op.ts';
-import { Answer, AnswerBytes, Section, writeAnswer } from '../../../src/protocol/binary/response.ts';
+import { OpResponse, ResponseBytes, Section, writeResponse } from '../../../src/protocol/binary/response.ts';
 import type { SteppedClock } from './stepped-clock.ts';
 
 export const SLOTS = 16;
@@ -18,9 +18,9 @@ export const SLOTS = 16;
 export interface Fate {
   readonly delayMs: number;
   /** It is not carried out, and is answered with this code. */
-  readonly refuse?: ErrorCode;
+  readonly reject?: ErrorCode;
   /** It is carried out, but its answer is lost: the caller gets outcome_unknown, or nothing. */
-  readonly loseAnswer?: 'unknown' | 'silent';
+  readonly loseResponse?: 'unknown' | 'silent';
   /** The answer is outcome_unknown, and the op is carried out this much later, out of order. */
   readonly lateMs?: number;
   /** The answer is outcome_unknown, and the op is never carried out. */
@@ -57,8 +57,8 @@ export interface ModelSession {
 
 /** How a process gets the answers to its ops. */
 export interface ModelListener {
-  answers(connection: number, source: AnswerBytes, at: number, end: number): void;
-  refuse(connection: number, id: number, code: ErrorCode): void;
+  responses(connection: number, source: ResponseBytes, at: number, end: number): void;
+  reject(connection: number, id: number, code: ErrorCode): void;
 }
 
 /** Interval between checks for expired entries, so these end up to this much late. */
@@ -91,8 +91,8 @@ export class ModelSlots {
   private soonest = 0;
   private counter = 0;
   private readonly op = new Op();
-  private readonly answer = new Answer();
-  private readonly out = new AnswerBytes();
+  private readonly response = new OpResponse();
+  private readonly out = new ResponseBytes();
 
   constructor(clock: SteppedClock, slots = SLOTS) {
     this.clock = clock;
@@ -114,14 +114,14 @@ export class ModelSlots {
     const { connection, id, receivedAt } = op;
     const fate = this.fate(op);
     const now = this.clock.now();
-    if (fate.refuse === 'overloaded') return listener.refuse(connection, id, 'overloaded');
+    if (fate.reject === 'overloaded') return listener.reject(connection, id, 'overloaded');
     const at = Math.max(now + fate.delayMs, this.turn[slot], this.downUntil[slot]);
     const tooLate = receivedAt + this.requestTimeoutMs;
-    const unknown = (): void => listener.refuse(connection, id, 'outcome_unknown');
-    if (fate.refuse !== undefined || at > Math.max(now, tooLate)) {
-      const code = fate.refuse ?? 'moving';
-      const when = fate.refuse === undefined ? tooLate - now : fate.delayMs;
-      this.clock.after(when, () => listener.refuse(connection, id, code));
+    const unknown = (): void => listener.reject(connection, id, 'outcome_unknown');
+    if (fate.reject !== undefined || at > Math.max(now, tooLate)) {
+      const code = fate.reject ?? 'moving';
+      const when = fate.reject === undefined ? tooLate - now : fate.delayMs;
+      this.clock.after(when, () => listener.reject(connection, id, code));
       return;
     }
     if (fate.drop) return void this.clock.after(fate.delayMs, unknown);
@@ -157,32 +157,32 @@ export class ModelSlots {
     this.underWay--;
     const end = this.decide(record);
     const { connection, id } = this.op;
-    if (fate.loseAnswer === 'silent') return;
-    if (fate.loseAnswer === 'unknown') return listener.refuse(connection, id, 'outcome_unknown');
+    if (fate.loseResponse === 'silent') return;
+    if (fate.loseResponse === 'unknown') return listener.reject(connection, id, 'outcome_unknown');
     const { bytes } = this.out;
-    const copy = new AnswerBytes(bytes.slice(0, end).buffer, end);
+    const copy = new ResponseBytes(bytes.slice(0, end).buffer, end);
     // As with forwarded ops, the bytes are a Buffer, whose `slice` does not copy, and they are only valid
     // during the call.
     copy.bytes = Buffer.from(copy.bytes.buffer);
     // The answer takes time as well.
     this.clock.after(fate.delayMs / 2, () => {
-      listener.answers(connection, copy, 0, end);
+      listener.responses(connection, copy, 0, end);
       copy.bytes.fill(0xee);
     });
   }
 
   private decide(record: BatchBytes): number {
     this.expire();
-    const { op, answer, out } = this;
+    const { op, response, out } = this;
     readRecord(record, 0, op);
     this.done[op.kind]++;
-    answer.id = op.id;
-    answer.status = 200;
-    answer.code = 0;
-    answer.sections = 0;
+    response.id = op.id;
+    response.status = 200;
+    response.code = 0;
+    response.sections = 0;
     this.apply(op, this.text(op.keyAt, op.keyLength));
     out.reset();
-    writeAnswer(out, answer);
+    writeResponse(out, response);
     return out.length;
   }
 
@@ -210,15 +210,15 @@ export class ModelSlots {
     const token = this.text(op.tokenAt, op.tokenLength);
     const holder = this.claims.get(key);
     if (holder?.token === token) {
-      return holder.pending === undefined ? this.tellClaim(holder, 200) : this.refuse('lock_held');
+      return holder.pending === undefined ? this.tellClaim(holder, 200) : this.reject('lock_held');
     }
-    if (this.ended.has(token) && this.ended.get(token) !== 'unconfirmed') return this.refuse('not_held');
+    if (this.ended.has(token) && this.ended.get(token) !== 'unconfirmed') return this.reject('not_held');
     const prefix = key.slice(0, key.lastIndexOf('\0') + 1);
     const sessionKey = `${prefix}\x02${this.text(op.sessionAt, op.sessionLength)}`;
-    if (!this.canBind(op, `${op.slot} ${sessionKey}`)) return this.refuse('session_ended');
+    if (!this.canBind(op, `${op.slot} ${sessionKey}`)) return this.reject('session_ended');
     if (holder !== undefined) return this.held(holder);
     const batchKey = `${prefix}\x03${this.text(op.batchAt, op.batchLength)}`;
-    if (op.batchLength > 0 && this.wasClosed(`${op.slot} ${batchKey}`)) return this.refuse('not_held');
+    if (op.batchLength > 0 && this.wasClosed(`${op.slot} ${batchKey}`)) return this.reject('not_held');
     const session = op.sessionLength === 0 ? undefined : this.stubOf(op.slot, sessionKey, op.ttlMs);
     const batch = op.batchLength === 0 ? undefined : this.stubOf(op.slot, batchKey, LIMITS.unconfirmedMs);
     const ttlMs = session?.ttlMs ?? (op.ttlMs || LIMITS.ttlMsDefault);
@@ -261,19 +261,19 @@ export class ModelSlots {
 
   private release(key: string): void {
     const claim = this.claims.get(key);
-    if (claim?.token !== this.text(this.op.tokenAt, this.op.tokenLength)) return this.refuse('not_held');
+    if (claim?.token !== this.text(this.op.tokenAt, this.op.tokenLength)) return this.reject('not_held');
     this.end(claim, 'released');
-    this.answer.status = 204;
+    this.response.status = 204;
   }
 
   private verify(key: string): void {
-    const { answer, op } = this;
+    const { response, op } = this;
     const claim = this.claims.get(key);
     const current = claim?.token === this.text(op.tokenAt, op.tokenLength) && claim?.pending === undefined;
-    answer.sections = Section.verdict;
-    answer.current = current;
-    answer.fencingToken = current ? claim!.fencingToken : 0;
-    answer.expiresInMs = current ? this.left(until(claim!)) : 0;
+    response.sections = Section.verdict;
+    response.current = current;
+    response.fencingToken = current ? claim!.fencingToken : 0;
+    response.expiresInMs = current ? this.left(until(claim!)) : 0;
   }
 
   private atStub(op: Op, key: string): void {
@@ -282,19 +282,19 @@ export class ModelSlots {
       if (stub !== undefined) this.endStub(stub, 'stubEnd');
       return;
     }
-    if (stub === undefined) return this.refuse('session_ended');
+    if (stub === undefined) return this.reject('session_ended');
     stub.promisedUntil = this.clock.now() + stub.ttlMs;
     this.tellTimes(200, stub.ttlMs, stub.promisedUntil);
-    this.answer.sections |= Section.queue;
-    this.answer.queueLength = stub.claims.size;
-    this.answer.retryAfterMs = 0;
+    this.response.sections |= Section.queue;
+    this.response.queueLength = stub.claims.size;
+    this.response.retryAfterMs = 0;
   }
 
   private confirm(op: Op, key: string): void {
     const stub = this.stubs.get(`${op.slot} ${key}`);
     if (stub?.claims.size !== op.fencingToken) {
       if (stub !== undefined) this.endStub(stub, 'stubEnd');
-      return this.refuse('not_held');
+      return this.reject('not_held');
     }
     this.stubs.delete(`${op.slot} ${key}`);
     for (const claim of stub.claims) {
@@ -315,7 +315,7 @@ export class ModelSlots {
 
   private atHome(op: Op, key: string): void {
     const session = this.sessions.get(key);
-    if (session === undefined) return this.refuse('session_ended');
+    if (session === undefined) return this.reject('session_ended');
     const slot = op.fencingToken;
     const had = session.slots.get(slot) ?? false;
     if (op.kind === Kind.sessionRenew) session.promisedUntil = this.clock.now() + session.ttlMs;
@@ -328,10 +328,10 @@ export class ModelSlots {
       op.kind === Kind.sessionJoin
         ? [had ? 1 : 0]
         : [...session.slots].flatMap(([of, active]) => [of & 0xff, of >> 8, active ? 1 : 0]);
-    this.answer.sections |= Section.detail;
-    this.answer.detailBytes = Uint8Array.from(detail);
-    this.answer.detailAt = 0;
-    this.answer.detailLength = detail.length;
+    this.response.sections |= Section.detail;
+    this.response.detailBytes = Uint8Array.from(detail);
+    this.response.detailAt = 0;
+    this.response.detailLength = detail.length;
   }
 
   private endStub(stub: ModelStub, reason: 'expired' | 'stubEnd'): void {
@@ -352,36 +352,36 @@ export class ModelSlots {
 
   private tellClaim(claim: ModelClaim, status: number): void {
     this.tellTimes(status, claim.ttlMs, until(claim));
-    this.answer.fencingToken = claim.fencingToken;
+    this.response.fencingToken = claim.fencingToken;
   }
 
   private tellTimes(status: number, ttlMs: number, promisedUntil: number): void {
-    const { answer, op } = this;
-    answer.status = status;
-    answer.sections = Section.claim;
-    answer.fencingToken = 0;
-    answer.ttlMs = ttlMs;
-    answer.waitedMs = Math.max(0, Math.floor(this.clock.now() - op.receivedAt));
-    answer.expiresInMs = this.left(promisedUntil);
-    if (answer.expiresInMs === 0 && op.kind !== Kind.sessionGet) this.refuse('outcome_unknown');
+    const { response, op } = this;
+    response.status = status;
+    response.sections = Section.claim;
+    response.fencingToken = 0;
+    response.ttlMs = ttlMs;
+    response.waitedMs = Math.max(0, Math.floor(this.clock.now() - op.receivedAt));
+    response.expiresInMs = this.left(promisedUntil);
+    if (response.expiresInMs === 0 && op.kind !== Kind.sessionGet) this.reject('outcome_unknown');
   }
 
   private held(holder: ModelClaim): void {
-    const { answer } = this;
-    this.refuse('lock_held');
-    answer.fencingToken = holder.fencingToken;
-    answer.expiresInMs = this.left(until(holder));
-    answer.mode = 0;
-    answer.ownerLength = 0;
-    answer.queueLength = 0;
-    answer.retryAfterMs = LIMITS.retryAfterMs;
-    answer.sections = Section.queue | (holder.pending === undefined ? Section.holder : 0);
+    const { response } = this;
+    this.reject('lock_held');
+    response.fencingToken = holder.fencingToken;
+    response.expiresInMs = this.left(until(holder));
+    response.mode = 0;
+    response.ownerLength = 0;
+    response.queueLength = 0;
+    response.retryAfterMs = LIMITS.retryAfterMs;
+    response.sections = Section.queue | (holder.pending === undefined ? Section.holder : 0);
   }
 
-  private refuse(code: ErrorCode): void {
-    this.answer.status = CODES[code].status;
-    this.answer.code = CODES[code].wire;
-    this.answer.sections = 0;
+  private reject(code: ErrorCode): void {
+    this.response.status = CODES[code].status;
+    this.response.code = CODES[code].wire;
+    this.response.sections = 0;
   }
 
   private left(promisedUntil: number): number {

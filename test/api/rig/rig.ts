@@ -1,4 +1,4 @@
-/** A real front on a free port over a TinyLane, and clients for it. */
+/** A real front on a free port over a TinyWorker, and clients for it. */
 import { randomFillSync } from 'node:crypto';
 import { connect } from 'node:net';
 import { Collector } from '../../../src/worker/pool/collector.ts';
@@ -18,7 +18,7 @@ import type { Deliver } from '../../../src/cluster/peers/response-groups.ts';
 import { openWebSocket } from '../../../src/cluster/peers/wire.ts';
 import { KeyedTokens } from '../../../src/protocol/keyed-token.ts';
 import { newListener } from './listener.ts';
-import { TinyLane } from './tiny-worker.ts';
+import { TinyWorker } from './tiny-worker.ts';
 
 export const SLOTS = 4_096;
 
@@ -34,7 +34,7 @@ export function slotsOf(i: number): Uint16Array {
 
 export interface Rig {
   readonly front: Front;
-  readonly lane: TinyLane;
+  readonly worker: TinyWorker;
   readonly routing: Routing;
   readonly port: number;
   readonly url: string;
@@ -43,20 +43,20 @@ export interface Rig {
   readonly told: Readonly<Record<string, unknown>>[];
   /** Id of the process. */
   readonly id: string;
-  /** The reachability that was reported to the lanes. */
+  /** The reachability that was reported to the workers. */
   readonly reached: boolean[];
-  /** Each list of slots in demand that its lanes got. */
-  lanesHear: number[][];
-  /** Gives all slots to the lane, or takes them away. */
+  /** Each list of slots in demand that its workers got. */
+  workersHear: number[][];
+  /** Gives all slots to the worker, or takes them away. */
   own(owned: boolean): void;
-  /** Announces slots of shard `i` as owned or lost, on behalf of its lane. */
+  /** Announces slots of shard `i` as owned or lost, on behalf of its worker. */
   announce(i: number, kind: 'owned' | 'lost', slots: Uint16Array): void;
   stop(): void;
 }
 
 export interface RigOptions extends Partial<FrontSettings> {
   port?: number;
-  lanes?: number;
+  workers?: number;
   owned?: boolean;
   /** Whether its shards answer. Otherwise the process stays in its start. */
   ready?: boolean;
@@ -89,7 +89,7 @@ export function termOf(process: string, i: number): string {
 
 export async function startRig(options: RigOptions = {}): Promise<Rig> {
   const {
-    lanes = 1,
+    workers = 1,
     owned = true,
     ready = true,
     metrics = noMetrics,
@@ -104,12 +104,12 @@ export async function startRig(options: RigOptions = {}): Promise<Rig> {
   const port = await listener.listen('127.0.0.1', options.port ?? 0);
   const id = `p${process}`;
   const requestTimeoutMs = settings.requestTimeoutMs ?? 2_000;
-  const lane = new TinyLane(SLOTS, systemClock.now);
+  const worker = new TinyWorker(SLOTS, systemClock.now);
   const buffers = new Buffers();
-  const routing = routingOf(new Collector(lanes, lane, buffers), requestTimeoutMs, id);
+  const routing = routingOf(new Collector(workers, worker, buffers), requestTimeoutMs, id);
   const { log, ...lines } = startLog();
   const reached: boolean[] = [];
-  const deliver: Deliver = (...answers) => front.connections.deliver(...answers);
+  const deliver: Deliver = (...responses) => front.connections.deliver(...responses);
   const links = linksOf(routing, { cluster: 'c', process: id, key }, requestTimeoutMs, deliver, log);
   const front: Front = new Front({
     settings: { allowOrigins: [], ...settings, requestTimeoutMs },
@@ -117,7 +117,7 @@ export async function startRig(options: RigOptions = {}): Promise<Rig> {
     outages: new Outages({ info() {}, warn() {} }, systemClock),
     auth: auth ?? new Authenticator(undefined),
     routing,
-    lanes,
+    workers,
     clock: systemClock,
     buffers,
     keyedTokens: new KeyedTokens(Buffer.from('a secret of the cluster')),
@@ -126,11 +126,11 @@ export async function startRig(options: RigOptions = {}): Promise<Rig> {
     ...{ metrics, shardOperations, log, traces, activity: () => JSON.stringify({ process: id }) },
     network: { ...links, isOpen: () => true, setReachable: (is) => void reached.push(is) },
   });
-  lane.onAnswers = (from, message) => front.laneMessage(from, message);
-  const announce = announcer(front, lane, lanes, id);
+  worker.onResponses = (from, message) => front.workerMessage(from, message);
+  const announce = announcer(front, worker, workers, id);
   const own = (now: boolean): void => {
     for (const i of SHARDS.keys()) announce(i, now ? 'owned' : 'lost', slotsOf(i));
-    shardsAnswer(front, lanes, now);
+    shardsResponse(front, workers, now);
   };
   if (owned) own(true);
   else if (ready) {
@@ -141,14 +141,14 @@ export async function startRig(options: RigOptions = {}): Promise<Rig> {
   front.serve();
   return {
     front,
-    lane,
+    worker,
     routing,
     port,
     url: `http://127.0.0.1:${port}`,
     ...lines,
     id,
     reached,
-    lanesHear: links.lanesHear,
+    workersHear: links.workersHear,
     own,
     announce,
     stop: () => {
@@ -158,23 +158,23 @@ export async function startRig(options: RigOptions = {}): Promise<Rig> {
   };
 }
 
-/** Returns a function that announces which slots a lane owns or has lost. */
-function announcer(front: Front, lane: TinyLane, lanes: number, id: string): Rig['announce'] {
+/** Returns a function that announces which slots a worker owns or has lost. */
+function announcer(front: Front, worker: TinyWorker, workers: number, id: string): Rig['announce'] {
   const announcements: number[] = [0, 0];
   return (i, kind, slots) => {
-    if (kind === 'lost') lane.lose(i % lanes, slots);
-    const announcement = ++announcements[i % lanes];
+    if (kind === 'lost') worker.lose(i % workers, slots);
+    const announcement = ++announcements[i % workers];
     const shard = SHARDS[i].name;
-    front.laneMessage(i % lanes, { kind, announcement, shard, term: termOf(id, i), slots });
-    if (kind === 'lost') front.laneMessage(i % lanes, { kind: 'returnsDone', announcement });
+    front.workerMessage(i % workers, { kind, announcement, shard, term: termOf(id, i), slots });
+    if (kind === 'lost') front.workerMessage(i % workers, { kind: 'returnsDone', announcement });
   };
 }
 
-/** Reports the state of the shards on behalf of the lanes. */
-function shardsAnswer(front: Front, lanes: number, up: boolean): void {
+/** Reports the state of the shards on behalf of the workers. */
+function shardsResponse(front: Front, workers: number, up: boolean): void {
   const state = { up, reason: up ? '' : 'no answer', detail: up ? '' : 'gone' };
   for (const [i, { name }] of SHARDS.entries())
-    front.laneMessage(i % lanes, { kind: 'shard', shard: name, ...state });
+    front.workerMessage(i % workers, { kind: 'shard', shard: name, ...state });
 }
 
 function routingOf(collector: Collector, requestTimeoutMs: number, process: string): Routing {
@@ -223,22 +223,22 @@ function linksOf(
   return { links, identity, randomBytes, ...shareWanted(routing, links, identity.process) };
 }
 
-/** What lanes are told so that they can prepare take-overs. */
+/** What workers are told so that they can prepare takeovers. */
 interface WantedShare {
-  lanesHear: number[][];
+  workersHear: number[][];
   setSilent(): void;
   peerWants(process: string, slots: Uint16Array): void;
 }
 
 /** Connects the demand for slots as main.ts does. */
 function shareWanted(routing: Routing, links: Peers, id: string): WantedShare {
-  const lanesHear: number[][] = [];
-  const demand = new SlotDemand(SLOTS, (slots) => void lanesHear.push([...slots]));
+  const workersHear: number[][] = [];
+  const demand = new SlotDemand(SLOTS, (slots) => void workersHear.push([...slots]));
   routing.onWantedSlots((slots) => {
     demand.update(id, slots);
     links.setWantedSlots(slots);
   });
-  return { lanesHear, setSilent: () => {}, peerWants: (process, slots) => demand.update(process, slots) };
+  return { workersHear, setSilent: () => {}, peerWants: (process, slots) => demand.update(process, slots) };
 }
 
 /** Makes the processes of `rigs` known to each other. */
@@ -246,9 +246,9 @@ export function introduce(...rigs: readonly Rig[]): void {
   for (const [i, shard] of SHARDS.entries()) {
     const terms = rigs.map(({ id, port }): TermInfo => {
       const address = `127.0.0.1:${port}`;
-      return { id: termOf(id, i), process: id, address, version: '9.9.9', lane: 0, state: 'serving' };
+      return { id: termOf(id, i), process: id, address, version: '9.9.9', worker: 0, state: 'serving' };
     });
-    for (const { front } of rigs) front.laneMessage(0, { kind: 'terms', shard: shard.name, terms });
+    for (const { front } of rigs) front.workerMessage(0, { kind: 'terms', shard: shard.name, terms });
   }
 }
 
@@ -258,7 +258,8 @@ export function give(rigs: readonly Rig[], i: number, owner: Rig | undefined, sl
   const terms = owner === undefined ? [] : [termOf(owner.id, i)];
   const shard = SHARDS[i].name;
   const epochs = new Uint32Array(slots.length).fill(1);
-  for (const { front } of rigs) front.laneMessage(0, { kind: 'owners', shard, slots, epochs, owners, terms });
+  for (const { front } of rigs)
+    front.workerMessage(0, { kind: 'owners', shard, slots, epochs, owners, terms });
 }
 
 const noMetrics = (): Promise<string> => Promise.resolve('holdfast_sockets 0\n');

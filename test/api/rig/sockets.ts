@@ -1,7 +1,7 @@
 /** WebSocket clients for the front's tests. */
 import { WebSocket } from 'ws';
 import { type Op, Kind, Op as OpCursor } from '../../../src/platform/op.ts';
-import { Answer, AnswerBytes, readAnswer, Section } from '../../../src/protocol/binary/response.ts';
+import { OpResponse, ResponseBytes, readResponse, Section } from '../../../src/protocol/binary/response.ts';
 import { GrowingBytes } from '../../../src/protocol/bytes.ts';
 import { writeRequest } from '../../../src/protocol/binary/request.ts';
 import { decodeText, tokenText } from '../../../src/protocol/field-checks.ts';
@@ -64,17 +64,19 @@ export class Client {
   }
 }
 
-export type JsonAnswer = Record<string, unknown> & { id: unknown; status: number };
+export type JsonResponse = Record<string, unknown> & { id: unknown; status: number };
 
 /** Collects `count` answers, however they are grouped into frames. */
-export async function jsonAnswers(client: Client, count: number): Promise<JsonAnswer[]> {
-  const answers: JsonAnswer[] = [];
-  while (answers.length < count)
-    answers.push(...[JSON.parse((await client.frame()).toString()) as JsonAnswer | JsonAnswer[]].flat());
-  return answers;
+export async function jsonResponses(client: Client, count: number): Promise<JsonResponse[]> {
+  const responses: JsonResponse[] = [];
+  while (responses.length < count)
+    responses.push(
+      ...[JSON.parse((await client.frame()).toString()) as JsonResponse | JsonResponse[]].flat(),
+    );
+  return responses;
 }
 
-export interface BinaryAnswer {
+export interface BinaryResponse {
   id: number;
   status: number;
   code: number;
@@ -83,37 +85,41 @@ export interface BinaryAnswer {
   lockToken: string;
   owner: string;
   detail: string;
-  answer: Answer;
+  response: OpResponse;
 }
 
-export async function binaryAnswers(client: Client, count: number): Promise<BinaryAnswer[]> {
-  const answers: BinaryAnswer[] = [];
-  while (answers.length < count) answers.push(...decodeAnswers(await client.frame()));
-  return answers;
+export async function binaryResponses(client: Client, count: number): Promise<BinaryResponse[]> {
+  const responses: BinaryResponse[] = [];
+  while (responses.length < count) responses.push(...decodeResponses(await client.frame()));
+  return responses;
 }
 
-export function decodeAnswers(frame: Buffer): BinaryAnswer[] {
-  const source = new AnswerBytes(new Uint8Array(frame).buffer, frame.length);
-  const answers: BinaryAnswer[] = [];
+export function decodeResponses(frame: Buffer): BinaryResponse[] {
+  const source = new ResponseBytes(new Uint8Array(frame).buffer, frame.length);
+  const responses: BinaryResponse[] = [];
   for (let at = 0; at < frame.length;) {
-    const answer = new Answer();
-    at = readAnswer(source, at, answer);
-    const { id, status, code, sections, fencingToken } = answer;
-    answers.push({
+    const response = new OpResponse();
+    at = readResponse(source, at, response);
+    const { id, status, code, sections, fencingToken } = response;
+    responses.push({
       id,
       status,
       code,
       sections,
       fencingToken,
       lockToken:
-        sections & Section.token ? tokenText(answer.tokenBytes, answer.tokenAt, answer.tokenLength) : '',
-      owner: decodeText(answer.ownerBytes, answer.ownerAt, answer.ownerLength),
+        sections & Section.token
+          ? tokenText(response.tokenBytes, response.tokenAt, response.tokenLength)
+          : '',
+      owner: decodeText(response.ownerBytes, response.ownerAt, response.ownerLength),
       detail:
-        sections & Section.detail ? decodeText(answer.detailBytes, answer.detailAt, answer.detailLength) : '',
-      answer,
+        sections & Section.detail
+          ? decodeText(response.detailBytes, response.detailAt, response.detailLength)
+          : '',
+      response,
     });
   }
-  return answers;
+  return responses;
 }
 
 export interface Request {

@@ -1,6 +1,6 @@
-/** One page of the listing of a TinyLane. */
+/** One page of the listing of a TinyWorker. */
 import type { Op } from '../../../src/platform/op.ts';
-import type { Answer } from '../../../src/protocol/binary/response.ts';
+import type { OpResponse } from '../../../src/protocol/binary/response.ts';
 import { GrowingBytes } from '../../../src/protocol/bytes.ts';
 import { addToListPage, beginListPage, endListPage } from '../../../src/protocol/binary/page.ts';
 import type { Claim } from './tiny-waits.ts';
@@ -16,7 +16,7 @@ interface Listed {
 }
 
 /** Writes the page that `op` asks for into `answer`. */
-export function listClaims(op: Op, prefix: Buffer, answer: Answer, listed: Listed): void {
+export function listClaims(op: Op, prefix: Buffer, response: OpResponse, listed: Listed): void {
   const { claims, slots, end, pageMax, show } = listed;
   const text = (at: number, length: number): Buffer => Buffer.from(op.bytes.slice(at, at + length));
   const owner = text(op.ownerAt, op.ownerLength);
@@ -34,9 +34,9 @@ export function listClaims(op: Op, prefix: Buffer, answer: Answer, listed: Liste
   const shown = all.slice(0, Math.min(op.ttlMs, pageMax));
   for (const claim of shown) {
     show(claim.key.toString('hex'));
-    addToListPage(page, claim.slot, claim.key, 0, claim.key.length, answer);
+    addToListPage(page, claim.slot, claim.key, 0, claim.key.length, response);
   }
   const next = shown.length < all.length ? shown[shown.length - 1].slot : end;
   const covered = slots.filter((slot) => slot >= op.fencingToken && slot <= next);
-  endListPage(page, next, covered, answer);
+  endListPage(page, next, covered, response);
 }

@@ -1,6 +1,6 @@
-/** A TinyLane's waiters, watchers and sessions; the sessions have only a name. */
+/** A TinyWorker's waiters, watchers and sessions; the sessions have only a name. */
 import { Kind, Op, OpFlag } from '../../../src/platform/op.ts';
-import { type Answer, Section } from '../../../src/protocol/binary/response.ts';
+import { type OpResponse, Section } from '../../../src/protocol/binary/response.ts';
 
 /** The connection and request that get an answer. */
 export interface Attachment {
@@ -117,19 +117,24 @@ export class Queues {
  * Answers ops on sessions, which have no slots here; stubs always exist. Writes the
  * answer to `op`; false: there is no such session.
  */
-export function describeSession(op: Op, key: string, sessions: Map<string, number>, answer: Answer): boolean {
+export function describeSession(
+  op: Op,
+  key: string,
+  sessions: Map<string, number>,
+  response: OpResponse,
+): boolean {
   if (op.kind === Kind.sessionOpen) sessions.set(key, op.ttlMs || 30_000);
   const isHome = op.kind >= Kind.sessionOpen && op.kind <= Kind.sessionActivate;
   if (isHome && !sessions.has(key)) return false;
-  answer.status = op.kind === Kind.sessionOpen ? 201 : 200;
-  answer.sections = Section.claim | Section.detail;
-  answer.fencingToken = 0;
-  answer.ttlMs = sessions.get(key) ?? 30_000;
-  answer.waitedMs = 0;
-  answer.expiresInMs = answer.ttlMs;
-  answer.detailBytes = Uint8Array.of(0);
-  answer.detailAt = 0;
-  answer.detailLength = op.kind === Kind.sessionJoin ? 1 : 0;
+  response.status = op.kind === Kind.sessionOpen ? 201 : 200;
+  response.sections = Section.claim | Section.detail;
+  response.fencingToken = 0;
+  response.ttlMs = sessions.get(key) ?? 30_000;
+  response.waitedMs = 0;
+  response.expiresInMs = response.ttlMs;
+  response.detailBytes = Uint8Array.of(0);
+  response.detailAt = 0;
+  response.detailLength = op.kind === Kind.sessionJoin ? 1 : 0;
   if (op.kind === Kind.sessionEnd) sessions.delete(key);
   return true;
 }

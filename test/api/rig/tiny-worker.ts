@@ -1,15 +1,15 @@
 /**
- * A small lane for tests of the front: a Map of exclusive locks behind the record and
- * answer formats of the real lane, with queues and watches. Its sessions have only a
+ * A small worker for tests of the front: a Map of exclusive locks behind the record and
+ * answer formats of the real worker, with queues and watches. Its sessions have only a
  * name. Its two shards are the lower and the upper half of the slots. It has no journal,
  * and a claim expires only when a test says so.
  */
 import { CODES, type ErrorCode } from '../../../src/platform/errors.ts';
-import type { LaneGate } from '../../../src/worker/pool/collector.ts';
+import type { WorkerGate } from '../../../src/worker/pool/collector.ts';
 import { BatchBytes, readRecord } from '../../../src/worker/channel/op-record.ts';
-import type { LaneAnswers } from '../../../src/worker/channel/messages.ts';
+import type { WorkerResponses } from '../../../src/worker/channel/messages.ts';
 import { Kind, Op, OpFlag } from '../../../src/platform/op.ts';
-import { Answer, Event, Section } from '../../../src/protocol/binary/response.ts';
+import { OpResponse, Event, Section } from '../../../src/protocol/binary/response.ts';
 import { listClaims } from './tiny-list.ts';
 import { TinyOutbox } from './tiny-outbox.ts';
 import {
@@ -25,9 +25,9 @@ import {
   type Watcher,
 } from './tiny-waits.ts';
 
-export class TinyLane implements LaneGate {
-  /** Receives the answers, like the port of a lane. */
-  onAnswers: (lane: number, message: LaneAnswers) => void = () => {};
+export class TinyWorker implements WorkerGate {
+  /** Receives the answers, like the port of a worker. */
+  onResponses: (worker: number, message: WorkerResponses) => void = () => {};
   /** While set, batches are stored and not answered. */
   silent = false;
   /** Answers every op with this code instead. */
@@ -36,7 +36,7 @@ export class TinyLane implements LaneGate {
   onOp: (op: Op) => void = () => {};
   /** Maximum number of entries in a page of a listing. */
   pageMax = 1_000;
-  /** By lane: the number of lane messages that the front had seen when it sealed the last batch. */
+  /** By worker: the number of worker messages that the front had seen when it sealed the last batch. */
   readonly seen: number[] = [];
   /** Slots that are left out of the cover of pages. */
   readonly uncovered = new Set<number>();
@@ -50,7 +50,7 @@ export class TinyLane implements LaneGate {
   private readonly kept: [number, BatchBytes][] = [];
   private counter = 0;
   private readonly op = new Op();
-  private readonly answer = new Answer();
+  private readonly response = new OpResponse();
   private readonly outbox = new TinyOutbox();
   readonly queues = new Queues();
   readonly sessions = new Map<string, number>();
@@ -61,20 +61,20 @@ export class TinyLane implements LaneGate {
     this.now = now;
   }
 
-  send(lane: number, buffer: ArrayBuffer, length: number, seen: number, taken: () => void): void {
+  send(worker: number, buffer: ArrayBuffer, length: number, seen: number, taken: () => void): void {
     taken();
-    this.seen[lane] = seen;
+    this.seen[worker] = seen;
     if (length === 0) return;
     this.batches++;
     const batch = new BatchBytes(structuredClone(buffer, { transfer: [buffer] }), length);
-    if (this.silent) this.kept.push([lane, batch]);
-    else setImmediate(() => this.work(lane, batch));
+    if (this.silent) this.kept.push([worker, batch]);
+    else setImmediate(() => this.work(worker, batch));
   }
 
   /** Answers the batches that were stored while it was silent. */
   speak(): void {
     this.silent = false;
-    for (const [lane, batch] of this.kept.splice(0)) this.work(lane, batch);
+    for (const [worker, batch] of this.kept.splice(0)) this.work(worker, batch);
   }
 
   /** Detaches the waiters of a closed connection; they keep their places. */
@@ -83,9 +83,9 @@ export class TinyLane implements LaneGate {
   }
 
   /** Loses the slots, and tells their waiters and watchers. */
-  lose(lane: number, slots: Uint16Array): void {
-    for (const attachment of this.queues.detach(new Set(slots))) this.refuseTo(attachment, 'moving');
-    this.leave(lane);
+  lose(worker: number, slots: Uint16Array): void {
+    for (const attachment of this.queues.detach(new Set(slots))) this.rejectTo(attachment, 'moving');
+    this.leave(worker);
   }
 
   /** Expires the claim on the lock, if it is held. */
@@ -96,86 +96,86 @@ export class TinyLane implements LaneGate {
     this.leave(0);
   }
 
-  /** Ends the first wait for the lock by its time-out. */
+  /** Ends the first wait for the lock by its timeout. */
   timeOut(name: string): void {
     const [first] = this.queues.of(Buffer.from(name).toString('hex'));
     const { attachment } = first;
     this.queues.waiters = this.queues.waiters.filter((waiter) => waiter !== first);
-    if (attachment !== undefined) this.refuseTo(attachment, 'wait_timeout');
+    if (attachment !== undefined) this.rejectTo(attachment, 'wait_timeout');
     this.leave(0);
   }
 
-  private work(lane: number, batch: BatchBytes): void {
+  private work(worker: number, batch: BatchBytes): void {
     for (let at = 0; at < batch.length;) {
       at = readRecord(batch, at, this.op);
       this.ops++;
       this.onOp(this.op);
       this.decide();
     }
-    this.leave(lane);
+    this.leave(worker);
   }
 
   /** Tells watchers about changes and sends all answers. */
-  private leave(lane: number): void {
+  private leave(worker: number): void {
     for (const key of this.changed) {
       for (const watcher of this.queues.watchers) if (watcher.key === key) this.show(watcher);
     }
     this.changed.clear();
     const message = this.outbox.take();
-    if (message !== undefined) this.onAnswers(lane, message);
+    if (message !== undefined) this.onResponses(worker, message);
   }
 
   /** Sends `answer` to the connection. */
   private say(connection: number): void {
-    this.outbox.add(connection, this.answer);
+    this.outbox.add(connection, this.response);
   }
 
   private decide(): void {
-    const { op, answer } = this;
+    const { op, response } = this;
     const { connection, id } = op;
     const key = Buffer.from(op.bytes.slice(op.keyAt, op.keyAt + op.keyLength));
     const token = Buffer.from(op.bytes.slice(op.tokenAt, op.tokenAt + op.tokenLength)).toString('hex');
     this.begin(id, 200);
-    if (this.failWith !== undefined) this.refuse(this.failWith);
+    if (this.failWith !== undefined) this.reject(this.failWith);
     else if (op.kind === Kind.list) this.list(key);
     else if (!this.one(key, token)) return;
-    answer.id = id;
+    response.id = id;
     this.say(connection);
   }
 
   private begin(id: number, status: number): void {
-    this.answer.id = id;
-    this.answer.sections = 0;
-    this.answer.code = 0;
-    this.answer.status = status;
+    this.response.id = id;
+    this.response.sections = 0;
+    this.response.code = 0;
+    this.response.status = status;
   }
 
-  private refuseTo({ connection, id }: Attachment, code: ErrorCode): void {
+  private rejectTo({ connection, id }: Attachment, code: ErrorCode): void {
     this.begin(id, 0);
-    this.refuse(code);
+    this.reject(code);
     this.say(connection);
   }
 
   /** False: it was answered already, or will be. */
   private one(key: Buffer, token: string): boolean {
-    const { op, answer } = this;
+    const { op, response } = this;
     const claim = this.claims.get(key.toString('hex'));
     switch (op.kind) {
       case Kind.acquire:
         return this.acquire(key, token, claim);
       case Kind.renew:
-        if (claim?.token !== token) this.refuse('not_held');
+        if (claim?.token !== token) this.reject('not_held');
         else this.renew(claim);
         return true;
       case Kind.release: {
-        const before = answer.id;
-        if (claim?.token !== token) this.refuse('not_held');
+        const before = response.id;
+        if (claim?.token !== token) this.reject('not_held');
         else this.end(claim, 0);
         if (claim?.token === token) this.begin(before, 204);
         return true;
       }
       case Kind.get:
-        answer.sections = Section.state;
+        response.sections = Section.state;
         this.state(key.toString('hex'));
         return true;
       case Kind.watch: {
@@ -194,13 +194,13 @@ export class TinyLane implements LaneGate {
         this.verify(claim, token);
         return true;
       default:
-        if (!describeSession(op, key.toString('hex'), this.sessions, answer)) this.refuse('session_ended');
+        if (!describeSession(op, key.toString('hex'), this.sessions, response)) this.reject('session_ended');
         return true;
     }
   }
 
   private acquire(key: Buffer, token: string, claim: Claim | undefined): boolean {
-    const { op, answer, queues } = this;
+    const { op, response, queues } = this;
     const hex = key.toString('hex');
     if (claim === undefined) this.grant(key, token, op);
     else if (claim.token === token) this.tell(claim, 200, op);
@@ -208,7 +208,7 @@ export class TinyLane implements LaneGate {
     else {
       const known = queues.of(hex).find((waiter) => waiter.token === token);
       const { attachment } = known ?? {};
-      if (attachment !== undefined) this.refuseTo(attachment, 'cancelled');
+      if (attachment !== undefined) this.rejectTo(attachment, 'cancelled');
       if (known !== undefined) known.attachment = attachmentOf(op);
       else {
         queues.waiters.push({ key: hex, token, op: copyOf(op), slot: op.slot, attachment: attachmentOf(op) });
@@ -216,9 +216,9 @@ export class TinyLane implements LaneGate {
         if (claim.listener !== undefined) this.event(claim, claim.listener, Event.contended);
       }
       this.begin(op.id, Event.queued);
-      answer.sections = Section.queue;
-      answer.queueLength = queues.of(hex).findIndex((waiter) => waiter.token === token) + 1;
-      answer.retryAfterMs = 0;
+      response.sections = Section.queue;
+      response.queueLength = queues.of(hex).findIndex((waiter) => waiter.token === token) + 1;
+      response.retryAfterMs = 0;
     }
     return true;
   }
@@ -236,30 +236,30 @@ export class TinyLane implements LaneGate {
     const { op, queues } = this;
     const { id } = op;
     const attachment = queues.take(op.connection, op.attempt);
-    if (attachment !== undefined) this.refuseTo(attachment, 'cancelled');
+    if (attachment !== undefined) this.rejectTo(attachment, 'cancelled');
     this.begin(id, 200);
-    if (attachment === undefined) this.refuse('not_held');
+    if (attachment === undefined) this.reject('not_held');
   }
 
   private force(claim: Claim | undefined): void {
-    const { op, answer } = this;
+    const { op, response } = this;
     const { id, fencingToken } = op;
     const isGone = claim === undefined || (fencingToken !== 0 && claim.fencingToken !== fencingToken);
-    if (isGone && fencingToken !== 0) return this.refuse('not_held');
+    if (isGone && fencingToken !== 0) return this.reject('not_held');
     if (!isGone) this.end(claim, Event.forced);
     this.begin(id, 200);
-    answer.sections = Section.queue;
-    answer.queueLength = isGone ? 0 : 1;
-    answer.retryAfterMs = 0;
+    response.sections = Section.queue;
+    response.queueLength = isGone ? 0 : 1;
+    response.retryAfterMs = 0;
   }
 
   private verify(claim: Claim | undefined, token: string): void {
-    const { op, answer } = this;
+    const { op, response } = this;
     const current = claim !== undefined && (claim.fencingToken === op.fencingToken || claim.token === token);
-    answer.sections = Section.verdict;
-    answer.current = current;
-    answer.fencingToken = current ? claim.fencingToken : 0;
-    answer.expiresInMs = current ? this.left(claim) : 0;
+    response.sections = Section.verdict;
+    response.current = current;
+    response.fencingToken = current ? claim.fencingToken : 0;
+    response.expiresInMs = current ? this.left(claim) : 0;
   }
 
   /** Ends the claim and grants the lock to the first waiter. `event` 0: it was released. */
@@ -279,21 +279,21 @@ export class TinyLane implements LaneGate {
   }
 
   private event(claim: Claim, listener: Listener, status: number): void {
-    const { answer } = this;
+    const { response } = this;
     this.begin(listener.id, status);
-    answer.sections = status === Event.contended ? Section.detail : Section.detail | Section.token;
-    answer.detailBytes = claim.key;
-    answer.detailAt = 0;
-    answer.detailLength = claim.key.length;
-    answer.tokenBytes = Buffer.from(claim.token, 'hex');
-    answer.tokenAt = 0;
-    answer.tokenLength = answer.tokenBytes.length;
+    response.sections = status === Event.contended ? Section.detail : Section.detail | Section.token;
+    response.detailBytes = claim.key;
+    response.detailAt = 0;
+    response.detailLength = claim.key.length;
+    response.tokenBytes = Buffer.from(claim.token, 'hex');
+    response.tokenAt = 0;
+    response.tokenLength = response.tokenBytes.length;
     this.say(listener.connection);
   }
 
   private show(watcher: Watcher): void {
     this.begin(watcher.id, Event.changed);
-    this.answer.sections = Section.state;
+    this.response.sections = Section.state;
     this.state(watcher.key);
     this.say(watcher.connection);
   }
@@ -306,63 +306,63 @@ export class TinyLane implements LaneGate {
   }
 
   private tell(claim: Claim, status: number, op: Op): void {
-    const { answer } = this;
-    answer.status = status;
-    answer.sections = Section.claim;
-    answer.fencingToken = claim.fencingToken;
-    answer.ttlMs = claim.ttlMs;
-    answer.waitedMs = Math.floor(this.now() - op.receivedAt);
-    answer.expiresInMs = this.left(claim);
+    const { response } = this;
+    response.status = status;
+    response.sections = Section.claim;
+    response.fencingToken = claim.fencingToken;
+    response.ttlMs = claim.ttlMs;
+    response.waitedMs = Math.floor(this.now() - op.receivedAt);
+    response.expiresInMs = this.left(claim);
     if (op.flags & OpFlag.madeToken) {
-      answer.sections |= Section.token;
-      answer.tokenBytes = op.bytes;
-      answer.tokenAt = op.tokenAt;
-      answer.tokenLength = op.tokenLength;
+      response.sections |= Section.token;
+      response.tokenBytes = op.bytes;
+      response.tokenAt = op.tokenAt;
+      response.tokenLength = op.tokenLength;
     }
     if (op.flags & OpFlag.full) {
-      answer.sections |= Section.labels;
-      answer.mode = 0;
-      answer.limit = 0;
+      response.sections |= Section.labels;
+      response.mode = 0;
+      response.limit = 0;
       this.ownerOf(claim);
-      answer.sessionLength = 0;
+      response.sessionLength = 0;
     }
   }
 
   private held(claim: Claim): void {
-    const { answer } = this;
-    this.refuse('lock_held');
-    answer.sections = Section.holder | Section.queue;
-    answer.fencingToken = claim.fencingToken;
-    answer.expiresInMs = this.left(claim);
-    answer.mode = 0;
+    const { response } = this;
+    this.reject('lock_held');
+    response.sections = Section.holder | Section.queue;
+    response.fencingToken = claim.fencingToken;
+    response.expiresInMs = this.left(claim);
+    response.mode = 0;
     this.ownerOf(claim);
   }
 
   private state(key: string): void {
-    const { answer } = this;
+    const { response } = this;
     const claim = this.claims.get(key);
-    answer.mode = 0;
-    answer.limit = 0;
-    answer.queueLength = this.queues.of(key).length;
-    answer.revision = this.counter;
-    answer.holderCount = 0;
-    answer.ownerLength = 0;
-    answer.metadataLength = 0;
+    response.mode = 0;
+    response.limit = 0;
+    response.queueLength = this.queues.of(key).length;
+    response.revision = this.counter;
+    response.holderCount = 0;
+    response.ownerLength = 0;
+    response.metadataLength = 0;
     if (claim === undefined) return;
-    answer.holderCount = 1;
-    answer.fencingToken = claim.fencingToken;
-    answer.expiresInMs = this.left(claim);
+    response.holderCount = 1;
+    response.fencingToken = claim.fencingToken;
+    response.expiresInMs = this.left(claim);
     this.ownerOf(claim);
-    answer.metadataBytes = claim.metadata;
-    answer.metadataAt = 0;
-    answer.metadataLength = claim.metadata.length;
+    response.metadataBytes = claim.metadata;
+    response.metadataAt = 0;
+    response.metadataLength = claim.metadata.length;
   }
 
   private list(prefix: Buffer): void {
     const { op, slots, pageMax, uncovered } = this;
     const speaksFor = (slot: number): boolean =>
       Math.floor(slot / (slots / 2)) === op.hash || this.alsoCovers.has(slot);
-    listClaims(op, prefix, this.answer, {
+    listClaims(op, prefix, this.response, {
       claims: [...this.claims.values()].filter(({ slot }) => speaksFor(slot)),
       slots: Array.from({ length: slots }, (_, slot) => slot).filter(
         (slot) => !uncovered.has(slot) && speaksFor(slot),
@@ -373,20 +373,20 @@ export class TinyLane implements LaneGate {
     });
   }
 
-  private refuse(code: ErrorCode): void {
-    const { answer } = this;
+  private reject(code: ErrorCode): void {
+    const { response } = this;
     const facts = CODES[code];
-    answer.status = facts.status;
-    answer.code = facts.wire;
-    answer.queueLength = 0;
-    answer.retryAfterMs = 250;
-    answer.sections = facts.retryable && code !== 'outcome_unknown' ? Section.queue : 0;
+    response.status = facts.status;
+    response.code = facts.wire;
+    response.queueLength = 0;
+    response.retryAfterMs = 250;
+    response.sections = facts.retryable && code !== 'outcome_unknown' ? Section.queue : 0;
   }
 
   private ownerOf(claim: Claim): void {
-    this.answer.ownerBytes = claim.owner;
-    this.answer.ownerAt = 0;
-    this.answer.ownerLength = claim.owner.length;
+    this.response.ownerBytes = claim.owner;
+    this.response.ownerAt = 0;
+    this.response.ownerLength = claim.owner.length;
   }
 
   private left(claim: Claim): number {

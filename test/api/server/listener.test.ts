@@ -88,7 +88,7 @@ describe('a listener', () => {
     const socket = connect(port, '127.0.0.1');
     socket.write(post('before'));
     await once(socket, 'data');
-    listener.refuseConnections();
+    listener.rejectConnections();
     await expect(raw(port, '')).rejects.toThrow('ECONNREFUSED');
     socket.write(post('after'));
     expect(String(await once(socket, 'data'))).toContain('got after');

@@ -7,7 +7,7 @@ import { Kind, OpFlag, PING } from '../../../src/platform/op.ts';
 import { Section } from '../../../src/protocol/binary/response.ts';
 import { expectQuiet } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
-import { binaryAnswers, Client, frameOf } from '../rig/sockets.ts';
+import { binaryResponses, Client, frameOf } from '../rig/sockets.ts';
 
 const SOON = { interval: 5 };
 
@@ -36,7 +36,7 @@ afterAll(() => rig.stop());
 test('a lock from acquire to release', async () => {
   const name = `bin-${names++}`;
   client.ws.send(frameOf({ id: 1, name, flags: OpFlag.full, owner: 'me', ttlMs: 5_000 }));
-  const [taken] = await binaryAnswers(client, 1);
+  const [taken] = await binaryResponses(client, 1);
   expect(taken).toMatchObject({
     id: 1,
     status: 201,
@@ -47,7 +47,7 @@ test('a lock from acquire to release', async () => {
   expect(taken.lockToken).toMatch(/^[0-9a-f-]{36}$/);
   const { lockToken: token, fencingToken } = taken;
   client.ws.send(frameOf({ id: 2, name, token: TOKEN }, { id: 3, name, token }));
-  const [held, again] = await binaryAnswers(client, 2);
+  const [held, again] = await binaryResponses(client, 2);
   expect(held).toMatchObject({
     id: 2,
     status: 409,
@@ -67,8 +67,8 @@ test('a lock from acquire to release', async () => {
       { kind: Kind.release, id: 9, name, token },
     ),
   );
-  const answers = await binaryAnswers(client, 6);
-  expect(answers.map(({ id, status }) => [id, status])).toEqual([
+  const responses = await binaryResponses(client, 6);
+  expect(responses.map(({ id, status }) => [id, status])).toEqual([
     [4, 200],
     [5, 200],
     [6, 200],
@@ -76,32 +76,32 @@ test('a lock from acquire to release', async () => {
     [8, 204],
     [9, 410],
   ]);
-  expect([answers[2].answer.current, answers[3].answer.current]).toEqual([true, false]);
+  expect([responses[2].response.current, responses[3].response.current]).toEqual([true, false]);
 });
 
 test('the requests of one turn make one batch, the answers of one round one frame', async () => {
-  const before = rig.lane.batches;
+  const before = rig.worker.batches;
   client.ws.send(
     frameOf(...Array.from({ length: 64 }, (_, id) => ({ id, name: `turn-${names}-${id}`, token: TOKEN }))),
   );
   await client.until(() => client.frames.length > 0);
-  expect(rig.lane.batches - before).toBe(1);
-  expect((await binaryAnswers(client, 64)).map(({ status }) => status)).toEqual(new Array(64).fill(201));
+  expect(rig.worker.batches - before).toBe(1);
+  expect((await binaryResponses(client, 64)).map(({ status }) => status)).toEqual(new Array(64).fill(201));
   expect(client.frames.length).toBe(0);
 });
 
 test('a ping is answered by the front', async () => {
-  rig.lane.silent = true;
+  rig.worker.silent = true;
   client.ws.send(frameOf({ kind: PING, id: 77 }));
-  expect(await binaryAnswers(client, 1)).toMatchObject([{ id: 77, status: 200, code: 0, sections: 0 }]);
+  expect(await binaryResponses(client, 1)).toMatchObject([{ id: 77, status: 200, code: 0, sections: 0 }]);
 });
 
 test('a wrong request spoils only itself and says why', async () => {
   client.ws.send(
     frameOf({ id: 1, name: '.' }, { kind: Kind.get, id: 2, name: 'fine' }, { id: 3, name: 'a', ttlMs: 5 }),
   );
-  const answers = await binaryAnswers(client, 3);
-  const byId = new Map(answers.map((answer) => [answer.id, answer]));
+  const responses = await binaryResponses(client, 3);
+  const byId = new Map(responses.map((response) => [response.id, response]));
   expect(byId.get(1)).toMatchObject({ status: 400, code: CODES.bad_request.wire, sections: Section.detail });
   expect(byId.get(1)?.detail).toContain('"."');
   expect(byId.get(2)).toMatchObject({ status: 200 });
@@ -112,30 +112,30 @@ describe('frames that cannot be read end the socket, with a word', () => {
   test('sizes that do not add up: nothing of the frame is done', async () => {
     const frame = frameOf({ id: 1, name: 'never' }, { id: 2, name: 'never-too' });
     frame.writeUInt16LE(frame.readUInt16LE(0) + 1, 0);
-    const before = rig.lane.ops;
+    const before = rig.worker.ops;
     client.ws.send(frame);
-    expect(await binaryAnswers(client, 1)).toMatchObject([
+    expect(await binaryResponses(client, 1)).toMatchObject([
       { id: NO_ID, status: 400, code: CODES.bad_request.wire },
     ]);
     expect((await client.end()).code).toBe(1007);
-    expect(rig.lane.ops).toBe(before);
+    expect(rig.worker.ops).toBe(before);
   });
 
   test('an empty frame', async () => {
     client.ws.send(Buffer.alloc(0));
-    expect((await binaryAnswers(client, 1))[0].id).toBe(NO_ID);
+    expect((await binaryResponses(client, 1))[0].id).toBe(NO_ID);
     expect((await client.end()).code).toBe(1007);
   });
 
   test('a text frame', async () => {
     client.ws.send('{"id":1,"op":"ping"}');
-    expect((await binaryAnswers(client, 1))[0]).toMatchObject({ id: NO_ID, status: 400 });
+    expect((await binaryResponses(client, 1))[0]).toMatchObject({ id: NO_ID, status: 400 });
     expect((await client.end()).code).toBe(1003);
   });
 
   test('a frame over the limit', async () => {
     client.ws.send(Buffer.alloc(LIMITS.frameBytesMax + 1));
-    expect((await binaryAnswers(client, 1))[0]).toMatchObject({
+    expect((await binaryResponses(client, 1))[0]).toMatchObject({
       id: NO_ID,
       status: 413,
       code: CODES.too_large.wire,
@@ -147,7 +147,7 @@ describe('frames that cannot be read end the socket, with a word', () => {
     const one = frameOf({ kind: Kind.get, id: 5, name: 'n'.repeat(502) });
     expect(one.length).toBe(512);
     client.ws.send(Buffer.concat(new Array<Buffer>(LIMITS.frameBytesMax / 512).fill(one)));
-    expect((await binaryAnswers(client, 2_048)).every(({ id, status }) => id === 5 && status === 200)).toBe(
+    expect((await binaryResponses(client, 2_048)).every(({ id, status }) => id === 5 && status === 200)).toBe(
       true,
     );
   });
@@ -167,11 +167,11 @@ test('arbitrary frames are answered or end the socket, and never hurt the next o
     await other.end();
   }
   client.ws.send(frameOf({ kind: PING, id: 1 }));
-  expect((await binaryAnswers(client, 1))[0].status).toBe(200);
+  expect((await binaryResponses(client, 1))[0].status).toBe(200);
 });
 
 test('too many open requests are refused, each by its id, and the socket goes on', async () => {
-  rig.lane.silent = true;
+  rig.worker.silent = true;
   const count = 16_384;
   const frame = frameOf(...Array.from({ length: count }, (_, id) => ({ kind: Kind.get, id, name: 'a' })));
   for (let open = count; open <= LIMITS.socketRequestsMax; open += count) {
@@ -179,12 +179,12 @@ test('too many open requests are refused, each by its id, and the socket goes on
     await expect.poll(() => rig.front.connections.open).toBe(open);
   }
   client.ws.send(frameOf({ kind: Kind.get, id: 99, name: 'a' }, { kind: Kind.get, id: 100, name: 'a' }));
-  const answers = await binaryAnswers(client, 2);
-  expect(answers.map(({ id, status, code }) => [id, status, code])).toEqual([
+  const responses = await binaryResponses(client, 2);
+  expect(responses.map(({ id, status, code }) => [id, status, code])).toEqual([
     [99, 503, CODES.overloaded.wire],
     [100, 503, CODES.overloaded.wire],
   ]);
-  expect(answers[0].answer.retryAfterMs).toBe(LIMITS.retryAfterMs);
+  expect(responses[0].response.retryAfterMs).toBe(LIMITS.retryAfterMs);
   expect(rig.front.connections.open).toBe(LIMITS.socketRequestsMax);
 });
 
@@ -194,7 +194,7 @@ test('a reader that does not read is closed and costs a bounded amount of memory
   client.ws.send(
     frameOf({ id: 1, name, owner: 'o'.repeat(256), metadata: JSON.stringify({ a: 'x'.repeat(1_000) }) }),
   );
-  await binaryAnswers(client, 1);
+  await binaryResponses(client, 1);
   // From here on, data for the client stays in its kernel buffer.
   ws.pause();
   const frame = frameOf(...Array.from({ length: 1_000 }, (_, id) => ({ kind: Kind.get, id, name })));

@@ -2,7 +2,7 @@ import { WebSocket } from 'ws';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import { expectQuiet } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
-import { Client, jsonAnswers } from '../rig/sockets.ts';
+import { Client, jsonResponses } from '../rig/sockets.ts';
 
 const SOON = { interval: 5 };
 
@@ -34,11 +34,11 @@ function send(value: unknown): void {
 test('a lock from acquire to release', async () => {
   const name = `ws-${names++}`;
   send({ id: 1, op: 'acquire', name, ttlMs: 30_000, owner: 'me' });
-  const [taken] = await jsonAnswers(client, 1);
+  const [taken] = await jsonResponses(client, 1);
   expect(taken).toMatchObject({ id: 1, status: 201, name, owner: 'me', ttlMs: 30_000, mode: 'exclusive' });
   const { lockToken, fencingToken } = taken;
   send({ id: 1, op: 'acquire', name });
-  expect((await jsonAnswers(client, 1))[0]).toMatchObject({
+  expect((await jsonResponses(client, 1))[0]).toMatchObject({
     id: 1,
     status: 409,
     code: 'lock_held',
@@ -46,22 +46,22 @@ test('a lock from acquire to release', async () => {
     holder: { fencingToken },
   });
   send({ id: 'b', op: 'renew', name, lockToken });
-  expect((await jsonAnswers(client, 1))[0]).toMatchObject({ id: 'b', status: 200, fencingToken });
+  expect((await jsonResponses(client, 1))[0]).toMatchObject({ id: 'b', status: 200, fencingToken });
   send({ id: 3, op: 'get', name });
-  expect((await jsonAnswers(client, 1))[0]).toMatchObject({ id: 3, status: 200, held: true });
+  expect((await jsonResponses(client, 1))[0]).toMatchObject({ id: 3, status: 200, held: true });
   send({ id: 4, op: 'verify', name, fencingToken });
-  expect((await jsonAnswers(client, 1))[0]).toMatchObject({ id: 4, status: 200, current: true });
+  expect((await jsonResponses(client, 1))[0]).toMatchObject({ id: 4, status: 200, current: true });
   send({ id: 5, op: 'release', name, lockToken });
-  expect(await jsonAnswers(client, 1)).toEqual([{ id: 5, status: 204 }]);
+  expect(await jsonResponses(client, 1)).toEqual([{ id: 5, status: 204 }]);
   send({ id: 6, op: 'release', name, lockToken });
-  expect((await jsonAnswers(client, 1))[0]).toMatchObject({
+  expect((await jsonResponses(client, 1))[0]).toMatchObject({
     id: 6,
     status: 410,
     code: 'not_held',
     retryable: false,
   });
   send({ id: 7, op: 'ping' });
-  expect(await jsonAnswers(client, 1)).toEqual([{ id: 7, status: 200 }]);
+  expect(await jsonResponses(client, 1)).toEqual([{ id: 7, status: 200 }]);
 });
 
 test('a request alone is answered alone, an array in arrays', async () => {
@@ -77,9 +77,9 @@ test('a request alone is answered alone, an array in arrays', async () => {
 
 test('ten thousand requests in one array, each answered once', async () => {
   send(Array.from({ length: 10_000 }, (_, id) => ({ id, op: 'acquire', name: `many-${id}` })));
-  const answers = await jsonAnswers(client, 10_000);
-  expect(new Set(answers.map(({ id }) => id)).size).toBe(10_000);
-  expect(answers.every(({ status }) => status === 201)).toBe(true);
+  const responses = await jsonResponses(client, 10_000);
+  expect(new Set(responses.map(({ id }) => id)).size).toBe(10_000);
+  expect(responses.every(({ status }) => status === 201)).toBe(true);
 });
 
 describe('refusals', () => {
@@ -115,28 +115,28 @@ describe('refusals', () => {
     [{ id: '"</', op: 'nope' }, '"</', '/op'],
   ])('%j', async (sent, id, pointer) => {
     send(sent);
-    const [answer] = await jsonAnswers(client, 1);
-    expect(answer).toMatchObject({ id, status: 400, code: 'bad_request', retryable: false });
-    expect(answer.detail).toBeTruthy();
-    expect((answer.errors as { pointer: string }[] | undefined)?.[0].pointer).toBe(pointer);
+    const [response] = await jsonResponses(client, 1);
+    expect(response).toMatchObject({ id, status: 400, code: 'bad_request', retryable: false });
+    expect(response.detail).toBeTruthy();
+    expect((response.errors as { pointer: string }[] | undefined)?.[0].pointer).toBe(pointer);
     send({ id: 9, op: 'ping' });
-    expect(await jsonAnswers(client, 1)).toEqual([{ id: 9, status: 200 }]);
+    expect(await jsonResponses(client, 1)).toEqual([{ id: 9, status: 200 }]);
   });
 
   test('a nest of brackets', async () => {
     send('['.repeat(500_000));
     send(`${'['.repeat(50_000)}${']'.repeat(50_000)}`);
-    expect((await jsonAnswers(client, 2)).map(({ id, status }) => [id, status])).toEqual([
+    expect((await jsonResponses(client, 2)).map(({ id, status }) => [id, status])).toEqual([
       [null, 400],
       [null, 400],
     ]);
   });
 
   test('an id that is open already does not disturb the first', async () => {
-    rig.lane.silent = true;
+    rig.worker.silent = true;
     send({ id: 1, op: 'get', name: 'first' });
     send({ id: 1, op: 'get', name: 'second' });
-    expect((await jsonAnswers(client, 1))[0]).toMatchObject({
+    expect((await jsonResponses(client, 1))[0]).toMatchObject({
       id: null,
       status: 400,
       errors: [{ pointer: '/id' }],
@@ -146,13 +146,13 @@ describe('refusals', () => {
 
   test('a binary frame', async () => {
     client.ws.send(Buffer.from('{"id":1,"op":"ping"}'));
-    expect((await jsonAnswers(client, 1))[0]).toMatchObject({ id: null, status: 400 });
+    expect((await jsonResponses(client, 1))[0]).toMatchObject({ id: null, status: 400 });
   });
 
   test('one bad request in an array spoils only itself', async () => {
     send([{ id: 1, op: 'get', name: 'a' }, { id: 2, op: 'get' }, 5]);
-    const answers = await jsonAnswers(client, 3);
-    expect(new Map(answers.map(({ id, status }) => [id, status]))).toEqual(
+    const responses = await jsonResponses(client, 3);
+    expect(new Map(responses.map(({ id, status }) => [id, status]))).toEqual(
       new Map<unknown, number>([
         [1, 200],
         [2, 400],
@@ -163,7 +163,7 @@ describe('refusals', () => {
 
   test('a frame over the limit, and one far over it', async () => {
     send(`[${' '.repeat(1_024 * 1_024)}]`);
-    expect((await jsonAnswers(client, 1))[0]).toMatchObject({ id: null, status: 413, code: 'too_large' });
+    expect((await jsonResponses(client, 1))[0]).toMatchObject({ id: null, status: 413, code: 'too_large' });
     send(' '.repeat(3 * 1_024 * 1_024));
     // uWebSockets.js sends no close frame, and ws sends the standard code.
     expect([1006, 1009]).toContain((await client.end()).code);
@@ -178,28 +178,28 @@ describe('refusals', () => {
 test('cancel has no answer of its own', async () => {
   send({ op: 'cancel', id: 5 });
   send({ id: 6, op: 'ping' });
-  expect(await jsonAnswers(client, 1)).toEqual([{ id: 6, status: 200 }]);
+  expect(await jsonResponses(client, 1)).toEqual([{ id: 6, status: 200 }]);
 });
 
-test('a lane that fails is told as it is, with the token where the outcome is unknown', async () => {
-  rig.lane.failWith = 'outcome_unknown';
+test('a worker that fails is told as it is, with the token where the outcome is unknown', async () => {
+  rig.worker.failWith = 'outcome_unknown';
   send({ id: 1, op: 'acquire', name: 'a', lockToken: TOKEN });
-  expect((await jsonAnswers(client, 1))[0]).toMatchObject({
+  expect((await jsonResponses(client, 1))[0]).toMatchObject({
     id: 1,
     status: 504,
     code: 'outcome_unknown',
     retryable: true,
     lockToken: TOKEN,
   });
-  rig.lane.failWith = 'shard_unavailable';
+  rig.worker.failWith = 'shard_unavailable';
   send({ id: 1, op: 'acquire', name: 'a' });
-  const [answer] = await jsonAnswers(client, 1);
-  expect(answer).toMatchObject({ id: 1, status: 503, code: 'shard_unavailable', retryAfterMs: 250 });
-  expect(answer).not.toHaveProperty('lockToken');
+  const [response] = await jsonResponses(client, 1);
+  expect(response).toMatchObject({ id: 1, status: 503, code: 'shard_unavailable', retryAfterMs: 250 });
+  expect(response).not.toHaveProperty('lockToken');
 });
 
 test('a socket that closes leaves nothing open', async () => {
-  rig.lane.silent = true;
+  rig.worker.silent = true;
   send(Array.from({ length: 100 }, (_, id) => ({ id, op: 'get', name: 'a' })));
   await vi.waitFor(() => expect(rig.front.connections.open).toBe(100), SOON);
 });

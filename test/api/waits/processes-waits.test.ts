@@ -5,7 +5,7 @@ import { Kind, OpFlag } from '../../../src/platform/op.ts';
 import { Event } from '../../../src/protocol/binary/response.ts';
 import { call, TOKEN, withToken } from '../rig/calls.ts';
 import { give, introduce, type Rig, type RigOptions, slotsOf, startRig } from '../rig/rig.ts';
-import { binaryAnswers, Client, frameOf, jsonAnswers } from '../rig/sockets.ts';
+import { binaryResponses, Client, frameOf, jsonResponses } from '../rig/sockets.ts';
 import { until } from '../../patience.ts';
 
 const BYTES = Buffer.from(TOKEN.replaceAll('-', ''), 'hex');
@@ -52,8 +52,8 @@ async function message(client: Client): Promise<Record<string, unknown>> {
   return JSON.parse((await client.frame()).toString()) as Record<string, unknown>;
 }
 
-const waitersAt = ({ lane }: Rig): number =>
-  lane.queues.waiters.filter(({ attachment }) => attachment !== undefined).length;
+const waitersAt = ({ worker }: Rig): number =>
+  worker.queues.waiters.filter(({ attachment }) => attachment !== undefined).length;
 
 test('a wait at another process is granted there, and no request or forward is left open', async () => {
   const [front, owner] = await start(2);
@@ -76,9 +76,9 @@ test('a client that goes away withdraws its wait at another process', async () =
   await call(owner, 'POST', '/v1/locks/a', { lockToken: TOKEN });
   const json = await open(front, 'holdfast.v1.json');
   json.ws.send('[{"id":1,"op":"acquire","name":"a","waitMs":60000},{"id":2,"op":"watch","name":"a"}]');
-  await until(() => waitersAt(owner) === 1 && owner.lane.queues.watchers.length === 1);
+  await until(() => waitersAt(owner) === 1 && owner.worker.queues.watchers.length === 1);
   json.ws.terminate();
-  await until(() => owner.lane.queues.waiters.length === 0 && owner.lane.queues.watchers.length === 0);
+  await until(() => owner.worker.queues.waiters.length === 0 && owner.worker.queues.watchers.length === 0);
   await until(() => front.front.connections.open === 0);
 });
 
@@ -86,18 +86,18 @@ test('claims and watches of another process: its sockets hear of them', async ()
   const [front, owner] = await start(2);
   const [json, binary] = [await open(front, 'holdfast.v1.json'), await open(front, 'holdfast.v1.bin')];
   json.ws.send(`{"id":1,"op":"acquire","name":"a","lockToken":"${TOKEN}"}`);
-  await jsonAnswers(json, 1);
+  await jsonResponses(json, 1);
   binary.ws.send(frameOf({ id: 2, name: 'b', token: BYTES, flags: OpFlag.events }));
-  await binaryAnswers(binary, 1);
+  await binaryResponses(binary, 1);
   binary.ws.send(frameOf({ kind: Kind.watch, id: 3, name: 'a' }));
-  expect((await binaryAnswers(binary, 1))[0]).toMatchObject({ id: 3, status: Event.changed });
+  expect((await binaryResponses(binary, 1))[0]).toMatchObject({ id: 3, status: Event.changed });
   const waiting = call(owner, 'POST', '/v1/locks/a', { waitMs: 60_000 });
   expect(await message(json)).toEqual({ event: 'contended', name: 'a' });
-  owner.lane.expire('a');
+  owner.worker.expire('a');
   expect(await message(json)).toEqual({ event: 'lost', name: 'a', lockToken: TOKEN, reason: 'expired' });
-  owner.lane.expire('b');
-  const answers = await binaryAnswers(binary, 3);
-  expect(answers.map(({ id, status }) => [id, status])).toContainEqual([0xffff_ffff, Event.expired]);
+  owner.worker.expire('b');
+  const responses = await binaryResponses(binary, 3);
+  expect(responses.map(({ id, status }) => [id, status])).toContainEqual([0xffff_ffff, Event.expired]);
   expect((await waiting).status).toBe(201);
   expect([front, owner].map((rig) => rig.front.connections.open)).toEqual([1, 0]);
 });
@@ -111,13 +111,13 @@ test('a slot that moves to another process takes its waits and watches along', a
   json.ws.send('{"id":2,"op":"watch","name":"a"}');
   await json.until(() => json.frames.length === 2);
   json.frames.length = 0;
-  // The state moves with the slots, as in a real hand-over.
-  for (const [key, claim] of second.lane.claims) first.lane.claims.set(key, claim);
+  // The state moves with the slots, as in a real handover.
+  for (const [key, claim] of second.worker.claims) first.worker.claims.set(key, claim);
   for (const i of [0, 1]) second.announce(i, 'lost', slotsOf(i));
   for (const i of [0, 1]) give([front, second], i, first);
   for (const i of [0, 1]) give([first], i, first);
   first.own(true);
-  await until(() => waitersAt(first) === 1 && first.lane.queues.watchers.length === 1);
+  await until(() => waitersAt(first) === 1 && first.worker.queues.watchers.length === 1);
   await call(second, 'DELETE', '/v1/locks/a', undefined, withToken);
   const seen: Record<string, unknown>[] = [];
   while (!seen.some(({ status }) => status === 201)) seen.push(await message(json));
@@ -132,13 +132,13 @@ test('an owner that seems gone for a moment: waits find their places again', asy
   const waiting = [1, 2].map((i) => call(front, 'POST', '/v1/locks/a', { waitMs: 60_000, owner: `w${i}` }));
   await until(() => waitersAt(owner) === 2);
   // For this process the owner is gone, so its waits and watches there are given up.
-  front.front.laneMessage(0, { kind: 'terms', shard: 's0', terms: [] });
-  front.front.laneMessage(0, { kind: 'terms', shard: 's1', terms: [] });
+  front.front.workerMessage(0, { kind: 'terms', shard: 's0', terms: [] });
+  front.front.workerMessage(0, { kind: 'terms', shard: 's1', terms: [] });
   await sleep(50);
   introduce(...rigs);
   for (const i of [0, 1]) give(rigs, i, owner);
   await until(() => waitersAt(owner) === 2);
-  expect(owner.lane.queues.waiters.length).toBe(2);
+  expect(owner.worker.queues.waiters.length).toBe(2);
   await call(owner, 'DELETE', '/v1/locks/a', undefined, withToken);
   const first = await Promise.race(waiting);
   expect(first.status).toBe(201);

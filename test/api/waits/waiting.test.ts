@@ -1,4 +1,4 @@
-/** Waits over HTTP and both kinds of sockets, on a lane with queues. */
+/** Waits over HTTP and both kinds of sockets, on a worker with queues. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { CODES } from '../../../src/platform/errors.ts';
@@ -6,7 +6,7 @@ import { Kind, OpFlag } from '../../../src/platform/op.ts';
 import { Event, Section } from '../../../src/protocol/binary/response.ts';
 import { call, expectProblem, expectQuiet } from '../rig/calls.ts';
 import { type Rig, slotsOf, startRig } from '../rig/rig.ts';
-import { binaryAnswers, Client, frameOf, jsonAnswers } from '../rig/sockets.ts';
+import { binaryResponses, Client, frameOf, jsonResponses } from '../rig/sockets.ts';
 import { until } from '../../patience.ts';
 
 const TOKEN = '00112233-4455-4677-8899-aabbccddeeff';
@@ -28,7 +28,7 @@ afterEach(async () => {
   }
   await until(() => rig.front.connections.open === 0 && rig.front.sockets === 0);
   expectQuiet(rig);
-  await until(() => rig.lane.queues.waiters.length + rig.lane.queues.watchers.length === 0);
+  await until(() => rig.worker.queues.waiters.length + rig.worker.queues.watchers.length === 0);
 });
 
 afterAll(() => rig.stop());
@@ -49,7 +49,7 @@ async function heldLock(): Promise<{ name: string; path: string; lockToken: stri
 const release = (path: string, lockToken: string) =>
   call(rig, 'DELETE', path, undefined, { 'holdfast-lock-token': lockToken });
 
-const waitersOf = (name: string) => rig.lane.queues.of(Buffer.from(name).toString('hex')).length;
+const waitersOf = (name: string) => rig.worker.queues.of(Buffer.from(name).toString('hex')).length;
 
 describe('HTTP', () => {
   test('is answered when the lock is granted, in the order of the queue', async () => {
@@ -71,7 +71,7 @@ describe('HTTP', () => {
     const { name, path } = await heldLock();
     const waiting = call(rig, 'POST', path, { waitMs: 60_000 });
     await until(() => waitersOf(name) === 1);
-    rig.lane.timeOut(name);
+    rig.worker.timeOut(name);
     const reply = await waiting;
     expectProblem(reply, 'wait_timeout');
     expect(reply.body).toMatchObject({ retryAfterMs: 250, queueLength: 0 });
@@ -98,16 +98,16 @@ describe('HTTP', () => {
     const init = { method: 'POST', headers: { 'content-type': 'application/json' }, signal: abort.signal };
     const gone = fetch(rig.url + path, { ...init, body: '{"waitMs":60000}' });
     await until(() => waitersOf(name) === 1);
-    // The lane decides before the cancellation reaches it.
-    rig.lane.silent = true;
+    // The worker decides before the cancellation reaches it.
+    rig.worker.silent = true;
     const released = release(path, lockToken);
     await until(() => rig.front.connections.open === 2);
     abort.abort();
     await expect(gone).rejects.toThrow();
     await sleep(30);
-    rig.lane.speak();
+    rig.worker.speak();
     await released;
-    await until(() => rig.lane.claims.get(Buffer.from(name).toString('hex')) === undefined);
+    await until(() => rig.worker.claims.get(Buffer.from(name).toString('hex')) === undefined);
   });
 
   test('a slot that moves: the wait finds its place again', async () => {
@@ -117,7 +117,7 @@ describe('HTTP', () => {
     rig.own(false);
     await sleep(42);
     rig.own(true);
-    await until(() => rig.lane.queues.waiters[0].attachment !== undefined);
+    await until(() => rig.worker.queues.waiters[0].attachment !== undefined);
     expect(waitersOf(name)).toBe(1);
     await release(path, lockToken);
     const reply = await waiting;
@@ -133,7 +133,7 @@ describe('holdfast.v1.json', () => {
     client.ws.send(JSON.stringify({ id: 'w', op: 'acquire', name, waitMs: 60_000, lockToken: TOKEN }));
     expect(JSON.parse((await client.frame()).toString())).toEqual({ event: 'queued', id: 'w', position: 1 });
     await release(path, lockToken);
-    expect(await jsonAnswers(client, 1)).toMatchObject([{ id: 'w', status: 201, lockToken: TOKEN, name }]);
+    expect(await jsonResponses(client, 1)).toMatchObject([{ id: 'w', status: 201, lockToken: TOKEN, name }]);
   });
 
   test('events and answers of an array come in their order', async () => {
@@ -163,7 +163,7 @@ describe('holdfast.v1.json', () => {
       }
     }
     await release(path, lockToken);
-    expect(await jsonAnswers(client, 1)).toMatchObject([{ id: 1, status: 201 }]);
+    expect(await jsonResponses(client, 1)).toMatchObject([{ id: 1, status: 201 }]);
   });
 
   test('cancel: the request that it names is answered, and its id is free', async () => {
@@ -173,21 +173,21 @@ describe('holdfast.v1.json', () => {
     client.ws.send(wait);
     await client.frame();
     client.ws.send(wait);
-    expect(await jsonAnswers(client, 1)).toMatchObject([{ id: null, status: 400 }]);
+    expect(await jsonResponses(client, 1)).toMatchObject([{ id: null, status: 400 }]);
     client.ws.send(
       JSON.stringify([
         { op: 'cancel', id: 1 },
         { op: 'cancel', id: 2 },
       ]),
     );
-    expect(await jsonAnswers(client, 1)).toMatchObject([
+    expect(await jsonResponses(client, 1)).toMatchObject([
       { id: 1, status: 409, code: 'cancelled', retryable: false },
     ]);
     expect(waitersOf(name)).toBe(0);
     client.ws.send(wait);
     expect(JSON.parse((await client.frame()).toString())).toMatchObject({ event: 'queued', id: 1 });
     client.ws.send('{"op":"cancel","id":1}');
-    expect(await jsonAnswers(client, 1)).toMatchObject([{ id: 1, status: 409 }]);
+    expect(await jsonResponses(client, 1)).toMatchObject([{ id: 1, status: 409 }]);
     await sleep(20);
     expect(client.frames).toEqual([]);
   });
@@ -197,14 +197,14 @@ describe('holdfast.v1.json', () => {
     const client = await open('holdfast.v1.json');
     client.ws.send(JSON.stringify({ id: 1, op: 'acquire', name, waitMs: 60_000 }));
     await client.frame();
-    rig.lane.silent = true;
+    rig.worker.silent = true;
     const released = release(path, lockToken);
     await until(() => rig.front.connections.open === 2);
     client.ws.send('{"op":"cancel","id":1}');
     await sleep(30);
-    rig.lane.speak();
+    rig.worker.speak();
     await released;
-    expect(await jsonAnswers(client, 1)).toMatchObject([{ id: 1, status: 201 }]);
+    expect(await jsonResponses(client, 1)).toMatchObject([{ id: 1, status: 201 }]);
     await sleep(20);
     expect(client.frames).toEqual([]);
   });
@@ -213,7 +213,7 @@ describe('holdfast.v1.json', () => {
     const { name } = await heldLock();
     const client = await open('holdfast.v1.json');
     client.ws.send(JSON.stringify({ id: 0, op: 'acquire', name: `${name}-kept` }));
-    await jsonAnswers(client, 1);
+    await jsonResponses(client, 1);
     for (const id of [1, 2, 3]) {
       client.ws.send(JSON.stringify({ id, op: 'acquire', name, waitMs: 60_000 }));
       await client.frame();
@@ -221,7 +221,7 @@ describe('holdfast.v1.json', () => {
     expect(waitersOf(name)).toBe(3);
     client.ws.terminate();
     await until(() => waitersOf(name) === 0);
-    expect(rig.lane.claims.has(Buffer.from(`${name}-kept`).toString('hex'))).toBe(true);
+    expect(rig.worker.claims.has(Buffer.from(`${name}-kept`).toString('hex'))).toBe(true);
   });
 });
 
@@ -230,17 +230,17 @@ describe('holdfast.v1.bin', () => {
     const { name, path, lockToken } = await heldLock();
     const client = await open('holdfast.v1.bin');
     client.ws.send(frameOf({ id: 7, name, waitMs: 60_000 }, { id: 8, name, waitMs: 60_000, token: BYTES }));
-    const queued = await binaryAnswers(client, 2);
+    const queued = await binaryResponses(client, 2);
     expect(queued.map(({ id, status, sections }) => [id, status, sections])).toEqual([
       [7, Event.queued, Section.queue],
       [8, Event.queued, Section.queue],
     ]);
-    expect(queued.map(({ answer }) => answer.queueLength)).toEqual([1, 2]);
+    expect(queued.map(({ response }) => response.queueLength)).toEqual([1, 2]);
     await release(path, lockToken);
-    const [granted] = await binaryAnswers(client, 1);
+    const [granted] = await binaryResponses(client, 1);
     expect(granted).toMatchObject({ id: 7, status: 201, sections: Section.claim | Section.token });
     await release(path, granted.lockToken);
-    expect((await binaryAnswers(client, 1))[0]).toMatchObject({
+    expect((await binaryResponses(client, 1))[0]).toMatchObject({
       id: 8,
       status: 201,
       sections: Section.claim,
@@ -251,12 +251,12 @@ describe('holdfast.v1.bin', () => {
     const { name } = await heldLock();
     const client = await open('holdfast.v1.bin');
     client.ws.send(frameOf({ id: 7, name, waitMs: 60_000 }));
-    await binaryAnswers(client, 1);
+    await binaryResponses(client, 1);
     client.ws.send(
       frameOf({ kind: Kind.cancel, id: 7 }, { kind: Kind.cancel, id: 99 }, { kind: Kind.get, id: 9, name }),
     );
-    const answers = await binaryAnswers(client, 2);
-    expect(answers.map(({ id, code }) => [id, code]).sort()).toEqual([
+    const responses = await binaryResponses(client, 2);
+    expect(responses.map(({ id, code }) => [id, code]).sort()).toEqual([
       [7, CODES.cancelled.wire],
       [9, 0],
     ]);
@@ -267,16 +267,16 @@ describe('holdfast.v1.bin', () => {
     const { name } = await heldLock();
     const client = await open('holdfast.v1.bin');
     client.ws.send(frameOf({ id: 7, name, waitMs: 60_000 }, { id: 7, name, waitMs: 60_000, token: OTHER }));
-    const answers = await binaryAnswers(client, 2);
-    const byId = new Map(answers.map((answer) => [answer.id, answer]));
+    const responses = await binaryResponses(client, 2);
+    const byId = new Map(responses.map((response) => [response.id, response]));
     expect(byId.get(NO_ID)).toMatchObject({ status: 400, code: CODES.bad_request.wire });
     expect(byId.get(7)).toMatchObject({ status: Event.queued });
     expect(waitersOf(name)).toBe(1);
     for (let round = 0; round < 3; round++) {
       client.ws.send(frameOf({ kind: Kind.cancel, id: 7 }));
-      expect((await binaryAnswers(client, 1))[0]).toMatchObject({ id: 7, code: CODES.cancelled.wire });
+      expect((await binaryResponses(client, 1))[0]).toMatchObject({ id: 7, code: CODES.cancelled.wire });
       client.ws.send(frameOf({ id: 7, name, waitMs: 60_000 }));
-      expect((await binaryAnswers(client, 1))[0]).toMatchObject({ id: 7, status: Event.queued });
+      expect((await binaryResponses(client, 1))[0]).toMatchObject({ id: 7, status: Event.queued });
     }
     // An answer to the earlier wait would have ended this one.
     expect(waitersOf(name)).toBe(1);
@@ -289,7 +289,7 @@ describe('holdfast.v1.bin', () => {
     try {
       await call(short, 'POST', `/v1/locks/${name}`, {});
       client.ws.send(frameOf({ id: 7, name, waitMs: 60_000 }, { kind: Kind.watch, id: 8, name }));
-      await binaryAnswers(client, 2);
+      await binaryResponses(client, 2);
       const end = performance.now() + 2_500;
       for (let id = 100; performance.now() < end; id++) {
         client.ws.send(frameOf({ kind: Kind.get, id, name }));
@@ -307,19 +307,19 @@ describe('holdfast.v1.bin', () => {
     const { name } = await heldLock();
     const client = await open('holdfast.v1.bin');
     client.ws.send(frameOf({ id: 7, name, waitMs: 60_000 }, { kind: Kind.watch, id: 8, name }));
-    await binaryAnswers(client, 2);
+    await binaryResponses(client, 2);
     client.ws.terminate();
-    await until(() => rig.lane.queues.waiters.length + rig.lane.queues.watchers.length === 0);
+    await until(() => rig.worker.queues.waiters.length + rig.worker.queues.watchers.length === 0);
   });
 
   test('the outcome of a wait is unknown: the token that the server made is told', async () => {
     const { name } = await heldLock();
     const client = await open('holdfast.v1.bin');
-    rig.lane.failWith = 'outcome_unknown';
+    rig.worker.failWith = 'outcome_unknown';
     client.ws.send(frameOf({ id: 7, name, waitMs: 100 }));
-    const [answer] = await binaryAnswers(client, 1);
-    expect(answer).toMatchObject({ id: 7, code: CODES.outcome_unknown.wire, sections: Section.token });
-    expect(answer.lockToken).toMatch(/^[0-9a-f-]{36}$/);
+    const [response] = await binaryResponses(client, 1);
+    expect(response).toMatchObject({ id: 7, code: CODES.outcome_unknown.wire, sections: Section.token });
+    expect(response.lockToken).toMatch(/^[0-9a-f-]{36}$/);
   });
 });
 
@@ -329,22 +329,22 @@ test('waiters of one queue over all three, and a slot that moves under them', as
   json.ws.send(JSON.stringify({ id: 1, op: 'acquire', name, waitMs: 60_000 }));
   await json.frame();
   binary.ws.send(frameOf({ id: 2, name, waitMs: 60_000, flags: OpFlag.full }));
-  await binaryAnswers(binary, 1);
+  await binaryResponses(binary, 1);
   const http = call(rig, 'POST', path, { waitMs: 60_000 });
   await until(() => waitersOf(name) === 3);
   for (const i of [0, 1]) rig.announce(i, 'lost', slotsOf(i));
   for (const i of [0, 1]) rig.announce(i, 'owned', slotsOf(i));
-  await until(() => rig.lane.queues.waiters.every(({ attachment }) => attachment !== undefined));
+  await until(() => rig.worker.queues.waiters.every(({ attachment }) => attachment !== undefined));
   await release(path, lockToken);
   const frames: Record<string, unknown>[] = [];
   while (frames.at(-1)?.status === undefined) frames.push(JSON.parse((await json.frame()).toString()));
   expect(frames.at(-1)).toMatchObject({ id: 1, status: 201 });
   await release(path, frames.at(-1)!.lockToken as string);
-  const answers = await binaryAnswers(binary, 2);
-  expect(answers.map(({ id, status }) => [id, status])).toEqual([
+  const responses = await binaryResponses(binary, 2);
+  expect(responses.map(({ id, status }) => [id, status])).toEqual([
     [2, Event.queued],
     [2, 201],
   ]);
-  await release(path, answers[1].lockToken);
+  await release(path, responses[1].lockToken);
   expect((await http).status).toBe(201);
 });

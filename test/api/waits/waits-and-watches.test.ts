@@ -27,7 +27,7 @@ test('a wait: its place, then its lock; the time it waited is all of it', () => 
   expectOver();
 });
 
-test('a lock that is free, a mismatch, a queue that is full: told as the lane says it', () => {
+test('a lock that is free, a mismatch, a queue that is full: told as the worker says it', () => {
   for (const [status, code] of [
     [200, undefined],
     [409, 'wait_timeout'],
@@ -147,9 +147,9 @@ describe('a wait whose owner is lost', () => {
   });
 
   test('overloaded is the last word for a first attempt only', () => {
-    rig.refusing = 'overloaded';
+    rig.rejecting = 'overloaded';
     expect(rig.wait(1_000).words).toEqual(['refused overloaded']);
-    rig.refusing = undefined;
+    rig.rejecting = undefined;
     const told = rig.wait(10_000);
     rig.fails(rig.last, 'moving');
     rig.pass(LIMITS.resumeMs);
@@ -162,7 +162,7 @@ describe('a wait whose owner is lost', () => {
 });
 
 describe('what nobody says a word about', () => {
-  test('is taken for unknown after the request time-out, and sent again', () => {
+  test('is taken for unknown after the request timeout, and sent again', () => {
     const told = rig.wait(60_000);
     const { length } = rig.sent;
     rig.pass(TIMEOUT_MS + 2_000);
@@ -194,10 +194,10 @@ test('too many of them are refused before anything is done', () => {
 });
 
 test('nobody is told anything before it has its handle', () => {
-  rig.refusing = 'queue_full';
+  rig.rejecting = 'queue_full';
   const early: string[] = [];
   class Early extends Told {
-    override refused(code: 'queue_full'): void {
+    override rejected(code: 'queue_full'): void {
       early.push(this.handle === undefined ? 'too early' : code);
     }
   }
@@ -238,7 +238,7 @@ describe('watches', () => {
   });
 
   test.each(['moving', 'outcome_unknown'] as const)(
-    'that never stood end after the request time-out: %s',
+    'that never stood end after the request timeout: %s',
     (code) => {
       const told = rig.watch();
       while (told.finals.length === 0) {

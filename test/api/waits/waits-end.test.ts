@@ -22,7 +22,7 @@ function waiting(): [Told, Sent] {
 }
 
 describe('a client takes its wait back', () => {
-  test('the lane is told which one, and its word is passed on', () => {
+  test('the worker is told which one, and its word is passed on', () => {
     const [told, wait] = waiting();
     told.handle!.cancel();
     const cancel = rig.last;
@@ -44,7 +44,7 @@ describe('a client takes its wait back', () => {
     expectOver();
   });
 
-  test('in whatever order the lane answers the two', () => {
+  test('in whatever order the worker answers the two', () => {
     const [told, wait] = waiting();
     told.handle!.cancel();
     rig.says(rig.last, 200);
@@ -99,7 +99,7 @@ describe('a client takes its wait back', () => {
     expect(connections.isCancelled(rig.last.connection, id)).toBe(false);
     told.handle!.cancel();
     expect(connections.isCancelled(rig.last.connection, id)).toBe(true);
-    waits.refuse(id, 'moving');
+    waits.reject(id, 'moving');
     rig.endTurn();
     expect(told.finals).toEqual(['refused cancelled']);
     rig.fails(rig.last, 'not_held');
@@ -115,7 +115,7 @@ describe('a client takes its wait back', () => {
     expectOver();
   });
 
-  test('while nobody knows whether it got the lock: only the lane can tell', () => {
+  test('while nobody knows whether it got the lock: only the worker can tell', () => {
     const [told, wait] = waiting();
     rig.fails(wait, 'outcome_unknown');
     told.handle!.cancel();
@@ -261,7 +261,7 @@ describe('the process ends', () => {
     expect(cancels.map(({ attempt }) => attempt).slice(0, 2)).toEqual([one.attempt, two.attempt]);
     expect(between.finals).toEqual(['refused draining']);
     expect(watch.finals).toEqual(['refused draining']);
-    // Only the answer of the lane is still awaited.
+    // Only the answer of the worker is still awaited.
     expect(rig.connections.open).toBe(2);
     rig.fails(one, 'cancelled');
     rig.fails(cancels[1], 'not_held');

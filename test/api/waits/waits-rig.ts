@@ -6,12 +6,12 @@ import type { OpenRequest, Responder } from '../../../src/api/multi-step/coordin
 import { WaitsAndWatches } from '../../../src/api/multi-step/waits-and-watches.ts';
 import { Kind, Op } from '../../../src/platform/op.ts';
 import {
-  Answer,
-  AnswerBytes,
+  OpResponse,
+  ResponseBytes,
   Event,
-  readAnswer,
+  readResponse,
   Section,
-  writeAnswer,
+  writeResponse,
 } from '../../../src/protocol/binary/response.ts';
 import { ModelClock } from '../../cluster/routing/model-clock.ts';
 
@@ -23,20 +23,20 @@ const WEDGED_MS = 1_000;
 export class Told implements Responder {
   readonly words: string[] = [];
   handle: OpenRequest | undefined;
-  last: Answer | undefined;
+  last: OpResponse | undefined;
 
-  interim(source: AnswerBytes, at: number): void {
+  interim(source: ResponseBytes, at: number): void {
     this.read(source, at);
     this.words.push(this.last!.status === Event.queued ? `queued ${this.last!.queueLength}` : 'changed');
   }
 
-  final(source: AnswerBytes, at: number): void {
+  final(source: ResponseBytes, at: number): void {
     this.read(source, at);
     const { status, code } = this.last!;
     this.words.push(`final ${status}${code === 0 ? '' : ` ${nameOf(code)}`}`);
   }
 
-  refused(code: ErrorCode): void {
+  rejected(code: ErrorCode): void {
     this.words.push(`refused ${code}`);
   }
 
@@ -44,9 +44,9 @@ export class Told implements Responder {
     return this.words.filter((word) => /^(final|refused)/.test(word));
   }
 
-  private read(source: AnswerBytes, at: number): void {
-    this.last = new Answer();
-    readAnswer(source, at, this.last);
+  private read(source: ResponseBytes, at: number): void {
+    this.last = new OpResponse();
+    readResponse(source, at, this.last);
   }
 }
 
@@ -75,7 +75,7 @@ export class StandingRig {
   readonly connections = new Connections((run) => void this.turn.push(run));
   readonly sent: Sent[] = [];
   /** Refuses ops at once, as routing does when too many wait. */
-  refusing: ErrorCode | undefined;
+  rejecting: ErrorCode | undefined;
   readonly waits: WaitsAndWatches;
 
   constructor() {
@@ -135,12 +135,17 @@ export class StandingRig {
     return this.sent[this.sent.length - 1];
   }
 
-  /** Answers an op on behalf of the lane or a link. */
-  says(to: Sent, status: number, code: ErrorCode | undefined = undefined, more: Partial<Answer> = {}): void {
-    const out = new AnswerBytes();
-    const answer = Object.assign(new Answer(), { id: to.id, status, ...more });
-    if (code !== undefined) Object.assign(answer, { status: CODES[code].status, code: CODES[code].wire });
-    writeAnswer(out, answer);
+  /** Answers an op on behalf of the worker or a link. */
+  says(
+    to: Sent,
+    status: number,
+    code: ErrorCode | undefined = undefined,
+    more: Partial<OpResponse> = {},
+  ): void {
+    const out = new ResponseBytes();
+    const response = Object.assign(new OpResponse(), { id: to.id, status, ...more });
+    if (code !== undefined) Object.assign(response, { status: CODES[code].status, code: CODES[code].wire });
+    writeResponse(out, response);
     this.connections.deliver(to.connection, out, 0, out.length);
     this.endTurn();
   }
@@ -195,6 +200,6 @@ export class StandingRig {
       principal: text(op.principalAt, op.principalLength),
       fields: { mode, limit, origin, ttlMs, ownerLength },
     });
-    if (this.refusing !== undefined) this.connections.refuse(connection, id, this.refusing);
+    if (this.rejecting !== undefined) this.connections.reject(connection, id, this.rejecting);
   }
 }

@@ -1,15 +1,15 @@
-/** Whatever the lane and the link do, each wait gets exactly one final answer, and a true one. */
+/** Whatever the worker and the link do, each wait gets exactly one final answer, and a true one. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { OpFlag } from '../../../src/platform/op.ts';
-import { TruthLane } from './waits-worker.ts';
+import { TruthWorker } from './waits-worker.ts';
 import { StandingRig, type Told } from './waits-rig.ts';
 
 const WAIT_MS = 4_000;
 
 interface Run {
   readonly rig: StandingRig;
-  readonly lane: TruthLane;
+  readonly worker: TruthWorker;
   readonly told: Told;
   isLeft: boolean;
   /** The true state at the time of the final answer. */
@@ -18,18 +18,18 @@ interface Run {
 
 /** The possible steps, by number. Deliveries are the most frequent. */
 const STEPS: readonly ((run: Run, random: number) => void)[] = [
-  ({ lane }) => lane.arrive(false),
-  ({ lane }) => lane.arrive(false),
-  ({ lane }) => lane.arrive(true),
-  ({ lane }) => lane.deliver(),
-  ({ lane }) => lane.deliver(),
-  ({ lane }) => lane.deliver(),
-  ({ lane }) => lane.free(),
-  ({ lane }) => lane.timeOut(),
-  ({ lane }) => lane.move(),
-  ({ lane }) => lane.giveUp(),
-  ({ lane }, random) => lane.refuse(random % 2 === 0 ? 'moving' : 'shard_unavailable'),
-  ({ lane }, random) => lane.cut(() => random % 3 === 0, random % 2 === 0),
+  ({ worker }) => worker.arrive(false),
+  ({ worker }) => worker.arrive(false),
+  ({ worker }) => worker.arrive(true),
+  ({ worker }) => worker.deliver(),
+  ({ worker }) => worker.deliver(),
+  ({ worker }) => worker.deliver(),
+  ({ worker }) => worker.free(),
+  ({ worker }) => worker.timeOut(),
+  ({ worker }) => worker.move(),
+  ({ worker }) => worker.giveUp(),
+  ({ worker }, random) => worker.reject(random % 2 === 0 ? 'moving' : 'shard_unavailable'),
+  ({ worker }, random) => worker.cut(() => random % 3 === 0, random % 2 === 0),
   ({ rig }, random) => rig.pass(20 * (1 + (random % 10))),
   ({ rig }, random) => rig.pass(20 * (1 + (random % 3))),
   ({ told }, random) => {
@@ -47,21 +47,21 @@ const STEPS: readonly ((run: Run, random: number) => void)[] = [
 
 /** Ends the run: nothing more is lost, and the time of the wait passes. */
 function settle(run: Run): void {
-  const { rig, lane } = run;
+  const { rig, worker } = run;
   for (let i = 0; i < 800 && rig.waits.size > 0; i++) {
     for (let k = 0; k < 4; k++) {
-      lane.arrive(false);
-      lane.deliver();
+      worker.arrive(false);
+      worker.deliver();
       observe(run);
     }
-    lane.timeOut();
+    worker.timeOut();
     rig.pass(20);
     observe(run);
   }
 }
 
 function observe(run: Run): void {
-  if (run.told.finals.length > 0) run.truth ??= run.lane.state;
+  if (run.told.finals.length > 0) run.truth ??= run.worker.state;
 }
 
 test('every wait gets exactly one last word, and what it says is so', () => {
@@ -72,9 +72,9 @@ test('every wait gets exactly one last word, and what it says is so', () => {
       fc.boolean(),
       (steps, isMade) => {
         const rig = new StandingRig();
-        const lane = new TruthLane(rig);
+        const worker = new TruthWorker(rig);
         const told = rig.wait(WAIT_MS, { flags: isMade ? OpFlag.madeToken : 0 });
-        const run: Run = { rig, lane, told, isLeft: false, truth: undefined };
+        const run: Run = { rig, worker, told, isLeft: false, truth: undefined };
         for (const [step, random] of steps) {
           STEPS[step](run, random);
           observe(run);
@@ -102,7 +102,7 @@ test('every wait gets exactly one last word, and what it says is so', () => {
   }
 });
 
-function check({ rig, lane, told, isLeft, truth }: Run, wordsBefore: number): void {
+function check({ rig, worker, told, isLeft, truth }: Run, wordsBefore: number): void {
   const { finals } = told;
   expect([rig.waits.size, rig.connections.open]).toEqual([0, 0]);
   if (isLeft) expect(finals.length).toBeLessThanOrEqual(1);
@@ -112,7 +112,7 @@ function check({ rig, lane, told, isLeft, truth }: Run, wordsBefore: number): vo
   if (finals[0] === 'final 201') expect(truth).toBe('held');
   // A wait that was not granted by now must never be granted: nobody would know about the claim.
   else
-    expect([finals[0], truth, lane.state]).toEqual([
+    expect([finals[0], truth, worker.state]).toEqual([
       finals[0],
       expect.not.stringMatching('held'),
       expect.not.stringMatching('held'),

@@ -1,5 +1,5 @@
 /**
- * The lane side of one wait, with changing owners and a connection that breaks now and
+ * The worker side of one wait, with changing owners and a connection that breaks now and
  * then. It keeps the true state, which the answers to the client must not contradict.
  */
 import { Kind } from '../../../src/platform/op.ts';
@@ -7,7 +7,7 @@ import type { Sent, StandingRig } from './waits-rig.ts';
 
 type State = 'none' | 'waiting' | 'held';
 
-export class TruthLane {
+export class TruthWorker {
   state: State = 'none';
   /** The op that is attached to the wait; undefined: its front has not sent it again. */
   private attached: Sent | undefined;
@@ -43,7 +43,7 @@ export class TruthLane {
     const { attached } = this;
     if (this.state !== 'waiting' || attached === undefined) return;
     this.state = 'held';
-    this.answer(attached, () => this.rig.grants(attached));
+    this.respond(attached, () => this.rig.grants(attached));
     this.attached = undefined;
   }
 
@@ -52,14 +52,14 @@ export class TruthLane {
     if (this.state !== 'waiting' || attached === undefined) return;
     if (this.rig.clock.now() < attached.receivedAt + attached.waitMs) return;
     this.state = 'none';
-    this.answer(attached, () => this.rig.fails(attached, 'wait_timeout'));
+    this.respond(attached, () => this.rig.fails(attached, 'wait_timeout'));
     this.attached = undefined;
   }
 
   /** Moves the slot to another owner, which keeps the place. */
   move(): void {
     const { attached } = this;
-    if (attached !== undefined) this.answer(attached, () => this.rig.fails(attached, 'moving'));
+    if (attached !== undefined) this.respond(attached, () => this.rig.fails(attached, 'moving'));
     this.attached = undefined;
   }
 
@@ -69,7 +69,7 @@ export class TruthLane {
   }
 
   /** Refuses the op because the slot has no owner. */
-  refuse(code: 'moving' | 'shard_unavailable'): void {
+  reject(code: 'moving' | 'shard_unavailable'): void {
     const op = this.rig.sent[this.arrived];
     if (op === undefined) return;
     this.arrived++;
@@ -91,13 +91,13 @@ export class TruthLane {
   }
 
   private acquire(op: Sent, isFree: boolean): void {
-    if (this.state === 'held') return this.answer(op, () => this.rig.grants(op, 200));
+    if (this.state === 'held') return this.respond(op, () => this.rig.grants(op, 200));
     if (this.state === 'none' && isFree) {
       this.state = 'held';
-      return this.answer(op, () => this.rig.grants(op));
+      return this.respond(op, () => this.rig.grants(op));
     }
     const { attached } = this;
-    if (attached !== undefined) this.answer(attached, () => this.rig.fails(attached, 'cancelled'));
+    if (attached !== undefined) this.respond(attached, () => this.rig.fails(attached, 'cancelled'));
     this.state = 'waiting';
     this.attached = op;
     this.back.push(() => this.rig.queued(op));
@@ -107,20 +107,20 @@ export class TruthLane {
     const { attached } = this;
     // A wait without an attached front belongs to any op with its token.
     if (this.state !== 'waiting' || (attached !== undefined && attached.attempt !== op.attempt)) {
-      return this.answer(op, () => this.rig.fails(op, 'not_held'));
+      return this.respond(op, () => this.rig.fails(op, 'not_held'));
     }
     this.state = 'none';
     this.attached = undefined;
-    if (attached !== undefined) this.answer(attached, () => this.rig.fails(attached, 'cancelled'));
-    this.answer(op, () => this.rig.says(op, 200));
+    if (attached !== undefined) this.respond(attached, () => this.rig.fails(attached, 'cancelled'));
+    this.respond(op, () => this.rig.says(op, 200));
   }
 
   private release(op: Sent): void {
     this.state = 'none';
-    this.answer(op, () => this.rig.says(op, 204));
+    this.respond(op, () => this.rig.says(op, 204));
   }
 
-  private answer(op: Sent, say: () => void): void {
+  private respond(op: Sent, say: () => void): void {
     this.open = this.open.filter((other) => other !== op);
     this.back.push(say);
     // A break loses the op until it has arrived.

@@ -6,7 +6,7 @@ import { Kind, OpFlag } from '../../../src/platform/op.ts';
 import { Event, Section } from '../../../src/protocol/binary/response.ts';
 import { call, expectProblem, expectQuiet } from '../rig/calls.ts';
 import { type Rig, startRig } from '../rig/rig.ts';
-import { binaryAnswers, Client, frameOf, jsonAnswers } from '../rig/sockets.ts';
+import { binaryResponses, Client, frameOf, jsonResponses } from '../rig/sockets.ts';
 import { until } from '../../patience.ts';
 
 const TOKEN = '00112233-4455-4677-8899-aabbccddeeff';
@@ -27,7 +27,7 @@ afterEach(async () => {
   }
   await until(() => rig.front.connections.open === 0 && rig.front.sockets === 0);
   expectQuiet(rig);
-  await until(() => rig.lane.queues.watchers.length === 0);
+  await until(() => rig.worker.queues.watchers.length === 0);
 });
 
 afterAll(() => rig.stop());
@@ -63,7 +63,7 @@ describe('watch over JSON', () => {
     expect(await message(client)).toMatchObject({ event: 'changed', held: false });
     client.ws.send(JSON.stringify({ id: 2, op: 'unwatch', name }));
     expect(await message(client)).toEqual({ id: 2, status: 200 });
-    await until(() => rig.lane.queues.watchers.length === 0);
+    await until(() => rig.worker.queues.watchers.length === 0);
     await acquire(name);
     await sleep(20);
     expect(client.frames).toEqual([]);
@@ -83,7 +83,7 @@ describe('watch over JSON', () => {
     expect(await message(client)).toMatchObject({ event: 'changed', held: true });
     await sleep(20);
     expect(client.frames).toEqual([]);
-    expect(rig.lane.queues.watchers.length).toBe(1);
+    expect(rig.worker.queues.watchers.length).toBe(1);
   });
 
   test('in an array it is answered in one, before its first event', async () => {
@@ -111,7 +111,7 @@ describe('watch over JSON', () => {
     rig.own(false);
     await sleep(40);
     rig.own(true);
-    await until(() => rig.lane.queues.watchers.length === 1);
+    await until(() => rig.worker.queues.watchers.length === 1);
     await sleep(20);
     expect(client.frames).toEqual([]);
     await acquire(name);
@@ -120,21 +120,21 @@ describe('watch over JSON', () => {
 
   test('that can’t stand is refused, and leaves nothing', async () => {
     const client = await open('holdfast.v1.json');
-    rig.lane.failWith = 'overloaded';
+    rig.worker.failWith = 'overloaded';
     client.ws.send(JSON.stringify({ id: 1, op: 'watch', name: fresh() }));
     expect(await message(client)).toMatchObject({ id: 1, status: 503, code: 'overloaded' });
-    rig.lane.failWith = undefined;
-    rig.lane.silent = true;
+    rig.worker.failWith = undefined;
+    rig.worker.silent = true;
     const name = fresh();
     client.ws.send(JSON.stringify({ id: 1, op: 'watch', name }));
     await sleep(20);
     client.ws.send(JSON.stringify({ id: 2, op: 'unwatch', name }));
-    const answers = await jsonAnswers(client, 2);
-    expect(answers.map(({ id, status }) => [id, status]).sort()).toEqual([
+    const responses = await jsonResponses(client, 2);
+    expect(responses.map(({ id, status }) => [id, status]).sort()).toEqual([
       [1, 409],
       [2, 200],
     ]);
-    rig.lane.speak();
+    rig.worker.speak();
   });
 });
 
@@ -143,19 +143,19 @@ describe('watch over the binary protocol', () => {
     const name = fresh();
     const client = await open('holdfast.v1.bin');
     client.ws.send(frameOf({ kind: Kind.watch, id: 5, name }));
-    expect((await binaryAnswers(client, 1))[0]).toMatchObject({
+    expect((await binaryResponses(client, 1))[0]).toMatchObject({
       id: 5,
       status: Event.changed,
       sections: Section.state,
     });
     await acquire(name);
-    const [held] = await binaryAnswers(client, 1);
-    expect([held.id, held.status, held.answer.holderCount]).toEqual([5, Event.changed, 1]);
+    const [held] = await binaryResponses(client, 1);
+    expect([held.id, held.status, held.response.holderCount]).toEqual([5, Event.changed, 1]);
     client.ws.send(frameOf({ kind: Kind.cancel, id: 5 }));
-    expect((await binaryAnswers(client, 1))[0]).toMatchObject({ id: 5, code: CODES.cancelled.wire });
-    await until(() => rig.lane.queues.watchers.length === 0);
+    expect((await binaryResponses(client, 1))[0]).toMatchObject({ id: 5, code: CODES.cancelled.wire });
+    await until(() => rig.worker.queues.watchers.length === 0);
     client.ws.send(frameOf({ kind: Kind.watch, id: 5, name }));
-    expect((await binaryAnswers(client, 1))[0]).toMatchObject({ id: 5, status: Event.changed });
+    expect((await binaryResponses(client, 1))[0]).toMatchObject({ id: 5, status: Event.changed });
   });
 });
 
@@ -164,10 +164,10 @@ describe('who holds a lock hears', () => {
     const name = fresh();
     const client = await open('holdfast.v1.json');
     client.ws.send(JSON.stringify({ id: 1, op: 'acquire', name, lockToken: TOKEN }));
-    await jsonAnswers(client, 1);
+    await jsonResponses(client, 1);
     const waiting = call(rig, 'POST', path(name), { waitMs: 60_000 });
     expect(await message(client)).toEqual({ event: 'contended', name });
-    rig.lane.expire(name);
+    rig.worker.expire(name);
     expect(await message(client)).toEqual({ event: 'lost', name, lockToken: TOKEN, reason: 'expired' });
     expect((await waiting).status).toBe(201);
   });
@@ -177,7 +177,7 @@ describe('who holds a lock hears', () => {
     await acquire(name);
     const client = await open('holdfast.v1.json');
     client.ws.send(JSON.stringify({ id: 1, op: 'renew', name, lockToken: TOKEN }));
-    await jsonAnswers(client, 1);
+    await jsonResponses(client, 1);
     await call(rig, 'DELETE', `${path(name)}?force=true&reason=because`);
     expect(await message(client)).toEqual({ event: 'lost', name, lockToken: TOKEN, reason: 'forced' });
   });
@@ -191,10 +191,10 @@ describe('who holds a lock hears', () => {
         { id: 2, name: unheard, token: BYTES },
       ),
     );
-    await binaryAnswers(client, 2);
-    rig.lane.expire(unheard);
-    rig.lane.expire(heard);
-    expect((await binaryAnswers(client, 1))[0]).toMatchObject({
+    await binaryResponses(client, 2);
+    rig.worker.expire(unheard);
+    rig.worker.expire(heard);
+    expect((await binaryResponses(client, 1))[0]).toMatchObject({
       id: NO_ID,
       status: Event.expired,
       lockToken: TOKEN,
@@ -208,11 +208,11 @@ describe('who holds a lock hears', () => {
     const name = fresh();
     const client = await open('holdfast.v1.json');
     client.ws.send(JSON.stringify({ id: 1, op: 'acquire', name, lockToken: TOKEN }));
-    await jsonAnswers(client, 1);
+    await jsonResponses(client, 1);
     client.ws.terminate();
     await client.end();
     await until(() => rig.front.sockets === 0);
-    rig.lane.expire(name);
+    rig.worker.expire(name);
   });
 });
 
@@ -238,11 +238,11 @@ describe('force', () => {
   });
 
   test('is sent once: a repeat could hit somebody else', async () => {
-    rig.lane.failWith = 'outcome_unknown';
-    const before = rig.lane.ops;
+    rig.worker.failWith = 'outcome_unknown';
+    const before = rig.worker.ops;
     expectProblem(await call(rig, 'DELETE', `${path(fresh())}?force=true&reason=x`), 'outcome_unknown');
     await sleep(60);
-    expect(rig.lane.ops).toBe(before + 1);
+    expect(rig.worker.ops).toBe(before + 1);
   });
 
   test('over the binary protocol', async () => {
@@ -250,7 +250,7 @@ describe('force', () => {
     await acquire(name);
     const client = await open('holdfast.v1.bin');
     client.ws.send(frameOf({ kind: Kind.force, id: 4, name, metadata: 'stuck' }));
-    const [answer] = await binaryAnswers(client, 1);
-    expect([answer.id, answer.status, answer.answer.queueLength]).toEqual([4, 200, 1]);
+    const [response] = await binaryResponses(client, 1);
+    expect([response.id, response.status, response.response.queueLength]).toEqual([4, 200, 1]);
   });
 });

@@ -255,7 +255,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('the archive of the audit trail
     proxy.isDown = true;
     expect(await sink.end('SIGTERM')).toBe(0);
     startSink();
-    await vi.waitFor(() => expect(proxy.refusals).toBeGreaterThan(0), WAIT);
+    await vi.waitFor(() => expect(proxy.rejections).toBeGreaterThan(0), WAIT);
     const tables = (): Promise<object[]> =>
       query(`SELECT relname FROM pg_class WHERE relname = 'events_${day.replaceAll('-', '')}'`);
     expect(await count()).toBe(before + events.length);

@@ -10,7 +10,7 @@ import { generate } from 'selfsigned';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { type AuditEvent, parseEvent } from '../../../src/audit/event.ts';
 import { AUDIT_TOPIC, KafkaProducer } from '../../../src/audit/kafka/producer.ts';
-import { REFUSALS_TOPIC } from '../../../src/audit/kafka/rejections.ts';
+import { REJECTIONS_TOPIC } from '../../../src/audit/kafka/rejections.ts';
 import { HEADS_TOPIC, readSignedHeads } from '../../../src/audit/signed-heads.ts';
 import { verifySlot } from '../../../src/audit/verify.ts';
 import { holdfast } from '../../cli/command.ts';
@@ -262,11 +262,11 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
     });
   });
 
-  it('counts refusals on a topic of their own', async () => {
+  it('counts rejections on a topic of their own', async () => {
     const http = new HttpClient(processes.places[0].url);
     await http.acquire('busy', { owner: 'first' });
     expect((await http.acquire('busy', { owner: 'second' })).status).toBe(409);
-    const { lossy, counts, samples } = JSON.parse((await firstOf(REFUSALS_TOPIC, 1))[0]);
+    const { lossy, counts, samples } = JSON.parse((await firstOf(REJECTIONS_TOPIC, 1))[0]);
     expect({ lossy, counts }).toEqual({
       lossy: true,
       counts: { lock_held: 1, forbidden: 0, rate_limited: 0 },

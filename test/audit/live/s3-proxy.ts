@@ -12,35 +12,35 @@ export class S3Proxy {
   readonly classes = new Map<string, string>();
   /** Objects that were asked back from Glacier. */
   readonly requested = new Set<string>();
-  refusals = 0;
+  rejections = 0;
   /** Sees each request first. If it returns true, the request is not passed on. */
   intercept: ((request: IncomingMessage, response: ServerResponse) => boolean | Promise<boolean>) | undefined;
-  readonly #server: Server;
+  private readonly server: Server;
 
   private constructor(target: string) {
-    this.#server = createServer(async (from, to) => {
+    this.server = createServer(async (from, to) => {
       if (await this.intercept?.(from, to)) return;
       const { method, headers, url = '' } = from;
       const path = url.split('?')[0];
-      const refuse = (status: number, text = ''): void => {
+      const reject = (status: number, text = ''): void => {
         from.resume();
         to.writeHead(status, { 'content-type': 'application/xml' }).end(text);
       };
       if (this.isDown) {
-        this.refusals++;
-        return refuse(503);
+        this.rejections++;
+        return reject(503);
       }
       if (method === 'PUT') this.classes.set(path, String(headers['x-amz-storage-class']));
       if (method === 'POST' && url.includes('?restore')) {
         this.requested.add(path);
-        return refuse(202);
+        return reject(202);
       }
       const isFrozen = this.hasGlacier && this.classes.get(path) === 'GLACIER';
-      if (method === 'GET' && isFrozen) return refuse(403, IN_GLACIER);
+      if (method === 'GET' && isFrozen) return reject(403, IN_GLACIER);
       // The signature covers the header Host, which stays as it is.
-      const onward = request(target, { method, headers, path: url }, (answer) => {
-        to.writeHead(answer.statusCode!, answer.headers);
-        answer.pipe(to);
+      const onward = request(target, { method, headers, path: url }, (response) => {
+        to.writeHead(response.statusCode!, response.headers);
+        response.pipe(to);
       });
       onward.on('error', () => to.destroy());
       from.pipe(onward);
@@ -49,17 +49,17 @@ export class S3Proxy {
 
   static async start(target: string): Promise<S3Proxy> {
     const proxy = new S3Proxy(target);
-    proxy.#server.listen(0, '127.0.0.1');
-    await once(proxy.#server, 'listening');
+    proxy.server.listen(0, '127.0.0.1');
+    await once(proxy.server, 'listening');
     return proxy;
   }
 
   get url(): string {
-    return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
+    return `http://127.0.0.1:${(this.server.address() as AddressInfo).port}`;
   }
 
   stop(): void {
-    this.#server.close();
-    this.#server.closeAllConnections();
+    this.server.close();
+    this.server.closeAllConnections();
   }
 }

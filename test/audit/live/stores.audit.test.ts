@@ -13,7 +13,7 @@ import { type ArchivedEvent, readArchived } from '../../../src/audit/archive/pos
 import type { AuditEvent } from '../../../src/audit/event.ts';
 import { freePorts } from '../../../src/cli/dev/servers/etcd.ts';
 import type { PostgresServer } from '../../../src/cli/dev/servers/postgres.ts';
-import { parseS3Place } from '../../../src/platform/config/urls/s3-url.ts';
+import { parseS3Location } from '../../../src/platform/config/urls/s3-url.ts';
 import { holdfast } from '../../cli/command.ts';
 import { temporaryFolder } from '../../servers/holdfast.ts';
 import { providePgbouncer, startPgbouncer } from '../../servers/programs/pgbouncer.ts';
@@ -101,7 +101,7 @@ describe.skipIf(postgresMissing)('the archive', () => {
   }
 
   const objectsOf = (storageClass?: string, requestMs = 60_000): Objects =>
-    new Objects(parseS3Place(`s3://audit/${name}`, proxy.url, storageClass), { ...run, requestMs });
+    new Objects(parseS3Location(`s3://audit/${name}`, proxy.url, storageClass), { ...run, requestMs });
 
   async function numbersIn(from: Database): Promise<number[]> {
     const numbers: number[] = [];

@@ -37,18 +37,18 @@ class Memory implements LockClient {
     if (this.held.has(block)) this.wrong++;
     this.held.add(block);
     this.used.add(block);
-    await this.#answer();
+    await this.respond();
   }
 
   async release(block: number): Promise<void> {
     if (!this.held.has(block)) this.wrong++;
-    await this.#answer();
+    await this.respond();
     this.held.delete(block);
   }
 
   async close(): Promise<void> {}
 
-  async #answer(): Promise<void> {
+  private async respond(): Promise<void> {
     this.openMax = Math.max(this.openMax, ++this.open);
     await pause(this.delayMs);
     this.open--;
@@ -104,11 +104,11 @@ test('failures are counted by message, end the run when they are many, and are n
   expect(count).toBeLessThan(110);
 });
 
-test('refusals for overload are neither ops nor failures, and the closed loop goes on', async () => {
+test('rejections for overload are neither ops nor failures, and the closed loop goes on', async () => {
   const memory = new Memory(50);
-  let refusals = 200;
+  let rejections = 200;
   const full: LockClient = {
-    acquire: (block) => (refusals-- > 0 ? Promise.reject(new Overloaded()) : memory.acquire(block)),
+    acquire: (block) => (rejections-- > 0 ? Promise.reject(new Overloaded()) : memory.acquire(block)),
     release: (block) => memory.release(block),
     close: async () => {},
   };

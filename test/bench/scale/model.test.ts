@@ -167,10 +167,19 @@ describe('the model', () => {
 
 describe('a plan', () => {
   test('keeps its limits', () => {
-    const { cells, processes, lanes, shards, prediction, cellOpsPerSecond } = planFor(COSTS, 10_000_000);
+    const {
+      cells,
+      processes,
+      lanes: workers,
+      shards,
+      prediction,
+      cellOpsPerSecond,
+    } = planFor(COSTS, 10_000_000);
     expect(cells * cellOpsPerSecond).toBeCloseTo(10_000_000, 0);
     expect(prediction.cores.front / processes).toBeLessThanOrEqual(DEFAULT_LIMITS.threadUtilization);
-    expect(prediction.cores.lanes / processes / lanes).toBeLessThanOrEqual(DEFAULT_LIMITS.threadUtilization);
+    expect(prediction.cores.lanes / processes / workers).toBeLessThanOrEqual(
+      DEFAULT_LIMITS.threadUtilization,
+    );
     expect(prediction.cores.etcd / shards).toBeLessThanOrEqual(
       DEFAULT_LIMITS.memberCores * DEFAULT_LIMITS.memberUtilization,
     );

@@ -109,8 +109,8 @@ describe('holdfast capacity', () => {
     expect(stdout).toMatch(/^together +[\d,]+$/m);
     expect(stdout).toContain('10,500 USD a month');
     const { monthly } = billFor(LOAD, readPrices(PRICES));
-    const answer = JSON.parse((await holdfast([...args, '--json'], folder.path)).stdout) as object;
-    expect(answer).toMatchObject({ load: LOAD, monthly, currency: 'USD', published: { monthly: 10_500 } });
+    const response = JSON.parse((await holdfast([...args, '--json'], folder.path)).stdout) as object;
+    expect(response).toMatchObject({ load: LOAD, monthly, currency: 'USD', published: { monthly: 10_500 } });
   });
 
   it.each([

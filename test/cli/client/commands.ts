@@ -53,9 +53,9 @@ describe('a script that holds a lock', () => {
       limit: 1,
       ttlMs: 30_000,
     });
-    const refused = await call(['acquire', 'pool', '--limit', '1', '--json']);
-    expect([refused.code, refused.stdout]).toEqual([75, '']);
-    expect(JSON.parse(refused.stderr)).toMatchObject({ error: { code: 'lock_held', exitCode: 75 } });
+    const rejected = await call(['acquire', 'pool', '--limit', '1', '--json']);
+    expect([rejected.code, rejected.stdout]).toEqual([75, '']);
+    expect(JSON.parse(rejected.stderr)).toMatchObject({ error: { code: 'lock_held', exitCode: 75 } });
   });
 });
 

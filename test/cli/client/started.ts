@@ -20,7 +20,7 @@ export class Started {
   readonly exited: Promise<Exited>;
   stdout = '';
   stderr = '';
-  #heard: () => void = () => {};
+  private heard: () => void = () => {};
 
   constructor(url: string, args: readonly string[], program = process.execPath, options: SpawnOptions = {}) {
     const own = Object.entries(process.env).filter(([name]) => !name.startsWith('HOLDFAST_'));
@@ -30,11 +30,11 @@ export class Started {
     this.process.stdin!.on('error', () => {});
     this.process.stdout!.setEncoding('utf8').on('data', (text: string) => {
       this.stdout += text;
-      this.#heard();
+      this.heard();
     });
     this.process.stderr!.setEncoding('utf8').on('data', (text: string) => {
       this.stderr += text;
-      this.#heard();
+      this.heard();
     });
     this.exited = new Promise((resolve) => {
       this.process.once('exit', (code, signal) => resolve({ code, signal }));
@@ -52,7 +52,7 @@ export class Started {
     for (;;) {
       const match = words.exec(`${this.stdout}\n${this.stderr}`);
       if (match !== null) return match;
-      await new Promise<void>((resolve) => (this.#heard = resolve));
+      await new Promise<void>((resolve) => (this.heard = resolve));
     }
   }
 }

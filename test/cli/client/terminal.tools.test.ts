@@ -27,7 +27,7 @@ function inTerminal(workspace: Workspace, command: string, variables: Record<str
 class Terminal {
   readonly workspace = newWorkspace();
   readonly shell: Started;
-  #prompts = 0;
+  private prompts = 0;
 
   constructor(RUN: string) {
     const shell = `PS1='<$((n += 1)):$?>' exec bash --norc --noprofile -i`;
@@ -40,7 +40,7 @@ class Terminal {
 
   /** Waits for the next prompt, and returns its exit code. */
   async prompt(): Promise<number> {
-    return Number((await this.shell.said(new RegExp(`<${++this.#prompts}:(\\d+)>`)))[1]);
+    return Number((await this.shell.said(new RegExp(`<${++this.prompts}:(\\d+)>`)))[1]);
   }
 
   /** Waits until a file has this text. */

@@ -20,12 +20,12 @@ export async function until(condition: () => unknown): Promise<void> {
 
 export class Workspace {
   readonly path: string;
-  readonly #url: string;
-  readonly #started: Started[] = [];
+  private readonly url: string;
+  private readonly started: Started[] = [];
 
   constructor(parent: string, url: string) {
     this.path = mkdtempSync(join(parent, 'workspace-'));
-    this.#url = url;
+    this.url = url;
     mkdirSync(join(this.path, 'bin'));
     symlinkSync(MAIN, join(this.path, 'bin/holdfast'));
     // Waits until a file has a line with this text. It gives up when the folder is removed.
@@ -45,18 +45,18 @@ export class Workspace {
   /** Starts a program in a session of its own, so that its signals to its process group stay there. */
   start(program: string, args: readonly string[], variables: Record<string, string> = {}): Started {
     const PATH = [join(this.path, 'bin'), dirname(process.execPath), process.env['PATH']].join(':');
-    const started = new Started(this.#url, args, program, {
+    const started = new Started(this.url, args, program, {
       cwd: this.path,
       detached: true,
       env: { PATH, ...variables },
     });
-    this.#started.push(started);
+    this.started.push(started);
     return started;
   }
 
   /** Kills what a failed test has left running. */
   stop(): void {
-    for (const { process: child } of this.#started) {
+    for (const { process: child } of this.started) {
       if (child.exitCode === null && child.signalCode === null) sendSignal(-child.pid!, 'SIGKILL');
     }
   }

@@ -9,7 +9,7 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { haproxyConfig } from '../../../src/cli/dev/servers/haproxy.ts';
 import { BinarySocket, JsonSocket } from '../../e2e/sockets.ts';
-import { type HttpAnswer, HttpClient, lockPath } from '../../e2e/http.ts';
+import { type HttpResponse, HttpClient, lockPath } from '../../e2e/http.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { haproxyMissing } from '../../servers/missing/haproxy.ts';
 import { pause, ROOT, temporaryFolder } from '../../servers/holdfast.ts';
@@ -106,11 +106,11 @@ describe.skipIf(etcdMissing || haproxyMissing)('holdfast up --processes', () => 
     );
 
   /** As clients do, asks again while a killed process may have had the request. */
-  async function acquireOnce(name: string): Promise<HttpAnswer> {
+  async function acquireOnce(name: string): Promise<HttpResponse> {
     const request = { body: { ttlMs: 300_000 }, headers: { 'idempotency-key': `"${name}"` } };
     for (;;) {
-      const answer = await http.call('POST', lockPath(name), request).catch(() => undefined);
-      if (answer !== undefined && answer.status < 500) return answer;
+      const response = await http.call('POST', lockPath(name), request).catch(() => undefined);
+      if (response !== undefined && response.status < 500) return response;
       await pause(50);
     }
   }
@@ -193,9 +193,9 @@ describe.skipIf(etcdMissing || haproxyMissing)('holdfast up --processes', () => 
     const [first] = places();
     process.kill(first.pid, 'SIGKILL');
     const names = Array.from({ length: 100 }, (_, i) => `after/${i}`);
-    const answers = await Promise.all(names.map(acquireOnce));
+    const responses = await Promise.all(names.map(acquireOnce));
     // 200: the killed process had carried it out.
-    for (const { status } of answers) expect([200, 201]).toContain(status);
+    for (const { status } of responses) expect([200, 201]).toContain(status);
     expect((await http.renew('kept', kept)).status).toBe(200);
     await up!.says('process p0 (pid');
     expect(up!.output).toMatch(/^process p0 \(pid \d+\) ended: SIGKILL; .*\n {2}\S.* serve --port \d+ /m);

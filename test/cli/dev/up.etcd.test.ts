@@ -56,8 +56,8 @@ describe.skipIf(etcdMissing)('holdfast up', () => {
     const port = Number(/Redis \S+ for cached reads: redis:\/\/127\.0\.0\.1:(\d+)\n/.exec(run.output)![1]);
     await run.says('cached reads are kept in Redis');
     await vi.waitFor(async () => {
-      const answer = await fetch(`${url}/v1/locks/kept?consistency=cached`);
-      expect(await answer.json()).toMatchObject({ held: true, source: 'cache' });
+      const response = await fetch(`${url}/v1/locks/kept?consistency=cached`);
+      expect(await response.json()).toMatchObject({ held: true, source: 'cache' });
     }, 100_000);
     expect(await run.stop()).toBe(0);
     expect(await isFree(port)).toBe(true);

@@ -92,9 +92,9 @@ interface Reply {
 function put(server: Server, path: string, token?: string, method = 'PUT'): Promise<Reply> {
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}${path}`;
   const headers = token === undefined ? {} : { 'Holdfast-Fencing-Token': token };
-  return fetch(url, { method, headers }).then(async (answer) => ({
-    status: answer.status,
-    body: await answer.text(),
+  return fetch(url, { method, headers }).then(async (response) => ({
+    status: response.status,
+    body: await response.text(),
   }));
 }
 

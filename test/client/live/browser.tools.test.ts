@@ -83,7 +83,9 @@ test.for(['websocket', 'http'] as const)(
           transport: transport === 'http' ? client.http : undefined,
         });
         const lock = await holdfast.acquire('browser', { ttlMs: 1_000 });
-        const refusal = await holdfast.acquire('browser').catch((error: Client.HoldfastError) => error.code);
+        const rejection = await holdfast
+          .acquire('browser')
+          .catch((error: Client.HoldfastError) => error.code);
         const waiting = holdfast.acquire('browser', { waitMs: 10_000 });
         await new Promise((resolve) => setTimeout(resolve, 1_300));
         lock.assertHeld();
@@ -95,11 +97,11 @@ test.for(['websocket', 'http'] as const)(
           await next.release();
         }
         await holdfast.close();
-        return { refusal, states, rises: next.fencingToken > lock.fencingToken };
+        return { rejection, states, rises: next.fencingToken > lock.fencingToken };
       },
       [server.url, key, transport] as const,
     );
-    expect(seen).toEqual({ refusal: 'lock_held', states: [true, false], rises: true });
+    expect(seen).toEqual({ rejection: 'lock_held', states: [true, false], rises: true });
     await page.close();
   },
 );
@@ -111,9 +113,9 @@ test('a page with a wrong key gets no lock', async ({ skip }) => {
   const code = await page.evaluate(
     async ([url, apiKey]) => {
       const holdfast = new client.Holdfast({ url, apiKey, timeoutMs: 1_000 });
-      const refusal = await holdfast.acquire('wrong').catch((error: Client.HoldfastError) => error.code);
+      const rejection = await holdfast.acquire('wrong').catch((error: Client.HoldfastError) => error.code);
       await holdfast.close();
-      return refusal;
+      return rejection;
     },
     [server.url, makeKey().key] as const,
   );

@@ -24,7 +24,7 @@ const PROGRAM = fileURLToPath(new URL('./holder.mjs', import.meta.url));
 
 export class Contender {
   readonly name: string;
-  readonly #child: ChildProcess;
+  private readonly child: ChildProcess;
   readonly beliefs: Belief[] = [];
   readonly failures: string[] = [];
   /** What it told last. Each program tells on its own, so two may seem to hold the lock for a moment. */
@@ -34,11 +34,11 @@ export class Contender {
 
   constructor(name: string, url: string, lock: string, { ttlMs, holdMs, firstHoldMs = holdMs }: Times) {
     this.name = name;
-    this.#child = fork(PROGRAM, [url, lock, ...[ttlMs, holdMs, firstHoldMs].map(String)], {
+    this.child = fork(PROGRAM, [url, lock, ...[ttlMs, holdMs, firstHoldMs].map(String)], {
       stdio: 'inherit',
     });
-    killAtExit(this.#child);
-    this.#child.on('message', (told: Belief & { failed?: string }) => {
+    killAtExit(this.child);
+    this.child.on('message', (told: Belief & { failed?: string }) => {
       if (told.failed !== undefined) return void this.failures.push(told.failed);
       this.fencingToken = told.fencingToken;
       this.isHolding = told.until === undefined;
@@ -47,20 +47,20 @@ export class Contender {
   }
 
   get isRunning(): boolean {
-    return this.#child.exitCode === null && this.#child.signalCode === null;
+    return this.child.exitCode === null && this.child.signalCode === null;
   }
 
   block(ms: number): void {
-    this.#child.send({ block: ms });
+    this.child.send({ block: ms });
   }
 
   signal(name: NodeJS.Signals): void {
-    this.#child.kill(name);
+    this.child.kill(name);
   }
 
   async stop(): Promise<void> {
     if (!this.isRunning) return;
-    const ended = new Promise((resolve) => this.#child.once('exit', resolve));
+    const ended = new Promise((resolve) => this.child.once('exit', resolve));
     this.signal('SIGKILL');
     await ended;
   }

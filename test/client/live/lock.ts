@@ -49,18 +49,18 @@ describe.concurrent('a lock', () => {
   test('is refused to others, who hear who has it', async () => {
     const holdfast = live.client({ owner: 'first' });
     await using lock = await holdfast.acquire('taken');
-    const refusal = await live
+    const rejection = await live
       .client()
       .acquire('taken')
       .catch((error: unknown) => error);
-    expect(refusal).toBeInstanceOf(LockHeldError);
-    expect(refusal).toMatchObject({
+    expect(rejection).toBeInstanceOf(LockHeldError);
+    expect(rejection).toMatchObject({
       code: 'lock_held',
       lock: 'taken',
       holder: { owner: 'first', fencingToken: lock.fencingToken },
     });
-    expect((refusal as LockHeldError).retryAfterMs).toBeGreaterThan(0);
-    expect((refusal as Error).stack).toContain('lock.ts');
+    expect((rejection as LockHeldError).retryAfterMs).toBeGreaterThan(0);
+    expect((rejection as Error).stack).toContain('lock.ts');
     expect(await holdfast.tryAcquire('taken')).toBeNull();
     expect(await holdfast.tryAcquire('taken', { waitMs: 20 })).toBeNull();
     await expect(holdfast.acquire('taken', { waitMs: 20 })).rejects.toThrow(WaitTimeoutError);
@@ -141,12 +141,12 @@ describe('wrong calls', () => {
     [{ metadata: { long: 'x'.repeat(1_024) } }, /metadata/],
     [{ owner: 'x'.repeat(257) }, /owner/],
   ])('%j is refused with its name', async (options, message) => {
-    const refusal = await live
+    const rejection = await live
       .client()
       .acquire('wrong', options)
       .catch((error: unknown) => error);
-    expect(refusal).toBeInstanceOf(HoldfastError);
-    expect(refusal).toMatchObject({
+    expect(rejection).toBeInstanceOf(HoldfastError);
+    expect(rejection).toMatchObject({
       code: 'bad_request',
       retryable: false,
       message: expect.stringMatching(message),
@@ -165,8 +165,8 @@ describe('wrong calls', () => {
   test('a server that is not there is told as such, in time', async () => {
     const [port] = await freePorts(1);
     const holdfast = live.client({ url: `http://127.0.0.1:${port}`, timeoutMs: 300 });
-    const refusal = await holdfast.acquire('nobody').catch((error: unknown) => error);
-    expect(refusal).toBeInstanceOf(UnavailableError);
-    expect((refusal as Error).message).toContain(`127.0.0.1:${port}`);
+    const rejection = await holdfast.acquire('nobody').catch((error: unknown) => error);
+    expect(rejection).toBeInstanceOf(UnavailableError);
+    expect((rejection as Error).message).toContain(`127.0.0.1:${port}`);
   });
 });

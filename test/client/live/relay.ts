@@ -2,48 +2,48 @@
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 
 export class Relay {
-  readonly #server: Server;
-  readonly #sockets = new Set<Socket>();
+  private readonly server: Server;
+  private readonly sockets = new Set<Socket>();
   isCut = false;
   /** While it is set, new connections get this HTTP response, as from a proxy without a route. */
   ownResponse: string | undefined;
   ownResponses = 0;
 
   private constructor(toPort: number) {
-    this.#server = createServer((near) => {
+    this.server = createServer((near) => {
       const { ownResponse } = this;
       if (ownResponse !== undefined) {
         this.ownResponses++;
         return void near.on('error', () => undefined).once('data', () => near.end(ownResponse));
       }
       const far = connect(toPort, '127.0.0.1');
-      this.#hand(near, far);
-      this.#hand(far, near);
+      this.hand(near, far);
+      this.hand(far, near);
     });
   }
 
   static async start(toPort: number): Promise<Relay> {
     const relay = new Relay(toPort);
-    await new Promise<void>((resolve) => relay.#server.listen(0, '127.0.0.1', resolve));
+    await new Promise<void>((resolve) => relay.server.listen(0, '127.0.0.1', resolve));
     return relay;
   }
 
   get url(): string {
-    return `http://127.0.0.1:${(this.#server.address() as AddressInfo).port}`;
+    return `http://127.0.0.1:${(this.server.address() as AddressInfo).port}`;
   }
 
   stop(): void {
-    this.#server.close();
+    this.server.close();
     this.reset();
   }
 
   /** Breaks all connections where both ends see it. */
   reset(): void {
-    for (const socket of this.#sockets) socket.destroy();
+    for (const socket of this.sockets) socket.destroy();
   }
 
-  #hand(from: Socket, to: Socket): void {
-    this.#sockets.add(from);
+  private hand(from: Socket, to: Socket): void {
+    this.sockets.add(from);
     // What was dropped once is missing for ever: such a connection is never well again.
     let isDead = false;
     from.on('data', (chunk) => {
@@ -52,7 +52,7 @@ export class Relay {
     });
     from.on('error', () => undefined);
     from.on('close', () => {
-      this.#sockets.delete(from);
+      this.sockets.delete(from);
       if (!isDead && !this.isCut) to.destroy();
     });
   }

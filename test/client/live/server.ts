@@ -5,30 +5,30 @@ import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../serve
 
 export class LiveServer {
   server!: HoldfastServer;
-  #folder!: Awaited<ReturnType<typeof temporaryFolder>>;
-  readonly #clients: Holdfast[] = [];
+  private folder!: Awaited<ReturnType<typeof temporaryFolder>>;
+  private readonly clients: Holdfast[] = [];
 
   async start(): Promise<void> {
-    this.#folder = await temporaryFolder();
-    this.server = await startHoldfast({ folder: this.#folder.path });
+    this.folder = await temporaryFolder();
+    this.server = await startHoldfast({ folder: this.folder.path });
   }
 
   /** On the same port, with the same data. */
   async startAgain(): Promise<void> {
-    this.server = await startHoldfast({ folder: this.#folder.path, port: this.server.port });
+    this.server = await startHoldfast({ folder: this.folder.path, port: this.server.port });
   }
 
   /** A client that is closed at the end. */
   client(options: Partial<HoldfastOptions> = {}): Holdfast {
     const client = new Holdfast({ url: this.server.url, ...options });
-    this.#clients.push(client);
+    this.clients.push(client);
     return client;
   }
 
   async stop(): Promise<void> {
-    await Promise.all(this.#clients.map((client) => client.close()));
+    await Promise.all(this.clients.map((client) => client.close()));
     await this.server?.kill();
-    await this.#folder?.remove();
+    await this.folder?.remove();
   }
 }
 

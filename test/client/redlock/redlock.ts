@@ -48,8 +48,8 @@ test("redlock's example of acquire, extend and release, and of its error event",
   const held: boolean[] = [];
   const look = async () => {
     held.push((await client.get('a')).held);
-    const refused = redlock.acquire(['a'], 5_000, { retryCount: 0 });
-    await expect(refused).rejects.toBeInstanceOf(ExecutionError);
+    const rejected = redlock.acquire(['a'], 5_000, { retryCount: 0 });
+    await expect(rejected).rejects.toBeInstanceOf(ExecutionError);
   };
   await example('// Acquire a lock.', ['redlock', 'something', 'somethingElse'])(redlock, look, look);
   expect(held).toEqual([true, true]);

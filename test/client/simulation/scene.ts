@@ -1,5 +1,5 @@
 /** The stage of one seed: a service with two servers, the faults that hit it, and the checks that watch it. */
-import type { HttpAnswer } from '../../../src/client/transport/http.ts';
+import type { HttpResponse } from '../../../src/client/transport/http.ts';
 import type { Lock } from '../../../src/client/index.ts';
 import { CONTINUE_AFTER_MS, REQUEST_MS } from '../../../src/client/limits.ts';
 import { Kind } from '../../../src/platform/op.ts';
@@ -10,7 +10,7 @@ import { World } from '../model-world.ts';
 
 export const HOSTS = ['a', 'b'];
 
-const PROXY_RESPONSES: readonly HttpAnswer[] = [
+const PROXY_RESPONSES: readonly HttpResponse[] = [
   { status: 404, text: '404 page not found' },
   { status: 403, text: '{"code":"forbidden"}' },
   { status: 401, text: '' },
@@ -39,15 +39,15 @@ export class Scene {
   key = 'key-0';
   /** When the last fault ends. */
   troubleUntil = 0;
-  readonly #machines: Machine[] = [];
-  readonly #copies = new Map<string, Copies>();
+  private readonly machines: Machine[] = [];
+  private readonly copies = new Map<string, Copies>();
 
   constructor(seed: number) {
     this.world = new World(seed);
     this.service = new ModelService(this.world);
     this.servers = HOSTS.map(() => new ModelServer(this.service));
     for (const server of this.servers) server.accepts = (key) => key === this.key;
-    this.service.onRequest = (request) => this.#countCopies(request);
+    this.service.onRequest = (request) => this.countCopies(request);
     this.service.onFreed = (token) => {
       const remainingMs = this.locks.get(token)?.remainingMs() ?? 0;
       this.check(remainingMs === 0, `a lock that the service has freed is trusted for ${remainingMs} ms`);
@@ -64,13 +64,13 @@ export class Scene {
 
   addMachine(): Machine {
     const machine = new Machine(this.world, new Map(HOSTS.map((host, i) => [host, this.servers[i]])));
-    this.#machines.push(machine);
+    this.machines.push(machine);
     return machine;
   }
 
   fault(): void {
     const { world, service, servers } = this;
-    const machine = world.pick(this.#machines.slice(-2));
+    const machine = world.pick(this.machines.slice(-2));
     const ms = world.between(100, world.pick([3_000, 3_000, 20_000, 100_000]));
     // Each returns the function that ends it, if it does not end by itself.
     const faults: Record<string, () => (() => void) | void> = {
@@ -109,12 +109,12 @@ export class Scene {
   }
 
   /** Without a rejection, an acquire is sent again only on a new link, to continue it, or if HTTP has lost it. */
-  #countCopies({ kind, token, waitMs }: ModelRequest): void {
+  private countCopies({ kind, token, waitMs }: ModelRequest): void {
     if (kind !== Kind.acquire || this.service.rejection) return;
     const { now } = this.world;
     const links = this.counts.get('link') ?? 0;
-    const copies = this.#copies.get(token) ?? { firstAt: now, linksBefore: links, count: 0 };
-    this.#copies.set(token, copies);
+    const copies = this.copies.get(token) ?? { firstAt: now, linksBefore: links, count: 0 };
+    this.copies.set(token, copies);
     const periods = (now - copies.firstAt) / (waitMs > 0 ? CONTINUE_AFTER_MS : REQUEST_MS);
     // A late copy from a replaced link makes the client send one more, also if the first copy is the late one.
     const countMax = 3 + 2 * (links - copies.linksBefore) + periods;

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { addPlaces } from '../../../src/cluster/admin/add-places.ts';
 import { CLUSTER_KEY, decodeClusterRecord, type ClusterRecord } from '../../../src/storage/slots/records.ts';
-import { acquire, LaneRig } from '../../worker/rig.ts';
+import { acquire, WorkerRig } from '../../worker/rig.ts';
 import { Domain } from '../../sim/world/scheduler.ts';
 
 const home = { name: 'home', regions: ['eu'] };
@@ -13,7 +13,7 @@ const FILE = {
 } as const;
 
 it('adds places once nobody serves the cluster, and no lock is held whose name would belong to one', async () => {
-  const rig = await LaneRig.begin();
+  const rig = await WorkerRig.begin();
   const domain = new Domain('operator');
   const { connection, clock } = rig.connect('operator', domain);
   const record = (): ClusterRecord => decodeClusterRecord(rig.store.get(CLUSTER_KEY)!.value);
@@ -42,11 +42,11 @@ it('adds places once nobody serves the cluster, and no lock is held whose name w
   expect(released.code).toBe('');
   second.killWithLease();
   expect(await add()).toBe('');
-  const { slots, birth } = born;
+  const { slots, birth: bootstrap } = born;
   expect(record()).toEqual({
     ...born,
     format: 3,
     place: 'home',
-    places: [{ name: 'home', slots, birth, born: true }],
+    places: [{ name: 'home', slots, birth: bootstrap, born: true }],
   });
 });

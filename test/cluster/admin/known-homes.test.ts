@@ -21,8 +21,8 @@ it('plans the moves of slots that get their owners only now', async () => {
     endpoints: [],
     weight: 1 - i,
   }));
-  const lanes = { send: () => undefined, connectionClosed: () => undefined };
-  const routing = new Routing(new Collector(1, lanes, new Buffers()), {
+  const workers = { send: () => undefined, connectionClosed: () => undefined };
+  const routing = new Routing(new Collector(1, workers, new Buffers()), {
     slots: SLOTS,
     hashKey: { k0: 1, k1: 2 },
     shards: names,
@@ -49,7 +49,7 @@ it('plans the moves of slots that get their owners only now', async () => {
   });
   const half = (from: number) => Uint16Array.from({ length: SLOTS / 2 }, (_, i) => from + i);
   const own = (announcement: number, slots: Uint16Array): void =>
-    routing.laneOwnership(0, { kind: 'owned', announcement, shard: 's1', term: 'term', slots });
+    routing.workerOwnership(0, { kind: 'owned', announcement, shard: 's1', term: 'term', slots });
   try {
     own(1, half(0));
     const planned = operator.plan({ file: { slots: SLOTS, shards } });

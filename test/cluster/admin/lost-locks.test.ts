@@ -18,13 +18,13 @@ import {
   termKey,
 } from '../../../src/storage/slots/records.ts';
 import {
-  changeNote,
+  changeTtlRecord,
   classOf,
   keptMsMax,
-  noteTtl,
+  recordTtl,
   promisedMs,
   putKeeper,
-  readNote,
+  readTtlRecord,
   untilFreeMs,
 } from '../../../src/cluster/longest-ttl/records.ts';
 
@@ -56,23 +56,23 @@ it('is short where nobody has asked for a long TTL', async () => {
 });
 
 it('is the longest TTL that was noted, which the shard gets to know again', async () => {
-  await noteTtl([others], HOUR_MS);
+  await recordTtl([others], HOUR_MS);
   const known = { askedMs: classOf(HOUR_MS), notedMs: classOf(HOUR_MS), keptMs: keptMsMax() };
   expect(await waitForLocks(lost, others, undefined)).toEqual({
     waitMs: promisedMs(known),
     waitFrom: 'noted',
   });
-  expect((await readNote(lost)).note).toEqual(known);
+  expect((await readTtlRecord(lost)).note).toEqual(known);
 });
 
 it('is what the operator says, also if that is shorter', async () => {
-  await noteTtl([others], HOUR_MS);
+  await recordTtl([others], HOUR_MS);
   expect(await waitForLocks(lost, others, 5_000)).toEqual({ waitMs: untilFreeMs(5_000), waitFrom: 'stated' });
 });
 
 it('is the longest TTL that is allowed, less the time for which notes were kept', async () => {
   expect(await waitForLocks(lost, [], undefined)).toEqual(UNNOTED);
-  await changeNote(others[1], (note) => ({ ...note, keptMs: HOUR_MS }));
+  await changeTtlRecord(others[1], (note) => ({ ...note, keptMs: HOUR_MS }));
   const waitMs = keptMsMax() - HOUR_MS;
   expect(await waitForLocks(lost, others, undefined)).toEqual({ waitMs, waitFrom: 'unnoted' });
 });

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { systemClock } from '../../../src/platform/clock.ts';
-import { Lane } from '../../../src/worker/loop.ts';
+import { WorkerLoop } from '../../../src/worker/loop.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { declareLost } from '../../../src/cluster/admin/lost-shard.ts';
 import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
@@ -41,7 +41,7 @@ const SLOW_MS = 1_000;
 /** What clients may rely on without a note, and some tries. */
 const SERVED_MS = LIMITS.ttlUnnotedMs + 20_000;
 
-/** One process with one lane, which serves two stores. */
+/** One process with one worker, which serves two stores. */
 async function begin(): Promise<Cluster> {
   const cluster = await beginCalm(new Random(1), 1, SLOTS);
   await run(cluster, 2_000);
@@ -67,9 +67,9 @@ async function firstMove(cluster: Cluster, from: ModelStore, left: () => void): 
   from.watchers.delete(watcher);
 }
 
-/** The lane's connections to both stores. */
+/** The worker's connections to both stores. */
 function connectionsOf(cluster: Cluster): readonly ModelConnection[] {
-  return cluster.processes[0].lanes[0].connections;
+  return cluster.processes[0].workers[0].connections;
 }
 
 function isMadeAnew(store: ModelStore): boolean {
@@ -115,10 +115,10 @@ it.each<[string, (cluster: Cluster) => Scene]>([
   expect(cluster.scheduler.crashes).toEqual([]);
 });
 
-it('makes no slot anew for as long as a living lane has not given the shard up', async () => {
+it('makes no slot anew for as long as a living worker has not given the shard up', async () => {
   const cluster = await begin();
   const [lost] = cluster.stores;
-  const hanging = vi.spyOn(Lane.prototype, 'giveUp').mockReturnValue(new Promise(() => undefined));
+  const hanging = vi.spyOn(WorkerLoop.prototype, 'giveUp').mockReturnValue(new Promise(() => undefined));
   onTestFinished(() => hanging.mockRestore());
   lost.lose();
   const [empty, other] = connectionsOf(cluster);

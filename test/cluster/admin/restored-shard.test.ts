@@ -16,7 +16,7 @@ import {
   RESTORES_KEY,
   slotKey,
 } from '../../../src/storage/slots/records.ts';
-import { acquire, LaneRig, type RigLane, SLOTS, SOON_MS } from '../../worker/rig.ts';
+import { acquire, WorkerRig, type RigWorker, SLOTS, SOON_MS } from '../../worker/rig.ts';
 import { CALM, ModelConnection } from '../../sim/world/model-connection.ts';
 import { ModelStore } from '../../sim/world/model-store.ts';
 import { Random } from '../../sim/world/random.ts';
@@ -26,11 +26,11 @@ import { SimClock } from '../../sim/world/sim-clock.ts';
 const WAIT_MS = 60_000;
 const RAISE = 2 ** 32;
 const HALTED_MS = LIMITS.termPollAloneMs + SOON_MS;
-/** A lane without others takes over all slots of dead terms. */
+/** A worker without others takes over all slots of dead terms. */
 const SERVED_MS = 2 * LIMITS.rebalanceDelayMs + SOON_MS;
 
-/** Another shard of the cluster. It has no lanes. */
-function otherShard(rig: LaneRig): { store: ModelStore; connection: ShardStore } {
+/** Another shard of the cluster. It has no workers. */
+function otherShard(rig: WorkerRig): { store: ModelStore; connection: ShardStore } {
   const random = new Random(7);
   const store = new ModelStore(rig.scheduler, random.fork('store'), 's1');
   const domain = new Domain('other');
@@ -40,7 +40,7 @@ function otherShard(rig: LaneRig): { store: ModelStore; connection: ShardStore }
   return { store, connection };
 }
 
-async function accept(rig: LaneRig, others: readonly ShardStore[] = [], waitMs = WAIT_MS): Promise<number> {
+async function accept(rig: WorkerRig, others: readonly ShardStore[] = [], waitMs = WAIT_MS): Promise<number> {
   const { connection } = rig.connect('operator', new Domain('operator'));
   const id = `0operator${rig.now}`;
   const accepted = acceptRestored(connection, others, {
@@ -58,30 +58,30 @@ async function accept(rig: LaneRig, others: readonly ShardStore[] = [], waitMs =
   return accepted;
 }
 
-const isHalted = (rig: LaneRig): boolean => rig.store.get(HALTED_KEY) !== undefined;
+const isHalted = (rig: WorkerRig): boolean => rig.store.get(HALTED_KEY) !== undefined;
 
-const ownerOf = (lanes: readonly RigLane[], slot: number): RigLane =>
-  lanes.find(({ served }) => served.has(slot))!;
+const ownerOf = (workers: readonly RigWorker[], slot: number): RigWorker =>
+  workers.find(({ served }) => served.has(slot))!;
 
 /** Takes a lock of its own in the slot and returns its fencing token. */
-async function take(lanes: readonly RigLane[], slot: number, name: string): Promise<number> {
-  const said = await ownerOf(lanes, slot).ask(acquire(slot, `${name}-0123456789`, { name }));
+async function take(workers: readonly RigWorker[], slot: number, name: string): Promise<number> {
+  const said = await ownerOf(workers, slot).ask(acquire(slot, `${name}-0123456789`, { name }));
   expect(said.status).toBe(201);
   return said.fencingToken;
 }
 
-function end({ lanes, scheduler }: LaneRig): void {
+function end({ workers, scheduler }: WorkerRig): void {
   expect(scheduler.crashes).toEqual([]);
-  for (const lane of lanes) lane.kill();
+  for (const worker of workers) worker.kill();
 }
 
 it('grants nothing before the longest TTL has passed, and then only higher fencing tokens', async () => {
-  const { rig, lanes } = await LaneRig.resolved('a', 'b');
-  const slots = [lanes[0], lanes[1]].map(({ served }) => [...served][0]);
-  for (const slot of slots) await take(lanes, slot, `kept ${slot}`);
+  const { rig, workers } = await WorkerRig.resolved('a', 'b');
+  const slots = [workers[0], workers[1]].map(({ served }) => [...served][0]);
+  for (const slot of slots) await take(workers, slot, `kept ${slot}`);
   const restore = rig.store.snapshot();
   const lost: number[] = [];
-  for (const slot of slots) lost.push(await take(lanes, slot, `lost ${slot}`));
+  for (const slot of slots) lost.push(await take(workers, slot, `lost ${slot}`));
   restore();
   expect(await rig.until(() => isHalted(rig), HALTED_MS)).toBe(true);
   const haltedAt = rig.now;
@@ -93,23 +93,23 @@ it('grants nothing before the longest TTL has passed, and then only higher fenci
   await rig.run(HALTED_MS + SERVED_MS + SOON_MS);
   for (const [i, slot] of slots.entries()) {
     const other = acquire(slot, 'somebody-else-0123456789', { name: `kept ${slot}` });
-    expect((await ownerOf(lanes, slot).ask(other)).status).toBe(409);
-    expect(await take(lanes, slot, `lost ${slot}`)).toBeGreaterThan(lost[i] + RAISE - 2);
+    expect((await ownerOf(workers, slot).ask(other)).status).toBe(409);
+    expect(await take(workers, slot, `lost ${slot}`)).toBeGreaterThan(lost[i] + RAISE - 2);
   }
   end(rig);
 });
 
 it('raises the tokens above those of an earlier restore, though the copy is from before it', async () => {
-  const { rig, lanes } = await LaneRig.resolved('a', 'b');
+  const { rig, workers } = await WorkerRig.resolved('a', 'b');
   const other = otherShard(rig);
   const restore = rig.store.snapshot();
   const tokens: number[] = [];
   for (let time = 0; time < 3; time++) {
-    tokens.push(await take(lanes, 5, `lock ${time}`));
+    tokens.push(await take(workers, 5, `lock ${time}`));
     restore();
     expect(await rig.until(() => isHalted(rig), HALTED_MS)).toBe(true);
     await accept(rig, [other.connection], 0);
-    expect(await rig.until(() => lanes.some(({ served }) => served.has(5)), HALTED_MS + SERVED_MS)).toBe(
+    expect(await rig.until(() => workers.some(({ served }) => served.has(5)), HALTED_MS + SERVED_MS)).toBe(
       true,
     );
     await rig.run(SERVED_MS);
@@ -119,7 +119,7 @@ it('raises the tokens above those of an earlier restore, though the copy is from
 });
 
 it('follows slots that have moved between the shards since the copy', async () => {
-  const { rig, lanes } = await LaneRig.resolved('a', 'b');
+  const { rig, workers } = await WorkerRig.resolved('a', 'b');
   const { store, connection } = otherShard(rig);
   const put = (key: string, record: Parameters<typeof encodeRecord>[0]) => ({
     put: key,
@@ -133,7 +133,7 @@ it('follows slots that have moved between the shards since the copy', async () =
     { compares: [], changes: [{ put: HALTED_KEY, value: encodeRecord({ reason: 'test' }) }] },
     'test',
   );
-  for (const lane of lanes) lane.killWithLease();
+  for (const worker of workers) worker.killWithLease();
   rig.store.txn({ compares: [], changes: [{ delete: slotKey(came) }] }, 'test');
   const changes = [
     put(slotKey(gone), { ...NEW_SLOT, epoch: 2 }),
@@ -159,9 +159,9 @@ it('follows slots that have moved between the shards since the copy', async () =
 });
 
 it('writes nothing when somebody else changes the shard meanwhile', async () => {
-  const { rig, lanes } = await LaneRig.resolved('a', 'b');
+  const { rig, workers } = await WorkerRig.resolved('a', 'b');
   await expect(accept(rig)).rejects.toThrow('is not halted');
-  for (const lane of lanes) lane.killWithLease();
+  for (const worker of workers) worker.killWithLease();
   const halt = { put: HALTED_KEY, value: encodeRecord({ reason: 'test' }) };
   rig.store.txn({ compares: [], changes: [halt] }, 'test');
   const watcher = (): void => {
@@ -176,7 +176,7 @@ it('writes nothing when somebody else changes the shard meanwhile', async () => 
 });
 
 it('lets no term begin that was under way when the shard was halted', async () => {
-  const rig = await LaneRig.begin();
+  const rig = await WorkerRig.begin();
   const domain = new Domain('late');
   const { connection, clock } = rig.connect('late', domain);
   rig.store.txn(
@@ -186,7 +186,7 @@ it('lets no term begin that was under way when the shard was halted', async () =
   const nothing = (): void => undefined;
   const identity = {
     process: { id: 'late', address: 'late:1', version: 'test' },
-    lane: 0,
+    worker: 0,
     id: '0123456789abcdef',
   };
   const observer = { ended: nothing, sent: nothing } as unknown as TermObserver;
@@ -197,19 +197,19 @@ it('lets no term begin that was under way when the shard was halted', async () =
     { keep: nothing, drop: nothing },
     identity,
   );
-  const refused = expect(begun).rejects.toThrow('halted meanwhile');
+  const rejected = expect(begun).rejects.toThrow('halted meanwhile');
   await rig.run(SOON_MS);
-  await refused;
+  await rejected;
   expect(rig.terms().size).toBe(0);
 });
 
 it('tells an empty store from one with the data of the shard', async () => {
-  const rig = await LaneRig.begin();
+  const rig = await WorkerRig.begin();
   const { connection } = rig.connect('operator', new Domain('operator'));
   const ask = async (): Promise<boolean> => {
-    const answer = hasData(connection);
+    const response = hasData(connection);
     await rig.run(SOON_MS);
-    return answer;
+    return response;
   };
   expect(await ask()).toBe(true);
   rig.store.txn({ compares: [], changes: [{ delete: CLUSTER_KEY }] }, 'test');

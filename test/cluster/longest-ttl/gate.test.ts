@@ -10,13 +10,13 @@ const SHORT_MS = LIMITS.ttlUnnotedMs;
 const HOUR_MS = 3_600_000;
 
 let rig: Rig;
-/** What a lane was asked to note. */
+/** What a worker was asked to note. */
 let asked: number[];
 
 beforeEach(() => {
   rig = new Rig();
   asked = [];
-  rig.routing.noteTtlsBy((ttlMs) => void asked.push(ttlMs));
+  rig.routing.recordTtlsWith((ttlMs) => void asked.push(ttlMs));
 });
 
 function acquire(key: string, id: number, ttlMs: number, more: Partial<Op> = {}): number {
@@ -38,7 +38,7 @@ test('an op with a long TTL waits until it is noted, with all that came later fo
   acquire('a', 6, 5 * SHORT_MS);
   await turn();
   expect(ids(rig.sent)).toEqual([1, 5, 2, 3, 4, 6]);
-  expect([asked.length, rig.refused]).toEqual([1, []]);
+  expect([asked.length, rig.rejected]).toEqual([1, []]);
 });
 
 test("it is refused if the shards can't note it, and the others go on", async () => {
@@ -49,7 +49,7 @@ test("it is refused if the shards can't note it, and the others go on", async ()
   rig.routing.noted(0);
   await turn();
   expect(ids(rig.sent)).toEqual([2]);
-  expect(rig.refused.map(({ id, code }) => [id, code])).toEqual([
+  expect(rig.rejected.map(({ id, code }) => [id, code])).toEqual([
     [1, 'shard_unavailable'],
     [3, 'shard_unavailable'],
   ]);
@@ -78,7 +78,7 @@ test('an op for another process waits as well', () => {
   expect(ids(rig.forwarded)).toEqual([1]);
 });
 
-test('one without an owner is not noted yet: no lane may be there to do it', () => {
+test('one without an owner is not noted yet: no worker may be there to do it', () => {
   acquire('a', 1, HOUR_MS);
   expect(asked).toEqual([]);
   rig.own(0, ALL);
@@ -107,9 +107,9 @@ test('ops on one lock keep their order, and none passes before its TTL is noted'
       asked = [];
       const ttls: number[] = [];
       let notedMs: number = SHORT_MS;
-      rig.routing.noteTtlsBy((ttlMs) => void asked.push(ttlMs));
+      rig.routing.recordTtlsWith((ttlMs) => void asked.push(ttlMs));
       rig.own(0, ALL);
-      const answer = async (isDone: boolean): Promise<void> => {
+      const respond = async (isDone: boolean): Promise<void> => {
         const ttlMs = asked.pop();
         if (ttlMs === undefined) return;
         if (isDone) notedMs = Math.max(notedMs, ttlMs);
@@ -120,13 +120,13 @@ test('ops on one lock keep their order, and none passes before its TTL is noted'
         for (const { id } of rig.sent) expect(ttls[id]).toBeLessThanOrEqual(notedMs);
       };
       for (const next of steps) {
-        if (typeof next === 'boolean') await answer(next);
+        if (typeof next === 'boolean') await respond(next);
         else acquire(`lock-${next.name}`, ttls.push(next.ttlMs) - 1, next.ttlMs);
         await check();
       }
-      while (asked.length > 0) await answer(true);
+      while (asked.length > 0) await respond(true);
       await check();
-      expect(rig.sent.length + rig.refused.length).toBe(ttls.length);
+      expect(rig.sent.length + rig.rejected.length).toBe(ttls.length);
       for (const { key } of rig.sent) {
         const of = ids(rig.sent.filter((one) => one.key === key));
         expect(of).toEqual([...of].sort((a, b) => a - b));

@@ -3,14 +3,14 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import {
-  changeNote,
+  changeTtlRecord,
   classOf,
   keptMsMax,
-  mergeNotes,
-  noteTtl,
+  mergeTtlRecords,
+  recordTtl,
   promisedMs,
-  readNote,
-  type TtlNote,
+  readTtlRecord,
+  type TtlRecord,
 } from '../../../src/cluster/longest-ttl/records.ts';
 import { CALM, ModelConnection } from '../../sim/world/model-connection.ts';
 import { ModelStore } from '../../sim/world/model-store.ts';
@@ -50,7 +50,7 @@ class Shards {
   /** Returns the longest TTL that clients may have then; 0: too few shards answer. */
   async note(ttlMs: number, ms = 10_000): Promise<number> {
     let notedMs = 0;
-    noteTtl([this.connections], ttlMs).then(
+    recordTtl([this.connections], ttlMs).then(
       (noted) => (notedMs = noted),
       () => undefined,
     );
@@ -59,11 +59,11 @@ class Shards {
   }
 
   /** What each store has, without the network. */
-  get notes(): TtlNote[] {
+  get notes(): TtlRecord[] {
     return this.stores.map((store) => {
       const entry = store.get('holdfast/longest-ttl');
       if (entry === undefined) return { askedMs: 0, notedMs: 0, keptMs: 0 };
-      return JSON.parse(Buffer.from(entry.value).toString()) as TtlNote;
+      return JSON.parse(Buffer.from(entry.value).toString()) as TtlRecord;
     });
   }
 }
@@ -133,7 +133,7 @@ describe('a TTL is noted', () => {
               const { notes } = shards;
               for (const [i, { notedMs }] of notes.entries()) {
                 const others = notes.filter((_, at) => at !== i);
-                if (mergeNotes(others).askedMs < notedMs) wrong.push(JSON.stringify(notes));
+                if (mergeTtlRecords(others).askedMs < notedMs) wrong.push(JSON.stringify(notes));
               }
             });
           for (const { ttlMs, down, ms } of steps) {
@@ -141,7 +141,7 @@ describe('a TTL is noted', () => {
             const notedMs = await shards.note(ttlMs, ms);
             for (const lost of shards.stores.keys()) {
               const others = shards.notes.filter((_, at) => at !== lost);
-              expect(promisedMs(mergeNotes(others))).toBeGreaterThan(notedMs);
+              expect(promisedMs(mergeTtlRecords(others))).toBeGreaterThan(notedMs);
             }
           }
           expect(wrong).toEqual([]);
@@ -156,12 +156,12 @@ it('loses no change when two processes write at once', async () => {
   const shards = new Shards(1);
   const [store] = shards.connections;
   const changes = [1, 2, 3, 4].map((ms) =>
-    changeNote(store, (note) => ({ ...note, keptMs: note.keptMs + ms })),
+    changeTtlRecord(store, (note) => ({ ...note, keptMs: note.keptMs + ms })),
   );
   await shards.scheduler.run(1_000);
   await Promise.all(changes);
   expect(shards.notes[0].keptMs).toBe(10);
-  const read = readNote(store);
+  const read = readTtlRecord(store);
   await shards.scheduler.run(2_000);
   expect((await read).modRevision).toBe(shards.stores[0].revision);
 });

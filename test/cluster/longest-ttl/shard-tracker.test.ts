@@ -1,56 +1,56 @@
-/** How lanes keep complete what a shard knows of the longest TTLs. */
+/** How workers keep complete what a shard knows of the longest TTLs. */
 import { expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { READABLE_FORMATS } from '../../../src/storage/slots/formats.ts';
 import { encodeTermRecord, journalKey, SLOT_PREFIX, termKey } from '../../../src/storage/slots/records.ts';
-import { classOf, keptMsMax, type TtlNote } from '../../../src/cluster/longest-ttl/records.ts';
+import { classOf, keptMsMax, type TtlRecord } from '../../../src/cluster/longest-ttl/records.ts';
 import { beginCalm } from '../../sim/cluster.ts';
 import type { ModelStore } from '../../sim/world/model-store.ts';
 import { Random } from '../../sim/world/random.ts';
-import { acquire, allSlots, LaneRig, SOON_MS } from '../../worker/rig.ts';
+import { acquire, allSlots, WorkerRig, SOON_MS } from '../../worker/rig.ts';
 
-const NOTE_KEY = 'holdfast/longest-ttl';
+const TTL_RECORD_KEY = 'holdfast/longest-ttl';
 const HOUR_MS = 3_600_000;
 const SERVED_MS = LIMITS.leaseTtlMs + 2 * LIMITS.rebalanceDelayMs + SOON_MS;
 /** Until time is added up for the first time. */
-const COUNTED_MS = 2 * LIMITS.ttlNotesEveryMs + 2 * LIMITS.termPollAloneMs;
+const COUNTED_MS = 2 * LIMITS.ttlRecordsEveryMs + 2 * LIMITS.termPollAloneMs;
 
-function noteIn(store: ModelStore): TtlNote {
-  return JSON.parse(Buffer.from(store.get(NOTE_KEY)!.value).toString()) as TtlNote;
+function recordIn(store: ModelStore): TtlRecord {
+  return JSON.parse(Buffer.from(store.get(TTL_RECORD_KEY)!.value).toString()) as TtlRecord;
 }
 
-function write(store: ModelStore, note: TtlNote): void {
-  const put = { put: NOTE_KEY, value: Buffer.from(JSON.stringify(note)) };
+function write(store: ModelStore, note: TtlRecord): void {
+  const put = { put: TTL_RECORD_KEY, value: Buffer.from(JSON.stringify(note)) };
   store.txn({ compares: [], changes: [put] }, 'test');
 }
 
 it('adds up for how long all programs have kept notes, and begins anew after one that does not', async () => {
-  const rig = await LaneRig.begin();
+  const rig = await WorkerRig.begin();
   rig.start('a');
   await rig.run(SERVED_MS);
-  expect(noteIn(rig.store).keptMs).toBe(keptMsMax());
+  expect(recordIn(rig.store).keptMs).toBe(keptMsMax());
   const { ttls: _, ...formats } = READABLE_FORMATS;
   const record = { process: 'old', address: '', version: '0', lane: 0, born: 1, formats, seq: 0 };
   const value = encodeTermRecord({ ...record, state: 'leaving' });
   rig.store.txn({ compares: [], changes: [{ put: termKey('old'), value }] }, 'test');
   await rig.run(SOON_MS + LIMITS.termPollAloneMs);
-  expect(noteIn(rig.store).keptMs).toBe(0);
+  expect(recordIn(rig.store).keptMs).toBe(0);
   await rig.run(2 * COUNTED_MS);
-  expect(noteIn(rig.store).keptMs).toBe(0);
+  expect(recordIn(rig.store).keptMs).toBe(0);
   rig.store.txn({ compares: [], changes: [{ delete: termKey('old') }] }, 'test');
   const endedAt = rig.now;
   await rig.run(COUNTED_MS);
-  const { keptMs } = noteIn(rig.store);
-  expect(keptMs).toBeGreaterThanOrEqual(LIMITS.ttlNotesEveryMs);
+  const { keptMs } = recordIn(rig.store);
+  expect(keptMs).toBeGreaterThanOrEqual(LIMITS.ttlRecordsEveryMs);
   expect(keptMs).toBeLessThanOrEqual(rig.now - endedAt);
-  await rig.run(10 * LIMITS.ttlNotesEveryMs);
-  expect(noteIn(rig.store).keptMs).toBeGreaterThan(keptMs + 8 * LIMITS.ttlNotesEveryMs);
-  expect(noteIn(rig.store).keptMs).toBeLessThanOrEqual(rig.now - endedAt);
+  await rig.run(10 * LIMITS.ttlRecordsEveryMs);
+  expect(recordIn(rig.store).keptMs).toBeGreaterThan(keptMs + 8 * LIMITS.ttlRecordsEveryMs);
+  expect(recordIn(rig.store).keptMs).toBeLessThanOrEqual(rig.now - endedAt);
   rig.checkRun();
 });
 
 it.each([true, false])('goes on after a full stop if the last owners kept notes: %s', async (kept) => {
-  const rig = await LaneRig.begin();
+  const rig = await WorkerRig.begin();
   const first = rig.start('a');
   await rig.run(SERVED_MS);
   const { term } = first;
@@ -60,51 +60,51 @@ it.each([true, false])('goes on after a full stop if the last owners kept notes:
   const second = rig.start('b');
   await rig.run(SERVED_MS);
   expect(second.served.size).toBeGreaterThan(0);
-  expect(noteIn(rig.store).keptMs).toBe(kept ? keptMsMax() : 0);
+  expect(recordIn(rig.store).keptMs).toBe(kept ? keptMsMax() : 0);
   const written = rig.store.log.slice(from).flatMap(({ changes }) => changes.map(({ key }) => key));
-  const cleared = written.indexOf(NOTE_KEY);
+  const cleared = written.indexOf(TTL_RECORD_KEY);
   // The claims hide who had the slots before.
   if (!kept) expect(cleared).toBeLessThan(written.findIndex((key) => key.startsWith(SLOT_PREFIX)));
   rig.checkRun();
 });
 
-it('goes on after a hand-over to a term that is over, and whose journal is deleted', async () => {
-  const { rig, lanes } = await LaneRig.resolved('a');
-  const [a] = lanes;
+it('goes on after a handover to a term that is over, and whose journal is deleted', async () => {
+  const { rig, workers } = await WorkerRig.resolved('a');
+  const [a] = workers;
   const b = rig.start('b');
   await rig.run(SOON_MS);
   const { term } = b;
   expect(b.served.size).toBe(0);
   rig.scheduler.pause(b.domain);
-  a.lane.setReachable(false);
+  a.worker.setReachable(false);
   await rig.run(SOON_MS);
   expect(allSlots().some((slot) => rig.record(slot).next === term)).toBe(true);
-  for (const lane of [a, b]) lane.killWithLease();
+  for (const worker of [a, b]) worker.killWithLease();
   rig.store.txn({ compares: [], changes: [{ delete: journalKey(term, 0) }] }, 'test');
-  const heir = rig.start('c');
+  const successor = rig.start('c');
   await rig.run(SERVED_MS);
-  expect(heir.served.size).toBe(allSlots().length);
-  expect(noteIn(rig.store).keptMs).toBe(keptMsMax());
+  expect(successor.served.size).toBe(allSlots().length);
+  expect(recordIn(rig.store).keptMs).toBe(keptMsMax());
   rig.checkRun();
 });
 
 it('notes long TTLs and lock delays that older versions let through, also those of claims taken over', async () => {
-  const rig = await LaneRig.begin();
+  const rig = await WorkerRig.begin();
   const first = rig.start('a');
   await rig.run(SERVED_MS);
   const [slot] = first.served;
   const soon = SOON_MS + LIMITS.termPollAloneMs;
   await first.ask({ ...acquire(slot, 'delayed-0123456789abcdef', { name: 'x' }), lockDelayMs: 100 });
   await rig.run(soon);
-  expect(noteIn(rig.store).askedMs).toBe(classOf(LIMITS.ttlUnnotedMs + 1));
+  expect(recordIn(rig.store).askedMs).toBe(classOf(LIMITS.ttlUnnotedMs + 1));
   await first.ask({ ...acquire(slot, 'long-0123456789abcdefghij', { name: 'y' }), ttlMs: HOUR_MS });
   await rig.run(soon);
-  expect(noteIn(rig.store).askedMs).toBe(classOf(HOUR_MS));
+  expect(recordIn(rig.store).askedMs).toBe(classOf(HOUR_MS));
   write(rig.store, { askedMs: 0, notedMs: 0, keptMs: 0 });
   first.killWithLease();
   rig.start('b');
   await rig.run(SERVED_MS);
-  expect(noteIn(rig.store).askedMs).toBe(classOf(HOUR_MS));
+  expect(recordIn(rig.store).askedMs).toBe(classOf(HOUR_MS));
   rig.checkRun();
 });
 
@@ -117,18 +117,18 @@ it('brings the notes of two shards together, and counts only while all processes
   await run(SERVED_MS);
   write(a, { askedMs: HOUR_MS, notedMs: HOUR_MS, keptMs: 0 });
   write(b, { askedMs: 0, notedMs: 0, keptMs: 0 });
-  await run(COUNTED_MS + 2 * LIMITS.ttlNotesEveryMs);
-  expect(noteIn(b)).toMatchObject({ askedMs: classOf(HOUR_MS), notedMs: HOUR_MS });
-  expect([noteIn(a).keptMs > 0, noteIn(b).keptMs > 0]).toEqual([true, true]);
+  await run(COUNTED_MS + 2 * LIMITS.ttlRecordsEveryMs);
+  expect(recordIn(b)).toMatchObject({ askedMs: classOf(HOUR_MS), notedMs: HOUR_MS });
+  expect([recordIn(a).keptMs > 0, recordIn(b).keptMs > 0]).toEqual([true, true]);
   // One of the processes does not reach the first shard.
   const [, second] = cluster.machines;
   for (const connection of second!.connections) if (connection.name === a.name) connection.partitioned = true;
   await run(SERVED_MS);
-  const before = noteIn(a).keptMs;
-  await run(4 * LIMITS.ttlNotesEveryMs);
-  expect(noteIn(a).keptMs).toBe(before);
+  const before = recordIn(a).keptMs;
+  await run(4 * LIMITS.ttlRecordsEveryMs);
+  expect(recordIn(a).keptMs).toBe(before);
   for (const connection of second!.connections) connection.heal();
   await run(COUNTED_MS + SERVED_MS);
-  expect(noteIn(a).keptMs).toBeGreaterThan(before);
+  expect(recordIn(a).keptMs).toBeGreaterThan(before);
   expect(scheduler.crashes).toEqual([]);
 });

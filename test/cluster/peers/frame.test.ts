@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { CODES } from '../../../src/platform/errors.ts';
 import { Op, OpFlag } from '../../../src/platform/op.ts';
 import {
-  countAnswers,
+  countResponses,
   FrameReader,
   FrameWriter,
   NO_FORWARD,
@@ -13,8 +13,8 @@ import {
   writeNotOwner,
   writePong,
 } from '../../../src/cluster/peers/frame.ts';
-import { Answer, AnswerBytes, readAnswer, Section } from '../../../src/protocol/binary/response.ts';
-import { writeRefusal } from '../../../src/protocol/binary/rejection.ts';
+import { OpResponse, ResponseBytes, readResponse, Section } from '../../../src/protocol/binary/response.ts';
+import { writeRejection } from '../../../src/protocol/binary/rejection.ts';
 import {
   withFieldsOfKind,
   NOTHING,
@@ -82,7 +82,7 @@ test('forwards are read as they were written, in order for each term', () => {
         expect(writer.length).toBe(0);
         const reader = new FrameReader(SLOTS);
         expect(reader.begin(frame, new DataView(frame.buffer), new Op())).toBe(true);
-        expect([reader.seenRefusals, reader.sentAt, reader.count]).toEqual([seen, sentAt, forwards.length]);
+        expect([reader.seenRejections, reader.sentAt, reader.count]).toEqual([seen, sentAt, forwards.length]);
         expect(reader.wanted).toEqual(wanted);
         const terms = [...new Set(forwards.map(({ term }) => term))];
         const expected = terms.flatMap((term) => forwards.filter((one) => one.term === term));
@@ -227,15 +227,15 @@ describe('a malformed frame is refused as a whole', () => {
 
 describe('answers of the owner', () => {
   test('not_owner brings the whole forward back', () => {
-    const source = new AnswerBytes();
+    const source = new ResponseBytes();
     fc.assert(
       fc.property(anyForward, (one) => {
         source.reset();
         const op = opOf(one);
         writeNotOwner(source, op);
-        const answer = new Answer();
-        expect(readAnswer(source, 0, answer)).toBe(source.length);
-        expect([answer.id, answer.code, answer.sections]).toEqual([
+        const response = new OpResponse();
+        expect(readResponse(source, 0, response)).toBe(source.length);
+        expect([response.id, response.code, response.sections]).toEqual([
           one.id,
           CODES.not_owner.wire,
           Section.detail,
@@ -248,7 +248,7 @@ describe('answers of the owner', () => {
   });
 
   test('a damaged not_owner is refused, or still valid', () => {
-    const source = new AnswerBytes();
+    const source = new ResponseBytes();
     writeNotOwner(source, opOf(SIMPLE));
     const { length } = source;
     const op = new Op();
@@ -261,12 +261,12 @@ describe('answers of the owner', () => {
   });
 
   test('the answer to a ping has the clock, and no other answer is mistaken for one', () => {
-    const source = new AnswerBytes();
+    const source = new ResponseBytes();
     writePong(source, 1_234.5);
     expect(readPong(source, 0, source.length)).toBe(1_234.5);
-    expect(countAnswers(source)).toBe(1);
+    expect(countResponses(source)).toBe(1);
     source.reset();
-    writeRefusal(source, NO_FORWARD, 'bad_request');
+    writeRejection(source, NO_FORWARD, 'bad_request');
     expect(readPong(source, 0, source.length)).toBeNaN();
     source.reset();
     writePong(source, 1);
@@ -274,13 +274,13 @@ describe('answers of the owner', () => {
     expect(readPong(source, 0, source.length)).toBeNaN();
   });
 
-  test('a refusal has the sections that clients expect', () => {
-    const read = (code: Parameters<typeof writeRefusal>[2], token?: Uint8Array): Answer => {
-      const source = new AnswerBytes();
-      writeRefusal(source, 9, code, token);
-      const answer = new Answer();
-      expect(readAnswer(source, 0, answer)).toBe(source.length);
-      return answer;
+  test('a rejection has the sections that clients expect', () => {
+    const read = (code: Parameters<typeof writeRejection>[2], token?: Uint8Array): OpResponse => {
+      const source = new ResponseBytes();
+      writeRejection(source, 9, code, token);
+      const response = new OpResponse();
+      expect(readResponse(source, 0, response)).toBe(source.length);
+      return response;
     };
     expect(read('overloaded')).toMatchObject({
       id: 9,
@@ -296,15 +296,15 @@ describe('answers of the owner', () => {
   });
 
   test('frames of answers with wrong sizes are refused', () => {
-    const source = new AnswerBytes();
-    expect(countAnswers(source)).toBe(-1);
-    writeRefusal(source, 1, 'overloaded');
-    writeRefusal(source, 2, 'overloaded');
-    expect(countAnswers(source)).toBe(2);
+    const source = new ResponseBytes();
+    expect(countResponses(source)).toBe(-1);
+    writeRejection(source, 1, 'overloaded');
+    writeRejection(source, 2, 'overloaded');
+    expect(countResponses(source)).toBe(2);
     source.length--;
-    expect(countAnswers(source)).toBe(-1);
+    expect(countResponses(source)).toBe(-1);
     source.length++;
     source.view.setUint32(0, 11, true);
-    expect(countAnswers(source)).toBe(-1);
+    expect(countResponses(source)).toBe(-1);
   });
 });

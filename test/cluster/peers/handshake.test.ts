@@ -13,7 +13,7 @@ function sent(step: Step): Uint8Array {
   return step.send;
 }
 
-/** Returns all four messages, or the reason of the refusal. */
+/** Returns all four messages, or the reason of the rejection. */
 function shake(
   a: PeerIdentity,
   b: PeerIdentity,

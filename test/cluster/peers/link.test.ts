@@ -36,7 +36,7 @@ describe('a forward and its answer', () => {
     ]);
     expect(owner.context.connections.open).toBe(2);
     const [one, two] = owner.taken;
-    owner.answer(one.socket, [two.id, one.id]);
+    owner.respond(one.socket, [two.id, one.id]);
     pair.run();
     expect(sender.told).toMatchObject([
       { connection: 12, id: 7, status: 201 },
@@ -64,7 +64,7 @@ describe('a forward and its answer', () => {
     const pair = Pair.up();
     for (let id = 0; id < 9; id++) pair.sender.forward(pair.op(id, { connection: 1 + (id % 3) }));
     pair.run();
-    pair.owner.answer(
+    pair.owner.respond(
       pair.owner.taken[0].socket,
       pair.owner.taken.map(({ id }) => id),
     );
@@ -74,11 +74,11 @@ describe('a forward and its answer', () => {
     );
   });
 
-  test('a refusal other than not_owner is passed on as the answer', () => {
+  test('a rejection other than not_owner is passed on as the answer', () => {
     const pair = Pair.up();
     pair.sender.forward(pair.op(5));
     pair.run();
-    pair.owner.refuse(pair.owner.taken[0], 'moving');
+    pair.owner.reject(pair.owner.taken[0], 'moving');
     pair.run();
     expect(pair.sender.told).toMatchObject([{ id: 5, code: CODES.moving.wire }]);
     expect(pair.sender.done).toEqual([0]);
@@ -88,7 +88,7 @@ describe('a forward and its answer', () => {
     const pair = Pair.up();
     pair.sender.forward(pair.op(5, { kind: Kind.list, token: '', ttlMs: 100 }));
     pair.run();
-    pair.owner.answer(pair.owner.taken[0].socket, [pair.owner.taken[0].id], 200);
+    pair.owner.respond(pair.owner.taken[0].socket, [pair.owner.taken[0].id], 200);
     pair.run();
     expect(pair.sender.told).toMatchObject([{ id: 5, status: 200 }]);
     expect(pair.sender.done).toEqual([]);
@@ -111,7 +111,7 @@ test('abandon gives up the forwards for the given slots only', () => {
   ]);
   expect(sender.done).toEqual([1, 3]);
   pair.run();
-  for (const { socket, id } of owner.taken) owner.answer(socket, [id], 200);
+  for (const { socket, id } of owner.taken) owner.respond(socket, [id], 200);
   pair.run();
   expect(sender.told.slice(2)).toMatchObject([
     { id: 2, status: 200 },
@@ -204,7 +204,7 @@ describe('a link that breaks', () => {
     expect(pair.sender.logged).toEqual(['not connected to a peer: no message for too long']);
   });
 
-  test('requests for a lane that hangs are given up when their time is over', () => {
+  test('requests for a worker that hangs are given up when their time is over', () => {
     const pair = Pair.up();
     pair.sender.forward(pair.op(1));
     pair.pass(1_000);
@@ -226,10 +226,10 @@ describe('a link that breaks', () => {
     // Uses the index of the forward that was given up.
     pair.sender.forward(pair.op(2));
     pair.run();
-    pair.owner.answer(late.socket, [late.id]);
+    pair.owner.respond(late.socket, [late.id]);
     pair.run();
     expect(pair.sender.told).toEqual([]);
-    pair.owner.answer(late.socket, [pair.owner.taken[1].id]);
+    pair.owner.respond(late.socket, [pair.owner.taken[1].id]);
     pair.run();
     expect(pair.sender.told).toMatchObject([{ id: 2 }]);
   });
@@ -239,7 +239,7 @@ describe('a link that breaks', () => {
     pair.sender.forward(pair.op(1));
     pair.run();
     const socket = pair.owner.taken[0].socket;
-    pair.owner.answer(socket, [pair.owner.taken[0].id]);
+    pair.owner.respond(socket, [pair.owner.taken[0].id]);
     const [message] = pair.cable.back;
     expect(message).toBeDefined();
     pair.cable.back.length = 0;

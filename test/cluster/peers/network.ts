@@ -38,7 +38,7 @@ export class Network {
 
   readonly open: OpenWire = (address, events) => {
     const owner = this.owners.get(address);
-    const { wire, cable } = owner === undefined ? this.refuse(events) : this.connect(owner, events);
+    const { wire, cable } = owner === undefined ? this.reject(events) : this.connect(owner, events);
     this.cables.push(cable);
     return wire;
   };
@@ -58,7 +58,7 @@ export class Network {
     }
   }
 
-  private refuse(events: WireEvents): { wire: Wire; cable: Cable } {
+  private reject(events: WireEvents): { wire: Wire; cable: Cable } {
     const cable = new Cable(() => {});
     if (!this.dead) cable.back.push({ size: 0, arrive: () => events.closed('connect ECONNREFUSED') });
     return { cable, wire: { send() {}, unsent: 0, close: () => void cable.back.splice(0) } };

@@ -24,7 +24,7 @@ class Race {
   private underWay = 0;
   /** Owner: ops that it has taken and not answered. */
   private readonly undecided: Taken[] = [];
-  /** Owner: refused ops that wait for older ones, which a lane still has to send back. */
+  /** Owner: refused ops that wait for older ones, which a worker still has to send back. */
   private owns: 'yes' | 'losing' | 'no' = 'yes';
 
   constructor() {
@@ -45,12 +45,12 @@ class Race {
     else if (what === 'back') this.arrive(cable.back);
     else if (what === 'flip' && this.owns !== 'losing') this.owns = this.owns === 'yes' ? 'losing' : 'yes';
     else if (what === 'take' && this.owns === 'yes') this.take();
-    else if (what === 'refuseNotOwner' && this.owns === 'losing') this.refuseNotOwner();
+    else if (what === 'refuseNotOwner' && this.owns === 'losing') this.rejectNotOwner();
   }
 
   /** Delivers and decides everything; returns the ops that took effect, in order. */
   end(): readonly number[] {
-    if (this.owns === 'losing') this.refuseNotOwner();
+    if (this.owns === 'losing') this.rejectNotOwner();
     this.owns = 'yes';
     for (let i = 0; i < 40; i++) {
       this.pair.run();
@@ -68,16 +68,16 @@ class Race {
   private take(): void {
     for (const one of this.undecided.splice(0)) {
       this.effects.push(Number(one.key.slice(1)));
-      this.pair.owner.answer(one.socket, [one.id]);
+      this.pair.owner.respond(one.socket, [one.id]);
     }
   }
 
-  private refuseNotOwner(): void {
-    for (const one of this.undecided.splice(0)) this.pair.owner.refuseNotOwner(one);
+  private rejectNotOwner(): void {
+    for (const one of this.undecided.splice(0)) this.pair.owner.rejectNotOwner(one);
     this.owns = 'no';
   }
 
-  /** After a refusal, sends nothing until all ops in flight are back or answered. */
+  /** After a rejection, sends nothing until all ops in flight are back or answered. */
   private react(): void {
     const { sender } = this.pair;
     for (const { id } of sender.returned.splice(0)) {
@@ -116,7 +116,7 @@ describe('not_owner', () => {
     expect(owner.context.connections.open).toBe(0);
   });
 
-  test('refuses all ops of the slot that were sent before the sender knew of the refusal', () => {
+  test('refuses all ops of the slot that were sent before the sender knew of the rejection', () => {
     const pair = Pair.up();
     const { sender, owner } = pair;
     owner.accept = () => false;
@@ -135,12 +135,12 @@ describe('not_owner', () => {
     expect(keysOf(owner.taken)).toEqual(['k3', 'k4']);
   });
 
-  test('sends the open frame with the earlier number of known refusals', () => {
+  test('sends the open frame with the earlier number of known rejections', () => {
     const pair = Pair.up();
     const { sender, owner } = pair;
     sender.forward(pair.op(1, { slot: 5 }));
     pair.run();
-    owner.refuseNotOwner(owner.taken[0]);
+    owner.rejectNotOwner(owner.taken[0]);
     owner.turn.end();
     sender.forward(pair.op(2, { slot: 5 }));
     for (const message of pair.cable.back.splice(0)) message.arrive();
@@ -160,7 +160,7 @@ describe('not_owner', () => {
     );
   });
 
-  test('a new link begins with no known refusals', () => {
+  test('a new link begins with no known rejections', () => {
     const pair = Pair.up();
     const { sender, owner } = pair;
     owner.accept = () => false;
@@ -179,7 +179,7 @@ describe('not_owner', () => {
     const pair = Pair.up();
     pair.sender.forward(pair.op(1, { slot: 5 }));
     pair.run();
-    pair.owner.refuseNotOwner({ ...pair.owner.taken[0], slot: 6 });
+    pair.owner.rejectNotOwner({ ...pair.owner.taken[0], slot: 6 });
     pair.run();
     expect(pair.sender.returned).toEqual([]);
     expect(pair.sender.told).toMatchObject([{ id: 1, code: UNKNOWN }]);

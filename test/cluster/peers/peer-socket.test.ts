@@ -105,7 +105,7 @@ describe('opening a link', () => {
     expect(pair.owner.taken).toEqual([]);
   });
 
-  test('a silent socket is closed after a time-out', () => {
+  test('a silent socket is closed after a timeout', () => {
     const pair = Pair.up();
     pair.network.open('127.0.0.1:7420', { opened() {}, message() {}, closed() {} });
     pair.pass(SILENCE_MS);
@@ -257,13 +257,13 @@ describe('looking after sockets', () => {
     expect(pair.owner.peers.heardSince(heardAt + 1)).toEqual([]);
   });
 
-  test('the socket is closed when a lane leaves requests unanswered', () => {
+  test('the socket is closed when a worker leaves requests unanswered', () => {
     const pair = Pair.up();
     const { cable } = pair;
     pair.sender.forward(pair.op(1));
     pair.run();
     pair.pass(TIMEOUT_MS);
-    pair.owner.answer(pair.owner.taken[0].socket, [pair.owner.taken[0].id]);
+    pair.owner.respond(pair.owner.taken[0].socket, [pair.owner.taken[0].id]);
     pair.pass(3_000);
     expect(cable.closedWith).toBeUndefined();
     pair.sender.forward(pair.op(2));
@@ -276,7 +276,7 @@ describe('looking after sockets', () => {
     const pair = Pair.up();
     pair.sender.forward(pair.op(1));
     pair.run();
-    pair.owner.refuse(pair.owner.taken[0], 'moving');
+    pair.owner.reject(pair.owner.taken[0], 'moving');
     pair.owner.sockets[0].shutDown();
     pair.run();
     expect(pair.sender.told).toMatchObject([{ id: 1, code: CODES.moving.wire }]);

@@ -20,7 +20,7 @@ test('the link to a process that left closes after the last answer', () => {
   sender.peers.update([]);
   expect([sender.peers.report(), sender.forward(pair.op(2))]).toEqual([[], 'noLink']);
   pair.pass(1_000);
-  owner.answer(owner.taken[0].socket, [owner.taken[0].id]);
+  owner.respond(owner.taken[0].socket, [owner.taken[0].id]);
   pair.run();
   expect(sender.told).toMatchObject([{ id: 1, status: 201 }]);
   pair.pass(200);

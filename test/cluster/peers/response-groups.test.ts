@@ -1,11 +1,11 @@
 import { Buffer } from 'node:buffer';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { AnswerBytes } from '../../../src/protocol/binary/response.ts';
-import { AnswerGroups } from '../../../src/cluster/peers/response-groups.ts';
+import { ResponseBytes } from '../../../src/protocol/binary/response.ts';
+import { ResponseGroups } from '../../../src/cluster/peers/response-groups.ts';
 
 test('each connection gets all of its answers with one call, in order', () => {
-  const runs = new AnswerGroups();
+  const runs = new ResponseGroups();
   const piece = fc.record({
     connection: fc.nat(5),
     size: fc.integer({ min: 1, max: 4 }),
@@ -13,7 +13,7 @@ test('each connection gets all of its answers with one call, in order', () => {
   });
   fc.assert(
     fc.property(fc.array(piece, { maxLength: 700, size: 'max' }), (pieces) => {
-      const source = new AnswerBytes();
+      const source = new ResponseBytes();
       const expected = new Map<number, number[]>();
       for (const { connection, size, wanted } of pieces) {
         const at = source.length;

@@ -6,11 +6,11 @@ import { LIMITS } from '../../../src/platform/limits.ts';
 import { InboundPeers, type PeerContext, type PeerSocket } from '../../../src/api/sockets/peer-socket.ts';
 import { Kind, Op, OpFlag } from '../../../src/platform/op.ts';
 import {
-  Answer,
-  AnswerBytes,
-  readAnswer,
+  OpResponse,
+  ResponseBytes,
+  readResponse,
   Section,
-  writeAnswer,
+  writeResponse,
 } from '../../../src/protocol/binary/response.ts';
 import type { PeerIdentity, RandomBytes } from '../../../src/cluster/peers/handshake.ts';
 import type { LinkSettings } from '../../../src/cluster/peers/link.ts';
@@ -136,17 +136,20 @@ export class Sender {
   }
 
   forward(op: Op, process = 'b', term = TERM): 'taken' | 'noLink' | 'full' {
-    return this.peers.forward({ id: term, process, address: '', version: '', lane: 0, state: 'serving' }, op);
+    return this.peers.forward(
+      { id: term, process, address: '', version: '', worker: 0, state: 'serving' },
+      op,
+    );
   }
 }
 
-function readTold(connection: number, source: AnswerBytes, from: number, end: number): Told[] {
+function readTold(connection: number, source: ResponseBytes, from: number, end: number): Told[] {
   const told: Told[] = [];
   for (let at = from; at < end;) {
-    const answer = new Answer();
-    at = readAnswer(source, at, answer);
-    const { id, status, code, tokenBytes, tokenAt, tokenLength } = answer;
-    const shown = answer.sections & Section.token ? tokenBytes.slice(tokenAt, tokenAt + tokenLength) : [];
+    const response = new OpResponse();
+    at = readResponse(source, at, response);
+    const { id, status, code, tokenBytes, tokenAt, tokenLength } = response;
+    const shown = response.sections & Section.token ? tokenBytes.slice(tokenAt, tokenAt + tokenLength) : [];
     told.push({ connection, id, status, code, token: Buffer.from(shown).toString(), together: 0 });
   }
   return told.map((one) => ({ ...one, together: told.length }));
@@ -166,7 +169,7 @@ export interface Taken {
   readonly op: Op;
 }
 
-/** The owning process: its routing, lanes and connections. */
+/** The owning process: its routing, workers and connections. */
 export class Owner {
   readonly turn = new Turn();
   readonly clock: FakeClock;
@@ -226,18 +229,18 @@ export class Owner {
     };
   }
 
-  /** Sends answers of a lane, in one group. */
-  answer(socket: PeerSocket, ids: readonly number[], status = 201, code = 0): void {
-    const out = new AnswerBytes();
-    for (const id of ids) writeAnswer(out, Object.assign(new Answer(), { id, status, code }));
-    socket.answers(out, 0, out.length);
+  /** Sends answers of a worker, in one group. */
+  respond(socket: PeerSocket, ids: readonly number[], status = 201, code = 0): void {
+    const out = new ResponseBytes();
+    for (const id of ids) writeResponse(out, Object.assign(new OpResponse(), { id, status, code }));
+    socket.responses(out, 0, out.length);
   }
 
-  refuse(taken: Taken, code: ErrorCode): void {
-    taken.socket.refuse(taken.id, code);
+  reject(taken: Taken, code: ErrorCode): void {
+    taken.socket.reject(taken.id, code);
   }
 
-  refuseNotOwner(taken: Taken): void {
+  rejectNotOwner(taken: Taken): void {
     const { id, connection, slot, kind, flags, receivedAt, key } = taken;
     taken.socket.notOwner(makeOp({ id, connection, slot, kind, flags, receivedAt, key }));
   }

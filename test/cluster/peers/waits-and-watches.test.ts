@@ -24,8 +24,8 @@ function waits(pair: Pair, id: number, fields: Parameters<Pair['op']>[1]): Taken
   return pair.owner.taken[pair.owner.taken.length - 1];
 }
 
-function answers(pair: Pair, taken: Taken, status: number, code = 0): void {
-  pair.owner.answer(taken.socket, [taken.id], status, code);
+function responses(pair: Pair, taken: Taken, status: number, code = 0): void {
+  pair.owner.respond(taken.socket, [taken.id], status, code);
   pair.run();
 }
 
@@ -38,12 +38,12 @@ describe('a wait', () => {
     expect(taken.op).toMatchObject({ waitMs: WAIT_MS, attempt: 7, mode: 1, origin: 44, kind: Kind.acquire });
     expect(taken.flags).toBe(OpFlag.events | OpFlag.forwarded);
     expect([openAt(pair), pair.sender.done]).toEqual([1, []]);
-    answers(pair, taken, Event.queued);
+    responses(pair, taken, Event.queued);
     // The owner has decided it, so newer ops of the slot don't have to wait for it.
     expect([openAt(pair), pair.sender.done]).toEqual([0, [3]]);
-    answers(pair, taken, Event.queued);
+    responses(pair, taken, Event.queued);
     expect(pair.sender.peers.report()[0].open).toBe(1);
-    answers(pair, taken, 201);
+    responses(pair, taken, 201);
     expect(pair.sender.told.map(({ connection, id, status }) => [connection, id, status])).toEqual([
       [3, 7, Event.queued],
       [3, 7, Event.queued],
@@ -51,23 +51,23 @@ describe('a wait', () => {
     ]);
     expect([openAt(pair), pair.sender.done]).toEqual([0, [3]]);
     expect(pair.sender.peers.report()[0].open).toBe(0);
-    answers(pair, taken, 201);
+    responses(pair, taken, 201);
     expect(pair.sender.told.length).toBe(3);
   });
 
   test('that is answered at once is like any other forward', () => {
     const pair = Pair.up();
-    answers(pair, waits(pair, 7, waitOf(7, { slot: 3 })), 201);
+    responses(pair, waits(pair, 7, waitOf(7, { slot: 3 })), 201);
     expect([openAt(pair), pair.sender.done]).toEqual([0, [3]]);
-    const refused = waits(pair, 8, waitOf(8, { slot: 4 }));
-    pair.owner.refuse(refused, 'moving');
+    const rejected = waits(pair, 8, waitOf(8, { slot: 4 }));
+    pair.owner.reject(rejected, 'moving');
     pair.run();
     const returned = waits(pair, 9, waitOf(9, { slot: 5 }));
-    pair.owner.refuseNotOwner(returned);
+    pair.owner.rejectNotOwner(returned);
     pair.run();
     expect(pair.sender.returned).toMatchObject([{ id: 9, connection: 3, slot: 5 }]);
     expect([openAt(pair), pair.sender.done]).toEqual([0, [3, 4]]);
-    // The owner has no attached wait that its lanes would have to be told of.
+    // The owner has no attached wait that its workers would have to be told of.
     pair.cable.cut('gone');
     pair.run();
     expect(pair.owner.gone).toEqual([]);
@@ -76,7 +76,7 @@ describe('a wait', () => {
   test('is not given up while its waiting time lasts, and does not close the owner’s socket', () => {
     const pair = Pair.up();
     const taken = waits(pair, 7, waitOf(7));
-    answers(pair, taken, Event.queued);
+    responses(pair, taken, Event.queued);
     const told = pair.sender.told.length;
     pair.pass(WAIT_MS);
     expect([pair.sender.told.length, pair.state]).toEqual([told, 'up']);
@@ -99,7 +99,7 @@ describe('a wait', () => {
     const taken = waits(pair, 7, waitOf(7));
     pair.pass(3 * TIMEOUT_MS);
     expect([pair.state, cable.closedWith]).toEqual(['up', undefined]);
-    answers(pair, taken, CODES.moving.status, MOVING);
+    responses(pair, taken, CODES.moving.status, MOVING);
     pair.sender.forward(pair.op(8));
     pair.pass(TIMEOUT_MS + 2_000);
     expect(cable.closedWith?.code).toBe(1011);
@@ -108,8 +108,8 @@ describe('a wait', () => {
   test('is not sent again by routing once it has a place in the queue', () => {
     const pair = Pair.up();
     const taken = waits(pair, 7, waitOf(7));
-    answers(pair, taken, Event.queued);
-    pair.owner.refuseNotOwner(taken);
+    responses(pair, taken, Event.queued);
+    pair.owner.rejectNotOwner(taken);
     pair.run();
     expect(pair.sender.returned).toEqual([]);
     expect(pair.sender.logged.join()).toContain('a refusal that does not match its forward');
@@ -117,12 +117,12 @@ describe('a wait', () => {
   });
 });
 
-test('a watch has no time-out', () => {
+test('a watch has no timeout', () => {
   const pair = Pair.up();
   const taken = waits(pair, 7, watchOf(7));
-  answers(pair, taken, Event.changed);
+  responses(pair, taken, Event.changed);
   pair.pass(100_000);
-  answers(pair, taken, Event.changed);
+  responses(pair, taken, Event.changed);
   expect(pair.sender.told.map(({ status }) => status)).toEqual([Event.changed, Event.changed]);
   expect(pair.state).toBe('up');
 });
@@ -130,8 +130,8 @@ test('a watch has no time-out', () => {
 describe('when a link breaks', () => {
   test('attached waits get an unknown outcome, and are done only once', () => {
     const pair = Pair.up();
-    answers(pair, waits(pair, 7, waitOf(7, { slot: 1 })), Event.queued);
-    answers(pair, waits(pair, 8, watchOf(8)), Event.changed);
+    responses(pair, waits(pair, 7, waitOf(7, { slot: 1 })), Event.queued);
+    responses(pair, waits(pair, 8, watchOf(8)), Event.changed);
     const told = pair.sender.told.length;
     pair.cable.cut('gone');
     expect(pair.sender.told.slice(told)).toMatchObject([
@@ -142,10 +142,10 @@ describe('when a link breaks', () => {
     expect(pair.sender.peers.report()[0].open).toBe(0);
   });
 
-  test('the owner’s lanes are told that the connection closed, not that the clients cancelled', () => {
+  test('the owner’s workers are told that the connection closed, not that the clients cancelled', () => {
     const pair = Pair.up();
     const wait = waits(pair, 7, waitOf(7, { slot: 1 }));
-    answers(pair, wait, Event.queued);
+    responses(pair, wait, Event.queued);
     pair.cable.cut('gone');
     pair.run();
     expect(pair.owner.gone).toEqual([wait.connection]);
@@ -161,7 +161,7 @@ describe('when a link breaks', () => {
 
   test('a newer link of the same process ends the waits of the older one', () => {
     const pair = Pair.up();
-    answers(pair, waits(pair, 7, waitOf(7)), Event.queued);
+    responses(pair, waits(pair, 7, waitOf(7)), Event.queued);
     // The owner has not noticed that the link broke.
     const [stale] = pair.owner.sockets;
     pair.cable.holdThere = true;
@@ -181,23 +181,23 @@ describe('when the slot has another owner', () => {
     const first = waits(pair, 7, waitOf(7, { slot: 1 }));
     const second = waits(pair, 8, waitOf(8, { slot: 2 }));
     const third = waits(pair, 9, watchOf(9));
-    for (const one of [first, second, third]) answers(pair, one, Event.queued);
+    for (const one of [first, second, third]) responses(pair, one, Event.queued);
     const plain = waits(pair, 10, { slot: 1 });
     const told = pair.sender.told.length;
     pair.sender.peers.endWaitsAndWatches('b', new Set([0, 1]));
     pair.sender.peers.endWaitsAndWatches('nobody', new Set([2]));
-    answers(pair, first, 503, MOVING);
+    responses(pair, first, 503, MOVING);
     pair.pass(LIMITS.termPollMs - 100);
     expect(pair.sender.told.slice(told)).toMatchObject([{ id: 7, code: MOVING }]);
     pair.pass(200);
     expect(pair.sender.told.slice(told)).toMatchObject([{ id: 7 }, { id: 9, code: UNKNOWN }]);
     // Ops that were not attached are not affected, nor are later waits.
-    answers(pair, plain, 201);
+    responses(pair, plain, 201);
     const later = waits(pair, 11, waitOf(11, { slot: 1 }));
-    answers(pair, later, Event.queued);
+    responses(pair, later, Event.queued);
     pair.pass(1_000);
-    answers(pair, later, 201);
-    answers(pair, second, 201);
+    responses(pair, later, 201);
+    responses(pair, second, 201);
     expect(pair.sender.told.slice(told + 2).map(({ id, status }) => [id, status])).toEqual([
       [10, 201],
       [11, Event.queued],
@@ -210,13 +210,13 @@ describe('when the slot has another owner', () => {
 test('an event of a claim goes to its socket, and is not taken for an answer', () => {
   const pair = Pair.up();
   const taken = waits(pair, 7, { origin: 44, flags: OpFlag.events, slot: 3 });
-  answers(pair, taken, 201);
+  responses(pair, taken, 201);
   const waiting = waits(pair, 8, waitOf(8));
-  answers(pair, waiting, Event.queued);
+  responses(pair, waiting, Event.queued);
   const told = pair.sender.told.length;
   for (const event of [Event.expired, Event.forced, Event.sessionEnded, Event.contended]) {
     // The id of an event is a connection, even if a forward has the same id.
-    for (const origin of [44, waiting.id, 0]) pair.owner.answer(taken.socket, [origin], event);
+    for (const origin of [44, waiting.id, 0]) pair.owner.respond(taken.socket, [origin], event);
   }
   pair.run();
   const heard = pair.sender.told.slice(told);
@@ -224,7 +224,7 @@ test('an event of a claim goes to its socket, and is not taken for an answer', (
   for (const { id } of heard) expect(id).toBe(NO_FORWARD);
   expect(new Set(heard.map(({ connection }) => connection))).toEqual(new Set([44, waiting.id, 0]));
   expect([openAt(pair), pair.sender.done]).toEqual([0, [3, 0]]);
-  answers(pair, waiting, 201);
+  responses(pair, waiting, 201);
   expect(pair.sender.told.at(-1)).toMatchObject({ connection: 3, id: 8, status: 201 });
 });
 
@@ -274,7 +274,7 @@ test('each forward gets one final answer and is done once, whatever happens', ()
           if (taken === undefined) continue;
           const isFinal = what === 9 || !taken.op.isWaitOrWatch;
           if (isFinal) open.splice(open.indexOf(taken), 1);
-          pair.owner.answer(taken.socket, [taken.id], isFinal ? 200 : Event.changed);
+          pair.owner.respond(taken.socket, [taken.id], isFinal ? 200 : Event.changed);
         }
       }
       pair.run();

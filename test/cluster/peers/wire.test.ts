@@ -81,7 +81,7 @@ test('a link connects, carries frames of all sizes both ways, and connects again
   );
   const [{ socket, term }] = owner.taken;
   expect(term).toBe(TERM);
-  owner.answer(
+  owner.respond(
     socket,
     owner.taken.map(({ id }) => id),
   );

@@ -31,7 +31,7 @@ describe('forwarding', () => {
     expect(ids(rig.forwarded)).toEqual([1, 2]);
   });
 
-  test('a lane of this process is preferred, but gets no op while forwards of the slot are in flight', async () => {
+  test('a worker of this process is preferred, but gets no op while forwards of the slot are in flight', async () => {
     rig.terms(termOf(FOREIGN, 'other'));
     const slot = rig.submit('a', 1);
     rig.give(slot, FOREIGN);
@@ -76,7 +76,7 @@ describe('forwarding', () => {
     expect(ids(rig.forwarded)).toEqual([1, 2]);
     rig.link = 'full';
     rig.submit('a', 3);
-    expect(rig.refused).toEqual([{ connection: 5, id: 3, code: 'overloaded' }]);
+    expect(rig.rejected).toEqual([{ connection: 5, id: 3, code: 'overloaded' }]);
   });
 
   test('refused ops are sent again first, after a delay, when all of them are back', () => {
@@ -103,10 +103,10 @@ describe('forwarding', () => {
     rig.terms(termOf(FOREIGN, 'other'));
     const slot = rig.submit('a', 1);
     rig.give(slot, FOREIGN);
-    const refuse = (): void => rig.routing.returned(Object.assign(opOf('a', 1), { slot }));
+    const reject = (): void => rig.routing.returned(Object.assign(opOf('a', 1), { slot }));
     let asked = 1;
     for (const waitMs of [20, 40, 80, 160, 320, 500, 500]) {
-      refuse();
+      reject();
       rig.clock.advance(waitMs - 1);
       expect(rig.forwarded.length).toBe(asked);
       rig.clock.advance(1);
@@ -114,7 +114,7 @@ describe('forwarding', () => {
     }
     rig.routing.forwardDone(slot);
     rig.submit('a', 1);
-    refuse();
+    reject();
     rig.clock.advance(20);
     expect(rig.forwarded.length).toBe(asked + 2);
   });
@@ -155,17 +155,17 @@ describe('forwarding', () => {
 
   test('a page of a listing is not sent again', () => {
     rig.routing.returned(Object.assign(opOf('', 3), { kind: Kind.list, slot: 0 }));
-    expect(rig.refused).toEqual([{ connection: 5, id: 3, code: 'moving' }]);
+    expect(rig.rejected).toEqual([{ connection: 5, id: 3, code: 'moving' }]);
   });
 });
 
 describe('an op that another process forwarded here', () => {
-  test('is taken if a lane serves the slot under the term that it names', async () => {
+  test('is taken if a worker serves the slot under the term that it names', async () => {
     rig.own(1, ALL, 's0', MINE);
     expect(rig.submitForwarded(9, 1, MINE)).toBe(true);
     expect(rig.submitForwarded(9, 2, FOREIGN)).toBe(false);
     await turn();
-    expect(rig.sent.map(({ lane, id, slot }) => [lane, id, slot])).toEqual([[1, 1, 9]]);
+    expect(rig.sent.map(({ worker, id, slot }) => [worker, id, slot])).toEqual([[1, 1, 9]]);
     expect(rig.submitForwarded(SLOTS, 3, MINE)).toBe(false);
   });
 
@@ -180,10 +180,10 @@ describe('an op that another process forwarded here', () => {
     rig.own(0, Uint16Array.of(9), 's0', MINE);
     await turn();
     expect(ids(rig.sent)).toEqual([2]);
-    expect([rig.forwarded, rig.refusedAsNotOwner, rig.refused]).toEqual([[], [], []]);
+    expect([rig.forwarded, rig.rejectedAsNotOwner, rig.rejected]).toEqual([[], [], []]);
   });
 
-  test('is returned in order when the slot moves to another process, also from a lane', async () => {
+  test('is returned in order when the slot moves to another process, also from a worker', async () => {
     rig.terms(termOf(MINE, 'me'), termOf(FOREIGN, 'other'));
     rig.own(0, Uint16Array.of(9), 's0', MINE);
     rig.submitForwarded(9, 1, MINE);
@@ -194,14 +194,14 @@ describe('an op that another process forwarded here', () => {
     expect(rig.submitForwarded(9, 3, MINE)).toBe(true);
     const guest = { slot: 9, connection: 77, flags: OpFlag.forwarded };
     rig.bounce(Object.assign(opOf('abc', 1), guest), Object.assign(opOf('abc', 2), guest));
-    expect(rig.refusedAsNotOwner).toEqual([]);
+    expect(rig.rejectedAsNotOwner).toEqual([]);
     rig.settle(0, lost);
-    expect(ids(rig.refusedAsNotOwner)).toEqual([1, 2, 3]);
+    expect(ids(rig.rejectedAsNotOwner)).toEqual([1, 2, 3]);
     expect(rig.submitForwarded(9, 4, MINE)).toBe(false);
     rig.give(9, MINE);
     expect(rig.submitForwarded(9, 5, MINE)).toBe(true);
     rig.terms(termOf(FOREIGN, 'other'));
-    expect(ids(rig.refusedAsNotOwner)).toEqual([1, 2, 3, 5]);
+    expect(ids(rig.rejectedAsNotOwner)).toEqual([1, 2, 3, 5]);
     expect(rig.forwarded).toEqual([]);
   });
 
@@ -230,27 +230,27 @@ describe('an op that another process forwarded here', () => {
     rig.own(0, Uint16Array.of(9), 's0', later);
     rig.submitForwarded(9, 3, later);
     rig.bounce(Object.assign(opOf('abc', 1), guest));
-    expect(rig.refusedAsNotOwner).toEqual([]);
+    expect(rig.rejectedAsNotOwner).toEqual([]);
     rig.settle(0, lost);
-    expect(ids(rig.refusedAsNotOwner)).toEqual([1, 2, 3]);
+    expect(ids(rig.rejectedAsNotOwner)).toEqual([1, 2, 3]);
     expect(rig.submitForwarded(9, 4, MINE)).toBe(false);
     expect(rig.submitForwarded(9, 5, later)).toBe(true);
     await turn();
     expect(ids(rig.sent)).toEqual([1, 5]);
   });
 
-  test('keeps its place when the next lane loses the slot before it could serve it', async () => {
+  test('keeps its place when the next worker loses the slot before it could serve it', async () => {
     const later = 'bbbbbbbbbbbbbbbb';
     rig.terms(termOf(MINE, 'me'), termOf(later, 'me'));
     rig.own(1, Uint16Array.of(9), 's0', MINE);
     rig.submitForwarded(9, 1, MINE);
-    // Lane 1 has lost the slot, and announces that later.
+    // Worker 1 has lost the slot, and announces that later.
     rig.own(0, Uint16Array.of(9), 's0', later);
     rig.submitForwarded(9, 2, MINE);
     rig.lose(0, Uint16Array.of(9), 's0', true, later);
     await turn();
-    expect(rig.refusedAsNotOwner).toEqual([]);
-    expect(rig.sent.map(({ lane, id }) => [lane, id])).toEqual([
+    expect(rig.rejectedAsNotOwner).toEqual([]);
+    expect(rig.sent.map(({ worker, id }) => [worker, id])).toEqual([
       [1, 1],
       [1, 2],
     ]);
@@ -262,11 +262,11 @@ describe('an op that another process forwarded here', () => {
     rig.give(9, MINE);
     rig.submitForwarded(9, 1, MINE);
     rig.own(0, Uint16Array.of(9), 's0', later);
-    expect(ids(rig.refusedAsNotOwner)).toEqual([1]);
+    expect(ids(rig.rejectedAsNotOwner)).toEqual([1]);
     rig.give(8, MINE);
     rig.submitForwarded(8, 2, MINE);
     rig.terms(termOf(later, 'me'));
-    expect(ids(rig.refusedAsNotOwner)).toEqual([1, 2]);
+    expect(ids(rig.rejectedAsNotOwner)).toEqual([1, 2]);
     await turn();
     expect(rig.sent).toEqual([]);
   });
@@ -278,25 +278,25 @@ describe('an op that another process forwarded here', () => {
     rig.submitForwarded(9, 2, MINE, 100);
     rig.submitForwarded(9, 3, MINE, 700);
     rig.routing.sweep(TIMEOUT_MS + 101);
-    expect(rig.refused).toEqual([{ connection: 77, id: 2, code: 'moving' }]);
+    expect(rig.rejected).toEqual([{ connection: 77, id: 2, code: 'moving' }]);
     rig.routing.sweep(TIMEOUT_MS + 601);
-    expect(ids(rig.refused)).toEqual([2, 1]);
+    expect(ids(rig.rejected)).toEqual([2, 1]);
   });
 
   test('is refused when this process is about to stop', async () => {
     rig.terms(termOf(MINE, 'me'));
     rig.give(9, MINE);
     rig.submitForwarded(9, 1, MINE);
-    rig.routing.refuseForwarded();
-    expect(ids(rig.refusedAsNotOwner)).toEqual([1]);
+    rig.routing.rejectForwarded();
+    expect(ids(rig.rejectedAsNotOwner)).toEqual([1]);
     rig.own(0, ALL, 's0', MINE);
     expect(rig.submitForwarded(9, 2, MINE)).toBe(false);
   });
 
-  test('is refused at once after the drain, when no lane is left to send ops back', () => {
+  test('is refused at once after the drain, when no worker is left to send ops back', () => {
     rig.terms(termOf(MINE, 'me'));
     rig.own(0, ALL, 's0', MINE);
-    rig.routing.refuseForwarded();
+    rig.routing.rejectForwarded();
     rig.routing.drained();
     rig.lose(0, ALL, 's0', false);
     expect(rig.submitForwarded(9, 1, MINE)).toBe(false);
@@ -304,13 +304,13 @@ describe('an op that another process forwarded here', () => {
     expect(rig.routing.submitForwarded(list, MINE)).toBe(false);
   });
 
-  test('a page of a listing goes to the lane of the term that it names', async () => {
-    rig.terms({ ...termOf(MINE, 'me'), lane: 2 });
+  test('a page of a listing goes to the worker of the term that it names', async () => {
+    rig.terms({ ...termOf(MINE, 'me'), worker: 2 });
     const list = Object.assign(opOf('', 1), { kind: Kind.list, slot: 0, connection: 77, hash: 4_711 });
     expect(rig.routing.submitForwarded(list, FOREIGN)).toBe(false);
     expect(rig.routing.submitForwarded(list, MINE)).toBe(true);
     expect(list.hash).toBe(0);
     await turn();
-    expect(rig.sent.map(({ lane, id }) => [lane, id])).toEqual([[2, 1]]);
+    expect(rig.sent.map(({ worker, id }) => [worker, id])).toEqual([[2, 1]]);
   });
 });

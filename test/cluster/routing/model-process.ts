@@ -1,20 +1,20 @@
 /**
- * A process with the real routing, and with models of lanes and links. Every
+ * A process with the real routing, and with models of workers and links. Every
  * message waits in a queue until the test delivers it.
  *
- * The models do what routing relies on. A lane sends ops back by the value of
+ * The models do what routing relies on. A worker sends ops back by the value of
  * `seen`, and reports when it has sent back all of them (worker/loop.ts). A link
  * keeps the order, and its receiving end refuses ops that would overtake a refused
  * one (api/sockets/peer-socket.ts).
  */
-import { Collector, type LaneGate } from '../../../src/worker/pool/collector.ts';
+import { Collector, type WorkerGate } from '../../../src/worker/pool/collector.ts';
 import type { Forwarder } from '../../../src/cluster/routing/forwarding/forwarder.ts';
-import type { Refuser } from '../../../src/cluster/routing/rejecter.ts';
+import type { Rejecter } from '../../../src/cluster/routing/rejecter.ts';
 import { Routing } from '../../../src/cluster/routing/routing.ts';
 import type { Clock } from '../../../src/platform/clock.ts';
 import type { ErrorCode } from '../../../src/platform/errors.ts';
 import { Buffers } from '../../../src/worker/channel/buffers.ts';
-import type { LaneMessage, TermInfo } from '../../../src/worker/channel/messages.ts';
+import type { WorkerMessage, TermInfo } from '../../../src/worker/channel/messages.ts';
 import { BatchBytes, readRecord, recordBytes, writeRecord } from '../../../src/worker/channel/op-record.ts';
 import { Kind, Op, OpFlag } from '../../../src/platform/op.ts';
 import { hashBytes, slotOf } from '../../../src/storage/slots/hash.ts';
@@ -23,7 +23,7 @@ export const SLOTS = 4;
 export const TIMEOUT_MS = 1_000;
 /** The number of the client's connection. */
 export const CLIENT = 1;
-const LANES = 2;
+const WORKERS = 2;
 export const SHARD = 's0';
 
 const HASH_KEY = { k0: 1, k1: 2 };
@@ -46,7 +46,7 @@ export interface Asked {
   readonly process: number;
   readonly id: number;
   readonly slot: number;
-  readonly answers: string[];
+  readonly responses: string[];
 }
 
 /** The part of the world that a process uses. */
@@ -74,22 +74,22 @@ function batchOf(ops: readonly Op[]): BatchBytes {
   return batch;
 }
 
-export class ModelLane {
+export class ModelWorker {
   term: string;
-  /** By slot: the announcement with which the lane took it. */
+  /** By slot: the announcement with which the worker took it. */
   readonly ownedSlots = new Map<number, number>();
   readonly inbox: { ops: Op[]; seen: number; taken: () => void }[] = [];
-  readonly outbox: (LaneMessage | { kind: 'done'; ops: Op[] })[] = [];
-  /** Ops that the lane has taken and not decided yet. */
+  readonly outbox: (WorkerMessage | { kind: 'done'; ops: Op[] })[] = [];
+  /** Ops that the worker has taken and not decided yet. */
   undecided: Op[] = [];
   readonly process: ModelProcess;
-  readonly lane: number;
+  readonly worker: number;
   private announcements = 0;
   private unsettled: number[] = [];
 
-  constructor(process: ModelProcess, lane: number) {
+  constructor(process: ModelProcess, worker: number) {
     this.process = process;
-    this.lane = lane;
+    this.worker = worker;
     this.term = process.world.newTerm();
   }
 
@@ -144,7 +144,7 @@ export class ModelLane {
 interface Forward {
   readonly term: string;
   readonly op: Op;
-  readonly seenRefusals: number;
+  readonly seenRejections: number;
 }
 
 /** One connection from a process to another; a broken one is never used again. */
@@ -155,9 +155,9 @@ export class ModelLink {
   readonly back: { forward: Op; outcome: string }[] = [];
   /** By forward id: the ops whose answer the sender waits for. */
   readonly inFlight = new Map<number, Op>();
-  seenRefusals = 0;
-  refusals = 0;
-  readonly refused = new Map<number, number>();
+  seenRejections = 0;
+  rejections = 0;
+  readonly rejected = new Map<number, number>();
   readonly from: ModelProcess;
   readonly to: ModelProcess;
   readonly connection: number;
@@ -171,27 +171,27 @@ export class ModelLink {
   arrive(): void {
     const forward = this.wire.shift();
     if (forward === undefined) return;
-    const { op, term, seenRefusals } = forward;
+    const { op, term, seenRejections } = forward;
     op.connection = this.connection;
-    const overtakes = (this.refused.get(op.slot) ?? 0) > seenRefusals;
+    const overtakes = (this.rejected.get(op.slot) ?? 0) > seenRejections;
     if (overtakes || !this.to.routing.submitForwarded(op, term)) this.notOwner(op);
   }
 
   notOwner(op: Op): void {
-    this.refused.set(op.slot, ++this.refusals);
+    this.rejected.set(op.slot, ++this.rejections);
     this.back.push({ forward: copyOf(op), outcome: 'not_owner' });
   }
 
-  answerArrives(): void {
-    const answer = this.back.shift();
-    if (answer === undefined) return;
-    const { forward, outcome } = answer;
-    if (outcome === 'not_owner') this.seenRefusals++;
+  responseArrives(): void {
+    const response = this.back.shift();
+    if (response === undefined) return;
+    const { forward, outcome } = response;
+    if (outcome === 'not_owner') this.seenRejections++;
     const original = this.inFlight.get(forward.id);
     if (original === undefined) return;
     this.inFlight.delete(forward.id);
     if (outcome !== 'not_owner') {
-      this.from.answer(original.id, outcome);
+      this.from.respond(original.id, outcome);
       return this.from.routing.forwardDone(original.slot);
     }
     forward.connection = original.connection;
@@ -212,31 +212,31 @@ export class ModelLink {
     for (const [id, op] of this.inFlight) {
       if (!which(op)) continue;
       this.inFlight.delete(id);
-      this.from.answer(op.id, 'unknown');
+      this.from.respond(op.id, 'unknown');
       this.from.routing.forwardDone(op.slot);
     }
   }
 }
 
-export class ModelProcess implements LaneGate, Forwarder, Refuser {
+export class ModelProcess implements WorkerGate, Forwarder, Rejecter {
   readonly world: ModelHost;
   readonly number: number;
   readonly name: string;
-  readonly lanes: ModelLane[];
+  readonly workers: ModelWorker[];
   readonly routing: Routing;
   /** By process: the open link to it. */
   readonly links = new Map<number, ModelLink>();
   readonly inbound = new Map<number, ModelLink>();
-  /** Changes of the map that lane 0 of this process has not seen yet. */
-  readonly watch: LaneMessage[] = [];
+  /** Changes of the map that worker 0 of this process has not seen yet. */
+  readonly watch: WorkerMessage[] = [];
   readonly asked = new Map<number, Asked>();
 
   constructor(world: ModelHost, number: number) {
     this.world = world;
     this.number = number;
     this.name = `p${number}`;
-    this.lanes = Array.from({ length: LANES }, (_, lane) => new ModelLane(this, lane));
-    this.routing = new Routing(new Collector(LANES, this, new Buffers()), {
+    this.workers = Array.from({ length: WORKERS }, (_, worker) => new ModelWorker(this, worker));
+    this.routing = new Routing(new Collector(WORKERS, this, new Buffers()), {
       slots: SLOTS,
       hashKey: HASH_KEY,
       shards: [SHARD],
@@ -244,13 +244,13 @@ export class ModelProcess implements LaneGate, Forwarder, Refuser {
       process: this.name,
       clock: world.clock,
     });
-    this.routing.answerWith(this);
+    this.routing.respondWith(this);
     this.routing.forwardTo(this);
   }
 
   ask(slot: number): void {
     const id = this.world.nextId++;
-    const asked: Asked = { process: this.number, id, slot, answers: [] };
+    const asked: Asked = { process: this.number, id, slot, responses: [] };
     this.asked.set(id, asked);
     this.world.asked.push(asked);
     const op = new Op();
@@ -265,7 +265,7 @@ export class ModelProcess implements LaneGate, Forwarder, Refuser {
     this.routing.submit(op);
   }
 
-  send(lane: number, buffer: ArrayBuffer, length: number, seen: number, taken: () => void): void {
+  send(worker: number, buffer: ArrayBuffer, length: number, seen: number, taken: () => void): void {
     const ops: Op[] = [];
     const batch = new BatchBytes(buffer, length);
     const op = new Op();
@@ -273,11 +273,11 @@ export class ModelProcess implements LaneGate, Forwarder, Refuser {
       at = readRecord(batch, at, op);
       ops.push(copyOf(op));
     }
-    this.lanes[lane].inbox.push({ ops, seen, taken });
+    this.workers[worker].inbox.push({ ops, seen, taken });
   }
 
   connectionClosed(): void {
-    // The model lanes have no waits or watches.
+    // The model workers have no waits or watches.
   }
 
   forward(term: TermInfo, op: Op): 'taken' | 'noLink' {
@@ -286,7 +286,7 @@ export class ModelProcess implements LaneGate, Forwarder, Refuser {
     const sent = copyOf(op);
     sent.id = this.world.nextId++;
     link.inFlight.set(sent.id, copyOf(op));
-    link.wire.push({ term: term.id, op: sent, seenRefusals: link.seenRefusals });
+    link.wire.push({ term: term.id, op: sent, seenRejections: link.seenRejections });
     return 'taken';
   }
 
@@ -298,14 +298,14 @@ export class ModelProcess implements LaneGate, Forwarder, Refuser {
     // The model client has no waits or watches.
   }
 
-  refuse(connection: number, id: number, code: ErrorCode): void {
-    if (connection === CLIENT) return this.answer(id, code);
+  reject(connection: number, id: number, code: ErrorCode): void {
+    if (connection === CLIENT) return this.respond(id, code);
     const forward = new Op();
     forward.id = id;
-    this.answerForward(connection, forward, code);
+    this.respondToForward(connection, forward, code);
   }
 
-  private answerForward(connection: number, forward: Op, outcome: string): void {
+  private respondToForward(connection: number, forward: Op, outcome: string): void {
     const link = this.inbound.get(connection);
     if (link?.up === true) link.back.push({ forward, outcome });
   }
@@ -320,18 +320,18 @@ export class ModelProcess implements LaneGate, Forwarder, Refuser {
     return false;
   }
 
-  answer(id: number, outcome: string): void {
-    this.asked.get(id)?.answers.push(outcome);
+  respond(id: number, outcome: string): void {
+    this.asked.get(id)?.responses.push(outcome);
   }
 
-  hear(lane: number): void {
-    const message = this.lanes[lane].outbox.shift();
+  hear(worker: number): void {
+    const message = this.workers[worker].outbox.shift();
     switch (message?.kind) {
       case 'owned':
       case 'lost':
-        return this.routing.laneOwnership(lane, message);
+        return this.routing.workerOwnership(worker, message);
       case 'returnsDone':
-        return this.routing.returnsDone(lane, message);
+        return this.routing.returnsDone(worker, message);
       case 'terms':
         return this.routing.terms(message);
       case 'owners':
@@ -340,16 +340,16 @@ export class ModelProcess implements LaneGate, Forwarder, Refuser {
         return this.routing.bounced(message.buffer, message.length, this.world.clock.now());
       case 'done':
         for (const op of message.ops) {
-          if (op.connection === CLIENT) this.answer(op.id, 'ok');
-          else this.answerForward(op.connection, op, 'ok');
+          if (op.connection === CLIENT) this.respond(op.id, 'ok');
+          else this.respondToForward(op.connection, op, 'ok');
         }
     }
   }
 
-  /** Lane 0 reports the next change of the map. */
+  /** Worker 0 reports the next change of the map. */
   look(): void {
     const seen = this.watch.shift();
-    if (seen !== undefined) this.lanes[0].outbox.push(seen);
+    if (seen !== undefined) this.workers[0].outbox.push(seen);
   }
 
   sweep(): void {

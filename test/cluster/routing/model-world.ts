@@ -9,7 +9,7 @@ import {
   type Asked,
   CLIENT,
   type ModelHost,
-  type ModelLane,
+  type ModelWorker,
   ModelLink,
   ModelProcess,
   SHARD,
@@ -38,8 +38,8 @@ export class World implements ModelHost {
     this.tellTerms();
   }
 
-  get lanes(): ModelLane[] {
-    return this.processes.flatMap(({ lanes }) => lanes);
+  get workers(): ModelWorker[] {
+    return this.processes.flatMap(({ workers }) => workers);
   }
 
   get allLinks(): ModelLink[] {
@@ -56,22 +56,22 @@ export class World implements ModelHost {
 
   // ---- changes of slots
 
-  laneOf(term: string | undefined): ModelLane | undefined {
-    return this.lanes.find((lane) => lane.term === term);
+  workerOf(term: string | undefined): ModelWorker | undefined {
+    return this.workers.find((worker) => worker.term === term);
   }
 
   claim(slot: number): void {
     const record = this.slots[slot];
-    const heir = this.laneOf(record.next);
-    if (record.owner !== undefined || heir === undefined) return;
-    record.owner = heir.term;
+    const successor = this.workerOf(record.next);
+    if (record.owner !== undefined || successor === undefined) return;
+    record.owner = successor.term;
     record.next = undefined;
-    heir.adopt(slot);
+    successor.adopt(slot);
   }
 
-  handOver(slot: number, to: ModelLane): void {
+  handOver(slot: number, to: ModelWorker): void {
     const record = this.slots[slot];
-    const owner = this.laneOf(record.owner);
+    const owner = this.workerOf(record.owner);
     if (owner === undefined || owner === to) return;
     owner.lose([slot]);
     record.owner = undefined;
@@ -79,19 +79,19 @@ export class World implements ModelHost {
     this.tellOwner(slot, to.term);
   }
 
-  /** The lane takes a slot whose owner has ended. */
-  takeOver(slot: number, by: ModelLane): void {
+  /** The worker takes a slot whose owner has ended. */
+  takeOver(slot: number, by: ModelWorker): void {
     const record = this.slots[slot];
-    if (this.laneOf(record.owner ?? record.next) !== undefined) return;
+    if (this.workerOf(record.owner ?? record.next) !== undefined) return;
     record.owner = by.term;
     record.next = undefined;
     this.tellOwner(slot, by.term);
     by.adopt(slot);
   }
 
-  endTerm(lane: ModelLane): void {
-    lane.lose([...lane.ownedSlots.keys()]);
-    lane.term = this.newTerm();
+  endTerm(worker: ModelWorker): void {
+    worker.lose([...worker.ownedSlots.keys()]);
+    worker.term = this.newTerm();
     this.tellTerms();
   }
 
@@ -109,8 +109,8 @@ export class World implements ModelHost {
   }
 
   private tellTerms(): void {
-    const terms = this.lanes.map(({ term, lane, process }) => {
-      return { id: term, process: process.name, address: '', version: '', lane, state: 'serving' } as const;
+    const terms = this.workers.map(({ term, worker, process }) => {
+      return { id: term, process: process.name, address: '', version: '', worker, state: 'serving' } as const;
     });
     for (const { watch } of this.processes) watch.push({ kind: 'terms', shard: SHARD, terms });
   }

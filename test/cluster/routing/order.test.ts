@@ -1,5 +1,5 @@
 /**
- * While slots move between lanes and processes, the requests of a client on one
+ * While slots move between workers and processes, the requests of a client on one
  * lock take effect in order, and each is answered once.
  */
 import { setImmediate as turn } from 'node:timers/promises';
@@ -33,21 +33,21 @@ class Choices {
 
 async function step(world: World, choices: Choices): Promise<void> {
   const process = choices.of(world.processes);
-  const lane = choices.of(process.lanes);
+  const worker = choices.of(process.workers);
   const slot = choices.below(SLOTS);
   const action = choices.below(100);
   if (action < 22) return process.ask(slot);
   if (action < 32) return void (await turn());
-  if (action < 44) return lane.takeBatch();
-  if (action < 52) return lane.decide();
-  if (action < 64) return process.hear(lane.lane);
+  if (action < 44) return worker.takeBatch();
+  if (action < 52) return worker.decide();
+  if (action < 64) return process.hear(worker.worker);
   if (action < 68) return process.look();
   if (action < 76) return choices.of([...process.links.values()])?.arrive();
-  if (action < 84) return choices.of([...process.links.values()])?.answerArrives();
-  if (action < 88) return world.handOver(slot, lane);
+  if (action < 84) return choices.of([...process.links.values()])?.responseArrives();
+  if (action < 88) return world.handOver(slot, worker);
   if (action < 93) return world.claim(slot);
-  if (action < 94) return world.takeOver(slot, lane);
-  if (action < 95) return world.endTerm(lane);
+  if (action < 94) return world.takeOver(slot, worker);
+  if (action < 95) return world.endTerm(worker);
   if (action < 97) return world.connect(process, choices.of(world.processes));
   if (action < 98) return world.disconnect(process, choices.of(world.processes));
   if (action < 99) return world.clock.advance(choices.below(50));
@@ -63,18 +63,18 @@ async function settle(world: World): Promise<void> {
   for (let round = 0; round < 60; round++) {
     for (const [slot] of world.slots.entries()) {
       world.claim(slot);
-      world.takeOver(slot, world.lanes[slot]);
+      world.takeOver(slot, world.workers[slot]);
     }
     for (const process of world.processes) {
       while (process.watch.length > 0) process.look();
-      for (const lane of process.lanes) {
-        while (lane.inbox.length > 0) lane.takeBatch();
-        lane.decide();
-        while (lane.outbox.length > 0) process.hear(lane.lane);
+      for (const worker of process.workers) {
+        while (worker.inbox.length > 0) worker.takeBatch();
+        worker.decide();
+        while (worker.outbox.length > 0) process.hear(worker.worker);
       }
     }
     for (const link of world.allLinks) while (link.wire.length > 0) link.arrive();
-    for (const link of world.allLinks) while (link.back.length > 0) link.answerArrives();
+    for (const link of world.allLinks) while (link.back.length > 0) link.responseArrives();
     await turn();
     world.clock.advance(5);
   }
@@ -83,19 +83,19 @@ async function settle(world: World): Promise<void> {
 function check(world: World): void {
   const effectsOf = new Map<number, number>();
   for (const id of world.effects) effectsOf.set(id, (effectsOf.get(id) ?? 0) + 1);
-  for (const { id, answers } of world.asked) {
-    expect(answers.length, `request ${id}: ${answers.join(' ')}`).toBe(1);
+  for (const { id, responses } of world.asked) {
+    expect(responses.length, `request ${id}: ${responses.join(' ')}`).toBe(1);
     const effects = effectsOf.get(id) ?? 0;
-    if (answers[0] === 'ok') expect(effects).toBe(1);
-    else if (answers[0] === 'unknown') expect(effects).toBeLessThanOrEqual(1);
-    else expect(effects, `request ${id}: ${answers[0]}`).toBe(0);
+    if (responses[0] === 'ok') expect(effects).toBe(1);
+    else if (responses[0] === 'unknown') expect(effects).toBeLessThanOrEqual(1);
+    else expect(effects, `request ${id}: ${responses[0]}`).toBe(0);
   }
   const asked = new Map(world.asked.map((one) => [one.id, one]));
   const last = new Map<string, number>();
   for (const id of world.effects) {
-    const { process, slot, answers } = asked.get(id)!;
+    const { process, slot, responses } = asked.get(id)!;
     // An op that was given up with its link may take effect at any time.
-    if (answers[0] !== 'ok') continue;
+    if (responses[0] !== 'ok') continue;
     const line = `p${process}, slot ${slot}`;
     expect(id, `${line}: after ${last.get(line)} came ${id}`).toBeGreaterThan(last.get(line) ?? 0);
     last.set(line, id);
@@ -106,7 +106,7 @@ function check(world: World): void {
 /** A world in which every slot has an owner and all processes are connected. */
 async function begin(): Promise<World> {
   const world = new World(PROCESSES);
-  for (let slot = 0; slot < SLOTS; slot++) world.takeOver(slot, world.lanes[slot]);
+  for (let slot = 0; slot < SLOTS; slot++) world.takeOver(slot, world.workers[slot]);
   await settle(world);
   return world;
 }
@@ -120,7 +120,8 @@ test('requests on one lock take effect in order, and each is answered exactly on
       for (let i = 0; i < steps; i++) await step(world, choices);
       await settle(world);
       check(world);
-      for (const { answers } of world.asked) outcomes.set(answers[0], (outcomes.get(answers[0]) ?? 0) + 1);
+      for (const { responses } of world.asked)
+        outcomes.set(responses[0], (outcomes.get(responses[0]) ?? 0) + 1);
     }),
     { numRuns: Number(process.env['ORDER_RUNS'] ?? 150) },
   );

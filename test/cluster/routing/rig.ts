@@ -1,4 +1,4 @@
-/** Routing with three lanes and one peer. These only record the ops that they get. */
+/** Routing with three workers and one peer. These only record the ops that they get. */
 import { Collector } from '../../../src/worker/pool/collector.ts';
 import { Routing } from '../../../src/cluster/routing/routing.ts';
 import { Buffers } from '../../../src/worker/channel/buffers.ts';
@@ -34,19 +34,19 @@ export function opOf(key: string, id: number, receivedAt = 0): Op {
 }
 
 export function termOf(id: string, process: string): TermInfo {
-  return { id, process, address: '', version: '', lane: 0, state: 'serving' };
+  return { id, process, address: '', version: '', worker: 0, state: 'serving' };
 }
 
 export class Rig {
   readonly clock = new ModelClock();
-  readonly sent: (Seen & { lane: number; key: string })[] = [];
-  readonly refused: { connection: number; id: number; code: string }[] = [];
-  readonly refusedAsNotOwner: Seen[] = [];
+  readonly sent: (Seen & { worker: number; key: string })[] = [];
+  readonly rejected: { connection: number; id: number; code: string }[] = [];
+  readonly rejectedAsNotOwner: Seen[] = [];
   /** Ids of waits that their client cancelled. */
   readonly cancelled = new Set<number>();
   readonly forwarded: (Seen & { term: string; receivedAt: number })[] = [];
   readonly abandoned: { process: string; slots: number[] }[] = [];
-  /** Closed connections that the lanes were told of, and the ops that the lanes had got before. */
+  /** Closed connections that the workers were told of, and the ops that the workers had got before. */
   readonly gone: { connection: number; behind: number[] }[] = [];
   readonly ended: { process: string; slots: number[] }[] = [];
   link: 'taken' | 'noLink' | 'full' = 'taken';
@@ -56,9 +56,9 @@ export class Rig {
   constructor() {
     const gate = {
       connectionClosed: (connection: number) => void this.gone.push({ connection, behind: ids(this.sent) }),
-      send: (lane: number, buffer: ArrayBuffer, length: number, _seen: number, taken: () => void) => {
+      send: (worker: number, buffer: ArrayBuffer, length: number, _seen: number, taken: () => void) => {
         taken();
-        this.keep(lane, new BatchBytes(buffer, length));
+        this.keep(worker, new BatchBytes(buffer, length));
       },
     };
     this.routing = new Routing(new Collector(3, gate, new Buffers()), {
@@ -69,9 +69,9 @@ export class Rig {
       process: 'me',
       clock: this.clock,
     });
-    this.routing.answerWith({
-      refuse: (connection, id, code) => void this.refused.push({ connection, id, code }),
-      notOwner: ({ id, slot }) => void this.refusedAsNotOwner.push({ id, slot }),
+    this.routing.respondWith({
+      reject: (connection, id, code) => void this.rejected.push({ connection, id, code }),
+      notOwner: ({ id, slot }) => void this.rejectedAsNotOwner.push({ id, slot }),
       isCancelled: (_, id) => this.cancelled.has(id),
     });
     this.routing.forwardTo({
@@ -96,21 +96,21 @@ export class Rig {
     return this.routing.submitForwarded(op, term);
   }
 
-  own(lane: number, slots: Uint16Array, shard = 's0', term = MINE): void {
-    const announcement = ++this.announcements[lane];
-    this.routing.laneOwnership(lane, { kind: 'owned', announcement, shard, term, slots });
+  own(worker: number, slots: Uint16Array, shard = 's0', term = MINE): void {
+    const announcement = ++this.announcements[worker];
+    this.routing.workerOwnership(worker, { kind: 'owned', announcement, shard, term, slots });
   }
 
-  /** Returns the announcement. The lane has sent back all ops at once, unless `settles` is false. */
-  lose(lane: number, slots: Uint16Array, shard = 's0', settles = true, term = MINE): number {
-    const announcement = ++this.announcements[lane];
-    this.routing.laneOwnership(lane, { kind: 'lost', announcement, shard, term, slots });
-    if (settles) this.settle(lane, announcement);
+  /** Returns the announcement. The worker has sent back all ops at once, unless `settles` is false. */
+  lose(worker: number, slots: Uint16Array, shard = 's0', settles = true, term = MINE): number {
+    const announcement = ++this.announcements[worker];
+    this.routing.workerOwnership(worker, { kind: 'lost', announcement, shard, term, slots });
+    if (settles) this.settle(worker, announcement);
     return announcement;
   }
 
-  settle(lane: number, announcement: number): void {
-    this.routing.returnsDone(lane, { kind: 'returnsDone', announcement });
+  settle(worker: number, announcement: number): void {
+    this.routing.returnsDone(worker, { kind: 'returnsDone', announcement });
   }
 
   bounce(...ops: Op[]): void {
@@ -130,12 +130,12 @@ export class Rig {
     this.routing.owners({ kind: 'owners', shard: 's0', ...place, owners, terms: owner });
   }
 
-  private keep(lane: number, batch: BatchBytes): void {
+  private keep(worker: number, batch: BatchBytes): void {
     const op = new Op();
     for (let at = 0; at < batch.length;) {
       at = readRecord(batch, at, op);
       const key = Buffer.from(op.bytes.slice(op.keyAt, op.keyAt + op.keyLength)).toString();
-      this.sent.push({ lane, id: op.id, slot: op.slot, key });
+      this.sent.push({ worker, id: op.id, slot: op.slot, key });
     }
   }
 }

@@ -10,14 +10,14 @@ beforeEach(() => {
   rig = new Rig();
 });
 
-test('an op goes to the lane that owns its slot', async () => {
+test('an op goes to the worker that owns its slot', async () => {
   rig.own(0, ALL.subarray(0, 2_048));
   rig.own(2, ALL.subarray(2_048), 's1');
   for (let id = 0; id < 200; id++) rig.submit(`lock-${id}`, id);
   await turn();
   expect(rig.sent.length).toBe(200);
-  expect(new Set(rig.sent.map(({ lane }) => lane))).toEqual(new Set([0, 2]));
-  for (const { lane, slot } of rig.sent) expect(lane).toBe(slot < 2_048 ? 0 : 2);
+  expect(new Set(rig.sent.map(({ worker }) => worker))).toEqual(new Set([0, 2]));
+  for (const { worker, slot } of rig.sent) expect(worker).toBe(slot < 2_048 ? 0 : 2);
 });
 
 test('names with the same tag share a slot', async () => {
@@ -49,23 +49,23 @@ test('ops wait while their slot has no owner, and are sent in order when it has 
     }),
     { numRuns: 30 },
   );
-  expect(rig.refused).toEqual([]);
+  expect(rig.rejected).toEqual([]);
 });
 
-test('an op that waited for its whole time-out is refused with `moving`, newer ones stay', async () => {
+test('an op that waited for its whole timeout is refused with `moving`, newer ones stay', async () => {
   rig.submit('old', 1, 0);
   rig.submit('old', 2, 500);
   rig.routing.sweep(TIMEOUT_MS);
-  expect(rig.refused).toEqual([]);
+  expect(rig.rejected).toEqual([]);
   rig.routing.sweep(TIMEOUT_MS + 1);
-  expect(rig.refused).toEqual([{ connection: 5, id: 1, code: 'moving' }]);
+  expect(rig.rejected).toEqual([{ connection: 5, id: 1, code: 'moving' }]);
   rig.own(1, ALL);
   await turn();
-  expect(rig.sent.map(({ lane, id }) => [lane, id])).toEqual([[1, 2]]);
+  expect(rig.sent.map(({ worker, id }) => [worker, id])).toEqual([[1, 2]]);
 });
 
 test('an op that found no owner gets `shard_unavailable` if its shard is down', () => {
-  const codes = (): string[] => rig.refused.splice(0).map(({ code }) => code);
+  const codes = (): string[] => rig.rejected.splice(0).map(({ code }) => code);
   const wait = (): string[] => {
     rig.submit('a', 1, 0);
     rig.routing.sweep(TIMEOUT_MS + 1);
@@ -85,13 +85,13 @@ test('an op that found no owner gets `shard_unavailable` if its shard is down', 
 
 test('ops over the limit of waiting ops are refused with `overloaded` at once', () => {
   for (let id = 0; id < LIMITS.waitingOpsMax + 2; id++) rig.submit('a', id);
-  expect(rig.refused).toEqual([
+  expect(rig.rejected).toEqual([
     { connection: 5, id: LIMITS.waitingOpsMax, code: 'overloaded' },
     { connection: 5, id: LIMITS.waitingOpsMax + 1, code: 'overloaded' },
   ]);
 });
 
-test('a slot stays with its new lane when the previous lane announces its loss late', async () => {
+test('a slot stays with its new worker when the previous worker announces its loss late', async () => {
   rig.own(0, ALL);
   rig.own(1, ALL);
   rig.submit('a', 1);
@@ -101,7 +101,7 @@ test('a slot stays with its new lane when the previous lane announces its loss l
   expect(rig.routing.ownedCount).toBe(SLOTS);
   rig.submit('a', 2);
   await turn();
-  expect(rig.sent.map(({ lane, id }) => [lane, id])).toEqual([
+  expect(rig.sent.map(({ worker, id }) => [worker, id])).toEqual([
     [1, 1],
     [1, 2],
   ]);
@@ -109,19 +109,19 @@ test('a slot stays with its new lane when the previous lane announces its loss l
   expect(rig.routing.ownedCount).toBe(0);
 });
 
-test('ops that a lane sends back are routed again, unless they are too old', async () => {
+test('ops that a worker sends back are routed again, unless they are too old', async () => {
   rig.clock.advance(TIMEOUT_MS);
   rig.bounce(
     Object.assign(opOf('abc', 0, 0), { slot: 17 }),
     Object.assign(opOf('abc', 1, 900), { slot: 17 }),
   );
-  expect(rig.refused).toEqual([{ connection: 5, id: 0, code: 'moving' }]);
+  expect(rig.rejected).toEqual([{ connection: 5, id: 0, code: 'moving' }]);
   rig.own(2, ALL);
   await turn();
-  expect(rig.sent).toEqual([{ lane: 2, id: 1, slot: 17, key: 'abc' }]);
+  expect(rig.sent).toEqual([{ worker: 2, id: 1, slot: 17, key: 'abc' }]);
 });
 
-test('new ops of a slot wait until the lane that lost it has sent back all older ones, which go first', async () => {
+test('new ops of a slot wait until the worker that lost it has sent back all older ones, which go first', async () => {
   rig.own(0, ALL);
   const slot = rig.submit('a', 1);
   await turn();
@@ -141,7 +141,9 @@ test('new ops of a slot wait until the lane that lost it has sent back all older
   rig.settle(0, lost);
   rig.submit('a', 5);
   await turn();
-  expect(rig.sent.slice(1).map(({ lane, id }) => [lane, id])).toEqual([1, 2, 3, 4, 5].map((id) => [1, id]));
+  expect(rig.sent.slice(1).map(({ worker, id }) => [worker, id])).toEqual(
+    [1, 2, 3, 4, 5].map((id) => [1, id]),
+  );
   expect(rig.forwarded).toEqual([]);
 });
 
@@ -164,7 +166,7 @@ test('a slot that ops wait for is reported after a delay, and again when no op w
   expect(told).toEqual([[other], []]);
 });
 
-test('shares() counts the slots of each lane and each term', () => {
+test('shares() counts the slots of each worker and each term', () => {
   rig.own(0, ALL.subarray(0, 10));
   rig.own(2, ALL.subarray(10, 15), 's1');
   rig.terms(termOf(FOREIGN, 'other'));
@@ -173,7 +175,7 @@ test('shares() counts the slots of each lane and each term', () => {
   rig.give(21, 'a term that is not known yet');
   const shares = rig.routing
     .shares()
-    .map(({ shard, lane, here, slots, term }) => [shard, lane, here, slots, term?.id]);
+    .map(({ shard, worker, here, slots, term }) => [shard, worker, here, slots, term?.id]);
   expect(shares).toEqual([
     [0, 0, true, 10, undefined],
     [0, 0, false, 1, FOREIGN],

@@ -16,9 +16,13 @@ const OVERDUE_MS = LIMITS.unownedAfterMs + 2 * LIMITS.unownedCheckMs;
 function start() {
   let now = 0;
   const clock = { ...systemClock, now: () => now };
-  const lanes = { send: () => undefined, connectionClosed: () => undefined };
+  const workers = { send: () => undefined, connectionClosed: () => undefined };
   const settings = { slots: 8, hashKey: { k0: 1, k1: 2 }, shards: NAMES, requestTimeoutMs: 1_000 };
-  const routing = new Routing(new Collector(1, lanes, new Buffers()), { ...settings, process: 'me', clock });
+  const routing = new Routing(new Collector(1, workers, new Buffers()), {
+    ...settings,
+    process: 'me',
+    clock,
+  });
   const log: string[] = [];
   routing.unowned.log = {
     info: (_, message) => log.push(`info: ${message}`),
@@ -45,14 +49,20 @@ function start() {
     /** The records of the shard's slots name a living term of `process`. */
     claim(shard: string, process: string): void {
       const id = `${process} in ${shard}`;
-      const term = { id, process, address: '', version: '', lane: 0, state: 'serving' } as const;
+      const term = { id, process, address: '', version: '', worker: 0, state: 'serving' } as const;
       routing.terms({ kind: 'terms', shard, terms: [term] });
       const owners = { epochs: new Uint32Array(4), owners: new Uint16Array(4), terms: [id] };
       routing.owners({ kind: 'owners', shard, slots: slotsIn(shard), ...owners });
     },
     endTerms: (shard: string) => routing.terms({ kind: 'terms', shard, terms: [] }),
     serve: (shard: string) =>
-      routing.laneOwnership(0, { kind: 'owned', announcement: 1, shard, term: 'own', slots: slotsIn(shard) }),
+      routing.workerOwnership(0, {
+        kind: 'owned',
+        announcement: 1,
+        shard,
+        term: 'own',
+        slots: slotsIn(shard),
+      }),
   };
 }
 

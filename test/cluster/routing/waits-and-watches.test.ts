@@ -89,7 +89,7 @@ describe('a wait that was cancelled while its slot had no owner', () => {
     rig.own(0, ALL);
     await turn();
     expect(ids(rig.sent)).toEqual([2, 3, 4]);
-    expect(rig.refused).toEqual([{ connection: 3, id: 1, code: 'moving' }]);
+    expect(rig.rejected).toEqual([{ connection: 3, id: 1, code: 'moving' }]);
   });
 
   test('is not sent over a new link either', () => {
@@ -102,7 +102,7 @@ describe('a wait that was cancelled while its slot had no owner', () => {
     rig.link = 'taken';
     rig.routing.linkUp('other');
     expect(ids(rig.forwarded)).toEqual([3]);
-    expect(ids(rig.refused)).toEqual([1]);
+    expect(ids(rig.rejected)).toEqual([1]);
     expect([...rig.routing.wanted()]).toEqual([]);
   });
 });
@@ -112,7 +112,7 @@ describe('when the connection of another process closes', () => {
   const wait = (id: number, connection: number) =>
     Object.assign(opOf('abc', id), { slot, connection, kind: Kind.acquire, waitMs: 1_000, attempt: id });
 
-  test('the lanes are told, after the ops that came over it', () => {
+  test('the workers are told, after the ops that came over it', () => {
     const rig = new Rig();
     rig.own(0, ALL);
     rig.routing.submitForwarded(wait(1, 77), MINE);

@@ -91,14 +91,14 @@ issuers:
   });
 
   async function logIn(client: string): Promise<string> {
-    const answer = await fetch(`${issuer}/token`, {
+    const response = await fetch(`${issuer}/token`, {
       method: 'POST',
       headers: {
         authorization: `Basic ${Buffer.from(`${client}:a+secret+of+this+test`).toString('base64')}`,
       },
       body: new URLSearchParams({ grant_type: 'client_credentials', scope: 'locks' }),
     });
-    const body = (await answer.json()) as { access_token?: string };
+    const body = (await response.json()) as { access_token?: string };
     expect(body, JSON.stringify(body)).toHaveProperty('access_token');
     return body.access_token!;
   }

@@ -146,11 +146,11 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
   async function http(caller: Caller, method: string, path: string, body?: object): Promise<Outcome> {
     const headers = { 'holdfast-lock-token': TOKEN };
     const request = { headers, ...(body !== undefined && { body }) };
-    const answer = await new HttpClient(server.url, caller.key).call(method, path, request);
-    const results = (answer.body as { results?: { status: number }[] } | undefined)?.results;
+    const response = await new HttpClient(server.url, caller.key).call(method, path, request);
+    const results = (response.body as { results?: { status: number }[] } | undefined)?.results;
     return {
-      statuses: results?.map(({ status }) => status) ?? [answer.status],
-      text: JSON.stringify(answer.body) ?? '',
+      statuses: results?.map(({ status }) => status) ?? [response.status],
+      text: JSON.stringify(response.body) ?? '',
     };
   }
 
@@ -162,11 +162,11 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
       one.socket.socket.on('message', (data) => (one.text += String(data)));
       json.set(caller, (open = one));
     }
-    const answers = await open.socket.askAll(requests);
+    const responses = await open.socket.askAll(requests);
     // Events of earlier watches are in the text as well.
     const { text } = open;
     open.text = '';
-    return { statuses: answers.map(({ status }) => status as number), text };
+    return { statuses: responses.map(({ status }) => status as number), text };
   }
 
   async function overBinary(
@@ -184,12 +184,12 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
       binary.set(caller, (open = one));
     }
     const token = Buffer.from(TOKEN.replaceAll('-', ''), 'hex');
-    const answers = await open.socket.askAll(
+    const responses = await open.socket.askAll(
       names.map((name) => ({ op, name, ...(op !== 'get' && { token }) })),
     );
     const { text } = open;
     open.text = '';
-    return { statuses: answers.map(({ status }) => status), text };
+    return { statuses: responses.map(({ status }) => status), text };
   }
 
   /** All ways to ask about names, with what the caller must be able to do for it. */
@@ -338,16 +338,16 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
       const property = fc.asyncProperty(anyone, someNames, async (caller, [name]) => {
         const body = typeof more === 'string' ? undefined : more;
         const headers = { 'holdfast-lock-token': TOKEN };
-        const answer = await new HttpClient(server.url, caller.key).call(
+        const response = await new HttpClient(server.url, caller.key).call(
           method,
           targetOf(caller.namespace, name),
           { headers, body },
         );
         const hasName = path.includes('{name}');
-        expect(answer.status === FORBIDDEN).toBe(
+        expect(response.status === FORBIDDEN).toBe(
           !(hasName ? isAllowed(caller, what, name) : may[what](caller)),
         );
-        expect(leaks(caller, JSON.stringify(answer.body) ?? '', hasName ? [name] : [])).toEqual([]);
+        expect(leaks(caller, JSON.stringify(response.body) ?? '', hasName ? [name] : [])).toEqual([]);
       });
       await fc.assert(property, { seed: 1, numRuns: 60 });
     },
@@ -434,8 +434,8 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
       const [allowed, others] = [true, false].map((is) =>
         own.filter(({ name }) => isAllowed(caller, 'see', name) === is),
       );
-      const refused = await Promise.all(others.map(({ name }) => socket.ask({ op: 'watch', name })));
-      expect(refused.every(({ status }) => status === FORBIDDEN)).toBe(true);
+      const rejected = await Promise.all(others.map(({ name }) => socket.ask({ op: 'watch', name })));
+      expect(rejected.every(({ status }) => status === FORBIDDEN)).toBe(true);
       for (const { name } of allowed) socket.send({ id: `w${name}`, op: 'watch', name });
       for (const { name, mark } of allowed) {
         expect(await socket.event({ event: 'changed', name })).toMatchObject({ holders: [{ owner: mark }] });
@@ -454,12 +454,12 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
     for (const caller of [...callers, ...admins]) {
       if (caller === owner) continue;
       const client = new HttpClient(server.url, caller.key);
-      const refused = may.take(caller) ? 410 : FORBIDDEN;
+      const rejected = may.take(caller) ? 410 : FORBIDDEN;
       for (const method of ['GET', 'PUT', 'DELETE'])
-        expect((await client.call(method, path)).status).toBe(refused);
+        expect((await client.call(method, path)).status).toBe(rejected);
       const name = `${caller.prefixes?.[0] ?? ''}free`;
       const taken = await client.acquire(name, { sessionId: opened.body.sessionId });
-      expect(taken.status).toBe(refused);
+      expect(taken.status).toBe(rejected);
     }
     expect((await new HttpClient(server.url, owner.key).call('PUT', path)).status).toBe(200);
   });

@@ -79,7 +79,7 @@ describe.skipIf(etcdMissing)('a service with API keys', () => {
     expect((await as(team).call('GET', '/metrics')).status).toBe(403);
     expect((await as(admin).call('GET', '/metrics')).status).toBe(200);
     const ops = ['team/2', 'other', 'team/3'].map((name) => ({ op: 'acquire', name }));
-    const statuses = (answers: { status: number }[]): number[] => answers.map(({ status }) => status);
+    const statuses = (responses: { status: number }[]): number[] => responses.map(({ status }) => status);
     expect(statuses((await as(team).batch(ops)).body.results)).toEqual([201, 403, 201]);
     const json = await JsonSocket.open(stage.server.wsUrl, { headers: bearer(team) });
     const binary = await BinarySocket.open(stage.server.wsUrl, bearer(team));

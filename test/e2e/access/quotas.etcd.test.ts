@@ -1,4 +1,4 @@
-/** Tests quotas: exact in one lane, and within what others report every half second elsewhere. */
+/** Tests quotas: exact in one worker, and within what others report every half second elsewhere. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
@@ -51,12 +51,12 @@ describe.skipIf(etcdMissing)('quotas', () => {
       const small = as('small');
       const taken = [];
       for (let i = 0; i < 5; i++) taken.push((await small.acquire(`q${i}`)).body);
-      const refused = await small.acquire('q5');
-      expect([refused.status, refused.body.code]).toEqual([429, 'quota_exceeded']);
-      expect(refused.body.detail).toBe(
+      const rejected = await small.acquire('q5');
+      expect([rejected.status, rejected.body.code]).toEqual([429, 'quota_exceeded']);
+      expect(rejected.body.detail).toBe(
         'The principal small has used up its quota of locks (5). Nothing was changed.',
       );
-      expect(refused.body.retryAfterMs).toBeGreaterThan(0);
+      expect(rejected.body.retryAfterMs).toBeGreaterThan(0);
       expect((await small.acquire('q0', { lockToken: taken[0].lockToken })).status).toBe(200);
       expect((await small.renew('q0', taken[0].lockToken)).status).toBe(200);
       expect((await as('other').acquire('q5')).status).toBe(201);
@@ -88,8 +88,8 @@ describe.skipIf(etcdMissing)('quotas', () => {
     const open = () => small.call('POST', '/v1/sessions', { body: { ttlMs: 60_000 } });
     const sessions = [await open(), await open()];
     expect(sessions.map(({ status }) => status)).toEqual([201, 201]);
-    const refused = await open();
-    expect([refused.status, refused.body.detail]).toEqual([
+    const rejected = await open();
+    expect([rejected.status, rejected.body.detail]).toEqual([
       429,
       expect.stringContaining('quota of sessions (2)'),
     ]);
@@ -137,7 +137,7 @@ describe.skipIf(etcdMissing)('quotas', () => {
     async () => {
       const second = await another(stage, options());
       const small = as('small', second);
-      // Names with one {tag} are in one lane. Of many tags, some are in that of the other process.
+      // Names with one {tag} are in one worker. Of many tags, some are in that of the other process.
       for (let i = 0; i < 5; i++)
         expect((await small.acquire(`{a}${i}`, { ttlMs: 60_000 })).status).toBe(201);
       await vi.waitFor(async () => {

@@ -38,9 +38,9 @@ describe('a process with a certificate', () => {
       ),
     );
     expect((await call(server.port, 'GET', '/healthz')).shown).toBe(after);
-    const answer = new Promise((resolve) => socket.once('message', (data) => resolve(String(data))));
+    const response = new Promise((resolve) => socket.once('message', (data) => resolve(String(data))));
     socket.send('{"id":1,"op":"ping"}');
-    expect(await answer).toBe('{"id":1,"status":200}');
+    expect(await response).toBe('{"id":1,"status":200}');
     socket.close();
   });
 

@@ -34,8 +34,8 @@ export const atomicBatches: Suite = (stage) => {
       }
       const [, ...rest] = all.body.results;
       for (const { name, lockToken } of rest) expect((await http.release(name, lockToken)).status).toBe(204);
-      const refused = await http.batch(acquires(names), { atomic: true });
-      expect([refused.status, refused.body.code]).toEqual([409, 'lock_held']);
+      const rejected = await http.batch(acquires(names), { atomic: true });
+      expect([rejected.status, rejected.body.code]).toEqual([409, 'lock_held']);
       for (const name of names.slice(1)) {
         expect((await http.get(name)).body.held).toBe(false);
         const again = await http.acquire(name);
@@ -51,8 +51,8 @@ export const atomicBatches: Suite = (stage) => {
     const first = await http.batch(ops, { atomic: true });
     const again = await http.batch(ops, { atomic: true });
     expect(again.status).toBe(200);
-    const tokens = (answer: typeof first) =>
-      answer.body.results.map(({ fencingToken }: { fencingToken: number }) => fencingToken);
+    const tokens = (response: typeof first) =>
+      response.body.results.map(({ fencingToken }: { fencingToken: number }) => fencingToken);
     expect(tokens(again)).toEqual(tokens(first));
   });
 
@@ -60,8 +60,8 @@ export const atomicBatches: Suite = (stage) => {
     const { http } = stage;
     const names = spread('thousand', 1_000);
     const other = await http.acquire(names[700]);
-    const refused = await http.batch(acquires(names), { atomic: true });
-    expect([refused.status, refused.body.code, refused.body.index]).toEqual([409, 'lock_held', 700]);
+    const rejected = await http.batch(acquires(names), { atomic: true });
+    expect([rejected.status, rejected.body.code, rejected.body.index]).toEqual([409, 'lock_held', 700]);
     expect(await heldOf(http, names)).toEqual([names[700]]);
     await http.release(names[700], other.body.lockToken);
     expect((await http.batch(acquires(names), { atomic: true })).status).toBe(200);
@@ -85,21 +85,21 @@ export const atomicBatches: Suite = (stage) => {
     const rival = async (i: number): Promise<void> => {
       for (let tries = 0; tries < 25; tries++) {
         const mine = i % 2 === 0 ? names : names.toReversed();
-        const answer = await http.batch(acquires(mine), { atomic: true });
-        if (answer.status !== 200) {
-          expect([answer.status, answer.body.code]).toEqual([409, 'lock_held']);
+        const response = await http.batch(acquires(mine), { atomic: true });
+        if (response.status !== 200) {
+          expect([response.status, response.body.code]).toEqual([409, 'lock_held']);
           continue;
         }
         won++;
         const states = await Promise.all(names.map((name) => http.get(name)));
         const tokens = new Map(
-          answer.body.results.map(({ name, fencingToken }: any) => [name, fencingToken]),
+          response.body.results.map(({ name, fencingToken }: any) => [name, fencingToken]),
         );
         for (const { body } of states) {
           expect(body.holders).toHaveLength(1);
           expect(body.holders[0].fencingToken).toBe(tokens.get(body.name));
         }
-        for (const { name, lockToken } of answer.body.results)
+        for (const { name, lockToken } of response.body.results)
           expect((await http.release(name, lockToken)).status).toBe(204);
       }
     };

@@ -1,7 +1,7 @@
 /** Tests what the service answers to requests that are wrong, or that break off. */
 import { request } from 'node:http';
 import { describe, expect, test } from 'vitest';
-import type { HttpAnswer, HttpRequest } from '../http.ts';
+import type { HttpResponse, HttpRequest } from '../http.ts';
 import type { Suite } from '../stores.ts';
 
 export const errors: Suite = (stage) => {
@@ -63,25 +63,25 @@ export const errors: Suite = (stage) => {
       ],
     ];
     test.each(wrong)('%s is 400 bad_request', async (_, method, path, request, pointer) => {
-      const answer = await stage.http.call(method, path, request);
-      if (answer.status === 200 && path === '/v1/batch') {
-        expect(answer.body.results[0]).toMatchObject({ status: 400, code: 'bad_request' });
+      const response = await stage.http.call(method, path, request);
+      if (response.status === 200 && path === '/v1/batch') {
+        expect(response.body.results[0]).toMatchObject({ status: 400, code: 'bad_request' });
         return;
       }
-      expectProblem(answer, 400, 'bad_request');
-      expect(answer.body.retryable).toBe(false);
+      expectProblem(response, 400, 'bad_request');
+      expect(response.body.retryable).toBe(false);
       if (pointer !== undefined)
-        expect(answer.body.errors).toMatchObject([{ pointer, detail: expect.any(String) }]);
+        expect(response.body.errors).toMatchObject([{ pointer, detail: expect.any(String) }]);
     });
   });
 
   describe('other errors', () => {
     test('an unknown path is 404, a wrong method 405 with Allow', async () => {
       expectProblem(await stage.http.call('GET', '/v2/locks/x'), 404, 'not_found');
-      const answer = await stage.http.call('PATCH', '/v1/locks/x');
-      expectProblem(answer, 405, 'method_not_allowed');
+      const response = await stage.http.call('PATCH', '/v1/locks/x');
+      expectProblem(response, 405, 'method_not_allowed');
       for (const method of ['GET', 'POST', 'PUT', 'DELETE'])
-        expect(answer.headers.get('allow')).toContain(method);
+        expect(response.headers.get('allow')).toContain(method);
     });
 
     test('a body that is not JSON is 415, a body too large 413', async () => {
@@ -103,15 +103,15 @@ export const errors: Suite = (stage) => {
     });
 
     test('a foreign Origin is 403', async () => {
-      const answer = await stage.http.call('GET', '/v1/locks/x', {
+      const response = await stage.http.call('GET', '/v1/locks/x', {
         headers: { origin: 'http://evil.example' },
       });
-      expectProblem(answer, 403, 'forbidden');
+      expectProblem(response, 403, 'forbidden');
     });
 
     test('an absent body is an empty one', async () => {
-      const answer = await stage.http.call('POST', '/v1/locks/no-body');
-      expect(answer).toMatchObject({ status: 201, body: { ttlMs: 30_000 } });
+      const response = await stage.http.call('POST', '/v1/locks/no-body');
+      expect(response).toMatchObject({ status: 201, body: { ttlMs: 30_000 } });
     });
 
     test('a client that goes away in the middle of its body harms nobody', async () => {
@@ -136,14 +136,14 @@ export const errors: Suite = (stage) => {
 };
 
 /** Checks the fields that every error has. */
-function expectProblem(answer: HttpAnswer, status: number, code: string): void {
-  expect(answer.status).toBe(status);
-  expect(answer.headers.get('content-type')).toContain('application/problem+json');
-  expect(answer.headers.get('cache-control')).toBe('no-store');
-  const { body } = answer;
+function expectProblem(response: HttpResponse, status: number, code: string): void {
+  expect(response.status).toBe(status);
+  expect(response.headers.get('content-type')).toContain('application/problem+json');
+  expect(response.headers.get('cache-control')).toBe('no-store');
+  const { body } = response;
   expect(body).toMatchObject({ type: `urn:holdfast:error:${code}`, status, code });
   for (const text of [body.title, body.detail, body.requestId]) expect(text).toEqual(expect.any(String));
   expect(body.retryable).toEqual(expect.any(Boolean));
-  expect(answer.headers.get('x-request-id')).toBe(body.requestId);
+  expect(response.headers.get('x-request-id')).toBe(body.requestId);
   expect(JSON.stringify(body)).not.toMatch(/\.(js|ts):\d+/);
 }

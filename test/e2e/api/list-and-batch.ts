@@ -69,7 +69,7 @@ export const listAndBatch: Suite = (stage) => {
     test('answers in the order of its ops, and ops on one name take effect in that order', async () => {
       const { http } = stage;
       const lockToken = 'one-token-of-22-chars.';
-      const answer = await http.batch([
+      const response = await http.batch([
         { op: 'acquire', name: 'b/1', lockToken, owner: 'me' },
         { op: 'acquire', name: 'b/2' },
         { op: 'acquire', name: 'b/1' },
@@ -81,8 +81,8 @@ export const listAndBatch: Suite = (stage) => {
         { op: 'acquire', name: 'b/1' },
         { op: 'release', name: 'b/3', lockToken },
       ]);
-      expect(answer.status).toBe(200);
-      const { results } = answer.body;
+      expect(response.status).toBe(200);
+      const { results } = response.body;
       expect(results.map((result: { status: number }) => result.status)).toEqual([
         201, 201, 409, 200, 200, 200, 204, 200, 201, 410,
       ]);
@@ -109,15 +109,15 @@ export const listAndBatch: Suite = (stage) => {
 
     test('one wrong op refuses the whole batch and says where', async () => {
       const { http } = stage;
-      const answer = await http.batch([
+      const response = await http.batch([
         { op: 'acquire', name: 'wrong/1' },
         { op: 'acquire', name: 'wrong/2', ttlMs: 5 },
       ]);
-      if (answer.status === 400) {
-        expect(answer.body.errors[0].pointer).toBe('/ops/1/ttlMs');
+      if (response.status === 400) {
+        expect(response.body.errors[0].pointer).toBe('/ops/1/ttlMs');
         expect((await http.get('wrong/1')).body.held).toBe(false);
       } else {
-        expect(answer.body.results).toMatchObject([{ status: 201 }, { status: 400, code: 'bad_request' }]);
+        expect(response.body.results).toMatchObject([{ status: 201 }, { status: 400, code: 'bad_request' }]);
       }
     });
   });
@@ -159,9 +159,9 @@ export const listAndBatch: Suite = (stage) => {
     });
 
     test('of a prefix nobody uses is empty', async () => {
-      const answer = await stage.http.call('GET', '/v1/locks?prefix=nobody');
-      expect(answer).toMatchObject({ status: 200, body: { locks: [] } });
-      expect(answer.body.nextCursor).toBeUndefined();
+      const response = await stage.http.call('GET', '/v1/locks?prefix=nobody');
+      expect(response).toMatchObject({ status: 200, body: { locks: [] } });
+      expect(response.body.nextCursor).toBeUndefined();
     });
   });
 };

@@ -21,13 +21,13 @@ export const mainJob: Suite = (stage) => {
     expect(taken.headers.get('x-request-id')).toBeTruthy();
     expect(taken.headers.get('cache-control')).toBe('no-store');
 
-    const refused = await http.acquire(name, { owner: 'worker-2' });
-    expect(refused.status).toBe(409);
-    expect(refused.headers.get('content-type')).toContain('application/problem+json');
-    expect(refused.body).toMatchObject({ code: 'lock_held', status: 409, retryable: true });
-    expect(refused.body.holder).toMatchObject({ owner: 'worker-1', fencingToken, mode: 'exclusive' });
-    expect(refused.body.holder.expiresInMs).toBeGreaterThan(10_000);
-    expect(JSON.stringify(refused.body)).not.toContain(lockToken);
+    const rejected = await http.acquire(name, { owner: 'worker-2' });
+    expect(rejected.status).toBe(409);
+    expect(rejected.headers.get('content-type')).toContain('application/problem+json');
+    expect(rejected.body).toMatchObject({ code: 'lock_held', status: 409, retryable: true });
+    expect(rejected.body.holder).toMatchObject({ owner: 'worker-1', fencingToken, mode: 'exclusive' });
+    expect(rejected.body.holder.expiresInMs).toBeGreaterThan(10_000);
+    expect(JSON.stringify(rejected.body)).not.toContain(lockToken);
 
     const renewed = await http.renew(name, lockToken, { ttlMs: 60_000 });
     expect(renewed.status).toBe(200);
@@ -114,7 +114,7 @@ export const mainJob: Suite = (stage) => {
         const ttlMs = 1_000 + i * 20;
         const taken = await http.acquire(name, { ttlMs });
         expect(taken.status).toBe(201);
-        const answeredAt = performance.now();
+        const respondedAt = performance.now();
         for (;;) {
           const askedAt = performance.now();
           const next = await http.acquire(name);
@@ -124,13 +124,13 @@ export const mainJob: Suite = (stage) => {
             return;
           }
           expect(next).toMatchObject({ status: 409, body: { code: 'lock_held' } });
-          expect(askedAt - answeredAt).toBeLessThan(ttlMs + 100);
+          expect(askedAt - respondedAt).toBeLessThan(ttlMs + 100);
           await pause(15);
         }
       }),
     );
-    const refused = await http.acquire('short-0');
-    expect(refused.body.code).toBe('lock_held');
+    const rejected = await http.acquire('short-0');
+    expect(rejected.body.code).toBe('lock_held');
   });
 
   test('a renewal moves the end', async () => {

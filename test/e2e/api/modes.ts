@@ -40,11 +40,11 @@ export const modes: Suite = (stage) => {
     );
     await socket.event({ event: 'queued', id: after[1].id });
     for (const { lockToken } of readers) expect((await http.release(name, lockToken)).status).toBe(204);
-    const written = await writer.answer;
+    const written = await writer.response;
     expect(written).toMatchObject({ status: 201, mode: 'exclusive' });
     expect((await http.get(name)).body).toMatchObject({ mode: 'exclusive', queueLength: 2 });
     await http.release(name, written.lockToken);
-    const together = await Promise.all(after.map(({ answer }) => answer));
+    const together = await Promise.all(after.map(({ response }) => response));
     expect(together.map(({ status, mode }) => [status, mode])).toEqual([
       [201, 'shared'],
       [201, 'shared'],
@@ -55,14 +55,14 @@ export const modes: Suite = (stage) => {
   test('a semaphore has so many places, first come first served', async () => {
     const { http } = stage;
     const name = `semaphore/${stage.store}`;
-    const wish = { mode: 'semaphore', limit: 3 };
+    const target = { mode: 'semaphore', limit: 3 };
     const claims = [];
-    for (let i = 0; i < 3; i++) claims.push((await http.acquire(name, wish)).body);
+    for (let i = 0; i < 3; i++) claims.push((await http.acquire(name, target)).body);
     expect(claims.map(({ mode, limit }) => [mode, limit])).toEqual(claims.map(() => ['semaphore', 3]));
-    expect((await http.acquire(name, wish)).body.code).toBe('lock_held');
+    expect((await http.acquire(name, target)).body.code).toBe('lock_held');
     expect((await http.get(name)).body).toMatchObject({ mode: 'semaphore', limit: 3 });
     expect((await http.get(name)).body.holders).toHaveLength(3);
-    const wait = http.acquire(name, { ...wish, waitMs: 20_000 });
+    const wait = http.acquire(name, { ...target, waitMs: 20_000 });
     await vi.waitFor(async () => expect((await http.get(name)).body.queueLength).toBe(1), SOON);
     expect((await http.release(name, claims[1].lockToken)).status).toBe(204);
     const { status, body } = await wait;
@@ -77,8 +77,8 @@ export const modes: Suite = (stage) => {
     const { http } = stage;
     const name = `conflict/${stage.store}`;
     const { lockToken } = (await http.acquire(name, { mode: 'semaphore', limit: 2 })).body;
-    for (const wish of [{}, { mode: 'shared' }, { mode: 'semaphore', limit: 3 }, { waitMs: 5_000 }]) {
-      const { status, body } = await http.acquire(name, wish);
+    for (const target of [{}, { mode: 'shared' }, { mode: 'semaphore', limit: 3 }, { waitMs: 5_000 }]) {
+      const { status, body } = await http.acquire(name, target);
       expect([status, body.code, body.retryable]).toEqual([409, 'mode_conflict', false]);
       expect(body.detail).toContain('semaphore');
       expect(body.detail).toContain('2');
@@ -89,7 +89,7 @@ export const modes: Suite = (stage) => {
 
   test('mode and limit are checked', async () => {
     const { http } = stage;
-    for (const [wish, pointer] of [
+    for (const [target, pointer] of [
       [{ mode: 'semaphore' }, '/limit'],
       [{ mode: 'semaphore', limit: 0 }, '/limit'],
       [{ mode: 'semaphore', limit: 10_001 }, '/limit'],
@@ -100,7 +100,7 @@ export const modes: Suite = (stage) => {
       [{ waitMs: 300_001 }, '/waitMs'],
       [{ lockDelayMs: 1.5 }, '/lockDelayMs'],
     ] as const) {
-      const { status, body } = await http.acquire('checked', wish);
+      const { status, body } = await http.acquire('checked', target);
       expect([status, body.code]).toEqual([400, 'bad_request']);
       expect(body.errors.map((error: { pointer: string }) => error.pointer)).toContain(pointer);
     }
@@ -150,14 +150,14 @@ export const modes: Suite = (stage) => {
     expect(performance.now() - started).toBeGreaterThanOrEqual(2_500);
   });
 
-  test('a lock delay is told as one, by refusals, by GET and to who watches', async () => {
+  test('a lock delay is told as one, by rejections, by GET and to who watches', async () => {
     const { http } = stage;
     const name = `delay-told/${stage.store}`;
     await http.acquire(name, { lockDelayMs: 60_000 });
     await http.call('DELETE', `${lockPath(name)}?force=true&reason=test`);
-    const refusals = [await http.acquire(name), await http.acquire(name, { waitMs: 20 })];
-    expect(refusals.map(({ body }) => body.code)).toEqual(['lock_held', 'wait_timeout']);
-    for (const { body } of refusals) {
+    const rejections = [await http.acquire(name), await http.acquire(name, { waitMs: 20 })];
+    expect(rejections.map(({ body }) => body.code)).toEqual(['lock_held', 'wait_timeout']);
+    for (const { body } of rejections) {
       expect(body.holder).toBeUndefined();
       expect(body.detail).toMatch(/^The lock is free, but delayed .* for another \d+ ms\.$/);
       expect(body.detail).toContain(` ${body.retryAfterMs} ms`);

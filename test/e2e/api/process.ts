@@ -33,7 +33,7 @@ export const process: Suite = (stage) => {
     const { lockToken } = (await http.acquire('measured')).body;
     await http.acquire('measured');
     await http.release('measured', lockToken);
-    // Lanes update their gauges only at intervals.
+    // Workers update their gauges only at intervals.
     await vi.waitFor(
       async () => {
         const { body } = await http.call('GET', '/metrics');

@@ -27,7 +27,7 @@ export const waitersOverRestart: Suite = (stage) => {
     const waits = [2, 0, 1].map((i) =>
       after
         .begin({ op: 'acquire', name, waitMs: 60_000, lockToken: tokens[i] })
-        .answer.then(async (claim) => {
+        .response.then(async (claim) => {
           order.push(i);
           expect((await stage.http.release(name, claim.lockToken)).status).toBe(204);
           return claim.status;

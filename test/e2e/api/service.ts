@@ -29,7 +29,7 @@ export function describeService(store: StoreName): void {
 }
 
 const sharedServer: Suite = (stage) => {
-  // Comes before the others take so many locks that a lane counts only some of them.
+  // Comes before the others take so many locks that a worker counts only some of them.
   describe('listing and batches', () => listAndBatch(stage));
   describe('a lock over HTTP', TOGETHER, () => mainJob(stage));
   describe('modes', TOGETHER, () => modes(stage));

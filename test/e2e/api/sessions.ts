@@ -44,8 +44,8 @@ export const sessions: Suite = (stage) => {
     expect((await end(http, sessionId)).status).toBe(204);
     const states = await Promise.all(all.map((name) => http.get(name)));
     expect(states.filter(({ body }) => body.held)).toEqual([]);
-    for (const answer of [await end(http, sessionId), await keepAlive(http, sessionId)]) {
-      expect([answer.status, answer.body.code]).toEqual([410, 'session_ended']);
+    for (const response of [await end(http, sessionId), await keepAlive(http, sessionId)]) {
+      expect([response.status, response.body.code]).toEqual([410, 'session_ended']);
     }
     expect((await http.acquire(all[0], { sessionId })).body.code).toBe('session_ended');
   }, 60_000);
@@ -79,7 +79,7 @@ export const sessions: Suite = (stage) => {
     const wait = socket.begin({ op: 'acquire', name, sessionId, waitMs: 10_000 });
     await socket.event({ event: 'queued', id: wait.id });
     await stage.http.release(name, holder.lockToken);
-    expect(await wait.answer).toMatchObject({ status: 201, sessionId });
+    expect(await wait.response).toMatchObject({ status: 201, sessionId });
     expect(await socket.ask({ op: 'session.keepalive', sessionId })).toMatchObject({
       status: 200,
       sessionId,

@@ -112,7 +112,7 @@ export const waiting: Suite = (stage) => {
     const second = other.begin({ op: 'acquire', name, waitMs: 60_000 });
     expect(await other.event({ event: 'queued', id: second.id })).toMatchObject({ position: 2 });
     socket.send({ op: 'cancel', id: first.id });
-    expect(await first.answer).toMatchObject({ status: 409, code: 'cancelled', retryable: false });
+    expect(await first.response).toMatchObject({ status: 409, code: 'cancelled', retryable: false });
     await queued(stage, name, 1);
     other.terminate();
     await queued(stage, name, 0);
@@ -135,9 +135,9 @@ export const waiting: Suite = (stage) => {
     const other = await http.acquire(name, { lockToken, waitMs: 1_000, mode: 'shared' });
     expect(other.body.code).toBe('idempotency_mismatch');
     await http.release(name, holder.lockToken);
-    const granted = await again.answer;
+    const granted = await again.response;
     expect(granted.status).toBe(201);
-    expect(await first.answer).toMatchObject({ status: 409, code: 'cancelled' });
+    expect(await first.response).toMatchObject({ status: 409, code: 'cancelled' });
     expect((await http.release(name, lockToken)).status).toBe(204);
     socket.close();
   });
@@ -150,10 +150,10 @@ export const waiting: Suite = (stage) => {
         socket.askAll(names.map((name) => ({ op: 'acquire', name, ttlMs: 1_000, waitMs: 20_000 }))),
       ),
     );
-    for (const answers of rounds)
-      expect(new Set(answers.map(({ status }) => status))).toEqual(new Set([201]));
+    for (const responses of rounds)
+      expect(new Set(responses.map(({ status }) => status))).toEqual(new Set([201]));
     for (const [i] of names.entries()) {
-      const tokens = rounds.map((answers) => answers[i].fencingToken);
+      const tokens = rounds.map((responses) => responses[i].fencingToken);
       expect(new Set(tokens).size).toBe(3);
     }
     for (const socket of sockets) socket.close();

@@ -18,8 +18,8 @@ export const webSockets: Suite = (stage) => {
         ttlMs: 30_000,
       });
       const { lockToken, fencingToken } = taken;
-      const refused = await socket.ask({ op: 'acquire', name: 'ws/1' });
-      expect(refused).toMatchObject({
+      const rejected = await socket.ask({ op: 'acquire', name: 'ws/1' });
+      expect(rejected).toMatchObject({
         status: 409,
         code: 'lock_held',
         retryable: true,
@@ -58,8 +58,8 @@ export const webSockets: Suite = (stage) => {
     test('an unparsable frame and a wrong request are answered, the socket lives on', async () => {
       const socket = await JsonSocket.open(stage.server.wsUrl);
       socket.socket.send('{"id":1,');
-      const answer = await socket.ask({ op: 'acquire', name: 'ws/wrong', ttlMs: 1 });
-      expect(answer).toMatchObject({ status: 400, code: 'bad_request', retryable: false });
+      const response = await socket.ask({ op: 'acquire', name: 'ws/wrong', ttlMs: 1 });
+      expect(response).toMatchObject({ status: 400, code: 'bad_request', retryable: false });
       expect(socket.others).toMatchObject([{ id: null, status: 400 }]);
       for (const request of [
         { op: 'dance', name: 'x' },
@@ -84,7 +84,7 @@ export const webSockets: Suite = (stage) => {
     test('does the main job, many requests a frame', async () => {
       const socket = await BinarySocket.open(stage.server.wsUrl);
       const token = randomBytes(16);
-      const answers = await socket.askAll([
+      const responses = await socket.askAll([
         { op: 'acquire', name: 'bin/1', token, ttlMs: 30_000, owner: 'me' },
         { op: 'acquire', name: 'bin/1', token, ttlMs: 30_000, owner: 'me' },
         { op: 'acquire', name: 'bin/1', token: randomBytes(16) },
@@ -95,14 +95,14 @@ export const webSockets: Suite = (stage) => {
         { op: 'release', name: 'bin/1', token },
         { op: 'ping' },
       ]);
-      expect(answers.map(({ status }) => status)).toEqual([201, 200, 409, 200, 200, 200, 204, 410, 200]);
-      const { fencingToken } = answers[0];
-      expect(answers[1].fencingToken).toBe(fencingToken);
-      expect(answers[2]).toMatchObject({ code: CODES.lock_held.wire, owner: 'me', fencingToken });
-      expect(answers[3]).toMatchObject({ fencingToken, ttlMs: 30_000 });
-      expect(answers[4]).toMatchObject({ held: true, owner: 'me', fencingToken });
-      expect(answers[5]).toMatchObject({ current: true, fencingToken });
-      expect(answers[7].code).toBe(CODES.not_held.wire);
+      expect(responses.map(({ status }) => status)).toEqual([201, 200, 409, 200, 200, 200, 204, 410, 200]);
+      const { fencingToken } = responses[0];
+      expect(responses[1].fencingToken).toBe(fencingToken);
+      expect(responses[2]).toMatchObject({ code: CODES.lock_held.wire, owner: 'me', fencingToken });
+      expect(responses[3]).toMatchObject({ fencingToken, ttlMs: 30_000 });
+      expect(responses[4]).toMatchObject({ held: true, owner: 'me', fencingToken });
+      expect(responses[5]).toMatchObject({ current: true, fencingToken });
+      expect(responses[7].code).toBe(CODES.not_held.wire);
       socket.close();
     });
 

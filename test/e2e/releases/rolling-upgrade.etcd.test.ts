@@ -4,7 +4,7 @@ import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
 import { eachEntry } from '../../../src/storage/store.ts';
 import { READABLE_FORMATS } from '../../../src/storage/slots/formats.ts';
 import { decodeTermRecord, TERM_PREFIX, type TermRecord } from '../../../src/storage/slots/records.ts';
-import { changeNote, keptMsMax, readNote } from '../../../src/cluster/longest-ttl/records.ts';
+import { changeTtlRecord, keptMsMax, readTtlRecord } from '../../../src/cluster/longest-ttl/records.ts';
 import { PROVISION_MS, shardOn, startTestEtcd, type EtcdCluster } from '../../servers/etcd.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
 import { temporaryFolder } from '../../servers/holdfast.ts';
@@ -168,13 +168,13 @@ describe.skipIf(etcdMissing || releaseMissing).each(RELEASES)('a rolling upgrade
       const [first] = processes.places;
       const store = openEtcdStore(shardOn(etcd));
       try {
-        expect((await readNote(store)).note.keptMs).toBe(0);
-        await changeNote(store, (note) => ({ ...note, keptMs: keptMsMax() }));
+        expect((await readTtlRecord(store)).note.keptMs).toBe(0);
+        await changeTtlRecord(store, (note) => ({ ...note, keptMs: keptMsMax() }));
         await first.stop();
         first.program = (await provideRelease(release)).path;
         await first.start();
         await processes.settled();
-        expect((await readNote(store)).note.keptMs).toBe(0);
+        expect((await readTtlRecord(store)).note.keptMs).toBe(0);
       } finally {
         await store.close();
       }

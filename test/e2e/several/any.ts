@@ -51,8 +51,8 @@ export const anyProcess = (several: Several): void => {
         { op: 'release', name, token } as const,
         { op: 'get', name } as const,
       ]);
-      const answers = await binary.askAll(packed);
-      expect(answers.map(({ status, held }) => [status, held])).toEqual(
+      const responses = await binary.askAll(packed);
+      expect(responses.map(({ status, held }) => [status, held])).toEqual(
         names('x').flatMap(() => [
           [201, false],
           [200, true],
@@ -89,8 +89,10 @@ export const anyProcess = (several: Several): void => {
   test('each knows the busiest locks of all', async () => {
     const all = names('top', 30);
     await Promise.all(all.map((name) => several.https[0].acquire(name, { ttlMs: 60_000 })));
-    const refused = await Promise.all(all.flatMap((name) => several.https.map((http) => http.acquire(name))));
-    expect(new Set(refused.map(({ status }) => status))).toEqual(new Set([409]));
+    const rejected = await Promise.all(
+      all.flatMap((name) => several.https.map((http) => http.acquire(name))),
+    );
+    expect(new Set(rejected.map(({ status }) => status))).toEqual(new Set([409]));
     for (const http of several.https) {
       const { body } = await http.call('GET', '/v1/top?by=contention&limit=100&prefix=top%2F');
       expect(body.missing).toEqual([]);

@@ -6,7 +6,7 @@
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { pause } from '../../servers/holdfast.ts';
 import type { Place } from '../../servers/processes.ts';
-import { type Claim, HttpClient, type HttpAnswer } from '../http.ts';
+import { type Claim, HttpClient, type HttpResponse } from '../http.ts';
 import { JsonSocket } from '../sockets.ts';
 import type { Several } from './several.ts';
 
@@ -45,9 +45,9 @@ export const goneProcesses = (several: Several): void => {
     const statuses: Promise<number>[] = [];
     for (const [i, place] of places.entries()) {
       const socket = await connect(place);
-      const { id, answer } = socket.begin({ op: 'acquire', name, waitMs: TTL_MS, ttlMs: 10_000 }, TTL_MS);
+      const { id, response } = socket.begin({ op: 'acquire', name, waitMs: TTL_MS, ttlMs: 10_000 }, TTL_MS);
       expect((await socket.event({ event: 'queued', id })).position).toBe(i + 1);
-      const status = answer.then(async (claim) => {
+      const status = response.then(async (claim) => {
         order.push(i);
         if (claim.status === 201) await http.release(name, claim.lockToken);
         return claim.status as number;
@@ -95,8 +95,8 @@ export const goneProcesses = (several: Several): void => {
       });
       const stopped = stopping.stop();
       while (!isClosed) {
-        const answers = await Promise.race([socket.askAll(renewals), closed]);
-        if (typeof answers !== 'number') rounds.push(answers.map(({ status }) => status));
+        const responses = await Promise.race([socket.askAll(renewals), closed]);
+        if (typeof responses !== 'number') rounds.push(responses.map(({ status }) => status));
       }
       expect(await closed).toBe(1012);
       // In time: their TTL is short.
@@ -107,8 +107,8 @@ export const goneProcesses = (several: Several): void => {
 
     test('it renews locks until it closes the socket, and another goes on with them', () => {
       // Only the last requests may have arrived when the slots were handed over.
-      const refused = rounds.findIndex((statuses) => statuses.includes(503));
-      const served = refused < 0 ? rounds : rounds.slice(0, refused);
+      const rejected = rounds.findIndex((statuses) => statuses.includes(503));
+      const served = rejected < 0 ? rounds : rounds.slice(0, rejected);
       expect(served.length).toBeGreaterThan(0);
       expect(new Set(served.flat())).toEqual(new Set([200]));
     });
@@ -134,9 +134,9 @@ export const goneProcesses = (several: Several): void => {
       for (;;) {
         onStart();
         const ops = batch.map((name) => ({ op: 'acquire', name, ttlMs: 2_000 }));
-        const answer = await runner.batch(ops, { atomic: true });
-        if (answer.status !== 200) continue;
-        const claims = answer.body.results as Claim[];
+        const response = await runner.batch(ops, { atomic: true });
+        if (response.status !== 200) continue;
+        const claims = response.body.results as Claim[];
         await runner.batch(claims.map(({ name, lockToken }) => ({ op: 'release', name, lockToken })));
       }
     }
@@ -184,13 +184,13 @@ export const goneProcesses = (several: Several): void => {
     }, 90_000);
 
     test('a session with locks in all of them keeps every lock, and its end releases all', async () => {
-      const answers: HttpAnswer[] = [];
+      const responses: HttpResponse[] = [];
       await vi.waitFor(async () => {
-        const answer = await other.call('PUT', `/v1/sessions/${sessionId}`);
-        answers.push(answer);
-        expect(answer.status).toBe(200);
+        const response = await other.call('PUT', `/v1/sessions/${sessionId}`);
+        responses.push(response);
+        expect(response.status).toBe(200);
       }, SOON);
-      for (const { status, body } of answers.slice(0, -1)) {
+      for (const { status, body } of responses.slice(0, -1)) {
         expect([503, 504]).toContain(status);
         expect(body.retryable).toBe(true);
       }

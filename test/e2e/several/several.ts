@@ -9,24 +9,24 @@ import { HttpClient } from '../http.ts';
 
 export class Several {
   https: readonly HttpClient[] = [];
-  #processes: Processes | undefined;
-  #shards: EtcdCluster[] = [];
-  #folder: Awaited<ReturnType<typeof temporaryFolder>> | undefined;
+  private processes: Processes | undefined;
+  private shards: EtcdCluster[] = [];
+  private folder: Awaited<ReturnType<typeof temporaryFolder>> | undefined;
 
   get places(): readonly Place[] {
-    return this.#processes!.places;
+    return this.processes!.places;
   }
 
   async start(count: number): Promise<void> {
-    this.#folder = await temporaryFolder();
-    this.#shards = await startTestShards([1, 1]);
-    const key = join(this.#folder.path, 'cluster-key');
+    this.folder = await temporaryFolder();
+    this.shards = await startTestShards([1, 1]);
+    const key = join(this.folder.path, 'cluster-key');
     await writeFile(key, '\ufeffa secret of the cluster, for tests\n');
-    this.#processes = await Processes.start({
+    this.processes = await Processes.start({
       count,
       mixesFronts: true,
-      etcd: this.#shards.map((shard) => shard.endpoints),
-      folder: this.#folder.path,
+      etcd: this.shards.map((shard) => shard.endpoints),
+      folder: this.folder.path,
       args: ['--cluster-key', key],
     });
     this.https = this.places.map((place) => new HttpClient(place.url));
@@ -34,13 +34,13 @@ export class Several {
 
   /** Returns the first of `tag/0`, `tag/1` … whose slot the process owns. */
   async nameOf(place: Place, tag: string): Promise<string> {
-    const owners = await Owners.read(this.#shards.map((shard) => shard.endpoints));
+    const owners = await Owners.read(this.shards.map((shard) => shard.endpoints));
     for (let i = 0; ; i++) if (owners.addressOf(`${tag}/${i}`) === place.address) return `${tag}/${i}`;
   }
 
   async close(): Promise<void> {
-    await this.#processes?.kill();
-    await Promise.all(this.#shards.map((shard) => shard.stop()));
-    await this.#folder?.remove();
+    await this.processes?.kill();
+    await Promise.all(this.shards.map((shard) => shard.stop()));
+    await this.folder?.remove();
   }
 }

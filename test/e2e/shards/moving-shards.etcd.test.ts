@@ -45,11 +45,11 @@ describe.skipIf(etcdMissing)('shards that are added, weighted and removed under 
     const ran = await moving.command('apply', '--rate', SPEED);
     const tookMs = Math.round(performance.now() - startedAt);
     expect(ran, ran.stderr).toMatchObject({ code: 0 });
-    const { tookMs: answers, refused, unknown } = steady.take();
-    const times = [0.5, 0.99, 1].map((part) => `${quantile(answers, part).toFixed(1)}`).join(' / ');
+    const { tookMs: responses, rejected, unknown } = steady.take();
+    const times = [0.5, 0.99, 1].map((part) => `${quantile(responses, part).toFixed(1)}`).join(' / ');
     console.log(`weights ${weights.join()}: ${tookMs} ms, answers P50 / P99 / max ${times} ms`);
     console.log(`  slots stood still: ${await pauses()}`);
-    expect([refused, unknown]).toEqual([{}, 0]);
+    expect([rejected, unknown]).toEqual([{}, 0]);
     const all = weights.reduce<number>((sum, weight) => sum + (weight ?? 0), 0);
     const status = JSON.parse((await moving.command('status', '--json')).stdout);
     expect(status.slotsToMove).toBe(0);
@@ -78,13 +78,13 @@ describe.skipIf(etcdMissing)('shards that are added, weighted and removed under 
     const queue = moving.held.slice(0, Math.ceil(WAITERS / 2)).flatMap((lock) => [lock, lock]);
     waits = queue.slice(0, WAITERS).map(async ({ name }, i) => {
       const claim = await waiting.begin({ op: 'acquire', name, waitMs: WAIT_MS, ttlMs: TTL_MS }, WAIT_MS)
-        .answer;
+        .response;
       expect(claim.status).toBe(201);
       granted.push(i);
       await moving.http().release(name, claim.lockToken);
     });
     const wsUrls = moving.places.map((place) => place.wsUrl);
-    steady = new Steady({ processes: wsUrls, rate: RATE, groups: 64, ttlMs: 5_000, answerMs: 10_000 });
+    steady = new Steady({ processes: wsUrls, rate: RATE, groups: 64, ttlMs: 5_000, responseMs: 10_000 });
     steady.start();
   }, PROVISION_MS);
 

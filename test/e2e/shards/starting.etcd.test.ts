@@ -62,9 +62,9 @@ describe.skipIf(etcdMissing)('a start', () => {
         { interval: 100 },
       );
       expect((await http.call('GET', '/healthz')).status).toBe(200);
-      const refused = await http.acquire('early');
-      expect(refused).toMatchObject({ status: 503, body: { code: 'shard_unavailable' } });
-      expect(refused.body.detail).toContain(reason);
+      const rejected = await http.acquire('early');
+      expect(rejected).toMatchObject({ status: 503, body: { code: 'shard_unavailable' } });
+      expect(rejected.body.detail).toContain(reason);
       const line = `s0 can't be used: ${nobody}: connection refused; http://nowhere.invalid:2379: host name not found`;
       expect(server.output.split(line)).toHaveLength(2);
       expect(server.output).not.toContain('listening');

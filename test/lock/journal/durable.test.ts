@@ -1,6 +1,6 @@
 /**
  * Waits, modes, sessions, batches and delays in the journal, in checkpoints and in
- * hand-overs: the state that is read must equal the state that was written.
+ * handovers: the state that is read must equal the state that was written.
  */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -134,17 +134,17 @@ describe('a state with all that a lock can be', () => {
     );
   });
 
-  it('begins its times anew for an heir: each row that has one is shown once', () => {
+  it('begins its times anew for a successor: each row that has one is shown once', () => {
     fc.assert(
       fc.property(richHistory(false), (steps) => {
         const rig = played(steps);
         rig.seal();
-        const heir = new Slot(SLOT, ENDED_KEEP_MS);
-        replay(heir, rig.entries);
+        const successor = new Slot(SLOT, ENDED_KEEP_MS);
+        replay(successor, rig.entries);
         const shown: number[] = [];
-        rearm(heir, NOW, (row) => shown.push(heir.claims.fencingToken(row)));
+        rearm(successor, NOW, (row) => shown.push(successor.claims.fencingToken(row)));
         const wanted: number[] = [];
-        for (const { kind, fencingToken, ttlMs, session, batch, freeAt } of rowsOf(heir)) {
+        for (const { kind, fencingToken, ttlMs, session, batch, freeAt } of rowsOf(successor)) {
           if (kind === 'waiter') expect(freeAt).toBe(NOW + LIMITS.reattachMs);
           else if (kind === 'delay') expect(freeAt).toBe(NOW + ttlMs);
           else if (session === 0 && batch === 0) expect(freeAt).toBe(NOW + ttlMs + ttlPadMs(ttlMs));

@@ -8,19 +8,19 @@ import { limitOf, type Lock, mayHave, type Member, modeOf, newTimes, type Stub }
 import { isSame, ReferenceSlot } from './slot.ts';
 import type { Said } from '../slot-rig.ts';
 
-type Answer = Omit<Said, 'changed'>;
+type OpResponse = Omit<Said, 'changed'>;
 
 export class Reference extends ReferenceSlot {
   run(words: OpWords): Said {
     const before = this.counter;
     const op = { receivedAt: this.now, ...words };
-    const answer = Kind[op.kind] >= Kind.sessionOpen ? this.session(op) : this.decide(op);
-    const said = { ...answer, changed: this.counter > before };
+    const response = Kind[op.kind] >= Kind.sessionOpen ? this.session(op) : this.decide(op);
+    const said = { ...response, changed: this.counter > before };
     this.work();
     return said;
   }
 
-  private decide(op: OpWords): Answer {
+  private decide(op: OpWords): OpResponse {
     switch (op.kind) {
       case 'acquire':
         return this.acquire(op);
@@ -47,7 +47,7 @@ export class Reference extends ReferenceSlot {
 
   // ---- acquire
 
-  private acquire(op: OpWords): Answer {
+  private acquire(op: OpWords): OpResponse {
     const [sessionKey, batchKey] = [stubKey(op, 'session'), stubKey(op, 'batch')];
     for (const key of [sessionKey, batchKey]) {
       const stub = this.stubs.get(key ?? '');
@@ -98,7 +98,7 @@ export class Reference extends ReferenceSlot {
     };
   }
 
-  private grant(lock: Lock, member: Member): Answer {
+  private grant(lock: Lock, member: Member): OpResponse {
     lock.holders.push(member);
     const hasOwnTime = member.session === undefined && member.batch === undefined;
     if (hasOwnTime) this.startTimes(lock, member);
@@ -106,7 +106,7 @@ export class Reference extends ReferenceSlot {
     return { ...say(201), ...tell(member), armable: hasOwnTime };
   }
 
-  private queue(lock: Lock, member: Member): Answer {
+  private queue(lock: Lock, member: Member): OpResponse {
     lock.waiters.push(member);
     this.attach(member, member.op);
     for (const holder of lock.holders)
@@ -123,7 +123,7 @@ export class Reference extends ReferenceSlot {
     member.until = op.receivedAt! + op.waitMs!;
   }
 
-  private repeat(op: OpWords, lock: Lock, member: Member, sessionKey: string | undefined): Answer {
+  private repeat(op: OpWords, lock: Lock, member: Member, sessionKey: string | undefined): OpResponse {
     if (!isSame(member, op, sessionKey)) return say(422, 'idempotency_mismatch');
     const waits = lock.waiters.includes(member);
     if (!waits && member.batch === undefined) {
@@ -152,7 +152,7 @@ export class Reference extends ReferenceSlot {
     return { lock, member };
   }
 
-  private renew(op: OpWords): Answer {
+  private renew(op: OpWords): OpResponse {
     const { lock, member } = this.mine(op);
     if (member === undefined || lock.waiters.includes(member) || member.batch !== undefined)
       return say(410, 'not_held');
@@ -169,7 +169,7 @@ export class Reference extends ReferenceSlot {
     return { ...say(200), ...tell(member), armable: true };
   }
 
-  private release(op: OpWords): Answer {
+  private release(op: OpWords): OpResponse {
     const { lock, member } = this.mine(op);
     if (member === undefined || member.batch !== undefined) return say(410, 'not_held');
     if (lock.waiters.includes(member)) {
@@ -183,7 +183,7 @@ export class Reference extends ReferenceSlot {
     return say(204);
   }
 
-  private verify(op: OpWords): Answer {
+  private verify(op: OpWords): OpResponse {
     const { lock, member } = this.mine(op);
     const meant =
       op.fencingToken === undefined ? member : lock.holders.find((one) => one.number === op.fencingToken);
@@ -191,7 +191,7 @@ export class Reference extends ReferenceSlot {
     return { ...say(200), ...tell(meant), current: true };
   }
 
-  private cancel(op: OpWords): Answer {
+  private cancel(op: OpWords): OpResponse {
     const { lock, member } = this.mine(op);
     if (member === undefined || !lock.waiters.includes(member)) return say(410, 'not_held');
     const { attached } = member;
@@ -206,7 +206,7 @@ export class Reference extends ReferenceSlot {
     return say(200);
   }
 
-  private force(op: OpWords): Answer {
+  private force(op: OpWords): OpResponse {
     const lock = this.settle(op.name);
     const all = (op.fencingToken ?? 0) === 0;
     const meant = lock.shown.filter((holder) => all || holder.number === op.fencingToken);
@@ -217,7 +217,7 @@ export class Reference extends ReferenceSlot {
     return { ...say(200), released: meant.length };
   }
 
-  private tellLock(lock: Lock): Partial<Answer> {
+  private tellLock(lock: Lock): Partial<OpResponse> {
     const [oldest] = lock.shown;
     const rule = oldest ?? lock.rule;
     const mode = rule === undefined ? 'exclusive' : modeOf(rule.op);
@@ -234,7 +234,7 @@ export class Reference extends ReferenceSlot {
 
   // ---- sessions and stubs
 
-  private session(op: OpWords): Answer {
+  private session(op: OpWords): OpResponse {
     const key = Buffer.from(keyOf(op)).toString('latin1');
     let stub = this.stubs.get(key);
     if (stub !== undefined && stub.times.freeAt <= this.now) {
@@ -250,17 +250,17 @@ export class Reference extends ReferenceSlot {
     const isStub = op.kind === 'stubRenew';
     if (stub === undefined || (!isStub && stub.principal !== (op.principal ?? '')))
       return say(410, 'session_ended');
-    const answer: Answer = { ...say(200), fencingToken: stub.number, ttlMs: stub.ttlMs };
+    const response: OpResponse = { ...say(200), fencingToken: stub.number, ttlMs: stub.ttlMs };
     if (isStub && op.ttlMs !== undefined && op.ttlMs !== stub.ttlMs) {
       this.counter++;
       stub.ttlMs = op.ttlMs;
     }
     if (isStub || op.kind === 'sessionRenew') this.renewStub(stub);
-    if (op.kind === 'sessionJoin' || op.kind === 'sessionActivate') return this.join(op, stub, answer);
+    if (op.kind === 'sessionJoin' || op.kind === 'sessionActivate') return this.join(op, stub, response);
     if (op.kind === 'sessionEnd') this.closeStub(stub);
     const slots = JSON.stringify([...stub.slots].map(([slot, active]) => [slot, active ? 1 : 0]));
     const armable = isStub || op.kind === 'sessionRenew';
-    return { ...answer, ttlMs: stub.ttlMs, armable, ...(!isStub && { slots }) };
+    return { ...response, ttlMs: stub.ttlMs, armable, ...(!isStub && { slots }) };
   }
 
   private renewStub(stub: Stub): void {
@@ -269,7 +269,7 @@ export class Reference extends ReferenceSlot {
     this.willLand(stub.times, stub.ttlMs, () => stub.over);
   }
 
-  private openSession(op: OpWords, key: string, stub: Stub | undefined): Answer {
+  private openSession(op: OpWords, key: string, stub: Stub | undefined): OpResponse {
     const principal = op.principal ?? '';
     if (stub !== undefined) {
       if (stub.principal !== principal) return say(422, 'idempotency_mismatch');
@@ -281,17 +281,17 @@ export class Reference extends ReferenceSlot {
     return { ...say(201), fencingToken: made.number, ttlMs: made.ttlMs, armable: true };
   }
 
-  private join(op: OpWords, stub: Stub, answer: Answer): Answer {
+  private join(op: OpWords, stub: Stub, response: OpResponse): OpResponse {
     const before = stub.slots.get(op.fencingToken!);
     const active = op.kind === 'sessionActivate';
     if (before === undefined || (active && !before)) {
       this.counter++;
       stub.slots.set(op.fencingToken!, active);
     }
-    return { ...answer, ...(!active && before === true && { slotState: 1 }) };
+    return { ...response, ...(!active && before === true && { slotState: 1 }) };
   }
 
-  private confirm(op: OpWords, stub: Stub | undefined): Answer {
+  private confirm(op: OpWords, stub: Stub | undefined): OpResponse {
     if (stub === undefined) return say(410, 'not_held');
     const members = this.membersOf(stub);
     if (members.length !== (op.fencingToken ?? 0)) {
@@ -335,6 +335,6 @@ function tell(member: Member): { fencingToken: number; ttlMs: number } {
   return { fencingToken: member.number, ttlMs: member.session?.ttlMs ?? member.ttlMs };
 }
 
-function say(status: number, code = ''): Answer {
+function say(status: number, code = ''): OpResponse {
   return { status, code, fencingToken: 0, ttlMs: 0, armable: false, current: false };
 }

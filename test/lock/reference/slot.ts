@@ -298,7 +298,7 @@ export class ReferenceSlot {
   }
 
   /**
-   * Creates the state that an heir finds: no client is attached, all TTLs start
+   * Creates the state that a successor finds: no client is attached, all TTLs start
    * again, and ended tokens count as new.
    */
   takeOver(): void {
@@ -309,7 +309,7 @@ export class ReferenceSlot {
     this.latestKeyed = this.now;
   }
 
-  /** Creates the state after a hand-over: claims keep the time that they had left, in whole milliseconds. */
+  /** Creates the state after a handover: claims keep the time that they had left, in whole milliseconds. */
   handOver(): void {
     for (const { times, ttlMs } of this.detachAll()) {
       const whole = ttlMs + ttlMs / 2_000 + 10;
@@ -324,7 +324,7 @@ export class ReferenceSlot {
     for (const [key, at] of this.ended) {
       const isKeyed = key.startsWith('keyed');
       const latest = isKeyed ? this.latestKeyed : this.latest;
-      // An heir that reads the whole journal would remember this token again.
+      // A successor that reads the whole journal would remember this token again.
       if (this.now - at >= (isKeyed ? KEYED_MS : this.keepMs)) this.ended.set(key, -Infinity);
       else this.ended.set(key, Math.ceil(this.now - Math.max(0, Math.floor(latest - at))));
     }

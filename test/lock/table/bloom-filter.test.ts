@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { addTo, emptyFilter, mayHave, NO_FILTER, roomOf } from '../../../src/lock/table/bloom-filter.ts';
+import { addTo, emptyFilter, mayHave, NO_FILTER, capacityOf } from '../../../src/lock/table/bloom-filter.ts';
 
 function fingerprints(seed: string, count: number): [low: number, high: number][] {
   const bytes = createHash('shake128', { outputLength: 8 * count })
@@ -11,7 +11,7 @@ function fingerprints(seed: string, count: number): [low: number, high: number][
 
 function fullFilter(entries: number) {
   const filter = emptyFilter(entries, NO_FILTER);
-  const added = fingerprints('added', roomOf(filter));
+  const added = fingerprints('added', capacityOf(filter));
   for (const one of added) addTo(filter, ...one);
   return { filter, added };
 }

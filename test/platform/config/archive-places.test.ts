@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { ConfigError } from '../../../src/platform/config/error.ts';
 import { checkPostgresUrl } from '../../../src/platform/config/urls/postgres-url.ts';
-import { parseS3Place } from '../../../src/platform/config/urls/s3-url.ts';
+import { parseS3Location } from '../../../src/platform/config/urls/s3-url.ts';
 
 it('takes the address of a PostgreSQL as it is', () => {
   for (const url of ['postgres://u:p@db:5432/audit', 'postgresql://db/audit?sslmode=require'])
@@ -25,18 +25,18 @@ it('refuses other addresses, and never shows a password', () => {
 });
 
 it('reads places in S3', () => {
-  expect(parseS3Place('s3://bucket', undefined)).toEqual({
+  expect(parseS3Location('s3://bucket', undefined)).toEqual({
     bucket: 'bucket',
     prefix: '',
     endpoint: undefined,
   });
-  expect(parseS3Place('s3://bucket/a/b/', 'http://127.0.0.1:7070')).toMatchObject({ prefix: 'a/b/' });
+  expect(parseS3Location('s3://bucket/a/b/', 'http://127.0.0.1:7070')).toMatchObject({ prefix: 'a/b/' });
   for (const wrong of ['bucket', 's3://', 's3://B_', 'https://bucket/a', 's3://bucket?x'])
-    expect(() => parseS3Place(wrong, undefined)).toThrow('--s3 is');
+    expect(() => parseS3Location(wrong, undefined)).toThrow('--s3 is');
   for (const wrong of ['s3.example.com', 'https://user:secret@host', 'https://host/path'])
-    expect(() => parseS3Place('s3://bucket', wrong)).toThrow('--s3-endpoint is');
-  expect(parseS3Place('s3://bucket', undefined, 'STANDARD_IA').storageClass).toBe('STANDARD_IA');
-  expect(() => parseS3Place('s3://bucket', undefined, 'glacier')).toThrow(
+    expect(() => parseS3Location('s3://bucket', wrong)).toThrow('--s3-endpoint is');
+  expect(parseS3Location('s3://bucket', undefined, 'STANDARD_IA').storageClass).toBe('STANDARD_IA');
+  expect(() => parseS3Location('s3://bucket', undefined, 'glacier')).toThrow(
     '--s3-storage-class is "glacier"; allowed: ',
   );
 });

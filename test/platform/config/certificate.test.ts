@@ -36,7 +36,7 @@ function read(certificate: string | Uint8Array, privateKey: string | Uint8Array)
   return readCertificate(files, NOW);
 }
 
-function refusal(certificate: string | Uint8Array, privateKey: string | Uint8Array): string {
+function rejection(certificate: string | Uint8Array, privateKey: string | Uint8Array): string {
   try {
     read(certificate, privateKey);
   } catch (error) {
@@ -117,7 +117,7 @@ describe('readCertificate', () => {
       [Buffer.from(cert, 'utf16le'), key, 'cert.pem: the certificate has a zero byte in line 1'],
     ];
     for (const [certificate, privateKey, message] of table) {
-      expect(refusal(certificate, privateKey)).toContain(message);
+      expect(rejection(certificate, privateKey)).toContain(message);
     }
     const missing = { cert: join(folder, 'none.pem'), key: join(folder, 'key.pem') };
     expect(() => readCertificate(missing, NOW)).toThrow(/none\.pem: the certificate cannot be read: ENOENT/);

@@ -37,7 +37,7 @@ function read(...issuers: readonly object[]): readonly Issuer[] {
   return readKeysFile(file).issuers;
 }
 
-function refusal(...issuers: readonly object[]): string {
+function rejection(...issuers: readonly object[]): string {
   try {
     read(...issuers);
   } catch (error) {
@@ -91,11 +91,11 @@ describe('issuers in the keys file', () => {
     [{ audience: [] }, 'issuers[0].audience is []; allowed: the claim aud of the tokens'],
     [{ leewayMs: 300_001 }, 'issuers[0].leewayMs is 300001; allowed: an integer 0–300000'],
   ])('%j is refused', (change, message) => {
-    expect(refusal({ ...GOOD, ...change })).toContain(message);
+    expect(rejection({ ...GOOD, ...change })).toContain(message);
   });
 
   test('are listed once', () => {
-    expect(refusal(GOOD, GOOD)).toContain(
+    expect(rejection(GOOD, GOOD)).toContain(
       'issuers[1].issuer is "https://id.example.com"; allowed: an issuer that',
     );
   });

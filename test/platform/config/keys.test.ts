@@ -37,7 +37,7 @@ function readText(text: string): readonly KeyEntry[] {
   return readKeysFile(file).keys;
 }
 
-function refusal(run: () => unknown): string {
+function rejection(run: () => unknown): string {
   try {
     run();
   } catch (error) {
@@ -158,7 +158,7 @@ keys:
     ['more', { scopes: ['a'] }, 'keys[0].scopes is not a setting; allowed: id, hash, principal, namespace'],
     ['more', { key: SECRET }, 'keys[0].key is not a setting; allowed: id, hash, principal, namespace'],
   ])('refuses a wrong %s: %j', (_, change, message) => {
-    const told = refusal(() => read({ ...GOOD, ...change }));
+    const told = rejection(() => read({ ...GOOD, ...change }));
     expect(told).toContain(`${file}: `);
     expect(told).toContain(message);
     expect(told).not.toContain(SECRET.slice(8));
@@ -175,14 +175,14 @@ keys:
       expect(readKeysFile(file).keys.map(({ principal }) => principal)).toEqual(['Müller', 'Möller']);
     }
     writeFileSync(file, Buffer.from(text, 'latin1'));
-    expect(refusal(() => readKeysFile(file))).toBe(
+    expect(rejection(() => readKeysFile(file))).toBe(
       `${file}: the keys file is not valid UTF-8 in line 2; save it as UTF-8`,
     );
   });
 
   it('names the entry that is wrong, and an id that is there twice', () => {
-    expect(refusal(() => read(GOOD, { ...GOOD, id: 'efgh', rights: [] }))).toContain('keys[1].rights');
-    expect(refusal(() => read(GOOD, { ...GOOD, principal: 'q' }))).toBe(
+    expect(rejection(() => read(GOOD, { ...GOOD, id: 'efgh', rights: [] }))).toContain('keys[1].rights');
+    expect(rejection(() => read(GOOD, { ...GOOD, principal: 'q' }))).toBe(
       `${file}: keys[1].id is "abcd"; allowed: an id that no other key has`,
     );
   });
@@ -197,7 +197,7 @@ keys:
     ['keys: [', 'the keys file is not valid YAML'],
     ['keys: []\nkeys: []', 'the keys file is not valid YAML: Map keys must be unique'],
   ])('refuses %j', (text, message) => {
-    expect(refusal(() => readText(text))).toContain(`${file}: ${message}`);
+    expect(rejection(() => readText(text))).toContain(`${file}: ${message}`);
   });
 
   it('shows no key, wherever it was pasted', () => {
@@ -211,23 +211,23 @@ keys:
       `keys: *${SECRET}`,
       `keys: []\n${SECRET}: [`,
     ]) {
-      const told = refusal(() => readText(text));
+      const told = rejection(() => readText(text));
       expect(told, text).not.toContain(SECRET.slice(8));
     }
   });
 
   it('says when it cannot be read', () => {
-    expect(refusal(() => readKeysFile(join(folder, 'none')))).toMatch(
+    expect(rejection(() => readKeysFile(join(folder, 'none')))).toMatch(
       /none: the keys file cannot be read: ENOENT/,
     );
-    expect(refusal(() => readKeysFile(folder))).toContain('is a folder');
+    expect(rejection(() => readKeysFile(folder))).toContain('is a folder');
   });
 
   it('takes as many keys as there may be, and not one more', () => {
     const keys = (count: number) =>
       Array.from({ length: count }, (_, i) => ({ ...GOOD, id: `id${String(i).padStart(6, '0')}` }));
     expect(read(...keys(LIMITS.keysMax))).toHaveLength(LIMITS.keysMax);
-    expect(refusal(() => read(...keys(LIMITS.keysMax + 1)))).toContain(
+    expect(rejection(() => read(...keys(LIMITS.keysMax + 1)))).toContain(
       'allowed: a list of at most 1000 keys',
     );
   });

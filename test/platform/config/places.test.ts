@@ -20,7 +20,7 @@ function read(yaml: string, region?: string) {
   return readShardsFile(file, region);
 }
 
-function refusal(run: () => unknown): string {
+function rejection(run: () => unknown): string {
   try {
     run();
   } catch (error) {
@@ -105,7 +105,7 @@ describe('a shards file with places', () => {
       '{shards: [{name: e0, place: eu, engine: etcd, endpoints: ["http://a:1"]}]}',
       'shards[0].place is "eu"; allowed: nothing, as long as the file has no places',
     ],
-  ])('refuses %s', (content, message) => expect(refusal(() => read(content))).toContain(message));
+  ])('refuses %s', (content, message) => expect(rejection(() => read(content))).toContain(message));
 });
 
 describe('the region of a process', () => {
@@ -117,10 +117,10 @@ describe('the region of a process', () => {
   it('is one of those in the shards file, or none where that has no places', () => {
     for (const region of ['us', 'eu', 'ap']) expect(() => checkRegion(region, places)).not.toThrow();
     expect(() => checkRegion(undefined, undefined)).not.toThrow();
-    expect(refusal(() => checkRegion('mars', places))).toBe(
+    expect(rejection(() => checkRegion('mars', places))).toBe(
       'region is "mars"; allowed: one of the regions in the shards file: us, eu, ap',
     );
-    expect(refusal(() => checkRegion(undefined, places))).toContain('region is missing; allowed: one of');
-    expect(refusal(() => checkRegion('eu', undefined))).toContain('"eu"; allowed: nothing, as long as');
+    expect(rejection(() => checkRegion(undefined, places))).toContain('region is missing; allowed: one of');
+    expect(rejection(() => checkRegion('eu', undefined))).toContain('"eu"; allowed: nothing, as long as');
   });
 });

@@ -30,7 +30,7 @@ function withFile(yaml: string, flags: Flags = {}, environment = {}): Settings {
   return readSettings({ config: file, ...flags }, environment);
 }
 
-function refusal(read: () => unknown): string {
+function rejection(read: () => unknown): string {
   try {
     read();
   } catch (error) {
@@ -167,7 +167,7 @@ describe('readSettings', () => {
     writeFileSync(file, 'port: 1234');
     expect(readSettings({}, { HOLDFAST_CONFIG: file }).port).toBe(1234);
     expect(
-      refusal(() => readSettings({ config: join(folder, 'none') }, { HOLDFAST_CONFIG: file })),
+      rejection(() => readSettings({ config: join(folder, 'none') }, { HOLDFAST_CONFIG: file })),
     ).toContain('none: the configuration file cannot be read: ENOENT');
   });
 
@@ -200,11 +200,11 @@ describe('readSettings', () => {
     for (const path of ['~', '~/locks', '~ops/locks', '$HOME/locks', '/srv/${NAME}', '$(NAME)/locks']) {
       const end = ` is ${JSON.stringify(path)}; allowed: a path written out, since ~ and variables are not expanded`;
       for (const name of ['data', 'shards', 'keys', 'cluster-key', 'config']) {
-        expect(refusal(() => readSettings({ [name]: path }, {}))).toBe(`--${name}${end}`);
+        expect(rejection(() => readSettings({ [name]: path }, {}))).toBe(`--${name}${end}`);
         const variable = environmentName(name);
-        expect(refusal(() => readSettings({}, { [variable]: path }))).toBe(`${variable}${end}`);
+        expect(rejection(() => readSettings({}, { [variable]: path }))).toBe(`${variable}${end}`);
       }
-      expect(refusal(() => withFile(`data: ${JSON.stringify(path)}`))).toBe(`${file}: data${end}`);
+      expect(rejection(() => withFile(`data: ${JSON.stringify(path)}`))).toBe(`${file}: data${end}`);
     }
     mkdirSync(join(folder, '~', 'locks'), { recursive: true });
     expect(withFile('data: ~/locks').data).toBe(join(folder, '~', 'locks'));
@@ -239,7 +239,7 @@ describe('readSettings', () => {
     '',
     ' ',
   ])('may not listen on %j without keys', (host) => {
-    expect(refusal(() => readSettings({ host }, {}))).toBe(
+    expect(rejection(() => readSettings({ host }, {}))).toBe(
       `--host is ${JSON.stringify(host)}; allowed: a loopback address (127.0.0.0/8, ::1, localhost), or with keys any address or host name`,
     );
   });
@@ -256,7 +256,7 @@ describe('readSettings', () => {
     'may not listen on %j, with keys either',
     (host) => {
       const allowed = ' or with keys any address or host name';
-      expect(refusal(() => readSettings({ host, keys: 'k' }, {}))).toContain(allowed);
+      expect(rejection(() => readSettings({ host, keys: 'k' }, {}))).toContain(allowed);
     },
   );
 
@@ -265,7 +265,7 @@ describe('readSettings', () => {
     writeFileSync(path, KEY);
     const flags = { 'cluster-key': path, keys: 'k' };
     for (const host of ['0.0.0.0', '::', '0:0::0'])
-      expect(refusal(() => readSettings({ ...flags, host }, {}))).toBe(
+      expect(rejection(() => readSettings({ ...flags, host }, {}))).toBe(
         'advertise is missing; allowed: HOST:PORT at which other processes reach this one, which is unknown if host means all addresses',
       );
     const given = { ...flags, host: '0.0.0.0', advertise: '10.0.0.1:7420' };
@@ -324,10 +324,12 @@ describe('readSettings', () => {
     ['advertise', '[fe80::1]:7420', 'a loopback address'],
   ])('refuses %s %j, from every source', (name, value, allowed) => {
     const end = ` is ${JSON.stringify(value).replace('u:p@', '***@')}; allowed: ${allowed}`;
-    expect(refusal(() => readSettings({ [name]: value }, {}))).toContain(`--${name}${end}`);
+    expect(rejection(() => readSettings({ [name]: value }, {}))).toContain(`--${name}${end}`);
     const variable = environmentName(name);
-    expect(refusal(() => readSettings({}, { [variable]: value }))).toContain(`${variable}${end}`);
-    expect(refusal(() => withFile(`${name}: ${JSON.stringify(value)}`))).toContain(`${file}: ${name}${end}`);
+    expect(rejection(() => readSettings({}, { [variable]: value }))).toContain(`${variable}${end}`);
+    expect(rejection(() => withFile(`${name}: ${JSON.stringify(value)}`))).toContain(
+      `${file}: ${name}${end}`,
+    );
   });
 
   describe('the cluster key', () => {
@@ -378,18 +380,18 @@ describe('readSettings', () => {
       [' '.repeat(20_000) + KEY, 'has 20037 bytes'],
     ])('is refused when it is too short or too long (%#)', (content, wrong) => {
       const path = join(folder, 'key');
-      expect(refusal(() => withKey(content))).toBe(
+      expect(rejection(() => withKey(content))).toBe(
         `--cluster-key is ${JSON.stringify(path)}, which ${wrong}; allowed: a readable file with a secret of 16–1024 bytes`,
       );
     });
 
     it('is refused when it is no readable file, and never shown', () => {
       const path = join(folder, 'none');
-      expect(refusal(() => readSettings({ 'cluster-key': path }, {}))).toContain(
+      expect(rejection(() => readSettings({ 'cluster-key': path }, {}))).toContain(
         `--cluster-key is ${JSON.stringify(path)}, which cannot be read: ENOENT; allowed: a readable file`,
       );
-      expect(refusal(() => withFile(`cluster-key: ${JSON.stringify(folder)}`))).toContain('is not a file');
-      expect(refusal(() => withKey('very secret'))).not.toContain('very');
+      expect(rejection(() => withFile(`cluster-key: ${JSON.stringify(folder)}`))).toContain('is not a file');
+      expect(rejection(() => withKey('very secret'))).not.toContain('very');
     });
 
     it.each(['10.0.0.1:7420', 'holdfast-0.holdfast:7420', '[fe80::1]:7420', 'localhost:7420'])(
@@ -404,10 +406,10 @@ describe('readSettings', () => {
       principal: { perSecond: 100, burst: 100 },
       address: { perSecond: 5, burst: 20 },
     });
-    expect(refusal(() => readSettings({ 'rate-burst': '5' }, {}))).toBe(
+    expect(rejection(() => readSettings({ 'rate-burst': '5' }, {}))).toBe(
       'rate-limit is missing; allowed: requests a second, beside rate-burst',
     );
-    expect(refusal(() => readSettings({ 'rate-limit': '0' }, {}))).toContain(
+    expect(rejection(() => readSettings({ 'rate-limit': '0' }, {}))).toContain(
       '--rate-limit is "0"; allowed: an integer 1–',
     );
   });
@@ -416,10 +418,10 @@ describe('readSettings', () => {
     const tls = { cert: '/cert.pem', key: join(folder, 'key.pem') };
     expect(withFile('tls-key: key.pem', {}, { HOLDFAST_TLS_CERT: '/cert.pem' }).tls).toEqual(tls);
     expect(withFile('tls-key: key.pem', { 'tls-cert': '/cert.pem' }).tls).toEqual(tls);
-    expect(refusal(() => readSettings({ 'tls-cert': '/cert.pem' }, {}))).toBe(
+    expect(rejection(() => readSettings({ 'tls-cert': '/cert.pem' }, {}))).toBe(
       'tls-key is missing; allowed: the key file of tls-cert',
     );
-    expect(refusal(() => readSettings({}, { HOLDFAST_TLS_KEY: '/key.pem' }))).toBe(
+    expect(rejection(() => readSettings({}, { HOLDFAST_TLS_KEY: '/key.pem' }))).toBe(
       'tls-cert is missing; allowed: the certificate file of tls-key',
     );
   });
@@ -440,7 +442,7 @@ describe('readSettings', () => {
     ['port: 1\nport: 2', 'the configuration file is not valid YAML: Map keys must be unique'],
     ['port: "1', 'the configuration file is not valid YAML'],
   ])('refuses a file with %j', (yaml, message) =>
-    expect(refusal(() => withFile(yaml))).toContain(`${file}: ${message}`),
+    expect(rejection(() => withFile(yaml))).toContain(`${file}: ${message}`),
   );
 
   it('checks only the source that counts', () => {

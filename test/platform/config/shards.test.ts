@@ -22,7 +22,7 @@ function read(yaml: string) {
 }
 
 /** Returns the error for a file, without the path at its start. */
-function refusal(yaml: string): string {
+function rejection(yaml: string): string {
   try {
     read(yaml);
   } catch (error) {
@@ -223,10 +223,10 @@ shards:
     ['shards:\n\u00a0\u00a0- name: a\n    weight: 1', '(line 2 has a no-break space)'],
     ['shards: 1\nshards: 2', 'the shards file is not valid YAML: Map keys must be unique at line 2'],
     ['a: &a [x]\nb: *b', 'the shards file is not valid YAML: Unresolved alias'],
-  ])('refuses %j', (yaml, message) => expect(refusal(yaml)).toContain(message));
+  ])('refuses %j', (yaml, message) => expect(rejection(yaml)).toContain(message));
 
   it('does not repeat a password that was put into an address', () => {
-    const message = refusal(shard('{name: s0, engine: etcd, endpoints: ["http://root:hunter2@a:1"]}'));
+    const message = rejection(shard('{name: s0, engine: etcd, endpoints: ["http://root:hunter2@a:1"]}'));
     expect(message).toContain(
       'shards[0].endpoints[0] is "http://***@a:1"; allowed: an address without a user',
     );
@@ -245,7 +245,7 @@ shards:
     ['a comma in the password', '"http://root:hunter2,x@a:1"'],
     ['a mapping', '[http://root:hunter2@a: 1]'],
   ])('does not show a password in other errors about endpoints: %s', (_, endpoints) => {
-    const message = refusal(shard(`{name: s0, engine: etcd, endpoints: ${endpoints}}`));
+    const message = rejection(shard(`{name: s0, engine: etcd, endpoints: ${endpoints}}`));
     expect(message).toMatch(/^shards\[0\]\.endpoints.*\*\*\*@.*; allowed: /);
     expect(message).not.toMatch(/root|hunter/);
   });
@@ -253,12 +253,12 @@ shards:
   it('refuses what is not a file, is missing or far too large', () => {
     expect(() => readShardsFile(folder)).toThrow(/: the shards file is a folder; allowed: a file$/);
     expect(() => readShardsFile(join(folder, 'none.yaml'))).toThrow(/the shards file cannot be read: ENOENT/);
-    expect(refusal(`# ${'x'.repeat(1024 * 1024)}`)).toContain('allowed: at most 1048576');
+    expect(rejection(`# ${'x'.repeat(1024 * 1024)}`)).toContain('allowed: at most 1048576');
   });
 
   it('refuses an alias bomb quickly', () => {
     const levels = Array.from({ length: 12 }, (_, i) => `l${i + 1}: &l${i + 1} [${`*l${i}, `.repeat(12)}]`);
-    expect(refusal(`l0: &l0 x\n${levels.join('\n')}`)).toContain('not valid YAML');
+    expect(rejection(`l0: &l0 x\n${levels.join('\n')}`)).toContain('not valid YAML');
   });
 
   it('answers anything at all with a file or one line', () => {

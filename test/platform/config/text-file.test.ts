@@ -21,7 +21,7 @@ function read(content: string | Uint8Array): string {
   return readText(file, 'the text');
 }
 
-function refusal(run: () => unknown): string {
+function rejection(run: () => unknown): string {
   try {
     run();
   } catch (error) {
@@ -79,7 +79,7 @@ describe('readText', () => {
     ],
     ['UTF-32', Buffer.from([0xff, 0xfe, 0, 0, 97, 0, 0, 0]), 'has a zero byte in line 1, as UTF-16'],
   ])('refuses %s', (_, content, message) => {
-    const told = refusal(() => read(content));
+    const told = rejection(() => read(content));
     expect(told).toContain(`${file}: the text ${message}`);
     expect(told).toMatch(/; save it as UTF-8$/);
     expect(told).not.toContain('ller');
@@ -92,20 +92,20 @@ describe('readText', () => {
   it('reads no more than it may', () => {
     const most = LIMITS.settingsFileBytesMax;
     expect(read('x'.repeat(most))).toHaveLength(most);
-    expect(refusal(() => read('x'.repeat(most + 1)))).toBe(
+    expect(rejection(() => read('x'.repeat(most + 1)))).toBe(
       `${file}: the text is too large; allowed: at most ${most} bytes`,
     );
-    expect(refusal(() => readText('/dev/zero', 'the text'))).toContain('is too large');
+    expect(rejection(() => readText('/dev/zero', 'the text'))).toContain('is too large');
     writeFileSync(file, 'abc');
     expect(readText(file, 'the text', 3)).toBe('abc');
-    expect(refusal(() => readText(file, 'the text', 2))).toContain('at most 2 bytes');
+    expect(rejection(() => readText(file, 'the text', 2))).toContain('at most 2 bytes');
   });
 
   it('says when it cannot be read', () => {
-    expect(refusal(() => readText(join(folder, 'none'), 'the text'))).toContain(
+    expect(rejection(() => readText(join(folder, 'none'), 'the text'))).toContain(
       'none: the text cannot be read: ENOENT',
     );
-    expect(refusal(() => readText(folder, 'the text'))).toBe(
+    expect(rejection(() => readText(folder, 'the text'))).toBe(
       `${folder}: the text is a folder; allowed: a file`,
     );
   });
@@ -125,6 +125,6 @@ describe('readPem', () => {
 
   it('refuses a binary certificate', () => {
     writeFileSync(file, Buffer.from([0x30, 0x82, 0x01, 0x00, 0x02]));
-    expect(refusal(() => readPem(file, 'tls.ca'))).toContain(`${file}: tls.ca is not in PEM`);
+    expect(rejection(() => readPem(file, 'tls.ca'))).toContain(`${file}: tls.ca is not in PEM`);
   });
 });

@@ -68,10 +68,10 @@ test.each([
   ['OTEL_TRACES_SAMPLER', 'jaeger_remote', 'is "jaeger_remote"; allowed: always_on'],
   ['OTEL_TRACES_SAMPLER_ARG', '2', 'is "2"; allowed: a number from 0 to 1'],
 ])('refuses %s=%s', (name, value, message) => {
-  const refuse = (): unknown => readTraces({ ...ENDPOINT, [name]: value });
-  expect(refuse).toThrow(name);
-  expect(refuse).toThrow(message);
-  if (value.includes('secret')) expect(refuse).not.toThrow('secret');
+  const reject = (): unknown => readTraces({ ...ENDPOINT, [name]: value });
+  expect(reject).toThrow(name);
+  expect(reject).toThrow(message);
+  if (value.includes('secret')) expect(reject).not.toThrow('secret');
 });
 
 test('variables that Holdfast cannot use turn traces off, its own settings are refused', () => {

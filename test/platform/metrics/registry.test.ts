@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import { CODES } from '../../../src/platform/errors.ts';
-import { LaneCounters } from '../../../src/platform/metrics/counters.ts';
+import { WorkerCounters } from '../../../src/platform/metrics/counters.ts';
 import { Metrics } from '../../../src/platform/metrics/registry.ts';
 import { Kind } from '../../../src/platform/op.ts';
 
 const SHARDS = ['s0', 's1'];
 
-function writer(shards: readonly string[] = SHARDS): LaneCounters {
-  return new LaneCounters(new SharedArrayBuffer(LaneCounters.bytes(shards.length)), shards);
+function writer(shards: readonly string[] = SHARDS): WorkerCounters {
+  return new WorkerCounters(new SharedArrayBuffer(WorkerCounters.bytes(shards.length)), shards);
 }
 
 /** Parses the samples of a page: `name{labels}` → value. */
@@ -29,7 +29,7 @@ describe('Metrics', () => {
       slots: 4_096,
       regionsOf: () => ['us', 'eu'],
       sockets: () => 0,
-      refusals: () => [],
+      rejections: () => [],
     }).metricsText();
     for (const [name, type] of [
       ['holdfast_ops_total', 'counter'],
@@ -53,7 +53,7 @@ describe('Metrics', () => {
     expect(text).toContain('process_cpu_seconds_total');
   });
 
-  it('adds up the lanes and the front', async () => {
+  it('adds up the workers and the front', async () => {
     const front = writer([]);
     const [a, b] = [writer(), writer()];
     const metrics = new Metrics({
@@ -62,21 +62,21 @@ describe('Metrics', () => {
       slots: 4_096,
       regionsOf: () => ['us', 'eu'],
       sockets: () => 7,
-      refusals: () => [['right', 3]],
+      rejections: () => [['right', 3]],
     });
     front.countOp(Kind.acquire, CODES.bad_request.wire, 2);
     a.countOp(Kind.acquire, 0, 3);
     b.countOp(Kind.acquire, 0, 4);
     b.countOp(Kind.acquire, CODES.lock_held.wire);
-    for (const [lane, held] of [
+    for (const [worker, held] of [
       [a, 10],
       [b, 20],
     ] as const) {
-      lane.setHeld(0, held);
-      lane.setHeld(1, held + 1);
-      lane.setWaiters(1, 1);
-      lane.setSlotsOwned(1, held * 100);
-      lane.setUp(0, true);
+      worker.setHeld(0, held);
+      worker.setHeld(1, held + 1);
+      worker.setWaiters(1, 1);
+      worker.setSlotsOwned(1, held * 100);
+      worker.setUp(0, true);
     }
     a.setUp(1, true);
     b.setLeader(1, 2, true);
@@ -110,7 +110,7 @@ describe('Metrics', () => {
       slots: 4_096,
       regionsOf: () => ['us', 'eu'],
       sockets: () => 0,
-      refusals: () => [],
+      rejections: () => [],
     });
     a.recordDuration(Kind.renew, 0.2);
     a.recordDuration(Kind.renew, 2.5);
@@ -140,25 +140,25 @@ describe('Metrics', () => {
         slots: 4_096,
         regionsOf: () => [],
         sockets: () => 0,
-        refusals: () => [],
+        rejections: () => [],
       }),
     );
     expect(samples.get('holdfast_ops_total{op="acquire",code="outcome_unknown"}')).toBe(0);
     expect(samples.has('holdfast_ops_total{op="acquire",code="lock_held"}')).toBe(false);
   });
 
-  it('tells the event loop of the main thread from those of the lanes', async () => {
-    const [main, lane] = [writer([]), writer()];
+  it('tells the event loop of the main thread from those of the workers', async () => {
+    const [main, worker] = [writer([]), writer()];
     main.recordLoopDelay(2);
-    lane.recordLoopDelay(50);
+    worker.recordLoopDelay(50);
     const samples = await scrape(
       new Metrics({
-        writers: [main, lane],
+        writers: [main, worker],
         shardNames: SHARDS,
         slots: 4_096,
         regionsOf: () => [],
         sockets: () => 0,
-        refusals: () => [],
+        rejections: () => [],
       }),
     );
     expect(samples.get('holdfast_event_loop_delay_seconds_sum{thread="main"}')).toBe(0.002);
@@ -172,7 +172,7 @@ describe('Metrics', () => {
       slots: 4_096,
       regionsOf: () => ['us', 'eu'],
       sockets: () => 0,
-      refusals: () => [],
+      rejections: () => [],
     });
     const labels = new Set<string>();
     for (const sample of (await scrape(metrics)).keys()) {

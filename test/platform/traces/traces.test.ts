@@ -9,7 +9,7 @@ import { readTraceparent } from '../../../src/platform/traces/span.ts';
 import { Traces } from '../../../src/platform/traces/traces.ts';
 import { call } from '../../api/rig/calls.ts';
 import { type Rig, startRig } from '../../api/rig/rig.ts';
-import { binaryAnswers, Client, frameOf, jsonAnswers } from '../../api/rig/sockets.ts';
+import { binaryResponses, Client, frameOf, jsonResponses } from '../../api/rig/sockets.ts';
 import { Collector } from './collector.ts';
 
 const SOON = { interval: 10 };
@@ -43,7 +43,7 @@ afterEach(async () => {
 });
 
 test("a request joins its client's trace, with the id that its error and the log have", async () => {
-  rig.lane.failWith = 'shard_unavailable';
+  rig.worker.failWith = 'shard_unavailable';
   const { status } = await call(rig, 'POST', '/v1/locks/order%2F1', {}, SAMPLED);
   await call(rig, 'GET', '/healthz', undefined, SAMPLED);
   await vi.waitFor(() => expect(collector.spans).toHaveLength(1), SOON);
@@ -86,8 +86,8 @@ test('requests of WebSockets have spans of their own, and secrets are in none', 
     ]),
   );
   binary.ws.send(frameOf({ id: 7, name: 'b' }, { id: 8, name: 'b' }));
-  await jsonAnswers(json, 2);
-  await binaryAnswers(binary, 2);
+  await jsonResponses(json, 2);
+  await binaryResponses(binary, 2);
   await vi.waitFor(() => expect(collector.spans).toHaveLength(4), SOON);
   const told = collector.spans.map(({ name, attributes }) => [
     name,
@@ -125,8 +125,8 @@ test('without a collector nothing is done for a request', async () => {
   ];
   json.ws.send(JSON.stringify({ id: 1, op: 'acquire', name: 'j', traceparent: SAMPLED.traceparent }));
   binary.ws.send(frameOf({ id: 7, name: 'b' }));
-  expect(await jsonAnswers(json, 1)).toMatchObject([{ id: 1, status: 201 }]);
-  await binaryAnswers(binary, 1);
+  expect(await jsonResponses(json, 1)).toMatchObject([{ id: 1, status: 201 }]);
+  await binaryResponses(binary, 1);
   expect((await call(off, 'POST', '/v1/locks/h', {}, SAMPLED)).status).toBe(201);
   for (const spy of done) expect(spy).not.toHaveBeenCalled();
   vi.restoreAllMocks();

@@ -5,12 +5,12 @@ import { CODES } from '../../../src/platform/errors.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind, KIND_NAMES, Op, OpFlag } from '../../../src/platform/op.ts';
 import {
-  Answer,
-  AnswerBytes,
+  OpResponse,
+  ResponseBytes,
   Event,
-  readAnswer,
+  readResponse,
   Section,
-  writeAnswer,
+  writeResponse,
 } from '../../../src/protocol/binary/response.ts';
 import { GrowingBytes } from '../../../src/protocol/bytes.ts';
 import { ANONYMOUS } from '../../../src/protocol/caller.ts';
@@ -42,13 +42,13 @@ test('the request of the example', () => {
 });
 
 test('the answers of the example', () => {
-  const out = new AnswerBytes();
-  const answer = new Answer();
+  const out = new ResponseBytes();
+  const response = new OpResponse();
   const times = { fencingToken: 42, ttlMs: 30_000, waitedMs: 2, expiresInMs: 29_998 };
-  writeAnswer(out, Object.assign(answer, times, { id: 7, status: 201, sections: Section.claim }));
-  writeAnswer(
+  writeResponse(out, Object.assign(response, times, { id: 7, status: 201, sections: Section.claim }));
+  writeResponse(
     out,
-    Object.assign(answer, { id: 8, status: 200, sections: Section.state, holderCount: 1, revision: 42 }),
+    Object.assign(response, { id: 8, status: 200, sections: Section.state, holderCount: 1, revision: 42 }),
   );
   expect(examples[1]).toBe(Buffer.from(out.bytes.slice(0, out.length)).toString('hex'));
   expect(text).toContain(`here in one frame of ${out.length} bytes`);
@@ -70,16 +70,16 @@ test('the wait of the example, written and read', () => {
   expect(decodeText(op.bytes, op.keyAt, op.keyLength)).toBe('order-1');
   expect(Buffer.from(op.bytes.slice(op.tokenAt, op.tokenAt + op.tokenLength))).toEqual(token);
 
-  const answers = bytesOf(examples[3]);
-  const answer = new Answer();
-  let at = readAnswer(answers, 0, answer);
-  expect(answer).toMatchObject({ id: 9, status: Event.queued, sections: Section.queue, queueLength: 1 });
-  at = readAnswer(answers, at, answer);
-  expect(answer).toMatchObject({ id: 9, status: 201, code: 0, sections: Section.claim, fencingToken: 43 });
-  expect(answer).toMatchObject({ ttlMs: 30_000, waitedMs: 1_200, expiresInMs: 29_998 });
-  expect(readAnswer(answers, at, answer)).toBe(answers.length);
-  expect(answer).toMatchObject({ id: 2 ** 32 - 1, status: Event.expired });
-  expect(JSON.parse(renderPush(answer))).toEqual({
+  const responses = bytesOf(examples[3]);
+  const response = new OpResponse();
+  let at = readResponse(responses, 0, response);
+  expect(response).toMatchObject({ id: 9, status: Event.queued, sections: Section.queue, queueLength: 1 });
+  at = readResponse(responses, at, response);
+  expect(response).toMatchObject({ id: 9, status: 201, code: 0, sections: Section.claim, fencingToken: 43 });
+  expect(response).toMatchObject({ ttlMs: 30_000, waitedMs: 1_200, expiresInMs: 29_998 });
+  expect(readResponse(responses, at, response)).toBe(responses.length);
+  expect(response).toMatchObject({ id: 2 ** 32 - 1, status: Event.expired });
+  expect(JSON.parse(renderPush(response))).toEqual({
     event: 'lost',
     name: 'order-1',
     lockToken: 'ffeeddcc-bbaa-4988-7766-554433221100',
@@ -137,7 +137,7 @@ test('the limits', () => {
   expect(text).toContain(`\`idempotencyKey\`: 1–${LIMITS.idempotencyKeyBytesMax} bytes`);
   expect(text).toContain(`\`reason\`: 1–${LIMITS.reasonBytesMax} bytes`);
   expect(text).toContain(`remembered for ${LIMITS.idempotencyWindowMs / 60_000} minutes`);
-  expect(LIMITS.statePlacesBytesMax).toBe(1_024 * 1_024);
+  expect(LIMITS.stateEntriesBytesMax).toBe(1_024 * 1_024);
   expect(text).toContain(`at most ${LIMITS.socketRequestsMax.toLocaleString('en-US')} open requests`);
   expect(text).toContain(`for ${LIMITS.socketIdleSecondsMax} s`);
   expect(text).toContain(`0 = the default: ${LIMITS.ttlMsDefault.toLocaleString('en-US')} for acquire`);

@@ -2,12 +2,12 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { readActivity, writeActivity } from '../../../src/protocol/binary/activity.ts';
 import {
-  addPlace,
-  Answer,
-  AnswerBytes,
-  readAnswer,
-  readPlace,
-  writeAnswer,
+  addClaimEntry,
+  OpResponse,
+  ResponseBytes,
+  readResponse,
+  readClaimEntry,
+  writeResponse,
 } from '../../../src/protocol/binary/response.ts';
 import { GrowingBytes, ProtocolError } from '../../../src/protocol/bytes.ts';
 import {
@@ -43,21 +43,21 @@ function pageOf(
   covered: readonly number[] = [],
 ) {
   const page = new GrowingBytes(new ArrayBuffer(8));
-  const answer = new Answer();
+  const response = new OpResponse();
   beginListPage(page);
   for (const { slot, key, owner, metadata, fencingToken, held } of entries) {
-    Object.assign(answer, {
+    Object.assign(response, {
       fencingToken,
       holderCount: held ? 1 : 0,
       ownerBytes: owner,
       ownerLength: owner.length,
     });
-    Object.assign(answer, { metadataBytes: metadata, metadataLength: metadata.length });
-    addToListPage(page, slot, key, 0, key.length, answer);
+    Object.assign(response, { metadataBytes: metadata, metadataLength: metadata.length });
+    addToListPage(page, slot, key, 0, key.length, response);
   }
-  endListPage(page, 17, covered, answer);
-  const out = new AnswerBytes();
-  writeAnswer(out, answer);
+  endListPage(page, 17, covered, response);
+  const out = new ResponseBytes();
+  writeResponse(out, response);
   return out;
 }
 
@@ -66,20 +66,20 @@ test('a page travels in an answer and comes out as it went in', () => {
     fc.property(fc.array(entry, { maxLength: 20 }), fc.uniqueArray(slot), (entries, slots) => {
       const covered = slots.sort((a, b) => a - b);
       const out = pageOf(entries, covered);
-      const answer = new Answer();
-      readAnswer(out, 0, answer);
-      const end = answer.detailAt + answer.detailLength;
+      const response = new OpResponse();
+      readResponse(out, 0, response);
+      const end = response.detailAt + response.detailLength;
       const page = new ListPage();
-      let at = readListPage(out, answer.detailAt, end, page);
+      let at = readListPage(out, response.detailAt, end, page);
       expect([page.next, page.count]).toEqual([17, entries.length]);
       for (const { slot, key, fencingToken, held, owner } of entries) {
-        at = readListEntry(out, at, end, page, answer);
+        at = readListEntry(out, at, end, page, response);
         expect(page.slot).toBe(slot);
         expect(out.bytes.slice(page.keyAt, page.keyAt + page.keyLength)).toEqual(key);
-        expect(answer.holderCount).toBe(held ? 1 : 0);
+        expect(response.holderCount).toBe(held ? 1 : 0);
         if (!held) continue;
-        expect(answer.fencingToken).toBe(fencingToken);
-        expect(out.bytes.slice(answer.ownerAt, answer.ownerAt + answer.ownerLength)).toEqual(owner);
+        expect(response.fencingToken).toBe(fencingToken);
+        expect(out.bytes.slice(response.ownerAt, response.ownerAt + response.ownerLength)).toEqual(owner);
       }
       expect(readListCover(out, at, end)).toEqual(covered);
     }),
@@ -98,45 +98,45 @@ test('a page that ends too early is refused', () => {
       held: true,
     },
   ]);
-  const answer = new Answer();
-  readAnswer(out, 0, answer);
+  const response = new OpResponse();
+  readResponse(out, 0, response);
   const page = new ListPage();
-  const at = readListPage(out, answer.detailAt, out.length, page);
+  const at = readListPage(out, response.detailAt, out.length, page);
   const coverAt = out.length - 2;
   for (let end = at; end < coverAt; end++) {
-    expect(() => readListEntry(out, at, end, page, answer)).toThrow(ProtocolError);
+    expect(() => readListEntry(out, at, end, page, response)).toThrow(ProtocolError);
   }
   expect(() => readListCover(out, coverAt, coverAt + 1)).toThrow(ProtocolError);
-  expect(() => readListPage(out, answer.detailAt, answer.detailAt + 7, page)).toThrow(ProtocolError);
+  expect(() => readListPage(out, response.detailAt, response.detailAt + 7, page)).toThrow(ProtocolError);
 });
 
 test('an entry may have many holders', () => {
   const page = new GrowingBytes(new ArrayBuffer(8));
-  const answer = new Answer();
+  const response = new OpResponse();
   beginListPage(page);
   for (const count of [3, 0, 1]) {
-    Object.assign(answer, { holderCount: count, mode: 1, queueLength: count });
-    beginListEntry(page, 5, Uint8Array.of(65, count), 0, 2, answer);
-    for (let i = 0; i < count; i++) addPlace(page, Object.assign(answer, { fencingToken: 10 + i }));
+    Object.assign(response, { holderCount: count, mode: 1, queueLength: count });
+    beginListEntry(page, 5, Uint8Array.of(65, count), 0, 2, response);
+    for (let i = 0; i < count; i++) addClaimEntry(page, Object.assign(response, { fencingToken: 10 + i }));
   }
-  endListPage(page, 17, [5], answer);
-  const out = new AnswerBytes();
-  writeAnswer(out, answer);
-  readAnswer(out, 0, answer);
-  const end = answer.detailAt + answer.detailLength;
+  endListPage(page, 17, [5], response);
+  const out = new ResponseBytes();
+  writeResponse(out, response);
+  readResponse(out, 0, response);
+  const end = response.detailAt + response.detailLength;
   const list = new ListPage();
-  let at = readListPage(out, answer.detailAt, end, list);
+  let at = readListPage(out, response.detailAt, end, list);
   for (const count of [3, 0, 1]) {
-    at = readListEntry(out, at, end, list, answer);
-    expect([out.bytes[list.keyAt + 1], answer.holderCount, answer.queueLength]).toEqual([
+    at = readListEntry(out, at, end, list, response);
+    expect([out.bytes[list.keyAt + 1], response.holderCount, response.queueLength]).toEqual([
       count,
       count,
       count,
     ]);
-    let place = answer.placesAt;
+    let place = response.entriesAt;
     for (let i = 0; i < count; i++) {
-      place = readPlace(out, place, end, answer);
-      expect(answer).toMatchObject({ fencingToken: 10 + i, mode: 1 });
+      place = readClaimEntry(out, place, end, response);
+      expect(response).toMatchObject({ fencingToken: 10 + i, mode: 1 });
     }
     expect(place).toBe(at);
   }
@@ -145,11 +145,11 @@ test('an entry may have many holders', () => {
 
 test('an empty page answers no question for the activity of a process: an older version sent it', () => {
   const out = pageOf([]);
-  const answer = new Answer();
-  readAnswer(out, 0, answer);
-  expect(readActivity(answer)).toBeUndefined();
+  const response = new OpResponse();
+  readResponse(out, 0, response);
+  expect(readActivity(response)).toBeUndefined();
   out.reset();
   writeActivity(out, 7, '{"ops":{}}');
-  readAnswer(out, 0, answer);
-  expect([answer.id, readActivity(answer)]).toEqual([7, { ops: {} }]);
+  readResponse(out, 0, response);
+  expect([response.id, readActivity(response)]).toEqual([7, { ops: {} }]);
 });

@@ -1,15 +1,15 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { AnswerRuns, NO_RUN } from '../../../src/protocol/binary/response-runs.ts';
+import { ResponseRuns, NO_RUN } from '../../../src/protocol/binary/response-runs.ts';
 
 const RUN_BYTES_MAX = 3;
 
 it('gives each connection its own answers, in order and in bounded runs', () => {
-  const answer = fc.record({ connection: fc.nat(1), source: fc.nat(1) });
-  const runs = new AnswerRuns(RUN_BYTES_MAX);
-  const property = fc.property(fc.array(answer, { maxLength: 1_500, size: 'max' }), (answers) => {
+  const response = fc.record({ connection: fc.nat(1), source: fc.nat(1) });
+  const runs = new ResponseRuns(RUN_BYTES_MAX);
+  const property = fc.property(fc.array(response, { maxLength: 1_500, size: 'max' }), (responses) => {
     // Each answer is one byte, at the offset of its index.
-    const added = answers.map((one, at) => ({ ...one, at }));
+    const added = responses.map((one, at) => ({ ...one, at }));
     runs.clear();
     for (const { connection, source, at } of added) runs.add(connection, at, at + 1, source);
     for (const connection of [0, 1]) {

@@ -2,26 +2,26 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import {
-  addPlace,
-  Answer,
-  ANSWER_HEAD_BYTES,
-  ANSWER_ID_AT,
-  ANSWER_STATUS_AT,
-  AnswerBytes,
-  beginStateAnswer,
+  addClaimEntry,
+  OpResponse,
+  RESPONSE_HEAD_BYTES,
+  RESPONSE_ID_AT,
+  RESPONSE_STATUS_AT,
+  ResponseBytes,
+  beginStateResponse,
   CLAIM_EXPIRES_AT,
   CLAIM_WAITED_AT,
-  endAnswer,
+  endResponse,
   Event,
   FINAL_STATUS_MIN,
   HOLDER_EXPIRES_AT,
-  placeExpiresAt,
-  readAnswer,
-  readPlace,
+  entryExpiresAt,
+  readResponse,
+  readClaimEntry,
   Section,
   STATE_HOLDER_EXPIRES_AT,
   VERDICT_EXPIRES_AT,
-  writeAnswer,
+  writeResponse,
 } from '../../../src/protocol/binary/response.ts';
 import { ProtocolError } from '../../../src/protocol/bytes.ts';
 import { addSessionSlot, readSessionSlots } from '../../../src/protocol/binary/session-slots.ts';
@@ -51,7 +51,7 @@ const sections = fc.constantFrom(
   Section.holder | Section.detail,
 );
 
-const anyAnswer = fc
+const anyResponse = fc
   .record({
     sections,
     id: u32,
@@ -75,10 +75,10 @@ const anyAnswer = fc
     detail: text(2_000),
   })
   .map(({ token, owner, session, metadata, detail, ...fields }) => {
-    const answer = Object.assign(new Answer(), fields);
+    const response = Object.assign(new OpResponse(), fields);
     const at = 3;
     const place = (bytes: Uint8Array) => Uint8Array.from([9, 9, 9, ...bytes, 9]);
-    return Object.assign(answer, {
+    return Object.assign(response, {
       tokenBytes: place(token),
       tokenAt: at,
       tokenLength: token.length,
@@ -98,53 +98,62 @@ const anyAnswer = fc
   });
 
 /** The content of an answer, independent of the buffers of its texts. */
-function meaning(answer: Answer): object {
-  const { sections } = answer;
+function meaning(response: OpResponse): object {
+  const { sections } = response;
   const bytes = (all: Uint8Array, at: number, length: number) =>
     Buffer.from(all.slice(at, at + length)).toString('hex');
-  const owner = () => bytes(answer.ownerBytes, answer.ownerAt, answer.ownerLength);
-  const { id, status, code, fencingToken, expiresInMs, mode, limit, queueLength } = answer;
+  const owner = () => bytes(response.ownerBytes, response.ownerAt, response.ownerLength);
+  const { id, status, code, fencingToken, expiresInMs, mode, limit, queueLength } = response;
   return {
     id,
     status,
     code,
     sections,
-    ...(sections & Section.claim && { claim: [fencingToken, answer.ttlMs, answer.waitedMs, expiresInMs] }),
-    ...(sections & Section.token && { token: bytes(answer.tokenBytes, answer.tokenAt, answer.tokenLength) }),
+    ...(sections & Section.claim && {
+      claim: [fencingToken, response.ttlMs, response.waitedMs, expiresInMs],
+    }),
+    ...(sections & Section.token && {
+      token: bytes(response.tokenBytes, response.tokenAt, response.tokenLength),
+    }),
     ...(sections & Section.labels && {
-      labels: [mode, limit, owner(), bytes(answer.sessionBytes, answer.sessionAt, answer.sessionLength)],
+      labels: [
+        mode,
+        limit,
+        owner(),
+        bytes(response.sessionBytes, response.sessionAt, response.sessionLength),
+      ],
     }),
     ...(sections & Section.holder && { holder: [expiresInMs, fencingToken, mode, owner()] }),
-    ...(sections & Section.queue && { queue: [queueLength, answer.retryAfterMs] }),
+    ...(sections & Section.queue && { queue: [queueLength, response.retryAfterMs] }),
     ...(sections & Section.state && {
-      state: [mode, limit, queueLength, answer.revision, answer.holderCount],
-      ...(answer.holderCount > 0 && {
+      state: [mode, limit, queueLength, response.revision, response.holderCount],
+      ...(response.holderCount > 0 && {
         place: [
           expiresInMs,
           fencingToken,
           owner(),
-          bytes(answer.metadataBytes, answer.metadataAt, answer.metadataLength),
+          bytes(response.metadataBytes, response.metadataAt, response.metadataLength),
         ],
       }),
     }),
-    ...(sections & Section.verdict && { verdict: [answer.current, fencingToken, expiresInMs] }),
+    ...(sections & Section.verdict && { verdict: [response.current, fencingToken, expiresInMs] }),
     ...(sections & Section.detail && {
-      detail: bytes(answer.detailBytes, answer.detailAt, answer.detailLength),
+      detail: bytes(response.detailBytes, response.detailAt, response.detailLength),
     }),
   };
 }
 
 test('answers that were written are read as they were, back to back', () => {
   fc.assert(
-    fc.property(fc.array(anyAnswer, { maxLength: 8 }), (answers) => {
-      const out = new AnswerBytes(new ArrayBuffer(16));
-      const starts = answers.map((answer) => writeAnswer(out, answer));
-      const read = new Answer();
+    fc.property(fc.array(anyResponse, { maxLength: 8 }), (responses) => {
+      const out = new ResponseBytes(new ArrayBuffer(16));
+      const starts = responses.map((response) => writeResponse(out, response));
+      const read = new OpResponse();
       let at = 0;
-      for (const [i, answer] of answers.entries()) {
+      for (const [i, response] of responses.entries()) {
         expect(at).toBe(starts[i]);
-        at = readAnswer(out, at, read);
-        expect(meaning(read)).toEqual(meaning(answer));
+        at = readResponse(out, at, read);
+        expect(meaning(read)).toEqual(meaning(response));
       }
       expect(at).toBe(out.length);
     }),
@@ -153,20 +162,20 @@ test('answers that were written are read as they were, back to back', () => {
 
 test('every cut of an answer, and every byte behind it, is refused', () => {
   fc.assert(
-    fc.property(anyAnswer, fc.nat(), (answer, cut) => {
-      const out = new AnswerBytes();
-      writeAnswer(out, answer);
+    fc.property(anyResponse, fc.nat(), (response, cut) => {
+      const out = new ResponseBytes();
+      writeResponse(out, response);
       const { length } = out;
       out.length = cut % length;
-      expect(() => readAnswer(out, 0, new Answer())).toThrow(ProtocolError);
+      expect(() => readResponse(out, 0, new OpResponse())).toThrow(ProtocolError);
       out.length = length;
       // The same bytes with a size that is one too small or too large.
       out.view.setUint32(0, length - 1, true);
-      expect(() => readAnswer(out, 0, new Answer())).toThrow(ProtocolError);
+      expect(() => readResponse(out, 0, new OpResponse())).toThrow(ProtocolError);
       out.ensure(1);
       out.length = length + 1;
       out.view.setUint32(0, length + 1, true);
-      expect(() => readAnswer(out, 0, new Answer())).toThrow(ProtocolError);
+      expect(() => readResponse(out, 0, new OpResponse())).toThrow(ProtocolError);
     }),
   );
 });
@@ -176,13 +185,13 @@ test('arbitrary bytes are an answer or a ProtocolError, never anything else', ()
     fc.property(fc.uint8Array({ minLength: 12, maxLength: 200 }), fc.boolean(), (bytes, sized) => {
       const buffer = new ArrayBuffer(bytes.length);
       new Uint8Array(buffer).set(bytes);
-      const source = new AnswerBytes(buffer, bytes.length);
+      const source = new ResponseBytes(buffer, bytes.length);
       if (sized) source.view.setUint32(0, bytes.length, true);
-      const answer = new Answer();
+      const response = new OpResponse();
       try {
-        expect(readAnswer(source, 0, answer)).toBeLessThanOrEqual(bytes.length);
-        expect(answer.fencingToken).toBeLessThanOrEqual(Number.MAX_SAFE_INTEGER);
-        expect(answer.ownerAt + answer.ownerLength).toBeLessThanOrEqual(bytes.length);
+        expect(readResponse(source, 0, response)).toBeLessThanOrEqual(bytes.length);
+        expect(response.fencingToken).toBeLessThanOrEqual(Number.MAX_SAFE_INTEGER);
+        expect(response.ownerAt + response.ownerLength).toBeLessThanOrEqual(bytes.length);
       } catch (error) {
         expect(error).toBeInstanceOf(ProtocolError);
       }
@@ -192,13 +201,13 @@ test('arbitrary bytes are an answer or a ProtocolError, never anything else', ()
 });
 
 test('the times stand where they are patched', () => {
-  const answer = new Answer();
-  const patched = (sections: number, at: number): Answer => {
-    const out = new AnswerBytes();
-    writeAnswer(out, Object.assign(answer, { sections, expiresInMs: 1, waitedMs: 2, holderCount: 1 }));
+  const response = new OpResponse();
+  const patched = (sections: number, at: number): OpResponse => {
+    const out = new ResponseBytes();
+    writeResponse(out, Object.assign(response, { sections, expiresInMs: 1, waitedMs: 2, holderCount: 1 }));
     out.view.setUint32(at, 77, true);
-    const read = new Answer();
-    readAnswer(out, 0, read);
+    const read = new OpResponse();
+    readResponse(out, 0, read);
     return read;
   };
   expect(patched(Section.claim | Section.token | Section.labels, CLAIM_EXPIRES_AT)).toMatchObject({
@@ -213,10 +222,10 @@ test('the times stand where they are patched', () => {
 
 test('a lock that is held has a holder, a free one has none', () => {
   for (const holderCount of [0, 1]) {
-    const out = new AnswerBytes();
-    writeAnswer(out, Object.assign(new Answer(), { sections: Section.state, holderCount }));
-    out.bytes[ANSWER_HEAD_BYTES] ^= 1;
-    expect(() => readAnswer(out, 0, new Answer())).toThrow(ProtocolError);
+    const out = new ResponseBytes();
+    writeResponse(out, Object.assign(new OpResponse(), { sections: Section.state, holderCount }));
+    out.bytes[RESPONSE_HEAD_BYTES] ^= 1;
+    expect(() => readResponse(out, 0, new OpResponse())).toThrow(ProtocolError);
   }
 });
 
@@ -227,42 +236,42 @@ const holder = fc.record({
   metadata: text(1_024),
 });
 
-function setHolder(answer: Answer, { expiresInMs, fencingToken, owner, metadata }: HolderOf): void {
-  Object.assign(answer, { expiresInMs, fencingToken, ownerBytes: owner, ownerLength: owner.length });
-  Object.assign(answer, { metadataBytes: metadata, metadataLength: metadata.length });
+function setHolder(response: OpResponse, { expiresInMs, fencingToken, owner, metadata }: HolderOf): void {
+  Object.assign(response, { expiresInMs, fencingToken, ownerBytes: owner, ownerLength: owner.length });
+  Object.assign(response, { metadataBytes: metadata, metadataLength: metadata.length });
 }
 type HolderOf = typeof holder extends fc.Arbitrary<infer T> ? T : never;
 
 /** Appends a state with these holders; returns their places. */
-function writeHolders(out: AnswerBytes, answer: Answer, holders: readonly HolderOf[]): number[] {
-  answer.holderCount = holders.length;
-  const start = beginStateAnswer(out, answer);
+function writeHolders(out: ResponseBytes, response: OpResponse, holders: readonly HolderOf[]): number[] {
+  response.holderCount = holders.length;
+  const start = beginStateResponse(out, response);
   const places = holders.map((one) => {
-    setHolder(answer, one);
-    return addPlace(out, answer);
+    setHolder(response, one);
+    return addClaimEntry(out, response);
   });
-  expect(endAnswer(out, start)).toBe(start);
+  expect(endResponse(out, start)).toBe(start);
   return places;
 }
 
 test('a state of any number of holders is read as it was written, one by one, between other answers', () => {
   fc.assert(
     fc.property(fc.array(holder, { maxLength: 20 }), fc.integer({ min: 0, max: 2 }), (holders, mode) => {
-      const out = new AnswerBytes(new ArrayBuffer(16));
-      const answer = Object.assign(new Answer(), {
+      const out = new ResponseBytes(new ArrayBuffer(16));
+      const response = Object.assign(new OpResponse(), {
         status: 200,
         mode,
         limit: 20,
         queueLength: 7,
         revision: 9,
       });
-      writeAnswer(out, answer);
+      writeResponse(out, response);
       const start = out.length;
-      const places = writeHolders(out, Object.assign(answer, { id: 5, status: Event.changed }), holders);
-      writeAnswer(out, Object.assign(answer, { id: 6, sections: 0 }));
-      for (const place of places) out.view.setUint32(placeExpiresAt(place), 77, true);
-      const read = new Answer();
-      const next = readAnswer(out, start, read);
+      const places = writeHolders(out, Object.assign(response, { id: 5, status: Event.changed }), holders);
+      writeResponse(out, Object.assign(response, { id: 6, sections: 0 }));
+      for (const place of places) out.view.setUint32(entryExpiresAt(place), 77, true);
+      const read = new OpResponse();
+      const next = readResponse(out, start, read);
       expect(read).toMatchObject({
         id: 5,
         status: 101,
@@ -272,16 +281,16 @@ test('a state of any number of holders is read as it was written, one by one, be
         queueLength: 7,
         revision: 9,
       });
-      expect([read.holderCount, read.placesAt]).toEqual([holders.length, start + 30]);
-      let at = read.placesAt;
+      expect([read.holderCount, read.entriesAt]).toEqual([holders.length, start + 30]);
+      let at = read.entriesAt;
       for (const one of holders) {
-        at = readPlace(out, at, next, read);
+        at = readClaimEntry(out, at, next, read);
         expect(read).toMatchObject({ expiresInMs: 77, fencingToken: one.fencingToken, mode });
         expect(read.ownerBytes.slice(read.ownerAt, read.ownerAt + read.ownerLength)).toEqual(one.owner);
         expect(read.metadataLength).toBe(one.metadata.length);
       }
       expect(at).toBe(next);
-      readAnswer(out, next, read);
+      readResponse(out, next, read);
       expect(read.id).toBe(6);
     }),
   );
@@ -289,20 +298,20 @@ test('a state of any number of holders is read as it was written, one by one, be
 
 test('one holder is written the same by both ways', () => {
   fc.assert(
-    fc.property(anyAnswer, (given) => {
+    fc.property(anyResponse, (given) => {
       const state = Object.assign(given, { sections: Section.state });
-      const [whole, stepwise] = [new AnswerBytes(), new AnswerBytes()];
-      writeAnswer(whole, state);
-      const start = beginStateAnswer(stepwise, state);
-      if (state.holderCount > 0) addPlace(stepwise, state);
-      endAnswer(stepwise, start);
+      const [whole, stepwise] = [new ResponseBytes(), new ResponseBytes()];
+      writeResponse(whole, state);
+      const start = beginStateResponse(stepwise, state);
+      if (state.holderCount > 0) addClaimEntry(stepwise, state);
+      endResponse(stepwise, start);
       expect(stepwise.bytes.slice(0, stepwise.length)).toEqual(whole.bytes.slice(0, whole.length));
     }),
   );
 });
 
 test('ten thousand holders fit, the last of them without metadata', () => {
-  const out = new AnswerBytes();
+  const out = new ResponseBytes();
   const one = {
     expiresInMs: 1,
     fencingToken: 2,
@@ -311,28 +320,28 @@ test('ten thousand holders fit, the last of them without metadata', () => {
   };
   writeHolders(
     out,
-    new Answer(),
+    new OpResponse(),
     Array.from({ length: LIMITS.holdersMax }, () => one),
   );
-  const answer = new Answer();
-  const end = readAnswer(out, 0, answer);
+  const response = new OpResponse();
+  const end = readResponse(out, 0, response);
   const lengths: number[] = [];
-  for (let at = answer.placesAt; at < end; at = readPlace(out, at, end, answer)) {
-    readPlace(out, at, end, answer);
-    lengths.push(answer.metadataLength);
+  for (let at = response.entriesAt; at < end; at = readClaimEntry(out, at, end, response)) {
+    readClaimEntry(out, at, end, response);
+    lengths.push(response.metadataLength);
   }
   const told = lengths.indexOf(0);
-  expect(told).toBe(Math.ceil(LIMITS.statePlacesBytesMax / (17 + 256 + 1_024)));
+  expect(told).toBe(Math.ceil(LIMITS.stateEntriesBytesMax / (17 + 256 + 1_024)));
   expect(lengths.slice(told).every((length) => length === 0)).toBe(true);
   expect(lengths.length).toBe(LIMITS.holdersMax);
 });
 
 test('what is not final can be told unread', () => {
-  const out = new AnswerBytes();
+  const out = new ResponseBytes();
   for (const status of [...Object.values(Event), 200, 201, 409]) {
-    const start = writeAnswer(out, Object.assign(new Answer(), { id: status * 7, status }));
-    expect(out.view.getUint16(start + ANSWER_STATUS_AT, true) < FINAL_STATUS_MIN).toBe(status < 200);
-    expect(out.view.getUint32(start + ANSWER_ID_AT, true)).toBe(status * 7);
+    const start = writeResponse(out, Object.assign(new OpResponse(), { id: status * 7, status }));
+    expect(out.view.getUint16(start + RESPONSE_STATUS_AT, true) < FINAL_STATUS_MIN).toBe(status < 200);
+    expect(out.view.getUint32(start + RESPONSE_ID_AT, true)).toBe(status * 7);
   }
 });
 
@@ -340,14 +349,17 @@ test('the slots of a session travel in the detail', () => {
   const slot = fc.record({ slot: fc.integer({ min: 0, max: 65_535 }), state: fc.constantFrom(0, 1) });
   fc.assert(
     fc.property(fc.array(slot, { maxLength: 50 }), (slots) => {
-      const detail = new AnswerBytes(new ArrayBuffer(1));
+      const detail = new ResponseBytes(new ArrayBuffer(1));
       for (const one of slots) addSessionSlot(detail, one.slot, one.state);
-      const out = new AnswerBytes();
+      const out = new ResponseBytes();
       const sections = Section.claim | Section.detail;
       const { bytes, length } = detail;
-      writeAnswer(out, Object.assign(new Answer(), { sections, detailBytes: bytes, detailLength: length }));
-      const read = new Answer();
-      readAnswer(out, 0, read);
+      writeResponse(
+        out,
+        Object.assign(new OpResponse(), { sections, detailBytes: bytes, detailLength: length }),
+      );
+      const read = new OpResponse();
+      readResponse(out, 0, read);
       expect(readSessionSlots(read)).toEqual(slots);
       if (slots.length === 0) return;
       read.detailLength--;

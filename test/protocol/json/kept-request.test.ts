@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind } from '../../../src/platform/op.ts';
-import { Answer, AnswerBytes } from '../../../src/protocol/binary/response.ts';
+import { OpResponse, ResponseBytes } from '../../../src/protocol/binary/response.ts';
 import { renderOutcome } from '../../../src/protocol/json/response.ts';
 import { FREQUENT_BYTES_MAX, KeptRequest } from '../../../src/protocol/json/kept-request.ts';
 import { TextWriter } from '../../../src/platform/text-writer.ts';
@@ -31,18 +31,18 @@ const fields = fc.record({
   sessionLength: fc.constantFrom(0, PACKED.length),
 });
 
-function answerOf(more: Partial<Answer>, owner: string): Answer {
+function responseOf(more: Partial<OpResponse>, owner: string): OpResponse {
   const ownerBytes = Buffer.from(owner);
-  return Object.assign(new Answer(), more, {
+  return Object.assign(new OpResponse(), more, {
     ownerBytes,
     ownerLength: ownerBytes.length,
     sessionBytes: PACKED,
   });
 }
 
-function written(kept: KeptRequest, answer: Answer): string {
+function written(kept: KeptRequest, response: OpResponse): string {
   const out = new TextWriter(FREQUENT_BYTES_MAX);
-  kept.writeFrequent(out, answer);
+  kept.writeFrequent(out, response);
   return Buffer.from(out.part(0)).toString();
 }
 
@@ -51,11 +51,11 @@ test('a frequent answer is the same text as one that is rendered', () => {
   const property = fc.property(id, request, fields, text(8), (clientId, asked, more, owner) => {
     const kept = new KeptRequest(clientId, false, 0);
     kept.keep(asked);
-    const answer = answerOf(more, owner);
-    const members = renderOutcome(new AnswerBytes(), answer, asked);
-    const head = `{"id":${JSON.stringify(clientId)},"status":${answer.status}`;
-    expect(kept.isFrequent(answer)).toBe(true);
-    expect(written(kept, answer)).toBe(`${head}${members && ','}${members}}`);
+    const response = responseOf(more, owner);
+    const members = renderOutcome(new ResponseBytes(), response, asked);
+    const head = `{"id":${JSON.stringify(clientId)},"status":${response.status}`;
+    expect(kept.isFrequent(response)).toBe(true);
+    expect(written(kept, response)).toBe(`${head}${members && ','}${members}}`);
   });
   fc.assert(property, { seed: 1, numRuns: 2_000 });
 });
@@ -75,8 +75,8 @@ test('the longest answer has room', () => {
     madeToken: false,
     sessionId: '',
   });
-  const answer = answerOf({ status: 201, sessionLength: PACKED.length }, owner);
-  expect(JSON.parse(written(kept, answer))).toMatchObject({ id, name, owner, lockToken, sessionId: TOKEN });
+  const response = responseOf({ status: 201, sessionLength: PACKED.length }, owner);
+  expect(JSON.parse(written(kept, response))).toMatchObject({ id, name, owner, lockToken, sessionId: TOKEN });
 });
 
 test('a request keeps its name and token however many come after it', () => {

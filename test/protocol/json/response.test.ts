@@ -3,15 +3,15 @@ import { expect, test } from 'vitest';
 import { CODES, type ErrorCode } from '../../../src/platform/errors.ts';
 import { Kind } from '../../../src/platform/op.ts';
 import {
-  addPlace,
-  Answer,
-  AnswerBytes,
-  beginStateAnswer,
-  endAnswer,
+  addClaimEntry,
+  OpResponse,
+  ResponseBytes,
+  beginStateResponse,
+  endResponse,
   Event,
-  readAnswer,
+  readResponse,
   Section,
-  writeAnswer,
+  writeResponse,
 } from '../../../src/protocol/binary/response.ts';
 import {
   detailOf,
@@ -50,20 +50,20 @@ const SESSION_REQUEST: JsonRequest = {
 
 function rendered(
   kind: number,
-  fields: Partial<Answer>,
+  fields: Partial<OpResponse>,
   owner = '',
   metadata = '',
   request = REQUEST,
 ): unknown {
-  const answer = Object.assign(new Answer(), { status: 200, ...fields });
-  answer.ownerBytes = Buffer.from(owner);
-  answer.ownerLength = answer.ownerBytes.length;
-  answer.metadataBytes = Buffer.from(metadata);
-  answer.metadataLength = answer.metadataBytes.length;
-  const out = new AnswerBytes();
-  writeAnswer(out, answer);
-  const read = new Answer();
-  readAnswer(out, 0, read);
+  const response = Object.assign(new OpResponse(), { status: 200, ...fields });
+  response.ownerBytes = Buffer.from(owner);
+  response.ownerLength = response.ownerBytes.length;
+  response.metadataBytes = Buffer.from(metadata);
+  response.metadataLength = response.metadataBytes.length;
+  const out = new ResponseBytes();
+  writeResponse(out, response);
+  const read = new OpResponse();
+  readResponse(out, 0, read);
   return JSON.parse(`{${renderOutcome(out, read, { ...request, kind })}}`);
 }
 
@@ -226,28 +226,28 @@ test('a claim of a semaphore and of a session', () => {
 });
 
 test('a state of many holders', () => {
-  const out = new AnswerBytes();
-  const answer = Object.assign(new Answer(), {
+  const out = new ResponseBytes();
+  const response = Object.assign(new OpResponse(), {
     mode: 2,
     limit: 5,
     queueLength: 4,
     revision: 8,
     holderCount: 3,
   });
-  const start = beginStateAnswer(out, answer);
+  const start = beginStateResponse(out, response);
   for (const i of [1, 2, 3]) {
     const ownerBytes = Buffer.from(`owner ${i}`);
-    Object.assign(answer, {
+    Object.assign(response, {
       ownerBytes,
       ownerLength: ownerBytes.length,
       fencingToken: i,
       expiresInMs: 10 * i,
     });
-    addPlace(out, answer);
+    addClaimEntry(out, response);
   }
-  endAnswer(out, start);
-  const read = new Answer();
-  readAnswer(out, 0, read);
+  endResponse(out, start);
+  const read = new OpResponse();
+  readResponse(out, 0, read);
   const body = JSON.parse(`{${renderOutcome(out, read, { ...REQUEST, kind: Kind.get })}}`) as unknown;
   const holders = [1, 2, 3].map((i) => ({
     owner: `owner ${i}`,
@@ -264,7 +264,7 @@ test('a state of many holders', () => {
     revision: 8,
   });
   lockState.parse(body);
-  readAnswer(out, 0, read);
+  readResponse(out, 0, read);
   const changed = JSON.parse(renderChanged(out, read, '"a"')) as object;
   expect(changed).toEqual({ event: 'changed', ...(body as object), name: 'a' });
 });
@@ -308,9 +308,9 @@ test('sessions', () => {
 });
 
 test('a request that waits, by an id of either form', () => {
-  const answer = Object.assign(new Answer(), { status: Event.queued, queueLength: 3 });
-  expect(JSON.parse(renderQueued(answer, '7'))).toEqual({ event: 'queued', id: 7, position: 3 });
-  expect(JSON.parse(renderQueued(answer, '"a\\""'))).toEqual({ event: 'queued', id: 'a"', position: 3 });
+  const response = Object.assign(new OpResponse(), { status: Event.queued, queueLength: 3 });
+  expect(JSON.parse(renderQueued(response, '7'))).toEqual({ event: 'queued', id: 7, position: 3 });
+  expect(JSON.parse(renderQueued(response, '"a\\""'))).toEqual({ event: 'queued', id: 'a"', position: 3 });
 });
 
 test('claims that are lost or contended', () => {
@@ -318,10 +318,10 @@ test('claims that are lost or contended', () => {
     const detailBytes = Buffer.from('größe "1"');
     const fields = { status, sections: Section.token | Section.detail, tokenBytes: token, detailBytes };
     const lengths = { tokenLength: token.length, detailLength: detailBytes.length };
-    const out = new AnswerBytes();
-    writeAnswer(out, Object.assign(new Answer(), fields, lengths));
-    const read = new Answer();
-    readAnswer(out, 0, read);
+    const out = new ResponseBytes();
+    writeResponse(out, Object.assign(new OpResponse(), fields, lengths));
+    const read = new OpResponse();
+    readResponse(out, 0, read);
     return renderPush(read);
   };
   const lost = { event: 'lost', name: 'größe "1"', lockToken: TOKEN };
@@ -332,7 +332,7 @@ test('claims that are lost or contended', () => {
   const named = Buffer.from('t'.repeat(22));
   expect(JSON.parse(push(Event.expired, named))).toMatchObject({ lockToken: 't'.repeat(22) });
   expect(push(Event.queued)).toBe('');
-  expect(renderPush(Object.assign(new Answer(), { status: Event.expired }))).toBe('');
+  expect(renderPush(Object.assign(new OpResponse(), { status: Event.expired }))).toBe('');
 });
 
 test('a code that was never given is a defect', () => {

@@ -58,7 +58,7 @@ export async function dig(
   name: string,
   networks: readonly string[],
 ): Promise<string[]> {
-  const questions = networks.flatMap((network) => [name, 'A', `+subnet=${network}`]);
-  const { stdout } = await run(dig, ['@127.0.0.1', '-p', String(port), '+short', ...questions]);
+  const queries = networks.flatMap((network) => [name, 'A', `+subnet=${network}`]);
+  const { stdout } = await run(dig, ['@127.0.0.1', '-p', String(port), '+short', ...queries]);
   return stdout.trim().split('\n');
 }

@@ -15,8 +15,8 @@ import {
 } from '../../../src/api/multi-step/coordination.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Op } from '../../../src/platform/op.ts';
-import { type AnswerBytes, FINAL_STATUS_MIN } from '../../../src/protocol/binary/response.ts';
-import { fillOp, readReply, refusal, type Reply, type Request } from './request.ts';
+import { type ResponseBytes, FINAL_STATUS_MIN } from '../../../src/protocol/binary/response.ts';
+import { fillOp, readReply, rejection, type Reply, type Request } from './request.ts';
 
 /** What a connection needs from its front. */
 export interface ConnectionHost {
@@ -49,14 +49,14 @@ export interface Frame {
 
 interface Pending {
   readonly receivedAt: number;
-  /** How much longer than the request time-out it may take. */
+  /** How much longer than the request timeout it may take. */
   readonly longerMs: number;
   readonly text: string;
   readonly reply: (reply: Reply) => void;
 }
 
 /**
- * How much later than the request time-out an answer may be, in ms. A lane gives up
+ * How much later than the request timeout an answer may be, in ms. A worker gives up
  * a round trip only when it has stalled, and a link waits for the last answer of the
  * owner. Both check only at intervals.
  */
@@ -73,126 +73,126 @@ const WAITED_LESS_MS = 25;
 const op = new Op();
 
 export class ClientConnection implements Connection {
-  readonly #host: ConnectionHost;
-  readonly #number: number;
-  readonly #pending = new Map<number, Pending>();
+  private readonly host: ConnectionHost;
+  private readonly number: number;
+  private readonly pending = new Map<number, Pending>();
   /** Waits and session requests: by frame and index in it, and by their handle. */
-  readonly #handles = new Map<Frame, Map<number, OpenRequest>>();
-  readonly #waits = new Map<OpenRequest, Pending>();
-  #refused: { id: number; code: ErrorCode }[] = [];
-  #lastId = 0;
-  #closed = false;
+  private readonly handles = new Map<Frame, Map<number, OpenRequest>>();
+  private readonly waits = new Map<OpenRequest, Pending>();
+  private rejected: { id: number; code: ErrorCode }[] = [];
+  private lastId = 0;
+  private closed = false;
 
   constructor(host: ConnectionHost) {
-    this.#host = host;
-    this.#number = host.connections.add(this);
+    this.host = host;
+    this.number = host.connections.add(this);
   }
 
   /** Ops without an answer so far. */
   get unanswered(): readonly string[] {
-    return [...this.#pending.values(), ...this.#waits.values()].map(({ text }) => text);
+    return [...this.pending.values(), ...this.waits.values()].map(({ text }) => text);
   }
 
   /** Receives the requests of one frame. Each gets its own reply. */
   receive(frame: Frame): void {
-    const host = this.#host;
-    if (this.#closed) return;
+    const host = this.host;
+    if (this.closed) return;
     const receivedAt = host.now();
     for (const [index, request] of frame.requests.entries()) {
       const reply = (told: Reply) => frame.reply(index, told);
       fillOp(op, request);
       if (host.restriction !== undefined && !host.restriction.allows(op.kind)) {
-        reply(refusal(host.restriction.code));
+        reply(rejection(host.restriction.code));
         continue;
       }
       op.receivedAt = receivedAt;
       const text = `${request.op} ${request.name || request.session} ${request.token}`;
       const taker = coordinatorOf(op, host.coordinators);
-      if (taker === undefined) this.#submit({ receivedAt, longerMs: 0, text, reply });
+      if (taker === undefined) this.submit({ receivedAt, longerMs: 0, text, reply });
       else
-        this.#coordinate(frame, index, { receivedAt, longerMs: this.#longerMs(request), text, reply }, taker);
+        this.coordinate(frame, index, { receivedAt, longerMs: this.longerMs(request), text, reply }, taker);
     }
   }
 
   /** The client cancels a wait. */
   cancel(frame: Frame, index: number): void {
-    this.#handles.get(frame)?.get(index)?.cancel();
+    this.handles.get(frame)?.get(index)?.cancel();
   }
 
   /** The client is gone. Its waits end. Other requests continue, but their answers are dropped. */
   close(): void {
-    if (this.#closed) return;
-    const { connections } = this.#host;
-    this.#closed = true;
-    connections.remove(this.#number);
-    connections.open -= this.#pending.size;
-    this.#pending.clear();
-    for (const handle of this.#waits.keys()) handle.leave();
-    this.#waits.clear();
-    this.#handles.clear();
+    if (this.closed) return;
+    const { connections } = this.host;
+    this.closed = true;
+    connections.remove(this.number);
+    connections.open -= this.pending.size;
+    this.pending.clear();
+    for (const handle of this.waits.keys()) handle.leave();
+    this.waits.clear();
+    this.handles.clear();
   }
 
-  answers(source: AnswerBytes, at: number, end: number): void {
+  responses(source: ResponseBytes, at: number, end: number): void {
     const { view } = source;
     for (let next = at; next < end; next += view.getUint32(next, true)) {
       const id = view.getUint32(next + 4, true);
       const told = readReply(source, next);
-      const pending = this.#end(id, `status ${told.status}`);
+      const pending = this.end(id, `status ${told.status}`);
       if (pending === undefined) continue;
-      this.#checkWaited(pending, told, this.#host.forwardedAt(this.#number, id));
+      this.checkWaited(pending, told, this.host.forwardedAt(this.number, id));
       pending.reply(told);
     }
   }
 
-  refuse(id: number, code: ErrorCode): void {
-    this.#refused.push({ id, code });
-    if (this.#refused.length === 1) this.#host.connections.flushLater(this);
+  reject(id: number, code: ErrorCode): void {
+    this.rejected.push({ id, code });
+    if (this.rejected.length === 1) this.host.connections.flushLater(this);
   }
 
   flush(): void {
-    const refused = this.#refused;
-    this.#refused = [];
-    if (this.#closed) return;
-    for (const { id, code } of refused) {
-      this.#host.forwardedAt(this.#number, id);
-      this.#end(id, code)?.reply(refusal(code));
+    const rejected = this.rejected;
+    this.rejected = [];
+    if (this.closed) return;
+    for (const { id, code } of rejected) {
+      this.host.forwardedAt(this.number, id);
+      this.end(id, code)?.reply(rejection(code));
     }
   }
 
   sweep(): void {
-    for (const [id, pending] of this.#pending) {
-      const late = this.#lateBy(pending);
+    for (const [id, pending] of this.pending) {
+      const late = this.lateBy(pending);
       if (late <= 0) continue;
-      this.#host.complain(`no answer in time, ${late.toFixed(0)} ms ago: ${pending.text}`);
-      this.#pending.delete(id);
-      this.#host.connections.open--;
+      this.host.complain(`no answer in time, ${late.toFixed(0)} ms ago: ${pending.text}`);
+      this.pending.delete(id);
+      this.host.connections.open--;
     }
-    for (const [handle, pending] of this.#waits) {
-      const late = this.#lateBy(pending);
+    for (const [handle, pending] of this.waits) {
+      const late = this.lateBy(pending);
       if (late <= 0) continue;
-      this.#host.complain(`no answer in time, ${late.toFixed(0)} ms ago: wait ${pending.text}`);
-      this.#waits.delete(handle);
+      this.host.complain(`no answer in time, ${late.toFixed(0)} ms ago: wait ${pending.text}`);
+      this.waits.delete(handle);
     }
   }
 
   shutDown(): void {}
 
-  #submit(pending: Pending): void {
-    op.id = ++this.#lastId;
-    op.connection = this.#number;
-    this.#pending.set(op.id, pending);
-    this.#host.connections.open++;
-    this.#host.submit(op);
+  private submit(pending: Pending): void {
+    op.id = ++this.lastId;
+    op.connection = this.number;
+    this.pending.set(op.id, pending);
+    this.host.connections.open++;
+    this.host.submit(op);
   }
 
-  /** After a wait, the remaining steps of a session request have their own time-out. */
-  #longerMs({ waitMs, session }: Request): number {
-    const steps = session === '' || waitMs === 0 ? 0 : this.#host.requestTimeoutMs;
+  /** After a wait, the remaining steps of a session request have their own timeout. */
+  private longerMs({ waitMs, session }: Request): number {
+    const steps = session === '' || waitMs === 0 ? 0 : this.host.requestTimeoutMs;
     return waitMs + steps + WAIT_SLACK_MS;
   }
 
-  #coordinate(frame: Frame, index: number, pending: Pending, taker: Coordinator): void {
-    const host = this.#host;
+  private coordinate(frame: Frame, index: number, pending: Pending, taker: Coordinator): void {
+    const host = this.host;
     const wait: { handle: OpenRequest | undefined; isOver: boolean } = { handle: undefined, isOver: false };
     const complain = (what: string) =>
       host.complain(`an answer (${what}) to a wait that is over or was not taken: ${pending.text}`);
@@ -200,51 +200,51 @@ export class ClientConnection implements Connection {
       const { handle, isOver } = wait;
       if (isOver || handle === undefined) return complain(what);
       wait.isOver = true;
-      if (this.#closed) return complain(`${what}, its client is gone`);
-      const late = this.#lateBy(pending);
+      if (this.closed) return complain(`${what}, its client is gone`);
+      const late = this.lateBy(pending);
       if (late > 0) host.complain(`answered ${late.toFixed(0)} ms too late: wait ${pending.text}`);
-      this.#waits.delete(handle);
-      this.#handles.get(frame)?.delete(index);
+      this.waits.delete(handle);
+      this.handles.get(frame)?.delete(index);
       pending.reply(told);
     };
     const target: Responder = {
       interim: (source, at) => {
         const told = readReply(source, at);
-        if (wait.isOver || wait.handle === undefined || this.#closed) return complain('its place');
+        if (wait.isOver || wait.handle === undefined || this.closed) return complain('its place');
         if (told.status >= FINAL_STATUS_MIN || told.queueLength < 1) complain(JSON.stringify(told));
         pending.reply(told);
       },
       final: (source, at) => {
         const told = readReply(source, at);
-        this.#checkWaited(pending, told, undefined);
+        this.checkWaited(pending, told, undefined);
         end(`status ${told.status}`, told);
       },
-      refused: (code) => end(code, refusal(code)),
+      rejected: (code) => end(code, rejection(code)),
     };
     const handle = taker.submit(op, target);
-    if (handle === undefined) return pending.reply(refusal('overloaded'));
+    if (handle === undefined) return pending.reply(rejection('overloaded'));
     wait.handle = handle;
-    this.#waits.set(handle, pending);
-    const handles = this.#handles.get(frame) ?? new Map<number, OpenRequest>();
-    this.#handles.set(frame, handles.set(index, handle));
+    this.waits.set(handle, pending);
+    const handles = this.handles.get(frame) ?? new Map<number, OpenRequest>();
+    this.handles.set(frame, handles.set(index, handle));
   }
 
-  #lateBy({ receivedAt, longerMs }: Pending): number {
-    const { requestTimeoutMs } = this.#host;
-    const from = Math.max(receivedAt, this.#host.undisturbedSince());
-    return this.#host.now() - from - requestTimeoutMs - SLACK_MS - longerMs;
+  private lateBy({ receivedAt, longerMs }: Pending): number {
+    const { requestTimeoutMs } = this.host;
+    const from = Math.max(receivedAt, this.host.undisturbedSince());
+    return this.host.now() - from - requestTimeoutMs - SLACK_MS - longerMs;
   }
 
-  #end(id: number, what: string): Pending | undefined {
-    const pending = this.#pending.get(id);
+  private end(id: number, what: string): Pending | undefined {
+    const pending = this.pending.get(id);
     if (pending === undefined) {
-      this.#host.complain(`an answer (${what}) to op ${id} of connection ${this.#number}, which is not open`);
+      this.host.complain(`an answer (${what}) to op ${id} of connection ${this.number}, which is not open`);
       return undefined;
     }
-    const late = this.#lateBy(pending);
-    if (late > 0) this.#host.complain(`answered ${late.toFixed(0)} ms too late: ${pending.text}`);
-    this.#pending.delete(id);
-    this.#host.connections.open--;
+    const late = this.lateBy(pending);
+    if (late > 0) this.host.complain(`answered ${late.toFixed(0)} ms too late: ${pending.text}`);
+    this.pending.delete(id);
+    this.host.connections.open--;
     return pending;
   }
 
@@ -253,8 +253,8 @@ export class ClientConnection implements Connection {
    * too high, two clients may rely on the lock. If it is too low, the client only
    * stops earlier than necessary.
    */
-  #checkWaited({ receivedAt, text }: Pending, told: Reply, forwardedAt: number | undefined): void {
-    const host = this.#host;
+  private checkWaited({ receivedAt, text }: Pending, told: Reply, forwardedAt: number | undefined): void {
+    const host = this.host;
     const { waitedMs, isClaim } = told;
     if (!isClaim || !host.honestClocks) return;
     const passed = host.now() - receivedAt;

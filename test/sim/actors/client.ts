@@ -14,7 +14,7 @@ import {
   PLAIN,
   type SessionOpName,
   type SessionRecord,
-  type Wish,
+  type Target,
 } from '../checks/history.ts';
 import type { Random } from '../world/random.ts';
 import type { Reply, Request } from './request.ts';
@@ -52,7 +52,7 @@ export interface Asked {
   readonly claim?: Claim | undefined;
   readonly fencingToken?: number;
   readonly ttlMs?: number;
-  readonly wish?: Wish;
+  readonly target?: Target;
 }
 
 /** `reply` undefined: the outcome is unknown. */
@@ -72,7 +72,7 @@ interface Queued {
 }
 
 /**
- * The longest delay of a copied request, in request time-outs. So a copy arrives
+ * The longest delay of a copied request, in request timeouts. So a copy arrives
  * before the service forgets its token.
  */
 export const COPY_SHARE_MAX = 0.4;
@@ -89,15 +89,15 @@ export class Client {
   /** Mean time between two actions of an actor, in ms. */
   paceMs = 120;
 
-  readonly #scheduler: Scheduler;
-  readonly #transport: Transport;
-  readonly #timers: Clock;
-  #queue: Queued[] = [];
-  #claims = 0;
+  private readonly scheduler: Scheduler;
+  private readonly transport: Transport;
+  private readonly timers: Clock;
+  private queue: Queued[] = [];
+  private claims = 0;
   /** By connection and lock: the last op that was sent there. */
-  readonly #lastOn = new Map<string, number>();
+  private readonly lastOn = new Map<string, number>();
   /** Functions that end each open request. */
-  readonly #open = new Set<() => void>();
+  private readonly open = new Set<() => void>();
 
   constructor(
     scheduler: Scheduler,
@@ -107,32 +107,32 @@ export class Client {
     transport: Transport,
     requestTimeoutMs: number,
   ) {
-    this.#scheduler = scheduler;
+    this.scheduler = scheduler;
     this.random = random;
     this.name = name;
     this.history = history;
-    this.#transport = transport;
+    this.transport = transport;
     this.requestTimeoutMs = requestTimeoutMs;
     this.domain = new Domain(name);
     this.clock = new SimClock(scheduler, random.fork('clock'), 1 + random.between(-250e-6, 250e-6));
-    this.#timers = this.clock.for(this.domain);
+    this.timers = this.clock.for(this.domain);
   }
 
   get now(): number {
-    return this.#scheduler.now;
+    return this.scheduler.now;
   }
 
   after(delayMs: number, run: () => void): void {
-    this.#timers.after(delayMs, run);
+    this.timers.after(delayMs, run);
   }
 
-  newClaim(name: string, { mode, limit, waitMs, session }: Wish = PLAIN): Claim {
+  newClaim(name: string, { mode, limit, waitMs, session }: Target = PLAIN): Claim {
     const { random } = this;
     const token = this.newToken();
     const isMade = waitMs > 0 && session === '' && !token.startsWith('t~') && random.chance(0.3);
     const claim: Claim = {
       token,
-      owner: `${this.name}:${++this.#claims}`,
+      owner: `${this.name}:${++this.claims}`,
       name,
       client: this.name,
       mode,
@@ -168,12 +168,12 @@ export class Client {
       isCancelled: false,
       cancel: () => void (queued.isCancelled = true),
     };
-    this.#queue.push(queued);
-    if (this.#queue.length === 1) {
-      this.#scheduler.after(
+    this.queue.push(queued);
+    if (this.queue.length === 1) {
+      this.scheduler.after(
         this.random.chance(0.5) ? 0 : this.random.between(0, 4),
         `${this.name} sends`,
-        () => this.#flush(),
+        () => this.flush(),
         this.domain,
       );
     }
@@ -204,35 +204,35 @@ export class Client {
     const end = (reply: Reply | undefined) => {
       if (!isOpen) return;
       isOpen = false;
-      this.#open.delete(giveUp);
+      this.open.delete(giveUp);
       const unknown = reply === undefined || reply.code === 'outcome_unknown';
       if (!unknown) Object.assign(what, { endedAt: this.now, status: reply.status, code: reply.code });
-      this.#scheduler.note(`${this.name} ${op} of ${session}: ${JSON.stringify(reply ?? 'time-out')}`);
+      this.scheduler.note(`${this.name} ${op} of ${session}: ${JSON.stringify(reply ?? 'time-out')}`);
       told(unknown ? undefined : reply, sentLocal);
     };
     const giveUp = () => end(undefined);
     const nothing = { name: '', token: '', owner: '', fencingToken: 0, flags: 0, metadata: '' };
-    this.#transport.send({
+    this.transport.send({
       requests: [{ op, ...nothing, ...PLAIN, session, ttlMs }],
-      reply: (_, reply) => void this.#scheduler.after(0, `${this.name} hears`, () => end(reply), this.domain),
+      reply: (_, reply) => void this.scheduler.after(0, `${this.name} hears`, () => end(reply), this.domain),
       lost: () => undefined,
     });
-    this.#open.add(giveUp);
+    this.open.add(giveUp);
     this.after(patienceMs, giveUp);
   }
 
   /** Closes the client's connections. The outcome of its open requests stays unknown. */
   hangUp(): void {
-    this.#scheduler.note(`${this.name} hangs up`);
-    this.#transport.close();
-    for (const end of [...this.#open]) end();
+    this.scheduler.note(`${this.name} hangs up`);
+    this.transport.close();
+    for (const end of [...this.open]) end();
   }
 
-  #flush(): void {
-    const queue = this.#queue;
-    this.#queue = [];
+  private flush(): void {
+    const queue = this.queue;
+    this.queue = [];
     const sentLocal = this.clock.now();
-    const requests = queue.map(({ asked }) => this.#request(asked));
+    const requests = queue.map(({ asked }) => this.request(asked));
     const waitMs = Math.max(...requests.map((request) => request.waitMs));
     const patient = this.random.chance(0.8) || waitMs > 0;
     const patience = patient ? waitMs + this.requestTimeoutMs + 3_500 : this.random.between(50, 3_000);
@@ -248,24 +248,24 @@ export class Client {
         return;
       }
       if (!open.delete(index)) return unheard(index);
-      if (open.size === 0) this.#open.delete(giveUp);
+      if (open.size === 0) this.open.delete(giveUp);
       const unknown = reply === undefined || reply.code === 'outcome_unknown';
-      if (!unknown) this.#record(record, reply);
+      if (!unknown) this.record(record, reply);
       else if (reply !== undefined) unheard(index);
-      this.#scheduler.note(`${describe(record)} ${JSON.stringify(reply ?? 'time-out')}`);
+      this.scheduler.note(`${describe(record)} ${JSON.stringify(reply ?? 'time-out')}`);
       queue[index].told(unknown ? undefined : reply, record, sentLocal);
     };
     const giveUp = () => {
       for (const index of requests.keys()) told(index, undefined);
     };
-    const way = this.#transport.send({
+    const way = this.transport.send({
       requests,
       reply: (index, reply) =>
-        void this.#scheduler.after(0, `${this.name} hears`, () => told(index, reply), this.domain),
+        void this.scheduler.after(0, `${this.name} hears`, () => told(index, reply), this.domain),
       lost: unheard,
     });
     for (const [index, request] of requests.entries()) {
-      const record = this.#newRecord(queue[index].asked.op, request, patience, way);
+      const record = this.newRecord(queue[index].asked.op, request, patience, way);
       records.push(record);
       open.add(index);
       queue[index].cancel = () => {
@@ -275,11 +275,11 @@ export class Client {
       };
       if (queue[index].isCancelled) queue[index].cancel();
     }
-    this.#open.add(giveUp);
+    this.open.add(giveUp);
     this.after(patience, giveUp);
   }
 
-  #request({ op, name, claim, fencingToken = 0, ttlMs = 0, wish = PLAIN }: Asked): Request {
+  private request({ op, name, claim, fencingToken = 0, ttlMs = 0, target = PLAIN }: Asked): Request {
     const token = claim === undefined || (op === 'verify' && fencingToken > 0) ? '' : claim.token;
     return {
       op,
@@ -288,26 +288,26 @@ export class Client {
       owner: claim?.owner ?? '',
       fencingToken,
       ttlMs,
-      flags: this.#flags(wish, claim),
-      metadata: this.#metadata(op),
-      ...wish,
+      flags: this.flags(target, claim),
+      metadata: this.metadata(op),
+      ...target,
     };
   }
 
-  #flags({ waitMs, session }: Wish, claim: Claim | undefined): number {
+  private flags({ waitMs, session }: Target, claim: Claim | undefined): number {
     const flags = this.random.below(4);
     if (waitMs === 0 && session === '') return flags;
     return claim?.isMade ? flags | OpFlag.madeToken : flags & ~OpFlag.madeToken;
   }
 
-  #newRecord(op: OpName, request: Request, patienceMs: number, { wire, copies }: Way): OpRecord {
+  private newRecord(op: OpName, request: Request, patienceMs: number, { wire, copies }: Way): OpRecord {
     const { name, token, fencingToken, mode, limit, waitMs, lockDelayMs, session } = request;
     const id = this.history.ops.length + 1;
     const place = `${wire} ${name}`;
     // A copy may take effect before or after anything else. So may a request that needs more than one op.
     const inOrder = wire !== 0 && copies === 0 && waitMs === 0 && session === '';
-    const after = inOrder ? (this.#lastOn.get(place) ?? 0) : 0;
-    if (inOrder) this.#lastOn.set(place, id);
+    const after = inOrder ? (this.lastOn.get(place) ?? 0) : 0;
+    if (inOrder) this.lastOn.set(place, id);
     const record: OpRecord = {
       id,
       client: this.name,
@@ -315,7 +315,7 @@ export class Client {
       op,
       token,
       fencingToken,
-      wish: { mode, limit, waitMs, lockDelayMs, session },
+      target: { mode, limit, waitMs, lockDelayMs, session },
       sentAt: this.now,
       patienceMs,
       endedAt: Infinity,
@@ -332,12 +332,12 @@ export class Client {
   }
 
   /** Returns small, large or no metadata, so that the sizes of states and journals vary between runs. */
-  #metadata(op: OpName): string {
+  private metadata(op: OpName): string {
     if ((op !== 'acquire' && op !== 'renew') || this.random.chance(0.6)) return '';
     return JSON.stringify({ note: 'x'.repeat(this.random.chance(0.2) ? 900 : this.random.below(40)) });
   }
 
-  #record(record: OpRecord, { status, code, fencingToken, yes, holders, queueLength }: Reply): void {
+  private record(record: OpRecord, { status, code, fencingToken, yes, holders, queueLength }: Reply): void {
     const released = record.op === 'force' && status === 200 ? queueLength : 0;
     record.endedAt = this.now;
     record.seen = { status, code, fencingToken, yes, holders, released };

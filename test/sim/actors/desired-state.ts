@@ -2,7 +2,7 @@
  * The locks of a run and the options with which clients acquire them: with or
  * without a wait, the mode, and the lock delay.
  */
-import { PLAIN, type Wish } from '../checks/history.ts';
+import { PLAIN, type Target } from '../checks/history.ts';
 import type { Random } from '../world/random.ts';
 
 /** Locks that many clients use, and locks that few use. The latter are mostly granted and released. */
@@ -30,7 +30,7 @@ const LOCK_DELAYS_MS = [100, 400, 1_000];
 export const WAIT_MS_MAX = Math.max(...WAITS_MS);
 
 /** `waits`: the share of claims that wait. */
-export function wishesFor(name: string, waits: number): (random: Random) => Wish {
+export function targetsFor(name: string, waits: number): (random: Random) => Target {
   const isCrowd = CROWDS.includes(name);
   if (waits === 0 && !isCrowd) return () => PLAIN;
   return (random) => {

@@ -6,15 +6,15 @@ import { Buffer } from 'node:buffer';
 import { CODES, codeOfWire, type ErrorCode } from '../../../src/platform/errors.ts';
 import { Kind, Mode, type Op, OpFlag, SESSION_KEY } from '../../../src/platform/op.ts';
 import {
-  Answer,
-  type AnswerBytes,
-  readAnswer,
-  readPlace,
+  OpResponse,
+  type ResponseBytes,
+  readResponse,
+  readClaimEntry,
   Section,
 } from '../../../src/protocol/binary/response.ts';
-import type { OpName, SessionOpName, Shown, Wish } from '../checks/history.ts';
+import type { OpName, SessionOpName, Shown, Target } from '../checks/history.ts';
 
-export interface Request extends Wish {
+export interface Request extends Target {
   readonly op: OpName | SessionOpName;
   /** The name of the lock; '' in a request about a session. */
   readonly name: string;
@@ -55,7 +55,7 @@ const KINDS: Readonly<Record<OpName | SessionOpName, number>> = {
 };
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
-const answer = new Answer();
+const response = new OpResponse();
 
 /** Sets all fields of the op that the client chooses. */
 export function fillOp(op: Op, request: Request): void {
@@ -90,43 +90,43 @@ export function fillOp(op: Op, request: Request): void {
 }
 
 /** Reads the answer at `at`. */
-export function readReply(source: AnswerBytes, at: number): Reply {
-  readAnswer(source, at, answer);
-  const { sections } = answer;
+export function readReply(source: ResponseBytes, at: number): Reply {
+  readResponse(source, at, response);
+  const { sections } = response;
   const holders = readHolders(source);
   const isClaim = (sections & Section.claim) !== 0;
   const timed = (sections & (Section.claim | Section.verdict)) !== 0;
-  const code = answer.code === 0 ? '' : (codeOfWire(answer.code) ?? 'internal');
+  const code = response.code === 0 ? '' : (codeOfWire(response.code) ?? 'internal');
   return {
-    status: answer.status,
+    status: response.status,
     code,
     isClaim,
-    fencingToken: timed ? answer.fencingToken : 0,
-    waitedMs: isClaim ? answer.waitedMs : 0,
-    expiresInMs: timed ? answer.expiresInMs : 0,
-    yes: (sections & Section.verdict) !== 0 ? answer.current : holders.length > 0,
+    fencingToken: timed ? response.fencingToken : 0,
+    waitedMs: isClaim ? response.waitedMs : 0,
+    expiresInMs: timed ? response.expiresInMs : 0,
+    yes: (sections & Section.verdict) !== 0 ? response.current : holders.length > 0,
     holders,
-    queueLength: sections & Section.queue ? answer.queueLength : 0,
+    queueLength: sections & Section.queue ? response.queueLength : 0,
   };
 }
 
-function readHolders(source: AnswerBytes): Shown[] {
-  if (answer.sections & Section.holder) return [shown()];
+function readHolders(source: ResponseBytes): Shown[] {
+  if (response.sections & Section.holder) return [shown()];
   const holders: Shown[] = [];
-  const count = answer.sections & Section.state ? answer.holderCount : 0;
-  for (let i = 0, next = answer.placesAt; i < count; i++) {
-    next = readPlace(source, next, source.length, answer);
+  const count = response.sections & Section.state ? response.holderCount : 0;
+  for (let i = 0, next = response.entriesAt; i < count; i++) {
+    next = readClaimEntry(source, next, source.length, response);
     holders.push(shown());
   }
   return holders;
 }
 
 function shown(): Shown {
-  const { ownerBytes, ownerAt, ownerLength, fencingToken } = answer;
+  const { ownerBytes, ownerAt, ownerLength, fencingToken } = response;
   return { owner: Buffer.from(ownerBytes.subarray(ownerAt, ownerAt + ownerLength)).toString(), fencingToken };
 }
 
-export function refusal(code: ErrorCode): Reply {
+export function rejection(code: ErrorCode): Reply {
   const { status } = CODES[code];
   const times = { fencingToken: 0, waitedMs: 0, expiresInMs: 0 };
   return { status, code, isClaim: false, ...times, yes: false, holders: [], queueLength: 0 };

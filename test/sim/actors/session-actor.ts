@@ -9,7 +9,7 @@
  * the answer to its acquire, or to a keep-alive that was sent after that answer.
  */
 import type { Client } from './client.ts';
-import { type Claim, PLAIN, type Wish } from '../checks/history.ts';
+import { type Claim, PLAIN, type Target } from '../checks/history.ts';
 import type { Reply } from './request.ts';
 
 const TTLS_MS = [1_000, 1_500, 2_500, 6_000];
@@ -24,94 +24,94 @@ interface Held {
 }
 
 export class SessionActor {
-  readonly #client: Client;
-  readonly #names: readonly string[];
-  readonly #waits: number;
-  #session = '';
-  #ttlMs = 0;
+  private readonly client: Client;
+  private readonly names: readonly string[];
+  private readonly waits: number;
+  private session = '';
+  private ttlMs = 0;
   /** Until when the session itself is promised, on the client's clock. */
-  #deadline = -Infinity;
-  #held = new Map<string, Held>();
+  private deadline = -Infinity;
+  private held = new Map<string, Held>();
 
   /** @param waits the share of claims that wait */
   constructor(client: Client, names: readonly string[], waits: number) {
-    this.#client = client;
-    this.#names = names;
-    this.#waits = waits;
-    this.#idle();
+    this.client = client;
+    this.names = names;
+    this.waits = waits;
+    this.idle();
   }
 
-  #idle(): void {
-    this.#later(3, () => {
-      if (!this.#client.stopped) this.#open();
+  private idle(): void {
+    this.later(3, () => {
+      if (!this.client.stopped) this.open();
     });
   }
 
-  #later(factor: number, then: () => void): void {
-    this.#client.after(this.#client.random.delay(this.#client.paceMs * factor), then);
+  private later(factor: number, then: () => void): void {
+    this.client.after(this.client.random.delay(this.client.paceMs * factor), then);
   }
 
-  #open(): void {
-    const { random } = this.#client;
-    this.#session = this.#client.newToken();
-    this.#ttlMs = random.pick(TTLS_MS);
-    this.#held = new Map();
-    const session = this.#session;
-    this.#client.askSession('open', session, this.#ttlMs, (reply, sentLocal) => {
-      if (reply === undefined || reply.status >= 300) return this.#idle();
-      this.#deadline = sentLocal + reply.waitedMs + reply.expiresInMs;
-      this.#keepAlive(session);
-      this.#live(session);
+  private open(): void {
+    const { random } = this.client;
+    this.session = this.client.newToken();
+    this.ttlMs = random.pick(TTLS_MS);
+    this.held = new Map();
+    const session = this.session;
+    this.client.askSession('open', session, this.ttlMs, (reply, sentLocal) => {
+      if (reply === undefined || reply.status >= 300) return this.idle();
+      this.deadline = sentLocal + reply.waitedMs + reply.expiresInMs;
+      this.keepAlive(session);
+      this.live(session);
     });
   }
 
   /** Whether `session` is still the current session. */
-  #is(session: string): boolean {
-    return this.#session === session && this.#deadline > this.#client.clock.now();
+  private is(session: string): boolean {
+    return this.session === session && this.deadline > this.client.clock.now();
   }
 
-  #live(session: string): void {
-    const { random } = this.#client;
-    this.#later(1, () => {
-      if (this.#session !== session) return;
-      if (!this.#is(session)) return this.#lapse();
+  private live(session: string): void {
+    const { random } = this.client;
+    this.later(1, () => {
+      if (this.session !== session) return;
+      if (!this.is(session)) return this.lapse();
       const what = random.next();
-      if (this.#client.stopped || what < 0.04) return this.#end();
+      if (this.client.stopped || what < 0.04) return this.end();
       // The client forgets its session. What it does after that comes too late, or almost.
-      if (what < 0.06) return this.#lapse();
-      if (what < 0.25) this.#release();
-      else if (this.#held.size < LOCKS_MAX) this.#acquire(session);
-      this.#live(session);
+      if (what < 0.06) return this.lapse();
+      if (what < 0.25) this.release();
+      else if (this.held.size < LOCKS_MAX) this.acquire(session);
+      this.live(session);
     });
   }
 
-  #acquire(session: string): void {
-    const { random, now } = this.#client;
-    const name = random.pick(this.#names);
-    if (this.#held.has(name)) return;
-    const waitMs = random.chance(this.#waits) ? random.pick(WAITS_MS) : 0;
-    const wish: Wish = { ...PLAIN, waitMs, session };
-    const claim = this.#client.newClaim(name, wish);
+  private acquire(session: string): void {
+    const { random, now } = this.client;
+    const name = random.pick(this.names);
+    if (this.held.has(name)) return;
+    const waitMs = random.chance(this.waits) ? random.pick(WAITS_MS) : 0;
+    const target: Target = { ...PLAIN, waitMs, session };
+    const claim = this.client.newClaim(name, target);
     // When the session ends, its claims may end too, whoever ended it.
     claim.ownedUntilAtLeast = now;
     const held: Held = { claim, deadline: -Infinity };
-    this.#held.set(name, held);
-    this.#client.ask({ op: 'acquire', name, claim, wish }, (reply, record, sentLocal) => {
-      const isOurs = this.#held.get(name) === held;
-      if (reply?.code === 'session_ended' && this.#session === session) return this.#lapse();
-      if (reply === undefined || reply.status >= 300 || !isOurs || !this.#is(session)) {
-        if (isOurs) this.#held.delete(name);
+    this.held.set(name, held);
+    this.client.ask({ op: 'acquire', name, claim, target }, (reply, record, sentLocal) => {
+      const isOurs = this.held.get(name) === held;
+      if (reply?.code === 'session_ended' && this.session === session) return this.lapse();
+      if (reply === undefined || reply.status >= 300 || !isOurs || !this.is(session)) {
+        if (isOurs) this.held.delete(name);
         // The lock may be held now or later, but nobody needs it any more.
-        if (reply === undefined || reply.status < 300) this.#askRelease(held);
+        if (reply === undefined || reply.status < 300) this.askRelease(held);
         return;
       }
       if (record.copies === 0) claim.fencingToken ||= reply.fencingToken;
-      this.#promise(held, sentLocal, reply);
+      this.promise(held, sentLocal, reply);
     });
   }
 
-  #promise(held: Held, sentLocal: number, reply: Reply): void {
-    const { clock, now } = this.#client;
+  private promise(held: Held, sentLocal: number, reply: Reply): void {
+    const { clock, now } = this.client;
     const { claim } = held;
     held.deadline = Math.max(held.deadline, sentLocal + reply.waitedMs + reply.expiresInMs);
     if (claim.releaseSentAt < Infinity) return;
@@ -123,53 +123,53 @@ export class SessionActor {
     else if (until > now) claim.beliefs.push({ from: now, until });
   }
 
-  #keepAlive(session: string): void {
-    const { random } = this.#client;
-    this.#client.after(this.#ttlMs * random.between(0.1, 0.6), () => {
-      if (!this.#is(session)) return;
-      const promised = [...this.#held.values()].filter(({ deadline }) => deadline > -Infinity);
-      this.#client.askSession('keepalive', session, 0, (reply, sentLocal) => {
-        if (this.#session !== session) return;
-        if (reply?.status === 410) return this.#lapse();
+  private keepAlive(session: string): void {
+    const { random } = this.client;
+    this.client.after(this.ttlMs * random.between(0.1, 0.6), () => {
+      if (!this.is(session)) return;
+      const promised = [...this.held.values()].filter(({ deadline }) => deadline > -Infinity);
+      this.client.askSession('keepalive', session, 0, (reply, sentLocal) => {
+        if (this.session !== session) return;
+        if (reply?.status === 410) return this.lapse();
         if (reply?.status === 200) {
-          this.#deadline = Math.max(this.#deadline, sentLocal + reply.waitedMs + reply.expiresInMs);
-          for (const held of promised) this.#promise(held, sentLocal, reply);
+          this.deadline = Math.max(this.deadline, sentLocal + reply.waitedMs + reply.expiresInMs);
+          for (const held of promised) this.promise(held, sentLocal, reply);
         }
       });
-      this.#keepAlive(session);
+      this.keepAlive(session);
     });
   }
 
-  #release(): void {
-    const promised = [...this.#held].filter(([, { deadline }]) => deadline > -Infinity);
+  private release(): void {
+    const promised = [...this.held].filter(([, { deadline }]) => deadline > -Infinity);
     if (promised.length === 0) return;
-    const [name, held] = this.#client.random.pick(promised);
-    this.#held.delete(name);
-    this.#askRelease(held);
+    const [name, held] = this.client.random.pick(promised);
+    this.held.delete(name);
+    this.askRelease(held);
   }
 
-  #askRelease({ claim }: Held): void {
-    this.#giveUp(claim);
-    this.#client.ask({ op: 'release', name: claim.name, claim }, () => undefined);
+  private askRelease({ claim }: Held): void {
+    this.giveUp(claim);
+    this.client.ask({ op: 'release', name: claim.name, claim }, () => undefined);
   }
 
-  #end(): void {
-    const session = this.#session;
-    for (const { claim } of this.#held.values()) this.#giveUp(claim);
-    this.#session = '';
-    this.#client.askSession('end', session, 0, () => this.#idle());
+  private end(): void {
+    const session = this.session;
+    for (const { claim } of this.held.values()) this.giveUp(claim);
+    this.session = '';
+    this.client.askSession('end', session, 0, () => this.idle());
   }
 
   /** The client no longer relies on the session or its locks. */
-  #lapse(): void {
-    for (const { claim } of this.#held.values()) this.#giveUp(claim);
-    this.#session = '';
-    this.#idle();
+  private lapse(): void {
+    for (const { claim } of this.held.values()) this.giveUp(claim);
+    this.session = '';
+    this.idle();
   }
 
   /** The client no longer relies on the claim, which may end from now on. */
-  #giveUp(claim: Claim): void {
-    const { now } = this.#client;
+  private giveUp(claim: Claim): void {
+    const { now } = this.client;
     claim.releaseSentAt = Math.min(claim.releaseSentAt, now);
     claim.ownedUntilAtLeast = Math.min(claim.ownedUntilAtLeast, now);
     const current = claim.beliefs.at(-1);

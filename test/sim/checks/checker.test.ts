@@ -14,7 +14,7 @@ import {
   type Rule,
   type Seen,
   type Shown,
-  type Wish,
+  type Target,
 } from './history.ts';
 import { linearize } from './linearize.ts';
 
@@ -22,9 +22,9 @@ const NAME = 'order-1';
 const SEEN: Seen = { status: 200, code: '', fencingToken: 0, yes: false, holders: [], released: 0 };
 const HELD: Partial<Seen> = { status: 409, code: 'lock_held' };
 const NOT_HELD: Partial<Seen> = { status: 410, code: 'not_held' };
-const SHARED: Wish = { ...PLAIN, mode: 'shared' };
-const TWO_PLACES: Wish = { ...PLAIN, mode: 'semaphore', limit: 2 };
-const WAITS: Wish = { ...PLAIN, waitMs: 5_000 };
+const SHARED: Target = { ...PLAIN, mode: 'shared' };
+const TWO_PLACES: Target = { ...PLAIN, mode: 'semaphore', limit: 2 };
+const WAITS: Target = { ...PLAIN, waitMs: 5_000 };
 
 /** Builds the history of one lock, line by line. */
 class Script {
@@ -68,7 +68,7 @@ class Script {
       op,
       token,
       fencingToken: 0,
-      wish: PLAIN,
+      target: PLAIN,
       sentAt,
       patienceMs: Infinity,
       endedAt: seen === undefined ? Infinity : endedAt,
@@ -85,15 +85,15 @@ class Script {
   }
 
   /** A grant that is answered at once and promised for `ttl`. */
-  granted(token: string, at: number, fencingToken: number, wish: Wish = PLAIN, sentAt = at): this {
+  granted(token: string, at: number, fencingToken: number, target: Target = PLAIN, sentAt = at): this {
     if (!this.history.claims.has(token)) {
       const until = at + 1_000;
       const beliefs = [{ from: at + 1, until }];
-      const { mode, limit } = wish;
+      const { mode, limit } = target;
       const times = { firstSentAt: sentAt, promisedUntil: until, ownedUntilAtLeast: until, beliefs };
       this.claim(token, { fencingToken, mode, limit, ...times });
     }
-    return this.op('acquire', token, sentAt, at + 1, { status: 201, fencingToken }, { wish });
+    return this.op('acquire', token, sentAt, at + 1, { status: 201, fencingToken }, { target });
   }
 
   released(token: string, at: number): this {
@@ -154,24 +154,24 @@ describe('histories without a fault', () => {
   });
 
   it('accepts a repeat that waits and finds what its first request got, though later grants were told meanwhile', () => {
-    const wish: Wish = { ...WAITS, mode: 'shared' };
+    const target: Target = { ...WAITS, mode: 'shared' };
     const repeated = (first: boolean): Script => {
       const script = new Script();
       script.claim('a', { fencingToken: 1, mode: 'shared', ownedUntilAtLeast: 1_000 });
-      if (first) script.op('acquire', 'a', 0, 0, undefined, { wish });
+      if (first) script.op('acquire', 'a', 0, 0, undefined, { target });
       return script
-        .granted('b', 100, 2, wish)
-        .op('acquire', 'a', 300, 301, { status: 201, fencingToken: 1 }, { wish });
+        .granted('b', 100, 2, target)
+        .op('acquire', 'a', 300, 301, { status: 201, fencingToken: 1 }, { target });
     };
     expect(repeated(true).rules()).not.toContain('fencing');
     expect(repeated(false).rules()).toContain('fencing');
   });
 
   it('accepts a repeat that waits and is told of the same claim as if it were new', () => {
-    const repeated = (fencingToken: number, wish: Wish): Script =>
+    const repeated = (fencingToken: number, target: Target): Script =>
       new Script()
-        .granted('a', 0, 1, wish)
-        .op('acquire', 'a', 100, 101, { status: 201, fencingToken }, { wish });
+        .granted('a', 0, 1, target)
+        .op('acquire', 'a', 100, 101, { status: 201, fencingToken }, { target });
     expect(repeated(1, WAITS).rules()).not.toContain('repeat');
     expect(repeated(3, WAITS).rules()).toContain('repeat');
     expect(repeated(1, { ...WAITS, waitMs: 0 }).rules()).toContain('repeat');
@@ -268,7 +268,7 @@ describe('histories with a fault', () => {
     expect(script.rules()).toContain('repeat');
   });
 
-  it('finds a refusal that did take effect', () => {
+  it('finds a rejection that did take effect', () => {
     const script = new Script();
     script.claim('a', { ownedUntilAtLeast: 0 });
     script.op('acquire', 'a', 0, 1, { status: 503, code: 'shard_unavailable' });
@@ -295,7 +295,7 @@ describe('locks that several may hold, or wait for', () => {
     expect(readers.rules()).toEqual(new Set());
     const places = new Script().granted('a', 0, 1, TWO_PLACES).granted('b', 10, 2, TWO_PLACES);
     places.claim('c', { mode: 'semaphore', limit: 2 });
-    places.op('acquire', 'c', 20, 21, { ...HELD, holders: places.holders('a') }, { wish: TWO_PLACES });
+    places.op('acquire', 'c', 20, 21, { ...HELD, holders: places.holders('a') }, { target: TWO_PLACES });
     places.released('a', 30).granted('d', 40, 4, TWO_PLACES);
     expect(places.rules()).toEqual(new Set());
   });
@@ -317,10 +317,10 @@ describe('locks that several may hold, or wait for', () => {
       script.op('get', '', 20, 21, { yes: true, holders: script.holders(...shown) });
       expect(script.rules().size === 0).toBe(isRight);
     }
-    const refused = new Script().granted('a', 0, 1, SHARED).granted('b', 10, 2, SHARED);
-    refused.claim('c');
-    refused.op('acquire', 'c', 20, 21, { ...HELD, holders: refused.holders('b') });
-    expect(refused.rules()).toEqual(new Set(['linearizability']));
+    const rejected = new Script().granted('a', 0, 1, SHARED).granted('b', 10, 2, SHARED);
+    rejected.claim('c');
+    rejected.op('acquire', 'c', 20, 21, { ...HELD, holders: rejected.holders('b') });
+    expect(rejected.rules()).toEqual(new Set(['linearizability']));
   });
 
   it('are granted while somebody waits, and refused though nobody holds them', () => {
@@ -334,7 +334,7 @@ describe('locks that several may hold, or wait for', () => {
     const script = new Script().granted('a', 0, 1);
     script.claim('b');
     const lost = { status: 409, code: 'cancelled' } as const;
-    script.op('acquire', 'b', 10, 21, lost, { wish: WAITS }).op('release', 'b', 20, 21, { status: 204 });
+    script.op('acquire', 'b', 10, 21, lost, { target: WAITS }).op('release', 'b', 20, 21, { status: 204 });
     script.op('acquire', 'b', 30, 31, NOT_HELD);
     expect(script.rules()).toEqual(new Set());
     const never = new Script().granted('a', 0, 1);
@@ -345,18 +345,18 @@ describe('locks that several may hold, or wait for', () => {
   it('are not withdrawn from who holds them, but for a request beside the one that got them', () => {
     const cancelled = { status: 409, code: 'cancelled' } as const;
     const script = new Script().granted('a', 0, 1);
-    script.op('acquire', 'a', 10, 20, cancelled, { wish: WAITS });
+    script.op('acquire', 'a', 10, 20, cancelled, { target: WAITS });
     expect(script.rules()).toEqual(new Set());
     const alone = new Script();
     alone.claim('a');
-    alone.op('acquire', 'a', 10, 20, cancelled, { wish: WAITS }).op('verify', 'a', 0, 1, { yes: true });
+    alone.op('acquire', 'a', 10, 20, cancelled, { target: WAITS }).op('verify', 'a', 0, 1, { yes: true });
     expect(alone.rules()).toEqual(new Set(['linearizability']));
   });
 
   it('may have been got by a wait that heard too late of it', () => {
     const script = new Script();
     script.claim('a', { ownedUntilAtLeast: 1_000 });
-    script.op('acquire', 'a', 0, 3_000, NOT_HELD, { wish: WAITS });
+    script.op('acquire', 'a', 0, 3_000, NOT_HELD, { target: WAITS });
     expect(script.rules()).toEqual(new Set());
   });
 
@@ -382,14 +382,14 @@ describe('locks that several may hold, or wait for', () => {
     expect(twice(0).rules()).toContain('linearizability');
   });
 
-  it('are lost by a copy of a forced release whose answer was a refusal', () => {
-    const refused = (copies: number): Script =>
+  it('are lost by a copy of a forced release whose answer was a rejection', () => {
+    const rejected = (copies: number): Script =>
       new Script()
         .granted('a', 0, 1)
         .op('force', '', 100, 101, { status: 503, code: 'overloaded' }, { copies })
         .granted('b', 200, 3);
-    expect(refused(1).rules()).toEqual(new Set());
-    expect(refused(0).rules()).toContain('freed early');
+    expect(rejected(1).rules()).toEqual(new Set());
+    expect(rejected(0).rules()).toContain('freed early');
   });
 
   it('keep what others hold when one claim is ended by force', () => {

@@ -30,7 +30,7 @@ export function checkHistory(history: History, options: CheckOptions): Violation
       checkFreedEarly(name, ops, claims, violations);
     }
     checkFencing(name, ops, violations);
-    checkRepeats(name, ops, violations);
+    checkRetries(name, ops, violations);
     checkStale(name, ops, claims, violations);
     checkLinearizable(name, ops, claims, options, violations);
   }
@@ -38,7 +38,7 @@ export function checkHistory(history: History, options: CheckOptions): Violation
 }
 
 /**
- * How long after it was sent a request may still take effect, in request time-outs.
+ * How long after it was sent a request may still take effect, in request timeouts.
  * Copies can be late, and then they can wait for an owner.
  */
 const STRAY_SHARE = 3;
@@ -46,9 +46,9 @@ const STRAY_SHARE = 3;
 /** A forced release ends claims that clients still rely on. In that case only the fencing tokens protect. */
 function endForced(ops: readonly OpRecord[], claims: readonly Claim[], strayMs: number): void {
   for (const { op, seen, sentAt, endedAt, copies } of ops) {
-    // A refusal says nothing about the copies that the network made.
-    const isRefused = seen !== undefined && seen.status >= 300 && copies === 0;
-    if (op !== 'force' || isRefused) continue;
+    // A rejection says nothing about the copies that the network made.
+    const isRejected = seen !== undefined && seen.status >= 300 && copies === 0;
+    if (op !== 'force' || isRejected) continue;
     const until = copies > 0 || seen === undefined ? sentAt + strayMs : endedAt;
     for (const claim of claims) {
       if (claim.firstSentAt > until) continue;
@@ -136,7 +136,7 @@ function checkFreedEarly(
     const { fencingToken } = op.seen;
     for (const claim of claims) {
       if (claim.token === op.token || claim.fencingToken === 0 || claim.fencingToken > fencingToken) continue;
-      if (op.wish.mode !== 'exclusive' && op.wish.mode === claim.mode) continue;
+      if (op.target.mode !== 'exclusive' && op.target.mode === claim.mode) continue;
       if (claim.releaseSentAt < op.endedAt || claim.promisedUntil <= op.endedAt + INSTANT_MS) continue;
       const text = `${name}: ${claim.owner} (${claim.fencingToken}) was promised it until ${ms(claim.promisedUntil)}, but ${describe(op)}`;
       violations.push({ rule: 'freed early', text });
@@ -179,10 +179,10 @@ function checkFencing(name: string, ops: readonly OpRecord[], violations: Violat
     const { fencingToken } = grant.seen!;
     if (highest === undefined || highest.fencingToken < fencingToken) continue;
     // A wait that is sent again may find that it got the lock earlier.
-    if (highest.fencingToken === fencingToken && grant.wish.waitMs > 0) continue;
+    if (highest.fencingToken === fencingToken && grant.target.waitMs > 0) continue;
     // The same is true for a repeated request that waits, if the first one was
     // granted but its answer was lost.
-    if (grant.wish.waitMs > 0 && firstSentAt(ops, grant.token) <= highest.at) continue;
+    if (grant.target.waitMs > 0 && firstSentAt(ops, grant.token) <= highest.at) continue;
     const text = `${name}: ${describe(grant)} though ${highest.fencingToken} had been told before: ${describe(highest.op)}`;
     violations.push({ rule: 'fencing', text });
   }
@@ -194,13 +194,13 @@ function checkFencing(name: string, ops: readonly OpRecord[], violations: Violat
  * that waits later: if its process had to send it again, it can't tell that the claim which
  * it finds is older.
  */
-function checkRepeats(name: string, ops: readonly OpRecord[], violations: Violation[]): void {
+function checkRetries(name: string, ops: readonly OpRecord[], violations: Violation[]): void {
   const grants = new Map<string, OpRecord>();
   for (const op of ops) {
     if (op.op !== 'acquire' || op.seen?.status !== 201) continue;
     const first = grants.get(op.token);
-    const together = first !== undefined && first.wish.waitMs > 0 && op.sentAt <= first.endedAt;
-    const isFound = op.wish.waitMs > 0 && op.seen.fencingToken === first?.seen?.fencingToken;
+    const together = first !== undefined && first.target.waitMs > 0 && op.sentAt <= first.endedAt;
+    const isFound = op.target.waitMs > 0 && op.seen.fencingToken === first?.seen?.fencingToken;
     if (first !== undefined && !together && !isFound) {
       violations.push({
         rule: 'repeat',
@@ -224,13 +224,13 @@ function checkStale(
   for (const op of ops) if (op.op === 'release' && op.seen?.status === 204) over(op.token, op.endedAt);
   for (const claim of claims) {
     if (claim.fencingToken === 0) continue;
-    const heirs = grants.filter(
-      ({ seen, token, wish }) =>
+    const successors = grants.filter(
+      ({ seen, token, target }) =>
         token !== claim.token &&
         seen!.fencingToken > claim.fencingToken &&
-        (wish.mode === 'exclusive' || wish.mode !== claim.mode),
+        (target.mode === 'exclusive' || target.mode !== claim.mode),
     );
-    for (const heir of heirs) over(claim.token, heir.endedAt);
+    for (const successor of successors) over(claim.token, successor.endedAt);
   }
   for (const op of ops) {
     if (op.seen === undefined || op.token === '' || op.op === 'get') continue;
@@ -265,9 +265,9 @@ function checkLinearizable(
 
 export function describe(op: OpRecord): string {
   const { client, op: kind, name, token, sentAt, endedAt, seen, id } = op;
-  const answer = seen === undefined ? 'no answer' : `${seen.status} ${seen.code}`.trim();
+  const response = seen === undefined ? 'no answer' : `${seen.status} ${seen.code}`.trim();
   const fence = seen !== undefined && seen.fencingToken > 0 ? ` fencing token ${seen.fencingToken}` : '';
-  return `${client} #${id} ${kind} ${name} ${token} [${ms(sentAt)}, ${ms(endedAt)}] ${answer}${fence}`;
+  return `${client} #${id} ${kind} ${name} ${token} [${ms(sentAt)}, ${ms(endedAt)}] ${response}${fence}`;
 }
 
 function ms(at: number): string {

@@ -48,7 +48,7 @@ function headBytes(view: DataView, at: number): number {
   return head + texts;
 }
 
-function countRefusals(frame: Uint8Array): number {
+function countRejections(frame: Uint8Array): number {
   const view = new DataView(frame.buffer, frame.byteOffset, frame.length);
   let count = 0;
   for (let at = 0; at < frame.length; at += view.getUint32(at, true))
@@ -57,48 +57,48 @@ function countRefusals(frame: Uint8Array): number {
 }
 
 export class ForwardAudit {
-  readonly #complain: (text: string) => void;
-  readonly #peerConnections = new Set<number>();
-  readonly #forwardedAt = new Map<string, number>();
-  #taken = 0;
-  #handed = 0;
-  #returned = 0;
-  #refused = 0;
+  private readonly complain: (text: string) => void;
+  private readonly peerConnections = new Set<number>();
+  private readonly currentForwardedAt = new Map<string, number>();
+  private taken = 0;
+  private handed = 0;
+  private currentReturned = 0;
+  private rejected = 0;
 
   constructor(complain: (text: string) => void) {
-    this.#complain = complain;
+    this.complain = complain;
   }
 
   get forwards(): number {
-    return this.#handed;
+    return this.handed;
   }
 
   /** Marks a connection as one of another process: its ops were forwarded here. */
   peerConnection(number: number): void {
-    this.#peerConnections.add(number);
+    this.peerConnections.add(number);
   }
 
   /** Routing passed the op to a link. */
   took(op: Op, now: number): void {
-    if (this.#peerConnections.has(op.connection)) {
-      this.#complain(`op ${op.id} of connection ${op.connection} came from a peer and was forwarded again`);
+    if (this.peerConnections.has(op.connection)) {
+      this.complain(`op ${op.id} of connection ${op.connection} came from a peer and was forwarded again`);
     }
-    this.#taken++;
-    this.#forwardedAt.set(`${op.connection} ${op.id}`, now);
+    this.taken++;
+    this.currentForwardedAt.set(`${op.connection} ${op.id}`, now);
   }
 
   /** A link returned an op to routing. */
   returned(op: Op): void {
-    this.#returned++;
-    if (this.#returned - this.#refused > this.#taken - this.#handed) {
-      this.#complain(`op ${op.id} of connection ${op.connection} is sent again though it may have arrived`);
+    this.currentReturned++;
+    if (this.currentReturned - this.rejected > this.taken - this.handed) {
+      this.complain(`op ${op.id} of connection ${op.connection} is sent again though it may have arrived`);
     }
   }
 
   forwardedAt(connection: number, id: number): number | undefined {
     const key = `${connection} ${id}`;
-    const at = this.#forwardedAt.get(key);
-    this.#forwardedAt.delete(key);
+    const at = this.currentForwardedAt.get(key);
+    this.currentForwardedAt.delete(key);
     return at;
   }
 
@@ -110,14 +110,14 @@ export class ForwardAudit {
         opened: () => events.opened(),
         closed: (reason) => events.closed(reason),
         message: (frame) => {
-          if (!greeting) this.#refused += countRefusals(frame);
+          if (!greeting) this.rejected += countRejections(frame);
           if (frame[0] === WELCOME && frame.length > 33) greeting = false;
           events.message(frame);
         },
       });
       return {
         send: (frame) => {
-          if (!greeting) this.#handed += countForwards(frame);
+          if (!greeting) this.handed += countForwards(frame);
           wire.send(frame);
         },
         get unsent() {
@@ -131,7 +131,7 @@ export class ForwardAudit {
   /** Another process offers a forward to routing. */
   offered(connection: number, id: number, ageMs: number, ageMsMax: number): void {
     if (ageMs > ageMsMax) {
-      this.#complain(
+      this.complain(
         `op ${id} of connection ${connection} was taken ${ageMs.toFixed(0)} ms after it was sent`,
       );
     }

@@ -23,14 +23,14 @@ export interface Seen {
   readonly fencingToken: number;
   /** Verify: whether the claim is current. Get: whether the lock is held. */
   readonly yes: boolean;
-  /** The holders that the answer showed. A get shows all, a refusal only the oldest. */
+  /** The holders that the answer showed. A get shows all, a rejection only the oldest. */
   readonly holders: readonly Shown[];
   /** Force: how many claims it ended. */
   readonly released: number;
 }
 
 /** The options of an acquire. */
-export interface Wish {
+export interface Target {
   readonly mode: ModeName;
   /** For a semaphore, else 0. */
   readonly limit: number;
@@ -41,7 +41,7 @@ export interface Wish {
   readonly session: string;
 }
 
-export const PLAIN: Wish = { mode: 'exclusive', limit: 0, waitMs: 0, lockDelayMs: 0, session: '' };
+export const PLAIN: Target = { mode: 'exclusive', limit: 0, waitMs: 0, lockDelayMs: 0, session: '' };
 
 export interface OpRecord {
   readonly id: number;
@@ -53,7 +53,7 @@ export interface OpRecord {
   /** For a verify by fencing token and the forced release of one claim, else 0. */
   readonly fencingToken: number;
   /** For an acquire, else PLAIN. */
-  readonly wish: Wish;
+  readonly target: Target;
   readonly sentAt: number;
   /** How long the client waits for the answer. */
   readonly patienceMs: number;
@@ -124,7 +124,7 @@ export class History {
   readonly closedAt: ReadonlyMap<number, number>;
   /** Only those whose process is dead. */
   readonly killedAt: ReadonlyMap<number, number>;
-  readonly #owners = new Map<string, Claim>();
+  private readonly owners = new Map<string, Claim>();
 
   constructor(
     closedAt: ReadonlyMap<number, number> = new Map(),
@@ -135,12 +135,12 @@ export class History {
   }
 
   claimOfOwner(owner: string): Claim | undefined {
-    return this.#owners.get(owner);
+    return this.owners.get(owner);
   }
 
   addClaim(claim: Claim): void {
     this.claims.set(claim.token, claim);
-    this.#owners.set(claim.owner, claim);
+    this.owners.set(claim.owner, claim);
   }
 }
 

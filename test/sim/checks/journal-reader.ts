@@ -80,42 +80,42 @@ export function readJournalEntry(entry: Uint8Array): JournalEffect[] {
 }
 
 class EntryReader {
-  readonly #bytes: Buffer;
-  #at = 0;
+  private readonly bytes: Buffer;
+  private at = 0;
 
   constructor(bytes: Buffer) {
-    this.#bytes = bytes;
+    this.bytes = bytes;
   }
 
   get isOver(): boolean {
-    return this.#at >= this.#bytes.length;
+    return this.at >= this.bytes.length;
   }
 
   u8(): number {
-    return this.#bytes.readUInt8(this.#at++);
+    return this.bytes.readUInt8(this.at++);
   }
 
   effect(): JournalEffect {
     const head = this.u8();
     const kind = KINDS[head & 0x0f];
-    const slot = this.#varint();
-    const number = this.#varint();
+    const slot = this.varint();
+    const number = this.varint();
     switch (kind) {
       case 'granted':
       case 'queued':
-        return { kind, slot, number, of: number, ...this.#row(head, number) };
+        return { kind, slot, number, of: number, ...this.row(head, number) };
       case 'opened':
-        return { kind, slot, number, of: number, ...this.#stub(head) };
+        return { kind, slot, number, of: number, ...this.stub(head) };
       case '':
       case undefined:
         throw new Error(`an effect of kind ${head & 0x0f}`);
     }
-    const hash = this.#hash();
-    const meant = { slot, number, hash, of: number - this.#varint() };
+    const hash = this.hash();
+    const meant = { slot, number, hash, of: number - this.varint() };
     switch (kind) {
       case 'renewed': {
-        const ttlMs = this.#varint();
-        if (head & FLAG[2]) this.#take(this.#varint());
+        const ttlMs = this.varint();
+        if (head & FLAG[2]) this.take(this.varint());
         return { kind, ...meant, ttlMs };
       }
       case 'ended':
@@ -123,54 +123,54 @@ class EntryReader {
       case 'closed':
         return { kind, ...meant, reason: head >>> 4 };
       case 'cleared': {
-        const reasonLength = head & FLAG[1] ? this.#varint() : 0;
-        this.#take(reasonLength + (head & FLAG[2] ? this.#varint() : 0));
+        const reasonLength = head & FLAG[1] ? this.varint() : 0;
+        this.take(reasonLength + (head & FLAG[2] ? this.varint() : 0));
         return { kind, ...meant, onlyOne: (head & FLAG[0]) !== 0 };
       }
       case 'joined':
-        return { kind, ...meant, to: this.#varint(), active: (head & FLAG[0]) !== 0 };
+        return { kind, ...meant, to: this.varint(), active: (head & FLAG[0]) !== 0 };
       default:
         return { kind, ...meant };
     }
   }
 
-  #row(head: number, number: number): JournalRow & { hash: number } {
+  private row(head: number, number: number): JournalRow & { hash: number } {
     const more = head & FLAG[3] ? this.u8() : 0;
-    const hash = this.#hash();
-    const ttlMs = this.#varint();
-    const keyLength = this.#varint();
+    const hash = this.hash();
+    const ttlMs = this.varint();
+    const keyLength = this.varint();
     const tokenLength = head & FLAG[0] ? 16 : this.u8();
-    const ownerLength = head & FLAG[1] ? this.#varint() : 0;
-    const metadataLength = head & FLAG[2] ? this.#varint() : 0;
+    const ownerLength = head & FLAG[1] ? this.varint() : 0;
+    const metadataLength = head & FLAG[2] ? this.varint() : 0;
     const mode = more & 3;
-    const limit = mode === 2 ? this.#varint() : 0;
-    const lockDelayMs = more & 0x08 ? this.#varint() : 0;
-    const principalLength = more & 0x10 ? this.#varint() : 0;
-    const stub = more & 0x20 ? number - this.#varint() : 0;
-    const batch = more & 0x40 ? number - this.#varint() : 0;
-    const name = this.#take(keyLength).toString();
-    const token = this.#take(tokenLength).toString('hex');
-    const owner = this.#take(ownerLength).toString();
-    this.#take(metadataLength + principalLength);
+    const limit = mode === 2 ? this.varint() : 0;
+    const lockDelayMs = more & 0x08 ? this.varint() : 0;
+    const principalLength = more & 0x10 ? this.varint() : 0;
+    const stub = more & 0x20 ? number - this.varint() : 0;
+    const batch = more & 0x40 ? number - this.varint() : 0;
+    const name = this.take(keyLength).toString();
+    const token = this.take(tokenLength).toString('hex');
+    const owner = this.take(ownerLength).toString();
+    this.take(metadataLength + principalLength);
     return { hash, name, token, owner, ttlMs, mode, limit, lockDelayMs, stub, batch };
   }
 
-  #stub(head: number): { hash: number; name: string; ttlMs: number } {
-    const hash = this.#hash();
-    const ttlMs = this.#varint();
-    const keyLength = this.#varint();
-    const ownerLength = head & FLAG[1] ? this.#varint() : 0;
-    const principalLength = head & FLAG[2] ? this.#varint() : 0;
-    const name = this.#take(keyLength).toString('latin1');
-    this.#take(ownerLength + principalLength);
+  private stub(head: number): { hash: number; name: string; ttlMs: number } {
+    const hash = this.hash();
+    const ttlMs = this.varint();
+    const keyLength = this.varint();
+    const ownerLength = head & FLAG[1] ? this.varint() : 0;
+    const principalLength = head & FLAG[2] ? this.varint() : 0;
+    const name = this.take(keyLength).toString('latin1');
+    this.take(ownerLength + principalLength);
     return { hash, name, ttlMs };
   }
 
-  #hash(): number {
-    return this.#take(4).readUInt32LE();
+  private hash(): number {
+    return this.take(4).readUInt32LE();
   }
 
-  #varint(): number {
+  private varint(): number {
     let value = 0;
     for (let scale = 1; ; scale *= 128) {
       const byte = this.u8();
@@ -179,11 +179,11 @@ class EntryReader {
     }
   }
 
-  #take(length: number): Buffer {
-    const end = this.#at + length;
-    if (end > this.#bytes.length) throw new RangeError(`the entry ends at ${this.#bytes.length}, not ${end}`);
-    const taken = this.#bytes.subarray(this.#at, end);
-    this.#at = end;
+  private take(length: number): Buffer {
+    const end = this.at + length;
+    if (end > this.bytes.length) throw new RangeError(`the entry ends at ${this.bytes.length}, not ${end}`);
+    const taken = this.bytes.subarray(this.at, end);
+    this.at = end;
     return taken;
   }
 }

@@ -24,7 +24,7 @@ export interface Grant {
   readonly wait: Wait | undefined;
   /** The longest TTL that the claim ever had. */
   ttlMs: number;
-  /** When the slot was last taken over without a hand-over. Every TTL starts again then. */
+  /** When the slot was last taken over without a handover. Every TTL starts again then. */
   takenOverAt: number;
   endedAt: number;
   reason: 'released' | 'expired' | 'forced' | 'session' | '';
@@ -90,21 +90,21 @@ export class JournalState {
   readonly stubs: { readonly of: string; closedAt: number }[] = [];
   /** Lock delays that have ended: the shortest time that they should last, and how long they lasted. */
   readonly delays: { readonly name: string; readonly ms: number; readonly lastedMs: number }[] = [];
-  readonly #complain: (rule: Rule, text: string) => void;
+  private readonly complain: (rule: Rule, text: string) => void;
   /** By slot and hash. The names in a run have different hashes. */
-  readonly #locks = new Map<string, Lock>();
+  private readonly locks = new Map<string, Lock>();
   /** By slot and number. */
-  readonly #rows = new Map<string, Row>();
+  private readonly rows = new Map<string, Row>();
   /** The open entries of `stubs`, by slot and number. */
-  readonly #stubs = new Map<string, JournalState['stubs'][number]>();
+  private readonly currentStubs = new Map<string, JournalState['stubs'][number]>();
 
   constructor(complain: (rule: Rule, text: string) => void) {
-    this.#complain = complain;
+    this.complain = complain;
   }
 
-  /** The slot has a new owner. Without a hand-over, every TTL starts again. */
+  /** The slot has a new owner. Without a handover, every TTL starts again. */
   takenOver(slot: number, at: number, isHanded: boolean): void {
-    for (const lock of this.#locks.values()) {
+    for (const lock of this.locks.values()) {
       if (lock.slot !== slot) continue;
       if (lock.idle !== undefined) lock.idle.graceFrom = at;
       if (!isHanded) for (const { grant } of lock.holders) grant!.takenOverAt = at;
@@ -113,18 +113,18 @@ export class JournalState {
 
   /** Everything in the slot is lost. */
   lose(slot: number, at: number): void {
-    for (const [key, lock] of this.#locks) {
+    for (const [key, lock] of this.locks) {
       if (lock.slot !== slot) continue;
       for (const { grant } of lock.holders) grant!.endedAt = at;
       for (const { wait } of lock.waiters) Object.assign(wait!, { end: 'lost', endedAt: at });
       if (lock.idle !== undefined) lock.idle.to = at;
-      this.#locks.delete(key);
+      this.locks.delete(key);
     }
-    for (const key of this.#rows.keys()) if (key.startsWith(`${slot} `)) this.#rows.delete(key);
-    for (const [key, stub] of this.#stubs) {
+    for (const key of this.rows.keys()) if (key.startsWith(`${slot} `)) this.rows.delete(key);
+    for (const [key, stub] of this.currentStubs) {
       if (!key.startsWith(`${slot} `)) continue;
       stub.closedAt = at;
-      this.#stubs.delete(key);
+      this.currentStubs.delete(key);
     }
   }
 
@@ -138,108 +138,109 @@ export class JournalState {
     const key = `${slot} ${of}`;
     switch (effect.kind) {
       case 'granted':
-        return this.#granted(effect, by);
+        return this.granted(effect, by);
       case 'queued':
-        return this.#queued(effect, by);
+        return this.queued(effect, by);
       case 'opened':
-        this.#stubs.set(key, { of: `${effect.name} in slot ${slot}`, closedAt: Infinity });
-        this.stubs.push(this.#stubs.get(key)!);
+        this.currentStubs.set(key, { of: `${effect.name} in slot ${slot}`, closedAt: Infinity });
+        this.stubs.push(this.currentStubs.get(key)!);
         return;
       case 'closed':
-        return this.#closed(effect, by);
+        return this.closed(effect, by);
       case 'confirmed':
       case 'joined':
-        if (!this.#stubs.has(key)) this.#lacks(effect);
+        if (!this.currentStubs.has(key)) this.lacks(effect);
         return;
     }
-    const row = this.#rows.get(key);
+    const row = this.rows.get(key);
     if (effect.kind === 'renewed') {
-      if (row !== undefined) this.#renewed(row, effect.ttlMs);
-      else if (!this.#stubs.has(key)) this.#lacks(effect);
+      if (row !== undefined) this.renewed(row, effect.ttlMs);
+      else if (!this.currentStubs.has(key)) this.lacks(effect);
       return;
     }
-    if (effect.kind === 'ended' && this.#endDelay(effect, by)) return;
+    if (effect.kind === 'ended' && this.endDelay(effect, by)) return;
     const isWaiter = row?.grant === undefined;
     const isAboutWaiter = effect.kind === 'promoted' || effect.kind === 'withdrawn';
-    if (row === undefined || isWaiter !== isAboutWaiter) return this.#lacks(effect);
-    if (effect.kind === 'promoted') this.#promoted(row, number, by);
-    else if (effect.kind === 'withdrawn') this.#withdrawn(row, WITHDRAWALS[effect.reason], by);
-    else if (effect.kind === 'cleared') this.#cleared(row, effect.onlyOne, by);
-    else this.#endHolder(row, END_REASONS[effect.reason], by);
-    this.#look(row.lock, by.at);
+    if (row === undefined || isWaiter !== isAboutWaiter) return this.lacks(effect);
+    if (effect.kind === 'promoted') this.promoted(row, number, by);
+    else if (effect.kind === 'withdrawn') this.withdrawn(row, WITHDRAWALS[effect.reason], by);
+    else if (effect.kind === 'cleared') this.cleared(row, effect.onlyOne, by);
+    else this.endHolder(row, END_REASONS[effect.reason], by);
+    this.look(row.lock, by.at);
   }
 
   /** Called at the end of the run. */
   finish(at: number): void {
-    for (const { idle } of this.#locks.values()) if (idle !== undefined) idle.to = at;
+    for (const { idle } of this.locks.values()) if (idle !== undefined) idle.to = at;
   }
 
-  #lacks({ kind, slot, number, of }: JournalEffect): void {
-    this.#complain('durability', `${kind} (${number}) of slot ${slot} names ${of}, which is not there`);
+  private lacks({ kind, slot, number, of }: JournalEffect): void {
+    this.complain('durability', `${kind} (${number}) of slot ${slot} names ${of}, which is not there`);
   }
 
-  #lockOf({ slot, hash }: JournalEffect): Lock {
+  private lockOf({ slot, hash }: JournalEffect): Lock {
     const key = `${slot} ${hash}`;
-    let lock = this.#locks.get(key);
+    let lock = this.locks.get(key);
     if (lock === undefined) {
       lock = { slot, holders: new Set(), waiters: new Set(), delay: undefined, idle: undefined };
-      this.#locks.set(key, lock);
+      this.locks.set(key, lock);
     }
     return lock;
   }
 
-  #newRow(effect: JournalEffect & JournalRow, wait: Wait | undefined): Row {
+  private newRow(effect: JournalEffect & JournalRow, wait: Wait | undefined): Row {
     const { name, token, mode, limit, lockDelayMs, stub, batch, ttlMs, number, slot } = effect;
     for (const hangsOn of [stub, batch])
-      if (hangsOn !== 0 && !this.#stubs.has(`${slot} ${hangsOn}`)) this.#lacks({ ...effect, of: hangsOn });
-    const lock = this.#lockOf(effect);
+      if (hangsOn !== 0 && !this.currentStubs.has(`${slot} ${hangsOn}`))
+        this.lacks({ ...effect, of: hangsOn });
+    const lock = this.lockOf(effect);
     const fields = { name, token, mode, limit, lockDelayMs, stub, batch, ttlMs };
     const row: Row = { ...fields, lock, number, grant: undefined, wait };
-    this.#rows.set(`${slot} ${number}`, row);
+    this.rows.set(`${slot} ${number}`, row);
     for (const other of [...lock.holders, ...lock.waiters])
       if ((other.mode === SEMAPHORE) !== (mode === SEMAPHORE) || other.limit !== limit) {
-        this.#complain('exclusion', `${name}: ${number} came in another mode than ${other.number}`);
+        this.complain('exclusion', `${name}: ${number} came in another mode than ${other.number}`);
         break;
       }
     return row;
   }
 
-  #granted(effect: JournalEffect & { kind: 'granted' | 'queued' } & JournalRow, by: Writer): void {
-    const row = this.#newRow(effect, undefined);
-    this.#hold(row, row.lock.waiters, by);
-    this.#look(row.lock, by.at);
+  private granted(effect: JournalEffect & { kind: 'granted' | 'queued' } & JournalRow, by: Writer): void {
+    const row = this.newRow(effect, undefined);
+    this.hold(row, row.lock.waiters, by);
+    this.look(row.lock, by.at);
   }
 
-  #queued(effect: JournalEffect & { kind: 'granted' | 'queued' } & JournalRow, by: Writer): void {
+  private queued(effect: JournalEffect & { kind: 'granted' | 'queued' } & JournalRow, by: Writer): void {
     const { name, token, number } = effect;
     const wait: Wait = { name, token, number, queuedAt: by.at, endedAt: Infinity, end: '' };
     this.waits.push(wait);
-    const row = this.#newRow(effect, wait);
+    const row = this.newRow(effect, wait);
     row.lock.waiters.add(row);
-    this.#look(row.lock, by.at);
+    this.look(row.lock, by.at);
   }
 
-  #promoted(row: Row, number: number, by: Writer): void {
+  private promoted(row: Row, number: number, by: Writer): void {
     const { lock } = row;
     const ahead = [...lock.waiters];
     lock.waiters.delete(row);
     row.wait!.end = 'granted';
     row.wait!.endedAt = by.at;
-    this.#rows.delete(`${lock.slot} ${row.number}`);
+    this.rows.delete(`${lock.slot} ${row.number}`);
     row.number = number;
-    this.#rows.set(`${lock.slot} ${number}`, row);
-    this.#hold(row, ahead.slice(0, ahead.indexOf(row)), by);
+    this.rows.set(`${lock.slot} ${number}`, row);
+    this.hold(row, ahead.slice(0, ahead.indexOf(row)), by);
   }
 
   /** `ahead`: the earlier waiters, in order. */
-  #hold(row: Row, ahead: Iterable<Row>, by: Writer): void {
+  private hold(row: Row, ahead: Iterable<Row>, by: Writer): void {
     const { lock, name, number } = row;
     if (!isBeside(row, lock.holders)) {
       const held = [...lock.holders].map((holder) => holder.number).join(', ');
-      this.#complain('exclusion', `${name} was granted (${number}) while claim ${held} held it`);
+      this.complain('exclusion', `${name} was granted (${number}) while claim ${held} held it`);
     }
     if (lock.delay !== undefined)
-      this.#complain('delay', `${name} was granted (${number}) during the delay of ${lock.delay.number}`);
+      this.complain('delay', `${name} was granted (${number}) during the delay of ${lock.delay.number}`);
     let places = lock.holders.size;
     for (const waiter of ahead) {
       places++;
@@ -247,7 +248,7 @@ export class JournalState {
         row.mode === SEMAPHORE ? places < row.limit : row.mode === SHARED && waiter.mode === SHARED;
       if (mayGo) continue;
       const text = `${name} was granted to ${row.wait?.number ?? 'a try'} (${number}) before ${waiter.number}, which had waited for longer`;
-      this.#complain('queue', text);
+      this.complain('queue', text);
       break;
     }
     const { token, mode, ttlMs, wait } = row;
@@ -269,59 +270,59 @@ export class JournalState {
     this.grants.push(row.grant);
   }
 
-  #renewed(row: Row, ttlMs: number): void {
+  private renewed(row: Row, ttlMs: number): void {
     row.ttlMs = ttlMs;
     if (row.grant !== undefined) row.grant.ttlMs = Math.max(row.grant.ttlMs, ttlMs);
   }
 
-  #withdrawn(row: Row, end: Wait['end'], by: Writer): void {
+  private withdrawn(row: Row, end: Wait['end'], by: Writer): void {
     const { lock } = row;
     row.wait!.end = end;
     row.wait!.endedAt = by.at;
     lock.waiters.delete(row);
-    this.#rows.delete(`${lock.slot} ${row.number}`);
+    this.rows.delete(`${lock.slot} ${row.number}`);
   }
 
-  #cleared(row: Row, onlyOne: boolean, by: Writer): void {
-    for (const holder of onlyOne ? [row] : [...row.lock.holders]) this.#endHolder(holder, 'forced', by);
+  private cleared(row: Row, onlyOne: boolean, by: Writer): void {
+    for (const holder of onlyOne ? [row] : [...row.lock.holders]) this.endHolder(holder, 'forced', by);
   }
 
-  #endHolder(row: Row, reason: Grant['reason'], { at }: Writer): void {
+  private endHolder(row: Row, reason: Grant['reason'], { at }: Writer): void {
     const { lock, number, lockDelayMs } = row;
     row.grant!.endedAt = at;
     row.grant!.reason = reason;
     lock.holders.delete(row);
-    this.#rows.delete(`${lock.slot} ${number}`);
+    this.rows.delete(`${lock.slot} ${number}`);
     if (lockDelayMs > 0 && reason !== 'released') lock.delay = { number, ms: lockDelayMs, since: at };
   }
 
-  #closed(effect: JournalEffect, by: Writer): void {
+  private closed(effect: JournalEffect, by: Writer): void {
     const { slot, of } = effect;
-    const stub = this.#stubs.get(`${slot} ${of}`);
-    if (stub === undefined) return this.#lacks(effect);
+    const stub = this.currentStubs.get(`${slot} ${of}`);
+    if (stub === undefined) return this.lacks(effect);
     stub.closedAt = by.at;
-    this.#stubs.delete(`${slot} ${of}`);
-    for (const row of [...this.#rows.values()]) {
+    this.currentStubs.delete(`${slot} ${of}`);
+    for (const row of [...this.rows.values()]) {
       if (row.lock.slot !== slot || (row.stub !== of && row.batch !== of)) continue;
-      if (row.grant === undefined) this.#withdrawn(row, 'session', by);
-      else this.#endHolder(row, 'session', by);
-      this.#look(row.lock, by.at);
+      if (row.grant === undefined) this.withdrawn(row, 'session', by);
+      else this.endHolder(row, 'session', by);
+      this.look(row.lock, by.at);
     }
   }
 
   /** Returns false if the effect is not about a lock delay. */
-  #endDelay(effect: JournalEffect, by: Writer): boolean {
-    const lock = this.#lockOf(effect);
+  private endDelay(effect: JournalEffect, by: Writer): boolean {
+    const lock = this.lockOf(effect);
     const { delay } = lock;
     if (delay?.number !== effect.of) return false;
     lock.delay = undefined;
     this.delays.push({ name: `slot ${lock.slot}`, ms: delay.ms, lastedMs: by.at - delay.since });
-    this.#look(lock, by.at);
+    this.look(lock, by.at);
     return true;
   }
 
   /** Records whether the first waiter of the queue could get the lock now. */
-  #look(lock: Lock, at: number): void {
+  private look(lock: Lock, at: number): void {
     const { idle } = lock;
     const [first] = lock.waiters;
     const wait =

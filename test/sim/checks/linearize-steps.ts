@@ -1,6 +1,6 @@
 /**
  * The steps that the search for a linear order (linearize.ts) chooses from: ops with
- * an answer, ops without one, which may have taken effect («maybes»), and the expiry
+ * an answer, ops without one, which may have taken effect ("maybes"), and the expiry
  * of each claim.
  */
 import type { Claim, OpRecord } from './history.ts';
@@ -23,13 +23,13 @@ export interface Step {
   readonly before: readonly number[];
 }
 
-/** A refusal guarantees that nothing happened, so there is nothing to order. */
-function isRefused({ seen }: OpRecord): boolean {
+/** A rejection guarantees that nothing happened, so there is nothing to order. */
+function isRejected({ seen }: OpRecord): boolean {
   return seen !== undefined && (seen.status >= 500 || seen.status === 429);
 }
 
-function isAnswered(op: OpRecord): boolean {
-  return op.seen !== undefined && !isRefused(op);
+function hasResponse(op: OpRecord): boolean {
+  return op.seen !== undefined && !isRejected(op);
 }
 
 /** Only ops that can change the state matter here: acquires, releases and forced releases. */
@@ -88,11 +88,11 @@ export function stepsOf(ops: readonly OpRecord[], claims: readonly Claim[], isQu
     const { id, op: kind, token, fencingToken, sentAt: from, endedAt: until } = op;
     const { after, before } = orders.get(id)!;
     const sent = { token, fencingToken, from };
-    if (isAnswered(op) && !withdrawn.has(op)) add(id, kind, sent, until, { record: op, after });
+    if (hasResponse(op) && !withdrawn.has(op)) add(id, kind, sent, until, { record: op, after });
     if (kind !== 'force' && !granted.has(token)) continue;
     // A copy may still take effect. Also, a request with a wait or a session may be
     // answered 410 because its claim was granted and has ended already.
-    const hadEnded = op.seen?.status === 410 && (op.wish.waitMs > 0 || op.wish.session !== '');
+    const hadEnded = op.seen?.status === 410 && (op.target.waitMs > 0 || op.target.session !== '');
     if ((op.copies > 0 || hadEnded) && mayChange(op)) add(-id, kind, sent, Infinity);
     else if (isMaybe(op)) add(-id, kind, sent, Infinity, { after, before });
     // Each copy of a forced release can end somebody else's claim.
@@ -122,12 +122,12 @@ function ordersOf(ops: readonly OpRecord[], granted: ReadonlySet<string>): Map<n
     const order: Order = { after: 0, before: [] };
     orders.set(op.id, order);
     for (let at = byId.get(op.after); at !== undefined; at = byId.get(at.after)) {
-      if (isAnswered(at)) {
+      if (hasResponse(at)) {
         order.after = at.id;
         break;
       }
       if (!isMaybe(at) || (at.op !== 'force' && !granted.has(at.token))) continue;
-      if (isAnswered(op)) orders.get(at.id)!.before.push(op.id);
+      if (hasResponse(op)) orders.get(at.id)!.before.push(op.id);
       else if (isMaybe(op) && (op.op === 'force' || granted.has(op.token)))
         orders.get(at.id)!.before.push(-op.id);
     }

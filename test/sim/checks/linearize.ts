@@ -12,7 +12,7 @@
  * expiry of a claim is a step that belongs to no client. It is possible from the
  * moment when the last promised time has passed.
  *
- * This search does not check queues. If somebody may be waiting, a refusal proves
+ * This search does not check queues. If somebody may be waiting, a rejection proves
  * only who holds the lock, if it says so.
  */
 import type { Claim, OpRecord, Shown } from './history.ts';
@@ -43,37 +43,37 @@ export function linearize(
   claims: readonly Claim[],
   blame?: (text: string) => void,
 ): LinearizeResult {
-  const waits = new Set(ops.filter(({ wish }) => wish.waitMs > 0).map(({ token }) => token));
-  const isQueued = waits.size > 0 || ops.some(({ op, wish }) => op === 'force' || wish.lockDelayMs > 0);
+  const waits = new Set(ops.filter(({ target }) => target.waitMs > 0).map(({ token }) => token));
+  const isQueued = waits.size > 0 || ops.some(({ op, target }) => op === 'force' || target.lockDelayMs > 0);
   return new Search(stepsOf(ops, claims, isQueued), claims, isQueued, waits).run(blame);
 }
 
 class Search {
-  readonly #steps: readonly Step[];
-  readonly #fenceOf = new Map<string, number>();
-  readonly #claimOf = new Map<string, Claim>();
+  private readonly steps: readonly Step[];
+  private readonly fenceOf = new Map<string, number>();
+  private readonly claimOf = new Map<string, Claim>();
   /** True if the lock may have waiters or a lock delay. */
-  readonly #isQueued: boolean;
+  private readonly isQueued: boolean;
   /** Tokens of requests that waited. */
-  readonly #waits: ReadonlySet<string>;
+  private readonly waits: ReadonlySet<string>;
   /**
    * For each fencing token in an answer, the next higher one. These claims were
    * certainly granted, and in this order.
    */
-  readonly #nextFence = new Map<number, number>();
-  readonly #done: Uint8Array;
+  private readonly nextFence = new Map<number, number>();
+  private readonly done: Uint8Array;
   /** Index of the step with this id. */
-  readonly #places = new Map<number, number>();
+  private readonly places = new Map<number, number>();
   /** By index: the maybes that become impossible once the step is done. */
-  readonly #kills: readonly number[][];
+  private readonly kills: readonly number[][];
   /** By token: the indexes of its acquires. */
-  readonly #acquires = new Map<string, number[]>();
-  readonly #seen = new Set<string>();
-  #nodes = 0;
-  #farthest = -1;
-  #stuck = (): string => '';
+  private readonly acquires = new Map<string, number[]>();
+  private readonly seen = new Set<string>();
+  private nodes = 0;
+  private farthest = -1;
+  private stuck = (): string => '';
   /** The highest index of a step that was ever done. */
-  #lastDone = -1;
+  private lastDone = -1;
 
   constructor(
     steps: readonly Step[],
@@ -81,185 +81,185 @@ class Search {
     isQueued: boolean,
     waits: ReadonlySet<string>,
   ) {
-    this.#steps = steps;
-    this.#isQueued = isQueued;
-    this.#waits = waits;
-    this.#done = new Uint8Array(steps.length);
+    this.steps = steps;
+    this.isQueued = isQueued;
+    this.waits = waits;
+    this.done = new Uint8Array(steps.length);
     for (const claim of claims) {
-      this.#fenceOf.set(claim.token, claim.fencingToken);
-      this.#claimOf.set(claim.token, claim);
+      this.fenceOf.set(claim.token, claim.fencingToken);
+      this.claimOf.set(claim.token, claim);
     }
     let last = 0;
-    for (const fence of [...new Set(this.#fenceOf.values())].sort((a, b) => a - b)) {
-      if (fence > 0) this.#nextFence.set(last, fence);
+    for (const fence of [...new Set(this.fenceOf.values())].sort((a, b) => a - b)) {
+      if (fence > 0) this.nextFence.set(last, fence);
       last = fence;
     }
     for (const [i, { id, kind, token }] of steps.entries()) {
-      if (id !== 0) this.#places.set(id, i);
+      if (id !== 0) this.places.set(id, i);
       if (kind !== 'acquire') continue;
-      const acquires = this.#acquires.get(token);
-      if (acquires === undefined) this.#acquires.set(token, [i]);
+      const acquires = this.acquires.get(token);
+      if (acquires === undefined) this.acquires.set(token, [i]);
       else acquires.push(i);
     }
-    this.#kills = steps.map(() => []);
+    this.kills = steps.map(() => []);
     for (const [i, { before }] of steps.entries())
-      for (const id of before) this.#kills[this.#places.get(id)!].push(i);
+      for (const id of before) this.kills[this.places.get(id)!].push(i);
   }
 
   run(blame?: (text: string) => void): LinearizeResult {
-    const found = this.#explore({ holders: [], ended: new Set(), fence: 0 }, 0, 0);
+    const found = this.explore({ holders: [], ended: new Set(), fence: 0 }, 0, 0);
     if (found) return 'ok';
-    if (this.#nodes >= NODES_MAX) return 'undecided';
-    blame?.(this.#stuck());
+    if (this.nodes >= NODES_MAX) return 'undecided';
+    blame?.(this.stuck());
     return 'violated';
   }
 
   /** All steps before `first` are done. `count` is the number of done steps that have an answer. */
-  #explore(state: State, first: number, count: number): boolean {
-    if (++this.#nodes >= NODES_MAX) return false;
+  private explore(state: State, first: number, count: number): boolean {
+    if (++this.nodes >= NODES_MAX) return false;
     const taken: number[] = [];
     let at = first;
     for (;;) {
-      while (at < this.#steps.length && this.#isOver(at, state)) at++;
-      const next = this.#quietAmong(at, state);
+      while (at < this.steps.length && this.isOver(at, state)) at++;
+      const next = this.quietAmong(at, state);
       if (next === -1) break;
-      this.#do(next);
+      this.do(next);
       taken.push(next);
     }
-    const ok = this.#finish(state, at, count + taken.length);
-    if (!ok) for (const i of taken) this.#done[i] = 0;
+    const ok = this.finish(state, at, count + taken.length);
+    if (!ok) for (const i of taken) this.done[i] = 0;
     return ok;
   }
 
-  #finish(state: State, first: number, count: number): boolean {
-    const candidates = this.#candidates(first, state);
-    if (!candidates.some((i) => this.#steps[i].record !== undefined) && this.#allAnswered(first)) return true;
-    const key = `${state.holders.join()}|${first}|${this.#pattern(first, state)}`;
-    if (this.#seen.has(key)) return false;
-    this.#seen.add(key);
-    if (count > this.#farthest) {
-      this.#farthest = count;
-      this.#stuck = () => this.#describe(state, candidates);
+  private finish(state: State, first: number, count: number): boolean {
+    const candidates = this.candidates(first, state);
+    if (!candidates.some((i) => this.steps[i].record !== undefined) && this.allResponded(first)) return true;
+    const key = `${state.holders.join()}|${first}|${this.pattern(first, state)}`;
+    if (this.seen.has(key)) return false;
+    this.seen.add(key);
+    if (count > this.farthest) {
+      this.farthest = count;
+      this.stuck = () => this.describe(state, candidates);
     }
-    for (const i of this.#likeliestFirst(candidates)) {
-      const after = this.#isQuiet(this.#steps[i], state) ? state : this.#change(this.#steps[i], state);
+    for (const i of this.likeliestFirst(candidates)) {
+      const after = this.isQuiet(this.steps[i], state) ? state : this.change(this.steps[i], state);
       if (after === undefined) continue;
-      this.#do(i);
-      if (this.#explore(after, first, count + (this.#steps[i].record === undefined ? 0 : 1))) return true;
-      this.#done[i] = 0;
-      if (this.#nodes >= NODES_MAX) return false;
+      this.do(i);
+      if (this.explore(after, first, count + (this.steps[i].record === undefined ? 0 : 1))) return true;
+      this.done[i] = 0;
+      if (this.nodes >= NODES_MAX) return false;
     }
     return false;
   }
 
   /** Tries ops with an answer first, because they certainly happened. Next come claims that somebody saw. */
-  #likeliestFirst(candidates: readonly number[]): number[] {
+  private likeliestFirst(candidates: readonly number[]): number[] {
     const rank = (i: number) => {
-      const { record, token } = this.#steps[i];
+      const { record, token } = this.steps[i];
       if (record !== undefined) return 0;
-      return (this.#fenceOf.get(token) ?? 0) > 0 ? 1 : 2;
+      return (this.fenceOf.get(token) ?? 0) > 0 ? 1 : 2;
     };
     return [...candidates].sort((a, b) => rank(a) - rank(b) || a - b);
   }
 
-  #allAnswered(first: number): boolean {
-    for (let i = first; i < this.#steps.length; i++) {
-      if (this.#done[i] === 0 && this.#steps[i].record !== undefined) return false;
+  private allResponded(first: number): boolean {
+    for (let i = first; i < this.steps.length; i++) {
+      if (this.done[i] === 0 && this.steps[i].record !== undefined) return false;
     }
     return true;
   }
 
-  #do(place: number): void {
-    this.#done[place] = 1;
-    this.#lastDone = Math.max(this.#lastDone, place);
+  private do(place: number): void {
+    this.done[place] = 1;
+    this.lastDone = Math.max(this.lastDone, place);
   }
 
   /** The step is done, or can't have any effect any more. */
-  #isOver(place: number, { holders, ended }: State): boolean {
-    if (this.#done[place] === 1) return true;
-    const { record, kind, token } = this.#steps[place];
+  private isOver(place: number, { holders, ended }: State): boolean {
+    if (this.done[place] === 1) return true;
+    const { record, kind, token } = this.steps[place];
     if (record !== undefined) return false;
-    if (ended.has(token) || this.#isKilled(place)) return true;
+    if (ended.has(token) || this.isKilled(place)) return true;
     if (kind === 'acquire' || kind === 'force' || holders.includes(token)) return false;
-    const acquires = this.#acquires.get(token) ?? [];
-    return acquires.every((i) => this.#done[i] === 1 || this.#isKilled(i));
+    const acquires = this.acquires.get(token) ?? [];
+    return acquires.every((i) => this.done[i] === 1 || this.isKilled(i));
   }
 
-  #isKilled(place: number): boolean {
-    return this.#steps[place].before.some((id) => this.#isDone(id));
+  private isKilled(place: number): boolean {
+    return this.steps[place].before.some((id) => this.isDone(id));
   }
 
   /** The steps that may come next: those that were sent before any other remaining step got its answer. */
-  #candidates(first: number, state: State): number[] {
-    const steps = this.#steps;
+  private candidates(first: number, state: State): number[] {
+    const steps = this.steps;
     let bound = Infinity;
     const found: number[] = [];
     for (let i = first; i < steps.length && steps[i].from <= bound; i++) {
-      if (this.#isOver(i, state)) continue;
+      if (this.isOver(i, state)) continue;
       bound = Math.min(bound, steps[i].until);
       found.push(i);
     }
-    return found.filter((i) => steps[i].from <= bound && this.#isInOrder(steps[i]));
+    return found.filter((i) => steps[i].from <= bound && this.isInOrder(steps[i]));
   }
 
   /** The first candidate that can be taken at once; -1: none. */
-  #quietAmong(first: number, state: State): number {
-    const steps = this.#steps;
+  private quietAmong(first: number, state: State): number {
+    const steps = this.steps;
     let bound = Infinity;
     // Steps are sorted by start, and no later step ends before this one begins. So a
     // step within the current bound is also within the final one.
     for (let i = first; i < steps.length && steps[i].from <= bound; i++) {
-      if (this.#isOver(i, state)) continue;
+      if (this.isOver(i, state)) continue;
       bound = Math.min(bound, steps[i].until);
       const step = steps[i];
-      if (!this.#isInOrder(step) || !this.#isQuiet(step, state)) continue;
-      if (!this.#isFatal(i, state)) return i;
+      if (!this.isInOrder(step) || !this.isQuiet(step, state)) continue;
+      if (!this.isFatal(i, state)) return i;
     }
     return -1;
   }
 
   /** Whether the order of the step's connection allows it now. */
-  #isInOrder({ after }: Step): boolean {
-    return after === 0 || this.#isDone(after);
+  private isInOrder({ after }: Step): boolean {
+    return after === 0 || this.isDone(after);
   }
 
   /** The step would make a maybe impossible. So the search must try both ways. */
-  #isFatal(place: number, state: State): boolean {
-    return this.#kills[place].some((i) => !this.#isOver(i, state));
+  private isFatal(place: number, state: State): boolean {
+    return this.kills[place].some((i) => !this.isOver(i, state));
   }
 
-  #isDone(id: number): boolean {
-    return this.#done[this.#places.get(id)!] === 1;
+  private isDone(id: number): boolean {
+    return this.done[this.places.get(id)!] === 1;
   }
 
   /** True if the step changes nothing and its answer fits the state. */
-  #isQuiet({ kind, token, fencingToken, record }: Step, { holders, ended }: State): boolean {
+  private isQuiet({ kind, token, fencingToken, record }: Step, { holders, ended }: State): boolean {
     if (record === undefined) return false;
     const seen = record.seen!;
     const isHolder = holders.includes(token);
     switch (kind) {
       case 'acquire':
-        if (seen.status === 409) return this.#isRefusal(seen.holders, holders) && !isHolder;
+        if (seen.status === 409) return this.isRejection(seen.holders, holders) && !isHolder;
         // The session has ended, whatever happened to the claim.
         if (seen.code === 'session_ended') return !isHolder;
         if (seen.status === 410) return ended.has(token);
         // If two requests wait with the same token, both may be told that they got the lock.
-        if (seen.status === 201 && !this.#waits.has(token)) return false;
-        return seen.status < 300 && isHolder && seen.fencingToken === this.#fenceOf.get(token);
+        if (seen.status === 201 && !this.waits.has(token)) return false;
+        return seen.status < 300 && isHolder && seen.fencingToken === this.fenceOf.get(token);
       case 'renew':
-        return seen.status === 410 ? !isHolder : isHolder && seen.fencingToken === this.#fenceOf.get(token);
+        return seen.status === 410 ? !isHolder : isHolder && seen.fencingToken === this.fenceOf.get(token);
       case 'release':
         return seen.status === 410 && !isHolder;
       case 'get':
-        return seen.holders.length === holders.length && this.#areHolders(seen.holders, holders);
+        return seen.holders.length === holders.length && this.areHolders(seen.holders, holders);
       case 'verify': {
         const current =
-          token === '' ? holders.some((holder) => this.#fenceOf.get(holder) === fencingToken) : isHolder;
+          token === '' ? holders.some((holder) => this.fenceOf.get(holder) === fencingToken) : isHolder;
         return current === seen.yes;
       }
       case 'force':
         if (fencingToken > 0)
-          return seen.status === 410 && !holders.some((holder) => this.#fenceOf.get(holder) === fencingToken);
+          return seen.status === 410 && !holders.some((holder) => this.fenceOf.get(holder) === fencingToken);
         return seen.released === 0 && holders.length === 0;
       case 'expire':
         return false;
@@ -267,19 +267,19 @@ class Search {
   }
 
   /** Returns the state after a step that changes it. undefined: the step can't be next. */
-  #change({ kind, token, fencingToken, record }: Step, state: State): State | undefined {
+  private change({ kind, token, fencingToken, record }: Step, state: State): State | undefined {
     const { holders, ended, fence } = state;
     const seen = record?.seen;
     if (kind === 'acquire') {
-      if (ended.has(token) || holders.includes(token) || !this.#isBeside(token, holders)) return undefined;
+      if (ended.has(token) || holders.includes(token) || !this.isBeside(token, holders)) return undefined;
       if (seen !== undefined && seen.status !== 201) return undefined;
-      const own = this.#fenceOf.get(token) ?? 0;
-      if (own !== 0 && own !== this.#nextFence.get(fence)) return undefined;
+      const own = this.fenceOf.get(token) ?? 0;
+      if (own !== 0 && own !== this.nextFence.get(fence)) return undefined;
       return { holders: [...holders, token], ended, fence: Math.max(own, fence) };
     }
     if (kind === 'force') {
       const meant = holders.filter(
-        (holder) => fencingToken === 0 || this.#fenceOf.get(holder) === fencingToken,
+        (holder) => fencingToken === 0 || this.fenceOf.get(holder) === fencingToken,
       );
       if (seen === undefined ? meant.length === 0 : seen.released < meant.length) return undefined;
       // It may have ended claims that no client ever saw. Their fencing tokens are unknown.
@@ -294,54 +294,54 @@ class Search {
     if (holders.includes(token))
       return { holders: holders.filter((one) => one !== token), ended: including(ended, [token]), fence };
     // A waiter cancels its wait.
-    if (kind !== 'release' || !this.#waits.has(token) || ended.has(token)) return undefined;
+    if (kind !== 'release' || !this.waits.has(token) || ended.has(token)) return undefined;
     return { holders, ended: including(ended, [token]), fence };
   }
 
   /** Whether the claim with this token may hold the lock together with these holders. */
-  #isBeside(token: string, holders: readonly string[]): boolean {
+  private isBeside(token: string, holders: readonly string[]): boolean {
     if (holders.length === 0) return true;
-    const { mode, limit } = this.#claimOf.get(token)!;
-    const other = this.#claimOf.get(holders[0])!;
+    const { mode, limit } = this.claimOf.get(token)!;
+    const other = this.claimOf.get(holders[0])!;
     if (mode === 'semaphore') return other.mode === mode && other.limit === limit && holders.length < limit;
     return mode === 'shared' && other.mode === 'shared';
   }
 
-  /** A refusal shows the oldest holder. If nobody can be waiting, there must be a holder. */
-  #isRefusal(shown: readonly Shown[], holders: readonly string[]): boolean {
-    return this.#areHolders(shown, holders) && (this.#isQueued || holders.length > 0);
+  /** A rejection shows the oldest holder. If nobody can be waiting, there must be a holder. */
+  private isRejection(shown: readonly Shown[], holders: readonly string[]): boolean {
+    return this.areHolders(shown, holders) && (this.isQueued || holders.length > 0);
   }
 
   /** The holders in an answer must be the oldest ones. */
-  #areHolders(shown: readonly Shown[], holders: readonly string[]): boolean {
+  private areHolders(shown: readonly Shown[], holders: readonly string[]): boolean {
     return shown.every(({ owner, fencingToken }, i) => {
-      const claim = this.#claimOf.get(holders[i] ?? '');
+      const claim = this.claimOf.get(holders[i] ?? '');
       return claim !== undefined && owner === claim.owner && fencingToken === claim.fencingToken;
     });
   }
 
   /** Describes everything in which two searches with the same holders can differ. */
-  #pattern(first: number, state: State): string {
+  private pattern(first: number, state: State): string {
     let text = '';
-    for (let i = first; i <= this.#lastDone; i++) {
-      const { kind, token } = this.#steps[i];
-      if (this.#isOver(i, state)) text += '1';
+    for (let i = first; i <= this.lastDone; i++) {
+      const { kind, token } = this.steps[i];
+      if (this.isOver(i, state)) text += '1';
       else text += kind === 'acquire' && state.ended.has(token) ? '2' : '0';
     }
     return text.replace(/0+$/, '');
   }
 
-  #describe(state: State, candidates: readonly number[]): string {
+  private describe(state: State, candidates: readonly number[]): string {
     // Leave out old maybes, which explain nothing. Show ops with an answer and those of the holders.
     const telling = candidates.filter((i) => {
-      const { record, token } = this.#steps[i];
+      const { record, token } = this.steps[i];
       return record !== undefined || state.holders.includes(token);
     });
     const lines = telling.slice(0, 12).map((i) => {
-      const { id, kind, token, from, until, record } = this.#steps[i];
+      const { id, kind, token, from, until, record } = this.steps[i];
       return `#${id} ${kind} ${token} [${from.toFixed(1)}, ${until.toFixed(1)}] ${JSON.stringify(record?.seen ?? 'maybe')}`;
     });
-    const held = state.holders.map((holder) => `${holder} (${this.#fenceOf.get(holder)})`).join(', ');
+    const held = state.holders.map((holder) => `${holder} (${this.fenceOf.get(holder)})`).join(', ');
     return `${held === '' ? 'free' : `held by ${held}`}; next could be:\n    ${lines.join('\n    ')}`;
   }
 }

@@ -1,9 +1,9 @@
 /**
  * Checks the slots when nothing has changed for long enough: each must be with its
- * planned owner and be served, and no hand-over may be unfinished.
+ * planned owner and be served, and no handover may be unfinished.
  */
 import { Buffer } from 'node:buffer';
-import { candidates, laneNames, Placement } from '../../../src/storage/slots/placement.ts';
+import { candidates, workerNames, Placement } from '../../../src/storage/slots/placement.ts';
 import { decodeTermRecord } from '../../../src/storage/slots/records.ts';
 import type { Cluster } from '../cluster.ts';
 import type { ModelStore } from '../world/model-store.ts';
@@ -28,9 +28,9 @@ export function checkAtRest(cluster: Cluster): void {
   }
 }
 
-/** A record that names an owner is not enough: a lane must serve the slot, and every front must know it. */
+/** A record that names an owner is not enough: a worker must serve the slot, and every front must know it. */
 function checkServed(cluster: Cluster): void {
-  const shards = cluster.processes.flatMap(({ lanes }) => lanes.flatMap(({ lane }) => lane.shards));
+  const shards = cluster.processes.flatMap(({ workers }) => workers.flatMap(({ worker }) => worker.shards));
   for (let slot = 0; slot < cluster.options.slots; slot++) {
     const { length } = shards.filter(({ ownedSlots }) => ownedSlots.has(slot));
     if (length !== 1) cluster.violate('liveness', `slot ${slot} is served by ${length} lanes`);
@@ -46,7 +46,7 @@ function checkPlaces(store: ModelStore, cluster: Cluster): void {
   );
   const placement = new Placement();
   const regions = cluster.options.places?.get(store.name)?.regions;
-  placement.update(candidates(terms, regions), 0, laneNames(terms));
+  placement.update(candidates(terms, regions), 0, workerNames(terms));
   if ([...terms.values()].some(({ state }) => state !== 'serving'))
     cluster.violate('liveness', `${store.name}: not all terms serve`);
   for (const [id, { pending }] of read<{ readonly pending: boolean }>(store, 'holdfast/slot-moved/'))

@@ -14,7 +14,7 @@
  *   audit trail each commit has the records of its effects, of all and no others
  *   refused     what an answer refused was not written, not even later
  *   freed early no claim expires while its client was promised more time
- *   freed late  without faults, a claim expires soon after its TTL. A hand-over
+ *   freed late  without faults, a claim expires soon after its TTL. A handover
  *               does not restart the TTL, and no session outlives its client
  *               for long
  *   delay       without faults, a lock delay is as long as requested
@@ -52,7 +52,7 @@ function said({ owner, next }: Ownership): string {
 
 /**
  * Time from the end of a TTL until the claim is gone: safety margins, ticks, a
- * commit, and perhaps a hand-over of the slot.
+ * commit, and perhaps a handover of the slot.
  */
 const FREED_MS = 600;
 /** A lock delay counts from the decision, not from the commit. */
@@ -69,7 +69,7 @@ export function checkStores(
   const grants = new Map<string, Grant>();
   for (const grant of locks.grants) grants.set(`${grant.name} ${grant.fencingToken}`, grant);
   for (const op of history.ops) checkAcknowledged(op, grants, history, violations);
-  checkRefused(grants, history, violations);
+  checkRejected(grants, history, violations);
   for (const claim of history.claims.values()) if (honestClocks) checkPromise(claim, grants, violations);
   if (prompt) checkPrompt(grants, history, violations);
   if (prompt) checkDelays(locks.delays, violations);
@@ -85,98 +85,98 @@ export function checkStores(
 }
 
 class StoreAudit {
-  readonly #violations: Violation[];
-  readonly #terms = new Map<string, { readonly store: string; seq: number }>();
+  private readonly violations: Violation[];
+  private readonly terms = new Map<string, { readonly store: string; seq: number }>();
   /** The store that has the slot's record. */
-  readonly #homes = new Map<number, string>();
+  private readonly homes = new Map<number, string>();
   /** Slots between two stores. */
-  readonly #moving = new Map<number, Move>();
-  readonly #owners = new Map<number, Ownership & { since: number }>();
-  readonly #counters = new Map<number, number>();
+  private readonly moving = new Map<number, Move>();
+  private readonly owners = new Map<number, Ownership & { since: number }>();
+  private readonly counters = new Map<number, number>();
   /** Stores that have lost everything: the slots that have records there meanwhile. */
-  readonly #lost = new Map<string, Set<number>>();
+  private readonly lost = new Map<string, Set<number>>();
   /** Those of them that are halted. Until then a term can begin there, which the halt ends: there are no slots. */
-  readonly #halted = new Set<string>();
+  private readonly halted = new Set<string>();
   /** Slots that were made anew, and have no effect yet. */
-  readonly #raised = new Set<number>();
-  readonly #locks: JournalState;
-  #store = '';
-  #applied: Applied | undefined;
+  private readonly raised = new Set<number>();
+  private readonly locks: JournalState;
+  private store = '';
+  private applied: Applied | undefined;
 
   constructor(violations: Violation[]) {
-    this.#violations = violations;
-    this.#locks = new JournalState((rule, text) => this.#violate(rule, this.#applied!, text));
+    this.violations = violations;
+    this.locks = new JournalState((rule, text) => this.violate(rule, this.applied!, text));
   }
 
   run(stores: readonly AuditedStore[]): JournalState {
     const all = stores.flatMap(({ name, log }) => log.map((applied) => ({ name, applied })));
     for (const { name, applied } of all.sort((a, b) => a.applied.at - b.applied.at)) {
-      this.#store = name;
-      this.#apply(applied);
+      this.store = name;
+      this.apply(applied);
     }
-    this.#locks.finish(this.#applied?.at ?? 0);
-    return this.#locks;
+    this.locks.finish(this.applied?.at ?? 0);
+    return this.locks;
   }
 
-  #apply(applied: Applied): void {
-    this.#applied = applied;
-    if (applied.by === LOSS) return this.#lose();
-    const made = this.#lost.get(this.#store);
-    if (made !== undefined) return this.#replace(made, applied);
-    this.#trail(applied);
+  private apply(applied: Applied): void {
+    this.applied = applied;
+    if (applied.by === LOSS) return this.lose();
+    const made = this.lost.get(this.store);
+    if (made !== undefined) return this.replace(made, applied);
+    this.trail(applied);
     // A slot that comes from another store may have its first effects in the same write.
     const comes = ({ key, value }: Applied['changes'][number]): boolean =>
       value !== undefined &&
       key.startsWith(SLOT_PREFIX) &&
-      this.#homes.get(Number(key.slice(SLOT_PREFIX.length))) !== this.#store;
+      this.homes.get(Number(key.slice(SLOT_PREFIX.length))) !== this.store;
     const coming = new Set(applied.changes.filter(comes));
     for (const { key, value } of new Set([...coming, ...applied.changes])) {
       const [, kind, id, seq] = key.split('/');
-      if (kind === 'term') this.#term(id, value);
-      if (kind === 'slot' && value !== undefined) this.#slot(Number(id), value, applied);
-      if (kind === 'slot' && value === undefined) this.#leave(Number(id), applied);
+      if (kind === 'term') this.term(id, value);
+      if (kind === 'slot' && value !== undefined) this.slot(Number(id), value, applied);
+      if (kind === 'slot' && value === undefined) this.leave(Number(id), applied);
       // Entry 0 is written when the term begins, and has no effects.
       if (kind === 'journal' && value !== undefined && Number(seq) > 0)
-        this.#entry(id, Number(seq), value, applied);
+        this.entry(id, Number(seq), value, applied);
     }
   }
 
-  #lose(): void {
-    for (const [slot, home] of this.#homes) if (home === this.#store) this.#homes.delete(slot);
-    for (const [term, { store }] of this.#terms) if (store === this.#store) this.#terms.delete(term);
-    this.#lost.set(this.#store, new Set());
-    this.#halted.delete(this.#store);
+  private lose(): void {
+    for (const [slot, home] of this.homes) if (home === this.store) this.homes.delete(slot);
+    for (const [term, { store }] of this.terms) if (store === this.store) this.terms.delete(term);
+    this.lost.set(this.store, new Set());
+    this.halted.delete(this.store);
   }
 
   /** Nobody serves the store until its record says that it is born. The slots that it has then are empty. */
-  #replace(made: Set<number>, applied: Applied): void {
+  private replace(made: Set<number>, applied: Applied): void {
     for (const { key, value } of applied.changes) {
       const [, kind, id, seq] = key.split('/');
       if (kind === 'slot' && value === undefined) made.delete(Number(id));
       else if (kind === 'slot') made.add(Number(id));
-      else if (kind === 'halted') this.#halted.add(this.#store);
+      else if (kind === 'halted') this.halted.add(this.store);
       // Entry 0 comes with the record of a slot whose move to the store is finished.
       else if (
         (kind === 'journal' && Number(seq) > 0) ||
-        (kind === 'term' && value !== undefined && this.#halted.has(this.#store))
+        (kind === 'term' && value !== undefined && this.halted.has(this.store))
       )
-        this.#violate('one owner', applied, `${key} was written while nobody may serve the store`);
+        this.violate('one owner', applied, `${key} was written while nobody may serve the store`);
       if (kind !== 'cluster' || !Buffer.from(value!).includes('"born":true')) continue;
-      this.#lost.delete(this.#store);
+      this.lost.delete(this.store);
       for (const slot of made) {
-        const home = this.#homes.get(slot);
+        const home = this.homes.get(slot);
         if (home !== undefined)
-          this.#violate('one home', applied, `slot ${slot} was made anew here, and is in ${home}`);
-        this.#homes.set(slot, this.#store);
-        this.#moving.delete(slot);
-        this.#owners.delete(slot);
-        this.#raised.add(slot);
-        this.#locks.lose(slot, applied.at);
+          this.violate('one home', applied, `slot ${slot} was made anew here, and is in ${home}`);
+        this.homes.set(slot, this.store);
+        this.moving.delete(slot);
+        this.owners.delete(slot);
+        this.raised.add(slot);
+        this.locks.lose(slot, applied.at);
       }
     }
   }
 
-  #trail(applied: Applied): void {
+  private trail(applied: Applied): void {
     const effects: string[] = [];
     const records = new Set<string>();
     for (const { key, value } of applied.changes) {
@@ -187,102 +187,102 @@ class StoreAudit {
       if (kind === 'trail') readTrail(value, ({ slot, number }) => records.add(`${slot}/${number}`));
     }
     if (effects.join() === [...records].join()) return;
-    this.#violate('audit trail', applied, `records of ${[...records].join()}, effects ${effects.join()}`);
+    this.violate('audit trail', applied, `records of ${[...records].join()}, effects ${effects.join()}`);
   }
 
-  #term(id: string, value: Uint8Array | undefined): void {
-    if (value === undefined) this.#terms.delete(id);
-    else if (!this.#terms.has(id)) this.#terms.set(id, { store: this.#store, seq: 0 });
+  private term(id: string, value: Uint8Array | undefined): void {
+    if (value === undefined) this.terms.delete(id);
+    else if (!this.terms.has(id)) this.terms.set(id, { store: this.store, seq: 0 });
   }
 
   /** The slot's record is deleted: it goes to another store, where only the named term may own it. */
-  #leave(slot: number, applied: Applied): void {
+  private leave(slot: number, applied: Applied): void {
     const id = String(slot).padStart(5, '0');
-    const { owner = null } = this.#owners.get(slot) ?? {};
+    const { owner = null } = this.owners.get(slot) ?? {};
     const moved = applied.changes.find(({ key }) => key === `holdfast/slot-moved/${id}`)?.value;
     const isOwn = applied.changes.some(({ key }) => key === `holdfast/term/${owner}`);
     if (moved === undefined || !isOwn)
-      return this.#violate(
+      return this.violate(
         'one home',
         applied,
         `slot record ${slot} was deleted, but not by its owner ${owner}`,
       );
     const move = JSON.parse(Buffer.from(moved).toString()) as Move;
-    this.#homes.delete(slot);
-    this.#moving.set(slot, move);
-    this.#owners.set(slot, { owner: null, next: move.term, since: applied.at });
+    this.homes.delete(slot);
+    this.moving.set(slot, move);
+    this.owners.set(slot, { owner: null, next: move.term, since: applied.at });
   }
 
   /** The slot has a record in this store, and had none before. */
-  #enter(slot: number, epoch: number, applied: Applied): void {
-    const home = this.#homes.get(slot);
-    const move = this.#moving.get(slot);
+  private enter(slot: number, epoch: number, applied: Applied): void {
+    const home = this.homes.get(slot);
+    const move = this.moving.get(slot);
     if (home !== undefined)
-      this.#violate('one home', applied, `slot ${slot} has a record here, and one in ${home}`);
-    if (epoch > 1 && (move?.shard !== this.#store || move.epoch !== epoch))
-      this.#violate('one home', applied, `slot ${slot} came with epoch ${epoch}, but nobody had sent it`);
-    this.#moving.delete(slot);
-    this.#homes.set(slot, this.#store);
+      this.violate('one home', applied, `slot ${slot} has a record here, and one in ${home}`);
+    if (epoch > 1 && (move?.shard !== this.store || move.epoch !== epoch))
+      this.violate('one home', applied, `slot ${slot} came with epoch ${epoch}, but nobody had sent it`);
+    this.moving.delete(slot);
+    this.homes.set(slot, this.store);
   }
 
-  #slot(slot: number, value: Uint8Array, applied: Applied): void {
+  private slot(slot: number, value: Uint8Array, applied: Applied): void {
     const now = JSON.parse(Buffer.from(value).toString()) as Ownership & { readonly epoch: number };
-    if (this.#homes.get(slot) !== this.#store) this.#enter(slot, now.epoch, applied);
-    const before = this.#owners.get(slot) ?? { owner: null, next: null, since: 0 };
-    this.#owners.set(slot, { ...now, since: now.owner === before.owner ? before.since : applied.at });
+    if (this.homes.get(slot) !== this.store) this.enter(slot, now.epoch, applied);
+    const before = this.owners.get(slot) ?? { owner: null, next: null, since: 0 };
+    this.owners.set(slot, { ...now, since: now.owner === before.owner ? before.since : applied.at });
     const text = `slot ${slot} went from ${said(before)} to ${said(now)}`;
-    if (before.owner !== null && before.owner !== now.owner && this.#terms.has(before.owner)) {
+    if (before.owner !== null && before.owner !== now.owner && this.terms.has(before.owner)) {
       const own = applied.changes.some(({ key }) => key === `holdfast/term/${before.owner}`);
       if (!own || now.owner !== null || now.next === null)
-        this.#violate('one owner', applied, `${text} while its owner lived`);
+        this.violate('one owner', applied, `${text} while its owner lived`);
     }
     const isDirect = before.owner === null && before.next === now.owner;
-    if (now.owner !== null && now.owner !== before.owner) this.#locks.takenOver(slot, applied.at, isDirect);
-    if (before.owner === null && before.next !== null && this.#terms.has(before.next)) {
+    if (now.owner !== null && now.owner !== before.owner) this.locks.takenOver(slot, applied.at, isDirect);
+    if (before.owner === null && before.next !== null && this.terms.has(before.next)) {
       if (now.owner !== before.next)
-        this.#violate('one owner', applied, `${text} while the term that it was given to lived`);
+        this.violate('one owner', applied, `${text} while the term that it was given to lived`);
     }
   }
 
-  #entry(term: string, seq: number, value: Uint8Array, applied: Applied): void {
-    const living = this.#terms.get(term);
+  private entry(term: string, seq: number, value: Uint8Array, applied: Applied): void {
+    const living = this.terms.get(term);
     if (living === undefined)
-      return this.#violate('one owner', applied, `term ${term} wrote entry ${seq} after its end`);
+      return this.violate('one owner', applied, `term ${term} wrote entry ${seq} after its end`);
     if (seq !== living.seq + 1)
-      this.#violate('durability', applied, `term ${term}: entry ${seq} after ${living.seq}`);
+      this.violate('durability', applied, `term ${term}: entry ${seq} after ${living.seq}`);
     living.seq = seq;
     let effects: JournalEffect[];
     try {
       effects = readJournalEntry(value);
     } catch (error) {
-      return this.#violate('durability', applied, `entry ${term}/${seq} can't be read: ${String(error)}`);
+      return this.violate('durability', applied, `entry ${term}/${seq} can't be read: ${String(error)}`);
     }
-    for (const effect of effects) this.#effect(term, effect, applied);
+    for (const effect of effects) this.effect(term, effect, applied);
   }
 
-  #effect(term: string, effect: JournalEffect, applied: Applied): void {
+  private effect(term: string, effect: JournalEffect, applied: Applied): void {
     const { slot, number } = effect;
-    const { owner, since } = this.#owners.get(slot) ?? { owner: undefined, since: 0 };
+    const { owner, since } = this.owners.get(slot) ?? { owner: undefined, since: 0 };
     if (owner !== term) {
-      this.#violate(
+      this.violate(
         'one owner',
         applied,
         `term ${term} wrote effect ${number} of slot ${slot}, whose owner is ${String(owner)}`,
       );
     }
-    const last = this.#counters.get(slot) ?? 0;
-    const isRaised = this.#raised.delete(slot) && number > last;
+    const last = this.counters.get(slot) ?? 0;
+    const isRaised = this.raised.delete(slot) && number > last;
     if (number !== last + 1 && !isRaised) {
-      this.#violate('durability', applied, `slot ${slot}: effect ${number} of term ${term} follows ${last}`);
+      this.violate('durability', applied, `slot ${slot}: effect ${number} of term ${term} follows ${last}`);
     }
-    this.#counters.set(slot, number);
-    this.#locks.apply(effect, { at: applied.at, term, since });
+    this.counters.set(slot, number);
+    this.locks.apply(effect, { at: applied.at, term, since });
   }
 
-  #violate(rule: Rule, { at, revision, by }: Applied, text: string): void {
-    this.#violations.push({
+  private violate(rule: Rule, { at, revision, by }: Applied, text: string): void {
+    this.violations.push({
       rule,
-      text: `${this.#store} revision ${revision} by ${by} at ${at.toFixed(1)}: ${text}`,
+      text: `${this.store} revision ${revision} by ${by} at ${at.toFixed(1)}: ${text}`,
     });
   }
 }
@@ -315,8 +315,8 @@ function checkAcknowledged(
 }
 
 /** Each grant and release must belong to a request that was sent and not refused. */
-function checkRefused(grants: ReadonlyMap<string, Grant>, history: History, violations: Violation[]): void {
-  // Tests of single lanes have no history of requests.
+function checkRejected(grants: ReadonlyMap<string, Grant>, history: History, violations: Violation[]): void {
+  // Tests of single workers have no history of requests.
   if (history.ops.length === 0) return;
   const asked = new Map<string, OpRecord[]>();
   for (const op of history.ops) {
@@ -347,9 +347,9 @@ function checkRefused(grants: ReadonlyMap<string, Grant>, history: History, viol
  * A request with a wait or a session may be answered 410 because its claim was
  * granted and has ended already.
  */
-function mayHaveWorked({ seen, copies, wish }: OpRecord): boolean {
+function mayHaveWorked({ seen, copies, target }: OpRecord): boolean {
   if (seen === undefined || copies > 0 || seen.status < 300) return true;
-  return seen.status === 410 && (wish.waitMs > 0 || wish.session !== '');
+  return seen.status === 410 && (target.waitMs > 0 || target.session !== '');
 }
 
 function checkPromise(claim: Claim, grants: ReadonlyMap<string, Grant>, violations: Violation[]): void {
@@ -369,8 +369,8 @@ function checkPrompt(grants: ReadonlyMap<string, Grant>, history: History, viola
   for (const op of history.ops) {
     if (op.op !== 'acquire' && op.op !== 'renew') continue;
     const token = tokenHex(op.token);
-    const refused = op.seen !== undefined && op.seen.status >= 300;
-    if (!refused) renewedAt.set(token, Math.max(op.endedAt, renewedAt.get(token) ?? 0));
+    const rejected = op.seen !== undefined && op.seen.status >= 300;
+    if (!rejected) renewedAt.set(token, Math.max(op.endedAt, renewedAt.get(token) ?? 0));
   }
   for (const {
     name,

@@ -28,7 +28,7 @@ function asks(token: string, sentAt: number, more: Partial<OpRecord> = {}): OpRe
     op: 'acquire',
     token,
     fencingToken: 0,
-    wish: { ...PLAIN, waitMs: 60_000 },
+    target: { ...PLAIN, waitMs: 60_000 },
     sentAt,
     patienceMs: Infinity,
     endedAt: Infinity,

@@ -49,34 +49,35 @@ export function checkWaits(
   for (const grant of grants) if (grant.wait !== undefined) audit.checkLive(grant);
   for (const idle of idles) audit.checkIdle(idle);
   for (const wait of waits) audit.checkKept(wait);
-  for (const op of history.ops) if (op.wish.waitMs > 0) audit.checkAnswer(op);
+  for (const op of history.ops) if (op.target.waitMs > 0) audit.checkResponse(op);
 }
 
 class WaitsAudit {
-  readonly #history: History;
-  readonly #options: AuditOptions;
-  readonly #violations: Violation[];
+  private readonly history: History;
+  private readonly options: AuditOptions;
+  private readonly violations: Violation[];
   /** By name and token. */
-  readonly #waits = new Map<string, Wait[]>();
+  private readonly waits = new Map<string, Wait[]>();
   /** Requests to wait, also by name and token. */
-  readonly #asked = new Map<string, OpRecord[]>();
+  private readonly asked = new Map<string, OpRecord[]>();
 
   constructor(waits: readonly Wait[], history: History, options: AuditOptions, violations: Violation[]) {
-    this.#history = history;
-    this.#options = options;
-    this.#violations = violations;
-    for (const wait of waits) add(this.#waits, `${wait.name} ${wait.token}`, wait);
+    this.history = history;
+    this.options = options;
+    this.violations = violations;
+    for (const wait of waits) add(this.waits, `${wait.name} ${wait.token}`, wait);
     for (const op of history.ops)
-      if (op.op === 'acquire' && op.wish.waitMs > 0) add(this.#asked, `${op.name} ${tokenHex(op.token)}`, op);
+      if (op.op === 'acquire' && op.target.waitMs > 0)
+        add(this.asked, `${op.name} ${tokenHex(op.token)}`, op);
   }
 
   checkTold(): void {
-    for (const op of this.#history.ops) {
+    for (const op of this.history.ops) {
       if (op.queuedAt === Infinity) continue;
-      const waits = this.#waits.get(`${op.name} ${tokenHex(op.token)}`) ?? [];
+      const waits = this.waits.get(`${op.name} ${tokenHex(op.token)}`) ?? [];
       if (waits.some(({ queuedAt }) => queuedAt <= op.queuedAt)) continue;
       const text = `told at ${ms(op.queuedAt)} of a place that was not written by then: ${describe(op)}`;
-      this.#violations.push({ rule: 'durability', text });
+      this.violations.push({ rule: 'durability', text });
     }
   }
 
@@ -85,89 +86,89 @@ class WaitsAudit {
    * because nobody knows which copy the grant was for.
    */
   checkLive({ name, fencingToken, token, grantedAt, bySince }: Grant): void {
-    const ops = this.#askedBefore(name, token, grantedAt);
+    const ops = this.askedBefore(name, token, grantedAt);
     if (ops.some(({ copies }) => copies > 0)) return;
-    const { killedAt } = this.#history;
+    const { killedAt } = this.history;
     const isDead = ops.every(({ wire, queuedAt }) => {
       const at = killedAt.get(wire) ?? Infinity;
       // A request that was never told its place may have waited for its slot to be
       // served, at the new owner. It was sent there before its process died.
       return at < bySince && (queuedAt < Infinity || at + heardOfMs() < grantedAt);
     });
-    const isGone = ops.every((op) => this.#goneAt(op) + heardOfMs() < grantedAt);
-    if (!isDead && !(isGone && this.#options.attentive)) return;
+    const isGone = ops.every((op) => this.goneAt(op) + heardOfMs() < grantedAt);
+    if (!isDead && !(isGone && this.options.attentive)) return;
     const text = `${name}: granted (${fencingToken}) at ${ms(grantedAt)} to nobody: ${ops.map(describe).join('; ')}`;
-    this.#violations.push({ rule: 'live client', text });
+    this.violations.push({ rule: 'live client', text });
   }
 
   checkIdle({ wait, from, to, graceFrom }: Idle): void {
-    const { prompt, still, wellFrom = Infinity } = this.#options;
+    const { prompt, still, wellFrom = Infinity } = this.options;
     const since = prompt ? from : Math.max(from, wellFrom);
-    if (to - since <= (still ? GRANTED_MS : this.#resumedMs)) return;
-    const op = this.#waiting(wait, since, to);
-    const isInGrace = to - Math.max(since, graceFrom) <= LIMITS.reattachMs + this.#resumedMs;
+    if (to - since <= (still ? GRANTED_MS : this.resumedMs)) return;
+    const op = this.waiting(wait, since, to);
+    const isInGrace = to - Math.max(since, graceFrom) <= LIMITS.reattachMs + this.resumedMs;
     if (op === undefined && isInGrace) return;
     const who = op === undefined ? `place ${wait.number}, whose client is gone` : describe(op);
     const text = `${wait.name}: could have been granted from ${ms(from)} to ${ms(to)}: ${who}`;
-    this.#violations.push({ rule: 'liveness', text });
+    this.violations.push({ rule: 'liveness', text });
   }
 
-  checkAnswer(op: OpRecord): void {
-    const { seen, sentAt, endedAt, wish, copies } = op;
-    const { prompt, honestClocks, resumedMs } = this.#options;
+  checkResponse(op: OpRecord): void {
+    const { seen, sentAt, endedAt, target, copies } = op;
+    const { prompt, honestClocks, resumedMs } = this.options;
     if (seen === undefined || copies > 0) return;
-    const overAt = sentAt + wish.waitMs * CLOCK_SHARE;
+    const overAt = sentAt + target.waitMs * CLOCK_SHARE;
     const isEarly = honestClocks && seen.code === 'wait_timeout' && endedAt < overAt;
     const isLate = prompt && endedAt > overAt + (resumedMs ?? 0) + LAST_WORD_MS;
     const isLost = prompt && seen.code === 'moving';
-    if (isEarly || isLate || isLost || (seen.code === 'cancelled' && !this.#isAskedToEnd(op)))
-      this.#violations.push({ rule: 'queue', text: `a wait of ${wish.waitMs} ms: ${describe(op)}` });
+    if (isEarly || isLate || isLost || (seen.code === 'cancelled' && !this.isAskedToEnd(op)))
+      this.violations.push({ rule: 'queue', text: `a wait of ${target.waitMs} ms: ${describe(op)}` });
   }
 
   /**
    * The client cancelled the wait, or sent another request for the same claim. A
    * later request takes over the place.
    */
-  #isAskedToEnd(op: OpRecord): boolean {
+  private isAskedToEnd(op: OpRecord): boolean {
     if (op.cancelledAt <= op.endedAt) return true;
-    const others = this.#history.ops.filter(({ token, name }) => token === op.token && name === op.name);
+    const others = this.history.ops.filter(({ token, name }) => token === op.token && name === op.name);
     // If owners change, an earlier request may be sent again after this one.
-    return others.some(({ id, op: kind, wish, sentAt }) => {
+    return others.some(({ id, op: kind, target, sentAt }) => {
       if (sentAt > op.endedAt) return false;
-      return kind === 'release' || (wish.waitMs > 0 && (this.#options.still ? id > op.id : id !== op.id));
+      return kind === 'release' || (target.waitMs > 0 && (this.options.still ? id > op.id : id !== op.id));
     });
   }
 
   checkKept(wait: Wait): void {
-    const { prompt, wellFrom = Infinity } = this.#options;
+    const { prompt, wellFrom = Infinity } = this.options;
     const { name, end, endedAt } = wait;
-    if (end !== 'lost' || !(prompt || endedAt > wellFrom + this.#resumedMs)) return;
-    const op = this.#waiting(wait, endedAt - this.#resumedMs, endedAt);
+    if (end !== 'lost' || !(prompt || endedAt > wellFrom + this.resumedMs)) return;
+    const op = this.waiting(wait, endedAt - this.resumedMs, endedAt);
     // The place ends with the time of the wait, whether a client is attached or not.
-    if (op === undefined || op.sentAt + op.wish.waitMs * CLOCK_SHARE <= endedAt) return;
+    if (op === undefined || op.sentAt + op.target.waitMs * CLOCK_SHARE <= endedAt) return;
     const text = `${name}: lost its place at ${ms(endedAt)}: ${describe(op)}`;
-    this.#violations.push({ rule: 'liveness', text });
+    this.violations.push({ rule: 'liveness', text });
   }
 
-  get #resumedMs(): number {
-    return this.#options.resumedMs ?? RESUMED_MS;
+  private get resumedMs(): number {
+    return this.options.resumedMs ?? RESUMED_MS;
   }
 
   /** Returns the request of a client that was attached during the whole period and could receive answers. */
-  #waiting({ name, token }: Wait, from: number, to: number): OpRecord | undefined {
-    const ops = this.#askedBefore(name, token, to);
+  private waiting({ name, token }: Wait, from: number, to: number): OpRecord | undefined {
+    const ops = this.askedBefore(name, token, to);
     if (ops.some(({ copies, unheardAt }) => copies > 0 || unheardAt < to)) return undefined;
-    return ops.find((op) => op.sentAt <= from && op.endedAt >= to && this.#goneAt(op) >= to);
+    return ops.find((op) => op.sentAt <= from && op.endedAt >= to && this.goneAt(op) >= to);
   }
 
-  #askedBefore(name: string, token: string, at: number): OpRecord[] {
-    return (this.#asked.get(`${name} ${token}`) ?? []).filter(({ sentAt }) => sentAt <= at);
+  private askedBefore(name: string, token: string, at: number): OpRecord[] {
+    return (this.asked.get(`${name} ${token}`) ?? []).filter(({ sentAt }) => sentAt <= at);
   }
 
   /** When the client stopped waiting, or could no longer receive answers. */
-  #goneAt({ wire, cancelledAt }: OpRecord): number {
+  private goneAt({ wire, cancelledAt }: OpRecord): number {
     if (wire === 0) return -Infinity;
-    return Math.min(cancelledAt, this.#history.closedAt.get(wire) ?? Infinity);
+    return Math.min(cancelledAt, this.history.closedAt.get(wire) ?? Infinity);
   }
 }
 

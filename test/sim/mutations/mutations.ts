@@ -24,7 +24,7 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: 'a term whose first write timed out stays in an embedded shard',
     file: 'src/worker/ownership/abandoned-terms.ts',
-    find: ' || (lane === holder.lane && id !== holder.term)',
+    find: ' || (worker === holder.worker && id !== holder.term)',
     replace: '',
     profile: 'slowEmbedded',
     seeds: 20,
@@ -47,9 +47,9 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: 'a commit does not compare revisions, only that the term stands',
     file: 'test/sim/world/model-connection.ts',
-    find: 'const result = this.#store.txn(sent, this.#client);',
+    find: 'const result = this.store.txn(sent, this.client);',
     replace:
-      'const result = this.#store.txn({ ...sent, compares: [{ key: termKey, modRevision: this.#store.modRevision(termKey) || -1 }] }, this.#client);',
+      'const result = this.store.txn({ ...sent, compares: [{ key: termKey, modRevision: this.store.modRevision(termKey) || -1 }] }, this.client);',
     profile: 'store',
     seeds: 40,
   },
@@ -111,7 +111,7 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: 'a slot is taken over without a look at its owner',
     file: 'src/worker/takeover/takeover.ts',
-    find: '  return !me.living.has(last) && me.placement.heirOf(last) === me.term;',
+    find: '  return !me.living.has(last) && me.placement.successorOf(last) === me.term;',
     replace: '  return true;',
     also: {
       find: 'for (const term of dead) compares',
@@ -233,8 +233,8 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: 'release does not look at the token',
     file: 'src/lock/machine.ts',
-    find: "if (!hasTokenAndPrincipal(slot, row, op)) return out.refuse('not_held');\n  out.heldMs",
-    replace: "if (row === 0) return out.refuse('not_held');\n  out.heldMs",
+    find: "if (!hasTokenAndPrincipal(slot, row, op)) return out.reject('not_held');\n  out.heldMs",
+    replace: "if (row === 0) return out.reject('not_held');\n  out.heldMs",
     profile: 'calm',
     seeds: 20,
   },
@@ -308,7 +308,7 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: 'ops go on before those that come back from a lane',
     file: 'src/cluster/routing/local-ownership.ts',
-    find: 'return this.returningLane[slot] === NOBODY && !this.successors.has(slot);',
+    find: 'return this.returningWorker[slot] === NOBODY && !this.successors.has(slot);',
     replace: 'return !this.successors.has(slot);',
     profile: 'storms',
     seeds: 200,
@@ -339,9 +339,9 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: 'a forward is forwarded again',
     file: 'src/cluster/routing/routing.ts',
-    find: 'return op.slot < this.slots && this.admission.submit(op, term, this.readyLane[op.slot]);',
+    find: 'return op.slot < this.slots && this.admission.submit(op, term, this.readyWorker[op.slot]);',
     replace:
-      'if (!this.admission.submit(op, term, this.readyLane[op.slot])) this.route(op);\n    return true;',
+      'if (!this.admission.submit(op, term, this.readyWorker[op.slot])) this.route(op);\n    return true;',
     profile: 'moves',
     seeds: 20,
   },
@@ -371,9 +371,9 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: 'forwards are sent again after they may have arrived',
     file: 'src/cluster/peers/link.ts',
-    find: 'this.wire!.send(this.frame.seal(this.seenRefusals, this.frameBegunAt + this.clockOffset, wanted));',
+    find: 'this.wire!.send(this.frame.seal(this.seenRejections, this.frameBegunAt + this.clockOffset, wanted));',
     replace:
-      'this.last = this.frame.seal(this.seenRefusals, this.frameBegunAt + this.clockOffset, wanted).slice();\n' +
+      'this.last = this.frame.seal(this.seenRejections, this.frameBegunAt + this.clockOffset, wanted).slice();\n' +
       '    this.wire!.send(this.last);',
     also: {
       find: "'connected to a peer');",

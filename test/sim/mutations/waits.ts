@@ -135,7 +135,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'a cancellation ends the wait of whoever stands in the place by now',
     file: 'src/lock/claim-ops.ts',
-    find: "  if (waiter !== undefined && (waiter.connection !== op.connection || waiter.attempt !== op.attempt))\n    return out.refuse('not_held');\n",
+    find: "  if (waiter !== undefined && (waiter.connection !== op.connection || waiter.attempt !== op.attempt))\n    return out.reject('not_held');\n",
     replace: '  void waiter;\n',
     profile: 'calm',
     seeds: 60,
@@ -143,7 +143,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'who asks again for a place leaves the earlier request without an answer',
     file: 'src/lock/acquire.ts',
-    find: "    observer.refused(slot, before, 'cancelled', row);",
+    find: "    observer.rejected(slot, before, 'cancelled', row);",
     replace: '    void observer;',
     profile: 'calm',
     seeds: 20,
@@ -225,16 +225,16 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'a keep-alive renews only the session itself',
     file: 'src/api/multi-step/sessions.ts',
-    find: '      const slots = readSessionSlots(reply.answer);\n      fanOut({\n        items: slots,',
+    find: '      const slots = readSessionSlots(reply.response);\n      fanOut({\n        items: slots,',
     replace:
-      '      const slots = readSessionSlots(reply.answer);\n      fanOut({\n        items: slots.slice(slots.length),',
+      '      const slots = readSessionSlots(reply.response);\n      fanOut({\n        items: slots.slice(slots.length),',
     profile: 'waits',
     seeds: 20,
   },
   {
     name: 'a keep-alive is fine though some slot of the session could not be renewed',
     file: 'src/api/multi-step/sessions.ts',
-    find: 'else if (answer.code !== CODES.session_ended.wire) this.isUnreachable = true;',
+    find: 'else if (response.code !== CODES.session_ended.wire) this.isUnreachable = true;',
     replace: '',
     tests: 'test/api/multi-step/sessions.test.ts',
   },
@@ -263,7 +263,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
   {
     name: 'who waits for a lock of a session that is over hears nothing',
     file: 'src/lock/endings.ts',
-    find: "  if (waiter !== undefined) observer.refused(slot, waiter, 'session_ended', row);",
+    find: "  if (waiter !== undefined) observer.rejected(slot, waiter, 'session_ended', row);",
     replace: '  void waiter;',
     profile: 'waits',
     seeds: 60,

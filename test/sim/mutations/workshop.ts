@@ -43,10 +43,10 @@ export const SEED_MS = 5_000;
 const PARTS = ['src', 'test', 'package.json', 'vitest.config.ts'];
 
 export class Workshop {
-  readonly #folder: string;
+  private readonly folder: string;
 
   private constructor(folder: string) {
-    this.#folder = folder;
+    this.folder = folder;
   }
 
   static async open(): Promise<Workshop> {
@@ -63,16 +63,16 @@ export class Workshop {
   }
 
   async close(): Promise<void> {
-    await rm(this.#folder, { recursive: true, force: true });
+    await rm(this.folder, { recursive: true, force: true });
   }
 
   /** @throws Error unless the text of the mutation is in its file exactly once */
   async try(mutation: Mutation): Promise<Finding> {
-    const path = join(this.#folder, 'tree', mutation.file);
+    const path = join(this.folder, 'tree', mutation.file);
     const original = await readFile(path, 'utf8');
     await writeFile(path, mutated(original, mutation));
     try {
-      if ('tests' in mutation) return await this.#runTests(mutation.tests);
+      if ('tests' in mutation) return await this.runTests(mutation.tests);
       return await this.run(mutation.profile, mutation.seeds);
     } finally {
       await writeFile(path, original);
@@ -81,8 +81,8 @@ export class Workshop {
 
   /** Compiles the current tree and runs seeds until one fails. */
   async run(profile: ProfileName, seeds: number): Promise<Finding> {
-    const tree = join(this.#folder, 'tree');
-    const built = join(this.#folder, 'built');
+    const tree = join(this.folder, 'tree');
+    const built = join(this.folder, 'built');
     const compiler = join(ROOT, 'node_modules/typescript/bin/tsc');
     const compile = [
       compiler,
@@ -95,7 +95,7 @@ export class Workshop {
     ];
     await execute(execPath, compile, { cwd: tree });
     const command = join(built, 'test/sim/command.js');
-    // The time-out stops endless loops that a mutation causes.
+    // The timeout stops endless loops that a mutation causes.
     const options = { timeout: seeds * SEED_MS };
     const { stdout } = await execute(execPath, [command, '0', String(seeds), profile], options);
     const lines = stdout.trim().split('\n');
@@ -105,9 +105,9 @@ export class Workshop {
   }
 
   /** Uses the titles of failed tests as the names of the rules. */
-  async #runTests(file: string): Promise<Finding> {
+  private async runTests(file: string): Promise<Finding> {
     const command = [join(ROOT, 'node_modules/vitest/vitest.mjs'), 'run', '--reporter', 'json', file];
-    const { stdout } = await execute(execPath, command, { cwd: join(this.#folder, 'tree') }).catch(
+    const { stdout } = await execute(execPath, command, { cwd: join(this.folder, 'tree') }).catch(
       (error: { stdout?: string }) => ({ stdout: error.stdout ?? '' }),
     );
     const report = JSON.parse(stdout.slice(stdout.indexOf('{'))) as TestReport;

@@ -1,14 +1,14 @@
 /**
- * A client's connection to a model store: the ShardStore that a lane gets. The seed
+ * A client's connection to a model store: the ShardStore that a worker gets. The seed
  * decides what the network does to each call:
  *
  *   sent ─delay─► applied ─pause─► reply ─delay─► the call ends
- *     │ refused       │ lost, or late: after the time-out, after newer calls
+ *     │ refused       │ lost, or late: after the timeout, after newer calls
  *     ▼               ▼
  *   never happens     reply lost: the call times out and was applied
  *                     duplicated: applied once more, much later; nobody hears of it
  *
- * A call that reaches its time-out (on the client's own clock) ends as `unknown`,
+ * A call that reaches its timeout (on the client's own clock) ends as `unknown`,
  * whatever happens to it later.
  */
 import type { Clock } from '../../../src/platform/clock.ts';
@@ -37,7 +37,7 @@ import type { Domain, Scheduler } from './scheduler.ts';
 export interface NetworkFaults {
   /** Typical time from the client to the store, and back. */
   readonly delayMs: number;
-  readonly refuse: number;
+  readonly reject: number;
   readonly loseRequest: number;
   readonly loseReply: number;
   /** The request is delayed by 0–lateMsMax before it is applied. */
@@ -53,7 +53,7 @@ export interface NetworkFaults {
 
 export const CALM: NetworkFaults = {
   delayMs: 0.5,
-  refuse: 0,
+  reject: 0,
   loseRequest: 0,
   loseReply: 0,
   late: 0,
@@ -63,7 +63,7 @@ export const CALM: NetworkFaults = {
   resetWatch: 0,
 };
 
-/** Where the client runs. Its replies and time-outs are events there, and they end when it dies. */
+/** Where the client runs. Its replies and timeouts are events there, and they end when it dies. */
 export interface Host {
   readonly domain: Domain;
   readonly clock: Clock;
@@ -86,16 +86,16 @@ export class ModelConnection implements ShardStore {
   /** Errors of the client, such as a write to the bytes of an unfinished commit. */
   readonly misuses: string[] = [];
 
-  readonly #scheduler: Scheduler;
-  readonly #random: Random;
-  readonly #store: ModelStore;
-  readonly #client: string;
-  readonly #host: Host;
+  private readonly scheduler: Scheduler;
+  private readonly random: Random;
+  private readonly store: ModelStore;
+  private readonly client: string;
+  private readonly host: Host;
   /** Requests that are kept in kernels and switches until a partition ends. */
-  #held: (() => void)[] = [];
+  private held: (() => void)[] = [];
   /** Replies that are kept until the connection is no longer deaf. undefined: it is not deaf. */
-  #unheard: (() => void)[] | undefined;
-  #closed = false;
+  private unheard: (() => void)[] | undefined;
+  private closed = false;
 
   constructor(
     scheduler: Scheduler,
@@ -106,24 +106,24 @@ export class ModelConnection implements ShardStore {
     faults: NetworkFaults,
   ) {
     this.name = store.name;
-    this.#scheduler = scheduler;
-    this.#random = random;
-    this.#store = store;
-    this.#client = client;
-    this.#host = host;
+    this.scheduler = scheduler;
+    this.random = random;
+    this.store = store;
+    this.client = client;
+    this.host = host;
     this.faults = faults;
   }
 
   get engine(): ShardStore['engine'] {
-    return this.#store.engine;
+    return this.store.engine;
   }
 
   /** Ends the partition. Requests that the network still holds arrive now. */
   heal(): void {
     this.partitioned = false;
     this.deaf = false;
-    const held = this.#held;
-    this.#held = [];
+    const held = this.held;
+    this.held = [];
     for (const arrive of held) arrive();
   }
 
@@ -132,49 +132,49 @@ export class ModelConnection implements ShardStore {
    * or kept until it is no longer deaf.
    */
   set deaf(deaf: boolean) {
-    const unheard = this.#unheard ?? [];
-    this.#unheard = deaf ? unheard : undefined;
+    const unheard = this.unheard ?? [];
+    this.unheard = deaf ? unheard : undefined;
     if (!deaf) for (const reply of unheard) reply();
   }
 
   get deaf(): boolean {
-    return this.#unheard !== undefined;
+    return this.unheard !== undefined;
   }
 
   get(key: string): Promise<KeyValue | undefined> {
-    return this.#call(`get ${key}`, LIMITS.callTimeoutMs, () => this.#store.get(key));
+    return this.call(`get ${key}`, LIMITS.callTimeoutMs, () => this.store.get(key));
   }
 
   range(from: string, to: string, options: RangeOptions): Promise<Page> {
     const { limit, keysOnly = false, revision = 0 } = options;
-    return this.#call(`range ${from}`, LIMITS.callTimeoutMs, () =>
-      this.#store.range(from, to, limit, keysOnly, revision),
+    return this.call(`range ${from}`, LIMITS.callTimeoutMs, () =>
+      this.store.range(from, to, limit, keysOnly, revision),
     );
   }
 
   get readerFrom(): ShardStore['readerFrom'] {
-    return this.isNear ? (revision) => this.#readerFrom(revision) : undefined;
+    return this.isNear ? (revision) => this.openReader(revision) : undefined;
   }
 
-  #readerFrom(revision: number): Reader {
+  private openReader(revision: number): Reader {
     let at = revision;
     const range = (from: string, to: string, limit: number): Page => {
-      if (at < this.#store.compacted) at = this.#store.revision;
-      return this.#store.range(from, to, limit, false, at);
+      if (at < this.store.compacted) at = this.store.revision;
+      return this.store.range(from, to, limit, false, at);
     };
     return {
       range: (from, to, { limit }) =>
-        this.#call(`near range ${from}`, LIMITS.callTimeoutMs, () => range(from, to, limit)),
+        this.call(`near range ${from}`, LIMITS.callTimeoutMs, () => range(from, to, limit)),
       getMany: (keys) =>
-        this.#call('near txn', LIMITS.callTimeoutMs, () =>
+        this.call('near txn', LIMITS.callTimeoutMs, () =>
           keys.flatMap((key) => range(key, `${key}\0`, 1).entries),
         ),
     };
   }
 
   changedAfter(from: string, to: string, revision: number, limit: number): Promise<Page> {
-    return this.#call(`range ${from}`, LIMITS.commitTimeoutMs, () =>
-      this.#store.changedAfter(from, to, revision, limit),
+    return this.call(`range ${from}`, LIMITS.commitTimeoutMs, () =>
+      this.store.changedAfter(from, to, revision, limit),
     );
   }
 
@@ -186,9 +186,9 @@ export class ModelConnection implements ShardStore {
       ),
       orElseGet: [...(txn.orElseGet ?? [])],
     };
-    const apply = () => this.#store.txn(sent, this.#client);
-    if (sent.changes.length === 0) return this.#call('txn', LIMITS.callTimeoutMs, apply);
-    return this.#write('txn', LIMITS.callTimeoutMs, apply);
+    const apply = () => this.store.txn(sent, this.client);
+    if (sent.changes.length === 0) return this.call('txn', LIMITS.callTimeoutMs, apply);
+    return this.write('txn', LIMITS.callTimeoutMs, apply);
   }
 
   commit(commit: Commit): Promise<CommitResult> {
@@ -204,8 +204,8 @@ export class ModelConnection implements ShardStore {
         ...commit.changes,
       ] as Txn['changes'],
     };
-    const reply = this.#write(`commit ${journalKey}`, LIMITS.commitTimeoutMs, () => {
-      const result = this.#store.txn(sent, this.#client);
+    const reply = this.write(`commit ${journalKey}`, LIMITS.commitTimeoutMs, () => {
+      const result = this.store.txn(sent, this.client);
       if (result.succeeded) this.committed?.(termKey);
       return result;
     });
@@ -219,33 +219,33 @@ export class ModelConnection implements ShardStore {
   }
 
   confirm(termKey: string): Promise<number> {
-    return this.#call('confirm', LIMITS.commitTimeoutMs, () => this.#store.modRevision(termKey));
+    return this.call('confirm', LIMITS.commitTimeoutMs, () => this.store.modRevision(termKey));
   }
 
   grantLease(ttlMs: number): Promise<string> {
     if (this.engine === 'embedded') return Promise.resolve('');
-    return this.#call('grantLease', LIMITS.callTimeoutMs, () => this.#store.grant(ttlMs));
+    return this.call('grantLease', LIMITS.callTimeoutMs, () => this.store.grant(ttlMs));
   }
 
   revokeLease(lease: string): Promise<void> {
-    return this.#call('revokeLease', LIMITS.callTimeoutMs, () => this.#store.endLease(lease, this.#client));
+    return this.call('revokeLease', LIMITS.callTimeoutMs, () => this.store.endLease(lease, this.client));
   }
 
   /** Used by keepers. Resolves to false if the lease has ended. */
   keepAlive(lease: string): Promise<boolean> {
-    return this.#call('keepAlive', LIMITS.leaseTtlMs / 4, () => this.#store.keepAlive(lease));
+    return this.call('keepAlive', LIMITS.leaseTtlMs / 4, () => this.store.keepAlive(lease));
   }
 
   compact(revision: number): Promise<void> {
-    return this.#call('compact', LIMITS.callTimeoutMs, () => this.#store.compact(revision));
+    return this.call('compact', LIMITS.callTimeoutMs, () => this.store.compact(revision));
   }
 
   status(): Promise<ShardStatus> {
-    return this.#call('status', LIMITS.callTimeoutMs, () => this.#store.status());
+    return this.call('status', LIMITS.callTimeoutMs, () => this.store.status());
   }
 
   close(): Promise<void> {
-    this.#closed = true;
+    this.closed = true;
     return Promise.resolve();
   }
 
@@ -256,19 +256,16 @@ export class ModelConnection implements ShardStore {
     onEvents: (events: readonly WatchEvent[]) => void,
     onReset: (reason: Error) => void,
   ): Watch {
-    const store = this.#store;
-    const label = `${this.#client} watch ${from}`;
+    const store = this.store;
+    const label = `${this.client} watch ${from}`;
     let open = true;
     let deliveredAt = 0;
     let sentUpTo = afterRevision;
     const deliver = (run: () => void) => {
       // A watch is one stream, so events keep their order whatever the delay of each part.
-      deliveredAt = Math.max(
-        deliveredAt + 1e-3,
-        this.#scheduler.now + this.#random.delay(this.faults.delayMs),
-      );
-      const wait = deliveredAt - this.#scheduler.now;
-      this.#scheduler.after(wait, label, () => void (open && run()), this.#host.domain);
+      deliveredAt = Math.max(deliveredAt + 1e-3, this.scheduler.now + this.random.delay(this.faults.delayMs));
+      const wait = deliveredAt - this.scheduler.now;
+      this.scheduler.after(wait, label, () => void (open && run()), this.host.domain);
     };
     const end = (reason: string) => {
       store.watchers.delete(follow);
@@ -278,14 +275,14 @@ export class ModelConnection implements ShardStore {
       });
     };
     const follow = () => {
-      if (this.#cut()) return void end('the watch broke: connection lost');
-      if (this.#random.chance(this.faults.resetWatch)) return void end('the watch broke');
+      if (this.cut()) return void end('the watch broke: connection lost');
+      if (this.random.chance(this.faults.resetWatch)) return void end('the watch broke');
       const events = store.eventsAfter(from, to, sentUpTo);
       sentUpTo = store.revision;
       if (events === undefined) return void end('the watch is behind a compaction');
       if (events.length > 0) deliver(() => onEvents(events));
     };
-    this.#scheduler.after(this.#random.delay(this.faults.delayMs), `${label} begins`, () => {
+    this.scheduler.after(this.random.delay(this.faults.delayMs), `${label} begins`, () => {
       if (!open) return;
       store.watchers.add(follow);
       follow();
@@ -298,35 +295,35 @@ export class ModelConnection implements ShardStore {
     };
   }
 
-  #cut(): boolean {
-    return this.partitioned || this.#store.down;
+  private cut(): boolean {
+    return this.partitioned || this.store.down;
   }
 
-  /** A slow write is applied before or after its time-out, and its reply never comes in time. */
-  #write<T>(what: string, timeoutMs: number, apply: () => T): Promise<T> {
-    const { slowWrites } = this.#store;
-    if (slowWrites === 0 || this.#closed || !this.#random.chance(slowWrites))
-      return this.#call(what, timeoutMs, apply);
-    const label = `${this.#client}>${this.name} slow ${what}`;
-    const afterMs = this.#random.chance(0.5) ? 0 : this.#random.between(0, 1.5 * timeoutMs);
-    this.#scheduler.after(afterMs, `${label} applied`, () => {
+  /** A slow write is applied before or after its timeout, and its reply never comes in time. */
+  private write<T>(what: string, timeoutMs: number, apply: () => T): Promise<T> {
+    const { slowWrites } = this.store;
+    if (slowWrites === 0 || this.closed || !this.random.chance(slowWrites))
+      return this.call(what, timeoutMs, apply);
+    const label = `${this.client}>${this.name} slow ${what}`;
+    const afterMs = this.random.chance(0.5) ? 0 : this.random.between(0, 1.5 * timeoutMs);
+    this.scheduler.after(afterMs, `${label} applied`, () => {
       try {
-        if (!this.#cut()) apply();
+        if (!this.cut()) apply();
       } catch (error) {
         if (!(error instanceof ShardError)) throw error;
       }
     });
     return new Promise((_, reject) => {
-      this.#host.clock.after(timeoutMs, () => reject(new ShardError('unknown', `${label}: timed out`)));
+      this.host.clock.after(timeoutMs, () => reject(new ShardError('unknown', `${label}: timed out`)));
     });
   }
 
-  #call<T>(what: string, timeoutMs: number, apply: () => T): Promise<T> {
-    const { domain, clock } = this.#host;
-    const random = this.#random;
+  private call<T>(what: string, timeoutMs: number, apply: () => T): Promise<T> {
+    const { domain, clock } = this.host;
+    const random = this.random;
     const { faults } = this;
-    const label = `${this.#client}>${this.name} ${what}`;
-    if (this.#closed) return Promise.reject(new ShardError('refused', `${label}: closed`));
+    const label = `${this.client}>${this.name} ${what}`;
+    if (this.closed) return Promise.reject(new ShardError('refused', `${label}: closed`));
     return new Promise((resolve, reject) => {
       let over = false;
       const timer = clock.after(timeoutMs, () => {
@@ -341,17 +338,17 @@ export class ModelConnection implements ShardStore {
       };
       const reply = (text: string, settle: () => void, extraMs = 0) => {
         const isLost = random.chance(this.deaf ? 1 - this.keepsReplies : faults.loseReply);
-        if (this.#cut() || isLost) return this.#scheduler.note(`${label} reply lost`);
+        if (this.cut() || isLost) return this.scheduler.note(`${label} reply lost`);
         const send = () => {
           const wait = random.delay(faults.delayMs) + extraMs;
-          this.#scheduler.after(wait, `${label} ${text}`, () => end(settle), domain);
+          this.scheduler.after(wait, `${label} ${text}`, () => end(settle), domain);
         };
-        if (this.#unheard === undefined) send();
-        else this.#unheard.push(send);
+        if (this.unheard === undefined) send();
+        else this.unheard.push(send);
       };
       const run = (copy: string) => {
         // The request was sent even if the process has died since. A cut network keeps or loses it.
-        if (this.#cut()) return void (random.chance(0.5) && this.#held.push(() => arrive(copy)));
+        if (this.cut()) return void (random.chance(0.5) && this.held.push(() => arrive(copy)));
         const stall = random.chance(faults.stall) ? random.between(0, faults.lateMsMax) : 0;
         try {
           const result = apply();
@@ -362,17 +359,18 @@ export class ModelConnection implements ShardStore {
       };
       const arrive = (copy: string, extraMs = 0) => {
         const wait = random.delay(faults.delayMs) + extraMs;
-        this.#scheduler.after(wait, `${label}${copy} applied`, () => run(copy));
+        this.scheduler.after(wait, `${label}${copy} applied`, () => run(copy));
       };
-      if (random.chance(faults.refuse) || (this.#store.down && random.chance(0.3))) {
-        const refuse = () => end(() => reject(new ShardError('refused', `${label}: connection refused`)));
-        this.#scheduler.after(random.delay(faults.delayMs), `${label} refused`, refuse, domain);
+      if (random.chance(faults.reject) || (this.store.down && random.chance(0.3))) {
+        const sendRejection = () =>
+          end(() => reject(new ShardError('refused', `${label}: connection refused`)));
+        this.scheduler.after(random.delay(faults.delayMs), `${label} refused`, sendRejection, domain);
         return;
       }
       // A keeper closes the stream when it gives up a call. So the call can't renew the lease much later.
       const lateMsMax = what === 'keepAlive' ? Math.min(faults.lateMsMax, timeoutMs) : faults.lateMsMax;
       const late = random.chance(faults.late) ? random.between(0, lateMsMax) : 0;
-      if (random.chance(faults.loseRequest)) this.#scheduler.note(`${label} request lost`);
+      if (random.chance(faults.loseRequest)) this.scheduler.note(`${label} request lost`);
       else arrive('', late);
       if (random.chance(faults.duplicate)) arrive(' copy', late + random.between(0, lateMsMax));
     });

@@ -17,9 +17,9 @@ import { SimClock } from './sim-clock.ts';
 class World {
   readonly scheduler = new Scheduler(new Random(1));
   readonly store = new ModelStore(this.scheduler, new Random(2), 's0');
-  #clients = 0;
+  private clients = 0;
 
-  connect(faults: Partial<NetworkFaults> = {}, domain = new Domain(`c${++this.#clients}`)): ModelConnection {
+  connect(faults: Partial<NetworkFaults> = {}, domain = new Domain(`c${++this.clients}`)): ModelConnection {
     const clock = new SimClock(this.scheduler, new Random(3), 1).for(domain);
     const random = new Random(4, domain.name);
     return new ModelConnection(
@@ -81,7 +81,7 @@ describe('the model store with faults', () => {
     return end;
   }
 
-  it('loses a reply: the call is unknown after its time-out, and was applied', async () => {
+  it('loses a reply: the call is unknown after its timeout, and was applied', async () => {
     const { at, outcome } = await endOf(world.connect({ loseReply: 1 }).txn(put('k')));
     expect(outcome).toBe('unknown');
     expect(at).toBeGreaterThanOrEqual(LIMITS.callTimeoutMs);
@@ -95,13 +95,13 @@ describe('the model store with faults', () => {
   });
 
   it('refuses: at once, and never applied', async () => {
-    const { at, outcome } = await endOf(world.connect({ refuse: 1 }).txn(put('k')));
+    const { at, outcome } = await endOf(world.connect({ reject: 1 }).txn(put('k')));
     expect(outcome).toBe('refused');
     expect(at).toBeLessThan(50);
     expect(world.store.modRevision('k')).toBe(0);
   });
 
-  it('applies a late request after its time-out and after a newer one of the same client', async () => {
+  it('applies a late request after its timeout and after a newer one of the same client', async () => {
     const client = world.connect({ late: 1, lateMsMax: 100_000 });
     const late = endOf(client.txn(put('old')), 5_000);
     expect((await late).outcome).toBe('unknown');

@@ -73,38 +73,38 @@ export class ModelStore {
   /** Called after every applied write. */
   readonly watchers = new Set<(events: readonly WatchEvent[], revision: number) => void>();
 
-  readonly #scheduler: Scheduler;
-  readonly #random: Random;
-  readonly #keys: string[] = [];
-  readonly #versions = new Map<string, Version[]>();
+  private readonly scheduler: Scheduler;
+  private readonly random: Random;
+  private readonly keys: string[] = [];
+  private readonly versions = new Map<string, Version[]>();
   /** Keys that a compaction may shorten: those that were deleted or have older versions. */
-  readonly #compactable = new Set<string>();
-  #keyBytes = 0;
-  readonly #leases = new Map<string, Lease>();
+  private readonly compactable = new Set<string>();
+  private keyBytes = 0;
+  private readonly currentLeases = new Map<string, Lease>();
 
   constructor(scheduler: Scheduler, random: Random, name: string) {
-    this.#scheduler = scheduler;
-    this.#random = random;
+    this.scheduler = scheduler;
+    this.random = random;
     this.name = name;
   }
 
   get(key: string): KeyValue | undefined {
-    return this.#read(key, Infinity);
+    return this.read(key, Infinity);
   }
 
   /** Returns the mod revision of a key, 0 if the key does not exist. */
   modRevision(key: string): number {
-    return this.#read(key, Infinity)?.modRevision ?? 0;
+    return this.read(key, Infinity)?.modRevision ?? 0;
   }
 
   range(from: string, to: string, limit: number, keysOnly: boolean, revision = 0): Page {
-    if (revision > this.revision) throw refused(`revision ${revision} is in the future`);
-    if (revision > 0 && revision < this.compacted) throw refused(`revision ${revision} has been compacted`);
+    if (revision > this.revision) throw rejected(`revision ${revision} is in the future`);
+    if (revision > 0 && revision < this.compacted) throw rejected(`revision ${revision} has been compacted`);
     const at = revision === 0 ? Infinity : revision;
     const entries: KeyValue[] = [];
     let bytes = 0;
-    for (let i = lowerBound(this.#keys, from); i < this.#keys.length && this.#keys[i] < to; i++) {
-      const found = this.#read(this.#keys[i], at);
+    for (let i = lowerBound(this.keys, from); i < this.keys.length && this.keys[i] < to; i++) {
+      const found = this.read(this.keys[i], at);
       if (found === undefined) continue;
       // Like a real etcd store: a page may have fewer entries than its limit.
       if (entries.length === limit || bytes >= LIMITS.pageBytesMax)
@@ -117,8 +117,8 @@ export class ModelStore {
 
   changedAfter(from: string, to: string, revision: number, limit: number): Page {
     const found: KeyValue[] = [];
-    for (let i = lowerBound(this.#keys, from); i < this.#keys.length && this.#keys[i] < to; i++) {
-      const entry = this.#read(this.#keys[i], Infinity);
+    for (let i = lowerBound(this.keys, from); i < this.keys.length && this.keys[i] < to; i++) {
+      const entry = this.read(this.keys[i], Infinity);
       if (entry !== undefined && entry.modRevision > revision) found.push(entry);
     }
     return { entries: found.slice(0, limit), revision: this.revision, more: found.length > limit };
@@ -126,136 +126,136 @@ export class ModelStore {
 
   txn(txn: Txn, by: string): TxnResult {
     const changes: readonly ModelChange[] = txn.changes;
-    this.#check(txn.compares.length, changes);
+    this.check(txn.compares.length, changes);
     if (!txn.compares.every(({ key, modRevision }) => this.modRevision(key) === modRevision)) {
       const found = (txn.orElseGet ?? []).map((key) => this.get(key)).filter((entry) => entry !== undefined);
       return { succeeded: false, revision: this.revision, found };
     }
     // Check leases only now: etcd checks only those in the branch that it executes.
-    for (const change of changes) if ('put' in change) this.#checkLease(change);
-    this.#apply(changes, by);
+    for (const change of changes) if ('put' in change) this.checkLease(change);
+    this.apply(changes, by);
     return { succeeded: true, revision: this.revision, found: [] };
   }
 
   grant(ttlMs: number): string {
     if (this.full) throw new ShardError('refused', `${this.name}: no space`, { noSpace: true });
-    const id = this.#random.hex(8);
+    const id = this.random.hex(8);
     // Leases in etcd last whole seconds.
     const ttl = Math.ceil(ttlMs / 1000) * 1000;
-    this.#leases.set(id, { id, ttlMs: ttl, keys: new Set(), expiry: this.#expireLater(id, ttl) });
+    this.currentLeases.set(id, { id, ttlMs: ttl, keys: new Set(), expiry: this.expireLater(id, ttl) });
     return id;
   }
 
   /** Returns false if the lease has ended. */
   keepAlive(id: string): boolean {
-    const lease = this.#leases.get(id);
+    const lease = this.currentLeases.get(id);
     if (lease === undefined) return false;
     lease.expiry.cancelled = true;
-    lease.expiry = this.#expireLater(id, lease.ttlMs);
+    lease.expiry = this.expireLater(id, lease.ttlMs);
     return true;
   }
 
   /** Ends a lease and deletes its keys, like an expiry or a revoke. */
   endLease(id: string, by: string): void {
-    const lease = this.#leases.get(id);
+    const lease = this.currentLeases.get(id);
     if (lease === undefined) return;
     lease.expiry.cancelled = true;
-    this.#leases.delete(id);
+    this.currentLeases.delete(id);
     const keys = [...lease.keys].sort();
-    this.#apply(
+    this.apply(
       keys.map((key) => ({ delete: key })),
       by,
     );
   }
 
   get leases(): readonly string[] {
-    return [...this.#leases.keys()];
+    return [...this.currentLeases.keys()];
   }
 
   /** The lease of a key, '' = none. */
   leaseOf(key: string): string {
-    return this.#leaseOf(key) ?? '';
+    return this.findLease(key) ?? '';
   }
 
   /** Returns the events after `revision` for keys in [from, to). undefined: some of them were compacted. */
   eventsAfter(from: string, to: string, revision: number): WatchEvent[] | undefined {
     if (revision < this.compacted) return undefined;
     const events: WatchEvent[] = [];
-    for (let i = lowerBound(this.#keys, from); i < this.#keys.length && this.#keys[i] < to; i++) {
-      const versions = this.#versions.get(this.#keys[i])!;
+    for (let i = lowerBound(this.keys, from); i < this.keys.length && this.keys[i] < to; i++) {
+      const versions = this.versions.get(this.keys[i])!;
       if (versions[versions.length - 1].revision <= revision) continue;
       for (const version of versions) {
         if (version.revision <= revision) continue;
-        events.push({ key: this.#keys[i], value: version.value, modRevision: version.revision });
+        events.push({ key: this.keys[i], value: version.value, modRevision: version.revision });
       }
     }
     return events.sort((a, b) => a.modRevision - b.modRevision);
   }
 
   compact(revision: number): void {
-    if (revision > this.revision) throw refused(`revision ${revision} is in the future`);
+    if (revision > this.revision) throw rejected(`revision ${revision} is in the future`);
     if (revision <= this.compacted) return;
     this.compacted = revision;
-    for (const key of this.#compactable) {
-      const versions = this.#versions.get(key)!;
+    for (const key of this.compactable) {
+      const versions = this.versions.get(key)!;
       let keep = versions.findLastIndex((version) => version.revision <= revision);
       if (keep >= 0 && versions[keep].value === undefined) keep++;
       if (keep > 0) versions.splice(0, keep);
-      if (versions.length === 0) this.#forget(key);
-      if (versions.length === 0 || isLive(versions)) this.#compactable.delete(key);
+      if (versions.length === 0) this.forget(key);
+      if (versions.length === 0 || isLive(versions)) this.compactable.delete(key);
     }
   }
 
   /** Copies the current content. Call the returned function to restore it, as from a backup. */
   snapshot(): () => void {
     const { revision, compacted } = this;
-    const keys = [...this.#keys];
-    const versions = new Map([...this.#versions].map(([key, all]) => [key, [...all]]));
-    const leases = [...this.#leases.values()].map(({ id, ttlMs, keys: of }) => ({
+    const keys = [...this.keys];
+    const versions = new Map([...this.versions].map(([key, all]) => [key, [...all]]));
+    const leases = [...this.currentLeases.values()].map(({ id, ttlMs, keys: of }) => ({
       id,
       ttlMs,
       keys: [...of],
     }));
-    const keyBytes = this.#keyBytes;
+    const keyBytes = this.keyBytes;
     return () => {
       Object.assign(this, { revision, compacted });
-      this.#keyBytes = keyBytes;
-      this.#keys.splice(0, Infinity, ...keys);
-      this.#versions.clear();
-      this.#compactable.clear();
+      this.keyBytes = keyBytes;
+      this.keys.splice(0, Infinity, ...keys);
+      this.versions.clear();
+      this.compactable.clear();
       for (const [key, all] of versions) {
-        this.#versions.set(key, [...all]);
-        if (!isLive(all)) this.#compactable.add(key);
+        this.versions.set(key, [...all]);
+        if (!isLive(all)) this.compactable.add(key);
       }
-      for (const { expiry } of this.#leases.values()) expiry.cancelled = true;
-      this.#leases.clear();
+      for (const { expiry } of this.currentLeases.values()) expiry.cancelled = true;
+      this.currentLeases.clear();
       for (const { id, ttlMs, keys: of } of leases)
-        this.#leases.set(id, { id, ttlMs, keys: new Set(of), expiry: this.#expireLater(id, ttlMs) });
+        this.currentLeases.set(id, { id, ttlMs, keys: new Set(of), expiry: this.expireLater(id, ttlMs) });
     };
   }
 
   /** The data is gone for good, and an empty store is there instead. All watches break, if the store is down. */
   lose(): void {
     for (const watcher of this.watchers) watcher([], this.revision);
-    for (const { expiry } of this.#leases.values()) expiry.cancelled = true;
-    this.#leases.clear();
-    this.#keys.length = 0;
-    this.#versions.clear();
-    this.#compactable.clear();
-    this.#keyBytes = 0;
+    for (const { expiry } of this.currentLeases.values()) expiry.cancelled = true;
+    this.currentLeases.clear();
+    this.keys.length = 0;
+    this.versions.clear();
+    this.compactable.clear();
+    this.keyBytes = 0;
     Object.assign(this, { revision: 1, compacted: 0 });
-    this.log.push({ at: this.#scheduler.now, revision: 0, by: LOSS, changes: [] });
+    this.log.push({ at: this.scheduler.now, revision: 0, by: LOSS, changes: [] });
   }
 
   status(): ShardStatus {
-    let bytes = this.#keyBytes;
-    for (const versions of this.#versions.values()) bytes += versions[versions.length - 1].value?.length ?? 0;
+    let bytes = this.keyBytes;
+    for (const versions of this.versions.values()) bytes += versions[versions.length - 1].value?.length ?? 0;
     const { revision, full: noSpace } = this;
     return { bytes, bytesInUse: bytes, quotaBytes: 0, noSpace, version: '3.6.16', revision };
   }
 
-  #read(key: string, revision: number): KeyValue | undefined {
-    const versions = this.#versions.get(key);
+  private read(key: string, revision: number): KeyValue | undefined {
+    const versions = this.versions.get(key);
     if (versions === undefined) return undefined;
     let at = versions.length - 1;
     while (at >= 0 && versions[at].revision > revision) at--;
@@ -265,104 +265,100 @@ export class ModelStore {
   }
 
   /** Refuses what etcd refuses whatever the compares say. */
-  #check(compares: number, changes: readonly ModelChange[]): void {
+  private check(compares: number, changes: readonly ModelChange[]): void {
     if (compares > LIMITS.txnOpsMax || changes.length > LIMITS.txnOpsMax)
-      throw refused('too many operations in txn');
+      throw rejected('too many operations in txn');
     let bytes = 0;
     const puts = new Set<string>();
     for (const change of changes) {
       if (!('put' in change)) continue;
       bytes += change.put.length + change.value.length;
-      if (puts.has(change.put)) throw refused(`duplicate key ${change.put} in txn`);
+      if (puts.has(change.put)) throw rejected(`duplicate key ${change.put} in txn`);
       puts.add(change.put);
       if (this.full) throw new ShardError('refused', `${this.name}: no space`, { noSpace: true });
     }
-    if (bytes > REQUEST_BYTES_MAX) throw refused('the request is too large');
+    if (bytes > REQUEST_BYTES_MAX) throw rejected('the request is too large');
     for (const change of changes) {
       if ('put' in change) continue;
       const { delete: from, upTo } = change;
       for (const key of puts) {
         if (key === from || (upTo !== undefined && key >= from && key < upTo))
-          throw refused(`duplicate key ${key} in txn`);
+          throw rejected(`duplicate key ${key} in txn`);
       }
     }
   }
 
-  #checkLease(change: Extract<ModelChange, { readonly put: string }>): void {
+  private checkLease(change: Extract<ModelChange, { readonly put: string }>): void {
     if (change.keepLease && this.get(change.put) === undefined)
-      throw refused(`key ${change.put} is not found`);
+      throw rejected(`key ${change.put} is not found`);
     const { lease } = change;
-    if (lease && !this.#leases.has(lease)) throw refused('the lease is not found');
+    if (lease && !this.currentLeases.has(lease)) throw rejected('the lease is not found');
   }
 
-  #apply(changes: readonly ModelChange[], by: string): void {
+  private apply(changes: readonly ModelChange[], by: string): void {
     const revision = this.revision + 1;
     const applied: AppliedChange[] = [];
     for (const change of changes) {
       if ('put' in change) {
-        const lease = change.keepLease ? (this.#leaseOf(change.put) ?? '') : (change.lease ?? '');
-        this.#write(change.put, { revision, value: new Uint8Array(change.value), lease }, applied);
+        const lease = change.keepLease ? (this.findLease(change.put) ?? '') : (change.lease ?? '');
+        this.write(change.put, { revision, value: new Uint8Array(change.value), lease }, applied);
         continue;
       }
       const upTo = change.upTo ?? `${change.delete}\0`;
-      for (
-        let i = lowerBound(this.#keys, change.delete);
-        i < this.#keys.length && this.#keys[i] < upTo;
-        i++
-      ) {
-        if (this.get(this.#keys[i]) === undefined) continue;
-        this.#write(this.#keys[i], { revision, value: undefined, lease: '' }, applied);
+      for (let i = lowerBound(this.keys, change.delete); i < this.keys.length && this.keys[i] < upTo; i++) {
+        if (this.get(this.keys[i]) === undefined) continue;
+        this.write(this.keys[i], { revision, value: undefined, lease: '' }, applied);
       }
     }
     if (applied.length === 0) return;
     this.revision = revision;
-    this.log.push({ at: this.#scheduler.now, revision, by, changes: applied });
+    this.log.push({ at: this.scheduler.now, revision, by, changes: applied });
     const events = applied.map(({ key, value }) => ({ key, value, modRevision: revision }));
     for (const watcher of this.watchers) watcher(events, revision);
   }
 
-  #write(key: string, version: Version, applied: AppliedChange[]): void {
-    let versions = this.#versions.get(key);
+  private write(key: string, version: Version, applied: AppliedChange[]): void {
+    let versions = this.versions.get(key);
     if (versions === undefined) {
       versions = [];
-      this.#versions.set(key, versions);
-      this.#keys.splice(lowerBound(this.#keys, key), 0, key);
-      this.#keyBytes += key.length;
+      this.versions.set(key, versions);
+      this.keys.splice(lowerBound(this.keys, key), 0, key);
+      this.keyBytes += key.length;
     }
-    const before = this.#leaseOf(key);
-    if (before !== undefined) this.#leases.get(before)?.keys.delete(key);
-    if (version.lease !== '') this.#leases.get(version.lease)?.keys.add(key);
+    const before = this.findLease(key);
+    if (before !== undefined) this.currentLeases.get(before)?.keys.delete(key);
+    if (version.lease !== '') this.currentLeases.get(version.lease)?.keys.add(key);
     versions.push(version);
-    if (!isLive(versions)) this.#compactable.add(key);
+    if (!isLive(versions)) this.compactable.add(key);
     applied.push({ key, value: version.value });
   }
 
-  #leaseOf(key: string): string | undefined {
-    const lease = this.#versions.get(key)?.at(-1)?.lease;
+  private findLease(key: string): string | undefined {
+    const lease = this.versions.get(key)?.at(-1)?.lease;
     return lease === undefined || lease === '' ? undefined : lease;
   }
 
-  #forget(key: string): void {
-    this.#versions.delete(key);
-    this.#keys.splice(lowerBound(this.#keys, key), 1);
-    this.#keyBytes -= key.length;
+  private forget(key: string): void {
+    this.versions.delete(key);
+    this.keys.splice(lowerBound(this.keys, key), 1);
+    this.keyBytes -= key.length;
   }
 
-  #expireLater(id: string, ttlMs: number): SimEvent {
-    const wait = ttlMs + this.#random.between(0, EXPIRY_CHECK_MS);
-    return this.#scheduler.after(wait, `${this.name} lease ends`, () => this.#expire(id));
+  private expireLater(id: string, ttlMs: number): SimEvent {
+    const wait = ttlMs + this.random.between(0, EXPIRY_CHECK_MS);
+    return this.scheduler.after(wait, `${this.name} lease ends`, () => this.expire(id));
   }
 
-  #expire(id: string): void {
-    const lease = this.#leases.get(id);
+  private expire(id: string): void {
+    const lease = this.currentLeases.get(id);
     if (lease === undefined) return;
     // Without a leader no lease expires. A new leader extends every lease to its full TTL.
-    if (this.down) lease.expiry = this.#expireLater(id, lease.ttlMs);
+    if (this.down) lease.expiry = this.expireLater(id, lease.ttlMs);
     else this.endLease(id, 'lease');
   }
 }
 
-function refused(detail: string): ShardError {
+function rejected(detail: string): ShardError {
   return new ShardError('refused', detail);
 }
 

@@ -16,7 +16,7 @@ import type { Domain, Scheduler } from './scheduler.ts';
 export interface PeerFaults {
   readonly delayMs: number;
   /** Per attempt to connect: it is refused, or it takes up to slowConnectMsMax. */
-  readonly refuse: number;
+  readonly reject: number;
   readonly slowConnect: number;
   readonly slowConnectMsMax: number;
   /** Per frame: the connection breaks before or after it. */
@@ -28,7 +28,7 @@ export interface PeerFaults {
 
 export const CALM_PEERS: PeerFaults = {
   delayMs: 0.3,
-  refuse: 0,
+  reject: 0,
   slowConnect: 0,
   slowConnectMsMax: 0,
   breakOff: 0,
@@ -73,11 +73,11 @@ export class PeerNetwork {
   faults: PeerFaults = CALM_PEERS;
   readonly scheduler: Scheduler;
   readonly random: Random;
-  readonly #stations = new Map<string, Station>();
-  readonly #connections = new Set<Connection>();
+  private readonly stations = new Map<string, Station>();
+  private readonly connections = new Set<Connection>();
   /** Directions that are cut, as `from>to` by machine, and since when. */
-  readonly #cuts = new Map<string, number>();
-  readonly #slow = new Set<number>();
+  private readonly currentCuts = new Map<string, number>();
+  private readonly currentSlow = new Set<number>();
 
   constructor(scheduler: Scheduler, random: Random) {
     this.scheduler = scheduler;
@@ -85,7 +85,7 @@ export class PeerNetwork {
   }
 
   attach(station: Station): void {
-    this.#stations.set(addressOf(station.machine), station);
+    this.stations.set(addressOf(station.machine), station);
   }
 
   /**
@@ -94,63 +94,63 @@ export class PeerNetwork {
    */
   detach(station: Station): void {
     const address = addressOf(station.machine);
-    if (this.#stations.get(address) === station) this.#stations.delete(address);
+    if (this.stations.get(address) === station) this.stations.delete(address);
     const silent = this.random.chance(0.3);
-    for (const connection of [...this.#connections]) connection.died(station, silent);
+    for (const connection of [...this.connections]) connection.died(station, silent);
   }
 
   /** Returns the function with which `caller` opens connections. */
   openFrom(caller: Station): OpenWire {
     return (address, events) => {
       const connection = new Connection(this, caller, events);
-      this.#connections.add(connection);
-      connection.call(() => this.#stations.get(address));
+      this.connections.add(connection);
+      connection.call(() => this.stations.get(address));
       return connection.wire;
     };
   }
 
   forget(connection: Connection): void {
-    this.#connections.delete(connection);
+    this.connections.delete(connection);
   }
 
   isCut(from: number, to: number): boolean {
-    return this.#cuts.has(`${from}>${to}`);
+    return this.currentCuts.has(`${from}>${to}`);
   }
 
   get cuts(): ReadonlyMap<string, number> {
-    return this.#cuts;
+    return this.currentCuts;
   }
 
   isSlow(machine: number): boolean {
-    return this.#slow.has(machine);
+    return this.currentSlow.has(machine);
   }
 
   cut(from: number, to: number): void {
-    this.#cuts.set(`${from}>${to}`, this.scheduler.now);
+    this.currentCuts.set(`${from}>${to}`, this.scheduler.now);
   }
 
   mend(from: number, to: number): void {
-    this.#cuts.delete(`${from}>${to}`);
-    for (const connection of [...this.#connections]) connection.goOn();
+    this.currentCuts.delete(`${from}>${to}`);
+    for (const connection of [...this.connections]) connection.goOn();
   }
 
   slow(machine: number, slow: boolean): void {
-    if (slow) this.#slow.add(machine);
-    else this.#slow.delete(machine);
+    if (slow) this.currentSlow.add(machine);
+    else this.currentSlow.delete(machine);
   }
 
   /** Breaks all open connections between two machines. */
   breakOff(one: number, other: number): void {
-    for (const connection of [...this.#connections]) {
+    for (const connection of [...this.connections]) {
       if (connection.isBetween(one, other)) connection.breakOff();
     }
   }
 
   heal(): void {
-    this.#cuts.clear();
-    this.#slow.clear();
+    this.currentCuts.clear();
+    this.currentSlow.clear();
     this.faults = CALM_PEERS;
-    for (const connection of [...this.#connections]) connection.goOn();
+    for (const connection of [...this.connections]) connection.goOn();
   }
 }
 
@@ -163,62 +163,65 @@ interface End {
 
 class Connection {
   readonly wire: Wire;
-  readonly #network: PeerNetwork;
-  readonly #caller: End;
-  readonly #called: { station: Station | undefined; over: boolean } = { station: undefined, over: false };
-  readonly #events: WireEvents;
-  #receiver: Called | undefined;
-  readonly #there: Stream;
-  readonly #back: Stream;
+  private readonly network: PeerNetwork;
+  private readonly caller: End;
+  private readonly called: { station: Station | undefined; over: boolean } = {
+    station: undefined,
+    over: false,
+  };
+  private readonly events: WireEvents;
+  private receiver: Called | undefined;
+  private readonly there: Stream;
+  private readonly back: Stream;
 
   constructor(network: PeerNetwork, caller: Station, events: WireEvents) {
-    this.#network = network;
-    this.#caller = { station: caller, over: false };
-    this.#events = events;
-    this.#there = new Stream(network, this.#caller, this.#called, (frame, ageMs) =>
-      this.#receiver!.message(frame.buffer, ageMs),
+    this.network = network;
+    this.caller = { station: caller, over: false };
+    this.events = events;
+    this.there = new Stream(network, this.caller, this.called, (frame, ageMs) =>
+      this.receiver!.message(frame.buffer, ageMs),
     );
-    this.#back = new Stream(network, this.#called, this.#caller, (frame) => events.message(frame));
-    const there = this.#there;
+    this.back = new Stream(network, this.called, this.caller, (frame) => events.message(frame));
+    const there = this.there;
     this.wire = {
-      send: (frame) => this.#send(this.#caller, there, frame),
+      send: (frame) => this.send(this.caller, there, frame),
       get unsent() {
         return there.unsent;
       },
-      close: () => this.#close(this.#caller, there, 'closed by its opener'),
+      close: () => this.close(this.caller, there, 'closed by its opener'),
     };
   }
 
   call(find: () => Station | undefined): void {
-    const { random, scheduler, faults } = this.#network;
-    const { station } = this.#caller;
+    const { random, scheduler, faults } = this.network;
+    const { station } = this.caller;
     const slow = random.chance(faults.slowConnect) ? random.between(0, faults.slowConnectMsMax) : 0;
     const wait = random.delay(2 * faults.delayMs) + slow;
-    const isRefused = random.chance(faults.refuse);
+    const isRejected = random.chance(faults.reject);
     scheduler.after(wait, `${station!.id} calls`, () => {
       const called = find();
       // If the direction is cut, no answer ever arrives.
-      if (this.#caller.over || (called !== undefined && this.#isCut(called))) return;
-      if (called === undefined || isRefused) return this.#end(this.#caller, 'connection refused');
-      this.#called.station = called;
+      if (this.caller.over || (called !== undefined && this.isCut(called))) return;
+      if (called === undefined || isRejected) return this.end(this.caller, 'connection refused');
+      this.called.station = called;
       scheduler.after(
         0,
         `${called.id} is called by ${station!.id}`,
-        () => this.#accept(called),
+        () => this.accept(called),
         called.domain,
       );
     });
   }
 
   isBetween(one: number, other: number): boolean {
-    const a = this.#caller.station!.machine;
-    const b = this.#called.station?.machine;
+    const a = this.caller.station!.machine;
+    const b = this.called.station?.machine;
     return (a === one && b === other) || (a === other && b === one);
   }
 
   goOn(): void {
-    this.#there.goOn();
-    this.#back.goOn();
+    this.there.goOn();
+    this.back.goOn();
   }
 
   /**
@@ -226,38 +229,38 @@ class Connection {
    * or arrive before that.
    */
   breakOff(): void {
-    if (this.#receiver === undefined) return;
-    for (const stream of [this.#there, this.#back]) stream.end('connection reset', this.#endOf(stream));
+    if (this.receiver === undefined) return;
+    for (const stream of [this.there, this.back]) stream.end('connection reset', this.endOf(stream));
   }
 
   died(station: Station, silent: boolean): void {
-    const end = [this.#caller, this.#called].find((one) => one.station === station);
+    const end = [this.caller, this.called].find((one) => one.station === station);
     if (end === undefined || end.over) return;
-    const stream = end === this.#caller ? this.#there : this.#back;
+    const stream = end === this.caller ? this.there : this.back;
     end.over = true;
-    if (this.#receiver === undefined) return this.#forget();
+    if (this.receiver === undefined) return this.forget();
     if (silent) stream.drop();
-    else stream.end('its process is gone', this.#endOf(stream));
+    else stream.end('its process is gone', this.endOf(stream));
   }
 
-  #isCut(called: Station): boolean {
-    const { machine } = this.#caller.station!;
-    return this.#network.isCut(machine, called.machine) || this.#network.isCut(called.machine, machine);
+  private isCut(called: Station): boolean {
+    const { machine } = this.caller.station!;
+    return this.network.isCut(machine, called.machine) || this.network.isCut(called.machine, machine);
   }
 
-  #accept(called: Station): void {
-    const back = this.#back;
-    this.#receiver = called.accept({
-      send: (frame) => this.#send(this.#called, back, frame),
-      close: (reason) => this.#close(this.#called, back, reason),
+  private accept(called: Station): void {
+    const back = this.back;
+    this.receiver = called.accept({
+      send: (frame) => this.send(this.called, back, frame),
+      close: (reason) => this.close(this.called, back, reason),
     });
-    if (this.#caller.over) return this.#end(this.#called, 'its opener has gone');
-    back.first(() => !this.#caller.over && this.#events.opened());
+    if (this.caller.over) return this.end(this.called, 'its opener has gone');
+    back.first(() => !this.caller.over && this.events.opened());
   }
 
-  #send(end: End, stream: Stream, frame: Uint8Array): void {
+  private send(end: End, stream: Stream, frame: Uint8Array): void {
     if (end.over) return;
-    const { random, faults } = this.#network;
+    const { random, faults } = this.network;
     const breaks = random.chance(faults.breakOff);
     const before = random.chance(0.5);
     if (breaks && before) return this.breakOff();
@@ -265,28 +268,28 @@ class Connection {
     if (breaks) this.breakOff();
   }
 
-  #close(end: End, stream: Stream, reason: string): void {
+  private close(end: End, stream: Stream, reason: string): void {
     if (end.over) return;
     end.over = true;
-    if (this.#receiver !== undefined) stream.end(reason, this.#endOf(stream));
-    this.#forget();
+    if (this.receiver !== undefined) stream.end(reason, this.endOf(stream));
+    this.forget();
   }
 
-  #endOf(stream: Stream): (reason: string) => void {
-    return (reason) => this.#end(stream === this.#there ? this.#called : this.#caller, reason);
+  private endOf(stream: Stream): (reason: string) => void {
+    return (reason) => this.end(stream === this.there ? this.called : this.caller, reason);
   }
 
   /** Tells `end` that the connection is closed. */
-  #end(end: End, reason: string): void {
+  private end(end: End, reason: string): void {
     if (end.over) return;
     end.over = true;
-    const run = () => (end === this.#caller ? this.#events.closed(reason) : this.#receiver!.closed());
-    this.#network.scheduler.after(0, `${end.station!.id} loses a wire: ${reason}`, run, end.station!.domain);
-    this.#forget();
+    const run = () => (end === this.caller ? this.events.closed(reason) : this.receiver!.closed());
+    this.network.scheduler.after(0, `${end.station!.id} loses a wire: ${reason}`, run, end.station!.domain);
+    this.forget();
   }
 
-  #forget(): void {
-    if (this.#caller.over && (this.#called.over || this.#receiver === undefined)) this.#network.forget(this);
+  private forget(): void {
+    if (this.caller.over && (this.called.over || this.receiver === undefined)) this.network.forget(this);
   }
 }
 
@@ -298,15 +301,15 @@ interface Item {
 
 /** One direction of a connection. */
 class Stream {
-  readonly #network: PeerNetwork;
-  readonly #from: End;
-  readonly #to: End;
-  readonly #deliver: (frame: Uint8Array<ArrayBuffer>, ageMs: number) => void;
+  private readonly network: PeerNetwork;
+  private readonly from: End;
+  private readonly to: End;
+  private readonly deliver: (frame: Uint8Array<ArrayBuffer>, ageMs: number) => void;
   /** Frames in the sender's kernel. */
-  #held: Item[] = [];
-  #bytes = 0;
-  #arrivesAt = 0;
-  #generation = 0;
+  private held: Item[] = [];
+  private bytes = 0;
+  private arrivesAt = 0;
+  private generation = 0;
 
   constructor(
     network: PeerNetwork,
@@ -314,84 +317,79 @@ class Stream {
     to: End,
     deliver: (frame: Uint8Array<ArrayBuffer>, ageMs: number) => void,
   ) {
-    this.#network = network;
-    this.#from = from;
-    this.#to = to;
-    this.#deliver = deliver;
+    this.network = network;
+    this.from = from;
+    this.to = to;
+    this.deliver = deliver;
   }
 
   get unsent(): number {
-    return Math.max(0, this.#bytes - KERNEL_BYTES);
+    return Math.max(0, this.bytes - KERNEL_BYTES);
   }
 
   push(frame: Uint8Array<ArrayBuffer>): void {
-    this.#bytes += frame.length;
-    this.#held.push({ frame, run: undefined, sentAt: this.#network.scheduler.now });
+    this.bytes += frame.length;
+    this.held.push({ frame, run: undefined, sentAt: this.network.scheduler.now });
     this.goOn();
   }
 
   /** Runs something that is not a frame, in the order of the frames. */
   first(run: () => void): void {
-    this.#held.push({ frame: undefined, run, sentAt: this.#network.scheduler.now });
+    this.held.push({ frame: undefined, run, sentAt: this.network.scheduler.now });
     this.goOn();
   }
 
   /** Drops everything that has not arrived yet. */
   drop(): void {
-    this.#generation++;
-    this.#held = [];
-    this.#bytes = 0;
+    this.generation++;
+    this.held = [];
+    this.bytes = 0;
   }
 
   /** Ends the stream after everything that was sent, if that still arrives. */
   end(reason: string, heard: (reason: string) => void): void {
-    const { random } = this.#network;
+    const { random } = this.network;
     if (random.chance(0.5)) this.drop();
-    else this.#arrivesAt = Math.max(this.#arrivesAt, this.#network.scheduler.now + this.#linger());
+    else this.arrivesAt = Math.max(this.arrivesAt, this.network.scheduler.now + this.linger());
     this.first(() => heard(reason));
   }
 
   goOn(): void {
-    if (this.#cut()) return;
-    const held = this.#held;
-    this.#held = [];
-    for (const item of held) this.#carry(item);
+    if (this.cut()) return;
+    const held = this.held;
+    this.held = [];
+    for (const item of held) this.carry(item);
   }
 
-  #cut(): boolean {
-    const { station: from } = this.#from;
-    const { station: to } = this.#to;
-    return from !== undefined && to !== undefined && this.#network.isCut(from.machine, to.machine);
+  private cut(): boolean {
+    const { station: from } = this.from;
+    const { station: to } = this.to;
+    return from !== undefined && to !== undefined && this.network.isCut(from.machine, to.machine);
   }
 
-  #linger(): number {
-    const { random } = this.#network;
+  private linger(): number {
+    const { random } = this.network;
     return random.chance(0.5) ? 0 : random.between(0, LINGER_MS_MAX);
   }
 
-  #carry(item: Item): void {
-    const { scheduler, random, faults } = this.#network;
+  private carry(item: Item): void {
+    const { scheduler, random, faults } = this.network;
     const { frame, run, sentAt } = item;
-    const from = this.#from.station!;
-    const to = this.#to.station!;
+    const from = this.from.station!;
+    const to = this.to.station!;
     const late = random.chance(faults.late) ? random.between(0, faults.lateMsMax) : 0;
-    const isSlow = this.#network.isSlow(from.machine) || this.#network.isSlow(to.machine);
+    const isSlow = this.network.isSlow(from.machine) || this.network.isSlow(to.machine);
     const slow = isSlow ? random.between(0, SLOW_MS_MAX) : 0;
     const at = scheduler.now + random.delay(faults.delayMs) + late + slow;
-    this.#arrivesAt = Math.max(this.#arrivesAt, at);
-    const generation = this.#generation;
+    this.arrivesAt = Math.max(this.arrivesAt, at);
+    const generation = this.generation;
     const what = frame === undefined ? 'a sign' : `${frame.length} bytes`;
     const arrive = () => {
-      if (generation !== this.#generation) return;
+      if (generation !== this.generation) return;
       if (frame === undefined) return run!();
-      this.#bytes -= frame.length;
-      if (!this.#to.over) this.#deliver(frame, scheduler.now - sentAt);
+      this.bytes -= frame.length;
+      if (!this.to.over) this.deliver(frame, scheduler.now - sentAt);
     };
-    scheduler.after(
-      this.#arrivesAt - scheduler.now,
-      `${to.id} gets ${what} of ${from.id}`,
-      arrive,
-      to.domain,
-    );
+    scheduler.after(this.arrivesAt - scheduler.now, `${to.id} gets ${what} of ${from.id}`, arrive, to.domain);
   }
 }

@@ -15,28 +15,28 @@ function mix(seed: number, label: string): number {
 }
 
 export class Random {
-  readonly #seed: number;
-  #a: number;
-  #b: number;
-  #c: number;
-  #counter = 1;
+  private readonly seed: number;
+  private a: number;
+  private b: number;
+  private c: number;
+  private counter = 1;
 
   constructor(seed: number, label = '') {
-    this.#seed = mix(seed | 0, label);
-    this.#a = mix(this.#seed, 'a');
-    this.#b = mix(this.#seed, 'b');
-    this.#c = mix(this.#seed, 'c');
-    for (let i = 0; i < 12; i++) this.#draw();
+    this.seed = mix(seed | 0, label);
+    this.a = mix(this.seed, 'a');
+    this.b = mix(this.seed, 'b');
+    this.c = mix(this.seed, 'c');
+    for (let i = 0; i < 12; i++) this.draw();
   }
 
   /** Creates a stream that depends only on the seed and `label`, not on earlier draws. */
   fork(label: string): Random {
-    return new Random(this.#seed, label);
+    return new Random(this.seed, label);
   }
 
   /** [0, 1) */
   next(): number {
-    return this.#draw() / 2 ** 32;
+    return this.draw() / 2 ** 32;
   }
 
   /** An integer in [0, bound). */
@@ -69,13 +69,13 @@ export class Random {
     return text;
   }
 
-  #draw(): number {
-    const sum = (((this.#a + this.#b) | 0) + this.#counter) | 0;
-    this.#counter = (this.#counter + 1) | 0;
-    this.#a = this.#b ^ (this.#b >>> 9);
-    this.#b = (this.#c + (this.#c << 3)) | 0;
-    this.#c = (this.#c << 21) | (this.#c >>> 11);
-    this.#c = (this.#c + sum) | 0;
+  private draw(): number {
+    const sum = (((this.a + this.b) | 0) + this.counter) | 0;
+    this.counter = (this.counter + 1) | 0;
+    this.a = this.b ^ (this.b >>> 9);
+    this.b = (this.c + (this.c << 3)) | 0;
+    this.c = (this.c << 21) | (this.c >>> 11);
+    this.c = (this.c + sum) | 0;
     return sum >>> 0;
   }
 }

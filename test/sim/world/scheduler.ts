@@ -29,8 +29,8 @@ export class Domain {
   readonly children: Domain[] = [];
   /** Events that became due during a pause, in order. */
   backlog: SimEvent[] = [];
-  #paused = false;
-  #dead = false;
+  private currentPaused = false;
+  private currentDead = false;
 
   constructor(name: string, parent?: Domain) {
     this.name = name;
@@ -39,20 +39,20 @@ export class Domain {
   }
 
   get dead(): boolean {
-    return this.#dead || (this.parent?.dead ?? false);
+    return this.currentDead || (this.parent?.dead ?? false);
   }
 
   get paused(): boolean {
-    return this.#paused || (this.parent?.paused ?? false);
+    return this.currentPaused || (this.parent?.paused ?? false);
   }
 
   /** Only Scheduler.pause and Scheduler.resume may call this. */
   setPaused(paused: boolean): void {
-    this.#paused = paused;
+    this.currentPaused = paused;
   }
 
   kill(): void {
-    this.#dead = true;
+    this.currentDead = true;
     this.backlog = [];
   }
 }
@@ -66,22 +66,22 @@ export class Scheduler {
   count = 0;
   /** Errors that events threw. Each is a bug. */
   readonly crashes: { at: number; label: string; error: unknown }[] = [];
-  #order = 0;
-  #queue: SimEvent[] = [];
-  #hash = 0x811c9dc5;
-  #tail: { readonly at: number; readonly text: string }[] = [];
-  #tailAt = 0;
-  readonly #stamp = new DataView(new ArrayBuffer(8));
-  readonly #random: Random;
+  private order = 0;
+  private queue: SimEvent[] = [];
+  private currentHash = 0x811c9dc5;
+  private currentTail: { readonly at: number; readonly text: string }[] = [];
+  private tailAt = 0;
+  private readonly stamp = new DataView(new ArrayBuffer(8));
+  private readonly random: Random;
 
   constructor(random: Random) {
-    this.#random = random;
+    this.random = random;
   }
 
   after(delayMs: number, label: string, run: () => void, domain?: Domain, kind: EventKind = 'io'): SimEvent {
     const at = this.now + Math.max(0, delayMs);
-    const event = { at, order: this.#order++, kind, domain, label, run, cancelled: false };
-    this.#push(event);
+    const event = { at, order: this.order++, kind, domain, label, run, cancelled: false };
+    this.push(event);
     return event;
   }
 
@@ -95,20 +95,20 @@ export class Scheduler {
    */
   resume(domain: Domain): void {
     domain.setPaused(false);
-    this.#release(domain, this.#random.chance(0.5));
+    this.release(domain, this.random.chance(0.5));
   }
 
   /** Adds a line to the trace that is not an event. */
   note(text: string): void {
-    this.#trace(text);
+    this.trace(text);
   }
 
   get hash(): number {
-    return this.#hash >>> 0;
+    return this.currentHash >>> 0;
   }
 
   tail(): readonly string[] {
-    const lines = [...this.#tail.slice(this.#tailAt), ...this.#tail.slice(0, this.#tailAt)];
+    const lines = [...this.currentTail.slice(this.tailAt), ...this.currentTail.slice(0, this.tailAt)];
     return lines.map(({ at, text }) => `${at.toFixed(3)} ${text}`);
   }
 
@@ -121,7 +121,7 @@ export class Scheduler {
       const turn = (): void => {
         left--;
         if (over) return;
-        const done = this.#next(until, last);
+        const done = this.next(until, last);
         if (done === undefined) {
           if (left === 0) left = immediates(turn);
           return;
@@ -134,18 +134,18 @@ export class Scheduler {
   }
 
   /** Runs one event. undefined: there may be more. */
-  #next(until: number, last: number): boolean | undefined {
-    while (this.#queue.length > 0 && this.#queue[0].at <= until) {
+  private next(until: number, last: number): boolean | undefined {
+    while (this.queue.length > 0 && this.queue[0].at <= until) {
       if (this.count >= last) return false;
-      const event = this.#pop();
+      const event = this.pop();
       this.now = Math.max(this.now, event.at);
-      if (this.#step(event)) return undefined;
+      if (this.step(event)) return undefined;
     }
     this.now = Math.max(this.now, until);
     return true;
   }
 
-  #step(event: SimEvent): boolean {
+  private step(event: SimEvent): boolean {
     const { domain } = event;
     if (event.cancelled || domain?.dead) return false;
     if (domain?.paused) {
@@ -153,7 +153,7 @@ export class Scheduler {
       return false;
     }
     this.count++;
-    this.#trace(event.label);
+    this.trace(event.label);
     try {
       event.run();
     } catch (error) {
@@ -162,33 +162,33 @@ export class Scheduler {
     return true;
   }
 
-  #release(domain: Domain, timersFirst: boolean): void {
+  private release(domain: Domain, timersFirst: boolean): void {
     if (!domain.paused && domain.backlog.length > 0) {
       const backlog = domain.backlog;
       domain.backlog = [];
       if (timersFirst) backlog.sort((a, b) => Number(a.kind === 'io') - Number(b.kind === 'io'));
       for (const event of backlog) {
         event.at = this.now;
-        event.order = this.#order++;
-        this.#push(event);
+        event.order = this.order++;
+        this.push(event);
       }
     }
-    for (const child of domain.children) this.#release(child, timersFirst);
+    for (const child of domain.children) this.release(child, timersFirst);
   }
 
-  #trace(text: string): void {
-    this.#stamp.setFloat64(0, this.now);
-    let hash = this.#hash;
-    for (let i = 0; i < 8; i++) hash = Math.imul(hash ^ this.#stamp.getUint8(i), 0x01000193);
+  private trace(text: string): void {
+    this.stamp.setFloat64(0, this.now);
+    let hash = this.currentHash;
+    for (let i = 0; i < 8; i++) hash = Math.imul(hash ^ this.stamp.getUint8(i), 0x01000193);
     for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
-    this.#hash = hash;
-    this.#tail[this.#tailAt] = { at: this.now, text };
-    this.#tailAt = (this.#tailAt + 1) % TRACE_TAIL;
+    this.currentHash = hash;
+    this.currentTail[this.tailAt] = { at: this.now, text };
+    this.tailAt = (this.tailAt + 1) % TRACE_TAIL;
   }
 
   /** The queue is a heap by (at, order). */
-  #push(entry: SimEvent): void {
-    const queue = this.#queue;
+  private push(entry: SimEvent): void {
+    const queue = this.queue;
     let at = queue.length;
     queue.push(entry);
     while (at > 0) {
@@ -200,8 +200,8 @@ export class Scheduler {
     queue[at] = entry;
   }
 
-  #pop(): SimEvent {
-    const queue = this.#queue;
+  private pop(): SimEvent {
+    const queue = this.queue;
     const top = queue[0];
     const last = queue.pop()!;
     const { length } = queue;

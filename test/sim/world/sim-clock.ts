@@ -23,53 +23,53 @@ const WALL_ORIGIN_MS = 1_760_000_000_000;
 const LATE_MS = 2;
 
 export class SimClock {
-  readonly #scheduler: Scheduler;
-  readonly #random: Random;
-  #rate: number;
-  #running: number;
-  #trueAt: number;
-  #localAt: number;
-  #wallOffset = 0;
-  readonly #timers = new Set<SimTimer>();
+  private readonly scheduler: Scheduler;
+  private readonly random: Random;
+  private rate: number;
+  private running: number;
+  private trueAt: number;
+  private localAt: number;
+  private wallOffset = 0;
+  private readonly timers = new Set<SimTimer>();
 
   /** `rate`: ms of this clock per ms of true time, near 1. */
   constructor(scheduler: Scheduler, random: Random, rate: number) {
-    this.#scheduler = scheduler;
-    this.#random = random;
-    this.#rate = rate;
-    this.#running = rate;
-    this.#trueAt = scheduler.now;
-    this.#localAt = random.between(0, 1e7);
+    this.scheduler = scheduler;
+    this.random = random;
+    this.rate = rate;
+    this.running = rate;
+    this.trueAt = scheduler.now;
+    this.localAt = random.between(0, 1e7);
   }
 
   now(): number {
-    return this.#localAt + (this.#scheduler.now - this.#trueAt) * this.#running;
+    return this.localAt + (this.scheduler.now - this.trueAt) * this.running;
   }
 
   /** The true time at which this clock will show `local` if its rate does not change. */
   trueTimeOf(local: number): number {
-    if (this.#running === 0) return Infinity;
-    return this.#trueAt + (local - this.#localAt) / this.#running;
+    if (this.running === 0) return Infinity;
+    return this.trueAt + (local - this.localAt) / this.running;
   }
 
   wallMs(): number {
-    return WALL_ORIGIN_MS + this.#scheduler.now + this.#wallOffset;
+    return WALL_ORIGIN_MS + this.scheduler.now + this.wallOffset;
   }
 
   jumpWall(ms: number): void {
-    this.#wallOffset += ms;
+    this.wallOffset += ms;
   }
 
   stop(): void {
-    this.#turn(0, 0);
+    this.turn(0, 0);
   }
 
   go(): void {
-    this.#turn(this.#rate, 0);
+    this.turn(this.rate, 0);
   }
 
   jump(ms: number): void {
-    this.#turn(this.#running, ms);
+    this.turn(this.running, ms);
   }
 
   /** The clock for threads of `domain`: timers run in that domain. */
@@ -77,11 +77,11 @@ export class SimClock {
     return {
       now: () => this.now(),
       wallMs: () => this.wallMs(),
-      after: (delayMs, run) => this.#after(domain, delayMs, run),
+      after: (delayMs, run) => this.after(domain, delayMs, run),
     };
   }
 
-  #after(domain: Domain, delayMs: number, run: () => void): Timer {
+  private after(domain: Domain, delayMs: number, run: () => void): Timer {
     const timer: SimTimer = {
       due: this.now() + Math.max(0, delayMs),
       run,
@@ -89,35 +89,35 @@ export class SimClock {
       event: undefined,
       cancel: () => {
         if (timer.event !== undefined) timer.event.cancelled = true;
-        this.#timers.delete(timer);
+        this.timers.delete(timer);
       },
     };
-    this.#timers.add(timer);
-    this.#arm(timer);
+    this.timers.add(timer);
+    this.arm(timer);
     return timer;
   }
 
-  #arm(timer: SimTimer): void {
+  private arm(timer: SimTimer): void {
     if (timer.event !== undefined) timer.event.cancelled = true;
     timer.event = undefined;
     const at = this.trueTimeOf(timer.due);
     if (at === Infinity) return;
-    const wait = at - this.#scheduler.now + this.#random.next() * LATE_MS;
+    const wait = at - this.scheduler.now + this.random.next() * LATE_MS;
     const label = `${timer.domain.name} timer`;
-    timer.event = this.#scheduler.after(wait, label, () => this.#fire(timer), timer.domain, 'timer');
+    timer.event = this.scheduler.after(wait, label, () => this.fire(timer), timer.domain, 'timer');
   }
 
-  #fire(timer: SimTimer): void {
+  private fire(timer: SimTimer): void {
     // Timers of paused threads fire late, never early. The tolerance allows for rounding of floats.
-    if (this.now() < timer.due - 1e-6) return this.#arm(timer);
-    this.#timers.delete(timer);
+    if (this.now() < timer.due - 1e-6) return this.arm(timer);
+    this.timers.delete(timer);
     timer.run();
   }
 
-  #turn(rate: number, jumpMs: number): void {
-    this.#localAt = this.now() + jumpMs;
-    this.#trueAt = this.#scheduler.now;
-    this.#running = rate;
-    for (const timer of this.#timers) this.#arm(timer);
+  private turn(rate: number, jumpMs: number): void {
+    this.localAt = this.now() + jumpMs;
+    this.trueAt = this.scheduler.now;
+    this.running = rate;
+    for (const timer of this.timers) this.arm(timer);
   }
 }

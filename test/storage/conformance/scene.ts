@@ -114,10 +114,10 @@ export class Scene {
 export class Seen {
   readonly events: WatchEvent[] = [];
   readonly resets: Error[] = [];
-  readonly #scene: Scene;
+  private readonly scene: Scene;
 
   constructor(s: Scene) {
-    this.#scene = s;
+    this.scene = s;
   }
 
   readonly onEvents = (events: readonly WatchEvent[]) => void this.events.push(...events);
@@ -125,7 +125,7 @@ export class Seen {
 
   get lines(): string[] {
     return this.events.map((event) => {
-      const name = event.key.slice(this.#scene.folder.length);
+      const name = event.key.slice(this.scene.folder.length);
       return event.value === undefined ? `${name} gone` : `${name}=${string(event.value)}`;
     });
   }

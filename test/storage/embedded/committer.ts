@@ -31,7 +31,7 @@ for (;;) {
     buffer,
     entryAt: COMMIT_HEADROOM,
     entryEnd: buffer.length,
-    // Writes and deletes checkpoints, like a lane.
+    // Writes and deletes checkpoints, like a worker.
     changes:
       seq % 7 === 0
         ? [

@@ -41,7 +41,7 @@ async function reopen(): Promise<void> {
   store = openEmbeddedStore({ name: 's0', folder: join(folder, 's0') });
 }
 
-async function refusal(call: Promise<unknown>): Promise<ShardError> {
+async function rejection(call: Promise<unknown>): Promise<ShardError> {
   const error: unknown = await call.then(
     () => undefined,
     (reason: unknown) => reason,
@@ -79,7 +79,7 @@ describe('revisions', () => {
     const { revision } = await put('a');
     expect((await store.range('a', 'b', { limit: 1, revision })).entries).toHaveLength(1);
     await put('b');
-    expect((await refusal(store.range('a', 'b', { limit: 1, revision }))).message).toContain('no history');
+    expect((await rejection(store.range('a', 'b', { limit: 1, revision }))).message).toContain('no history');
   });
 });
 
@@ -112,9 +112,9 @@ describe('keys and values', () => {
 
   it('that cannot be stored are refused, with all of their transaction', async () => {
     for (const key of ['', 'k'.repeat(1_025)]) {
-      await refusal(put('good', key));
-      await refusal(store.get(key));
-      await refusal(store.commit({ ...commitOf('t', 1, 1), journalKey: key }));
+      await rejection(put('good', key));
+      await rejection(store.get(key));
+      await rejection(store.commit({ ...commitOf('t', 1, 1), journalKey: key }));
     }
     expect(await keys()).toEqual([]);
     await put('k'.repeat(1_024));
@@ -198,7 +198,7 @@ describe('a thread that could not write in time', () => {
     const late = put('late');
     // The thread is blocked: the transaction has not run when the deadline comes.
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, LIMITS.commitTimeoutMs + 100);
-    expect((await refusal(late)).message).toContain(`more than ${LIMITS.commitTimeoutMs} ms`);
+    expect((await rejection(late)).message).toContain(`more than ${LIMITS.commitTimeoutMs} ms`);
     await put('after');
     expect(await keys()).toEqual(['after']);
     expect((await store.status()).revision).toBe(1);
@@ -230,7 +230,7 @@ describe('what is in the folder', () => {
     expect(existsSync(join(path, 'data.mdb'))).toBe(true);
     await one.close();
     await one.close();
-    await refusal(one.get('a'));
+    await rejection(one.get('a'));
     await two.txn({ compares: [], changes: [{ put: 'a', value: text('a') }] });
     await two.close();
     expect(() => openEmbeddedStore({ name: 'x', folder: join(path, 'data.mdb') })).toThrow();

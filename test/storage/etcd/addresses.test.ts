@@ -9,7 +9,7 @@ import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
 import { outageOf } from '../../../src/storage/outage.ts';
 import { failureOf } from '../conformance/scene.ts';
 import { setLimits } from '../../worker/rig.ts';
-import { answer, answerWith, listen, startMember } from './fake-member.ts';
+import { respond, respondWith, listen, startMember } from './fake-member.ts';
 
 /** @param result the addresses, the code of an error, or undefined for no response */
 function resolveTo(result: readonly string[] | string | undefined) {
@@ -89,8 +89,8 @@ describe.skipIf(process.platform !== 'linux')('one name for several members', ()
       (stream, headers) => {
         authorities.set(headers[':path'], headers[':authority']);
         // A WatchResponse { created=3 }.
-        if (String(headers[':path']).endsWith('/Watch')) answerWith(stream, Buffer.from([0x18, 1]));
-        else answerWith(stream, Buffer.alloc(0));
+        if (String(headers[':path']).endsWith('/Watch')) respondWith(stream, Buffer.from([0x18, 1]));
+        else respondWith(stream, Buffer.alloc(0));
       },
       {},
       { port, host: '127.0.0.2' },
@@ -104,9 +104,9 @@ describe.skipIf(process.platform !== 'linux')('one name for several members', ()
 
   it('passes by a member without a leader', async () => {
     const { port, store } = await open();
-    const cutOff = vi.fn(answer);
+    const cutOff = vi.fn(respond);
     await startMember(cutOff, { hasLeader: false }, { port });
-    await startMember((stream) => answerWith(stream, Buffer.alloc(0)), {}, { port, host: '127.0.0.2' });
+    await startMember((stream) => respondWith(stream, Buffer.alloc(0)), {}, { port, host: '127.0.0.2' });
     expect(await store.confirm('a')).toBe(0);
     expect(cutOff).not.toHaveBeenCalled();
   });

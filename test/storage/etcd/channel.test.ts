@@ -15,7 +15,7 @@ import { grpcPieces } from '../../../src/storage/etcd/grpc/messages.ts';
 import type { OpenTransport } from '../../../src/storage/etcd/grpc/transport.ts';
 import { setLimits } from '../../worker/rig.ts';
 import { failureOf } from '../conformance/scene.ts';
-import { answer, ANSWER, answerWith, listen, startMember } from './fake-member.ts';
+import { respond, RESPONSE, respondWith, listen, startMember } from './fake-member.ts';
 
 /** The two that exist. Whatever a member does, both must say the same about a call. */
 const TRANSPORTS = [
@@ -78,7 +78,7 @@ describe.each(TRANSPORTS)('a call over %s', (_, open) => {
   }, 20_000);
 
   it('leaves at once when it is connected', async () => {
-    const port = await startMember((stream) => answer(stream));
+    const port = await startMember((stream) => respond(stream));
     const sent: string[] = [];
     openTransport = (...parts) => {
       const transport = open(...parts);
@@ -97,18 +97,18 @@ describe.each(TRANSPORTS)('a call over %s', (_, open) => {
     await channel.call('/x/first', [message(10)]);
     const call = channel.call('/x/second', [message(10)]);
     expect(sent.at(-1)).toBe('/x/second');
-    expect(await call).toEqual(ANSWER);
+    expect(await call).toEqual(RESPONSE);
   });
 
   it('gets an answer that is larger than the window of its stream', async () => {
-    const answerBytes = Buffer.alloc(20 * 1024 * 1024, 7);
+    const responseBytes = Buffer.alloc(20 * 1024 * 1024, 7);
     const port = await startMember((stream) => {
       stream.resume();
       stream.respond({ ':status': 200 });
-      stream.end(Buffer.concat(grpcPieces(answerBytes)));
+      stream.end(Buffer.concat(grpcPieces(responseBytes)));
     });
     const received = await channelTo([port], 5_000).call('/x/y', [message(10)]);
-    expect(Buffer.compare(received, answerBytes)).toBe(0);
+    expect(Buffer.compare(received, responseBytes)).toBe(0);
   });
 
   it('whose stream is refused has no effect; one that is reset may have', async () => {
@@ -126,11 +126,11 @@ describe.each(TRANSPORTS)('a call over %s', (_, open) => {
     const port = await startMember((stream) => {
       if (!seen.has(stream.session)) sessions = seen.add(stream.session).size;
       stream.session?.goaway(constants.NGHTTP2_NO_ERROR);
-      setTimeout(() => answer(stream), 50);
+      setTimeout(() => respond(stream), 50);
     });
     const channel = channelTo([port], 1_000);
     for (let i = 1; i <= 3; i++) {
-      expect(await channel.call('/x/y', [message(10)])).toEqual(ANSWER);
+      expect(await channel.call('/x/y', [message(10)])).toEqual(RESPONSE);
       expect(sessions).toBe(i);
     }
   });
@@ -144,22 +144,22 @@ describe.each(TRANSPORTS)('a call over %s', (_, open) => {
   });
 
   it('outlasts a thread that is busy beyond the deadline while the answer arrives', async () => {
-    const port = await startMember((stream) => setTimeout(() => answer(stream), 20));
+    const port = await startMember((stream) => setTimeout(() => respond(stream), 20));
     const channel = channelTo([port], 500);
     const call = channel.call('/x/y', [message(10)]);
     // Server and client share this thread, so let the request arrive and the answer leave first.
     await channel.call('/x/y', [message(10)]);
-    expect(await call).toEqual(ANSWER);
+    expect(await call).toEqual(RESPONSE);
     const late = channel.call('/x/y', [message(10)]);
     for (const until = performance.now() + 450; performance.now() < until;);
-    expect(await late).toEqual(ANSWER);
+    expect(await late).toEqual(RESPONSE);
   });
 
   it('passes by a member that accepts connections and never speaks', async () => {
     const silent = createServer((socket) => void onTestFinished(() => void socket.destroy()));
-    const ports = [await listen(silent), await startMember(answer)];
+    const ports = [await listen(silent), await startMember(respond)];
     const channel = channelTo(ports, 1_000);
-    expect(await channel.call('/x/y', [message(10)])).toEqual(ANSWER);
+    expect(await channel.call('/x/y', [message(10)])).toEqual(RESPONSE);
   });
 
   it('ends refused and in time when nobody is there, and is not tried in a tight loop', async () => {
@@ -208,7 +208,7 @@ describe.each(TRANSPORTS)('a member behind %s', (_, open) => {
     const start = (name: string, state: object) =>
       startMember((stream) => {
         asked.push(name);
-        answer(stream);
+        respond(stream);
       }, state);
     const learner = await start('learner', { isLearner: true });
     const leaderless = await start('leaderless', { hasLeader: false });
@@ -229,7 +229,7 @@ describe.each(TRANSPORTS)('a member behind %s', (_, open) => {
       startMember((stream) => {
         asked = name;
         if (state.isLearner && name === 'near') stream.session?.destroy();
-        else answer(stream);
+        else respond(stream);
       }, its);
     const ports = [await start('near', state), await start('far'), await start('farther')];
     const channel = channelTo(ports, 1_000, undefined, 1);
@@ -245,11 +245,11 @@ describe.each(TRANSPORTS)('a member behind %s', (_, open) => {
     expect(asked).toBe('near');
   });
 
-  it('whose leader changed may have lost a write, which ends long before its time-out', async () => {
+  it('whose leader changed may have lost a write, which ends long before its timeout', async () => {
     const state = { term: 1 };
     let isLost = true;
     const port = await startMember((stream) => {
-      if (!isLost) return answer(stream);
+      if (!isLost) return respond(stream);
       isLost = false;
       stream.resume();
       setTimeout(() => state.term++, 500);
@@ -261,9 +261,9 @@ describe.each(TRANSPORTS)('a member behind %s', (_, open) => {
     expect(performance.now() - from).toBeGreaterThan(450);
     expect(failure.message).toContain('leader changed before it answered');
     // The member itself is fine, and a call that may be repeated is sent to it again.
-    expect(await ask(channel)).toEqual(ANSWER);
+    expect(await ask(channel)).toEqual(RESPONSE);
     isLost = true;
-    expect(await channel.ask('repeatable', '/any', ANSWER, (answer) => answer)).toEqual(ANSWER);
+    expect(await channel.ask('repeatable', '/any', RESPONSE, (response) => response)).toEqual(RESPONSE);
     expect(isLost).toBe(false);
     expect(channel.member).toBe(0);
   });
@@ -275,12 +275,12 @@ describe.each(TRANSPORTS)('a member behind %s', (_, open) => {
       stream.respond({ 'grpc-status': '2', 'grpc-message': 'raft proposal dropped' });
       stream.end();
     };
-    const channel = channelTo([await startMember(drop, state), await startMember(answer)], 1_000);
+    const channel = channelTo([await startMember(drop, state), await startMember(respond)], 1_000);
     for (let i = 0; i < 3; i++) expect(await failureOf(ask(channel))).toMatchObject({ outcome: 'refused' });
     expect(channel.member).toBe(0);
     state.hasLeader = false;
     await failureOf(ask(channel));
-    await expect.poll(() => ask(channel).catch(() => undefined)).toEqual(ANSWER);
+    await expect.poll(() => ask(channel).catch(() => undefined)).toEqual(RESPONSE);
   });
 
   it('of another cluster than before is not used', async () => {
@@ -302,7 +302,7 @@ describe.each(TRANSPORTS)('a member behind %s', (_, open) => {
       stream.respond({ 'grpc-status': '14', 'grpc-message': 'etcdserver: rpc not supported for learner' });
       stream.end();
     });
-    expect(await ask(channelTo([learner, await startMember(answer)], 1_000))).toEqual(ANSWER);
+    expect(await ask(channelTo([learner, await startMember(respond)], 1_000))).toEqual(RESPONSE);
   });
 
   it('is sent one ping for all calls that wait', async () => {
@@ -330,13 +330,13 @@ describe.each(TRANSPORTS)('a member behind %s', (_, open) => {
     writeFileSync(passwordFile, 'open sesame');
     let logins = 0;
     const port = await startMember((stream, headers) => {
-      if (!String(headers[':path']).endsWith('/Authenticate')) answer(stream);
-      else if (++logins === 1) setTimeout(() => answerWith(stream, TOKEN), 1_000);
+      if (!String(headers[':path']).endsWith('/Authenticate')) respond(stream);
+      else if (++logins === 1) setTimeout(() => respondWith(stream, TOKEN), 1_000);
     });
     const channel = channelTo([port], 300, { username: 'holdfast', passwordFile });
     const early = await Promise.all([1, 2, 3].map(() => failureOf(ask(channel))));
     expect(early.map(({ outcome }) => outcome)).toEqual(['refused', 'refused', 'refused']);
-    await expect.poll(() => ask(channel).catch(() => undefined), { timeout: 5_000 }).toEqual(ANSWER);
+    await expect.poll(() => ask(channel).catch(() => undefined), { timeout: 5_000 }).toEqual(RESPONSE);
     expect(logins).toBe(1);
   });
 });

@@ -22,7 +22,7 @@ export interface MemberState {
 }
 
 /** Encodes a message with one number. */
-export const ANSWER = Buffer.from([0x10, 1]);
+export const RESPONSE = Buffer.from([0x10, 1]);
 
 /** Where to listen. By default on a free port of 127.0.0.1. */
 export interface Location {
@@ -55,16 +55,16 @@ export function startMember(
     stream.on('error', () => undefined);
     if (!String(headers[':path']).endsWith('/Status')) onStream(stream, headers);
     else if (state.deniesStatus) rejectWith(stream, 7, 'etcdserver: permission denied');
-    else answerWith(stream, encodeState(state));
+    else respondWith(stream, encodeState(state));
   });
   return listen(server as unknown as Server, location);
 }
 
-export function answer(stream: ServerHttp2Stream): void {
-  answerWith(stream, ANSWER);
+export function respond(stream: ServerHttp2Stream): void {
+  respondWith(stream, RESPONSE);
 }
 
-export function answerWith(stream: ServerHttp2Stream, message: Buffer): void {
+export function respondWith(stream: ServerHttp2Stream, message: Buffer): void {
   stream.resume();
   stream.respond({ ':status': 200, 'content-type': 'application/grpc' }, { waitForTrailers: true });
   stream.on('wantTrailers', () => stream.sendTrailers({ 'grpc-status': '0' }));

@@ -70,7 +70,7 @@ class Chain {
     return done.succeeded;
   }
 
-  /** Repeats until a commit succeeds. It resolves unknown outcomes like a lane. */
+  /** Repeats until a commit succeeds. It resolves unknown outcomes like a worker. */
   async recover(): Promise<void> {
     const until = performance.now() + PATIENCE_MS;
     for (;;) {
@@ -292,12 +292,12 @@ describe.skipIf(etcdMissing)('a learner among the endpoints', TOGETHER, () => {
 
 /** A TCP proxy for a member. It can hold data back and close connections. */
 class Relay {
-  readonly #server: Server;
-  readonly #pairs = new Set<readonly [Socket, Socket]>();
-  holdAnswers = false;
+  private readonly server: Server;
+  private readonly pairs = new Set<readonly [Socket, Socket]>();
+  holdResponses = false;
 
   private constructor(server: Server) {
-    this.#server = server;
+    this.server = server;
   }
 
   static async to(url: string): Promise<Relay> {
@@ -307,13 +307,13 @@ class Relay {
     server.on('connection', (client) => {
       const member = connect(Number(port), hostname);
       const pair = [client, member] as const;
-      relay.#pairs.add(pair);
+      relay.pairs.add(pair);
       client.on('data', (bytes) => member.write(bytes));
-      member.on('data', (bytes) => void (relay.holdAnswers || client.write(bytes)));
+      member.on('data', (bytes) => void (relay.holdResponses || client.write(bytes)));
       for (const socket of pair) {
         socket.on('error', () => undefined);
         socket.on('close', () => {
-          relay.#pairs.delete(pair);
+          relay.pairs.delete(pair);
           for (const one of pair) one.destroy();
         });
       }
@@ -323,16 +323,16 @@ class Relay {
   }
 
   get url(): string {
-    const address = this.#server.address();
+    const address = this.server.address();
     return `http://127.0.0.1:${typeof address === 'object' && address !== null ? address.port : 0}`;
   }
 
   cut(): void {
-    for (const pair of this.#pairs) for (const socket of pair) socket.destroy();
+    for (const pair of this.pairs) for (const socket of pair) socket.destroy();
   }
 
   close(): void {
-    this.#server.close();
+    this.server.close();
     this.cut();
   }
 }
@@ -357,13 +357,13 @@ describe.skipIf(etcdMissing)('a connection', () => {
     const c = await new Chain(store).begin();
     await c.commit();
     const before = c.revision;
-    relay.holdAnswers = true;
+    relay.holdResponses = true;
     const failed = failureOf(c.commit());
     const direct = openEtcdStore(shardOn(cluster));
     await expect.poll(() => direct.confirm(c.termKey), { timeout: PATIENCE_MS }).toBeGreaterThan(before);
     await direct.close();
     relay.cut();
-    relay.holdAnswers = false;
+    relay.holdResponses = false;
     expect((await timed(COMMIT_MS, failed)).outcome).toBe('unknown');
     const now = await store.confirm(c.termKey);
     expect(now).toBeGreaterThan(before);

@@ -153,8 +153,8 @@ describe('answers', () => {
         const responses = Array.from({ length: puts }, () => ({
           response_put: { header: { revision: head.revision } },
         }));
-        const answer = decodeCommit(TXN.responseSerialize({ header: head, succeeded, responses }));
-        expect(answer).toEqual({ succeeded, revision: Number(head.revision) });
+        const response = decodeCommit(TXN.responseSerialize({ header: head, succeeded, responses }));
+        expect(response).toEqual({ succeeded, revision: Number(head.revision) });
       }),
     );
   });
@@ -163,8 +163,13 @@ describe('answers', () => {
     fc.assert(
       fc.property(header, fc.option(revision), (head, mod) => {
         const kvs = mod === null ? [] : [kvOf('k', mod)];
-        const answer = RANGE.responseSerialize({ header: head, kvs, more: false, count: String(kvs.length) });
-        expect(decodeConfirm(answer)).toBe(mod ?? 0);
+        const response = RANGE.responseSerialize({
+          header: head,
+          kvs,
+          more: false,
+          count: String(kvs.length),
+        });
+        expect(decodeConfirm(response)).toBe(mod ?? 0);
       }),
     );
   });
@@ -177,8 +182,8 @@ describe('answers', () => {
           ...kvOf(name, modRevision),
           value: Buffer.from(value),
         }));
-        const answer = RANGE.responseSerialize({ header: head, kvs, more, count: '1000' });
-        const page = decodePage(answer);
+        const response = RANGE.responseSerialize({ header: head, kvs, more, count: '1000' });
+        const page = decodePage(response);
         expect([page.revision, page.more]).toEqual([Number(head.revision), more]);
         expect(page.entries.map((one) => ({ ...one, value: Uint8Array.from(one.value) }))).toEqual(entries);
       }),

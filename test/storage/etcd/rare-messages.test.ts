@@ -6,7 +6,7 @@ import { clusterOf, decodeMember, grpcPieces } from '../../../src/storage/etcd/g
 import {
   decodeLeaseGrant,
   decodeTxn,
-  decodeWatchAnswer,
+  decodeWatchResponse,
   encodeCompaction,
   encodeLeaseGrant,
   encodeLeaseRevoke,
@@ -141,11 +141,11 @@ describe('answers', () => {
         const responses = entries.map((one) => ({
           response_range: { header, kvs: [kvOf(one)], count: '1' },
         }));
-        const answer = method('KV', 'Txn').responseSerialize({ header, succeeded: false, responses });
-        const { found, ...rest } = decodeTxn(answer);
+        const response = method('KV', 'Txn').responseSerialize({ header, succeeded: false, responses });
+        const { found, ...rest } = decodeTxn(response);
         expect(rest).toEqual({ succeeded: false, revision: at });
         expect(plain(found)).toEqual(entries);
-        expect(clusterOf(answer)).toBe(cluster.toString(16));
+        expect(clusterOf(response)).toBe(cluster.toString(16));
       }),
     );
   });
@@ -154,7 +154,7 @@ describe('answers', () => {
     const events = fc.array(fc.tuple(keyValue, fc.boolean()), { maxLength: 5 });
     fc.assert(
       fc.property(events, fc.boolean(), fc.boolean(), revision, key, (all, created, canceled, at, reason) => {
-        const answer = method('Watch', 'Watch').responseSerialize({
+        const response = method('Watch', 'Watch').responseSerialize({
           created,
           canceled,
           compact_revision: String(at),
@@ -164,7 +164,7 @@ describe('answers', () => {
             kv: kvOf(entry),
           })),
         });
-        const { events: decoded, ...rest } = decodeWatchAnswer(answer);
+        const { events: decoded, ...rest } = decodeWatchResponse(response);
         expect(rest).toEqual({ created, canceled, compactRevision: at, cancelReason: reason });
         expect(plain(decoded)).toEqual(
           all.map(([entry, isDeletion]) => ({ ...entry, value: isDeletion ? undefined : entry.value })),
@@ -188,7 +188,7 @@ describe('answers', () => {
   it('that are not messages end in a WireError, never in anything else', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), (any) => {
-        for (const decode of [decodeTxn, decodeWatchAnswer, decodeLeaseGrant, decodeMember, clusterOf]) {
+        for (const decode of [decodeTxn, decodeWatchResponse, decodeLeaseGrant, decodeMember, clusterOf]) {
           try {
             decode(any);
           } catch (error) {

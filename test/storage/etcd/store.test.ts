@@ -8,7 +8,7 @@ import { Method } from '../../../src/storage/etcd/grpc/methods.ts';
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
 import { COMMIT_HEADROOM, CommitTooLarge } from '../../../src/storage/store.ts';
 import { failureOf } from '../conformance/scene.ts';
-import { answerWith, type MemberState, rejectWith, startMember } from './fake-member.ts';
+import { respondWith, type MemberState, rejectWith, startMember } from './fake-member.ts';
 
 const PATIENT = { timeout: 20_000 };
 
@@ -44,7 +44,7 @@ describe('members that deny their status', () => {
       if (state.hasLeader === false && headers['hasleader'] === 'true')
         return rejectWith(stream, 14, 'etcdserver: no leader');
       if (headers[':path'] === Method.txn) onCommit();
-      answerWith(stream, Buffer.from([0x0a, 4, 0x08, state.cluster ?? 1, 0x18, 9]));
+      respondWith(stream, Buffer.from([0x0a, 4, 0x08, state.cluster ?? 1, 0x18, 9]));
     };
     return startMember(respond, { deniesStatus: true });
   }

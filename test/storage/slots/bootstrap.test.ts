@@ -19,7 +19,7 @@ import { encodePlan } from '../../../src/storage/slots/shards-plan.ts';
 
 const randomHex = (bytes: number): string => randomBytes(bytes).toString('hex');
 
-function wishFor(...names: string[]): ShardsFile {
+function targetFor(...names: string[]): ShardsFile {
   return {
     slots: 4096,
     shards: names.map((name) => ({ name, engine: 'embedded', endpoints: [], weight: 1 })),
@@ -58,14 +58,14 @@ describe('openCluster', () => {
   });
 
   it('gives every slot one home, once', async () => {
-    const cluster = await openCluster([a, b], wishFor('a', 'b'), randomHex);
+    const cluster = await openCluster([a, b], targetFor('a', 'b'), randomHex);
     const inA = await slotsIn(a);
     const inB = await slotsIn(b);
     expect(inA.size + inB.size).toBe(4096);
     for (const slot of inA) expect(inB.has(slot)).toBe(false);
     expect(inA.size / 4096).toBeGreaterThan(0.4);
     expect(inA.size / 4096).toBeLessThan(0.6);
-    const again = await openCluster([b, a], wishFor('b', 'a'), randomHex);
+    const again = await openCluster([b, a], targetFor('b', 'a'), randomHex);
     expect(again.id).toBe(cluster.id);
     expect(await slotsIn(a)).toEqual(inA);
   });
@@ -73,15 +73,15 @@ describe('openCluster', () => {
   it('gives two processes that are born at once the same cluster', async () => {
     const other = [open('a', 'a'), open('b', 'b')];
     const [one, two] = await Promise.all([
-      openCluster([a, b], wishFor('a', 'b'), randomHex),
-      openCluster(other, wishFor('a', 'b'), randomHex),
+      openCluster([a, b], targetFor('a', 'b'), randomHex),
+      openCluster(other, targetFor('a', 'b'), randomHex),
     ]);
     expect(one.id).toBe(two.id);
     expect((await slotsIn(a)).size + (await slotsIn(b)).size).toBe(4096);
   });
 
   it('finishes a birth that was interrupted, by the plan of the one who began it', async () => {
-    const cluster = await openCluster([a, b], wishFor('a', 'b'), randomHex);
+    const cluster = await openCluster([a, b], targetFor('a', 'b'), randomHex);
     const inA = await slotsIn(a);
     const missing = [...inA].slice(0, 300);
     for (const store of [a, b]) {
@@ -94,7 +94,7 @@ describe('openCluster', () => {
     for (const slot of missing) await a.txn({ compares: [], changes: [{ delete: slotKey(slot) }] });
     const heavier: ShardsFile = {
       slots: 4096,
-      shards: wishFor('a', 'b').shards.map((shard) => ({ ...shard, weight: shard.name === 'a' ? 9 : 1 })),
+      shards: targetFor('a', 'b').shards.map((shard) => ({ ...shard, weight: shard.name === 'a' ? 9 : 1 })),
     };
     const again = await openCluster([a, b], heavier, randomHex);
     expect(again.id).toBe(cluster.id);
@@ -102,34 +102,36 @@ describe('openCluster', () => {
   });
 
   it('refuses a shard that has lost its data', async () => {
-    await openCluster([a, b], wishFor('a', 'b'), randomHex);
+    await openCluster([a, b], targetFor('a', 'b'), randomHex);
     const empty = open('b', 'empty');
-    await expect(openCluster([a, empty], wishFor('a', 'b'), randomHex)).rejects.toThrow(ClusterMismatch);
+    await expect(openCluster([a, empty], targetFor('a', 'b'), randomHex)).rejects.toThrow(ClusterMismatch);
     expect((await slotsIn(empty)).size).toBe(0);
   });
 
   it('rejects an empty shard that an operator had added, and leaves it empty', async () => {
-    await openCluster([a], wishFor('a'), randomHex);
-    const { shards } = wishFor('a', 'b');
+    await openCluster([a], targetFor('a'), randomHex);
+    const { shards } = targetFor('a', 'b');
     const plan = { version: 1, shards, movesPerSecond: 1, paused: false, before: {}, at: '', by: '' };
     await a.txn({ compares: [], changes: [{ put: PLAN_KEY, value: encodePlan(plan) }] });
-    await expect(openCluster([a, b], wishFor('a', 'b'), randomHex)).rejects.toThrow(/shard b .* is empty/);
+    await expect(openCluster([a, b], targetFor('a', 'b'), randomHex)).rejects.toThrow(/shard b .* is empty/);
     expect(await b.get(CLUSTER_KEY)).toBeUndefined();
   });
 
   it('does not take an empty shard for a new one while another shard is down', async () => {
-    await openCluster([a, b], wishFor('a', 'b'), randomHex);
+    await openCluster([a, b], targetFor('a', 'b'), randomHex);
     await b.close();
     const c = open('c');
-    await openCluster([a, b, c], wishFor('a', 'b', 'c'), randomHex);
+    await openCluster([a, b, c], targetFor('a', 'b', 'c'), randomHex);
     expect(await c.get(CLUSTER_KEY)).toBeUndefined();
   });
 
   it('does not finish an interrupted bootstrap without one of its shards', async () => {
-    const cluster = await openCluster([a, b], wishFor('a', 'b'), randomHex);
+    const cluster = await openCluster([a, b], targetFor('a', 'b'), randomHex);
     const unfinished = encodeRecord({ ...cluster, born: false });
     await a.txn({ compares: [], changes: [{ put: CLUSTER_KEY, value: unfinished }] });
-    await expect(openCluster([a], wishFor('a'), randomHex)).rejects.toThrow('the shards file lacks shard b');
+    await expect(openCluster([a], targetFor('a'), randomHex)).rejects.toThrow(
+      'the shards file lacks shard b',
+    );
   });
 
   /** Behaves like an etcd: reports the id of its cluster and grants leases. */
@@ -149,30 +151,30 @@ describe('openCluster', () => {
 
   it('refuses two shards that are the same etcd before it writes anything', async () => {
     const [one, two] = [asEtcd(a, 'cdf8'), asEtcd(open('b', 'a'), 'cdf8')];
-    const opening = openCluster([one, two], wishFor('a', 'b'), randomHex);
+    const opening = openCluster([one, two], targetFor('a', 'b'), randomHex);
     await expect(opening).rejects.toThrow(/shards a and b are the same etcd cluster/);
     await expect(opening).rejects.toBeInstanceOf(ClusterMismatch);
     expect(await a.get(CLUSTER_KEY)).toBeUndefined();
   });
 
   it('takes two etcds that only have the same id, as those with default settings do', async () => {
-    await openCluster([asEtcd(a, 'cdf8'), asEtcd(b, 'cdf8')], wishFor('a', 'b'), randomHex);
+    await openCluster([asEtcd(a, 'cdf8'), asEtcd(b, 'cdf8')], targetFor('a', 'b'), randomHex);
     expect((await slotsIn(a)).size + (await slotsIn(b)).size).toBe(4096);
   });
 
   it('refuses shards of two clusters, and shards in the wrong place', async () => {
-    await openCluster([a], wishFor('a'), randomHex);
-    await openCluster([b], wishFor('b'), randomHex);
-    await expect(openCluster([a, b], wishFor('a', 'b'), randomHex)).rejects.toThrow(/different clusters/);
+    await openCluster([a], targetFor('a'), randomHex);
+    await openCluster([b], targetFor('b'), randomHex);
+    await expect(openCluster([a, b], targetFor('a', 'b'), randomHex)).rejects.toThrow(/different clusters/);
     const disguised = open('c', 'a');
-    await expect(openCluster([disguised], wishFor('c'), randomHex)).rejects.toThrow(
+    await expect(openCluster([disguised], targetFor('c'), randomHex)).rejects.toThrow(
       /hold the data of shard a/,
     );
   });
 
   it('gives a shard that is added later a record and no slots', async () => {
-    const cluster = await openCluster([a], wishFor('a'), randomHex);
-    const again = await openCluster([a, b], wishFor('a', 'b'), randomHex);
+    const cluster = await openCluster([a], targetFor('a'), randomHex);
+    const again = await openCluster([a, b], targetFor('a', 'b'), randomHex);
     expect(again.id).toBe(cluster.id);
     expect((await slotsIn(b)).size).toBe(0);
     expect(decodeClusterRecord((await b.get(CLUSTER_KEY))!.value)).toMatchObject({
@@ -184,18 +186,20 @@ describe('openCluster', () => {
 
   it('is born only when every shard answers, and starts later when one does', async () => {
     await b.close();
-    const opening = openCluster([a, b], wishFor('a', 'b'), randomHex);
+    const opening = openCluster([a, b], targetFor('a', 'b'), randomHex);
     await expect(opening).rejects.toThrow(ClusterUnreachable);
     await expect(opening).rejects.toMatchObject({ failures: new Map([['b', expect.any(ShardError)]]) });
     expect(await a.get(CLUSTER_KEY)).toBeUndefined();
     const back = open('b');
-    const cluster = await openCluster([a, back], wishFor('a', 'b'), randomHex);
+    const cluster = await openCluster([a, back], targetFor('a', 'b'), randomHex);
     await back.close();
-    expect((await openCluster([a, back], wishFor('a', 'b'), randomHex)).id).toBe(cluster.id);
+    expect((await openCluster([a, back], targetFor('a', 'b'), randomHex)).id).toBe(cluster.id);
   });
 
   it('refuses another number of slots', async () => {
-    await openCluster([a], wishFor('a'), randomHex);
-    await expect(openCluster([a], { ...wishFor('a'), slots: 1024 }, randomHex)).rejects.toThrow(/4096 slots/);
+    await openCluster([a], targetFor('a'), randomHex);
+    await expect(openCluster([a], { ...targetFor('a'), slots: 1024 }, randomHex)).rejects.toThrow(
+      /4096 slots/,
+    );
   });
 });

@@ -6,7 +6,7 @@ import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 
 import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
 import { eachEntry, type ShardStore } from '../../../src/storage/store.ts';
 import {
-  answeredSoon,
+  respondsSoon,
   ClusterMismatch,
   ClusterUnreachable,
   openCluster,
@@ -105,12 +105,12 @@ describe('the birth of places', () => {
     onTestFinished(() => void vi.useRealTimers());
     const from = performance.now();
     for (let i = 0; i < 5; i++) {
-      const rejected = expect(answeredSoon(silent, never)).rejects.toThrow('no answer within');
+      const rejected = expect(respondsSoon(silent, never)).rejects.toThrow('no answer within');
       await Promise.all([rejected, vi.runAllTimersAsync()]);
     }
     expect(performance.now() - from).toBeGreaterThan(550);
     expect(performance.now() - from).toBeLessThan(1_600);
-    expect(await answeredSoon(silent, Promise.resolve('back'))).toBe('back');
+    expect(await respondsSoon(silent, Promise.resolve('back'))).toBe('back');
   });
 
   it('appends places, and refuses to remove or reorder them', async () => {
@@ -118,8 +118,8 @@ describe('the birth of places', () => {
     await openPlaces([global, eu], fileOf('global', 'eu'), 'eu', randomHex);
     const { places } = await openPlaces([global, eu, us], fileOf('global', 'eu', 'us'), 'eu', randomHex);
     expect(places!.map(({ name }) => name)).toEqual(['global', 'eu', 'us']);
-    const refused = [fileOf('global', 'eu'), fileOf('global', 'us', 'eu'), fileOf('eu', 'global', 'us')];
-    for (const file of refused) {
+    const rejected = [fileOf('global', 'eu'), fileOf('global', 'us', 'eu'), fileOf('eu', 'global', 'us')];
+    for (const file of rejected) {
       const stores = [global, eu, us].filter(({ name }) => file.shards.some((shard) => shard.name === name));
       await expect(openPlaces(stores, file, 'eu', randomHex)).rejects.toThrow(
         /was removed or has moved in the shards file: the cluster has global, eu, us, in this order/,

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { candidates, Placement, servingElsewhere } from '../../../src/storage/slots/placement.ts';
 import type { TermRecord, TermState } from '../../../src/storage/slots/records.ts';
-import { heirOf, ownerOf } from '../../../src/storage/slots/rendezvous.ts';
+import { successorOf, ownerOf } from '../../../src/storage/slots/rendezvous.ts';
 
 const SLOTS = 512;
 const A = 'a'.repeat(16);
@@ -25,11 +25,11 @@ describe('a placement', () => {
   it('is that of the terms it was told last', () => {
     const placement = new Placement();
     expect(placement.ownerOf(3)).toBeUndefined();
-    expect(placement.heirOf(C)).toBeUndefined();
+    expect(placement.successorOf(C)).toBeUndefined();
     for (const terms of [[A], [A, B], [B], [C, B, A]]) {
       placement.update(terms, 1);
       expect(ownersOf(placement)).toEqual(Array.from({ length: SLOTS }, (_, slot) => ownerOf(slot, terms)));
-      expect(placement.heirOf('d'.repeat(16))).toBe(heirOf('d'.repeat(16), terms));
+      expect(placement.successorOf('d'.repeat(16))).toBe(successorOf('d'.repeat(16), terms));
     }
     placement.update([], 1);
     expect(ownersOf(placement)).toEqual(Array(SLOTS).fill(undefined));
@@ -82,7 +82,7 @@ describe('slots may be given', () => {
     expect(candidates(new Map())).toEqual([]);
   });
 
-  it('by a process that should not own any to other processes only, not to its own other lanes', () => {
+  it('by a process that should not own any to other processes only, not to its own other workers', () => {
     const terms = living({ [A]: ['p', 'serving'], [B]: ['p', 'serving'], [C]: ['q', 'serving'] });
     expect(candidates(terms)).toEqual([A, B, C]);
     expect(servingElsewhere(terms, 'p')).toEqual([C]);

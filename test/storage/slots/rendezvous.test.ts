@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
-  heirOf,
+  successorOf,
   naturalLog,
   ownerOf,
   shardOf,
@@ -208,41 +208,42 @@ describe('heirOf', () => {
   const dead = Array.from({ length: 4_000 }, (_, i) => i.toString(16).padStart(16, '0'));
 
   it('spreads the dead evenly over the living', () => {
-    const found = counts(dead.map((term) => heirOf(term, living)!));
+    const found = counts(dead.map((term) => successorOf(term, living)!));
     for (const term of living) expectEven(found.get(term) ?? 0, dead.length, living.length);
   });
 
-  it('changes only for those whose heir left, or that a newcomer wins', () => {
+  it('changes only for those whose successor left, or that a newcomer wins', () => {
     const joining = 'e'.repeat(16);
     for (const term of dead) {
-      const before = heirOf(term, living);
-      const after = heirOf(term, [...living, joining])!;
+      const before = successorOf(term, living);
+      const after = successorOf(term, [...living, joining])!;
       if (after !== before) expect(after).toBe(joining);
       const without = living.filter((other) => other !== before);
-      if (after !== joining) expect(heirOf(term, [...without, before!])).toBe(before);
-      expect(without).toContain(heirOf(term, without));
+      if (after !== joining) expect(successorOf(term, [...without, before!])).toBe(before);
+      expect(without).toContain(successorOf(term, without));
     }
   });
 
   it('depends on no order', () => {
     const reversed = [...living].reverse();
-    for (const term of dead) expect(heirOf(term, reversed)).toBe(heirOf(term, living));
+    for (const term of dead) expect(successorOf(term, reversed)).toBe(successorOf(term, living));
   });
 
   it('is independent of who should own a slot of the same number', () => {
     let same = 0;
-    for (const [slot, term] of dead.entries()) if (heirOf(term, living) === ownerOf(slot, living)) same++;
+    for (const [slot, term] of dead.entries())
+      if (successorOf(term, living) === ownerOf(slot, living)) same++;
     expectEven(same, dead.length, living.length);
   });
 
   it('is the only one that lives; of none there is none', () => {
-    expect(heirOf(dead[0], [living[2]])).toBe(living[2]);
-    expect(heirOf(dead[0], [])).toBeUndefined();
+    expect(successorOf(dead[0], [living[2]])).toBe(living[2]);
+    expect(successorOf(dead[0], [])).toBeUndefined();
   });
 
   it('stays who it is: processes of several versions share a shard', () => {
-    const heirs = dead.slice(0, 64).map((term) => heirOf(term, living)![0]);
-    expect(heirs.join('')).toMatchInlineSnapshot(
+    const successors = dead.slice(0, 64).map((term) => successorOf(term, living)![0]);
+    expect(successors.join('')).toMatchInlineSnapshot(
       `"babbabcbcdabacabdcaddbaabbdddaaacdcdcbdcabacadabbdbbdbbbaddbcbba"`,
     );
   });

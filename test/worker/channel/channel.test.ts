@@ -4,27 +4,27 @@ import fc from 'fast-check';
 import { afterEach, expect, it, vi } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Buffers } from '../../../src/worker/channel/buffers.ts';
-import { LaneEnd, MainEnd } from '../../../src/worker/channel/channel.ts';
+import { WorkerEnd, MainEnd } from '../../../src/worker/channel/channel.ts';
 import { Mailboxes, type Posted } from '../../../src/worker/channel/mailboxes.ts';
 
 let main: MainEnd | undefined;
 afterEach(() => main?.close());
 
-/** @param batchMs how long the lane works on each batch */
+/** @param batchMs how long the worker works on each batch */
 function connect(batchMs = 0) {
   const inMain: unknown[] = [];
-  const inLane: unknown[] = [];
+  const inWorker: unknown[] = [];
   main = new MainEnd(new Buffers(), (message) =>
-    inMain.push(message.kind === 'answers' ? message.length : message),
+    inMain.push(message.kind === 'responses' ? message.length : message),
   );
-  const lane = new LaneEnd(main.channel, new Buffers(), {
+  const worker = new WorkerEnd(main.channel, new Buffers(), {
     submit: (_buffer, length, seen) => {
       if (batchMs > 0) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, batchMs);
-      inLane.push([length, seen]);
+      inWorker.push([length, seen]);
     },
-    disconnected: (connection) => inLane.push(connection),
+    disconnected: (connection) => inWorker.push(connection),
   });
-  return { main, lane, inMain, inLane };
+  return { main, worker, inMain, inWorker };
 }
 
 it('brings each parcel whole, whatever its size and however many are under way', () => {
@@ -56,51 +56,51 @@ it('brings each parcel whole, whatever its size and however many are under way',
 });
 
 it('keeps the order of all kinds of messages in both directions, also when the boxes are full', async () => {
-  const { main, lane, inMain, inLane } = connect();
+  const { main, worker, inMain, inWorker } = connect();
   const numbers = Array.from({ length: 3 * LIMITS.mailboxes }, (_, i) => i);
   for (const i of numbers) {
     main.send(new ArrayBuffer(i), i, i + 1, () => undefined);
     main.connectionClosed(i);
-    lane.send({ kind: 'answers', buffer: new ArrayBuffer(i), length: i });
-    lane.send({ kind: 'noted', ttlMs: i });
+    worker.send({ kind: 'responses', buffer: new ArrayBuffer(i), length: i });
+    worker.send({ kind: 'noted', ttlMs: i });
   }
-  await vi.waitFor(() => expect(inLane).toEqual(numbers.flatMap((i) => [[i, i + 1], i])));
+  await vi.waitFor(() => expect(inWorker).toEqual(numbers.flatMap((i) => [[i, i + 1], i])));
   await vi.waitFor(() => expect(inMain).toEqual(numbers.flatMap((i) => [i, { kind: 'noted', ttlMs: i }])));
 });
 
-it('lets a lane that is behind read its sockets between batches, and keeps their order', async () => {
+it('lets a worker that is behind read its sockets between batches, and keeps their order', async () => {
   const batchesOfTurn = 4;
-  const { main, inLane } = connect(LIMITS.laneTurnMs / batchesOfTurn);
+  const { main, inWorker } = connect(LIMITS.workerTurnMs / batchesOfTurn);
   const bytes = 100;
   const numbers = Array.from({ length: 100 }, (_, i) => i);
   for (const i of numbers) {
     main.send(new ArrayBuffer(bytes), bytes, i, () => undefined);
     main.connectionClosed(i);
   }
-  while (inLane.length < 2 * numbers.length) {
-    const before = inLane.length;
+  while (inWorker.length < 2 * numbers.length) {
+    const before = inWorker.length;
     await turn();
-    expect(inLane.slice(before).filter(Array.isArray).length).toBeLessThanOrEqual(2 * batchesOfTurn);
+    expect(inWorker.slice(before).filter(Array.isArray).length).toBeLessThanOrEqual(2 * batchesOfTurn);
   }
-  expect(inLane).toEqual(numbers.flatMap((i) => [[bytes, i], i]));
+  expect(inWorker).toEqual(numbers.flatMap((i) => [[bytes, i], i]));
 });
 
 it('does not wake the main thread for one batch that was taken: it learns of it with the answers', async () => {
-  const { main, lane, inLane } = connect();
+  const { main, worker, inWorker } = connect();
   const taken = vi.fn();
   main.send(new ArrayBuffer(1), 1, 0, taken);
-  await vi.waitFor(() => expect(inLane).toHaveLength(1));
+  await vi.waitFor(() => expect(inWorker).toHaveLength(1));
   expect(taken).not.toHaveBeenCalled();
-  lane.send({ kind: 'answers', buffer: new ArrayBuffer(0), length: 0 });
+  worker.send({ kind: 'responses', buffer: new ArrayBuffer(0), length: 0 });
   await vi.waitFor(() => expect(taken).toHaveBeenCalledOnce());
 });
 
 it('wakes a main thread that holds batches back, although no answer comes', async () => {
-  const { main, inLane } = connect();
+  const { main, inWorker } = connect();
   let left = 100;
   const sendNext = (): void => {
     if (left-- > 0) main.send(new ArrayBuffer(1), 1, 0, sendNext);
   };
   for (let i = 0; i < LIMITS.batchesInFlightMax; i++) sendNext();
-  await vi.waitFor(() => expect(inLane).toHaveLength(100));
+  await vi.waitFor(() => expect(inWorker).toHaveLength(100));
 });

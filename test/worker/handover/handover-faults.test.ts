@@ -1,15 +1,15 @@
-/** Hand-overs that fail half-way: a process dies, a reply is lost, or the state is large. */
+/** Handovers that fail half-way: a process dies, a reply is lost, or the state is large. */
 import { describe, expect, it, vi } from 'vitest';
 import { LIMITS, ttlPadMs } from '../../../src/platform/limits.ts';
 import type { SlotRecord } from '../../../src/storage/slots/records.ts';
 import { ShardError } from '../../../src/storage/store.ts';
-import { heirOf } from '../../../src/storage/slots/rendezvous.ts';
+import { successorOf } from '../../../src/storage/slots/rendezvous.ts';
 import {
   acquire,
   allSlots,
-  LaneRig,
-  plannedLane,
-  type RigLane,
+  WorkerRig,
+  plannedWorker,
+  type RigWorker,
   SLOTS,
   setLimits,
   type SlotOp,
@@ -18,62 +18,67 @@ import {
 
 const GIVEN = (record: SlotRecord): boolean => record.next !== null;
 
-/** Starts lanes that each serve their share. Every slot has a claim that was granted `ageMs` ago. */
+/** Starts workers that each serve their share. Every slot has a claim that was granted `ageMs` ago. */
 async function held(
   ageMs: number,
   ...processes: readonly string[]
-): Promise<{ rig: LaneRig; lanes: RigLane[]; grantedAt: number }> {
-  const { rig, lanes } = await LaneRig.resolved(...processes);
+): Promise<{ rig: WorkerRig; workers: RigWorker[]; grantedAt: number }> {
+  const { rig, workers } = await WorkerRig.resolved(...processes);
   const grantedAt = rig.now;
-  for (const lane of lanes) {
-    const ids = lane.send([...lane.served].map((slot) => acquire(slot, 'uuid:first')));
+  for (const worker of workers) {
+    const ids = worker.send([...worker.served].map((slot) => acquire(slot, 'uuid:first')));
     await rig.run(50);
-    for (const id of ids) expect(lane.answers.get(id)).toMatchObject({ status: 201 });
+    for (const id of ids) expect(worker.responses.get(id)).toMatchObject({ status: 201 });
   }
   await rig.run(grantedAt + ageMs - rig.now);
-  return { rig, lanes, grantedAt };
+  return { rig, workers, grantedAt };
 }
 
-/** How long the holder's claim still lasts, according to the refusal that another client gets. */
-async function leftMs(lane: RigLane, slot: number): Promise<number> {
-  const said = await lane.ask(acquire(slot, 'uuid:other'));
+/** How long the holder's claim still lasts, according to the rejection that another client gets. */
+async function leftMs(worker: RigWorker, slot: number): Promise<number> {
+  const said = await worker.ask(acquire(slot, 'uuid:other'));
   expect(said).toMatchObject({ code: 'lock_held', fencingToken: 1 });
   return said.expiresInMs;
 }
 
-async function serves(rig: LaneRig, lane: RigLane, slots: readonly number[], ms: number): Promise<void> {
-  expect(await rig.until(() => slots.every((slot) => lane.served.has(slot)), ms)).toBe(true);
+async function serves(
+  rig: WorkerRig,
+  worker: RigWorker,
+  slots: readonly number[],
+  ms: number,
+): Promise<void> {
+  expect(await rig.until(() => slots.every((slot) => worker.served.has(slot)), ms)).toBe(true);
 }
 
-describe('a hand-over to a term that dies', () => {
-  it('before it claimed goes to its heir, with whole TTLs', async () => {
-    const { rig, lanes } = await held(20_000, 'a', 'b', 'c');
-    const [a, b, c] = lanes;
+describe('a handover to a term that dies', () => {
+  it('before it claimed goes to its successor, with whole TTLs', async () => {
+    const { rig, workers } = await held(20_000, 'a', 'b', 'c');
+    const [a, b, c] = workers;
     rig.scheduler.pause(b.domain);
-    a.lane.setReachable(false);
+    a.worker.setReachable(false);
     await rig.run(SOON_MS);
     const dead = b.term;
     const given = allSlots().filter((slot) => rig.record(slot).next === dead);
     expect(given.length).toBeGreaterThan(5);
     for (const slot of given) {
       expect(rig.record(slot)).toMatchObject({ owner: null, segments: [] });
-      expect(lanes.some(({ served }) => served.has(slot) && served !== b.served)).toBe(false);
+      expect(workers.some(({ served }) => served.has(slot) && served !== b.served)).toBe(false);
     }
     b.killWithLease();
     const began = rig.now;
-    // Only serving terms can be heirs. The old owner is isolated, so only one is left.
+    // Only serving terms can be successors. The old owner is isolated, so only one is left.
     await serves(rig, c, given, LIMITS.termPollMs + SOON_MS);
-    expect(c.term).toBe(heirOf(dead, [c.term]));
+    expect(c.term).toBe(successorOf(dead, [c.term]));
     expect(rig.now - began).toBeLessThan(LIMITS.termPollMs + SOON_MS);
     for (const slot of given) expect(await leftMs(c, slot)).toBeGreaterThan(29_000);
     rig.check();
   });
 
-  it('comes back to the giver when that is the heir', async () => {
-    const { rig, lanes } = await held(10_000, 'a', 'b');
-    const [a, b] = lanes;
+  it('comes back to the giver when that is the successor', async () => {
+    const { rig, workers } = await held(10_000, 'a', 'b');
+    const [a, b] = workers;
     rig.scheduler.pause(b.domain);
-    a.lane.setReachable(false);
+    a.worker.setReachable(false);
     await rig.run(SOON_MS);
     const given = allSlots().filter((slot) => rig.record(slot).next === b.term);
     expect(given.length).toBeGreaterThan(5);
@@ -84,17 +89,17 @@ describe('a hand-over to a term that dies', () => {
     rig.check();
   });
 
-  it('just after it claimed goes to its heir, with whole TTLs', async () => {
-    const { rig, lanes } = await held(20_000, 'a', 'b', 'c');
-    const [a, b, c] = lanes;
+  it('just after it claimed goes to its successor, with whole TTLs', async () => {
+    const { rig, workers } = await held(20_000, 'a', 'b', 'c');
+    const [a, b, c] = workers;
     const bTerm = b.term;
-    const slot = [...a.served].find((one) => plannedLane(one, [b, c]) === b)!;
+    const slot = [...a.served].find((one) => plannedWorker(one, [b, c]) === b)!;
     rig.atRecord(
       slot,
       (record) => record.owner === bTerm,
       () => b.kill(),
     );
-    a.lane.setReachable(false);
+    a.worker.setReachable(false);
     await serves(rig, c, [slot], 2 * LIMITS.leaseTtlMs);
     expect(b.served.has(slot)).toBe(false);
     expect(await leftMs(c, slot)).toBeGreaterThan(29_000);
@@ -104,20 +109,20 @@ describe('a hand-over to a term that dies', () => {
 
 describe('a giver that dies', () => {
   it('with its entry written has given the slot, and the times in it count', async () => {
-    const { rig, lanes, grantedAt } = await held(20_000, 'a', 'b');
-    const [a, b] = lanes;
+    const { rig, workers, grantedAt } = await held(20_000, 'a', 'b');
+    const [a, b] = workers;
     const [slot] = a.served;
     rig.atRecord(slot, GIVEN, () => a.kill());
-    a.lane.setReachable(false);
+    a.worker.setReachable(false);
     await serves(rig, b, [slot], SOON_MS);
     const until = rig.now + (await leftMs(b, slot));
     expect(Math.abs(until - (grantedAt + 30_000))).toBeLessThan(150);
     rig.check();
   });
 
-  it('with its entry on the way that never arrives leaves the slot to its heir, with whole TTLs', async () => {
-    const { rig, lanes } = await held(20_000, 'a', 'b');
-    const [a, b] = lanes;
+  it('with its entry on the way that never arrives leaves the slot to its successor, with whole TTLs', async () => {
+    const { rig, workers } = await held(20_000, 'a', 'b');
+    const [a, b] = workers;
     const slots = [...a.served];
     // The first commit writes the term's new state. The next ones would hand slots over.
     const commits = vi.spyOn(a.connection, 'commit');
@@ -125,7 +130,7 @@ describe('a giver that dies', () => {
       await new Promise(() => undefined);
       throw new Error('never');
     });
-    a.lane.setReachable(false);
+    a.worker.setReachable(false);
     await rig.run(100);
     expect(commits).toHaveBeenCalled();
     expect(a.announcements.at(-1)!.kind).toBe('lost');
@@ -138,15 +143,15 @@ describe('a giver that dies', () => {
 
 describe('a lost reply', () => {
   it('of the entry that gives slots away is settled: the entry counts, its answers leave, nothing is given twice', async () => {
-    const { rig, lanes, grantedAt } = await held(10_000, 'a', 'b');
-    const [a, b] = lanes;
+    const { rig, workers, grantedAt } = await held(10_000, 'a', 'b');
+    const [a, b] = workers;
     const [slot] = a.served;
     const term = a.term;
     // This op is decided while another round is being committed. So it leaves in the
-    // same entry as the hand-over.
+    // same entry as the handover.
     const op: SlotOp = { ...acquire(slot, 'uuid:late'), name: 'other lock' };
     rig.atRecord(slot, GIVEN, () => (a.connection.deaf = true));
-    a.lane.setReachable(false);
+    a.worker.setReachable(false);
     const sent: number[] = [];
     while (a.served.has(slot)) {
       sent.push(...a.send([{ ...op, token: `uuid:${sent.length}`, name: `other ${sent.length}` }]));
@@ -154,18 +159,18 @@ describe('a lost reply', () => {
     }
     await rig.run(200);
     expect(a.connection.deaf).toBe(true);
-    // The new owner learned of the hand-over from its watch, and serves the slot
+    // The new owner learned of the handover from its watch, and serves the slot
     // with the state in that entry.
     expect(b.served.has(slot)).toBe(true);
-    const open = sent.filter((id) => !a.answers.has(id) && !a.bounced.includes(id));
+    const open = sent.filter((id) => !a.responses.has(id) && !a.bounced.includes(id));
     expect(open).not.toEqual([]);
     a.connection.deaf = false;
     await rig.run(LIMITS.commitTimeoutMs + LIMITS.callTimeoutMs + SOON_MS);
-    for (const id of open) expect(a.answers.get(id)).toMatchObject({ status: 201 });
+    for (const id of open) expect(a.responses.get(id)).toMatchObject({ status: 201 });
     for (const [i, id] of sent.entries()) {
-      if (!a.answers.has(id)) continue;
+      if (!a.responses.has(id)) continue;
       const again = await b.ask({ ...op, token: `uuid:${i}`, name: `other ${i}` });
-      expect(again).toMatchObject({ fencingToken: a.answers.get(id)!.fencingToken });
+      expect(again).toMatchObject({ fencingToken: a.responses.get(id)!.fencingToken });
     }
     expect(rig.now + (await leftMs(b, slot))).toBeLessThan(grantedAt + 30_000 + 150);
     expect(a.term).toBe(term);
@@ -176,14 +181,14 @@ describe('a lost reply', () => {
 
   it('of the entry that gives a slot away may come after the slot has come back and leaves again', async () => {
     setLimits({ rebalanceDelayMs: 20, termPollMs: 15, handoversOpenMax: SLOTS });
-    const rig = await LaneRig.begin();
+    const rig = await WorkerRig.begin();
     const a = rig.start('a');
     await rig.run(1_500);
     a.send(allSlots().map((slot) => acquire(slot, 'uuid:first')));
     await rig.run(50);
     const commit = a.connection.commit.bind(a.connection);
-    let answer = (): void => undefined;
-    const late = new Promise<void>((resolve) => (answer = resolve));
+    let respond = (): void => undefined;
+    const late = new Promise<void>((resolve) => (respond = resolve));
     const commits = vi.spyOn(a.connection, 'commit').mockImplementationOnce(async (entry) => {
       const result = await commit(entry);
       await late;
@@ -192,31 +197,31 @@ describe('a lost reply', () => {
     const b = rig.start('b');
     expect(await rig.until(() => b.served.size > 0, 1_000)).toBe(true);
     const [slot] = b.served;
-    b.lane.setReachable(false);
+    b.worker.setReachable(false);
     expect(await rig.until(() => a.served.has(slot), 100)).toBe(true);
-    b.lane.setReachable(true);
+    b.worker.setReachable(true);
     const [early] = a.send([acquire(slot, 'uuid:second')]);
-    // The lane has planned to hand the slot over again, but waits for the reply.
+    // The worker has planned to hand the slot over again, but waits for the reply.
     await rig.run(100);
-    expect([commits.mock.calls.length, a.answers.has(early), a.served.has(slot)]).toEqual([1, false, true]);
-    answer();
+    expect([commits.mock.calls.length, a.responses.has(early), a.served.has(slot)]).toEqual([1, false, true]);
+    respond();
     expect(await rig.until(() => b.served.has(slot), SOON_MS)).toBe(true);
-    const said = a.answers.get(early)!;
+    const said = a.responses.get(early)!;
     expect(said).toMatchObject({ code: 'lock_held', fencingToken: 1 });
     expect(Math.abs(said.at + said.expiresInMs - (rig.now + (await leftMs(b, slot))))).toBeLessThan(100);
     rig.check();
   });
 
   it('of the claim is found by the record: the slot is served, with whole TTLs', async () => {
-    const { rig, lanes } = await held(20_000, 'a', 'b');
-    const [a, b] = lanes;
+    const { rig, workers } = await held(20_000, 'a', 'b');
+    const [a, b] = workers;
     const slots = [...a.served];
     const txn = b.connection.txn.bind(b.connection);
     const lost = vi.spyOn(b.connection, 'txn').mockImplementationOnce(async (claim) => {
       expect((await txn(claim)).succeeded).toBe(true);
       throw new ShardError('unknown', 'the reply was lost');
     });
-    a.lane.setReachable(false);
+    a.worker.setReachable(false);
     await serves(rig, b, slots, LIMITS.termPollMs + SOON_MS);
     expect(lost.mock.calls.length).toBeGreaterThan(1);
     const claimed = new Set(lost.mock.calls[0][0].compares.map(({ key }) => Number(key.slice(-5))));
@@ -237,8 +242,8 @@ describe('a slot whose state takes several commits', () => {
   }
 
   it('leaves with all of it, is frozen from the first to the last, and is never half given', async () => {
-    const { rig, lanes } = await LaneRig.resolved('a', 'b');
-    const [a, b] = lanes;
+    const { rig, workers } = await WorkerRig.resolved('a', 'b');
+    const [a, b] = workers;
     const [slot] = a.served;
     const grantedAt = rig.now;
     for (let i = 0; i < CLAIMS; i += 100) {
@@ -285,8 +290,13 @@ describe('a slot whose state takes several commits', () => {
    * Hands all slots of `a` to `b`. Meanwhile, `a` sends back all ops for `slot`.
    * Returns when the loss was announced and when the slot was served again.
    */
-  async function giveAway(rig: LaneRig, a: RigLane, b: RigLane, slot: number): Promise<[number, number]> {
-    a.lane.setReachable(false);
+  async function giveAway(
+    rig: WorkerRig,
+    a: RigWorker,
+    b: RigWorker,
+    slot: number,
+  ): Promise<[number, number]> {
+    a.worker.setReachable(false);
     expect(await rig.until(() => !a.served.has(slot), SOON_MS, 0.1)).toBe(true);
     const lost = rig.now;
     while (!b.served.has(slot)) {
@@ -301,26 +311,28 @@ describe('a slot whose state takes several commits', () => {
 });
 
 describe('a dead term', () => {
-  it('has one heir for all of its slots, who hands on by plan', async () => {
-    const { rig, lanes } = await held(5_000, 'a', 'b', 'c', 'd');
-    const d = lanes[3];
-    const alive = lanes.slice(0, 3);
+  it('has one successor for all of its slots, who hands on by plan', async () => {
+    const { rig, workers } = await held(5_000, 'a', 'b', 'c', 'd');
+    const d = workers[3];
+    const alive = workers.slice(0, 3);
     const slots = [...d.served];
     const dead = d.term;
     const terms = alive.map(({ term }) => term);
-    const heir = alive.find(({ term }) => term === heirOf(dead, terms))!;
-    const others = alive.filter((lane) => lane !== heir).map(({ announcements }) => announcements.length);
+    const successor = alive.find(({ term }) => term === successorOf(dead, terms))!;
+    const others = alive
+      .filter((worker) => worker !== successor)
+      .map(({ announcements }) => announcements.length);
     d.killWithLease();
-    await serves(rig, heir, slots, LIMITS.termPollMs + SOON_MS);
-    expect(heir.announcements.at(-1)!.slots.length).toBe(slots.length);
+    await serves(rig, successor, slots, LIMITS.termPollMs + SOON_MS);
+    expect(successor.announcements.at(-1)!.slots.length).toBe(slots.length);
     await rig.run(LIMITS.rebalanceDelayMs - 2 * SOON_MS);
-    expect(alive.filter((lane) => lane !== heir).map(({ announcements }) => announcements.length)).toEqual(
-      others,
-    );
-    for (const slot of slots) expect(rig.record(slot).owner).toBe(heir.term);
+    expect(
+      alive.filter((worker) => worker !== successor).map(({ announcements }) => announcements.length),
+    ).toEqual(others);
+    for (const slot of slots) expect(rig.record(slot).owner).toBe(successor.term);
     await rig.run(3 * SOON_MS + LIMITS.termPollMs);
-    for (const slot of allSlots()) expect(rig.record(slot).owner).toBe(plannedLane(slot, alive).term);
-    // The next owner keeps the promises that the heir made when it took over.
+    for (const slot of allSlots()) expect(rig.record(slot).owner).toBe(plannedWorker(slot, alive).term);
+    // The next owner keeps the promises that the successor made when it took over.
     for (const slot of slots) {
       const owner = alive.find(({ served }) => served.has(slot))!;
       const left = await leftMs(owner, slot);
@@ -331,11 +343,11 @@ describe('a dead term', () => {
   });
 
   it('has its slots served by the requests that wait for them first', async () => {
-    const { rig, lanes } = await held(1_000, 'a', 'b');
-    const [a, b] = lanes;
+    const { rig, workers } = await held(1_000, 'a', 'b');
+    const [a, b] = workers;
     const slots = [...b.served];
     const wanted = slots.slice(-3);
-    a.lane.want(Uint16Array.from(wanted));
+    a.worker.want(Uint16Array.from(wanted));
     const { length } = a.announcements;
     b.killWithLease();
     await serves(rig, a, slots, LIMITS.termPollMs + SOON_MS);

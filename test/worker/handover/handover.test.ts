@@ -9,9 +9,9 @@ import {
   acquire,
   allSlots,
   type Heard,
-  LaneRig,
-  plannedLane,
-  type RigLane,
+  WorkerRig,
+  plannedWorker,
+  type RigWorker,
   setLimits,
   type SlotOp,
   SLOTS,
@@ -19,21 +19,21 @@ import {
 } from '../rig.ts';
 
 /** `a` serves all slots alone, with a claim of 30 s in each. */
-async function held(): Promise<{ rig: LaneRig; a: RigLane; grantedAt: number }> {
-  const rig = await LaneRig.begin();
+async function held(): Promise<{ rig: WorkerRig; a: RigWorker; grantedAt: number }> {
+  const rig = await WorkerRig.begin();
   const a = rig.start('a');
   await rig.run(1_000);
   expect(a.served.size).toBe(SLOTS);
   const ids = a.send(allSlots().map((slot) => acquire(slot, 'uuid:first', { owner: 'me' })));
   const grantedAt = rig.now;
   await rig.run(100);
-  for (const id of ids) expect(a.answers.get(id)).toMatchObject({ status: 201, fencingToken: 1 });
+  for (const id of ids) expect(a.responses.get(id)).toMatchObject({ status: 201, fencingToken: 1 });
   return { rig, a, grantedAt };
 }
 
 /** The slots that `lane` should own when `lanes` are the serving ones. */
-function share(lane: RigLane, lanes: readonly RigLane[]): number[] {
-  return allSlots().filter((slot) => plannedLane(slot, lanes) === lane);
+function share(worker: RigWorker, workers: readonly RigWorker[]): number[] {
+  return allSlots().filter((slot) => plannedWorker(slot, workers) === worker);
 }
 
 describe('a newcomer', () => {
@@ -97,14 +97,14 @@ describe('a newcomer', () => {
     const [slot] = b.served;
     const leftMs = grantedAt + 30_000 - rig.now;
     const other = acquire(slot, 'uuid:second');
-    const refused = await b.ask(other);
-    expect(refused).toMatchObject({ status: 409, code: 'lock_held', fencingToken: 1 });
-    expect(Math.abs(refused.expiresInMs - leftMs)).toBeLessThan(100);
+    const rejected = await b.ask(other);
+    expect(rejected).toMatchObject({ status: 409, code: 'lock_held', fencingToken: 1 });
+    expect(Math.abs(rejected.expiresInMs - leftMs)).toBeLessThan(100);
     // All clocks of the model run at the same rate. So the claim ends one safety
     // margin, one tick and two round trips after the promised time.
     await rig.run(grantedAt + 30_000 - rig.now);
     expect(await b.ask(other)).toMatchObject({ status: 409 });
-    await rig.run(ttlPadMs(30_000) + 2 * LIMITS.laneTickMs + 50);
+    await rig.run(ttlPadMs(30_000) + 2 * LIMITS.workerTickMs + 50);
     expect(await b.ask(other)).toMatchObject({ status: 201, fencingToken: 3 });
     rig.check();
   });
@@ -117,23 +117,23 @@ describe('a newcomer', () => {
     await rig.run(LIMITS.rebalanceDelayMs);
     // Renew each slot once, from when the owner reads the living terms until it hands over the first slots.
     const looks = vi.spyOn(a.connection, 'changedAfter');
-    const renewed = new Map<number, { id: number; refused: number }>();
+    const renewed = new Map<number, { id: number; rejected: number }>();
     const left = share(b, [a, b]);
     const lost = (): Heard | undefined => rig.heard.find(({ kind, by }) => kind === 'lost' && by === a);
     for (; lost() === undefined; await rig.run(0.1)) {
       if (looks.mock.lastCall?.[0] !== TERM_PREFIX || left.length === 0) continue;
       const slot = left.shift()!;
-      const [id, refused] = a.send([
+      const [id, rejected] = a.send([
         { kind: 'renew', slot, name: `lock ${slot}`, token: 'uuid:first' },
         acquire(slot, 'uuid:second'),
       ]);
-      renewed.set(slot, { id, refused });
+      renewed.set(slot, { id, rejected });
     }
     await rig.run(SOON_MS);
     const given = lost() as Heard & { readonly slots: Uint16Array };
     const underWay = [...given.slots].filter((slot) => {
       const renewal = renewed.get(slot);
-      return renewal !== undefined && a.answers.get(renewal.id)!.at > given.at;
+      return renewal !== undefined && a.responses.get(renewal.id)!.at > given.at;
     });
     expect(underWay).not.toEqual([]);
     for (const slot of given.slots) {
@@ -142,11 +142,11 @@ describe('a newcomer', () => {
       else expect(expiresInMs).toBeGreaterThan(29_000);
     }
     for (const slot of underWay) {
-      const { at, expiresInMs } = a.answers.get(renewed.get(slot)!.id)!;
+      const { at, expiresInMs } = a.responses.get(renewed.get(slot)!.id)!;
       const now = await b.ask(acquire(slot, 'uuid:second'));
       expect(now.at + now.expiresInMs).toBeGreaterThan(at + expiresInMs - 5);
       // The answers of that entry contain the claim's times although the slot is gone.
-      const told = a.answers.get(renewed.get(slot)!.refused)!;
+      const told = a.responses.get(renewed.get(slot)!.rejected)!;
       expect(told).toMatchObject({ code: 'lock_held', expiresInMs });
     }
     rig.check();

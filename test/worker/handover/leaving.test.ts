@@ -4,19 +4,19 @@ import { LIMITS, ttlPadMs } from '../../../src/platform/limits.ts';
 import {
   acquire,
   allSlots,
-  LaneRig,
+  WorkerRig,
   REQUEST_TIMEOUT_MS,
-  type RigLane,
+  type RigWorker,
   setLimits,
   SLOTS,
   SOON_MS,
 } from '../rig.ts';
 
 /** Resolves with the time that it took. */
-async function leave(rig: LaneRig, lane: RigLane): Promise<number> {
+async function leave(rig: WorkerRig, worker: RigWorker): Promise<number> {
   const began = rig.now;
   let left = false;
-  void lane.lane.leave().then(() => (left = true));
+  void worker.worker.leave().then(() => (left = true));
   expect(await rig.until(() => left, 2 * REQUEST_TIMEOUT_MS)).toBe(true);
   return rig.now - began;
 }
@@ -30,32 +30,32 @@ class Client {
   readonly tokens: number[] = [];
   bounces = 0;
   private readonly slot: number;
-  private readonly lanes: readonly RigLane[];
-  private open: { lane: RigLane; id: number } | undefined;
-  private known: { lane: RigLane; seen: number } | undefined;
+  private readonly workers: readonly RigWorker[];
+  private open: { worker: RigWorker; id: number } | undefined;
+  private known: { worker: RigWorker; seen: number } | undefined;
   private turn = 0;
 
-  constructor(slot: number, lanes: readonly RigLane[]) {
+  constructor(slot: number, workers: readonly RigWorker[]) {
     this.slot = slot;
-    this.lanes = lanes;
+    this.workers = workers;
   }
 
   step(): void {
     if (this.open !== undefined) {
-      const { lane, id } = this.open;
-      const said = lane.answers.get(id);
-      if (said !== undefined) this.answered(said.status, said.fencingToken);
-      else if (lane.bounced.includes(id)) this.cameBack();
+      const { worker, id } = this.open;
+      const said = worker.responses.get(id);
+      if (said !== undefined) this.responded(said.status, said.fencingToken);
+      else if (worker.bounced.includes(id)) this.cameBack();
       else return;
       this.open = undefined;
     }
-    const found = this.lanes.find(({ served }) => served.has(this.slot));
-    if (this.known === undefined && found !== undefined) this.known = { lane: found, seen: found.seen };
+    const found = this.workers.find(({ served }) => served.has(this.slot));
+    if (this.known === undefined && found !== undefined) this.known = { worker: found, seen: found.seen };
     if (this.known === undefined) return;
-    const { lane, seen } = this.known;
+    const { worker, seen } = this.known;
     const op = acquire(this.slot, `uuid:${this.turn >> 1}`);
-    const [id] = lane.send([this.turn % 2 === 0 ? op : { ...op, kind: 'release' }], seen);
-    this.open = { lane, id };
+    const [id] = worker.send([this.turn % 2 === 0 ? op : { ...op, kind: 'release' }], seen);
+    this.open = { worker, id };
   }
 
   private cameBack(): void {
@@ -63,17 +63,17 @@ class Client {
     this.known = undefined;
   }
 
-  private answered(status: number, fencingToken: number): void {
+  private responded(status: number, fencingToken: number): void {
     expect(status).toBe(this.turn % 2 === 0 ? 201 : 204);
     if (this.turn % 2 === 0) this.tokens.push(fencingToken);
     this.turn++;
   }
 }
 
-describe('a lane that leaves', () => {
+describe('a worker that leaves', () => {
   it('has given everything to others, and they serve it, before it says so', async () => {
-    const { rig, lanes } = await LaneRig.resolved('a', 'b', 'c');
-    const [a, b, c] = lanes;
+    const { rig, workers } = await WorkerRig.resolved('a', 'b', 'c');
+    const [a, b, c] = workers;
     const aTerm = a.term;
     const took = await leave(rig, a);
     expect(took).toBeLessThan(SOON_MS);
@@ -92,9 +92,9 @@ describe('a lane that leaves', () => {
   });
 
   it('gives many slots away at a time', async () => {
-    const { rig, lanes } = await LaneRig.resolved('a', 'b');
+    const { rig, workers } = await WorkerRig.resolved('a', 'b');
     setLimits({ handoversOpenMax: 1 });
-    const [a] = lanes;
+    const [a] = workers;
     const slots = a.served.size;
     const took = await leave(rig, a);
     // One slot at a time would be slower: each takes a commit, a claim and the time between them.
@@ -103,7 +103,7 @@ describe('a lane that leaves', () => {
   });
 
   it('alone keeps all, and is not held up', async () => {
-    const rig = await LaneRig.begin();
+    const rig = await WorkerRig.begin();
     const a = rig.start('a');
     await rig.run(1_000);
     const took = await leave(rig, a);
@@ -114,7 +114,7 @@ describe('a lane that leaves', () => {
   });
 
   it('gives its slots to a process that has begun since it last looked', async () => {
-    const rig = await LaneRig.begin();
+    const rig = await WorkerRig.begin();
     const a = rig.start('a');
     await rig.run(2.25 * LIMITS.termPollAloneMs);
     const b = rig.start('b');
@@ -125,8 +125,8 @@ describe('a lane that leaves', () => {
   });
 
   it('keeps all where the others leave too', async () => {
-    const { rig, lanes } = await LaneRig.resolved('a', 'b');
-    const [a, b] = lanes;
+    const { rig, workers } = await WorkerRig.resolved('a', 'b');
+    const [a, b] = workers;
     await leave(rig, a);
     expect(b.served.size).toBe(SLOTS);
     expect(await leave(rig, b)).toBeLessThan(SOON_MS);
@@ -134,9 +134,9 @@ describe('a lane that leaves', () => {
     rig.check();
   });
 
-  it('is not held up by one that does not come to take what it is given, beyond the request time-out', async () => {
-    const { rig, lanes } = await LaneRig.resolved('a', 'b');
-    const [a, b] = lanes;
+  it('is not held up by one that does not come to take what it is given, beyond the request timeout', async () => {
+    const { rig, workers } = await WorkerRig.resolved('a', 'b');
+    const [a, b] = workers;
     rig.scheduler.pause(b.domain);
     const took = await leave(rig, a);
     expect(took).toBeGreaterThan(REQUEST_TIMEOUT_MS - 50);
@@ -147,12 +147,12 @@ describe('a lane that leaves', () => {
   });
 
   it('stops afterwards without a loss, and the others never notice', async () => {
-    const { rig, lanes } = await LaneRig.resolved('a', 'b');
-    const [a, b] = lanes;
+    const { rig, workers } = await WorkerRig.resolved('a', 'b');
+    const [a, b] = workers;
     await leave(rig, a);
     const { length } = b.announcements;
     let stopped = false;
-    void a.lane.stop().then(() => (stopped = true));
+    void a.worker.stop().then(() => (stopped = true));
     expect(await rig.until(() => stopped, 500)).toBe(true);
     await rig.run(2 * LIMITS.rebalanceDelayMs);
     expect(b.announcements).toHaveLength(length);
@@ -161,18 +161,18 @@ describe('a lane that leaves', () => {
   });
 });
 
-describe('a lane that others do not reach', () => {
+describe('a worker that others do not reach', () => {
   it('hands its slots over at once, and gets its part back once it is reached again', async () => {
-    const { rig, lanes } = await LaneRig.resolved('a', 'b');
-    const [a, b] = lanes;
+    const { rig, workers } = await WorkerRig.resolved('a', 'b');
+    const [a, b] = workers;
     const before = [...a.served].sort();
-    a.lane.setReachable(false);
+    a.worker.setReachable(false);
     await rig.run(SOON_MS);
     expect([a.served.size, b.served.size]).toEqual([0, SLOTS]);
     expect(rig.terms().get(a.term)).toMatchObject({ state: 'isolated' });
     await rig.run(2 * LIMITS.rebalanceDelayMs);
     expect(a.served.size).toBe(0);
-    a.lane.setReachable(true);
+    a.worker.setReachable(true);
     await rig.run(LIMITS.rebalanceDelayMs - 100);
     expect(a.served.size).toBe(0);
     await rig.run(100 + LIMITS.termPollMs + SOON_MS);
@@ -181,12 +181,12 @@ describe('a lane that others do not reach', () => {
   });
 
   it('keeps its slots where no other is reached either', async () => {
-    const { rig, lanes } = await LaneRig.resolved('a', 'b');
-    for (const { lane } of lanes) lane.setReachable(false);
+    const { rig, workers } = await WorkerRig.resolved('a', 'b');
+    for (const { worker } of workers) worker.setReachable(false);
     await rig.run(3 * LIMITS.rebalanceDelayMs);
-    // One lane may hear too late that the other can't be reached either, and hand
+    // One worker may hear too late that the other can't be reached either, and hand
     // over its first slots. But every slot stays served.
-    expect(lanes[0].served.size + lanes[1].served.size).toBe(SLOTS);
+    expect(workers[0].served.size + workers[1].served.size).toBe(SLOTS);
     const { length } = rig.heard.filter(({ kind }) => kind === 'owned' || kind === 'lost');
     await rig.run(3 * LIMITS.rebalanceDelayMs);
     expect(rig.heard.filter(({ kind }) => kind === 'owned' || kind === 'lost')).toHaveLength(length);
@@ -196,23 +196,23 @@ describe('a lane that others do not reach', () => {
 
 describe('slots that go to and fro between two terms', () => {
   it('keep their claims about as long as they had left, and number on', async () => {
-    const { rig, lanes } = await LaneRig.resolved('a', 'b');
-    const [a, b] = lanes;
+    const { rig, workers } = await WorkerRig.resolved('a', 'b');
+    const [a, b] = workers;
     const [slot] = a.served;
     const kept = { ...acquire(slot, 'uuid:kept'), name: 'kept' };
     const granted = await a.ask(kept);
-    // The second claim is in a slot where nothing else happens, so a hand-over of
+    // The second claim is in a slot where nothing else happens, so a handover of
     // that slot has no effects to write.
     const [quietSlot] = [...a.served].slice(5);
     const quiet = acquire(quietSlot, 'uuid:quiet');
     await a.ask(quiet);
     const promisedUntil = granted.at + granted.expiresInMs;
-    const clients = [new Client(slot, lanes), new Client([...b.served][0], lanes)];
+    const clients = [new Client(slot, workers), new Client([...b.served][0], workers)];
     const hops = 8;
     for (let hop = 0; hop < hops; hop++) {
       const [from, to] = hop % 2 === 0 ? [a, b] : [b, a];
-      to.lane.setReachable(true);
-      from.lane.setReachable(false);
+      to.worker.setReachable(true);
+      from.worker.setReachable(false);
       const end = rig.now + 600;
       await rig.until(() => {
         for (const client of clients) client.step();
@@ -229,18 +229,18 @@ describe('slots that go to and fro between two terms', () => {
     const others = [kept, quiet].map((op) => ({ ...op, token: 'uuid:other' }));
     await rig.run(promisedUntil - rig.now - 10);
     for (const other of others) expect(await holder.ask(other)).toMatchObject({ code: 'lock_held' });
-    await rig.run(ttlPadMs(30_000) + 2 * LIMITS.laneTickMs + hops * 40);
+    await rig.run(ttlPadMs(30_000) + 2 * LIMITS.workerTickMs + hops * 40);
     for (const other of others) expect(await holder.ask(other)).toMatchObject({ status: 201 });
     rig.check();
   });
 
   it('write no checkpoint where nothing has happened', async () => {
-    const { rig, lanes } = await LaneRig.resolved('a', 'b');
-    const [a, b] = lanes;
+    const { rig, workers } = await WorkerRig.resolved('a', 'b');
+    const [a, b] = workers;
     for (let hop = 0; hop < 4; hop++) {
       const [from, to] = hop % 2 === 0 ? [a, b] : [b, a];
-      to.lane.setReachable(true);
-      from.lane.setReachable(false);
+      to.worker.setReachable(true);
+      from.worker.setReachable(false);
       await rig.run(SOON_MS + LIMITS.termPollMs);
       expect(to.served.size).toBe(SLOTS);
     }

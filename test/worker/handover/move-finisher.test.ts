@@ -5,7 +5,7 @@ import { SlotView } from '../../../src/worker/ownership/slot-view.ts';
 import type { Term } from '../../../src/worker/ownership/term.ts';
 import { slotKey, termKey } from '../../../src/storage/slots/records.ts';
 import { Domain } from '../../sim/world/scheduler.ts';
-import { LaneRig } from '../rig.ts';
+import { WorkerRig } from '../rig.ts';
 
 const ME = 'a'.repeat(16);
 const OTHER = 'b'.repeat(16);
@@ -22,10 +22,10 @@ it.each([
   ['is finished for a term that is over', { term: OTHER, keeps: false, lives: false }, true],
 ])('a pending move %s', async (_, { term, keeps, lives }, isCreated) => {
   const domain = new Domain('me');
-  const from = (await LaneRig.begin()).connect('me', domain);
+  const from = (await WorkerRig.begin()).connect('me', domain);
   const view = new SlotView(from.connection, from.clock.for(domain), { ownersChanged() {}, noticed() {} });
   view.movesWritten([[SLOT, { epoch: 2, shard: 'new', term, checkpoint: null, pending: true }]], 1);
-  const to = await LaneRig.begin();
+  const to = await WorkerRig.begin();
   const terms = lives ? [{ put: termKey(term), value: new Uint8Array(1) }] : [];
   to.store.txn({ compares: [], changes: [{ delete: slotKey(SLOT) }, ...terms] }, 'test');
   const target = { store: to.connect('me', domain).connection, currentTerm: { id: ME } as Term };

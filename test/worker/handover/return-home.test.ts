@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import { HandOvers } from '../../../src/worker/handover/handovers.ts';
+import { Handovers } from '../../../src/worker/handover/handovers.ts';
 import type { OwnedSlot } from '../../../src/worker/ownership/owned-slot.ts';
 import { SlotPlanner } from '../../../src/worker/ownership/slot-planner.ts';
 import type { SlotView } from '../../../src/worker/ownership/slot-view.ts';
@@ -14,15 +14,15 @@ function term(process: string, region: string): TermRecord {
 }
 
 it('gives slots back to their home region after its terms were steady for a minute', () => {
-  const handOvers = new HandOvers();
+  const handovers = new Handovers();
   const ownedSlots = new Map([[7, {} as OwnedSlot]]);
-  const planner = new SlotPlanner({ ownedSlots, handOvers, regions: ['us', 'eu'] }, 'away', {
+  const planner = new SlotPlanner({ ownedSlots, handovers, regions: ['us', 'eu'] }, 'away', {
     records: new Map(),
   } as unknown as SlotView);
   const plan = (now: number, ...homes: string[]): boolean => {
     const living = new Map([[AWAY, term('away', 'eu')], ...homes.map((id) => [id, term(id, 'us')] as const)]);
     planner.plan({ term: AWAY, living, state: 'serving', takeovers: 0, now });
-    return handOvers.isDue;
+    return handovers.isDue;
   };
   expect(plan(0)).toBe(false);
   expect(plan(1_000_000)).toBe(false);

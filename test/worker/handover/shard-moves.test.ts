@@ -1,4 +1,4 @@
-/** Which slots a lane moves to other shards, how fast, and what keeps them where they are. */
+/** Which slots a worker moves to other shards, how fast, and what keeps them where they are. */
 import { describe, expect, it } from 'vitest';
 import { type MovingShard, ShardMoves } from '../../../src/worker/handover/shard-moves.ts';
 import type { Term } from '../../../src/worker/ownership/term.ts';
@@ -30,7 +30,7 @@ interface Scene {
   at(now: number): number[];
 }
 
-/** Lane «me» serves all slots in s0, and all should be in s1. */
+/** Worker "me" serves all slots in s0, and all should be in s1. */
 function scene(movesPerSecond = 1_000): Scene {
   const shard = (name: string, slots: number) => ({
     store: { name } as ShardStore,
@@ -67,12 +67,12 @@ describe('slots in the wrong shard', () => {
   it('move, a few at a time and no faster than was asked for', () => {
     const { at } = scene(100);
     let moved = 0;
-    for (let now = 20; now <= 500; now += LIMITS.laneTickMs) {
+    for (let now = 20; now <= 500; now += LIMITS.workerTickMs) {
       const slots = at(now);
       expect(slots.length).toBeLessThanOrEqual(LIMITS.movesAtOnceMax);
       moved += slots.length;
     }
-    // Two lanes share the rate.
+    // Two workers share the rate.
     expect(moved).toBeGreaterThan(20);
     expect(moved).toBeLessThanOrEqual(26);
   });

@@ -1,22 +1,22 @@
-/** Waits whose slot gets another owner, by a hand-over or because the owner was killed. */
+/** Waits whose slot gets another owner, by a handover or because the owner was killed. */
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import { LaneRig, type RigLane, SLOTS, SOON_MS } from '../rig.ts';
+import { WorkerRig, type RigWorker, SLOTS, SOON_MS } from '../rig.ts';
 import { claim, release, wait, Wait } from '../attached-clients-rig.ts';
 
 /** A lock that is held in a slot of `a`, with the waiters w0, w1 … The test acts as their front. */
 async function queue(
   count: number,
   ...processes: readonly string[]
-): Promise<{ rig: LaneRig; lanes: RigLane[]; slot: number; waits: Wait[] }> {
-  const { rig, lanes } = await LaneRig.resolved(...processes);
-  const [slot] = lanes[0].served;
-  expect(await lanes[0].ask(claim('first', { slot }))).toMatchObject({ status: 201 });
+): Promise<{ rig: WorkerRig; workers: RigWorker[]; slot: number; waits: Wait[] }> {
+  const { rig, workers } = await WorkerRig.resolved(...processes);
+  const [slot] = workers[0].served;
+  expect(await workers[0].ask(claim('first', { slot }))).toMatchObject({ status: 201 });
   const waits = Array.from({ length: count }, (_, i) => new Wait(rig, wait(`w${i}`, { slot })));
   for (const one of waits) one.send();
   await rig.run(20);
   expect(waits.map(({ positions }) => positions[0])).toEqual(waits.map((_, i) => i + 1));
-  return { rig, lanes, slot, waits };
+  return { rig, workers, slot, waits };
 }
 
 function statuses(waits: readonly Wait[]): (number | undefined)[] {
@@ -25,14 +25,14 @@ function statuses(waits: readonly Wait[]): (number | undefined)[] {
 
 /** Releases the claims one by one. Checks that exactly the next waiter gets the lock each time. */
 async function serveInOrder(
-  rig: LaneRig,
-  lane: RigLane,
+  rig: WorkerRig,
+  worker: RigWorker,
   slot: number,
   waits: readonly Wait[],
 ): Promise<void> {
   let holder = 'first';
   for (const [i, one] of waits.entries()) {
-    expect(await lane.ask(release(holder, { slot }))).toMatchObject({ status: 204 });
+    expect(await worker.ask(release(holder, { slot }))).toMatchObject({ status: 204 });
     await rig.run(20);
     expect(statuses(waits)).toEqual(waits.map((_, at) => (at <= i ? 201 : undefined)));
     holder = `w${i}`;
@@ -42,9 +42,9 @@ async function serveInOrder(
 
 describe('waits in a slot that is handed over', () => {
   it('hear that it moves when that is committed, and go on in their order at the next owner', async () => {
-    const { rig, lanes, slot, waits } = await queue(20, 'a', 'b');
-    const [a, b] = lanes;
-    a.lane.setReachable(false);
+    const { rig, workers, slot, waits } = await queue(20, 'a', 'b');
+    const [a, b] = workers;
+    a.worker.setReachable(false);
     expect(await rig.until(() => b.served.has(slot), SOON_MS)).toBe(true);
     await rig.run(200);
     for (const { codes } of waits) expect(codes).toEqual(['moving']);
@@ -54,10 +54,10 @@ describe('waits in a slot that is handed over', () => {
   });
 
   it('keep their order also when they come back the other way round', async () => {
-    const { rig, lanes, slot, waits } = await queue(5, 'a', 'b');
-    const [a, b] = lanes;
+    const { rig, workers, slot, waits } = await queue(5, 'a', 'b');
+    const [a, b] = workers;
     for (const [i, one] of waits.entries()) one.delayMs = (waits.length - i) * 100;
-    a.lane.setReachable(false);
+    a.worker.setReachable(false);
     await rig.run(SOON_MS + 600);
     expect(b.served.size).toBe(SLOTS);
     await serveInOrder(rig, b, slot, waits);
@@ -66,9 +66,9 @@ describe('waits in a slot that is handed over', () => {
 });
 
 describe('waits in a slot whose owner is killed', () => {
-  it('go on in their order at its heir', async () => {
-    const { rig, lanes, slot, waits } = await queue(20, 'a', 'b');
-    const [a, b] = lanes;
+  it('go on in their order at its successor', async () => {
+    const { rig, workers, slot, waits } = await queue(20, 'a', 'b');
+    const [a, b] = workers;
     a.killWithLease();
     for (const one of waits) one.sendAgain();
     expect(await rig.until(() => b.served.has(slot), LIMITS.termPollMs + SOON_MS)).toBe(true);
@@ -78,8 +78,8 @@ describe('waits in a slot whose owner is killed', () => {
   });
 
   it('that do not come back are withdrawn after the grace, and hold up the others only so long', async () => {
-    const { rig, lanes, slot, waits } = await queue(4, 'a', 'b');
-    const [a, b] = lanes;
+    const { rig, workers, slot, waits } = await queue(4, 'a', 'b');
+    const [a, b] = workers;
     a.killWithLease();
     const back = [waits[1], waits[3]];
     for (const one of back) one.sendAgain();
@@ -91,7 +91,7 @@ describe('waits in a slot whose owner is killed', () => {
     await rig.run(servedAt + LIMITS.reattachMs - 50 - rig.now);
     // The client of the first waiter is gone. The waiter keeps its place but is not granted the lock.
     expect(statuses(back)).toEqual([undefined, undefined]);
-    await rig.run(50 + 5 * LIMITS.laneTickMs);
+    await rig.run(50 + 5 * LIMITS.workerTickMs);
     expect(statuses(back)).toEqual([201, undefined]);
     await b.ask(release('w1', { slot }));
     await rig.run(20);
@@ -104,8 +104,8 @@ describe('waits in a slot whose owner is killed', () => {
   });
 
   it('whose grant was committed before it was told are told so', async () => {
-    const { rig, lanes, slot, waits } = await queue(2, 'a', 'b');
-    const [a, b] = lanes;
+    const { rig, workers, slot, waits } = await queue(2, 'a', 'b');
+    const [a, b] = workers;
     a.connection.deaf = true;
     a.send([release('first', { slot })]);
     await rig.run(20);
@@ -122,15 +122,15 @@ describe('waits in a slot whose owner is killed', () => {
 });
 
 it('a process that stops ends its waits', async () => {
-  const { rig, lanes, slot, waits } = await queue(3, 'a', 'b');
-  const [a, b] = lanes;
+  const { rig, workers, slot, waits } = await queue(3, 'a', 'b');
+  const [a, b] = workers;
   const watch = a.send([{ kind: 'watch', slot, name: 'lock', attempt: 4_000_000 }])[0];
   await rig.run(20);
-  const stopped = a.lane.leave().then(() => a.lane.stop());
+  const stopped = a.worker.leave().then(() => a.worker.stop());
   await rig.run(2_000);
   await stopped;
   a.isDead = true;
-  expect(a.answers.get(watch)).toMatchObject({ code: 'moving' });
+  expect(a.responses.get(watch)).toMatchObject({ code: 'moving' });
   for (const { codes } of waits) expect(codes).toEqual(['moving']);
   await serveInOrder(rig, b, slot, waits);
   rig.checkRun();

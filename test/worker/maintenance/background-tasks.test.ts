@@ -41,7 +41,7 @@ it('reports a task that keeps failing once a minute, and when it works again', (
   expect([...failing]).toEqual([]);
 });
 
-it('each task of the janitor fails by itself, and only while it is that of this lane', async () => {
+it('each task of the janitor fails by itself, and only while it is that of this worker', async () => {
   const { time, clock, failing, tasks } = observed();
   const error = new ShardError('unknown', 'broken');
   const fail = () => Promise.reject(error);

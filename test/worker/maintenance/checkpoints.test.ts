@@ -29,7 +29,7 @@ const ENTRY_BYTES = 4_096;
 /** In entries. */
 const BUDGET = LIMITS.journalBytesMax / 2 / ENTRY_BYTES;
 
-/** A lane's checkpoints, and what its commits delete. */
+/** A worker's checkpoints, and what its commits delete. */
 class Commits {
   readonly space = { state: 'enough' as 'enough' | 'low', shareBytes: Infinity };
   readonly checkpoints = new Checkpoints('here', this.space, () => undefined);

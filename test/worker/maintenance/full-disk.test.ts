@@ -22,7 +22,7 @@ it('says that the disk is full until it has space again', async ({ skip, onTestF
   const other = join(folder.path, 'other');
   expect(() => writeFileSync(other, new Uint8Array(4 * 1024 * 1024))).toThrow('ENOSPC');
   await expect(write()).rejects.toMatchObject({ outcome: 'refused', noSpace: true });
-  space.writeRefused();
+  space.writeRejected();
   await space.check(1);
   expect(space.state).toBe('full');
   expect(said).toEqual([expect.stringMatching(/^the disk is full: .* "Disk space"$/)]);

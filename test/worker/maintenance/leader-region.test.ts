@@ -1,22 +1,22 @@
 import { expect, it } from 'vitest';
 import { BackgroundTasks } from '../../../src/worker/maintenance/background-tasks.ts';
-import { LeaderPlace, regionOfOwners } from '../../../src/worker/maintenance/leader-region.ts';
+import { LeaderRegion, regionOfOwners } from '../../../src/worker/maintenance/leader-region.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { NEW_SLOT } from '../../../src/storage/slots/records.ts';
 
 it('moves the leader to the region of the owners, and says where it is if that fails', async () => {
   let at = 'eu';
-  let refuses = true;
+  let rejects = true;
   const leader = {
     regions: async () => [at],
     moveTo: async (region: string) => {
-      if (refuses) throw new Error('permission denied');
+      if (rejects) throw new Error('permission denied');
       at = region;
     },
   };
   const seen: unknown[] = [];
   const levels: string[] = [];
-  const place = new LeaderPlace({ leader }, ['us', 'eu'], {
+  const place = new LeaderRegion({ leader }, ['us', 'eu'], {
     leaderSeen: (...what) => void seen.push(what),
     log: (level) => void levels.push(level),
     tasks: new BackgroundTasks({ clock: { now: () => 0 }, log: () => {}, setFailing: () => {} }),
@@ -24,7 +24,7 @@ it('moves the leader to the region of the owners, and says where it is if that f
   await place.check('us', 0);
   await place.check('us', LIMITS.leaderCheckMs - 1);
   await place.check('us', LIMITS.leaderCheckMs);
-  refuses = false;
+  rejects = false;
   await place.check('us', 2 * LIMITS.leaderCheckMs);
   await place.check(undefined, 2 * LIMITS.leaderCheckMs + 1);
   expect(seen).toEqual([

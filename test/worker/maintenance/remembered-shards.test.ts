@@ -14,7 +14,7 @@ import { ModelStore } from '../../sim/world/model-store.ts';
 import { Random } from '../../sim/world/random.ts';
 import { Domain } from '../../sim/world/scheduler.ts';
 import { SimClock } from '../../sim/world/sim-clock.ts';
-import { acquire, LaneRig, type RigLane, SOON_MS } from '../rig.ts';
+import { acquire, WorkerRig, type RigWorker, SOON_MS } from '../rig.ts';
 
 const SERVED_MS = LIMITS.leaseTtlMs + 2 * LIMITS.rebalanceDelayMs + SOON_MS;
 
@@ -28,8 +28,8 @@ class Files extends Map<string, ShardPosition> implements PositionFiles {
   }
 }
 
-/** Another shard of the cluster, without lanes. */
-function otherShard(rig: LaneRig): ShardStore {
+/** Another shard of the cluster, without workers. */
+function otherShard(rig: WorkerRig): ShardStore {
   const random = new Random(7);
   const store = new ModelStore(rig.scheduler, random.fork('store'), 's1');
   const domain = new Domain('other');
@@ -37,24 +37,24 @@ function otherShard(rig: LaneRig): ShardStore {
   return new ModelConnection(rig.scheduler, random, store, 'other', { domain, clock }, { ...CALM });
 }
 
-const isHalted = (rig: LaneRig): boolean => rig.store.get(HALTED_KEY) !== undefined;
+const isHalted = (rig: WorkerRig): boolean => rig.store.get(HALTED_KEY) !== undefined;
 
-async function takeSome(lane: RigLane): Promise<void> {
-  const [slot] = lane.served;
+async function takeSome(worker: RigWorker): Promise<void> {
+  const [slot] = worker.served;
   for (let i = 0; i < 3; i++) {
-    const name = `lock ${i} ${lane.name}`;
-    expect((await lane.ask(acquire(slot, `${name}-0123456789`, { name }))).status).toBe(201);
+    const name = `lock ${i} ${worker.name}`;
+    expect((await worker.ask(acquire(slot, `${name}-0123456789`, { name }))).status).toBe(201);
   }
 }
 
-/** Stops all lanes after some locks that the copy doesn't have, and starts another one on the copy. */
-async function restart(rig: LaneRig, before: () => void): Promise<RigLane> {
-  const lane = rig.start('a');
+/** Stops all workers after some locks that the copy doesn't have, and starts another one on the copy. */
+async function restart(rig: WorkerRig, before: () => void): Promise<RigWorker> {
+  const worker = rig.start('a');
   await rig.run(SERVED_MS);
   const restore = rig.store.snapshot();
-  await takeSome(lane);
+  await takeSome(worker);
   await rig.run(LIMITS.positionEveryMs + LIMITS.termPollAloneMs + SOON_MS);
-  lane.killWithLease();
+  worker.killWithLease();
   restore();
   before();
   const later = rig.start('b');
@@ -62,13 +62,13 @@ async function restart(rig: LaneRig, before: () => void): Promise<RigLane> {
   return later;
 }
 
-function end({ lanes, scheduler }: LaneRig): void {
+function end({ workers, scheduler }: WorkerRig): void {
   expect(scheduler.crashes).toEqual([]);
-  for (const lane of lanes) lane.kill();
+  for (const worker of workers) worker.kill();
 }
 
 it('is halted if the data folder remembers it', async () => {
-  const rig = await LaneRig.begin();
+  const rig = await WorkerRig.begin();
   const files = new Files();
   rig.positionsOf = (store, clock) => new ShardPositions([store], files, clock, () => 'id');
   const later = await restart(rig, () => undefined);
@@ -78,7 +78,7 @@ it('is halted if the data folder remembers it', async () => {
 });
 
 it('is halted if only another shard remembers it', async () => {
-  const rig = await LaneRig.begin();
+  const rig = await WorkerRig.begin();
   const other = otherShard(rig);
   rig.positionsOf = (store, clock) => new ShardPositions([store, other], new Files(), clock, () => 'id');
   const later = await restart(rig, () => undefined);
@@ -87,7 +87,7 @@ it('is halted if only another shard remembers it', async () => {
 });
 
 it('is served if others remember another shard of that name', async () => {
-  const rig = await LaneRig.begin();
+  const rig = await WorkerRig.begin();
   const files = new Files();
   rig.positionsOf = (store, clock) => new ShardPositions([store], files, clock, () => 'id');
   const later = await restart(rig, () => {
@@ -98,10 +98,10 @@ it('is served if others remember another shard of that name', async () => {
 });
 
 it('raises no alarm for commits that were made while others were asked', async () => {
-  const rig = await LaneRig.begin();
+  const rig = await WorkerRig.begin();
   const files = new Files();
   rig.positionsOf = (store, clock) => new ShardPositions([store], files, clock, () => 'id');
-  const lane = rig.start('a');
+  const worker = rig.start('a');
   await rig.run(SERVED_MS);
   files.read = async () => {
     rig.store.txn({ compares: [], changes: [{ put: 'test', value: new Uint8Array(1) }] }, 'test');
@@ -109,18 +109,18 @@ it('raises no alarm for commits that were made while others were asked', async (
   };
   const later = rig.start('b');
   await rig.run(SERVED_MS);
-  expect([isHalted(rig), lane.served.size > 0, later.served.size > 0]).toEqual([false, true, true]);
+  expect([isHalted(rig), worker.served.size > 0, later.served.size > 0]).toEqual([false, true, true]);
   end(rig);
 });
 
 it('is served although nobody who remembers it answers', async () => {
-  const rig = await LaneRig.begin();
+  const rig = await WorkerRig.begin();
   const files = new Files();
   files.read = () => new Promise(() => undefined);
   rig.positionsOf = (store, clock) => new ShardPositions([store], files, clock, () => 'id');
-  const lane = rig.start('a');
+  const worker = rig.start('a');
   await rig.run(LIMITS.positionReadMs + SERVED_MS);
-  expect(lane.served.size).toBeGreaterThan(0);
+  expect(worker.served.size).toBeGreaterThan(0);
   end(rig);
 });
 

@@ -1,30 +1,32 @@
-/** How lanes react when a store becomes full. */
+/** How workers react when a store becomes full. */
 import { expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { prefixEnd, ShardError, type ShardStatus } from '../../../src/storage/store.ts';
 import { JOURNAL_PREFIX } from '../../../src/storage/slots/records.ts';
-import { acquire, LaneRig, setLimits, SOON_MS, type RigLane } from '../rig.ts';
+import { acquire, WorkerRig, setLimits, SOON_MS, type RigWorker } from '../rig.ts';
 
 /** Long enough to check how full the store is, delete old journal, and check again. */
 const CUT_MS = 3 * LIMITS.statusEveryMs;
 
-/** Changes the status that the lane gets from its etcd. */
-function report(lane: RigLane, more: Partial<ShardStatus>): void {
-  const status = lane.connection.status.bind(lane.connection);
-  lane.connection.status = async () => ({ ...(await status()), ...more });
+/** Changes the status that the worker gets from its etcd. */
+function report(worker: RigWorker, more: Partial<ShardStatus>): void {
+  const status = worker.connection.status.bind(worker.connection);
+  worker.connection.status = async () => ({ ...(await status()), ...more });
 }
 
-const warningsOf = (lane: RigLane): string[] =>
-  lane.said('log').flatMap(({ level, message }) => (level === 'warn' || level === 'error' ? [message] : []));
+const warningsOf = (worker: RigWorker): string[] =>
+  worker
+    .said('log')
+    .flatMap(({ level, message }) => (level === 'warn' || level === 'error' ? [message] : []));
 
-const journalBytes = ({ store }: LaneRig): number =>
+const journalBytes = ({ store }: WorkerRig): number =>
   store
     .range(JOURNAL_PREFIX, prefixEnd(JOURNAL_PREFIX), 100_000, false)
     .entries.reduce((sum, { value }) => sum + value.length, 0);
 
-async function alone(): Promise<{ rig: LaneRig; a: RigLane }> {
-  const { rig, lanes } = await LaneRig.resolved('a');
-  return { rig, a: lanes[0] };
+async function alone(): Promise<{ rig: WorkerRig; a: RigWorker }> {
+  const { rig, workers } = await WorkerRig.resolved('a');
+  return { rig, a: workers[0] };
 }
 
 it('a store that its own journal has filled is emptied again, though nobody asks for anything', async () => {
@@ -51,7 +53,7 @@ it('a store that its own journal has filled is emptied again, though nobody asks
 
 it('a small quota keeps the journal small before it comes to that', async () => {
   const KiB = 1_024;
-  setLimits({ journalBytesMax: 4_096 * KiB, journalTrimBytes: 32 * KiB, laneRoomBytesMin: 256 * KiB });
+  setLimits({ journalBytesMax: 4_096 * KiB, journalTrimBytes: 32 * KiB, workerSpaceBytesMin: 256 * KiB });
   const { rig, a } = await alone();
   report(a, { quotaBytes: 1_600 * KiB, bytesInUse: 0 });
   await rig.run(LIMITS.statusEveryMs + SOON_MS);
@@ -63,7 +65,9 @@ it('a small quota keeps the journal small before it comes to that', async () => 
     const metadata = 'x'.repeat(1_000);
     const taken = a.send(ops.map((op) => ({ kind: 'acquire', ttlMs: 30_000, metadata, ...op })));
     const ended = a.send(ops.map((op) => ({ kind: 'release', ...op })));
-    expect(await rig.until(() => [...taken, ...ended].every((id) => a.answers.has(id)), 1_000, 5)).toBe(true);
+    expect(await rig.until(() => [...taken, ...ended].every((id) => a.responses.has(id)), 1_000, 5)).toBe(
+      true,
+    );
     longest = Math.max(longest, journalBytes(rig));
   }
   expect(longest).toBeGreaterThan(100 * KiB);
@@ -99,7 +103,7 @@ it('refuses acquires under the alarm of a full etcd, whatever its quota is, unti
 
 it('warns once where etcd does not let it forget history, unless somebody else does that', async () => {
   for (const others of [false, true]) {
-    const rig = await LaneRig.begin();
+    const rig = await WorkerRig.begin();
     if (others) rig.store.compact(rig.store.revision);
     const a = rig.start('a');
     a.connection.compact = () => Promise.reject(new ShardError('refused', 'permission denied'));

@@ -1,21 +1,21 @@
 /**
- * What a lane announces to its front when it gets or loses slots, and what it does
+ * What a worker announces to its front when it gets or loses slots, and what it does
  * with ops that were routed before the front knew.
  */
 import { describe, expect, it, vi } from 'vitest';
 import { ShardError } from '../../../src/storage/store.ts';
 import { termKey } from '../../../src/storage/slots/records.ts';
-import { acquire, type Heard, LaneRig, type RigLane, setLimits, SOON_MS } from '../rig.ts';
+import { acquire, type Heard, WorkerRig, type RigWorker, setLimits, SOON_MS } from '../rig.ts';
 
 function kinds(heard: readonly Heard[]): string[] {
   return heard.map(({ kind }) => kind);
 }
 
 /**
- * The reply to the lane's next commit is lost. The lane can't find out the result
+ * The reply to the worker's next commit is lost. The worker can't find out the result
  * until the returned function is called.
  */
-function inDoubt({ connection, term }: RigLane): () => void {
+function inDoubt({ connection, term }: RigWorker): () => void {
   const commit = connection.commit.bind(connection);
   vi.spyOn(connection, 'commit').mockImplementationOnce(async (entry) => {
     await commit(entry);
@@ -36,8 +36,8 @@ function inDoubt({ connection, term }: RigLane): () => void {
 describe('an op', () => {
   it('that was routed before the front heard of the slot goes back; with the same batch known ones are decided', async () => {
     setLimits({ handoversOpenMax: 4 });
-    const { rig, lanes } = await LaneRig.resolved('a', 'b');
-    const [, b] = lanes;
+    const { rig, workers } = await WorkerRig.resolved('a', 'b');
+    const [, b] = workers;
     const first = b.announcements[0];
     const last = b.announcements[b.announcements.length - 1];
     expect(last.announcement).toBeGreaterThan(first.announcement);
@@ -46,16 +46,16 @@ describe('an op', () => {
     const [stale, known] = b.send([acquire(late, 'uuid:1'), acquire(early, 'uuid:1')], last.announcement - 1);
     expect(b.bounced).toEqual([stale]);
     await rig.run(50);
-    expect(b.answers.get(known)).toMatchObject({ status: 201 });
-    expect(b.answers.has(stale)).toBe(false);
+    expect(b.responses.get(known)).toMatchObject({ status: 201 });
+    expect(b.responses.has(stale)).toBe(false);
     // The op that was sent back had no effect.
     expect(await b.ask(acquire(late, 'uuid:2'))).toMatchObject({ status: 201, fencingToken: 1 });
     rig.check();
   });
 
   it('for a slot that is given away goes back', async () => {
-    const { rig, lanes } = await LaneRig.resolved('a', 'b');
-    const [a, b] = lanes;
+    const { rig, workers } = await WorkerRig.resolved('a', 'b');
+    const [a, b] = workers;
     const [given] = b.served;
     for (const seen of [0, a.seen - 1, a.seen]) {
       a.bounced.length = 0;
@@ -66,21 +66,21 @@ describe('an op', () => {
   });
 
   it('that waits undecided when its slot leaves goes back, behind the loss and in the order of arrival', async () => {
-    const { rig, lanes } = await LaneRig.resolved('a', 'b');
-    const [a, b] = lanes;
+    const { rig, workers } = await WorkerRig.resolved('a', 'b');
+    const [a, b] = workers;
     const [slot, other] = a.served;
     const end = inDoubt(a);
     const [doubtful] = a.send([acquire(other, 'uuid:1')]);
     await rig.run(100);
     const ids = [1, 2, 3].map((i) => a.send([acquire(slot, `uuid:${i}`)])[0]);
-    a.lane.setReachable(false);
+    a.worker.setReachable(false);
     await rig.run(100);
-    expect(a.answers.size).toBe(0);
+    expect(a.responses.size).toBe(0);
     expect(a.bounced).toEqual([]);
     const before = rig.heard.length;
     end();
     await rig.run(SOON_MS);
-    expect(a.answers.get(doubtful)).toMatchObject({ status: 201 });
+    expect(a.responses.get(doubtful)).toMatchObject({ status: 201 });
     expect(a.bounced).toEqual(ids);
     const came = rig.heard.slice(before).filter(({ by }) => by === a);
     const lost = came.findIndex((said) => said.kind === 'lost' && said.slots.includes(slot));
@@ -93,8 +93,8 @@ describe('an op', () => {
 describe('a loss', () => {
   it('is settled by the first batch of a front that has heard of it, also an empty one', async () => {
     setLimits({ handoversOpenMax: 4 });
-    const { rig, lanes } = await LaneRig.resolved('a', 'b');
-    const [a] = lanes;
+    const { rig, workers } = await WorkerRig.resolved('a', 'b');
+    const [a] = workers;
     const losses = a.announcements
       .filter(({ kind }) => kind === 'lost')
       .map(({ announcement }) => announcement);
@@ -106,7 +106,7 @@ describe('a loss', () => {
     // `returnsDone` names the last announcement that the front had heard, not the
     // newest one, because later batches may still be on their way.
     expect(a.said('returnsDone').map(({ announcement }) => announcement)).toEqual([losses[0]]);
-    const [given] = lanes[1].served;
+    const [given] = workers[1].served;
     const before = rig.heard.length;
     a.send([acquire(given, 'uuid:1')], losses[losses.length - 1]);
     // The op that was sent back comes before `returnsDone`.
@@ -123,8 +123,8 @@ describe('a loss', () => {
   });
 
   it('of a term is announced and settled like any other', async () => {
-    const { rig, lanes } = await LaneRig.resolved('a', 'b');
-    const [a, b] = lanes;
+    const { rig, workers } = await WorkerRig.resolved('a', 'b');
+    const [a, b] = workers;
     a.send([]);
     const before = rig.heard.length;
     rig.store.endLease(rig.store.leaseOf(`holdfast/term/${a.term}`), 'test');
@@ -142,23 +142,23 @@ describe('a loss', () => {
 
 describe('the map', () => {
   it('tells all living terms, and each change of an owner or of who was given a slot', async () => {
-    const { rig, lanes } = await LaneRig.resolved('a', 'b');
+    const { rig, workers } = await WorkerRig.resolved('a', 'b');
     await rig.run(SOON_MS);
-    for (const lane of lanes) {
-      const terms = lane.said('terms').at(-1)!.terms;
-      expect(new Set(terms.map(({ id }) => id))).toEqual(new Set(lanes.map(({ term }) => term)));
+    for (const worker of workers) {
+      const terms = worker.said('terms').at(-1)!.terms;
+      expect(new Set(terms.map(({ id }) => id))).toEqual(new Set(workers.map(({ term }) => term)));
       expect(terms.map(({ state }) => state)).toEqual(['serving', 'serving']);
       expect(new Set(terms.map(({ address }) => address))).toEqual(new Set(['a:1', 'b:1']));
       const map = new Map<number, string>();
-      for (const told of lane.said('owners')) {
+      for (const told of worker.said('owners')) {
         for (const [i, slot] of told.slots.entries()) map.set(slot, told.terms[told.owners[i]]);
       }
       expect(map.size).toBe(64);
       for (const [slot, term] of map) expect(rig.record(slot).owner).toBe(term);
     }
-    const [a, b] = lanes;
+    const [a, b] = workers;
     const before = rig.heard.length;
-    a.lane.setReachable(false);
+    a.worker.setReachable(false);
     await rig.run(SOON_MS);
     const said = rig.heard.slice(before).filter(({ by }) => by === b);
     expect(said.some(({ kind }) => kind === 'owners')).toBe(true);

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { Lane } from '../../../src/worker/loop.ts';
-import type { LaneMessage, LaneOwnership } from '../../../src/worker/channel/messages.ts';
+import { WorkerLoop } from '../../../src/worker/loop.ts';
+import type { WorkerMessage, WorkerOwnership } from '../../../src/worker/channel/messages.ts';
 import { BatchBytes, writeRecord } from '../../../src/worker/channel/op-record.ts';
-import { LaneCounters } from '../../../src/platform/metrics/counters.ts';
+import { WorkerCounters } from '../../../src/platform/metrics/counters.ts';
 import { Kind, Op } from '../../../src/platform/op.ts';
 import { openCluster } from '../../../src/storage/slots/bootstrap.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
@@ -11,7 +11,7 @@ import { ModelStore } from '../../sim/world/model-store.ts';
 import { Random } from '../../sim/world/random.ts';
 import { Domain, Scheduler } from '../../sim/world/scheduler.ts';
 import { SimClock } from '../../sim/world/sim-clock.ts';
-import { LaneRig, SLOTS as SLOTS_OF_RIG, SOON_MS } from '../rig.ts';
+import { WorkerRig, SLOTS as SLOTS_OF_RIG, SOON_MS } from '../rig.ts';
 
 const SLOTS = 4_096;
 
@@ -36,22 +36,22 @@ it('a lease is no longer kept once a commit was told that its term is over', asy
   const random = new Random(5);
   const randomHex = (bytes: number): string => random.hex(bytes);
   const shards = [{ name: 's0', engine: 'etcd', endpoints: [], weight: 1 }] as const;
-  const birth = openCluster([connection], { slots: SLOTS, shards }, randomHex);
+  const bootstrap = openCluster([connection], { slots: SLOTS, shards }, randomHex);
   await scheduler.run(scheduler.now + 1_000);
-  await birth;
+  await bootstrap;
 
   const kept: string[] = [];
   const dropped: string[] = [];
-  const messages: LaneMessage[] = [];
-  const lane = new Lane({
-    lane: 0,
-    lanes: 1,
+  const messages: WorkerMessage[] = [];
+  const worker = new WorkerLoop({
+    worker: 0,
+    workers: 1,
     process: { id: 'p', address: '', version: 'test' },
     stores: [connection],
     slots: SLOTS,
     clock,
     keeper: { keep: (_, lease) => kept.push(lease), drop: (_, lease) => dropped.push(lease) },
-    counters: new LaneCounters(new SharedArrayBuffer(LaneCounters.bytes(1)), ['s0']),
+    counters: new WorkerCounters(new SharedArrayBuffer(WorkerCounters.bytes(1)), ['s0']),
     hasTrail: false,
     requestTimeoutMs: 8_000,
     randomHex,
@@ -59,25 +59,25 @@ it('a lease is no longer kept once a commit was told that its term is over', asy
     onProgress: () => undefined,
     mainHeartbeat: () => scheduler.now,
   });
-  lane.start();
+  worker.start();
   await scheduler.run(scheduler.now + 1_000);
-  const owned = messages.findLast(({ kind }) => kind === 'owned') as LaneOwnership | undefined;
+  const owned = messages.findLast(({ kind }) => kind === 'owned') as WorkerOwnership | undefined;
   expect(owned).toBeDefined();
   expect(kept).toHaveLength(1);
 
-  // The failed commit tells the lane that its term has ended, before its next regular check.
+  // The failed commit tells the worker that its term has ended, before its next regular check.
   store.endLease(kept[0], 'test');
   const batch = acquire();
-  lane.submit(batch.bytes.buffer as ArrayBuffer, batch.length, owned!.announcement);
+  worker.submit(batch.bytes.buffer as ArrayBuffer, batch.length, owned!.announcement);
   await scheduler.run(scheduler.now + 1_000);
   expect(messages.some(({ kind }) => kind === 'lost')).toBe(true);
   expect(dropped).toContain(kept[0]);
-  lane.kill();
+  worker.kill();
 });
 
-it('a lane whose main thread stands still takes nothing back, and has its part again once that gets on', async () => {
-  const { rig, lanes } = await LaneRig.resolved('a', 'b');
-  const [a, b] = lanes;
+it('a worker whose main thread stands still takes nothing back, and has its part again once that gets on', async () => {
+  const { rig, workers } = await WorkerRig.resolved('a', 'b');
+  const [a, b] = workers;
   a.mainStands = true;
   a.endLeases();
   expect(await rig.until(() => b.served.size === SLOTS_OF_RIG, 2 * LIMITS.rebalanceDelayMs)).toBe(true);

@@ -28,7 +28,7 @@ async function unanswered() {
   const process = { id: 'p', address: 'p:1', version: 'sim' };
   const begun = Term.begin(connection, clock, observer, keeper, {
     process,
-    lane: 0,
+    worker: 0,
     id: '00000000000000aa',
   });
   const term = (await play(begun, 100)) as Term;

@@ -1,24 +1,24 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { Collector, type LaneGate } from '../../../src/worker/pool/collector.ts';
+import { Collector, type WorkerGate } from '../../../src/worker/pool/collector.ts';
 import { BatchBytes, readRecord, recordBytes } from '../../../src/worker/channel/op-record.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Op } from '../../../src/platform/op.ts';
 import { Buffers } from '../../../src/worker/channel/buffers.ts';
 
-class Gate implements LaneGate {
-  readonly sent: { lane: number; ids: number[]; length: number; seen: number }[] = [];
+class Gate implements WorkerGate {
+  readonly sent: { worker: number; ids: number[]; length: number; seen: number }[] = [];
 
   /** Closed connections that it was told of, and how many batches it had got before. */
   readonly goneBehind: { connection: number; sent: number }[] = [];
   readonly taken: (() => void)[] = [];
 
-  send(lane: number, buffer: ArrayBuffer, length: number, seen: number, taken: () => void): void {
+  send(worker: number, buffer: ArrayBuffer, length: number, seen: number, taken: () => void): void {
     this.taken.push(taken);
     const ids: number[] = [];
     const op = new Op();
     for (let at = 0; at < length; ids.push(op.id)) at = readRecord(new BatchBytes(buffer, length), at, op);
-    this.sent.push({ lane, ids, length, seen });
+    this.sent.push({ worker, ids, length, seen });
   }
 
   connectionClosed(connection: number): void {
@@ -34,14 +34,14 @@ function opOf(id: number, keyBytes = 3): Op {
   return op;
 }
 
-test('the ops of one event-loop turn make one batch for each lane, in order', async () => {
+test('the ops of one event-loop turn make one batch for each worker, in order', async () => {
   const gate = new Gate();
   const collector = new Collector(2, gate, new Buffers());
   for (const id of [1, 2, 3, 4]) collector.add(id % 2, opOf(id));
   await Promise.resolve();
   expect(gate.sent).toEqual([]);
   await turn();
-  expect(gate.sent.map(({ lane, ids }) => [lane, ids])).toEqual([
+  expect(gate.sent.map(({ worker, ids }) => [worker, ids])).toEqual([
     [0, [2, 4]],
     [1, [1, 3]],
   ]);
@@ -52,13 +52,13 @@ test('the ops of one event-loop turn make one batch for each lane, in order', as
   expect(gate.sent[2].ids).toEqual([5]);
 });
 
-test('an idle lane gets some ops before the turn ends, and only once', async () => {
+test('an idle worker gets some ops before the turn ends, and only once', async () => {
   const gate = new Gate();
   const collector = new Collector(2, gate, new Buffers());
   const size = recordBytes(opOf(0, 500));
-  const count = Math.ceil(LIMITS.batchIdleLaneBytes / size);
+  const count = Math.ceil(LIMITS.batchIdleWorkerBytes / size);
   for (let id = 0; id < 3 * count; id++) collector.add(1, opOf(id, 500));
-  expect(gate.sent.map(({ lane, ids }) => [lane, ids.length])).toEqual([[1, count]]);
+  expect(gate.sent.map(({ worker, ids }) => [worker, ids.length])).toEqual([[1, count]]);
   await turn();
   expect(gate.sent.map(({ ids }) => ids.length)).toEqual([count, 2 * count]);
 });
@@ -79,7 +79,7 @@ test('a full batch is sent at once, and all ops arrive in order', async () => {
   expect(gate.sent.flatMap(({ ids }) => ids)).toEqual(Array.from({ length: count }, (_, id) => id));
 });
 
-test('a lane that has not taken two batches gets the next one when it takes one', async () => {
+test('a worker that has not taken two batches gets the next one when it takes one', async () => {
   const gate = new Gate();
   const collector = new Collector(1, gate, new Buffers());
   for (const id of [1, 2, 3, 4]) {
@@ -107,13 +107,13 @@ test('ops that were routed before an announcement are sent with the earlier valu
   collector.add(1, opOf(3));
   expect(gate.sent.map(({ ids, seen }) => [ids, seen])).toEqual([[[1], 0]]);
   await turn();
-  expect(gate.sent.slice(1).map(({ lane, ids, seen }) => [lane, ids, seen])).toEqual([
+  expect(gate.sent.slice(1).map(({ worker, ids, seen }) => [worker, ids, seen])).toEqual([
     [0, [2], 1],
     [1, [3], 7],
   ]);
 });
 
-test('a lane is told the value of `seen` even without ops, and while it is busy', async () => {
+test('a worker is told the value of `seen` even without ops, and while it is busy', async () => {
   const gate = new Gate();
   const collector = new Collector(1, gate, new Buffers());
   for (const id of [1, 2]) {
@@ -144,7 +144,7 @@ test('a closed connection is reported after all ops that were added before', asy
   collector.add(0, opOf(3));
   expect(gate.goneBehind).toEqual([{ connection: 77, sent: 2 }]);
   await turn();
-  expect(gate.sent.map(({ lane, ids }) => [lane, ids])).toEqual([
+  expect(gate.sent.map(({ worker, ids }) => [worker, ids])).toEqual([
     [0, [1]],
     [2, [2]],
     [0, [3]],

@@ -4,43 +4,43 @@ import { fileURLToPath } from 'node:url';
 import { MessageChannel } from 'node:worker_threads';
 import { build } from 'esbuild';
 import { afterAll, afterEach, expect, test } from 'vitest';
-import { Lanes } from '../../../src/worker/pool/pool.ts';
-import type { LaneMessage } from '../../../src/worker/channel/messages.ts';
+import { WorkerPool } from '../../../src/worker/pool/pool.ts';
+import type { WorkerMessage } from '../../../src/worker/channel/messages.ts';
 import { temporaryFolder } from '../../servers/holdfast.ts';
 import { until } from '../../patience.ts';
 
 const folder = await temporaryFolder();
 afterAll(() => folder.remove());
-const worker = join(folder.path, 'echo-worker.mjs');
+const entry = join(folder.path, 'echo-worker.mjs');
 const source = fileURLToPath(new URL('./echo-worker.ts', import.meta.url));
-await build({ entryPoints: [source], outfile: worker, bundle: true, format: 'esm', platform: 'node' });
+await build({ entryPoints: [source], outfile: entry, bundle: true, format: 'esm', platform: 'node' });
 const identity = { id: 'p', address: '', version: '' };
 
 interface Heard {
-  lane: number;
-  message: LaneMessage;
+  worker: number;
+  message: WorkerMessage;
 }
 
 let heard: Heard[] = [];
 let failures: Error[] = [];
-let lanes: Lanes | undefined;
+let workers: WorkerPool | undefined;
 
 afterEach(async () => {
-  await lanes?.stop();
-  lanes = undefined;
+  await workers?.stop();
+  workers = undefined;
   heard = [];
   failures = [];
 });
 
-async function start(count: number): Promise<Lanes> {
-  const started = new Lanes({
-    lanes: count,
-    worker,
+async function start(count: number): Promise<WorkerPool> {
+  const started = new WorkerPool({
+    workers: count,
+    entry,
     onFailure: (error) => failures.push(error),
   });
-  lanes = started;
+  workers = started;
   const shared = new SharedArrayBuffer(8);
-  for (let lane = 0; lane < count; lane++) {
+  for (let worker = 0; worker < count; worker++) {
     const keeperPort = new MessageChannel().port1;
     const setup = {
       process: identity,
@@ -54,7 +54,7 @@ async function start(count: number): Promise<Lanes> {
       counters: shared,
       progress: shared,
     };
-    await started.start(lane, setup, (from, message) => heard.push({ lane: from, message }));
+    await started.start(worker, setup, (from, message) => heard.push({ worker: from, message }));
   }
   return started;
 }
@@ -65,28 +65,30 @@ function batch(...bytes: number[]): ArrayBuffer {
 
 const ignore = (): void => undefined;
 
-test('every task of a lane runs in the thread of that lane, in order', async () => {
+test('every task of a worker runs in the thread of that worker, in order', async () => {
   const pool = await start(3);
   for (let i = 0; i < 60; i++) pool.send(i % 3, batch(i), 1, i, ignore);
   await until(() => heard.length === 3 + 60);
-  const threads = [0, 1, 2].map((lane) => {
-    const [started, ...batches] = heard.flatMap(({ lane: from, message }) =>
-      from === lane && message.kind === 'log' ? [message.fields] : [],
+  const threads = [0, 1, 2].map((worker) => {
+    const [started, ...batches] = heard.flatMap(({ worker: from, message }) =>
+      from === worker && message.kind === 'log' ? [message.fields] : [],
     );
     const { threadId } = started;
-    expect(started).toMatchObject({ lane, lanes: 3 });
-    expect(batches).toEqual(Array.from({ length: 20 }, (_, i) => ({ lane, threadId, byte: lane + 3 * i })));
+    expect(started).toMatchObject({ worker, workers: 3 });
+    expect(batches).toEqual(
+      Array.from({ length: 20 }, (_, i) => ({ worker, threadId, byte: worker + 3 * i })),
+    );
     return threadId;
   });
   expect(new Set(threads).size).toBe(3);
 });
 
-test('stop lets each lane finish, and is not reported as a failure', async () => {
+test('stop lets each worker finish, and is not reported as a failure', async () => {
   const pool = await start(2);
   await pool.stop();
-  lanes = undefined;
+  workers = undefined;
   const finished = heard.filter(({ message }) => message.kind === 'log' && message.message === 'stopped');
-  expect(finished.map(({ lane }) => lane).sort()).toEqual([0, 1]);
+  expect(finished.map(({ worker }) => worker).sort()).toEqual([0, 1]);
   expect(failures).toEqual([]);
 });
 

@@ -1,45 +1,50 @@
-/** The heir of a process that seems to have died loads its checkpoints while the lease runs out. */
+/** The successor of a process that seems to have died loads its checkpoints while the lease runs out. */
 import { expect, it, vi } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { ShardError } from '../../../src/storage/store.ts';
 import { CHECKPOINT_PREFIX } from '../../../src/storage/slots/records.ts';
-import { heirOf } from '../../../src/storage/slots/rendezvous.ts';
-import { acquire, LaneRig, type RigLane, setLimits, SLOTS, SOON_MS } from '../rig.ts';
+import { successorOf } from '../../../src/storage/slots/rendezvous.ts';
+import { acquire, WorkerRig, type RigWorker, setLimits, SLOTS, SOON_MS } from '../rig.ts';
 
 const tokenOf = (slot: number, round: number): string => `token-${slot}-${round}`.padEnd(22, '-');
 
-/** The first lane holds a lock in each of its slots, and has written checkpoints of them all. */
+/** The first worker holds a lock in each of its slots, and has written checkpoints of them all. */
 async function withCheckpoints(...processes: string[]) {
   setLimits({ journalBytesMax: 0, journalTrimBytes: 0 });
-  const { rig, lanes } = await LaneRig.resolved(...processes);
-  const [owner] = lanes;
+  const { rig, workers } = await WorkerRig.resolved(...processes);
+  const [owner] = workers;
   const slots = [...owner.served];
   await holdAll(rig, owner, slots, 0);
-  return { rig, lanes, slots };
+  return { rig, workers, slots };
 }
 
 /** Takes a further lock in each slot, and commits until all of them are in checkpoints. */
-async function holdAll(rig: LaneRig, lane: RigLane, slots: readonly number[], round: number): Promise<void> {
+async function holdAll(
+  rig: WorkerRig,
+  worker: RigWorker,
+  slots: readonly number[],
+  round: number,
+): Promise<void> {
   const before = slots.map((slot) => rig.record(slot).checkpoint?.seq);
   for (const slot of slots)
-    await lane.ask(acquire(slot, tokenOf(slot, round), { name: `lock ${slot}/${round}` }));
+    await worker.ask(acquire(slot, tokenOf(slot, round), { name: `lock ${slot}/${round}` }));
   const isWritten = (slot: number, i: number) => rig.record(slot).checkpoint?.seq !== before[i];
   for (let i = 0; !slots.every(isWritten); i++) {
     const token = tokenOf(i, round);
-    await lane.ask(acquire(slots[0], token, { name: 'filler' }));
-    await lane.ask({ kind: 'release', slot: slots[0], name: 'filler', token });
+    await worker.ask(acquire(slots[0], token, { name: 'filler' }));
+    await worker.ask({ kind: 'release', slot: slots[0], name: 'filler', token });
   }
 }
 
-async function expectHeld(lane: RigLane, slots: readonly number[], round: number): Promise<void> {
+async function expectHeld(worker: RigWorker, slots: readonly number[], round: number): Promise<void> {
   for (const slot of slots) {
     const op = acquire(slot, tokenOf(slot, round), { name: `lock ${slot}/${round}` });
-    expect((await lane.ask(op)).status, op.name).toBe(200);
+    expect((await worker.ask(op)).status, op.name).toBe(200);
   }
 }
 
-/** Returns a function that says how many chunks of checkpoints the lane has asked for since. */
-function countReads({ connection }: RigLane): () => number {
+/** Returns a function that says how many chunks of checkpoints the worker has asked for since. */
+function countReads({ connection }: RigWorker): () => number {
   const txn = vi.spyOn(connection, 'txn');
   return () =>
     txn.mock.calls
@@ -47,81 +52,81 @@ function countReads({ connection }: RigLane): () => number {
       .filter((key) => key.startsWith(CHECKPOINT_PREFIX)).length;
 }
 
-async function takesOver(rig: LaneRig, heir: RigLane): Promise<void> {
-  expect(await rig.until(() => heir.served.size === SLOTS, LIMITS.leaseTtlMs + 1_000)).toBe(true);
+async function takesOver(rig: WorkerRig, successor: RigWorker): Promise<void> {
+  expect(await rig.until(() => successor.served.size === SLOTS, LIMITS.leaseTtlMs + 1_000)).toBe(true);
 }
 
 it('reads checkpoints before the lease ends and not again, and the journal after the claim', async () => {
-  const { rig, lanes, slots } = await withCheckpoints('a', 'b');
-  const [owner, heir] = lanes;
+  const { rig, workers, slots } = await withCheckpoints('a', 'b');
+  const [owner, successor] = workers;
   setLimits({ journalBytesMax: 2 ** 26 });
-  const reads = countReads(heir);
-  heir.lane.setSilent(['a']);
+  const reads = countReads(successor);
+  successor.worker.setSilent(['a']);
   await rig.run(SOON_MS);
   expect(reads()).toBe(slots.length);
   expect(rig.owned(owner.term)).toHaveLength(slots.length);
   const late = acquire(slots[0], tokenOf(slots[0], 1), { name: `lock ${slots[0]}/1` });
   expect((await owner.ask(late)).status).toBe(201);
   owner.kill();
-  await takesOver(rig, heir);
+  await takesOver(rig, successor);
   expect(reads()).toBe(slots.length);
-  await expectHeld(heir, slots, 0);
-  await expectHeld(heir, [slots[0]], 1);
+  await expectHeld(successor, slots, 0);
+  await expectHeld(successor, [slots[0]], 1);
   rig.check();
 });
 
 it('does not use a checkpoint that the owner has replaced since', async () => {
-  const { rig, lanes, slots } = await withCheckpoints('a', 'b');
-  const [owner, heir] = lanes;
-  heir.lane.setSilent(['a']);
+  const { rig, workers, slots } = await withCheckpoints('a', 'b');
+  const [owner, successor] = workers;
+  successor.worker.setSilent(['a']);
   await rig.run(SOON_MS);
   const changed = slots.slice(0, 5);
   await holdAll(rig, owner, changed, 1);
   owner.kill();
-  await takesOver(rig, heir);
-  // With a journal behind it an old checkpoint makes the take-over fail, and the next one succeeds.
-  expect(heir.said('log').map(({ message }) => message)).not.toContain('the shard could not be read');
+  await takesOver(rig, successor);
+  // With a journal behind it an old checkpoint makes the takeover fail, and the next one succeeds.
+  expect(successor.said('log').map(({ message }) => message)).not.toContain('the shard could not be read');
   // What was not used is freed meanwhile, beside the rows of the slots that are served.
   await rig.run(SOON_MS + LIMITS.termPollAloneMs);
-  await expectHeld(heir, slots, 0);
-  await expectHeld(heir, changed, 1);
+  await expectHeld(successor, slots, 0);
+  await expectHeld(successor, changed, 1);
   rig.check();
 });
 
 it('takes over all the same if reading ahead fails', async () => {
-  const { rig, lanes, slots } = await withCheckpoints('a', 'b');
-  const [owner, heir] = lanes;
-  const txn = vi.spyOn(heir.connection, 'txn').mockRejectedValue(new ShardError('refused', 'not now'));
+  const { rig, workers, slots } = await withCheckpoints('a', 'b');
+  const [owner, successor] = workers;
+  const txn = vi.spyOn(successor.connection, 'txn').mockRejectedValue(new ShardError('refused', 'not now'));
   owner.kill();
-  heir.lane.setSilent(['a']);
+  successor.worker.setSilent(['a']);
   await rig.run(SOON_MS);
   expect(txn).toHaveBeenCalled();
   txn.mockRestore();
-  await takesOver(rig, heir);
-  await expectHeld(heir, slots, 0);
+  await takesOver(rig, successor);
+  await expectHeld(successor, slots, 0);
   rig.check();
 });
 
-it('leaves the reading to the heir', async () => {
-  const { rig, lanes, slots } = await withCheckpoints('a', 'b', 'c');
-  const [owner, ...others] = lanes;
+it('leaves the reading to the successor', async () => {
+  const { rig, workers, slots } = await withCheckpoints('a', 'b', 'c');
+  const [owner, ...others] = workers;
   const terms = others.map(({ term }) => term);
-  const heir = heirOf(owner.term, terms);
+  const successor = successorOf(owner.term, terms);
   const reads = others.map(countReads);
-  for (const { lane } of others) lane.setSilent(['a']);
+  for (const { worker } of others) worker.setSilent(['a']);
   await rig.run(SOON_MS);
-  expect(reads.map((count) => count())).toEqual(terms.map((term) => (term === heir ? slots.length : 0)));
+  expect(reads.map((count) => count())).toEqual(terms.map((term) => (term === successor ? slots.length : 0)));
   rig.check();
 });
 
 it('reads once for a silence however long, and pauses after it has read in vain', async () => {
-  const { rig, lanes, slots } = await withCheckpoints('a', 'b');
-  const [owner, heir] = lanes;
-  const reads = countReads(heir);
+  const { rig, workers, slots } = await withCheckpoints('a', 'b');
+  const [owner, successor] = workers;
+  const reads = countReads(successor);
   const silence = async (ms: number): Promise<number> => {
-    heir.lane.setSilent(['a']);
+    successor.worker.setSilent(['a']);
     await rig.run(ms);
-    heir.lane.setSilent([]);
+    successor.worker.setSilent([]);
     await rig.run(SOON_MS);
     return reads() / slots.length;
   };

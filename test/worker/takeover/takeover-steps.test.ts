@@ -1,51 +1,54 @@
-/** A lane that has taken many claims over loads and serves them in steps, and does its other work in between. */
+/** A worker that has taken many claims over loads and serves them in steps, and does its other work in between. */
 import { expect, it, vi } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { SLOTS_PER_ARENA } from '../../../src/lock/table/arena.ts';
 import { JOURNAL_PREFIX } from '../../../src/storage/slots/records.ts';
-import { acquire, allSlots, LaneRig, setLimits, SLOTS, SOON_MS } from '../rig.ts';
+import { acquire, allSlots, WorkerRig, setLimits, SLOTS, SOON_MS } from '../rig.ts';
 
 const claimOf = (slot: number) => acquire(slot, `token-${slot}`.padEnd(22, '-'));
 
-/** Returns the heir of a lane that held a lock in each slot, just before it takes over. */
-async function heirOfAll() {
+/** Returns the successor of a worker that held a lock in each slot, just before it takes over. */
+async function successorOfAll() {
   setLimits({ takeOverStepBytes: 1 });
-  const rig = await LaneRig.begin();
+  const rig = await WorkerRig.begin();
   const owner = rig.start('a');
   await rig.run(SOON_MS);
   for (const slot of allSlots()) expect((await owner.ask(claimOf(slot))).status).toBe(201);
-  const heir = rig.start('b');
+  const successor = rig.start('b');
   await rig.run(SOON_MS);
   owner.killWithLease();
-  return { rig, heir };
+  return { rig, successor };
 }
 
 it('serves the slots arena by arena, with all their claims', async () => {
-  const { rig, heir } = await heirOfAll();
+  const { rig, successor } = await successorOfAll();
   await rig.run(SOON_MS);
-  expect(heir.announcements.map(({ slots }) => slots.length)).toEqual([SLOTS_PER_ARENA, SLOTS_PER_ARENA]);
-  for (const slot of allSlots()) expect((await heir.ask(claimOf(slot))).status).toBe(200);
+  expect(successor.announcements.map(({ slots }) => slots.length)).toEqual([
+    SLOTS_PER_ARENA,
+    SLOTS_PER_ARENA,
+  ]);
+  for (const slot of allSlots()) expect((await successor.ask(claimOf(slot))).status).toBe(200);
   rig.check();
 });
 
 it('serves a slot that is wanted before the others, and reads the journal once for all', async () => {
-  const { rig, heir } = await heirOfAll();
-  const range = vi.spyOn(heir.connection, 'range');
-  heir.lane.want(Uint16Array.of(SLOTS - 1));
+  const { rig, successor } = await successorOfAll();
+  const range = vi.spyOn(successor.connection, 'range');
+  successor.worker.want(Uint16Array.of(SLOTS - 1));
   await rig.run(SOON_MS);
-  expect([...heir.announcements[0].slots]).toEqual([SLOTS - 1]);
-  expect(heir.served.size).toBe(SLOTS);
+  expect([...successor.announcements[0].slots]).toEqual([SLOTS - 1]);
+  expect(successor.served.size).toBe(SLOTS);
   const pages = range.mock.calls.filter(
     ([from, , { keysOnly } = {}]) => from.startsWith(JOURNAL_PREFIX) && !keysOnly,
   );
   // Each further page of a pass begins after a key.
   expect(pages.filter(([from]) => !from.endsWith('\0'))).toHaveLength(1);
-  for (const slot of allSlots()) expect((await heir.ask(claimOf(slot))).status).toBe(200);
+  for (const slot of allSlots()) expect((await successor.ask(claimOf(slot))).status).toBe(200);
 });
 
 it('serves no further step when its term has ended in between', async () => {
-  const { rig, heir } = await heirOfAll();
-  const [shard] = heir.lane.shards;
+  const { rig, successor } = await successorOfAll();
+  const [shard] = successor.worker.shards;
   const serve = shard.serve.bind(shard);
   shard.serve = (slots) => {
     shard.serve = serve;
@@ -53,8 +56,8 @@ it('serves no further step when its term has ended in between', async () => {
     queueMicrotask(() => shard.loseTerm());
   };
   await rig.run(SOON_MS);
-  expect(heir.announcements.map(({ kind }) => kind)).toEqual(['owned', 'lost']);
-  expect(await rig.until(() => heir.served.size === SLOTS, 2 * LIMITS.leaseTtlMs)).toBe(true);
-  for (const slot of allSlots()) expect((await heir.ask(claimOf(slot))).status).toBe(200);
+  expect(successor.announcements.map(({ kind }) => kind)).toEqual(['owned', 'lost']);
+  expect(await rig.until(() => successor.served.size === SLOTS, 2 * LIMITS.leaseTtlMs)).toBe(true);
+  for (const slot of allSlots()) expect((await successor.ask(claimOf(slot))).status).toBe(200);
   rig.check();
 });

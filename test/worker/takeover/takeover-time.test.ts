@@ -1,11 +1,11 @@
 /** How long the slots of a killed process stay without an owner, on the virtual clock. */
 import { expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
-import { LaneRig, SLOTS } from '../rig.ts';
+import { WorkerRig, SLOTS } from '../rig.ts';
 
 it.each([0, 400, 1_100])('others serve all slots within the lease and one second (%i)', async (delayMs) => {
-  const { rig, lanes } = await LaneRig.resolved('a', 'b', 'c');
-  const [a, b, c] = lanes;
+  const { rig, workers } = await WorkerRig.resolved('a', 'b', 'c');
+  const [a, b, c] = workers;
   await rig.run(delayMs);
   a.kill();
   const isAllServed = () => b.served.size + c.served.size === SLOTS;

@@ -1,7 +1,7 @@
 /** Which slot records a term may claim. Its knowledge may be out of date, so the transaction decides. */
 import { describe, expect, it } from 'vitest';
 import { type Claimant, claimSlots, readTerms } from '../../../src/worker/takeover/takeover.ts';
-import { HandOvers } from '../../../src/worker/handover/handovers.ts';
+import { Handovers } from '../../../src/worker/handover/handovers.ts';
 import { type ClaimerShard, SlotClaimer } from '../../../src/worker/takeover/slot-claimer.ts';
 import type { Term } from '../../../src/worker/ownership/term.ts';
 import type { ShardReport } from '../../../src/worker/shard-report.ts';
@@ -17,7 +17,7 @@ import {
   type TermRecord,
 } from '../../../src/storage/slots/records.ts';
 import { Domain } from '../../sim/world/scheduler.ts';
-import { allSlots, LaneRig } from '../rig.ts';
+import { allSlots, WorkerRig } from '../rig.ts';
 
 const ME = 'a'.repeat(16);
 const OTHER = 'b'.repeat(16);
@@ -43,7 +43,7 @@ async function scene(
   knows: readonly string[] = [ME, OTHER],
   more: Partial<Claimant> = {},
 ) {
-  const rig = await LaneRig.begin();
+  const rig = await WorkerRig.begin();
   const domain = new Domain('me');
   const { connection, clock } = rig.connect('me', domain);
   const write = (key: string, value: Uint8Array): void =>
@@ -100,7 +100,7 @@ describe('a slot', () => {
     expect(rig.record(SLOT)).toMatchObject({ owner: null, next: OTHER });
   });
 
-  it('that was handed to a term that is over is claimed by its heir, with whole TTLs', async () => {
+  it('that was handed to a term that is over is claimed by its successor, with whole TTLs', async () => {
     const { claim } = await scene({ [SLOT]: { next: DEAD } }, [ME, OTHER], {
       placement: placed(ME),
     });
@@ -109,7 +109,7 @@ describe('a slot', () => {
     });
   });
 
-  it('of a term that is over is claimed by its heir alone, behind the segments that it had', async () => {
+  it('of a term that is over is claimed by its successor alone, behind the segments that it had', async () => {
     const segments = [{ term: DEAD, from: 3, to: null }];
     const { rig, claim } = await scene({ [SLOT]: { owner: DEAD, segments } }, [ME, OTHER], {
       placement: placed(ME),
@@ -120,11 +120,11 @@ describe('a slot', () => {
       more: false,
     });
     expect(rig.record(SLOT)).toMatchObject({ owner: ME, segments: [...segments, MINE] });
-    const notHeir = await scene({ [SLOT]: { owner: DEAD } }, [ME, OTHER], { placement: placed(OTHER) });
-    expect(await notHeir.claim()).toEqual({ claimed: [], complete: true, more: false });
+    const notSuccessor = await scene({ [SLOT]: { owner: DEAD } }, [ME, OTHER], { placement: placed(OTHER) });
+    expect(await notSuccessor.claim()).toEqual({ claimed: [], complete: true, more: false });
   });
 
-  it('that never had an owner is claimed by whom it falls to, once all lanes of the process are there', async () => {
+  it('that never had an owner is claimed by whom it falls to, once all workers of the process are there', async () => {
     const none = Object.fromEntries(allSlots().map((slot) => [slot, {}]));
     const early = await scene(none, [ME, OTHER], { onlyHandedOver: true });
     expect(await early.claim()).toEqual({ claimed: [], complete: true, more: false });
@@ -162,7 +162,7 @@ describe('a slot', () => {
       store: connection,
       regions: [],
       ownedSlots: new Map(),
-      handOvers: new HandOvers(),
+      handovers: new Handovers(),
       report: { log: () => undefined } as unknown as ShardReport,
       currentTerm: term,
       nextSeq: MINE.from,
@@ -192,7 +192,7 @@ describe('a slot', () => {
 });
 
 describe('a claim', () => {
-  it('of a slot whose owner lives, though this lane has not heard of it, fails and changes nothing', async () => {
+  it('of a slot whose owner lives, though this worker has not heard of it, fails and changes nothing', async () => {
     for (const record of [{ owner: OTHER }, { next: OTHER }]) {
       const { rig, claim } = await scene({ [SLOT]: record }, [ME], { isServing: (slot) => slot !== SLOT });
       const { revision } = rig.store;

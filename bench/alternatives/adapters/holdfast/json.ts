@@ -8,7 +8,7 @@
 import { randomUUID } from 'node:crypto';
 import { maskedHeaderBytes, TEXT, writeMaskedHeader } from '../../../../loadtest/transport/masked.ts';
 import { NAME_BYTES, type LockClient, type Shape } from '../../alternative.ts';
-import { SocketClient, TTL_MS, type Codec, type OnAnswer } from './socket.ts';
+import { SocketClient, TTL_MS, type Codec, type OnResponse } from './socket.ts';
 
 /** All ids have seven digits, so that all requests have one length. */
 const FIRST_ID = 1_000_000;
@@ -26,16 +26,16 @@ const BRACE = 0x7d;
 
 class JsonFrames implements Codec {
   readonly subprotocol = 'holdfast.v1.json';
-  readonly #acquires: Buffer[] = [];
-  readonly #releases: Buffer[] = [];
-  readonly #locks: number;
+  private readonly acquires: Buffer[] = [];
+  private readonly releases: Buffer[] = [];
+  private readonly locks: number;
   /** All requests of a kind have one length. */
-  #acquireBytes = 0;
-  #releaseBytes = 0;
-  #claims = 0;
+  private acquireBytes = 0;
+  private releaseBytes = 0;
+  private claims = 0;
 
   constructor({ blocks, locksPerBlock, nameOf }: Shape) {
-    this.#locks = locksPerBlock;
+    this.locks = locksPerBlock;
     for (let block = 0; block < blocks; block++) {
       const acquires: string[] = [];
       const releases: string[] = [];
@@ -47,25 +47,25 @@ class JsonFrames implements Codec {
         acquires.push(JSON.stringify({ id, op: 'acquire', name, ttlMs: TTL_MS, lockToken }));
         releases.push(JSON.stringify({ id, op: 'release', name, lockToken }));
       }
-      this.#acquireBytes = acquires[0].length;
-      this.#releaseBytes = releases[0].length;
-      this.#acquires.push(frameOf(acquires));
-      this.#releases.push(frameOf(releases));
+      this.acquireBytes = acquires[0].length;
+      this.releaseBytes = releases[0].length;
+      this.acquires.push(frameOf(acquires));
+      this.releases.push(frameOf(releases));
     }
   }
 
   acquire(block: number): Buffer {
-    const claim = Buffer.from((++this.#claims).toString(16).padStart(COUNTED, '0'));
-    count(this.#acquires[block], this.#locks, this.#acquireBytes, claim);
-    count(this.#releases[block], this.#locks, this.#releaseBytes, claim);
-    return this.#acquires[block];
+    const claim = Buffer.from((++this.claims).toString(16).padStart(COUNTED, '0'));
+    count(this.acquires[block], this.locks, this.acquireBytes, claim);
+    count(this.releases[block], this.locks, this.releaseBytes, claim);
+    return this.acquires[block];
   }
 
   release(block: number): Buffer {
-    return this.#releases[block];
+    return this.releases[block];
   }
 
-  read(view: DataView, from: number, end: number, onAnswer: OnAnswer): void {
+  read(view: DataView, from: number, end: number, onResponse: OnResponse): void {
     const bytes = Buffer.from(view.buffer, view.byteOffset, end);
     let at = bytes[from] === BRACKET ? from + 1 : from;
     while (at < end) {
@@ -76,7 +76,7 @@ class JsonFrames implements Codec {
           ? braceAfter(bytes, at + (status === 201 ? GRANT_BYTES_MIN : STATUS_AT))
           : errorEnd(bytes, at);
       const code = status < 400 ? '' : bytes.toString('latin1', at, to);
-      onAnswer(id, status, status === 201 ? numberAt(bytes, at + FENCE_AT) : 0, code);
+      onResponse(id, status, status === 201 ? numberAt(bytes, at + FENCE_AT) : 0, code);
       at = to + BETWEEN;
     }
   }

@@ -11,7 +11,7 @@ const GRANTED = 201;
 const RELEASED = 204;
 
 /** `fence` is that of a grant, `code` that of an error. */
-export type OnAnswer = (id: number, status: number, fence: number, code: string) => void;
+export type OnResponse = (id: number, status: number, fence: number, code: string) => void;
 
 /** The frames of all blocks, and what is in the answers. The op `i` of a block has the id `block * locks + i`. */
 export interface Codec {
@@ -20,7 +20,7 @@ export interface Codec {
   acquire(block: number): Buffer;
   /** The frame that releases them. */
   release(block: number): Buffer;
-  read(view: DataView, at: number, end: number, onAnswer: OnAnswer): void;
+  read(view: DataView, at: number, end: number, onResponse: OnResponse): void;
 }
 
 /** A block whose frame is open. */
@@ -35,32 +35,33 @@ interface Open {
 }
 
 export class SocketClient implements LockClient {
-  readonly #codec: Codec;
-  readonly #locks: number;
-  readonly #connections: Connection[] = [];
-  readonly #open = new Map<number, Open>();
+  private readonly codec: Codec;
+  private readonly locks: number;
+  private readonly connections: Connection[] = [];
+  private readonly open = new Map<number, Open>();
   /** The last fencing token of each name. */
-  readonly #fences: Float64Array;
-  #flushing = false;
-  readonly #onAnswer: OnAnswer = (id, status, fence, code) => this.#answered(id, status, fence, code);
+  private readonly fences: Float64Array;
+  private flushing = false;
+  private readonly onResponse: OnResponse = (id, status, fence, code) =>
+    this.answered(id, status, fence, code);
 
   constructor(codec: Codec, blocks: number, locks: number) {
-    this.#codec = codec;
-    this.#locks = locks;
-    this.#fences = new Float64Array(blocks * locks);
+    this.codec = codec;
+    this.locks = locks;
+    this.fences = new Float64Array(blocks * locks);
   }
 
   async connect(url: string): Promise<this> {
-    const { subprotocol } = this.#codec;
+    const { subprotocol } = this.codec;
     const opened = Array.from({ length: SOCKETS }, () => {
       return new Promise<void>((resolve) => {
         const handlers = {
-          onAnswers: (view: DataView, at: number, end: number) =>
-            this.#codec.read(view, at, end, this.#onAnswer),
+          onResponses: (view: DataView, at: number, end: number) =>
+            this.codec.read(view, at, end, this.onResponse),
           onOpen: resolve,
-          onCut: (reason: string) => this.#cut(reason),
+          onCut: (reason: string) => this.cut(reason),
         };
-        this.#connections.push(new Connection(new URL(url), handlers, subprotocol));
+        this.connections.push(new Connection(new URL(url), handlers, subprotocol));
       });
     });
     await Promise.all(opened);
@@ -68,51 +69,51 @@ export class SocketClient implements LockClient {
   }
 
   acquire(block: number): Promise<void> {
-    return this.#send(block, this.#codec.acquire(block), GRANTED);
+    return this.send(block, this.codec.acquire(block), GRANTED);
   }
 
   release(block: number): Promise<void> {
-    return this.#send(block, this.#codec.release(block), RELEASED);
+    return this.send(block, this.codec.release(block), RELEASED);
   }
 
   async close(): Promise<void> {
-    for (const connection of this.#connections) connection.end();
+    for (const connection of this.connections) connection.end();
   }
 
-  #send(block: number, frame: Buffer, expected: number): Promise<void> {
+  private send(block: number, frame: Buffer, expected: number): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#open.set(block, { left: this.#locks, expected, wrong: '', refused: 0, resolve, reject });
-      this.#connections[block % SOCKETS].send(frame);
-      if (this.#flushing) return;
-      this.#flushing = true;
-      setImmediate(() => this.#flush());
+      this.open.set(block, { left: this.locks, expected, wrong: '', refused: 0, resolve, reject });
+      this.connections[block % SOCKETS].send(frame);
+      if (this.flushing) return;
+      this.flushing = true;
+      setImmediate(() => this.flush());
     });
   }
 
   /** One write a socket and turn, whatever the number of frames. */
-  #flush(): void {
-    this.#flushing = false;
-    for (const connection of this.#connections) connection.flush();
+  private flush(): void {
+    this.flushing = false;
+    for (const connection of this.connections) connection.flush();
   }
 
-  #answered(id: number, status: number, fence: number, code: string): void {
-    const block = Math.floor(id / this.#locks);
-    const open = this.#open.get(block);
+  private answered(id: number, status: number, fence: number, code: string): void {
+    const block = Math.floor(id / this.locks);
+    const open = this.open.get(block);
     if (open === undefined) throw new Error(`an answer to request ${id}, which is not open`);
     if (status !== open.expected) open.wrong = code || `status ${status}`;
     else if (status === GRANTED) {
-      if (!(fence > this.#fences[id])) open.wrong = 'a fencing token that did not rise';
-      this.#fences[id] = fence;
+      if (!(fence > this.fences[id])) open.wrong = 'a fencing token that did not rise';
+      this.fences[id] = fence;
     }
     if (code === 'overloaded' && open.expected === GRANTED) open.refused++;
     if (--open.left > 0) return;
-    this.#open.delete(block);
+    this.open.delete(block);
     if (open.wrong === '') open.resolve();
-    else open.reject(open.refused === this.#locks ? new Overloaded(open.wrong) : new Error(open.wrong));
+    else open.reject(open.refused === this.locks ? new Overloaded(open.wrong) : new Error(open.wrong));
   }
 
-  #cut(reason: string): void {
-    for (const open of this.#open.values()) open.reject(new Error(reason));
-    this.#open.clear();
+  private cut(reason: string): void {
+    for (const open of this.open.values()) open.reject(new Error(reason));
+    this.open.clear();
   }
 }

@@ -1,9 +1,9 @@
 /** `GET /v1/activity`: what this process has done since its start, or what each process of the cluster has. */
-import { activityQuestion, readActivity } from '../../../protocol/binary/activity.ts';
+import { activityQuery, readActivity } from '../../../protocol/binary/activity.ts';
 import type { Exchange } from '../exchange.ts';
 import type { HttpContext } from './ops.ts';
 import { readQuery } from '../request-target.ts';
-import { type Asked, lanesOfOthers, Survey } from '../survey.ts';
+import { type Asked, workersOfOthers, Survey } from '../survey.ts';
 
 export interface ActivityContext extends HttpContext {
   /** Id of this process. */
@@ -18,9 +18,9 @@ export function submitActivity(context: ActivityContext, exchange: Exchange): vo
   if (exchange.problems.length > 0) return exchange.malformed();
   if (scope === 'process') return exchange.json(200, context.activity());
   const own = JSON.parse(context.activity()) as object;
-  // Any lane of a process leads to it.
-  const others = new Map(lanesOfOthers(context, context.process).map((lane) => [lane.process, lane]));
+  // Any worker of a process leads to it.
+  const others = new Map(workersOfOthers(context, context.process).map((worker) => [worker.process, worker]));
   const asked: Asked[] = [...others.values()];
   const result = (found: readonly object[]): object => ({ processes: [own, ...found] });
-  new Survey(context, exchange, { asked, read: readActivity, result }).ask(activityQuestion());
+  new Survey(context, exchange, { asked, read: readActivity, result }).ask(activityQuery());
 }

@@ -3,7 +3,7 @@
  * have the ids 0 … n − 1. Atomic batches are passed to their coordinator. A batch
  * continues when its client disconnects, to find out which claims are orphans.
  *
- * Items with the same name take effect in order. Ops reach their lane in order anyway,
+ * Items with the same name take effect in order. Ops reach their worker in order anyway,
  * but an acquire in a session takes several steps. Later items with its name are sent
  * when it is done.
  *
@@ -13,7 +13,7 @@
 import { CODES, codeOfWire, type ErrorCode } from '../../../platform/errors.ts';
 import { LIMITS } from '../../../platform/limits.ts';
 import { Kind, type Op } from '../../../platform/op.ts';
-import { Answer, type AnswerBytes, readAnswer } from '../../../protocol/binary/response.ts';
+import { OpResponse, type ResponseBytes, readResponse } from '../../../protocol/binary/response.ts';
 import type { CallerBytes } from '../../../protocol/caller.ts';
 import { detailOf, renderFault, renderOutcome, renderUnknown } from '../../../protocol/json/response.ts';
 import { type Fields, JSON_OPS, Place } from '../../../protocol/json/fields.ts';
@@ -31,7 +31,7 @@ const BATCH_FIELDS = ['ops', 'atomic'];
 const ITEM_SKIPPED = ['op'];
 const TOO_LARGE = `The states of locks with many holders may take ${LIMITS.requestLargeStatesBytesMax} bytes of one response. Read this lock in another request.`;
 const builder = new OpBuilder();
-const answer = new Answer();
+const response = new OpResponse();
 
 export function submitBatch(context: HttpContext, exchange: Exchange, fields: Fields): void {
   for (const field of Object.keys(fields)) {
@@ -104,7 +104,7 @@ function submitAtomic(context: HttpContext, exchange: Exchange, items: readonly 
     const { op } = builder;
     if (!identity.permits(op)) {
       batch.leave();
-      return exchange.forbidden(identity.refuse(op));
+      return exchange.forbidden(identity.reject(op));
     }
     op.receivedAt = receivedAt;
     responder.requests.push(builder.request());
@@ -136,7 +136,7 @@ class Batch implements Connection {
   /** Size of the large states among the results. */
   private largeBytes = 0;
   /** Set when a large state did not fit: what later ones are rejected with, unrendered. */
-  private noRoom: 'too_large' | 'overloaded' | undefined;
+  private limitReached: 'too_large' | 'overloaded' | undefined;
 
   constructor(context: HttpContext, exchange: Exchange, items: readonly unknown[], isWithinRate: boolean) {
     this.isWithinRate = isWithinRate;
@@ -161,16 +161,16 @@ class Batch implements Connection {
     }
   }
 
-  answers(source: AnswerBytes, from: number, end: number): void {
+  responses(source: ResponseBytes, from: number, end: number): void {
     for (let at = from; at < end;) {
       const start = at;
-      at = readAnswer(source, at, answer);
-      if (this.isLargeRead(at - start)) this.largeRead(answer.id, source);
-      else this.answered(answer.id, source);
+      at = readResponse(source, at, response);
+      if (this.isLargeRead(at - start)) this.largeRead(response.id, source);
+      else this.responded(response.id, source);
     }
   }
 
-  refuse(id: number, code: ErrorCode, detail = detailOf(code)): void {
+  reject(id: number, code: ErrorCode, detail = detailOf(code)): void {
     if (code === 'outcome_unknown') return this.unknown(id);
     const { status, retryable } = CODES[code];
     const waitMs = code === 'rate_limited' ? this.exchange.identity.rate.waitMs : LIMITS.retryAfterMs;
@@ -197,8 +197,8 @@ class Batch implements Connection {
   private send(i: number): void {
     const { op } = builder;
     const { identity } = this.exchange;
-    if (!this.isWithinRate && countsTowardRate(op.kind)) return this.refuse(i, 'rate_limited');
-    if (!identity.permits(op)) return this.refuse(i, 'forbidden', identity.refuse(op));
+    if (!this.isWithinRate && countsTowardRate(op.kind)) return this.reject(i, 'rate_limited');
+    if (!identity.permits(op)) return this.reject(i, 'forbidden', identity.reject(op));
     op.receivedAt = this.receivedAt;
     op.setAddress(this.address);
     if (coordinatorOf(op, this.context.coordinators) !== undefined) return this.sendInSteps(i, op);
@@ -210,7 +210,7 @@ class Batch implements Connection {
   private sendInSteps(i: number, op: Op): void {
     const name = builder.quotedName;
     const handle = coordinatorOf(op, this.context.coordinators)!.submit(op, this.responderFor(i, name));
-    if (handle === undefined) return this.refuse(i, 'overloaded');
+    if (handle === undefined) return this.reject(i, 'overloaded');
     this.inSteps.add(i);
     if (!this.behind.has(name)) this.behind.set(name, []);
   }
@@ -219,12 +219,12 @@ class Batch implements Connection {
     return {
       interim: () => {},
       final: (source, at) => {
-        readAnswer(source, at, answer);
-        this.answered(i, source);
+        readResponse(source, at, response);
+        this.responded(i, source);
         this.goOn(i, name);
       },
-      refused: (code) => {
-        this.refuse(i, code);
+      rejected: (code) => {
+        this.reject(i, code);
         this.goOn(i, name);
       },
     };
@@ -247,31 +247,32 @@ class Batch implements Connection {
 
   /** Whether the response that was read last is a large state, or a worker's rejection of one more. */
   private isLargeRead(bytes: number): boolean {
-    if (this.requests[answer.id].kind !== Kind.get) return false;
-    if (answer.code === 0) return bytes > LIMITS.smallStateBytesMax;
-    return this.noRoom !== undefined && answer.code === CODES.overloaded.wire;
+    if (this.requests[response.id].kind !== Kind.get) return false;
+    if (response.code === 0) return bytes > LIMITS.smallStateBytesMax;
+    return this.limitReached !== undefined && response.code === CODES.overloaded.wire;
   }
 
-  private largeRead(id: number, source: AnswerBytes): void {
+  private largeRead(id: number, source: ResponseBytes): void {
     if (this.results[id] !== '') return;
     const { connections } = this.context;
-    const members = this.noRoom === undefined ? renderOutcome(source, answer, this.requests[id]) : '';
+    const members = this.limitReached === undefined ? renderOutcome(source, response, this.requests[id]) : '';
     const bytes = Buffer.byteLength(members);
-    if (this.largeBytes + bytes > LIMITS.requestLargeStatesBytesMax) this.noRoom ??= 'too_large';
-    if (connections.largeStateBytes + bytes > LIMITS.processLargeStatesBytesMax) this.noRoom ??= 'overloaded';
-    if (this.noRoom === 'too_large') return this.refuse(id, this.noRoom, TOO_LARGE);
-    if (this.noRoom === 'overloaded') return this.refuse(id, this.noRoom);
+    if (this.largeBytes + bytes > LIMITS.requestLargeStatesBytesMax) this.limitReached ??= 'too_large';
+    if (connections.largeStateBytes + bytes > LIMITS.processLargeStatesBytesMax)
+      this.limitReached ??= 'overloaded';
+    if (this.limitReached === 'too_large') return this.reject(id, this.limitReached, TOO_LARGE);
+    if (this.limitReached === 'overloaded') return this.reject(id, this.limitReached);
     this.largeBytes += bytes;
     connections.largeStateBytes += bytes;
-    this.result(id, answer.status, members);
+    this.result(id, response.status, members);
   }
 
-  private answered(id: number, source: AnswerBytes): void {
+  private responded(id: number, source: ResponseBytes): void {
     if (this.results[id] !== '') return;
-    const { status } = answer;
-    if (mayHoldLock(answer)) this.acquires.push(this.requests[id]);
-    const members = renderOutcome(source, answer, this.requests[id]);
-    this.result(id, status, members, codeOfWire(answer.code));
+    const { status } = response;
+    if (mayHoldLock(response)) this.acquires.push(this.requests[id]);
+    const members = renderOutcome(source, response, this.requests[id]);
+    this.result(id, status, members, codeOfWire(response.code));
   }
 
   private unknown(id: number): void {
@@ -296,7 +297,7 @@ class Batch implements Connection {
     this.context.connections.remove(this.number);
     this.context.connections.largeStateBytes -= this.largeBytes;
     const { coordinators } = this.context;
-    coordinators.orphans.answerOrRelease(this.exchange, this.acquires, () =>
+    coordinators.orphans.respondOrRelease(this.exchange, this.acquires, () =>
       this.exchange.json(200, `{"results":[${this.results.join(',')}]}`),
     );
   }

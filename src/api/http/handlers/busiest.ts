@@ -1,19 +1,19 @@
-/** Adds up what lanes know of busy locks: the bodies of `/v1/top` and `/v1/top/history`. */
+/** Adds up what workers know of busy locks: the bodies of `/v1/top` and `/v1/top/history`. */
 import { LIMITS } from '../../../platform/limits.ts';
-import type { TopAnswer, TopLock, TopQuestion, TopState } from '../../../protocol/binary/top.ts';
+import type { TopResponse, TopLock, TopQuery, TopState } from '../../../protocol/binary/top.ts';
 import type { ListScope } from './list-scope.ts';
 
 export const STEP_MS = 60_000;
 const FREE: TopState = { heldMs: 0, queueLength: 0, holders: [] };
 
-/** By contention, rate or time held. `sinceMs`: how long ago the lanes were asked. */
+/** By contention, rate or time held. `sinceMs`: how long ago the workers were asked. */
 export function busiestOf(
-  { by, limit }: TopQuestion,
+  { by, limit }: TopQuery,
   scope: ListScope,
-  answers: readonly TopAnswer[],
+  responses: readonly TopResponse[],
   sinceMs: number,
 ): object {
-  const locks = visible(scope, answers).map(([name, parts]) => {
+  const locks = visible(scope, responses).map(([name, parts]) => {
     const { heldMs, queueLength, holders } = parts.find(({ state }) => state !== undefined)?.state ?? FREE;
     return {
       name,
@@ -33,23 +33,23 @@ export function busiestOf(
 
 /** By minute. `minute`: the last one, since 1970. */
 export function historyOf(
-  { by, limit }: TopQuestion,
+  { by, limit }: TopQuery,
   scope: ListScope,
-  answers: readonly TopAnswer[],
+  responses: readonly TopResponse[],
   minute: number,
 ): object {
   const from = minute + 1 - LIMITS.topHistoryMinutes;
-  const counted = answers.map((answer) => {
+  const counted = responses.map((response) => {
     // The clocks of two processes may disagree about the minute.
-    const shift = minute - answer.minute;
-    const locks = answer.locks.map((lock) => {
+    const shift = minute - response.minute;
+    const locks = response.locks.map((lock) => {
       const { counts = [] } = lock;
       return {
         ...lock,
         counts: Array.from({ length: LIMITS.topHistoryMinutes }, (_, i) => counts[i + shift] ?? 0),
       };
     });
-    return { ...answer, locks };
+    return { ...response, locks };
   });
   const locks = visible(scope, counted).map(([name, parts]) => {
     const counts = parts[0].counts!.map((_, i) => sum(parts.map((part) => part.counts![i])));
@@ -60,10 +60,10 @@ export function historyOf(
   return { by, stepMs: STEP_MS, from: from * STEP_MS, locks: locks.slice(0, limit) };
 }
 
-/** By name: what lanes know of the locks that the caller may see. */
-function visible(scope: ListScope, answers: readonly TopAnswer[]): [string, TopLock[]][] {
+/** By name: what workers know of the locks that the caller may see. */
+function visible(scope: ListScope, responses: readonly TopResponse[]): [string, TopLock[]][] {
   const byKey = new Map<string, TopLock[]>();
-  for (const lock of answers.flatMap(({ locks }) => locks)) {
+  for (const lock of responses.flatMap(({ locks }) => locks)) {
     const parts = byKey.get(lock.key);
     if (parts === undefined) byKey.set(lock.key, [lock]);
     else parts.push(lock);

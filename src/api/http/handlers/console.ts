@@ -46,7 +46,7 @@ interface Form {
 const forms = new Map<string, Form>();
 
 /** Answers a request for one of CONSOLE_PATHS. */
-export function answerConsole(exchange: Exchange, { acceptEncoding, ifNoneMatch }: FileRequest): void {
+export function serveConsole(exchange: Exchange, { acceptEncoding, ifNoneMatch }: FileRequest): void {
   const [name, type] = FILES[exchange.path];
   const isPacked = /\bgzip\b(?!\s*;\s*q=0(?:\.0*)?\s*(?:,|$))/i.test(acceptEncoding);
   const form = formOf(isPacked ? `${name}.gz` : name);
@@ -58,7 +58,7 @@ export function answerConsole(exchange: Exchange, { acceptEncoding, ifNoneMatch 
 }
 
 /** Leads a browser to the console. Returns false for a program: it is told that there is no such path. */
-export function answerHome(exchange: Exchange, accept: string): boolean {
+export function serveHome(exchange: Exchange, accept: string): boolean {
   if (!/\btext\/html\b/i.test(accept)) return false;
   const headers = { ...HEADERS, 'Content-Type': 'text/html; charset=utf-8', Vary: 'Accept' };
   exchange.file(302, { ...headers, Location: '/console' }, Buffer.from(HOME));

@@ -5,11 +5,11 @@
  *   GET /v1/audit?principal=        what one principal did
  */
 import {
-  type AuditAnswers,
+  type AuditResponses,
   AuditUnavailable,
   type Found,
   type LogCursor,
-  type Question,
+  type Query,
 } from '../../../audit/query.ts';
 import { LIMITS } from '../../../platform/limits.ts';
 import { checkName } from '../../../protocol/field-checks.ts';
@@ -18,35 +18,35 @@ import type { Exchange } from '../exchange.ts';
 import { readQuery } from '../request-target.ts';
 
 interface HistoryContext {
-  readonly audit: AuditAnswers | undefined;
+  readonly audit: AuditResponses | undefined;
   readonly routing: Pick<Routing, 'locator'>;
   logError(error: unknown, requestId: string): void;
 }
 
-type Range = Pick<Question, 'from' | 'to' | 'limit' | 'cursor'>;
+type Range = Pick<Query, 'from' | 'to' | 'limit' | 'cursor'>;
 
 const PARAMETERS = ['from', 'to', 'limit', 'cursor'];
 /** RFC 3339 allows it, and `Date` does not. */
 const LEAP_SECOND = /(?<=:\d\d):60/;
 const NO_LOG = 'This process keeps no audit log. Start it with --audit, as docs/operating/audit.md says.';
 
-export function answerHistory(context: HistoryContext, exchange: Exchange, name: Buffer): void {
+export function serveHistory(context: HistoryContext, exchange: Exchange, name: Buffer): void {
   const given = readQuery(exchange.query, PARAMETERS, exchange.problems);
   const range = readRange(exchange, given);
   const wrongName = checkName(name, 0, name.length);
   if (wrongName !== '') exchange.problem('path/name', wrongName);
   if (exchange.problems.length > 0) return exchange.malformed();
   const { identity } = exchange;
-  if (!identity.canWith('read', name)) return exchange.forbidden(identity.refuseTo('read'));
+  if (!identity.canWith('read', name)) return exchange.forbidden(identity.rejectTo('read'));
   const { prefix } = identity.caller;
   const key = Buffer.concat([prefix, name]);
   const slot = context.routing.locator.slotOfKey(key, 0, key.length, prefix.length);
   const lock = name.toString();
-  const question = { about: { slot, lock }, namespace: namespaceOf(prefix), ...range };
-  answer(context, exchange, question, `"name":${JSON.stringify(lock)},`);
+  const query = { about: { slot, lock }, namespace: namespaceOf(prefix), ...range };
+  respond(context, exchange, query, `"name":${JSON.stringify(lock)},`);
 }
 
-export function answerAudit(context: HistoryContext, exchange: Exchange): void {
+export function serveAudit(context: HistoryContext, exchange: Exchange): void {
   const given = readQuery(exchange.query, ['principal', ...PARAMETERS], exchange.problems);
   const range = readRange(exchange, given);
   const principal = given.get('principal') ?? '';
@@ -55,7 +55,7 @@ export function answerAudit(context: HistoryContext, exchange: Exchange): void {
   if (!exchange.allowed('audit')) return;
   const namespace = namespaceOf(exchange.identity.caller.prefix);
   const prefixes = exchange.identity.prefixes?.map(String);
-  answer(context, exchange, { about: { principal }, namespace, prefixes, ...range }, '');
+  respond(context, exchange, { about: { principal }, namespace, prefixes, ...range }, '');
 }
 
 /** Events name their namespace only if it is not `default`. */
@@ -63,10 +63,10 @@ function namespaceOf(prefix: Uint8Array): string | undefined {
   return prefix.length === 0 ? undefined : Buffer.from(prefix.subarray(0, -1)).toString();
 }
 
-function answer(context: HistoryContext, exchange: Exchange, question: Question, members: string): void {
+function respond(context: HistoryContext, exchange: Exchange, query: Query, members: string): void {
   const { audit } = context;
   if (audit === undefined) return exchange.fault('not_found', NO_LOG);
-  audit.ask(question).then(
+  audit.ask(query).then(
     (found) => exchange.json(200, `{${members}${render(found)}}`),
     (error: unknown) => {
       if (error instanceof AuditUnavailable) return exchange.fault('shard_unavailable', error.message);

@@ -2,7 +2,7 @@
  * Which locks a listing shows: locks in the caller's namespace whose names begin with
  * the requested prefix and with one of the prefixes of the API key.
  *
- * Lanes list by a single prefix. So they are asked for the longest prefix that covers
+ * Workers list by a single prefix. So they are asked for the longest prefix that covers
  * all of these, and the other locks are left out here. The cursor must not reveal the
  * name of such a lock either: if a page ended at one, the cursor moves on to where the
  * next visible lock may be.
@@ -20,7 +20,7 @@ export interface Position {
 const BEHIND_ALL = 0xff;
 
 export class ListScope {
-  /** The prefix that lanes are asked for, with the namespace in front. */
+  /** The prefix that workers are asked for, with the namespace in front. */
   readonly keyPrefix: Buffer;
   private readonly namespaceLength: number;
   /**

@@ -17,7 +17,7 @@ import type { OwnerShare } from '../../../cluster/routing/owner-shares.ts';
 import { CODES, codeOfWire, type ErrorCode } from '../../../platform/errors.ts';
 import { LIMITS } from '../../../platform/limits.ts';
 import { Kind, Op } from '../../../platform/op.ts';
-import { Answer, type AnswerBytes, readAnswer } from '../../../protocol/binary/response.ts';
+import { OpResponse, type ResponseBytes, readResponse } from '../../../protocol/binary/response.ts';
 import { renderState } from '../../../protocol/json/response.ts';
 import { ListPage, readListCover, readListEntry, readListPage } from '../../../protocol/binary/page.ts';
 import { checkName, checkOwner, decodeText } from '../../../protocol/field-checks.ts';
@@ -53,7 +53,7 @@ export function submitListing(context: HttpContext, exchange: Exchange): void {
   const query = readListQuery(exchange, context.routing.slots);
   if (query === undefined) return exchange.malformed();
   const scope = ListScope.of(exchange.identity, query.prefix);
-  if (scope === undefined) return exchange.forbidden(exchange.identity.refuseTo('read'));
+  if (scope === undefined) return exchange.forbidden(exchange.identity.rejectTo('read'));
   new Listing(context, exchange, query, scope).ask();
 }
 
@@ -114,7 +114,7 @@ class Listing implements Connection {
   private found: Found[] = [];
   /** By slot: 1 when a page has covered it. */
   private readonly covered: Uint8Array;
-  private readonly answer = new Answer();
+  private readonly response = new OpResponse();
   private readonly page = new ListPage();
   /** The list is complete up to this position; undefined: to its end. */
   private bound: Position | undefined;
@@ -161,30 +161,30 @@ class Listing implements Connection {
     op.ttlMs = limit;
     op.fencingToken = from.slot;
     op.slot = from.slot;
-    for (const [i, { here, lane, shard, term }] of shares.entries()) {
+    for (const [i, { here, worker, shard, term }] of shares.entries()) {
       op.id = i;
       op.hash = shard;
       if (this.left === 0) return;
       const outcome = here || term === undefined ? 'here' : routing.forwardList(term, op);
-      if (outcome === 'here') routing.submitTo(lane, op);
+      if (outcome === 'here') routing.submitTo(worker, op);
       else if (outcome === 'full') return this.fail('overloaded');
       else if (outcome !== 'taken') return this.later('shard_unavailable');
     }
   }
 
-  answers(source: AnswerBytes, from: number, end: number): void {
+  responses(source: ResponseBytes, from: number, end: number): void {
     for (let at = from; at < end && this.left > 0;) {
-      at = readAnswer(source, at, this.answer);
-      if (this.answer.code !== 0) return this.refused(codeOfWire(this.answer.code) ?? 'internal');
-      this.addPage(source, this.answer.detailAt, this.answer.detailAt + this.answer.detailLength);
+      at = readResponse(source, at, this.response);
+      if (this.response.code !== 0) return this.rejected(codeOfWire(this.response.code) ?? 'internal');
+      this.addPage(source, this.response.detailAt, this.response.detailAt + this.response.detailLength);
       this.left--;
       this.context.connections.open--;
       if (this.left === 0) this.finish();
     }
   }
 
-  refuse(_id: number, code: ErrorCode): void {
-    this.refused(code);
+  reject(_id: number, code: ErrorCode): void {
+    this.rejected(code);
   }
 
   flush(): void {}
@@ -197,16 +197,16 @@ class Listing implements Connection {
     this.fail('draining');
   }
 
-  private addPage(source: AnswerBytes, from: number, end: number): void {
-    const { page, answer, scope } = this;
+  private addPage(source: ResponseBytes, from: number, end: number): void {
+    const { page, response, scope } = this;
     const entries: Found[] = [];
     let at = readListPage(source, from, end, page);
     for (let i = 0; i < page.count; i++) {
-      at = readListEntry(source, at, end, page, answer);
+      at = readListEntry(source, at, end, page, response);
       const key = Buffer.from(source.bytes.subarray(page.keyAt, page.keyAt + page.keyLength));
       const nameBytes = scope.nameOf(key);
       const name = JSON.stringify(decodeText(nameBytes, 0, nameBytes.length));
-      entries.push({ slot: page.slot, key, members: renderState(source, answer, name) });
+      entries.push({ slot: page.slot, key, members: renderState(source, response, name) });
     }
     const fresh = new Set(readListCover(source, at, end).filter((slot) => this.covered[slot] === 0));
     for (const slot of fresh) this.covered[slot] = 1;
@@ -241,7 +241,7 @@ class Listing implements Connection {
     return slot >= 0 && slot < upTo;
   }
 
-  private refused(code: ErrorCode): void {
+  private rejected(code: ErrorCode): void {
     if (UNSERVED.has(code)) this.later(code);
     else this.fail(code);
   }

@@ -7,7 +7,7 @@ import type { Routing } from '../../../cluster/routing/routing.ts';
 import type { Clock } from '../../../platform/clock.ts';
 import { codeOfWire, type ErrorCode } from '../../../platform/errors.ts';
 import { Kind, type Op, OpFlag } from '../../../platform/op.ts';
-import { Answer, type AnswerBytes, readAnswer, Section } from '../../../protocol/binary/response.ts';
+import { OpResponse, type ResponseBytes, readResponse, Section } from '../../../protocol/binary/response.ts';
 import { renderOutcome, renderUnknown } from '../../../protocol/json/response.ts';
 import { type Fields, Place } from '../../../protocol/json/fields.ts';
 import { type JsonRequest, OpBuilder } from '../../../protocol/json/request.ts';
@@ -56,7 +56,7 @@ export const SCANNED = Symbol('scanned');
 
 const TOKEN_POINTER = 'header/Holdfast-Lock-Token';
 const builder = new OpBuilder();
-const answer = new Answer();
+const response = new OpResponse();
 
 /** Reads the body of a request; undefined: the error in it has been sent. */
 export function readFields(
@@ -76,7 +76,7 @@ export function submitOne(
   buildOne(context, exchange, request, fields);
   if (builder.problems.length > 0) return exchange.malformed(builder.problems);
   const { op } = builder;
-  if (!exchange.identity.permits(op)) return exchange.forbidden(exchange.identity.refuse(op));
+  if (!exchange.identity.permits(op)) return exchange.forbidden(exchange.identity.reject(op));
   op.setAddress(exchange.recordedAddress);
   const coordinator = coordinatorOf(op, context.coordinators);
   if (coordinator !== undefined) {
@@ -118,19 +118,19 @@ function buildOne(
 
 /** Sends the outcome that `answer` has. `members`: the same as JSON. */
 function reply(exchange: Exchange, members: string): void {
-  const { status, code } = answer;
+  const { status, code } = response;
   if (code !== 0) exchange.sendProblem(codeOfWire(code) ?? 'internal', members, retryAfterMs());
   else if (members === '') exchange.empty(204);
   else exchange.json(status, `{${members}}`);
 }
 
 function retryAfterMs(): number {
-  return answer.sections & Section.queue ? answer.retryAfterMs : 0;
+  return response.sections & Section.queue ? response.retryAfterMs : 0;
 }
 
 /** The same for later, when `answer` has another outcome. Only claims and errors wait to be sent. */
 function laterReply(exchange: Exchange, members: string): () => void {
-  const { status, code } = answer;
+  const { status, code } = response;
   if (code === 0) return () => exchange.json(status, `{${members}}`);
   const retryMs = retryAfterMs();
   return () => exchange.sendProblem(codeOfWire(code) ?? 'internal', members, retryMs);
@@ -141,13 +141,13 @@ function finish(
   orphans: Orphans,
   exchange: Exchange,
   request: JsonRequest,
-  source: AnswerBytes,
+  source: ResponseBytes,
   at: number,
 ): void {
-  readAnswer(source, at, answer);
-  const members = renderOutcome(source, answer, request);
-  if (!request.madeToken || !mayHoldLock(answer)) reply(exchange, members);
-  else orphans.answerOrRelease(exchange, [request], laterReply(exchange, members));
+  readResponse(source, at, response);
+  const members = renderOutcome(source, response, request);
+  if (!request.madeToken || !mayHoldLock(response)) reply(exchange, members);
+  else orphans.respondOrRelease(exchange, [request], laterReply(exchange, members));
 }
 
 function sendFault(exchange: Exchange, code: ErrorCode, request: JsonRequest): void {
@@ -181,14 +181,14 @@ class Single implements Connection {
     this.context.routing.submit(op);
   }
 
-  answers(source: AnswerBytes, from: number): void {
+  responses(source: ResponseBytes, from: number): void {
     finish(this.context.coordinators.orphans, this.exchange, this.request, source, from);
     this.leave();
   }
 
-  refuse(_id: number, code: ErrorCode): void {
+  reject(_id: number, code: ErrorCode): void {
     const acquires = code === 'outcome_unknown' ? [this.request] : [];
-    this.context.coordinators.orphans.answerOrRelease(this.exchange, acquires, () =>
+    this.context.coordinators.orphans.respondOrRelease(this.exchange, acquires, () =>
       sendFault(this.exchange, code, this.request),
     );
     this.leave();
@@ -197,11 +197,11 @@ class Single implements Connection {
   flush(): void {}
 
   sweep(_now: number, overdue: number): void {
-    if (this.receivedAt < overdue) this.refuse(0, 'outcome_unknown');
+    if (this.receivedAt < overdue) this.reject(0, 'outcome_unknown');
   }
 
   shutDown(): void {
-    this.refuse(0, 'outcome_unknown');
+    this.reject(0, 'outcome_unknown');
   }
 
   /** Called once, when the request is answered or aborted. Later answers to it are dropped. */
@@ -236,14 +236,16 @@ class Coordinated implements Responder {
 
   interim(): void {}
 
-  final(source: AnswerBytes, at: number): void {
+  final(source: ResponseBytes, at: number): void {
     this.exchange.onAbort = undefined;
     finish(this.orphans, this.exchange, this.request, source, at);
   }
 
-  refused(code: ErrorCode): void {
+  rejected(code: ErrorCode): void {
     const acquires = code === 'outcome_unknown' ? [this.request] : [];
     this.exchange.onAbort = undefined;
-    this.orphans.answerOrRelease(this.exchange, acquires, () => sendFault(this.exchange, code, this.request));
+    this.orphans.respondOrRelease(this.exchange, acquires, () =>
+      sendFault(this.exchange, code, this.request),
+    );
   }
 }

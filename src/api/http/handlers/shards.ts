@@ -32,8 +32,8 @@ interface Restored {
   readonly unnoticed: boolean;
 }
 
-/** A refusal that says its code and why. */
-interface Refusal extends Error {
+/** A rejection that says its code and why. */
+interface Rejection extends Error {
   readonly code: ErrorCode;
 }
 
@@ -53,7 +53,7 @@ export function submitShardsStatus(
   if (!['true', 'false', undefined].includes(brief)) exchange.problem('query/brief', 'must be true or false');
   if (exchange.problems.length > 0) return exchange.malformed();
   if (!exchange.identity.can('operate') && !exchange.identity.can('inspect'))
-    return exchange.forbidden(exchange.identity.refuseTo('operate'));
+    return exchange.forbidden(exchange.identity.rejectTo('operate'));
   settle(exchange, operations.status(brief === 'true'), logError);
 }
 
@@ -66,7 +66,7 @@ export function submitShardCall(
   readQuery(exchange.query, [], exchange.problems);
   if (exchange.problems.length > 0) return exchange.malformed();
   const { identity } = exchange;
-  if (!identity.can('operate')) return exchange.forbidden(identity.refuseTo('operate'));
+  if (!identity.can('operate')) return exchange.forbidden(identity.rejectTo('operate'));
   exchange.readBody(LIMITS.bodyBytesMax, (fields) => {
     if (call === 'restored') return submitRestored(operations, exchange, fields, logError);
     if (call === 'lost') return submitLost(operations, exchange, fields, logError);
@@ -199,10 +199,10 @@ function readShards(exchange: Exchange, { shards, slots, places }: Fields): Want
 
 function settle(exchange: Exchange, work: Promise<object>, logError: LogError): void {
   work.then(
-    (answer) => exchange.json(200, JSON.stringify(answer)),
+    (response) => exchange.json(200, JSON.stringify(response)),
     (error: unknown) => {
       if (error instanceof Error && error.name === 'OperatorRefusal')
-        return exchange.fault((error as Refusal).code, error.message);
+        return exchange.fault((error as Rejection).code, error.message);
       logError(error, exchange.requestId);
       exchange.fault('internal');
     },

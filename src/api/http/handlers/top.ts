@@ -1,17 +1,17 @@
 /**
  * `GET /v1/top` and `GET /v1/top/history`: the busiest locks of the whole cluster. Every
- * lane of every process is asked, and what they know of a lock is added up: most often one
+ * worker of every process is asked, and what they know of a lock is added up: most often one
  * of them knows it, and two when its slot has moved.
  */
 import { LIMITS } from '../../../platform/limits.ts';
 import { Op } from '../../../platform/op.ts';
 import {
-  readTopAnswer,
+  readTopResponse,
   TOP_ORDERS,
-  type TopAnswer,
+  type TopResponse,
   type TopOrder,
-  type TopQuestion,
-  writeTopQuestion,
+  type TopQuery,
+  writeTopQuery,
 } from '../../../protocol/binary/top.ts';
 import { busiestOf, historyOf, STEP_MS } from './busiest.ts';
 import type { Exchange } from '../exchange.ts';
@@ -19,44 +19,44 @@ import { ListScope } from './list-scope.ts';
 import { readPrefix } from './listing.ts';
 import type { HttpContext } from './ops.ts';
 import { readQuery } from '../request-target.ts';
-import { type Asked, lanesOfOthers, Survey } from '../survey.ts';
+import { type Asked, workersOfOthers, Survey } from '../survey.ts';
 
 export interface TopContext extends HttpContext {
-  readonly lanes: number;
+  readonly workers: number;
   /** Id of this process. */
   readonly process: string;
 }
 
 export function submitTop(context: TopContext, exchange: Exchange, isHistory: boolean): void {
   const given = readQuery(exchange.query, ['by', 'limit', 'prefix'], exchange.problems);
-  const question = readQuestion(exchange, given, isHistory);
+  const query = parseQuery(exchange, given, isHistory);
   const prefix = readPrefix(exchange, given);
-  if (question === undefined || exchange.problems.length > 0) return exchange.malformed();
+  if (query === undefined || exchange.problems.length > 0) return exchange.malformed();
   const scope = ListScope.of(exchange.identity, prefix);
-  if (scope === undefined) return exchange.forbidden(exchange.identity.refuseTo('read'));
-  const { lanes, process, clock } = context;
+  if (scope === undefined) return exchange.forbidden(exchange.identity.rejectTo('read'));
+  const { workers, process, clock } = context;
   const askedAt = clock.now();
-  const own = Array.from({ length: lanes }, (_, lane): Asked => ({ process, term: undefined, lane }));
+  const own = Array.from({ length: workers }, (_, worker): Asked => ({ process, term: undefined, worker }));
   const survey = new Survey(context, exchange, {
-    asked: [...own, ...lanesOfOthers(context, process)],
-    read: readTopAnswer,
-    result: (found: readonly TopAnswer[]) =>
+    asked: [...own, ...workersOfOthers(context, process)],
+    read: readTopResponse,
+    result: (found: readonly TopResponse[]) =>
       isHistory
-        ? historyOf(question, scope, found, Math.floor(clock.wallMs() / STEP_MS))
-        : busiestOf(question, scope, found, clock.now() - askedAt),
+        ? historyOf(query, scope, found, Math.floor(clock.wallMs() / STEP_MS))
+        : busiestOf(query, scope, found, clock.now() - askedAt),
   });
   const op = new Op();
   // Locks that only some of several prefixes allow are left out here, so all have to come.
-  const limit = scope.isOnePrefix ? question.limit : LIMITS.topNamesMax;
-  writeTopQuestion(op, scope.keyPrefix, { ...question, limit });
+  const limit = scope.isOnePrefix ? query.limit : LIMITS.topNamesMax;
+  writeTopQuery(op, scope.keyPrefix, { ...query, limit });
   survey.ask(op);
 }
 
-function readQuestion(
+function parseQuery(
   exchange: Exchange,
   given: ReadonlyMap<string, string>,
   isHistory: boolean,
-): TopQuestion | undefined {
+): TopQuery | undefined {
   const orders: readonly TopOrder[] = isHistory ? ['contention', 'rate'] : TOP_ORDERS;
   const by = orders.find((order) => order === (given.get('by') ?? 'contention'));
   if (by === undefined) exchange.problem('query/by', `must be ${orders.join(' or ')}`);

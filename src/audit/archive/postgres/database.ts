@@ -60,7 +60,7 @@ export class Database {
   /** Days that have a table. */
   private readonly days = new Set<string>();
   /** The last events were there already, in part: so the next ones may be as well. That is likely after a start. */
-  private hasRepeats = true;
+  private hasDuplicates = true;
 
   constructor(url: string) {
     this.pool = new Pool({
@@ -131,7 +131,7 @@ export class Database {
   async insert(events: readonly ArchivedEvent[]): Promise<void> {
     try {
       await this.createDays(new Set(events.map(({ time }) => time.slice(0, 10))));
-      if (this.hasRepeats || !(await this.copy(events))) await this.insertNew(events);
+      if (this.hasDuplicates || !(await this.copy(events))) await this.insertNew(events);
     } catch (error) {
       this.forgetDays();
       throw error;
@@ -153,7 +153,7 @@ export class Database {
     // No text has a line break: `readArchived`.
     const values = [events.map(({ text }) => text).join('\n')];
     const { rowCount } = await this.transaction((client) => client.query(INSERT_NEW, values));
-    this.hasRepeats = rowCount !== events.length;
+    this.hasDuplicates = rowCount !== events.length;
   }
 
   async close(): Promise<void> {

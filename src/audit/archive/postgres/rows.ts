@@ -105,7 +105,7 @@ class RowWriter {
     text,
   }: ArchivedEvent): void {
     // All other columns are parts of the text.
-    this.makeRoom(ROW_BYTES + 2 * BYTES_A_CHARACTER_MAX * text.length);
+    this.ensureCapacity(ROW_BYTES + 2 * BYTES_A_CHARACTER_MAX * text.length);
     this.at = this.bytes.writeInt16BE(COLUMN_COUNT, this.at);
     this.bigint((msOf(time) - YEAR_2000_MS) * 1_000);
     this.text(cluster);
@@ -121,7 +121,7 @@ class RowWriter {
   }
 
   end(): Buffer {
-    this.makeRoom(2);
+    this.ensureCapacity(2);
     return this.bytes.subarray(0, this.bytes.writeInt16BE(-1, this.at));
   }
 
@@ -154,7 +154,7 @@ class RowWriter {
     return value.length;
   }
 
-  private makeRoom(needed: number): void {
+  private ensureCapacity(needed: number): void {
     if (this.at + needed <= this.bytes.length) return;
     const larger = Buffer.allocUnsafe(Math.max(this.at + needed, 2 * this.bytes.length));
     this.bytes.copy(larger, 0, 0, this.at);

@@ -9,7 +9,7 @@ import {
   S3Client,
   type S3ServiceException,
 } from '@aws-sdk/client-s3';
-import type { S3Place, StorageClass } from '../../../platform/config/urls/s3-url.ts';
+import type { S3Location, StorageClass } from '../../../platform/config/urls/s3-url.ts';
 import { LIMITS } from '../../../platform/limits.ts';
 import { withDeadline } from '../../deadline.ts';
 import type { Report } from '../../stage.ts';
@@ -36,12 +36,12 @@ const PERMISSIONS = {
 type Operation = keyof typeof PERMISSIONS;
 
 export class Objects {
-  private readonly place: S3Place;
+  private readonly place: S3Location;
   private readonly options: ObjectsOptions;
   private readonly client: S3Client;
   private coldClass: StorageClass;
 
-  constructor(place: S3Place, options: ObjectsOptions = {}) {
+  constructor(place: S3Location, options: ObjectsOptions = {}) {
     this.place = place;
     this.options = options;
     this.coldClass = place.storageClass ?? 'GLACIER';

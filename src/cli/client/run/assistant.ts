@@ -11,7 +11,7 @@ export interface AssistantOptions {
 }
 
 export class Assistant {
-  readonly #child: ChildProcess;
+  private readonly child: ChildProcess;
   /** Also resolves if it could not be started. */
   readonly exited: Promise<void>;
 
@@ -19,30 +19,30 @@ export class Assistant {
     const nothing = openSync('/dev/null', 'r');
     const stdio = stdioWith(['pipe', 'pipe', 'ignore'], descriptors, () => nothing);
     // The caller's NODE_OPTIONS and working directory are meant for the command.
-    this.#child = spawn(file, args, { detached, stdio, cwd: '/', env: {} });
+    this.child = spawn(file, args, { detached, stdio, cwd: '/', env: {} });
     closeSync(nothing);
     // A write fails only if it has exited, which `exited` reports.
-    this.#child.stdin?.on('error', () => {});
+    this.child.stdin?.on('error', () => {});
     this.exited = new Promise((resolve) => {
-      this.#child.once('error', () => resolve());
-      this.#child.once('exit', () => resolve());
+      this.child.once('error', () => resolve());
+      this.child.once('exit', () => resolve());
     });
   }
 
   get output(): NodeJS.ReadableStream {
-    return this.#child.stdout!;
+    return this.child.stdout!;
   }
 
   writeLine(line: string): void {
-    this.#child.stdin?.write(`${line}\n`);
+    this.child.stdin?.write(`${line}\n`);
   }
 
   resume(): void {
-    this.#child.kill('SIGCONT');
+    this.child.kill('SIGCONT');
   }
 
   stop(): Promise<void> {
-    this.#child.kill('SIGKILL');
+    this.child.kill('SIGKILL');
     return this.exited;
   }
 }

@@ -24,35 +24,35 @@ const THREAD = new URL(`./spawn-thread${extname(import.meta.url)}`, import.meta.
 const PATH_DEFAULT = '/bin:/usr/bin';
 
 export class Command {
-  readonly #inheritance: Inheritance;
-  readonly #usesShell: boolean;
-  readonly #gate = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
-  #thread: Worker | undefined;
+  private readonly inheritance: Inheritance;
+  private readonly usesShell: boolean;
+  private readonly gate = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
+  private thread: Worker | undefined;
   /** The signal that killed the command, according to /proc. */
-  #killedBy = 0;
+  private killedBy = 0;
   /** Resolves when `start` can be called. */
   readonly ready: Promise<void>;
 
   /** Does the slow preparations, so that they don't count against the lock. */
   constructor(inheritance: Inheritance) {
-    this.#inheritance = inheritance;
-    this.ready = this.#startThread();
-    this.#usesShell = canUseShell(inheritance.words);
+    this.inheritance = inheritance;
+    this.ready = this.startThread();
+    this.usesShell = canUseShell(inheritance.words);
   }
 
-  async #startThread(): Promise<void> {
+  private async startThread(): Promise<void> {
     if (!HAS_PROC) return;
     try {
       // With `stdout` and `stderr`, Node does not connect the thread to the streams of the process.
       const thread = new Worker(THREAD, {
-        workerData: this.#gate,
+        workerData: this.gate,
         env: {},
         execArgv: [],
         stdout: true,
         stderr: true,
       });
       await once(thread, 'message');
-      this.#thread = thread;
+      this.thread = thread;
     } catch {
       // Node can't start a thread in a working directory that was deleted. Only real-time signals need the thread.
     }
@@ -66,26 +66,26 @@ export class Command {
     variables: Record<string, string>,
     follow: (lineage: Lineage) => void,
   ): Promise<RunningCommand> {
-    const { words, environment, descriptors } = this.#inheritance;
+    const { words, environment, descriptors } = this.inheritance;
     const problem = whyNotExecutable(words[0], process.env['PATH'] ?? PATH_DEFAULT);
     if (problem !== undefined) return { pid: undefined, ended: Promise.resolve(notStarted(problem)) };
-    const inheritance = { ...this.#inheritance, environment: withVariables(environment, variables) };
-    const invocation = this.#usesShell ? throughShell(inheritance) : directly(inheritance);
+    const inheritance = { ...this.inheritance, environment: withVariables(environment, variables) };
+    const invocation = this.usesShell ? throughShell(inheritance) : directly(inheritance);
     const { mark, detached } = invocation;
     follow({ mark });
-    const { pid, ended } = await this.#spawn(invocation);
+    const { pid, ended } = await this.spawn(invocation);
     if (pid === undefined) return { pid, ended };
     follow({ mark, root: findProcess(pid), group: detached ? pid : undefined });
     closePipes(descriptors);
-    if (this.#thread !== undefined) {
-      process.on('SIGCHLD', () => this.#reapIfExited(pid));
-      this.#reapIfExited(pid);
+    if (this.thread !== undefined) {
+      process.on('SIGCHLD', () => this.reapIfExited(pid));
+      this.reapIfExited(pid);
     }
     return { pid, ended };
   }
 
-  #spawn(invocation: Invocation): Promise<RunningCommand> {
-    const order = { ...invocation, stdio: stdioWith([0, 1, 2], this.#inheritance.descriptors, (fd) => fd) };
+  private spawn(invocation: Invocation): Promise<RunningCommand> {
+    const order = { ...invocation, stdio: stdioWith([0, 1, 2], this.inheritance.descriptors, (fd) => fd) };
     let end: (ending: Ending) => void;
     const ended = new Promise<Ending>((resolve) => (end = resolve));
     return new Promise((started) => {
@@ -93,21 +93,21 @@ export class Command {
         started({ pid: report.kind === 'started' ? report.pid : undefined, ended });
         if (report.kind === 'failed') end(notStarted(report.code));
         if (report.kind !== 'exited') return;
-        const signal = report.signal || this.#killedBy;
+        const signal = report.signal || this.killedBy;
         end(signal ? killedBy(signal) : { exitCode: report.code! });
       };
-      if (this.#thread === undefined) spawnCommand(order, receive);
-      else this.#thread.on('message', receive).postMessage(order);
+      if (this.thread === undefined) spawnCommand(order, receive);
+      else this.thread.on('message', receive).postMessage(order);
     });
   }
 
-  #reapIfExited(pid: number): void {
-    if (Atomics.load(this.#gate, 0) !== 0) return;
+  private reapIfExited(pid: number): void {
+    if (Atomics.load(this.gate, 0) !== 0) return;
     const command = findProcess(pid);
     if (command !== undefined && command.state !== 'exited') return;
-    this.#killedBy = command?.killedBy ?? 0;
-    Atomics.store(this.#gate, 0, 1);
-    Atomics.notify(this.#gate, 0);
+    this.killedBy = command?.killedBy ?? 0;
+    Atomics.store(this.gate, 0, 1);
+    Atomics.notify(this.gate, 0);
   }
 }
 

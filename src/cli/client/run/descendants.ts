@@ -26,40 +26,40 @@ const STOP_PASSES_MAX = 10;
 
 export class Descendants {
   /** Start times by pid. A process that was seen once stays known when its parent exits. */
-  #known = new Map<number, string>();
-  readonly #marks = new Set<string>();
+  private known = new Map<number, string>();
+  private readonly marks = new Set<string>();
   /** The mark of an enclosing `holdfast run`. Processes that are not ours have it, too. */
-  readonly #outerMark = markOf(process.pid);
-  #group: number | undefined;
+  private readonly outerMark = markOf(process.pid);
+  private group: number | undefined;
 
   add({ root, mark, group }: Lineage): void {
-    if (root !== undefined) this.#known.set(root.pid, root.startTime);
-    if (mark !== undefined) this.#marks.add(mark);
-    this.#group = group;
+    if (root !== undefined) this.known.set(root.pid, root.startTime);
+    if (mark !== undefined) this.marks.add(mark);
+    this.group = group;
   }
 
   /** Returns those that have not exited. */
   list(selection = ALL): ProcessInfo[] {
     const all = listProcesses().filter(({ state }) => state !== 'exited');
-    const marks = new Map(this.#marks.size === 0 ? [] : all.map(({ pid }) => [pid, markOf(pid)]));
+    const marks = new Map(this.marks.size === 0 ? [] : all.map(({ pid }) => [pid, markOf(pid)]));
     const found = new Map<number, ProcessInfo>();
     for (let count = -1; count < found.size;) {
       count = found.size;
       for (const one of all) {
         const mark = marks.get(one.pid);
-        if (!found.has(one.parent) && !this.#isOurs(one, mark)) continue;
+        if (!found.has(one.parent) && !this.isOurs(one, mark)) continue;
         found.set(one.pid, one);
         // A nested `holdfast run` gives its command a new mark.
-        if (mark !== undefined && mark !== this.#outerMark) this.#marks.add(mark);
+        if (mark !== undefined && mark !== this.outerMark) this.marks.add(mark);
       }
     }
-    this.#known = new Map([...found.values()].map(({ pid, startTime }) => [pid, startTime]));
+    this.known = new Map([...found.values()].map(({ pid, startTime }) => [pid, startTime]));
     return [...found.values()].filter(selection);
   }
 
-  #isOurs({ pid, startTime, group }: ProcessInfo, mark: string | undefined): boolean {
-    if (mark !== undefined && this.#marks.has(mark)) return true;
-    return this.#known.get(pid) === startTime || group === this.#group;
+  private isOurs({ pid, startTime, group }: ProcessInfo, mark: string | undefined): boolean {
+    if (mark !== undefined && this.marks.has(mark)) return true;
+    return this.known.get(pid) === startTime || group === this.group;
   }
 
   /** Sends SIGTERM. Returns whether there was a process to send it to. */

@@ -31,86 +31,86 @@ const TOO_LATE_MS = 30;
 
 export class Guarding {
   readonly descendants = new Descendants();
-  readonly #lock: Lock;
-  readonly #graceMs: number;
-  readonly #killEarlyMs: number;
-  readonly #guard: Assistant;
-  readonly #timer: NodeJS.Timeout;
+  private readonly lock: Lock;
+  private readonly graceMs: number;
+  private readonly killEarlyMs: number;
+  private readonly guard: Assistant;
+  private readonly timer: NodeJS.Timeout;
   /** Does the work of a guard that has died. */
-  #own: TimeLimit | undefined;
-  #lineage: Lineage = {};
-  #limit: Limit;
-  #isOver = false;
-  #isStopped = false;
+  private own: TimeLimit | undefined;
+  private lineage: Lineage = {};
+  private limit: Limit;
+  private isOverNow = false;
+  private isStopped = false;
 
   constructor(lock: Lock, { ttlMs, graceMs, descriptors }: GuardTerms) {
-    this.#lock = lock;
-    this.#graceMs = graceMs;
-    this.#killEarlyMs = Math.min(KILL_EARLY_MS_MAX, ttlMs * KILL_EARLY);
-    this.#limit = this.#next();
-    this.#guard = new Assistant(process.execPath, [GUARD], { detached: true, descriptors });
-    void this.#guard.exited.then(() => this.#replaceGuard());
-    this.#timer = setInterval(() => this.#check(), Math.min(CHECK_MS_MAX, ttlMs / CHECKS_PER_TTL));
+    this.lock = lock;
+    this.graceMs = graceMs;
+    this.killEarlyMs = Math.min(KILL_EARLY_MS_MAX, ttlMs * KILL_EARLY);
+    this.limit = this.next();
+    this.guard = new Assistant(process.execPath, [GUARD], { detached: true, descriptors });
+    void this.guard.exited.then(() => this.replaceGuard());
+    this.timer = setInterval(() => this.check(), Math.min(CHECK_MS_MAX, ttlMs / CHECKS_PER_TTL));
   }
 
   /** Sets the processes to end. */
   follow(lineage: Lineage): void {
-    this.#lineage = lineage;
+    this.lineage = lineage;
     this.descendants.add(lineage);
-    this.#send();
+    this.send();
   }
 
   /** Whether the command got SIGTERM because its lock could not be renewed. */
   get isOver(): boolean {
-    this.#isOver ||= msUntil(this.#limit.termAt) <= 0;
-    return this.#isOver;
+    this.isOverNow ||= msUntil(this.limit.termAt) <= 0;
+    return this.isOverNow;
   }
 
   /** Whether the time for SIGKILL has come. */
   get isGraceOver(): boolean {
-    return msUntil(this.#limit.killAt) <= 0;
+    return msUntil(this.limit.killAt) <= 0;
   }
 
   stop(): Promise<void> {
-    this.#isStopped = true;
-    clearInterval(this.#timer);
-    this.#own?.stop();
-    return this.#guard.stop();
+    this.isStopped = true;
+    clearInterval(this.timer);
+    this.own?.stop();
+    return this.guard.stop();
   }
 
-  #next(): Limit {
-    const leftMs = this.#lock.remainingMs();
+  private next(): Limit {
+    const leftMs = this.lock.remainingMs();
     return {
-      termAt: momentIn(leftMs - Math.max(this.#graceMs, this.#killEarlyMs)),
-      killAt: momentIn(leftMs - this.#killEarlyMs),
+      termAt: momentIn(leftMs - Math.max(this.graceMs, this.killEarlyMs)),
+      killAt: momentIn(leftMs - this.killEarlyMs),
     };
   }
 
-  #check(): void {
-    if (this.#isOver) return;
-    if (msUntil(this.#limit.termAt) < TOO_LATE_MS) {
-      this.#isOver = true;
+  private check(): void {
+    if (this.isOverNow) return;
+    if (msUntil(this.limit.termAt) < TOO_LATE_MS) {
+      this.isOverNow = true;
       return;
     }
-    const next = this.#next();
+    const next = this.next();
     // A smaller difference comes from rounding, not from a renewal.
-    if (next.termAt.monotonicMs - this.#limit.termAt.monotonicMs >= TOO_LATE_MS) {
-      this.#limit = next;
-      this.#send();
+    if (next.termAt.monotonicMs - this.limit.termAt.monotonicMs >= TOO_LATE_MS) {
+      this.limit = next;
+      this.send();
     }
     // Without a mark, an orphan is found only if it was seen while its parent lived.
-    if (this.#lineage.mark === undefined) this.descendants.list();
+    if (this.lineage.mark === undefined) this.descendants.list();
   }
 
-  #send(): void {
-    const order: GuardOrder = { lineage: this.#lineage, limit: this.#limit };
-    if (this.#own === undefined) this.#guard.writeLine(JSON.stringify(order));
-    else this.#own.set(this.#limit);
+  private send(): void {
+    const order: GuardOrder = { lineage: this.lineage, limit: this.limit };
+    if (this.own === undefined) this.guard.writeLine(JSON.stringify(order));
+    else this.own.set(this.limit);
   }
 
-  #replaceGuard(): void {
-    if (this.#isStopped) return;
-    this.#own = new TimeLimit(this.descendants);
-    this.#own.set(this.#limit);
+  private replaceGuard(): void {
+    if (this.isStopped) return;
+    this.own = new TimeLimit(this.descendants);
+    this.own.set(this.limit);
   }
 }

@@ -127,103 +127,103 @@ async function obtain(
 }
 
 class Holding {
-  readonly #lock: Lock;
-  readonly #job: Job;
-  readonly #flags: RunFlags;
-  readonly #say: Say;
-  readonly #graceMs: number;
-  readonly #guarding: Guarding;
+  private readonly lock: Lock;
+  private readonly job: Job;
+  private readonly flags: RunFlags;
+  private readonly say: Say;
+  private readonly graceMs: number;
+  private readonly guarding: Guarding;
 
   constructor(lock: Lock, job: Job, flags: RunFlags, say: Say) {
-    this.#lock = lock;
-    this.#job = job;
-    this.#flags = flags;
-    this.#say = say;
-    this.#graceMs = Math.min(flags.grace, flags.ttl / 3);
+    this.lock = lock;
+    this.job = job;
+    this.flags = flags;
+    this.say = say;
+    this.graceMs = Math.min(flags.grace, flags.ttl / 3);
     const { descriptors } = job.inheritance;
-    this.#guarding = new Guarding(lock, { ttlMs: flags.ttl, graceMs: this.#graceMs, descriptors });
+    this.guarding = new Guarding(lock, { ttlMs: flags.ttl, graceMs: this.graceMs, descriptors });
   }
 
-  get #isLost(): boolean {
-    return this.#lock.signal.aborted || this.#guarding.isOver;
+  private get isLost(): boolean {
+    return this.lock.signal.aborted || this.guarding.isOver;
   }
 
   /** Resolves once the command and what it started have ended, and the lock is released or kept. */
   async run(): Promise<Ending> {
-    const { signals, inheritance } = this.#job;
-    const { keep, lostExitCode } = this.#flags;
-    const { ending, survivors } = await this.#runCommand();
-    const isLost = this.#isLost;
-    await this.#guarding.stop();
-    if (ending?.problem) this.#say(`${printable(String(inheritance.words[0]))} ${ending.problem}`);
+    const { signals, inheritance } = this.job;
+    const { keep, lostExitCode } = this.flags;
+    const { ending, survivors } = await this.runCommand();
+    const isLost = this.isLost;
+    await this.guarding.stop();
+    if (ending?.problem) this.say(`${printable(String(inheritance.words[0]))} ${ending.problem}`);
     const unkillable = survivors.length > 0 && `these processes could not be killed: ${survivors.join(' ')}`;
     if (isLost || ending === undefined) {
-      this.#say(`${this.#loss()}; ${unkillable || `the command was ${ending ? 'ended' : 'not started'}`}`);
-      await Promise.race([this.#lock[Symbol.asyncDispose](), pause(RELEASE_AFTER_LOSS_MS)]);
+      this.say(`${this.loss()}; ${unkillable || `the command was ${ending ? 'ended' : 'not started'}`}`);
+      await Promise.race([this.lock[Symbol.asyncDispose](), pause(RELEASE_AFTER_LOSS_MS)]);
       return { exitCode: lostExitCode };
     }
-    if (unkillable) this.#say(unkillable);
+    if (unkillable) this.say(unkillable);
     const wasHeld = await (ending.exitCode === 0 && keep !== undefined
-      ? this.#finish(() => this.#lock.renew({ ttlMs: keep }), `kept for ${showDuration(keep)}`)
-      : this.#finish(() => this.#lock.release(), 'released'));
+      ? this.finish(() => this.lock.renew({ ttlMs: keep }), `kept for ${showDuration(keep)}`)
+      : this.finish(() => this.lock.release(), 'released'));
     return wasHeld ? signals.endingAfter(ending) : { exitCode: lostExitCode };
   }
 
-  #loss(): string {
-    const { name, signal } = this.#lock;
+  private loss(): string {
+    const { name, signal } = this.lock;
     if (signal.reason instanceof Error) return printable(signal.reason.message);
     return `the lock ${quoted(name)} could not be renewed`;
   }
 
   /** There is no ending if the lock was lost before the start. */
-  async #runCommand(): Promise<{ ending?: Ending; survivors: number[] }> {
-    if (this.#isLost) return { survivors: [] };
-    const { command, signals } = this.#job;
-    const { name, fencingToken, signal } = this.#lock;
+  private async runCommand(): Promise<{ ending?: Ending; survivors: number[] }> {
+    if (this.isLost) return { survivors: [] };
+    const { command, signals } = this.job;
+    const { name, fencingToken, signal } = this.lock;
     const variables = { HOLDFAST_LOCK: name, HOLDFAST_FENCING_TOKEN: String(fencingToken) };
     signals.keepForCommand();
-    const { pid, ended } = await command.start(variables, (lineage) => this.#guarding.follow(lineage));
+    const { pid, ended } = await command.start(variables, (lineage) => this.guarding.follow(lineage));
     if (pid === undefined) return { ending: await ended, survivors: [] };
     signals.passTo(pid);
-    const kill = (): void => this.#guarding.descendants.kill();
+    const kill = (): void => this.guarding.descendants.kill();
     signal.addEventListener('abort', kill);
     if (signal.aborted) kill();
     const ending = await ended;
     signals.passTo(undefined);
-    return { ending, survivors: await this.#endLeftovers(pid) };
+    return { ending, survivors: await this.endLeftovers(pid) };
   }
 
   /** Ends what the command has left running. Returns the pids of processes that can't be killed. */
-  async #endLeftovers(command: number): Promise<number[]> {
-    const { descendants } = this.#guarding;
+  private async endLeftovers(command: number): Promise<number[]> {
+    const { descendants } = this.guarding;
     let survivors: number[] = [];
-    if (!this.#isLost) {
+    if (!this.isLost) {
       // A daemon has started a session of its own in order to outlive the command.
-      const isLeftover: Selection = ({ session }) => session === this.#job.session || session === command;
+      const isLeftover: Selection = ({ session }) => session === this.job.session || session === command;
       if (!descendants.terminate(isLeftover)) return [];
-      this.#say('the command has ended; ending the processes that it left');
-      const killAt = performance.now() + this.#graceMs;
+      this.say('the command has ended; ending the processes that it left');
+      const killAt = performance.now() + this.graceMs;
       await descendants.wait(() => performance.now() >= killAt, isLeftover);
       survivors = await descendants.killAndWait(isLeftover);
     }
-    if (!this.#isLost) return survivors;
-    await descendants.wait(() => this.#lock.signal.aborted || this.#guarding.isGraceOver);
+    if (!this.isLost) return survivors;
+    await descendants.wait(() => this.lock.signal.aborted || this.guarding.isGraceOver);
     return descendants.killAndWait();
   }
 
   /** Makes the last call for the lock. Returns false if the lock turns out to have been lost. */
-  async #finish(call: () => Promise<void>, what: string): Promise<boolean> {
-    const leftMs = this.#lock.remainingMs();
+  private async finish(call: () => Promise<void>, what: string): Promise<boolean> {
+    const leftMs = this.lock.remainingMs();
     const waitMs = Math.min(RELEASE_MS, leftMs);
     try {
       if (await Promise.race([call(), pause(waitMs, true)])) {
-        this.#say(
+        this.say(
           `the lock could not be ${what} (no response): it expires in ${showDuration(leftMs - waitMs)}`,
         );
       }
       return true;
     } catch (error) {
-      this.#say(`the lock could not be ${what} (${printable((error as Error).message)})`);
+      this.say(`the lock could not be ${what} (${printable((error as Error).message)})`);
       return !(error instanceof LockLostError);
     }
   }

@@ -28,47 +28,47 @@ const STOP_MS = 5_000;
 const STOP_POLL_MS = 20;
 
 export class Signals {
-  readonly #withdrawal = new AbortController();
-  readonly #witness: Witness;
-  readonly #ignored: readonly number[];
-  readonly #received = new Set<NodeJS.Signals>();
+  private readonly currentWithdrawal = new AbortController();
+  private readonly witness: Witness;
+  private readonly ignored: readonly number[];
+  private readonly received = new Set<NodeJS.Signals>();
   /** Defined while the command is starting. */
-  #kept: NodeJS.Signals[] | undefined;
-  #command: number | undefined;
+  private kept: NodeJS.Signals[] | undefined;
+  private command: number | undefined;
   /** Counts SIGTSTP and SIGCONT. Each one overrides those before it. */
-  #jobChanges = 0;
+  private jobChanges = 0;
   /** How this process is to end if a signal has arrived while there was no command. */
   withdrawal: Promise<Ending> | undefined;
 
   constructor({ descriptors, ignoredSignals }: Inheritance) {
-    this.#ignored = ignoredSignals;
-    for (const signal of [...ENDING, ...OTHERS]) process.on(signal, this.#receive);
-    process.on('SIGCONT', this.#continue);
-    this.#witness = new Witness([...ENDING, ...OTHERS, 'SIGTSTP'], descriptors);
+    this.ignored = ignoredSignals;
+    for (const signal of [...ENDING, ...OTHERS]) process.on(signal, this.receive);
+    process.on('SIGCONT', this.continue);
+    this.witness = new Witness([...ENDING, ...OTHERS, 'SIGTSTP'], descriptors);
   }
 
   /** Aborts when the wait for the lock is to end. */
   get withdrawn(): AbortSignal {
-    return this.#withdrawal.signal;
+    return this.currentWithdrawal.signal;
   }
 
   /** Resolves when signals to the process group can be recognized. */
   ready(): Promise<void> {
-    return this.#witness.synchronize();
+    return this.witness.synchronize();
   }
 
   keepForCommand(): void {
-    this.#kept = [];
+    this.kept = [];
   }
 
   /** @param command its pid; undefined when it has ended */
   passTo(command: number | undefined): void {
-    this.#command = command;
-    process.off('SIGTSTP', this.#suspend);
+    this.command = command;
+    process.off('SIGTSTP', this.suspend);
     if (command === undefined) return;
-    process.on('SIGTSTP', this.#suspend);
-    for (const signal of this.#kept ?? []) sendSignal(command, signal);
-    this.#kept = undefined;
+    process.on('SIGTSTP', this.suspend);
+    for (const signal of this.kept ?? []) sendSignal(command, signal);
+    this.kept = undefined;
   }
 
   /**
@@ -77,13 +77,13 @@ export class Signals {
    */
   endingAfter({ exitCode, signal }: Ending): Ending {
     const name = REPEATABLE.find((one) => constants.signals[one] === signal);
-    return name !== undefined && (name === 'SIGINT' || this.#received.has(name))
+    return name !== undefined && (name === 'SIGINT' || this.received.has(name))
       ? killedBy(name)
       : { exitCode };
   }
 
   stop(): Promise<void> {
-    return this.#witness.stop();
+    return this.witness.stop();
   }
 
   /** Ends this process by the signal, if the ending has one. */
@@ -93,22 +93,22 @@ export class Signals {
     process.kill(process.pid, signal);
   }
 
-  readonly #receive = (signal: NodeJS.Signals): void => {
-    this.#received.add(signal);
-    const wasForGroup = this.#witness.hasReceived(signal);
-    if (this.#command !== undefined) void wasForGroup.then((was) => this.#forward(signal, was));
-    else if (this.#kept !== undefined) this.#kept.push(signal);
-    else if (ENDING.includes(signal) && !this.#ignored.includes(constants.signals[signal])) {
+  private readonly receive = (signal: NodeJS.Signals): void => {
+    this.received.add(signal);
+    const wasForGroup = this.witness.hasReceived(signal);
+    if (this.command !== undefined) void wasForGroup.then((was) => this.forward(signal, was));
+    else if (this.kept !== undefined) this.kept.push(signal);
+    else if (ENDING.includes(signal) && !this.ignored.includes(constants.signals[signal])) {
       const ending = killedBy(signal);
       this.withdrawal ??= wasForGroup.then((was) =>
         was ? this.endingAfter(ending) : { exitCode: ending.exitCode },
       );
-      this.#withdrawal.abort();
+      this.currentWithdrawal.abort();
     }
   };
 
-  #forward(signal: NodeJS.Signals, wasForGroup: boolean): void {
-    const command = this.#command;
+  private forward(signal: NodeJS.Signals, wasForGroup: boolean): void {
+    const command = this.command;
     if (command === undefined) return;
     if (!wasForGroup) sendSignal(command, signal);
     // A command that has made a group of its own, as timeout(1) does, has missed the signal.
@@ -116,27 +116,27 @@ export class Signals {
   }
 
   /** Ctrl-Z. This process stops when the command does: until then the lock must be renewed. */
-  readonly #suspend = async (): Promise<void> => {
-    const change = ++this.#jobChanges;
-    this.#forward('SIGTSTP', await this.#witness.hasReceived('SIGTSTP'));
+  private readonly suspend = async (): Promise<void> => {
+    const change = ++this.jobChanges;
+    this.forward('SIGTSTP', await this.witness.hasReceived('SIGTSTP'));
     for (
       const giveUpAt = performance.now() + STOP_MS;
       performance.now() < giveUpAt;
       await pause(STOP_POLL_MS)
     ) {
-      if (this.#command === undefined || change !== this.#jobChanges) return;
-      if (findProcess(this.#command)?.state !== 'stopped') continue;
-      process.off('SIGTSTP', this.#suspend);
+      if (this.command === undefined || change !== this.jobChanges) return;
+      if (findProcess(this.command)?.state !== 'stopped') continue;
+      process.off('SIGTSTP', this.suspend);
       process.kill(process.pid, 'SIGTSTP');
-      process.on('SIGTSTP', this.#suspend);
+      process.on('SIGTSTP', this.suspend);
       return;
     }
   };
 
-  readonly #continue = (): void => {
-    this.#jobChanges++;
-    this.#witness.resume();
-    const command = this.#command === undefined ? undefined : findProcess(this.#command);
-    if (command?.state === 'stopped') this.#forward('SIGCONT', command.group === command.pid);
+  private readonly continue = (): void => {
+    this.jobChanges++;
+    this.witness.resume();
+    const command = this.command === undefined ? undefined : findProcess(this.command);
+    if (command?.state === 'stopped') this.forward('SIGCONT', command.group === command.pid);
   };
 }

@@ -18,40 +18,40 @@ export interface Limit {
 const CHECK_MS = 250;
 
 export class TimeLimit {
-  readonly #descendants: Descendants;
-  #limit: Limit | undefined;
-  #isTerminating = false;
-  #timer: NodeJS.Timeout | undefined;
+  private readonly descendants: Descendants;
+  private limit: Limit | undefined;
+  private isTerminating = false;
+  private timer: NodeJS.Timeout | undefined;
 
   constructor(descendants: Descendants) {
-    this.#descendants = descendants;
+    this.descendants = descendants;
   }
 
   set(limit: Limit): void {
-    if (!this.#isTerminating) this.#limit = limit;
-    this.#check();
+    if (!this.isTerminating) this.limit = limit;
+    this.check();
   }
 
   stop(): void {
-    clearTimeout(this.#timer);
-    this.#limit = undefined;
+    clearTimeout(this.timer);
+    this.limit = undefined;
   }
 
-  #check(): void {
-    clearTimeout(this.#timer);
-    if (this.#limit === undefined) return;
-    const { termAt, killAt } = this.#limit;
+  private check(): void {
+    clearTimeout(this.timer);
+    if (this.limit === undefined) return;
+    const { termAt, killAt } = this.limit;
     let nextInMs = CHECK_MS;
     if (msUntil(killAt) <= 0) {
-      this.#isTerminating = true;
-      this.#descendants.kill();
+      this.isTerminating = true;
+      this.descendants.kill();
     } else {
-      if (!this.#isTerminating && msUntil(termAt) <= 0) {
-        this.#isTerminating = true;
-        this.#descendants.terminate();
+      if (!this.isTerminating && msUntil(termAt) <= 0) {
+        this.isTerminating = true;
+        this.descendants.terminate();
       }
-      nextInMs = msUntil(this.#isTerminating ? killAt : termAt);
+      nextInMs = msUntil(this.isTerminating ? killAt : termAt);
     }
-    this.#timer = setTimeout(() => this.#check(), Math.min(CHECK_MS, Math.max(1, nextInMs)));
+    this.timer = setTimeout(() => this.check(), Math.min(CHECK_MS, Math.max(1, nextInMs)));
   }
 }

@@ -18,46 +18,46 @@ while :; do
 done`;
 
 export class Witness {
-  readonly #shell: Assistant;
-  #reports: { readonly signal: string; readonly at: number }[] = [];
+  private readonly shell: Assistant;
+  private reports: { readonly signal: string; readonly at: number }[] = [];
   /** One for each line that the shell has not echoed yet. */
-  readonly #waiting: (() => void)[] = [];
+  private readonly waiting: (() => void)[] = [];
 
   constructor(signals: readonly NodeJS.Signals[], descriptors: readonly number[]) {
     const names = signals.map((signal) => signal.slice('SIG'.length));
-    this.#shell = new Assistant('/bin/sh', ['-c', SCRIPT, 'sh', ...names], { detached: false, descriptors });
-    createInterface({ input: this.#shell.output }).on('line', (line) => {
-      if (line === '') return this.#waiting.shift()?.();
-      this.#dropReportsBefore(performance.now() - REPORT_MS);
-      this.#reports.push({ signal: line, at: performance.now() });
+    this.shell = new Assistant('/bin/sh', ['-c', SCRIPT, 'sh', ...names], { detached: false, descriptors });
+    createInterface({ input: this.shell.output }).on('line', (line) => {
+      if (line === '') return this.waiting.shift()?.();
+      this.dropReportsBefore(performance.now() - REPORT_MS);
+      this.reports.push({ signal: line, at: performance.now() });
     });
   }
 
   /** Call this once for each signal that this process receives. */
   async hasReceived(signal: NodeJS.Signals): Promise<boolean> {
-    this.#dropReportsBefore(performance.now() - REPORT_MS);
+    this.dropReportsBefore(performance.now() - REPORT_MS);
     await this.synchronize();
-    const index = this.#reports.findIndex((report) => report.signal === signal);
-    if (index >= 0) this.#reports.splice(index, 1);
+    const index = this.reports.findIndex((report) => report.signal === signal);
+    if (index >= 0) this.reports.splice(index, 1);
     return index >= 0;
   }
 
   /** Resolves when the shell has reported all signals so far. It runs its traps before it echoes a line. */
   synchronize(): Promise<void> {
-    const echoed = new Promise<void>((resolve) => this.#waiting.push(resolve));
-    this.#shell.writeLine('');
-    return Promise.race([echoed, this.#shell.exited]);
+    const echoed = new Promise<void>((resolve) => this.waiting.push(resolve));
+    this.shell.writeLine('');
+    return Promise.race([echoed, this.shell.exited]);
   }
 
   resume(): void {
-    this.#shell.resume();
+    this.shell.resume();
   }
 
   stop(): Promise<void> {
-    return this.#shell.stop();
+    return this.shell.stop();
   }
 
-  #dropReportsBefore(time: number): void {
-    this.#reports = this.#reports.filter(({ at }) => at >= time);
+  private dropReportsBefore(time: number): void {
+    this.reports = this.reports.filter(({ at }) => at >= time);
   }
 }

@@ -64,57 +64,60 @@ export async function startLocalObservers(
 }
 
 class Observers implements LocalObservers {
-  readonly #folder: string;
-  readonly #say: Say;
-  readonly #children: Child[] = [];
+  private readonly folder: string;
+  private readonly say: Say;
+  private readonly children: Child[] = [];
 
   constructor(folder: string, say: Say) {
-    this.#folder = folder;
-    this.#say = say;
+    this.folder = folder;
+    this.say = say;
   }
 
   async start(observed: Observed): Promise<void> {
-    const alertmanager = await this.#startAlertmanager();
-    const jobs = { ...jobsOf(observed), ...(await this.#startExporters(observed)) };
-    const prometheus = await this.#startPrometheus(alertmanager, jobs);
-    await this.#startGrafana(observed, prometheus);
+    const alertmanager = await this.startAlertmanager();
+    const jobs = { ...jobsOf(observed), ...(await this.startExporters(observed)) };
+    const prometheus = await this.startPrometheus(alertmanager, jobs);
+    await this.startGrafana(observed, prometheus);
   }
 
   async stop(): Promise<void> {
-    await Promise.all(this.#children.map(stopServer));
+    await Promise.all(this.children.map(stopServer));
   }
 
-  #startAlertmanager(): Promise<string | undefined> {
-    const config = writeAlertmanagerFile(this.#folder);
-    return this.#runIfPossible('alertmanager', '/-/ready', (address) => [
+  private startAlertmanager(): Promise<string | undefined> {
+    const config = writeAlertmanagerFile(this.folder);
+    return this.runIfPossible('alertmanager', '/-/ready', (address) => [
       `--config.file=${config}`,
-      `--storage.path=${join(this.#folder, 'alertmanager')}`,
+      `--storage.path=${join(this.folder, 'alertmanager')}`,
       `--web.listen-address=${address}`,
       // Without an address it has no port for other Alertmanagers, which would be open to all networks.
       '--cluster.listen-address=',
     ]);
   }
 
-  #startPrometheus(alertmanager: string | undefined, jobs: Readonly<Record<string, Job>>): Promise<string> {
-    const config = writePrometheusFiles(this.#folder, alertmanager, jobs);
-    return this.#run('prometheus', '/-/ready', (address, program) => [
+  private startPrometheus(
+    alertmanager: string | undefined,
+    jobs: Readonly<Record<string, Job>>,
+  ): Promise<string> {
+    const config = writePrometheusFiles(this.folder, alertmanager, jobs);
+    return this.run('prometheus', '/-/ready', (address, program) => [
       ...pagesOf(program),
       `--config.file=${config}`,
-      `--storage.tsdb.path=${join(this.#folder, 'prometheus')}`,
+      `--storage.tsdb.path=${join(this.folder, 'prometheus')}`,
       `--storage.tsdb.retention.size=${HISTORY_SIZE}`,
       `--web.listen-address=${address}`,
     ]);
   }
 
   /** What they tell of the machine and of Redis is in no other metrics. */
-  async #startExporters({ redis }: Observed): Promise<Record<string, Job>> {
-    const node = await this.#runIfPossible('node_exporter', '/metrics', (address) => [
+  private async startExporters({ redis }: Observed): Promise<Record<string, Job>> {
+    const node = await this.runIfPossible('node_exporter', '/metrics', (address) => [
       `--web.listen-address=${address}`,
     ]);
     const ofRedis =
       redis === undefined
         ? undefined
-        : await this.#runIfPossible('redis_exporter', '/metrics', (address) => [
+        : await this.runIfPossible('redis_exporter', '/metrics', (address) => [
             `-web.listen-address=${address}`,
             `-redis.addr=${redis}`,
           ]);
@@ -124,49 +127,49 @@ class Observers implements LocalObservers {
     };
   }
 
-  async #startGrafana({ processes, tls }: Observed, prometheus: string): Promise<void> {
-    const home = await provideGrafana(this.#say).catch((error: Error) => {
-      this.#say(`no Grafana: ${error.message}. Its dashboards are in deploy/grafana`);
+  private async startGrafana({ processes, tls }: Observed, prometheus: string): Promise<void> {
+    const home = await provideGrafana(this.say).catch((error: Error) => {
+      this.say(`no Grafana: ${error.message}. Its dashboards are in deploy/grafana`);
     });
     if (home === undefined) return;
     const port = await portOf('grafana');
     const service = `${tls === undefined ? 'http' : 'https'}://127.0.0.1:${processes[0]}`;
     const urls = { Prometheus: `http://${prometheus}`, Holdfast: service };
-    const provisioning = writeGrafanaFiles(this.#folder, urls);
-    this.#add('Grafana', await startGrafana({ home, folder: this.#folder, provisioning, port }));
-    this.#say(`Grafana: http://127.0.0.1:${port}`);
+    const provisioning = writeGrafanaFiles(this.folder, urls);
+    this.add('Grafana', await startGrafana({ home, folder: this.folder, provisioning, port }));
+    this.say(`Grafana: http://127.0.0.1:${port}`);
   }
 
-  async #runIfPossible(
+  private async runIfPossible(
     ...how: [ServerName, string, (address: string, program: string) => string[]]
   ): Promise<string | undefined> {
     try {
-      return await this.#run(...how);
+      return await this.run(...how);
     } catch (error) {
-      this.#say(`no ${how[0]}: ${(error as Error).message}`);
+      this.say(`no ${how[0]}: ${(error as Error).message}`);
       return undefined;
     }
   }
 
   /** Returns its HOST:PORT. */
-  async #run(
+  private async run(
     name: ServerName,
     readyPath: string,
     argsFor: (address: string, program: string) => string[],
   ): Promise<string> {
-    const { path: program, version } = await provideProgram(name, this.#say);
+    const { path: program, version } = await provideProgram(name, this.say);
     const address = `127.0.0.1:${await portOf(name)}`;
     const readyUrl = `http://${address}${readyPath}`;
     const args = argsFor(address, program);
-    const child = await startServer({ name, folder: this.#folder, program, args, readyUrl });
-    this.#add(name, child);
-    this.#say(`${name} ${version}: http://${address}, pid ${child.pid}`);
+    const child = await startServer({ name, folder: this.folder, program, args, readyUrl });
+    this.add(name, child);
+    this.say(`${name} ${version}: http://${address}, pid ${child.pid}`);
     return address;
   }
 
-  #add(name: string, child: Child): void {
-    this.#children.push(child);
-    reportExit(child.pid, name, `its log is in ${this.#folder}`, this.#say);
+  private add(name: string, child: Child): void {
+    this.children.push(child);
+    reportExit(child.pid, name, `its log is in ${this.folder}`, this.say);
   }
 }
 

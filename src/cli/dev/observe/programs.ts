@@ -42,7 +42,7 @@ export type ProgramName = keyof typeof PROGRAMS;
 
 export interface ProgramBinary {
   readonly path: string;
-  /** «2.42.0» */
+  /** "2.42.0" */
   readonly version: string;
 }
 

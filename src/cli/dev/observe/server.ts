@@ -7,7 +7,7 @@ import { Child } from '../servers/children.ts';
 
 const READY_MS = 60_000;
 const LOOK_AGAIN_MS = 50;
-const ANSWER_MS = 2_000;
+const RESPONSE_MS = 2_000;
 const STOP_MS = 10_000;
 
 export interface ServerPlan {
@@ -49,7 +49,7 @@ export function stopServer(child: Child): Promise<void> {
 
 async function isReady(url: string): Promise<boolean> {
   try {
-    return (await fetch(url, { signal: AbortSignal.timeout(ANSWER_MS) })).ok;
+    return (await fetch(url, { signal: AbortSignal.timeout(RESPONSE_MS) })).ok;
   } catch {
     return false;
   }

@@ -38,7 +38,7 @@ func main() { etcdmain.Main(os.Args) }
 
 export interface EtcdBinary {
   readonly path: string;
-  /** «3.6.16» */
+  /** "3.6.16" */
   readonly version: string;
 }
 

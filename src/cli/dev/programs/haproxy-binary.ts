@@ -24,7 +24,7 @@ const VERSION_MIN = [2, 4] as const;
 
 export interface HaproxyBinary {
   readonly path: string;
-  /** «2.6.12» */
+  /** "2.6.12" */
   readonly version: string;
 }
 

@@ -21,7 +21,7 @@ const CACHE_OF_ROOT = '/var/cache/holdfast/postgresql';
 export interface PostgresBinary {
   /** The folder with `postgres` and `initdb`. */
   readonly path: string;
-  /** «15.18» */
+  /** "15.18" */
   readonly version: string;
 }
 

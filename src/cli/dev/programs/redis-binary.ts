@@ -18,7 +18,7 @@ const run = promisify(execFile);
 
 export interface RedisBinary {
   readonly path: string;
-  /** «7.0.15» */
+  /** "7.0.15" */
   readonly version: string;
 }
 

@@ -70,16 +70,16 @@ export interface ChildOptions {
 
 export class Child {
   readonly process: ChildProcess;
-  /** Resolves with how the process ended: «exit 1», «SIGKILL». */
+  /** Resolves with how the process ended: "exit 1", "SIGKILL". */
   readonly ended: Promise<string>;
-  #isRunning = true;
+  private isRunningNow = true;
 
   constructor({ command, args, ...options }: ChildOptions) {
     this.process = spawn(command, args, { ...options, detached: true });
     killAtExit(this.process);
     this.ended = new Promise((resolve) => {
       const done = (how: string): void => {
-        this.#isRunning = false;
+        this.isRunningNow = false;
         resolve(how);
       };
       this.process.once('error', (error) => done(error.message));
@@ -92,12 +92,12 @@ export class Child {
   }
 
   get isRunning(): boolean {
-    return this.#isRunning;
+    return this.isRunningNow;
   }
 
   /** Sends SIGTERM, or what else ends it in good order, and SIGKILL if the process still runs after `ms`. */
   async stop(ms: number, signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
-    if (!this.#isRunning) return;
+    if (!this.isRunningNow) return;
     this.process.kill(signal);
     this.process.kill('SIGCONT');
     const timer = setTimeout(() => this.process.kill('SIGKILL'), ms);

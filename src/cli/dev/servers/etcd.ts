@@ -155,47 +155,47 @@ async function knownSettings(binary: EtcdBinary): Promise<Set<string>> {
 
 export class EtcdMember {
   readonly url: string;
-  readonly #path: string;
-  readonly #folder: string;
-  readonly #parameters: readonly string[];
-  readonly #ownGroup: boolean;
-  readonly #env: Readonly<Record<string, string>>;
-  readonly #healthUrl: string;
-  #child: ChildProcess | undefined;
-  #exited: Promise<void> = Promise.resolve();
+  private readonly path: string;
+  private readonly folder: string;
+  private readonly parameters: readonly string[];
+  private readonly ownGroup: boolean;
+  private readonly env: Readonly<Record<string, string>>;
+  private readonly healthUrl: string;
+  private child: ChildProcess | undefined;
+  private exited: Promise<void> = Promise.resolve();
 
   constructor(path: string, folder: string, plan: MemberPlan, parameters: readonly string[]) {
     const hasTls = parameters.some((parameter) => parameter.startsWith('--cert-file='));
-    this.#path = path;
-    this.#folder = folder;
-    this.#parameters = parameters;
-    this.#ownGroup = plan.ownGroup;
-    this.#env = plan.env;
+    this.path = path;
+    this.folder = folder;
+    this.parameters = parameters;
+    this.ownGroup = plan.ownGroup;
+    this.env = plan.env;
     this.url = `${hasTls ? 'https' : 'http'}://127.0.0.1:${plan.client}`;
-    this.#healthUrl = `http://127.0.0.1:${hasTls ? plan.health : plan.client}/health`;
+    this.healthUrl = `http://127.0.0.1:${hasTls ? plan.health : plan.client}/health`;
   }
 
   /** undefined while the member is stopped. */
   get pid(): number | undefined {
-    return this.#child?.pid;
+    return this.child?.pid;
   }
 
   /** Starts the process without waiting for it: a member of three is only healthy once another one runs. */
   async launch(): Promise<void> {
-    if (this.#child !== undefined) return;
-    await mkdir(this.#folder, { recursive: true });
-    const log = openSync(this.#logPath, 'a');
-    const child = spawn(this.#path, this.#parameters, {
+    if (this.child !== undefined) return;
+    await mkdir(this.folder, { recursive: true });
+    const log = openSync(this.logPath, 'a');
+    const child = spawn(this.path, this.parameters, {
       stdio: ['ignore', log, log],
-      env: { ...environment(), ...this.#env },
-      detached: this.#ownGroup,
+      env: { ...environment(), ...this.env },
+      detached: this.ownGroup,
     });
     closeSync(log);
-    this.#child = child;
+    this.child = child;
     killAtExit(child);
-    this.#exited = new Promise((resolve) => {
+    this.exited = new Promise((resolve) => {
       const done = () => {
-        if (this.#child === child) this.#child = undefined;
+        if (this.child === child) this.child = undefined;
         resolve();
       };
       child.once('exit', done);
@@ -212,55 +212,53 @@ export class EtcdMember {
   async ready(): Promise<void> {
     const until = Date.now() + READY_MS;
     while (Date.now() < until) {
-      if (this.#child === undefined) throw new Error(`etcd ended while starting. ${await this.#logTail()}`);
-      if (await this.#healthy()) return;
+      if (this.child === undefined) throw new Error(`etcd ended while starting. ${await this.logTail()}`);
+      if (await this.healthy()) return;
       await new Promise((resolve) => setTimeout(resolve, 50));
     }
-    throw new Error(
-      `etcd at ${this.url} is not healthy after ${READY_MS / 1000} s. ${await this.#logTail()}`,
-    );
+    throw new Error(`etcd at ${this.url} is not healthy after ${READY_MS / 1000} s. ${await this.logTail()}`);
   }
 
   async stop(): Promise<void> {
-    const child = this.#child;
+    const child = this.child;
     if (child === undefined) return;
     child.kill('SIGTERM');
     child.kill('SIGCONT');
     const timer = setTimeout(() => child.kill('SIGKILL'), STOP_MS);
-    await this.#exited;
+    await this.exited;
     clearTimeout(timer);
   }
 
   /** Kills the member like a crash: it flushes nothing and tells its peers nothing. */
   async kill(): Promise<void> {
-    this.#child?.kill('SIGKILL');
-    await this.#exited;
+    this.child?.kill('SIGKILL');
+    await this.exited;
   }
 
   /** Freezes the member. The kernel still accepts connections for it. */
   pause(): void {
-    this.#child?.kill('SIGSTOP');
+    this.child?.kill('SIGSTOP');
   }
 
   resume(): void {
-    this.#child?.kill('SIGCONT');
+    this.child?.kill('SIGCONT');
   }
 
-  get #logPath(): string {
-    return join(this.#folder, 'etcd.log');
+  private get logPath(): string {
+    return join(this.folder, 'etcd.log');
   }
 
-  async #healthy(): Promise<boolean> {
+  private async healthy(): Promise<boolean> {
     try {
-      const answer = await fetch(this.#healthUrl, { signal: AbortSignal.timeout(2_000) });
-      return ((await answer.json()) as { health?: string }).health === 'true';
+      const response = await fetch(this.healthUrl, { signal: AbortSignal.timeout(2_000) });
+      return ((await response.json()) as { health?: string }).health === 'true';
     } catch {
       return false;
     }
   }
 
-  async #logTail(): Promise<string> {
-    const text = await readFile(this.#logPath, 'utf8').catch(() => '');
+  private async logTail(): Promise<string> {
+    const text = await readFile(this.logPath, 'utf8').catch(() => '');
     return `Its log ends with: ${text.trim().split('\n').slice(-3).join(' · ')}`;
   }
 }

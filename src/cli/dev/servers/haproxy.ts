@@ -11,7 +11,7 @@ import type { LocalTls } from '../local-authority.ts';
 const TEMPLATE = new URL('../../../../deploy/haproxy/haproxy.cfg', import.meta.url);
 const READY_MS = 30_000;
 const LOOK_AGAIN_MS = 50;
-const READY_ANSWER_MS = 2_000;
+const READY_RESPONSE_MS = 2_000;
 /** HAProxy closes all open connections. The processes behind it must be stopped first. */
 const STOP_MS = 2_000;
 
@@ -57,16 +57,16 @@ export class Haproxy {
   readonly child: Child;
   /** The command line that starts it again. */
   readonly commandLine: readonly string[];
-  readonly #logPath: string;
+  private readonly logPath: string;
 
   private constructor(options: HaproxyOptions) {
     const config = join(options.folder, 'haproxy.cfg');
     writeFileSync(config, haproxyConfig(options.port, options.backends, options.tls));
     this.url = `${options.tls === undefined ? 'http' : 'https'}://127.0.0.1:${options.port}`;
-    this.#logPath = join(options.folder, 'haproxy.log');
+    this.logPath = join(options.folder, 'haproxy.log');
     const args = ['-db', '-f', config];
     this.commandLine = [options.binary.path, ...args];
-    const log = openSync(this.#logPath, 'w');
+    const log = openSync(this.logPath, 'w');
     this.child = new Child({ command: options.binary.path, args, stdio: ['ignore', log, log] });
     closeSync(log);
   }
@@ -79,10 +79,10 @@ export class Haproxy {
     const haproxy = new Haproxy(options);
     const until = Date.now() + READY_MS;
     while (!(await isReady(haproxy.url, options.tls))) {
-      if (!haproxy.child.isRunning) throw new Error(`HAProxy ended. ${haproxy.#logTail()}`);
+      if (!haproxy.child.isRunning) throw new Error(`HAProxy ended. ${haproxy.logTail()}`);
       if (Date.now() > until) {
         await haproxy.stop();
-        throw new Error(`no process answers through HAProxy. ${haproxy.#logTail()}`);
+        throw new Error(`no process answers through HAProxy. ${haproxy.logTail()}`);
       }
       await pause(LOOK_AGAIN_MS);
     }
@@ -93,19 +93,19 @@ export class Haproxy {
     return this.child.stop(STOP_MS);
   }
 
-  #logTail(): string {
-    const lines = readFileSync(this.#logPath, 'utf8').trim().split('\n');
-    return `Its log (${this.#logPath}) ends with: ${lines.slice(-3).join(' · ')}`;
+  private logTail(): string {
+    const lines = readFileSync(this.logPath, 'utf8').trim().split('\n');
+    return `Its log (${this.logPath}) ends with: ${lines.slice(-3).join(' · ')}`;
   }
 }
 
 /** Tells whether the process behind `url` reports that it is ready. */
 export function isReady(url: string, tls?: LocalTls): Promise<boolean> {
-  const options = { timeout: READY_ANSWER_MS, agent: false, ...(tls && { ca: readFileSync(tls.ca) }) };
+  const options = { timeout: READY_RESPONSE_MS, agent: false, ...(tls && { ca: readFileSync(tls.ca) }) };
   return new Promise((resolve) => {
-    const request = (tls === undefined ? http : https).get(`${url}/readyz`, options, (answer) => {
-      answer.resume();
-      resolve(answer.statusCode === 200);
+    const request = (tls === undefined ? http : https).get(`${url}/readyz`, options, (response) => {
+      response.resume();
+      resolve(response.statusCode === 200);
     });
     request.on('timeout', () => request.destroy());
     request.on('error', () => resolve(false));

@@ -28,10 +28,10 @@ export interface KafkaPorts {
 export class KafkaServer {
   /** HOST:PORT */
   readonly address: string;
-  readonly #folder: string;
-  readonly #libraries: string;
-  readonly #lines: readonly string[];
-  #child: Child | undefined;
+  private readonly folder: string;
+  private readonly libraries: string;
+  private readonly lines: readonly string[];
+  private child: Child | undefined;
 
   /**
    * @param libraries the folder with Kafka's Java libraries
@@ -39,63 +39,63 @@ export class KafkaServer {
    * @param lines of its settings, which replace the usual ones
    */
   constructor(libraries: string, folder: string, ports: KafkaPorts, lines: readonly string[] = []) {
-    this.#libraries = libraries;
-    this.#folder = folder;
-    this.#lines = [...defaults(folder, ports), ...lines];
+    this.libraries = libraries;
+    this.folder = folder;
+    this.lines = [...defaults(folder, ports), ...lines];
     this.address = `127.0.0.1:${ports.broker}`;
   }
 
   get pid(): number | undefined {
-    return this.#child?.pid;
+    return this.child?.pid;
   }
 
   /** Resolves once it answers. */
   async start(): Promise<void> {
-    mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
-    const settings = join(this.#folder, 'server.properties');
-    writeFileSync(settings, `${this.#lines.join('\n')}\n`);
-    const java = [...QUICK_START, '-cp', join(this.#libraries, '*')];
-    if (!existsSync(join(this.#folder, 'data', 'meta.properties'))) {
+    mkdirSync(this.folder, { recursive: true, mode: 0o700 });
+    const settings = join(this.folder, 'server.properties');
+    writeFileSync(settings, `${this.lines.join('\n')}\n`);
+    const java = [...QUICK_START, '-cp', join(this.libraries, '*')];
+    if (!existsSync(join(this.folder, 'data', 'meta.properties'))) {
       const format = ['kafka.tools.StorageTool', 'format', '-t', CLUSTER_ID, '-c', settings];
       await promisify(execFile)('java', [...java, ...format]);
     }
-    const log = openSync(this.#log, 'a');
+    const log = openSync(this.log, 'a');
     const args = ['-Xmx512m', ...java, 'kafka.Kafka', settings];
-    const child = new Child({ command: 'java', args, stdio: ['ignore', log, log], cwd: this.#folder });
+    const child = new Child({ command: 'java', args, stdio: ['ignore', log, log], cwd: this.folder });
     closeSync(log);
-    this.#child = child;
+    this.child = child;
     for (const until = Date.now() + READY_MS; Date.now() < until && child.isRunning;) {
-      if (await this.#answers()) return;
+      if (await this.responses()) return;
       await new Promise((resolve) => setTimeout(resolve, 100));
     }
     await this.stop();
-    const text = await readFile(this.#log, 'utf8');
+    const text = await readFile(this.log, 'utf8');
     throw new Error(`Kafka at ${this.address} is not ready. Its log ends with: ${text.trim().slice(-500)}`);
   }
 
   async stop(): Promise<void> {
-    await this.#child?.stop(STOP_MS);
+    await this.child?.stop(STOP_MS);
   }
 
   /** As in a crash. The data stays. */
   async kill(): Promise<void> {
-    await this.#child?.stop(0);
+    await this.child?.stop(0);
   }
 
   /** Freezes the broker: connections to it stay open, and nothing answers. */
   pause(): void {
-    this.#child?.process.kill('SIGSTOP');
+    this.child?.process.kill('SIGSTOP');
   }
 
   resume(): void {
-    this.#child?.process.kill('SIGCONT');
+    this.child?.process.kill('SIGCONT');
   }
 
-  get #log(): string {
-    return join(this.#folder, 'kafka.log');
+  private get log(): string {
+    return join(this.folder, 'kafka.log');
   }
 
-  async #answers(): Promise<boolean> {
+  private async responses(): Promise<boolean> {
     const admin = new Admin({
       clientId: 'holdfast',
       bootstrapBrokers: [this.address],

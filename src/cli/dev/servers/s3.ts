@@ -37,11 +37,11 @@ export function provideS3(say?: Say): Promise<string> {
 
 export class S3Server {
   readonly access: S3Access;
-  readonly #server: Child;
+  private readonly server: Child;
 
   private constructor(access: S3Access, server: Child) {
     this.access = access;
-    this.#server = server;
+    this.server = server;
   }
 
   /** @param folder for the objects; kept when the server ends */
@@ -65,7 +65,7 @@ export class S3Server {
     let said = '';
     child.process.stderr!.setEncoding('utf8').on('data', (text: string) => (said = text));
     const endpoint = `http://127.0.0.1:${port}`;
-    for (const until = Date.now() + READY_MS; !(await answers(endpoint)); await pause(20)) {
+    for (const until = Date.now() + READY_MS; !(await responses(endpoint)); await pause(20)) {
       if (child.isRunning && Date.now() < until) continue;
       await child.stop(STOP_MS);
       throw new Error(`versitygw does not answer (${await child.ended}). It said: ${said}`);
@@ -74,7 +74,7 @@ export class S3Server {
   }
 
   get pid(): number | undefined {
-    return this.#server.pid;
+    return this.server.pid;
   }
 
   /** Makes the bucket if there is none. */
@@ -90,12 +90,12 @@ export class S3Server {
   }
 
   async stop(): Promise<void> {
-    await this.#server.stop(STOP_MS);
+    await this.server.stop(STOP_MS);
   }
 }
 
-/** Any answer will do, a refusal too. */
-async function answers(endpoint: string): Promise<boolean> {
+/** Any answer will do, a rejection too. */
+async function responses(endpoint: string): Promise<boolean> {
   try {
     await fetch(endpoint);
     return true;

@@ -1,23 +1,23 @@
 /**
  * Admits ops that other processes forwarded to this one. Such an op goes to the
- * lane that serves its slot under the term that the sender named, or back to
+ * worker that serves its slot under the term that the sender named, or back to
  * the sender with `not_owner`. It is never forwarded a second time.
  */
 import type { Collector } from '../../../worker/pool/collector.ts';
 import { Kind, type Op, OpFlag } from '../../../platform/op.ts';
 import { InboundForwards } from './inbound-forwards.ts';
 import { NOBODY } from '../local-ownership.ts';
-import { NO_REFUSER } from '../rejecter.ts';
+import { NO_REJECTER } from '../rejecter.ts';
 import type { SlotOwnership } from '../slot-ownership.ts';
 
 export class ForwardAdmission {
-  refuser = NO_REFUSER;
+  rejecter = NO_REJECTER;
   private readonly collector: Collector;
   private readonly ownership: SlotOwnership;
   private readonly waiting: InboundForwards;
   private isClosed = false;
   private isDrained = false;
-  private readonly refuseNotOwner = (op: Op): void => this.refuser.notOwner(op);
+  private readonly rejectNotOwner = (op: Op): void => this.rejecter.notOwner(op);
 
   /** @param onWaitingSlots called when ops begin to wait for a slot, or no longer do */
   constructor(collector: Collector, ownership: SlotOwnership, onWaitingSlots: () => void) {
@@ -31,48 +31,48 @@ export class ForwardAdmission {
    * slot under that term nor is about to, and the op had no effect. True: the op
    * will be answered, perhaps with `notOwner` after older ops.
    *
-   * @param readyLane the lane that ops of the slot can go to without waiting, or NOBODY
+   * @param readyWorker the worker that ops of the slot can go to without waiting, or NOBODY
    */
-  submit(op: Op, term: string, readyLane: number): boolean {
+  submit(op: Op, term: string, readyWorker: number): boolean {
     if (this.isDrained) return false;
     op.flags |= OpFlag.forwarded;
     if (op.kind === Kind.list) return this.submitList(op, term);
     const { slot } = op;
     const { ownership, waiting } = this;
     const isServed = ownership.servingTerm(slot) === term && !this.isClosed;
-    if (isServed && readyLane !== NOBODY) {
-      this.collector.add(readyLane, op);
+    if (isServed && readyWorker !== NOBODY) {
+      this.collector.add(readyWorker, op);
       return true;
     }
     const mayBeServed = isServed || (!this.isClosed && ownership.mayServeSoon(slot, term));
     if (!waiting.has(slot) && ownership.isSettled(slot)) {
       if (!mayBeServed) return false;
-      if (isServed && this.sendToLane(op)) return true;
+      if (isServed && this.sendToWorker(op)) return true;
     }
-    if (!waiting.wait(op, term)) this.refuser.refuse(op.connection, op.id, 'overloaded');
+    if (!waiting.wait(op, term)) this.rejecter.reject(op.connection, op.id, 'overloaded');
     else if (!mayBeServed) waiting.outdate(slot);
     return true;
   }
 
-  /** Keeps an op that a lane sent back. */
+  /** Keeps an op that a worker sent back. */
   returned(op: Op): void {
-    if (!this.waiting.returned(op)) this.refuser.refuse(op.connection, op.id, 'overloaded');
+    if (!this.waiting.returned(op)) this.rejecter.reject(op.connection, op.id, 'overloaded');
   }
 
-  /** A lane lost the slot: the ops that wait for it go back to their senders. */
+  /** A worker lost the slot: the ops that wait for it go back to their senders. */
   slotLost(slot: number): void {
     this.waiting.outdate(slot);
   }
 
-  /** Sends the ops that wait for the slot to its lane or back to their senders, as far as possible now. */
+  /** Sends the ops that wait for the slot to its worker or back to their senders, as far as possible now. */
   sendWaiting(slot: number): void {
     const { ownership, waiting } = this;
     if (!waiting.has(slot)) return;
     if (!this.canStillBeServed(slot)) waiting.outdate(slot);
     if (!ownership.isSettled(slot)) return;
-    if (waiting.isOutdated(slot)) return waiting.release(slot, this.refuseNotOwner);
+    if (waiting.isOutdated(slot)) return waiting.release(slot, this.rejectNotOwner);
     for (let op = waiting.peek(slot); op !== undefined; op = waiting.peek(slot)) {
-      if (!this.sendToLane(op)) break;
+      if (!this.sendToWorker(op)) break;
       waiting.drop(slot);
     }
   }
@@ -102,30 +102,30 @@ export class ForwardAdmission {
   }
 
   /**
-   * No older op can come back any more, so refusals wait for nothing. A lane that stops never
+   * No older op can come back any more, so rejections wait for nothing. A worker that stops never
    * says that it has sent everything back.
    */
   drained(): void {
     this.isDrained = true;
   }
 
-  /** A page of a listing goes to the lane of the term, whatever slots that lane serves. */
+  /** A page of a listing goes to the worker of the term, whatever slots that worker serves. */
   private submitList(op: Op, term: string): boolean {
     const own = this.ownership.map.own(term);
     if (own?.info === undefined) return false;
     op.hash = own.shard;
-    this.collector.add(own.info.lane, op);
+    this.collector.add(own.info.worker, op);
     return true;
   }
 
-  private sendToLane(op: Op): boolean {
-    const lane = this.ownership.laneOf(op.slot);
-    if (lane === NOBODY || !this.ownership.isSettled(op.slot)) return false;
-    this.collector.add(lane, op);
+  private sendToWorker(op: Op): boolean {
+    const worker = this.ownership.workerOf(op.slot);
+    if (worker === NOBODY || !this.ownership.isSettled(op.slot)) return false;
+    this.collector.add(worker, op);
     return true;
   }
 
-  /** A lane serves the slot under the term that the waiting ops were sent to, or may do so soon. */
+  /** A worker serves the slot under the term that the waiting ops were sent to, or may do so soon. */
   private canStillBeServed(slot: number): boolean {
     const term = this.waiting.termOf(slot) ?? '';
     const serving = this.ownership.servingTerm(slot);

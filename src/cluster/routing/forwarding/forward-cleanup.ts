@@ -1,7 +1,7 @@
 /**
  * Ends forwards that other processes will not answer: those to a term that has
  * ended, and waits and watches at a process that no longer owns their slot. (A
- * wait or watch can be answered at any time, so it has no time-out that would
+ * wait or watch can be answered at any time, so it has no timeout that would
  * end it.)
  */
 import type { Clock } from '../../../platform/clock.ts';
@@ -12,7 +12,7 @@ import type { OpenForwards } from './open-forwards.ts';
 import type { OwnerMap, Term } from '../owner-map.ts';
 
 /** How long to wait for the last answers of an ended term. Other processes notice its end about this late. */
-const LATE_ANSWERS_MS = LIMITS.termPollMs;
+const LATE_RESPONSES_MS = LIMITS.termPollMs;
 
 export class ForwardCleanup {
   private readonly clock: Clock;
@@ -29,12 +29,12 @@ export class ForwardCleanup {
     this.forwarder = forwarder;
   }
 
-  /** Gives up the term's forwards after a delay: its last refusals may still be on their way. */
+  /** Gives up the term's forwards after a delay: its last rejections may still be on their way. */
   termEnded({ id, process }: TermInfo): void {
     const owned = this.map.slotsOf(id);
     if (owned.size > 0) this.forwarder().endWaitsAndWatches(process, owned);
     if (this.forwards.slotsTo(id).size === 0) return;
-    this.clock.after(LATE_ANSWERS_MS, () => {
+    this.clock.after(LATE_RESPONSES_MS, () => {
       const slots = this.forwards.slotsTo(id);
       if (slots.size > 0 && this.map.alive(id) === undefined) this.forwarder().abandon(process, slots);
     });

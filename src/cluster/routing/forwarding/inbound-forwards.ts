@@ -1,12 +1,12 @@
 /**
  * Ops that other processes forwarded here and that have to wait. They go to the
- * lane that serves their slot under the term that they were sent to, or back to
+ * worker that serves their slot under the term that they were sent to, or back to
  * their sender. They never go to a later term of this process: the sender may
  * have given them up when the earlier term ended, and newer ops of the same
  * client may have been answered elsewhere since.
  *
- *   waiting ─ a lane serves the slot under that term ─► sent to the lane
- *      └─ the slot was lost, a lane sent an op back, or an op for another term
+ *   waiting ─ a worker serves the slot under that term ─► sent to the worker
+ *      └─ the slot was lost, a worker sent an op back, or an op for another term
  *         arrived: all ops of the slot are outdated ─ no older op can come back
  *         any more ─► refused, in order
  */
@@ -26,14 +26,14 @@ export class InboundForwards extends UnroutedOps {
     return this.add(op);
   }
 
-  /** Adds an op that a lane sent back. False: there is no room for it. */
+  /** Adds an op that a worker sent back. False: there is no room for it. */
   returned(op: Op): boolean {
     if (!this.has(op.slot)) this.forget(op.slot);
     this.outdatedSlots.add(op.slot);
     return this.addReturned(op);
   }
 
-  /** The ops that wait for the slot may not go to a lane any more. */
+  /** The ops that wait for the slot may not go to a worker any more. */
   outdate(slot: number): void {
     if (this.has(slot)) this.outdatedSlots.add(slot);
   }
@@ -42,7 +42,7 @@ export class InboundForwards extends UnroutedOps {
     return this.outdatedSlots.has(slot);
   }
 
-  /** The term that the ops of the slot were sent to; undefined if lanes sent all of them back. */
+  /** The term that the ops of the slot were sent to; undefined if workers sent all of them back. */
   termOf(slot: number): string | undefined {
     return this.terms.get(slot);
   }

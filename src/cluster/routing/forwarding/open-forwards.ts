@@ -17,7 +17,7 @@ export class OpenForwards {
   /** By slot: when its owner may be asked again. */
   private readonly retryAt = new Map<number, number>();
   /** By slot: how often in a row its owner refused. */
-  private readonly refusals = new Map<number, number>();
+  private readonly rejections = new Map<number, number>();
 
   constructor(slots: number) {
     this.count = new Uint32Array(slots);
@@ -44,7 +44,7 @@ export class OpenForwards {
   /** A forward was answered, returned or given up. True when it was the last one in flight. */
   done(slot: number): boolean {
     if (this.count[slot] === 0) return false;
-    if (this.refusals.size > 0 && this.returning[slot] === 0) this.refusals.delete(slot);
+    if (this.rejections.size > 0 && this.returning[slot] === 0) this.rejections.delete(slot);
     if (--this.count[slot] > 0) return false;
     this.returning[slot] = 0;
     this.term[slot] = undefined;
@@ -53,7 +53,7 @@ export class OpenForwards {
 
   /** A forward was refused; `done` follows. Returns the term that refused it. */
   returned(slot: number): string | undefined {
-    if (this.returning[slot] === 0) this.refusals.set(slot, (this.refusals.get(slot) ?? 0) + 1);
+    if (this.returning[slot] === 0) this.rejections.set(slot, (this.rejections.get(slot) ?? 0) + 1);
     this.returning[slot] = 1;
     return this.term[slot];
   }
@@ -65,10 +65,10 @@ export class OpenForwards {
     return slots;
   }
 
-  /** Sends nothing of the slot for a while. The delay doubles with each refusal in a row, up to a limit. */
+  /** Sends nothing of the slot for a while. The delay doubles with each rejection in a row, up to a limit. */
   backOff(slot: number, now: number): void {
     if (this.retryAt.has(slot)) return;
-    const doublings = Math.max(0, (this.refusals.get(slot) ?? 0) - 1);
+    const doublings = Math.max(0, (this.rejections.get(slot) ?? 0) - 1);
     const delayMs = Math.min(LIMITS.notOwnerRetryMsMax, LIMITS.notOwnerRetryMs * 2 ** doublings);
     this.retryAt.set(slot, now + delayMs);
   }
@@ -76,7 +76,7 @@ export class OpenForwards {
   /** The slot has another owner, which may be asked at once. */
   resetBackOff(slot: number): void {
     this.retryAt.delete(slot);
-    this.refusals.delete(slot);
+    this.rejections.delete(slot);
   }
 
   /** Removes and returns the slots whose owner may be asked again at `now`. */

@@ -75,23 +75,23 @@ export function allowancesOf(parsed: readonly z.output<typeof allowanceSchema>[]
   const rates: Allowance[] = [];
   const quotas = parsed.map((one, i): Quota => {
     const { principal, namespace, requestsPerSecond, burst, locks, waiters, sessions, sockets } = one;
-    const refuse = (setting: string, value: unknown, allowed: string): never => {
+    const reject = (setting: string, value: unknown, allowed: string): never => {
       throw new ConfigError(`${path}: limits[${i}]${setting} is ${shown(value)}; allowed: ${allowed}`);
     };
-    if ((principal === undefined) === (namespace === undefined)) refuse('', one, EITHER);
+    if ((principal === undefined) === (namespace === undefined)) reject('', one, EITHER);
     const scope = principal === undefined ? 'namespaces' : 'principals';
     const name = principal ?? namespace!;
-    if (known.has(scope + name)) refuse(`.${scope.slice(0, -1)}`, name, 'one that is not listed twice');
+    if (known.has(scope + name)) reject(`.${scope.slice(0, -1)}`, name, 'one that is not listed twice');
     known.add(scope + name);
     if (requestsPerSecond !== undefined && (principal === undefined || name === '*')) {
-      refuse(
+      reject(
         '.requestsPerSecond',
         requestsPerSecond,
         'a rate for a single principal; for all use rate-limit',
       );
     }
     if (burst !== undefined && requestsPerSecond === undefined) {
-      refuse('.requestsPerSecond', undefined, `${ALLOWED}, beside burst`);
+      reject('.requestsPerSecond', undefined, `${ALLOWED}, beside burst`);
     }
     const rate = rateOf(requestsPerSecond, burst);
     if (rate !== undefined) rates.push({ principal: name, rate });

@@ -1,7 +1,7 @@
 /** A place in S3: `s3://bucket/folder`, and the server if it isn't Amazon's. */
 import { ConfigError, shown } from '../error.ts';
 
-export interface S3Place {
+export interface S3Location {
   readonly bucket: string;
   /** Begins the name of every object: '' or `folder/`. */
   readonly prefix: string;
@@ -28,7 +28,7 @@ export const S3_URL = 's3://bucket or s3://bucket/folder';
 const FORM = /^s3:\/\/([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])(?:\/+([^?#]{0,200}?))?\/*$/;
 
 /** @throws ConfigError */
-export function parseS3Place(text: string, endpoint: string | undefined, className?: string): S3Place {
+export function parseS3Location(text: string, endpoint: string | undefined, className?: string): S3Location {
   const match = FORM.exec(text);
   if (match === null) throw new ConfigError(`--s3 is ${shown(text)}; allowed: ${S3_URL}`);
   if (endpoint !== undefined && !/^https?:\/\/[^/@]+\/?$/.test(endpoint))

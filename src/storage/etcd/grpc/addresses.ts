@@ -20,19 +20,19 @@ export interface Address extends Endpoint {
 }
 
 export class Addresses {
-  readonly #endpoints: readonly Endpoint[];
+  private readonly endpoints: readonly Endpoint[];
   /** By URL: the result of the last lookup. The address that failed last is at the end. */
-  readonly #known = new Map<string, readonly string[]>();
+  private readonly known = new Map<string, readonly string[]>();
   /** A lookup can't be cancelled and occupies a thread of libuv's pool, so callers share it. */
-  readonly #lookups = new Map<string, Promise<void>>();
+  private readonly lookups = new Map<string, Promise<void>>();
 
   constructor(endpoints: readonly Endpoint[]) {
-    this.#endpoints = endpoints;
+    this.endpoints = endpoints;
   }
 
   /** Whether there is another address to try after a failure. */
   get areSeveral(): boolean {
-    return this.#endpoints.length > 1 || (this.#known.get(this.#endpoints[0].url)?.length ?? 0) > 1;
+    return this.endpoints.length > 1 || (this.known.get(this.endpoints[0].url)?.length ?? 0) > 1;
   }
 
   /**
@@ -47,14 +47,14 @@ export class Addresses {
       timer = setTimeout(() => reject(new Error(`no response from DNS for ${host}`)), timeoutMs);
     });
     try {
-      await Promise.race([this.#lookUp(endpoint), late]);
+      await Promise.race([this.lookUp(endpoint), late]);
     } catch (cause) {
-      if (!this.#known.has(url))
+      if (!this.known.has(url))
         throw neverSent((cause as Error).message, { address: url, reason: 'name_not_found', cause });
     } finally {
       clearTimeout(timer);
     }
-    const ips = this.#known.get(url)!;
+    const ips = this.known.get(url)!;
     return ips.map((ip) => ({ ...endpoint, ip, label: ips.length > 1 ? `${url} (${ip})` : url }));
   }
 
@@ -75,28 +75,28 @@ export class Addresses {
 
   /** The other addresses of the host name are tried first from now on. */
   failed({ url, ip }: Address): void {
-    const ips = this.#known.get(url);
-    if (ips?.includes(ip)) this.#known.set(url, [...ips.filter((other) => other !== ip), ip]);
+    const ips = this.known.get(url);
+    if (ips?.includes(ip)) this.known.set(url, [...ips.filter((other) => other !== ip), ip]);
   }
 
-  #lookUp(endpoint: Endpoint): Promise<void> {
-    let lookup = this.#lookups.get(endpoint.url);
+  private lookUp(endpoint: Endpoint): Promise<void> {
+    let lookup = this.lookups.get(endpoint.url);
     if (lookup === undefined) {
-      lookup = this.#refresh(endpoint).finally(() => this.#lookups.delete(endpoint.url));
-      this.#lookups.set(endpoint.url, lookup);
+      lookup = this.refresh(endpoint).finally(() => this.lookups.delete(endpoint.url));
+      this.lookups.set(endpoint.url, lookup);
     }
     return lookup;
   }
 
-  async #refresh({ url, host }: Endpoint): Promise<void> {
+  private async refresh({ url, host }: Endpoint): Promise<void> {
     try {
       const found = await lookUpAll(host);
-      const kept = (this.#known.get(url) ?? []).filter((ip) => found.includes(ip));
+      const kept = (this.known.get(url) ?? []).filter((ip) => found.includes(ip));
       const added = found.filter((ip) => !kept.includes(ip));
-      this.#known.set(url, [...added, ...kept]);
+      this.known.set(url, [...added, ...kept]);
     } catch (error) {
       // The addresses of a name that no longer exists may belong to somebody else by now.
-      if ((error as NodeJS.ErrnoException).code === 'ENOTFOUND') this.#known.delete(url);
+      if ((error as NodeJS.ErrnoException).code === 'ENOTFOUND') this.known.delete(url);
       throw error;
     }
   }

@@ -19,27 +19,27 @@ const PING_AGAIN_MS = 6_000;
 const HTTP_TOO_LARGE = 413;
 
 export interface Ping {
-  readonly answered: boolean;
+  readonly responded: boolean;
 }
 
 /** The parts of a connection that a call uses. */
 export interface CallConnection {
   readonly address: { readonly label: string };
   ping(): Ping;
-  release(call: Call, isAnswered: boolean, message?: Uint8Array): void;
+  release(call: Call, hasResponse: boolean, message?: Uint8Array): void;
   cut(reason: string): void;
 }
 
 export class Call implements Receiver {
-  readonly #connection: CallConnection;
-  readonly #timeoutMs: number;
-  readonly #quietMs: number;
-  readonly #deadline: number;
-  readonly #resolve: (message: Uint8Array) => void;
-  readonly #reject: (error: Error) => void;
-  #timer: NodeJS.Timeout;
-  readonly #answer = new GrpcMessages();
-  #open = true;
+  private readonly connection: CallConnection;
+  private readonly timeoutMs: number;
+  private readonly quietMs: number;
+  private readonly deadline: number;
+  private readonly resolve: (message: Uint8Array) => void;
+  private readonly reject: (error: Error) => void;
+  private timer: NodeJS.Timeout;
+  private readonly response = new GrpcMessages();
+  private open = true;
 
   constructor(
     session: CallConnection,
@@ -47,33 +47,33 @@ export class Call implements Receiver {
     resolve: (message: Uint8Array) => void,
     reject: (error: Error) => void,
   ) {
-    this.#connection = session;
-    this.#timeoutMs = timeoutMs;
-    this.#resolve = resolve;
-    this.#reject = reject;
-    this.#quietMs = Math.min(timeoutMs / 3, QUIET_MS_MAX);
-    this.#deadline = performance.now() + timeoutMs;
+    this.connection = session;
+    this.timeoutMs = timeoutMs;
+    this.resolve = resolve;
+    this.reject = reject;
+    this.quietMs = Math.min(timeoutMs / 3, QUIET_MS_MAX);
+    this.deadline = performance.now() + timeoutMs;
     // The socket keeps the thread alive. For a timer that doesn't, Node keeps its list for the next call.
-    this.#timer = setTimeout(() => this.#sendPing(), this.#quietMs).unref();
+    this.timer = setTimeout(() => this.sendPing(), this.quietMs).unref();
   }
 
   get isOpen(): boolean {
-    return this.#open;
+    return this.open;
   }
 
   /** Fails the call because its request could not be sent. */
   notSent(cause: Error): void {
-    this.#fail(neverSent(cause.message, { ...this.#where(), cause }));
+    this.fail(neverSent(cause.message, { ...this.where(), cause }));
   }
 
   /** Fails the call because its connection was lost, or its request on the way to etcd's leader. */
   lost(reason: string): void {
-    this.#fail(new EtcdError(-1, reason, this.#where()));
+    this.fail(new EtcdError(-1, reason, this.where()));
   }
 
-  #sendPing(): void {
-    const ping = this.#connection.ping();
-    this.#timer = setTimeout(() => this.#checkPing(ping), this.#quietMs);
+  private sendPing(): void {
+    const ping = this.connection.ping();
+    this.timer = setTimeout(() => this.checkPing(ping), this.quietMs);
   }
 
   /**
@@ -81,27 +81,27 @@ export class Call implements Receiver {
    * this thread was busy, timers run first, and the answer may still be in the
    * socket.
    */
-  #checkPing(ping: Ping): void {
+  private checkPing(ping: Ping): void {
     setImmediate(() => {
-      if (!this.#open) return;
-      const within = `within ${Math.round(this.#timeoutMs)} ms`;
-      const leftMs = this.#deadline - performance.now();
-      if (!ping.answered) this.#connection.cut(`the member does not answer pings ${within}`);
-      else if (leftMs <= 0) this.#connection.cut(`no answer ${within}`);
-      else if (leftMs > PING_AGAIN_MS) this.#timer = setTimeout(() => this.#sendPing(), PING_AGAIN_MS);
-      else this.#timer = setTimeout(() => this.#checkPing(ping), leftMs);
+      if (!this.open) return;
+      const within = `within ${Math.round(this.timeoutMs)} ms`;
+      const leftMs = this.deadline - performance.now();
+      if (!ping.responded) this.connection.cut(`the member does not answer pings ${within}`);
+      else if (leftMs <= 0) this.connection.cut(`no answer ${within}`);
+      else if (leftMs > PING_AGAIN_MS) this.timer = setTimeout(() => this.sendPing(), PING_AGAIN_MS);
+      else this.timer = setTimeout(() => this.checkPing(ping), leftMs);
     });
   }
 
   data(chunk: Uint8Array): boolean {
-    if (!this.#open) return true;
+    if (!this.open) return true;
     try {
-      this.#answer.add(chunk);
-      const message = this.#answer.next();
-      if (message !== undefined) this.#succeed(message);
+      this.response.add(chunk);
+      const message = this.response.next();
+      if (message !== undefined) this.succeed(message);
       return true;
     } catch (cause) {
-      this.#fail(new EtcdError(-1, 'the answer was not understood', { ...this.#where(), cause }));
+      this.fail(new EtcdError(-1, 'the answer was not understood', { ...this.where(), cause }));
       return false;
     }
   }
@@ -111,41 +111,41 @@ export class Call implements Receiver {
     const http = get(':status');
     if (http !== undefined && Number(http) !== 200) {
       const status = Number(http) === HTTP_TOO_LARGE ? GrpcStatus.invalidArgument : -1;
-      this.#fail(new EtcdError(status, `HTTP status ${http}`, this.#where()));
+      this.fail(new EtcdError(status, `HTTP status ${http}`, this.where()));
       return;
     }
     const status = get('grpc-status');
     if (status === undefined || status === '0') return;
     const detail = decodeMessage(get('grpc-message') ?? '');
-    this.#fail(new EtcdError(Number(status), `${detail} (gRPC status ${status})`, this.#where()));
+    this.fail(new EtcdError(Number(status), `${detail} (gRPC status ${status})`, this.where()));
   }
 
-  closed(isRefused: boolean): void {
+  closed(isRejected: boolean): void {
     // Nearly always the answer has come. An error with its stack would cost more than the call.
-    if (!this.#open) return;
-    if (isRefused) this.#fail(neverSent('stream refused', this.#where()));
-    else this.#fail(new EtcdError(-1, 'the stream ended without an answer', this.#where()));
+    if (!this.open) return;
+    if (isRejected) this.fail(neverSent('stream refused', this.where()));
+    else this.fail(new EtcdError(-1, 'the stream ended without an answer', this.where()));
   }
 
-  #where(): { address: string } {
-    return { address: this.#connection.address.label };
+  private where(): { address: string } {
+    return { address: this.connection.address.label };
   }
 
-  #succeed(message: Uint8Array): void {
-    if (!this.#end(true, message)) return;
-    this.#resolve(message);
+  private succeed(message: Uint8Array): void {
+    if (!this.end(true, message)) return;
+    this.resolve(message);
   }
 
-  #fail(error: Error): void {
-    if (!this.#end(error instanceof EtcdError && error.status >= 0)) return;
-    this.#reject(error);
+  private fail(error: Error): void {
+    if (!this.end(error instanceof EtcdError && error.status >= 0)) return;
+    this.reject(error);
   }
 
-  #end(isAnswered: boolean, message?: Uint8Array): boolean {
-    if (!this.#open) return false;
-    this.#open = false;
-    clearTimeout(this.#timer);
-    this.#connection.release(this, isAnswered, message);
+  private end(hasResponse: boolean, message?: Uint8Array): boolean {
+    if (!this.open) return false;
+    this.open = false;
+    clearTimeout(this.timer);
+    this.connection.release(this, hasResponse, message);
     return true;
   }
 }

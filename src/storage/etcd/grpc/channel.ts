@@ -30,7 +30,7 @@ import {
   isStaleToken,
   neverSent,
   noneReached,
-  decodeAnswer,
+  decodeResponse,
 } from './failure.ts';
 import { Login } from './login.ts';
 import { type MemberState, readMemberState } from '../member-check.ts';
@@ -47,7 +47,7 @@ const SEND_MS_MIN = 20;
 /** `repeatable`: the call does no harm if it takes effect twice. */
 export type Kind = 'repeatable' | 'once';
 
-/** The connection, the token and the time-out for one call. */
+/** The connection, the token and the timeout for one call. */
 export interface CallTarget {
   readonly session: Session;
   readonly token: string;
@@ -56,24 +56,24 @@ export interface CallTarget {
 
 export class Channel {
   readonly login: Login;
-  readonly #openTransport: OpenTransport | undefined;
-  readonly #access: Access;
-  readonly #timeoutMs: number;
+  private readonly openTransport: OpenTransport | undefined;
+  private readonly access: Access;
+  private readonly timeoutMs: number;
   /** Called when an address is unreachable or frozen, or an endpoint too far, so that other connections leave it, too. */
-  readonly #onAddressLost: ((address: Address | Endpoint) => void) | undefined;
-  #session: Session | undefined;
-  #opening: Promise<Session> | undefined;
-  #next = 0;
-  #backoffMs = 0;
-  #return: NodeJS.Timeout | undefined;
-  #closed = false;
+  private readonly onAddressLost: ((address: Address | Endpoint) => void) | undefined;
+  private session: Session | undefined;
+  private opening: Promise<Session> | undefined;
+  private next = 0;
+  private backoffMs = 0;
+  private return: NodeJS.Timeout | undefined;
+  private closed = false;
   /**
    * The failures of the last attempt to reach all members. Calls that time out
    * during the next attempt report them.
    */
-  #failures: readonly AddressFailure[] = [];
+  private failures: readonly AddressFailure[] = [];
   /** The id of the cluster that was reached first. */
-  #cluster: string | undefined;
+  private cluster: string | undefined;
 
   /** `timeoutMs` limits each `call`, including the time to connect. */
   constructor(
@@ -83,15 +83,15 @@ export class Channel {
     openTransport?: OpenTransport,
   ) {
     this.login = new Login(access);
-    this.#openTransport = openTransport;
-    this.#access = access;
-    this.#timeoutMs = timeoutMs;
-    this.#onAddressLost = onAddressLost;
+    this.openTransport = openTransport;
+    this.access = access;
+    this.timeoutMs = timeoutMs;
+    this.onAddressLost = onAddressLost;
   }
 
   /** The number of the endpoint that is in use, or that will be tried next. */
   get member(): number {
-    return this.#next % this.#access.endpoints.length;
+    return this.next % this.access.endpoints.length;
   }
 
   /**
@@ -100,18 +100,23 @@ export class Channel {
    * ShardError.
    */
   call(path: string, pieces: readonly Uint8Array[]): Promise<Uint8Array> {
-    return this.run('once', this.#timeoutMs, ({ session, token, timeoutMs }) =>
+    return this.run('once', this.timeoutMs, ({ session, token, timeoutMs }) =>
       session.call(path, token, pieces, timeoutMs),
     );
   }
 
-  /** Makes a rare call, with the call time-out of the shard and a retry. Rejects with a ShardError. */
-  async ask<T>(kind: Kind, path: string, message: Uint8Array, decode: (answer: Uint8Array) => T): Promise<T> {
+  /** Makes a rare call, with the call timeout of the shard and a retry. Rejects with a ShardError. */
+  async ask<T>(
+    kind: Kind,
+    path: string,
+    message: Uint8Array,
+    decode: (response: Uint8Array) => T,
+  ): Promise<T> {
     const pieces = grpcPieces(message);
-    const answer = await this.run(kind, this.#access.limits.callTimeoutMs, ({ session, token, timeoutMs }) =>
+    const response = await this.run(kind, this.access.limits.callTimeoutMs, ({ session, token, timeoutMs }) =>
       session.call(path, token, pieces, timeoutMs),
     );
-    return decodeAnswer(decode, answer);
+    return decodeResponse(decode, response);
   }
 
   /**
@@ -121,28 +126,28 @@ export class Channel {
    */
   async run<T>(kind: Kind, timeoutMs: number, send: (target: CallTarget) => Promise<T>): Promise<T> {
     const deadline = performance.now() + timeoutMs;
-    const firstMs = this.#access.addresses.areSeveral
-      ? Math.min(timeoutMs, this.#access.limits.commitTimeoutMs)
+    const firstMs = this.access.addresses.areSeveral
+      ? Math.min(timeoutMs, this.access.limits.commitTimeoutMs)
       : timeoutMs;
     // Without an `await`, the request leaves at once, not after everything else that the caller does.
-    const target = this.#readyTarget(firstMs) ?? (await this.#target(deadline, firstMs));
+    const target = this.readyTarget(firstMs) ?? (await this.target(deadline, firstMs));
     try {
       return await send(target);
     } catch (error) {
       if (
-        !this.#handleFailure(target, error as ShardError, kind) ||
+        !this.handleFailure(target, error as ShardError, kind) ||
         deadline - performance.now() < SEND_MS_MIN
       )
         throw error;
     }
-    const second = await this.#target(deadline, timeoutMs);
+    const second = await this.target(deadline, timeoutMs);
     try {
       return await send(second);
     } catch (error) {
       const failure = error as ShardError;
-      this.#handleFailure(second, failure, kind);
+      this.handleFailure(second, failure, kind);
       // This member also refused a new token, so it may verify tokens with another key.
-      if (isStaleToken(failure.message) && this.#access.addresses.areSeveral) {
+      if (isStaleToken(failure.message) && this.access.addresses.areSeveral) {
         second.session.retire(failure.message);
       }
       throw failure;
@@ -153,94 +158,94 @@ export class Channel {
    * Renews the token or leaves the member, depending on the failure. Returns
    * true if the call may be repeated.
    */
-  #handleFailure({ session, token }: CallTarget, failure: ShardError, kind: Kind): boolean {
+  private handleFailure({ session, token }: CallTarget, failure: ShardError, kind: Kind): boolean {
     if (failure instanceof EtcdError && failure.staleToken) {
       this.login.renew(token);
-      return this.#access.username !== undefined;
+      return this.access.username !== undefined;
     }
     if (isLeaderChange(failure)) return kind === 'repeatable';
     if (isDropped(failure)) {
-      void this.#leaveIfLeaderless(session);
+      void this.leaveIfLeaderless(session);
       return false;
     }
     if (!isMemberFault(failure)) return false;
-    if (this.#access.addresses.areSeveral) session.retire(failure.message);
+    if (this.access.addresses.areSeveral) session.retire(failure.message);
     return kind === 'repeatable' || failure.outcome === 'refused';
   }
 
   /** A member drops writes while it knows no leader, and for a moment when it gives that role away. */
-  async #leaveIfLeaderless(session: Session): Promise<void> {
-    await this.#check(session).catch(() => (session.hasLeader = false));
-    if (!session.hasLeader && this.#access.addresses.areSeveral) session.retire('the member knows no leader');
+  private async leaveIfLeaderless(session: Session): Promise<void> {
+    await this.check(session).catch(() => (session.hasLeader = false));
+    if (!session.hasLeader && this.access.addresses.areSeveral) session.retire('the member knows no leader');
   }
 
   /** undefined: it has to connect or to log in first. */
-  #readyTarget(timeoutMs: number): CallTarget | undefined {
-    const session = this.#session;
+  private readyTarget(timeoutMs: number): CallTarget | undefined {
+    const session = this.session;
     const token = this.login.known;
     return session?.usable && token !== undefined ? { session, token, timeoutMs } : undefined;
   }
 
-  async #target(deadline: number, atMostMs: number): Promise<CallTarget> {
-    let session = this.#session;
-    if (session === undefined || !session.usable) session = await this.#withDeadline(deadline, this.#open());
-    const token = this.login.known ?? (await this.#withDeadline(deadline, this.login.token()));
+  private async target(deadline: number, atMostMs: number): Promise<CallTarget> {
+    let session = this.session;
+    if (session === undefined || !session.usable) session = await this.withDeadline(deadline, this.open());
+    const token = this.login.known ?? (await this.withDeadline(deadline, this.login.token()));
     const timeoutMs = Math.min(atMostMs, deadline - performance.now());
-    if (timeoutMs < SEND_MS_MIN) throw neverSent(`${this.#access.shard}: no connection in time`);
+    if (timeoutMs < SEND_MS_MIN) throw neverSent(`${this.access.shard}: no connection in time`);
     return { session, token, timeoutMs };
   }
 
   /** Connects, or waits for the attempt in progress. */
-  #open(): Promise<Session> {
-    if (this.#closed) return Promise.reject(neverSent(`${this.#access.shard}: closed`));
-    this.#opening ??= this.#connect().finally(() => (this.#opening = undefined));
-    return this.#opening;
+  private open(): Promise<Session> {
+    if (this.closed) return Promise.reject(neverSent(`${this.access.shard}: closed`));
+    this.opening ??= this.connect().finally(() => (this.opening = undefined));
+    return this.opening;
   }
 
-  async #connect(): Promise<Session> {
-    if (this.#backoffMs > 0)
-      await new Promise((resolve) => setTimeout(resolve, this.#backoffMs * (0.5 + Math.random() / 2)));
-    const { endpoints, addresses } = this.#access;
+  private async connect(): Promise<Session> {
+    if (this.backoffMs > 0)
+      await new Promise((resolve) => setTimeout(resolve, this.backoffMs * (0.5 + Math.random() / 2)));
+    const { endpoints, addresses } = this.access;
     const inTurn = [...endpoints.slice(this.member), ...endpoints.slice(0, this.member)];
     const failures: AddressFailure[] = [];
     let leaderless: Session | undefined;
-    for await (const address of addresses.ofAll(inTurn, this.#connectMs, failures)) {
-      if (this.#closed) break;
+    for await (const address of addresses.ofAll(inTurn, this.connectMs, failures)) {
+      if (this.closed) break;
       try {
-        const session = await this.#openMember(address);
+        const session = await this.openMember(address);
         if (session.hasLeader) {
           leaderless?.cut('another member knows a leader');
-          return this.#use(session);
+          return this.use(session);
         }
         leaderless?.cut('not needed');
         leaderless = session;
       } catch (error) {
         failures.push(...addressesOf(error, address.label));
-        this.#lost(address);
+        this.lost(address);
       }
     }
-    this.#failures = failures;
-    if (leaderless?.usable) return this.#use(leaderless);
-    this.#backoffMs = Math.min(BACKOFF_MS_MAX, Math.max(BACKOFF_MS_MIN, this.#backoffMs * 2));
-    throw noneReached(this.#access.shard, failures);
+    this.failures = failures;
+    if (leaderless?.usable) return this.use(leaderless);
+    this.backoffMs = Math.min(BACKOFF_MS_MAX, Math.max(BACKOFF_MS_MIN, this.backoffMs * 2));
+    throw noneReached(this.access.shard, failures);
   }
 
   /** Half of the time of a call, so that a second member can still be tried. */
-  get #connectMs(): number {
-    return this.#timeoutMs / 2;
+  private get connectMs(): number {
+    return this.timeoutMs / 2;
   }
 
   /** Opens a connection to a member and checks that it can serve. */
-  async #openMember(address: Address): Promise<Session> {
+  private async openMember(address: Address): Promise<Session> {
     const session = await Session.open(
-      this.#access,
+      this.access,
       address,
-      this.#connectMs,
-      (ended) => this.#ended(ended),
-      this.#openTransport,
+      this.connectMs,
+      (ended) => this.ended(ended),
+      this.openTransport,
     );
     try {
-      await this.#check(session);
+      await this.check(session);
       return session;
     } catch (error) {
       session.cut('this member does not serve');
@@ -248,84 +253,84 @@ export class Channel {
     }
   }
 
-  async #check(session: Session): Promise<void> {
+  private async check(session: Session): Promise<void> {
     const address = session.address.label;
-    const member = await this.#stateOf(session);
+    const member = await this.stateOf(session);
     if (member.isLearner) {
       throw neverSent('a learner, which serves nobody until it is promoted', { address, reason: 'learner' });
     }
-    this.#cluster ??= member.cluster;
-    if (this.#cluster !== member.cluster) {
-      const detail = `a member of cluster ${member.cluster}; this process works with ${this.#cluster}`;
+    this.cluster ??= member.cluster;
+    if (this.cluster !== member.cluster) {
+      const detail = `a member of cluster ${member.cluster}; this process works with ${this.cluster}`;
       throw neverSent(detail, { address, reason: 'wrong_cluster' });
     }
     session.hasLeader = member.hasLeader;
   }
 
-  async #stateOf(session: Session, isRetry = false): Promise<MemberState> {
+  private async stateOf(session: Session, isRetry = false): Promise<MemberState> {
     const token = await this.login.token();
     try {
-      return await readMemberState(session, token, this.#connectMs);
+      return await readMemberState(session, token, this.connectMs);
     } catch (error) {
       if (isRetry || !(error instanceof EtcdError) || !error.staleToken) throw error;
       this.login.renew(token);
-      return this.#stateOf(session, true);
+      return this.stateOf(session, true);
     }
   }
 
-  #use(session: Session): Session {
-    this.#backoffMs = 0;
-    if (this.#closed) {
+  private use(session: Session): Session {
+    this.backoffMs = 0;
+    if (this.closed) {
       session.cut('closed');
-      throw neverSent(`${this.#access.shard}: closed`);
+      throw neverSent(`${this.access.shard}: closed`);
     }
-    const before = this.#session;
-    this.#session = session;
-    this.#next = this.#access.endpoints.findIndex(({ url }) => url === session.address.url);
+    const before = this.session;
+    this.session = session;
+    this.next = this.access.endpoints.findIndex(({ url }) => url === session.address.url);
     before?.retire('another member is used');
-    if (this.member >= this.#access.near && this.#access.near > 0) this.#returnLater();
+    if (this.member >= this.access.near && this.access.near > 0) this.returnLater();
     return session;
   }
 
-  #returnLater(): void {
-    this.#return ??= setTimeout(() => void this.#returnNear(), LIMITS.nearCheckMs).unref();
+  private returnLater(): void {
+    this.return ??= setTimeout(() => void this.returnNear(), LIMITS.nearCheckMs).unref();
   }
 
   /** Goes back to a near member if one serves again. */
-  async #returnNear(): Promise<void> {
-    const { endpoints, addresses, near } = this.#access;
-    for await (const address of addresses.ofAll(endpoints.slice(0, near), this.#connectMs)) {
-      if (this.#closed) return;
-      const session = await this.#openMember(address).catch(() => undefined);
-      if (session?.hasLeader && !this.#closed) {
-        this.#return = undefined;
-        this.#use(session);
-        for (const far of endpoints.slice(near)) this.#onAddressLost?.(far);
+  private async returnNear(): Promise<void> {
+    const { endpoints, addresses, near } = this.access;
+    for await (const address of addresses.ofAll(endpoints.slice(0, near), this.connectMs)) {
+      if (this.closed) return;
+      const session = await this.openMember(address).catch(() => undefined);
+      if (session?.hasLeader && !this.closed) {
+        this.return = undefined;
+        this.use(session);
+        for (const far of endpoints.slice(near)) this.onAddressLost?.(far);
         return;
       }
       session?.cut('not needed');
     }
-    this.#return = undefined;
-    this.#returnLater();
+    this.return = undefined;
+    this.returnLater();
   }
 
-  #ended(session: Session): void {
-    if (this.#session !== session) return;
-    this.#session = undefined;
-    this.#next++;
-    this.#lost(session.address);
+  private ended(session: Session): void {
+    if (this.session !== session) return;
+    this.session = undefined;
+    this.next++;
+    this.lost(session.address);
   }
 
-  #lost(address: Address): void {
-    this.#access.addresses.failed(address);
-    this.#onAddressLost?.(address);
+  private lost(address: Address): void {
+    this.access.addresses.failed(address);
+    this.onAddressLost?.(address);
   }
 
-  #withDeadline<T>(deadline: number, promise: Promise<T>): Promise<T> {
+  private withDeadline<T>(deadline: number, promise: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const expire = () => {
         const summary = this.login.isUnderWay ? 'the login takes longer' : 'no connection in time';
-        reject(noneReached(this.#access.shard, this.#failures, summary));
+        reject(noneReached(this.access.shard, this.failures, summary));
       };
       const timer = setTimeout(expire, Math.max(0, deadline - performance.now()));
       promise.then(resolve, reject).finally(() => clearTimeout(timer));
@@ -334,10 +339,10 @@ export class Channel {
 
   /** Closes the channel. Open calls fail with the outcome `unknown`. */
   close(): void {
-    this.#closed = true;
-    clearTimeout(this.#return);
+    this.closed = true;
+    clearTimeout(this.return);
     this.login.close();
-    this.#session?.cut('closed');
-    this.#session = undefined;
+    this.session?.cut('closed');
+    this.session = undefined;
   }
 }

@@ -81,19 +81,19 @@ function readCertificates(shard: string, tls: ShardSettings['tls']): Certificate
 
 /** Checks the certificate and its key. The messages of OpenSSL for these mistakes name neither file. */
 function checkPair(shard: string, cert: Buffer, key: Buffer): void {
-  const refuse = (what: string) => {
+  const reject = (what: string) => {
     throw new ConfigError(`shard ${shard}: ${what}`);
   };
   if (cert.includes('PRIVATE KEY-----') && !cert.includes('BEGIN CERTIFICATE')) {
-    refuse('tls.cert holds a private key; are tls.cert and tls.key swapped?');
+    reject('tls.cert holds a private key; are tls.cert and tls.key swapped?');
   }
-  if (key.includes('ENCRYPTED')) refuse('tls.key is encrypted; allowed: a key without a passphrase');
-  if (!key.includes('PRIVATE KEY-----')) refuse('tls.key holds no private key in PEM');
+  if (key.includes('ENCRYPTED')) reject('tls.key is encrypted; allowed: a key without a passphrase');
+  if (!key.includes('PRIVATE KEY-----')) reject('tls.key holds no private key in PEM');
   let fits = false;
   try {
     fits = new X509Certificate(cert).checkPrivateKey(createPrivateKey(key));
   } catch (error) {
-    refuse(`tls.cert or tls.key can't be read as PEM: ${(error as Error).message}`);
+    reject(`tls.cert or tls.key can't be read as PEM: ${(error as Error).message}`);
   }
-  if (!fits) refuse('tls.key is not the key of the certificate in tls.cert');
+  if (!fits) reject('tls.key is not the key of the certificate in tls.cert');
 }

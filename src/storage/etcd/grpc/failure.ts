@@ -1,13 +1,13 @@
 /**
  * Turns failed calls to etcd into `ShardError`s. The outcome is `refused` only
- * if the request certainly has no effect, now or later. «raft proposal dropped» is
- * such a refusal: the member knows no leader, or is one that gives its role away.
+ * if the request certainly has no effect, now or later. "raft proposal dropped" is
+ * such a rejection: the member knows no leader, or is one that gives its role away.
  *
- * Two statuses look like refusals but are not:
- * - «database space exceeded»: etcd *applies* the write that crosses the quota
+ * Two statuses look like rejections but are not:
+ * - "database space exceeded": etcd *applies* the write that crosses the quota
  *   and then answers with this error (quotaApplierV3 in server/etcdserver/apply
  *   of etcd).
- * - UNAVAILABLE with an etcd message (time-out, leader changed, server stopped):
+ * - UNAVAILABLE with an etcd message (timeout, leader changed, server stopped):
  *   the request may already be proposed to Raft.
  */
 import { ShardError } from '../../store.ts';
@@ -32,7 +32,7 @@ export const GrpcStatus = {
   unauthenticated: 16,
 } as const;
 
-const REFUSALS: ReadonlySet<number> = new Set([
+const REJECTIONS: ReadonlySet<number> = new Set([
   GrpcStatus.invalidArgument,
   GrpcStatus.notFound,
   GrpcStatus.permissionDenied,
@@ -85,7 +85,7 @@ export class EtcdError extends ShardError {
   constructor(receivedStatus: number, detail: string, options: FailureOptions = {}) {
     const status = realStatus(receivedStatus, detail);
     const noSpace = detail.includes('database space exceeded');
-    super(isRefusal(status, detail) ? 'refused' : 'unknown', withAddress(detail, options), {
+    super(isRejection(status, detail) ? 'refused' : 'unknown', withAddress(detail, options), {
       ...describeFailure(detail, options),
       noSpace,
     });
@@ -133,10 +133,10 @@ export function isMemberFault(error: unknown): boolean {
   return CANNOT_SERVE.test(error.message) || !REQUEST_ERRORS.has(error.status);
 }
 
-function isRefusal(status: number, detail: string): boolean {
+function isRejection(status: number, detail: string): boolean {
   if (CANNOT_SERVE.test(detail) || detail.includes(DROPPED)) return true;
   if (status === GrpcStatus.resourceExhausted) return detail.includes('etcdserver: too many requests');
-  return REFUSALS.has(status);
+  return REJECTIONS.has(status);
 }
 
 /** Creates the error for a request that was never sent. */
@@ -145,7 +145,7 @@ export function neverSent(detail: string, options: FailureOptions = {}): ShardEr
 }
 
 /** @throws EtcdError if the answer cannot be decoded */
-export function decodeAnswer<T>(
+export function decodeResponse<T>(
   decode: (message: Uint8Array) => T,
   message: Uint8Array,
   address?: string,

@@ -15,25 +15,25 @@ const MESSAGE_BYTES_MAX = 64 * 1024 * 1024;
 const NOTHING = new Uint8Array(0);
 
 export class GrpcMessages {
-  #bytes: Uint8Array = NOTHING;
-  /** How many of `#bytes` have arrived. The rest is for the message that they begin. */
-  #length = 0;
+  private bytes: Uint8Array = NOTHING;
+  /** How many of `bytes` have arrived. The rest is for the message that they begin. */
+  private length = 0;
 
   /** Copies the chunk. */
   add(chunk: Uint8Array): void {
-    if (this.#length === 0) {
-      this.#bytes = Buffer.from(chunk);
-      this.#length = chunk.length;
+    if (this.length === 0) {
+      this.bytes = Buffer.from(chunk);
+      this.length = chunk.length;
       return;
     }
-    const length = this.#length + chunk.length;
-    if (length > this.#bytes.length) {
-      const bytes = Buffer.allocUnsafe(Math.max(length, this.#messageEnd()));
-      bytes.set(this.#bytes.subarray(0, this.#length));
-      this.#bytes = bytes;
+    const length = this.length + chunk.length;
+    if (length > this.bytes.length) {
+      const bytes = Buffer.allocUnsafe(Math.max(length, this.messageEnd()));
+      bytes.set(this.bytes.subarray(0, this.length));
+      this.bytes = bytes;
     }
-    this.#bytes.set(chunk, this.#length);
-    this.#length = length;
+    this.bytes.set(chunk, this.length);
+    this.length = length;
   }
 
   /**
@@ -42,19 +42,19 @@ export class GrpcMessages {
    * @throws WireError as soon as its prefix makes no sense
    */
   next(): Uint8Array | undefined {
-    const end = this.#messageEnd();
-    if (end === 0 || end > this.#length) return undefined;
-    const message = this.#bytes.subarray(GRPC_PREFIX_BYTES, end);
-    this.#bytes = end === this.#length ? NOTHING : this.#bytes.subarray(end, this.#length);
-    this.#length -= end;
+    const end = this.messageEnd();
+    if (end === 0 || end > this.length) return undefined;
+    const message = this.bytes.subarray(GRPC_PREFIX_BYTES, end);
+    this.bytes = end === this.length ? NOTHING : this.bytes.subarray(end, this.length);
+    this.length -= end;
     return message;
   }
 
-  /** Returns the end of the first message in `#bytes`, or 0 if its length isn't known yet. */
-  #messageEnd(): number {
-    if (this.#length < GRPC_PREFIX_BYTES) return 0;
-    const length = readUint32(this.#bytes, 1);
-    if (this.#bytes[0] !== 0) throw new WireError('a compressed message');
+  /** Returns the end of the first message in `bytes`, or 0 if its length isn't known yet. */
+  private messageEnd(): number {
+    if (this.length < GRPC_PREFIX_BYTES) return 0;
+    const length = readUint32(this.bytes, 1);
+    if (this.bytes[0] !== 0) throw new WireError('a compressed message');
     if (length > MESSAGE_BYTES_MAX) throw new WireError(`a message of ${length} bytes`);
     return GRPC_PREFIX_BYTES + length;
   }

@@ -5,7 +5,7 @@
  *                          └─ failed ─► calls fail for 1 s ─► none
  *
  * etcd checks passwords slowly on purpose, and one at a time. So a login has its
- * own connection and time-out, and continues even if the calls that wait for it
+ * own connection and timeout, and continues even if the calls that wait for it
  * time out.
  *
  * The token is empty while authentication is disabled in etcd. After it is
@@ -15,7 +15,14 @@ import { LIMITS } from '../../../platform/limits.ts';
 import type { AddressFailure } from '../../store.ts';
 import type { Address } from './addresses.ts';
 import type { Access } from './credentials.ts';
-import { addressesOf, EtcdError, isMemberFault, loginFailed, noneReached, decodeAnswer } from './failure.ts';
+import {
+  addressesOf,
+  EtcdError,
+  isMemberFault,
+  loginFailed,
+  noneReached,
+  decodeResponse,
+} from './failure.ts';
 import { decodeToken, encodeAuthenticate } from './messages.ts';
 import { Method } from './methods.ts';
 import { Session } from '../session.ts';
@@ -24,33 +31,33 @@ import { Session } from '../session.ts';
 const PAUSE_MS = 1_000;
 
 export class Login {
-  readonly #access: Access;
-  #pending: Promise<string> | undefined;
-  #token: string | undefined;
-  #session: Session | undefined;
-  #closed = false;
+  private readonly access: Access;
+  private pending: Promise<string> | undefined;
+  private currentToken: string | undefined;
+  private session: Session | undefined;
+  private closed = false;
 
   constructor(access: Access) {
-    this.#access = access;
+    this.access = access;
   }
 
   /** The current token, or undefined if a login is needed. */
   get known(): string | undefined {
-    return this.#access.username === undefined ? '' : this.#token;
+    return this.access.username === undefined ? '' : this.currentToken;
   }
 
   get isUnderWay(): boolean {
-    return this.#pending !== undefined && this.#token === undefined;
+    return this.pending !== undefined && this.currentToken === undefined;
   }
 
   /** Returns the token, or '' if none is needed. Rejects with a `refused` ShardError. */
   token(): Promise<string> {
-    if (this.#access.username === undefined) return NO_TOKEN;
-    this.#pending ??= this.#logIn(this.#access.username).catch((error: unknown) => {
-      setTimeout(() => (this.#pending = undefined), PAUSE_MS).unref();
-      throw loginFailed(this.#access.shard, error);
+    if (this.access.username === undefined) return NO_TOKEN;
+    this.pending ??= this.logIn(this.access.username).catch((error: unknown) => {
+      setTimeout(() => (this.pending = undefined), PAUSE_MS).unref();
+      throw loginFailed(this.access.shard, error);
     });
-    return this.#pending;
+    return this.pending;
   }
 
   /**
@@ -58,36 +65,36 @@ export class Login {
    * another call has done so already.
    */
   renew(token: string): void {
-    if (this.#token !== token) return;
-    this.#token = undefined;
-    this.#pending = undefined;
+    if (this.currentToken !== token) return;
+    this.currentToken = undefined;
+    this.pending = undefined;
   }
 
   close(): void {
-    this.#closed = true;
-    this.#session?.cut('closed');
+    this.closed = true;
+    this.session?.cut('closed');
   }
 
-  async #logIn(username: string): Promise<string> {
-    const password = this.#access.password();
+  private async logIn(username: string): Promise<string> {
+    const password = this.access.password();
     try {
-      this.#token = await this.#tryMembers(username, password);
+      this.currentToken = await this.tryMembers(username, password);
     } catch (error) {
       // The password file may have changed while etcd was checking the old password.
-      const again = this.#access.password();
+      const again = this.access.password();
       if (again === password) throw error;
-      this.#token = await this.#tryMembers(username, again);
+      this.currentToken = await this.tryMembers(username, again);
     }
-    return this.#token;
+    return this.currentToken;
   }
 
-  async #tryMembers(username: string, password: string): Promise<string> {
+  private async tryMembers(username: string, password: string): Promise<string> {
     const failures: AddressFailure[] = [];
-    const { addresses, endpoints, limits } = this.#access;
+    const { addresses, endpoints, limits } = this.access;
     for await (const address of addresses.ofAll(endpoints, limits.commitTimeoutMs, failures)) {
-      if (this.#closed) break;
+      if (this.closed) break;
       try {
-        return await this.#authenticate(address, username, password);
+        return await this.authenticate(address, username, password);
       } catch (error) {
         if (error instanceof EtcdError && error.message.includes('authentication is not enabled')) return '';
         if (!isMemberFault(error)) throw error;
@@ -95,17 +102,17 @@ export class Login {
         failures.push(...addressesOf(error, address.label));
       }
     }
-    throw noneReached(this.#access.shard, failures);
+    throw noneReached(this.access.shard, failures);
   }
 
-  async #authenticate(address: Address, username: string, password: string): Promise<string> {
-    const session = await Session.open(this.#access, address, this.#access.limits.commitTimeoutMs);
-    this.#session = session;
-    if (this.#closed) session.cut('closed');
+  private async authenticate(address: Address, username: string, password: string): Promise<string> {
+    const session = await Session.open(this.access, address, this.access.limits.commitTimeoutMs);
+    this.session = session;
+    if (this.closed) session.cut('closed');
     try {
       const request = encodeAuthenticate(username, password);
-      const answer = await session.call(Method.authenticate, '', [request], LIMITS.loginTimeoutMs);
-      return decodeAnswer(decodeToken, answer, address.label);
+      const response = await session.call(Method.authenticate, '', [request], LIMITS.loginTimeoutMs);
+      return decodeResponse(decodeToken, response, address.label);
     } finally {
       session.cut('the login is over');
     }

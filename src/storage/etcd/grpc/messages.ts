@@ -175,9 +175,9 @@ export function headerRevision(reader: WireReader): number {
 export function raftTermOf(message: Uint8Array): number {
   if (message[0] !== 0x0a) return 0;
   try {
-    const answer = new WireReader(message);
-    answer.next();
-    const header = answer.message();
+    const response = new WireReader(message);
+    response.next();
+    const header = response.message();
     while (header.next()) {
       if (header.number === 4) return header.int();
       header.skip();

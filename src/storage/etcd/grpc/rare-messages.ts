@@ -1,6 +1,6 @@
 /**
  * Encodes and decodes the etcd messages of rare calls. `message` lays out any of them, which takes
- * more processor time than the code that messages.ts has for each. The field numbers are those of
+ * more CPU time than the code that messages.ts has for each. The field numbers are those of
  * rpc.proto and kv.proto of etcd 3.4 – 3.6:
  *
  *   RangeRequest       { key=1 range_end=2 limit=3 revision=4 serializable=7 keys_only=8 min_mod_revision=10 }
@@ -83,8 +83,8 @@ export function encodeReads(ranges: readonly RangeRequest[]): Uint8Array {
   return message(...ranges.map((range): Field => [2, message([1, encodeRange(range)])]));
 }
 
-export function decodeTxn(answer: Uint8Array): TxnResult {
-  const reader = new WireReader(answer);
+export function decodeTxn(response: Uint8Array): TxnResult {
+  const reader = new WireReader(response);
   const found: KeyValue[] = [];
   let revision = 0;
   let succeeded = false;
@@ -115,8 +115,8 @@ export function encodeLeaseGrant(seconds: number): Uint8Array {
   return message([1, seconds]);
 }
 
-export function decodeLeaseGrant(answer: Uint8Array): { lease: string; error: string } {
-  const reader = new WireReader(answer);
+export function decodeLeaseGrant(response: Uint8Array): { lease: string; error: string } {
+  const reader = new WireReader(response);
   const grant = { lease: '', error: '' };
   while (reader.next()) {
     if (reader.number === 2) grant.lease = String(reader.bigint());
@@ -139,7 +139,7 @@ export function encodeWatch(from: string, to: string, startRevision: number): Ui
   return message([1, message([1, from], [2, to], [3, startRevision])]);
 }
 
-export interface WatchAnswer {
+export interface WatchResponse {
   readonly created: boolean;
   readonly canceled: boolean;
   /** The oldest revision that can still be watched, if the requested one is gone; else 0. */
@@ -148,8 +148,8 @@ export interface WatchAnswer {
   readonly events: readonly WatchEvent[];
 }
 
-export function decodeWatchAnswer(answer: Uint8Array): WatchAnswer {
-  const reader = new WireReader(answer);
+export function decodeWatchResponse(response: Uint8Array): WatchResponse {
+  const reader = new WireReader(response);
   const events: WatchEvent[] = [];
   const result = { created: false, canceled: false, compactRevision: 0, cancelReason: '', events };
   while (reader.next()) {

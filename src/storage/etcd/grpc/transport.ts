@@ -30,8 +30,8 @@ export interface Receiver {
   headers(get: (name: string) => string | undefined): void;
   /** The chunk is valid only during the call. False: the answer makes no sense, and the stream must be cancelled. */
   data(chunk: Uint8Array): boolean;
-  /** The stream has ended. `isRefused`: the peer has certainly not processed the request. */
-  closed(isRefused: boolean): void;
+  /** The stream has ended. `isRejected`: the peer has certainly not processed the request. */
+  closed(isRejected: boolean): void;
 }
 
 export interface TransportEvents {
@@ -49,7 +49,7 @@ export interface Transport {
   /** @throws Error if the request can't be sent; nothing was sent then */
   request(request: Request, receiver: Receiver): void;
   /** There is at most one unanswered ping. */
-  ping(answered: () => void): void;
+  ping(responded: () => void): void;
   /** Closes the socket immediately. Data that the kernel does not have yet is never sent. */
   destroy(): void;
 }

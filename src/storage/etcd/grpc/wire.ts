@@ -153,7 +153,7 @@ export class WireReader {
   int(): number {
     if (this.type !== WireType.varint) throw new WireError(`field ${this.number} is not a number`);
     const from = this.at;
-    this.#skipVarint();
+    this.skipVarint();
     const isShort = this.at - from <= SAFE_VARINT_BYTES;
     this.at = from;
     return isShort ? this.varint() : Number(BigInt.asIntN(64, this.bigint()));
@@ -170,22 +170,22 @@ export class WireReader {
   bigint(): bigint {
     if (this.type !== WireType.varint) throw new WireError(`field ${this.number} is not a number`);
     const from = this.at;
-    this.#skipVarint();
+    this.skipVarint();
     let value = 0n;
     for (let i = this.at - 1; i >= from; i--) value = (value << 7n) | BigInt(this.bytes[i] & 127);
     return BigInt.asUintN(64, value);
   }
 
   skip(): void {
-    if (this.type === WireType.varint) this.#skipVarint();
+    if (this.type === WireType.varint) this.skipVarint();
     else if (this.type === WireType.bytes) this.span();
-    else if (this.type === WireType.fixed64) this.#forward(8);
-    else if (this.type === WireType.fixed32) this.#forward(4);
-    else if (this.type === WireType.groupStart) this.#skipGroup();
+    else if (this.type === WireType.fixed64) this.forward(8);
+    else if (this.type === WireType.fixed32) this.forward(4);
+    else if (this.type === WireType.groupStart) this.skipGroup();
     else throw new WireError(`unknown wire type ${this.type}`);
   }
 
-  #skipGroup(): void {
+  private skipGroup(): void {
     for (let depth = 1; depth > 0;) {
       if (!this.next()) throw new WireError('cut group');
       if (this.type === WireType.groupStart) depth++;
@@ -195,7 +195,7 @@ export class WireReader {
   }
 
   /** Does not use `varint`, because ids of members and clusters are full 64-bit numbers. */
-  #skipVarint(): void {
+  private skipVarint(): void {
     for (let i = 0; i < 10; i++) {
       if (this.at >= this.end) throw new WireError('cut varint');
       if (this.bytes[this.at++] < 128) return;
@@ -203,7 +203,7 @@ export class WireReader {
     throw new WireError('varint of more than 10 bytes');
   }
 
-  #forward(bytes: number): void {
+  private forward(bytes: number): void {
     if (bytes > this.end - this.at) throw new WireError('cut field');
     this.at += bytes;
   }

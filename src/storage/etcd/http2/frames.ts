@@ -48,9 +48,9 @@ export class FrameReader {
   at = 0;
   end = 0;
   /** For a chunk that continues a frame. Used again, because most chunks of a large answer do. */
-  #joined = NOTHING;
-  #next = 0;
-  #isFirst = true;
+  private joined = NOTHING;
+  private offset = 0;
+  private isFirst = true;
 
   /** Only call this after `next` has returned false. */
   add(chunk: Uint8Array): void {
@@ -60,8 +60,8 @@ export class FrameReader {
       return;
     }
     const length = rest.length + chunk.length;
-    if (length > this.#joined.length) this.#joined = new Uint8Array(2 * length);
-    this.bytes = this.#joined.subarray(0, length);
+    if (length > this.joined.length) this.joined = new Uint8Array(2 * length);
+    this.bytes = this.joined.subarray(0, length);
     this.bytes.set(rest);
     this.bytes.set(chunk, rest.length);
   }
@@ -74,23 +74,23 @@ export class FrameReader {
    */
   next(): boolean {
     const { bytes } = this;
-    const at = this.#next;
+    const at = this.offset;
     if (bytes.length - at >= FRAME_HEAD_BYTES) {
       const length = (bytes[at] << 16) | (bytes[at + 1] << 8) | bytes[at + 2];
       this.type = bytes[at + 3];
       this.flags = bytes[at + 4];
       this.stream = readUint32(bytes, at + 5) & 0x7fffffff;
-      if (this.#isFirst && this.type !== FrameType.settings) throw new ProtocolError('no HTTP/2');
+      if (this.isFirst && this.type !== FrameType.settings) throw new ProtocolError('no HTTP/2');
       if (length > PAYLOAD_BYTES_MAX) throw new ProtocolError(`a frame of ${length} bytes`);
       if (bytes.length - at - FRAME_HEAD_BYTES >= length) {
-        this.#isFirst = false;
+        this.isFirst = false;
         this.at = at + FRAME_HEAD_BYTES;
-        this.end = this.#next = this.at + length;
+        this.end = this.offset = this.at + length;
         return true;
       }
     }
     this.bytes = at === bytes.length ? NOTHING : Buffer.from(bytes.subarray(at));
-    this.#next = 0;
+    this.offset = 0;
     return false;
   }
 

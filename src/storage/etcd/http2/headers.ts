@@ -110,22 +110,22 @@ function tableEntry(index: number): readonly [name: string, value: string] {
 /** Reads integers and strings, neither of them past the end of the block. */
 class BlockReader {
   at: number;
-  readonly #bytes: Uint8Array;
-  readonly #end: number;
+  private readonly bytes: Uint8Array;
+  private readonly end: number;
 
   constructor(bytes: Uint8Array, at: number, end: number) {
-    this.#bytes = bytes;
+    this.bytes = bytes;
     this.at = at;
-    this.#end = end;
+    this.end = end;
   }
 
   /** Reads an integer that begins in the last `bits` of a byte. */
   integer(bits: number): number {
     const most = (1 << bits) - 1;
-    let value = this.#byte() & most;
+    let value = this.byte() & most;
     if (value < most) return value;
     for (let factor = 1; factor <= 128 ** 3; factor *= 128) {
-      const byte = this.#byte();
+      const byte = this.byte();
       value += (byte & 127) * factor;
       if (byte < 128) return value;
     }
@@ -133,19 +133,19 @@ class BlockReader {
   }
 
   string(): string {
-    const isHuffman = this.#bytes[this.at] >= 128;
+    const isHuffman = this.bytes[this.at] >= 128;
     const length = this.integer(7);
     const { at } = this;
-    if (length > this.#end - at) throw new ProtocolError('cut headers');
+    if (length > this.end - at) throw new ProtocolError('cut headers');
     this.at = at + length;
-    if (isHuffman) return decodeHuffman(this.#bytes, at, this.at);
+    if (isHuffman) return decodeHuffman(this.bytes, at, this.at);
     let text = '';
-    for (let i = at; i < this.at; i++) text += String.fromCharCode(this.#bytes[i]);
+    for (let i = at; i < this.at; i++) text += String.fromCharCode(this.bytes[i]);
     return text;
   }
 
-  #byte(): number {
-    if (this.at >= this.#end) throw new ProtocolError('cut headers');
-    return this.#bytes[this.at++];
+  private byte(): number {
+    if (this.at >= this.end) throw new ProtocolError('cut headers');
+    return this.bytes[this.at++];
   }
 }

@@ -9,49 +9,49 @@ import { FRAME_HEAD_BYTES, writeUint32 } from './frames.ts';
 const BUFFER_BYTES = 64 * 1024;
 
 export class Outbox {
-  readonly #socket: Socket;
-  #bytes = new Uint8Array(BUFFER_BYTES);
-  #at = 0;
+  private readonly socket: Socket;
+  private bytes = new Uint8Array(BUFFER_BYTES);
+  private at = 0;
 
   constructor(socket: Socket) {
-    this.#socket = socket;
+    this.socket = socket;
   }
 
   /** Begins a frame, to which exactly `length` bytes must be added. */
   begin(type: number, flags: number, stream: number, length: number): void {
-    if (this.#at + FRAME_HEAD_BYTES + length > BUFFER_BYTES) this.flush();
-    const at = this.#at;
-    const bytes = this.#bytes;
+    if (this.at + FRAME_HEAD_BYTES + length > BUFFER_BYTES) this.flush();
+    const at = this.at;
+    const bytes = this.bytes;
     bytes[at] = length >> 16;
     bytes[at + 1] = length >> 8;
     bytes[at + 2] = length;
     bytes[at + 3] = type;
     bytes[at + 4] = flags;
     writeUint32(bytes, at + 5, stream);
-    this.#at = at + FRAME_HEAD_BYTES;
+    this.at = at + FRAME_HEAD_BYTES;
   }
 
   add(bytes: Uint8Array): void {
-    this.#bytes.set(bytes, this.#at);
-    this.#at += bytes.length;
+    this.bytes.set(bytes, this.at);
+    this.at += bytes.length;
   }
 
   addUint32(value: number): void {
-    writeUint32(this.#bytes, this.#at, value);
-    this.#at += 4;
+    writeUint32(this.bytes, this.at, value);
+    this.at += 4;
   }
 
   addSetting(name: number, value: number): void {
-    this.#bytes[this.#at++] = 0;
-    this.#bytes[this.#at++] = name;
+    this.bytes[this.at++] = 0;
+    this.bytes[this.at++] = name;
     this.addUint32(value);
   }
 
   flush(): void {
-    if (this.#at === 0) return;
-    this.#socket.write(this.#bytes.subarray(0, this.#at));
-    this.#at = 0;
+    if (this.at === 0) return;
+    this.socket.write(this.bytes.subarray(0, this.at));
+    this.at = 0;
     // What the kernel hasn't taken yet is sent from this buffer later.
-    if (this.#socket.writableLength > 0) this.#bytes = new Uint8Array(BUFFER_BYTES);
+    if (this.socket.writableLength > 0) this.bytes = new Uint8Array(BUFFER_BYTES);
   }
 }

@@ -11,14 +11,14 @@ export class RequestStream {
   window = 0;
   /** Bytes of the answer that have arrived since the peer was last told to go on. */
   received = 0;
-  readonly #head: readonly Uint8Array[];
-  readonly #pieces: readonly Uint8Array[];
+  private readonly head: readonly Uint8Array[];
+  private readonly pieces: readonly Uint8Array[];
   /** The peer is not told that the request is complete until `finish` is called. */
-  #staysOpen: boolean;
-  #piece = 0;
+  private staysOpen: boolean;
+  private piece = 0;
   /** Position in the current piece. */
-  #at = 0;
-  #left = 0;
+  private at = 0;
+  private left = 0;
 
   /** @param head the header block, in pieces */
   constructor(
@@ -28,63 +28,63 @@ export class RequestStream {
     staysOpen = false,
   ) {
     this.receiver = receiver;
-    this.#staysOpen = staysOpen;
-    this.#head = head;
-    this.#pieces = pieces;
-    for (const piece of pieces) this.#left += piece.length;
+    this.staysOpen = staysOpen;
+    this.head = head;
+    this.pieces = pieces;
+    for (const piece of pieces) this.left += piece.length;
   }
 
   get isSent(): boolean {
-    return this.#left === 0;
+    return this.left === 0;
   }
 
   open(id: number, window: number, out: Outbox): void {
     this.id = id;
     this.window = window;
-    const length = this.#head.reduce((bytes, part) => bytes + part.length, 0);
+    const length = this.head.reduce((bytes, part) => bytes + part.length, 0);
     out.begin(FrameType.headers, Flag.endHeaders, id, length);
-    for (const part of this.#head) out.add(part);
+    for (const part of this.head) out.add(part);
   }
 
   /** Sends what both windows have room for. Returns the number of bytes. */
   send(connectionWindow: number, out: Outbox): number {
     let sent = 0;
-    while (this.#left > 0) {
-      const length = Math.min(this.#left, this.window, connectionWindow - sent, PAYLOAD_BYTES_MAX);
+    while (this.left > 0) {
+      const length = Math.min(this.left, this.window, connectionWindow - sent, PAYLOAD_BYTES_MAX);
       if (length <= 0) break;
-      this.#left -= length;
+      this.left -= length;
       this.window -= length;
       sent += length;
-      out.begin(FrameType.data, this.#left === 0 && !this.#staysOpen ? Flag.endStream : 0, this.id, length);
-      this.#copy(length, out);
+      out.begin(FrameType.data, this.left === 0 && !this.staysOpen ? Flag.endStream : 0, this.id, length);
+      this.copy(length, out);
     }
     return sent;
   }
 
   /** Closes this side of a stream that was kept open after its request. */
   finish(out: Outbox): void {
-    if (!this.#staysOpen || !this.isSent) return;
-    this.#staysOpen = false;
+    if (!this.staysOpen || !this.isSent) return;
+    this.staysOpen = false;
     out.begin(FrameType.data, Flag.endStream, this.id, 0);
   }
 
   /** Tells the peer that nobody waits for the answer, or sends the rest of the request. */
   cancel(out: Outbox): void {
-    this.#left = 0;
+    this.left = 0;
     out.begin(FrameType.reset, 0, this.id, 4);
     out.addUint32(ErrorCode.cancel);
   }
 
-  #copy(length: number, out: Outbox): void {
+  private copy(length: number, out: Outbox): void {
     while (length > 0) {
-      const piece = this.#pieces[this.#piece];
-      const part = piece.subarray(this.#at, this.#at + length);
+      const piece = this.pieces[this.piece];
+      const part = piece.subarray(this.at, this.at + length);
       out.add(part);
       length -= part.length;
-      this.#at += part.length;
-      if (this.#at < piece.length) continue;
-      this.#piece++;
-      this.#at = 0;
+      this.at += part.length;
+      if (this.at < piece.length) continue;
+      this.piece++;
+      this.at = 0;
     }
   }
 }

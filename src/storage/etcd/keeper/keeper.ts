@@ -1,7 +1,7 @@
 /**
  * Connects to the keeper thread, which renews leases: `startKeeperThread` for
- * the main thread, `PortKeeper` for a lane. Leases need their own thread because
- * a lane may be busy for longer than a lease lasts, for example while it reads a
+ * the main thread, `PortKeeper` for a worker. Leases need their own thread because
+ * a worker may be busy for longer than a lease lasts, for example while it reads a
  * journal.
  */
 import { extname } from 'node:path';
@@ -16,11 +16,11 @@ const STOP_MS = 1_000;
 
 export interface KeeperThread {
   /**
-   * Transfers one end of a lane's message port to the keeper. When the other end
-   * closes, the keeper drops the leases of that lane.
+   * Transfers one end of a worker's message port to the keeper. When the other end
+   * closes, the keeper drops the leases of that worker.
    */
-  addLane(lane: number, port: MessagePort): void;
-  /** To be called before a lane has leases of a new shard. */
+  addWorker(worker: number, port: MessagePort): void;
+  /** To be called before a worker has leases of a new shard. */
   setShards(shards: readonly ShardSettings[]): void;
   /** Stops the thread. Leases are not revoked; they expire. */
   stop(): Promise<void>;
@@ -28,7 +28,7 @@ export interface KeeperThread {
 
 export interface KeeperThreadOptions {
   readonly shards: readonly ShardSettings[];
-  /** LaneStart.progress. */
+  /** WorkerStart.progress. */
   readonly progress: SharedArrayBuffer;
   readonly onLog: (report: KeeperReport) => void;
   /**
@@ -50,7 +50,7 @@ export function startKeeperThread(options: KeeperThreadOptions): KeeperThread {
   });
   const send = (task: KeeperTask, transfer: MessagePort[] = []) => worker.postMessage(task, transfer);
   return {
-    addLane: (lane, port) => send({ kind: 'lane', lane, port }, [port]),
+    addWorker: (worker, port) => send({ kind: 'worker', worker, port }, [port]),
     setShards: (shards) => send({ kind: 'shards', shards }),
     async stop() {
       if (stopping) return;
@@ -64,23 +64,23 @@ export function startKeeperThread(options: KeeperThreadOptions): KeeperThread {
   };
 }
 
-/** The lease keeper of a lane. It only sends messages to the keeper thread. */
+/** The lease keeper of a worker. It only sends messages to the keeper thread. */
 export class PortKeeper implements LeaseKeeper {
-  readonly #port: MessagePort;
-  readonly #lane: number;
+  private readonly port: MessagePort;
+  private readonly worker: number;
 
-  constructor(port: MessagePort, lane: number) {
-    this.#port = port;
-    this.#lane = lane;
-    // The port is only written to, so it must not keep the thread of the lane alive.
+  constructor(port: MessagePort, worker: number) {
+    this.port = port;
+    this.worker = worker;
+    // The port is only written to, so it must not keep the thread of the worker alive.
     port.unref();
   }
 
   keep(shard: string, lease: string): void {
-    this.#port.postMessage({ kind: 'keep', lane: this.#lane, shard, lease } satisfies KeeperMessage);
+    this.port.postMessage({ kind: 'keep', worker: this.worker, shard, lease } satisfies KeeperMessage);
   }
 
   drop(shard: string, lease: string): void {
-    this.#port.postMessage({ kind: 'drop', lane: this.#lane, shard, lease } satisfies KeeperMessage);
+    this.port.postMessage({ kind: 'drop', worker: this.worker, shard, lease } satisfies KeeperMessage);
   }
 }

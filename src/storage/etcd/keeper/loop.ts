@@ -3,16 +3,16 @@
  * process takes over; the safety of answers does not depend on them.
  *
  *   kept ─ drop, port closed, TTL 0 ─► forgotten
- *    └─ its lane or the main thread hangs for > TTL/2 ─► not renewed
+ *    └─ its worker or the main thread hangs for > TTL/2 ─► not renewed
  *                                            └─ both make progress ─► kept
  *
- * A lane that is busy for a long time must keep its lease, and a lane that hangs
- * must lose it. So the loop checks the progress counter of each lane, in shared
+ * A worker that is busy for a long time must keep its lease, and a worker that hangs
+ * must lose it. So the loop checks the progress counter of each worker, in shared
  * memory. It also checks that of the main thread, without which no request
- * reaches the lanes.
+ * reaches the workers.
  *
  * TTL is the time that etcd granted, which its answers contain: at least one and
- * a half election time-outs, which may be longer than requested.
+ * a half election timeouts, which may be longer than requested.
  *
  * Every shard has its own connection, and every keep-alive a deadline of TTL/4.
  * So a dead shard does not delay the others, and another member is tried long
@@ -41,7 +41,7 @@ export type KeeperLog = (
 ) => void;
 
 interface KeptLease {
-  readonly lane: number;
+  readonly worker: number;
   readonly shard: string;
   readonly lease: string;
   readonly request: readonly Uint8Array[];
@@ -53,26 +53,26 @@ interface KeptLease {
 }
 
 export class KeeperLoop {
-  readonly #channels = new Map<string, Channel>();
-  readonly #progress: Int32Array;
-  readonly #log: KeeperLog;
-  readonly #kept = new Map<string, KeptLease>();
+  private readonly channels = new Map<string, Channel>();
+  private readonly progress: Int32Array;
+  private readonly log: KeeperLog;
+  private readonly kept = new Map<string, KeptLease>();
   /** Shards for which a warning about long leases was logged. */
-  readonly #warnedShards = new Set<string>();
-  /** For each lane, and last for the main thread: the last counter value, and when it was first seen. */
-  readonly #lastCount: number[] = [];
-  readonly #movedAt: number[] = [];
-  readonly #timer: NodeJS.Timeout;
+  private readonly warnedShards = new Set<string>();
+  /** For each worker, and last for the main thread: the last counter value, and when it was first seen. */
+  private readonly lastCount: number[] = [];
+  private readonly movedAt: number[] = [];
+  private readonly timer: NodeJS.Timeout;
 
   /**
-   * `progress` has one counter for each lane and a last one for the main thread.
+   * `progress` has one counter for each worker and a last one for the main thread.
    * The threads increment them while they work.
    */
   constructor(shards: readonly ShardSettings[], progress: Int32Array, log: KeeperLog) {
     this.setShards(shards);
-    this.#progress = progress;
-    this.#log = log;
-    this.#timer = setInterval(() => this.#tick(performance.now()), TICK_MS);
+    this.progress = progress;
+    this.log = log;
+    this.timer = setInterval(() => this.tick(performance.now()), TICK_MS);
   }
 
   /** Connects to new shards, and forgets those that are gone. */
@@ -80,28 +80,28 @@ export class KeeperLoop {
     const etcds = new Map(
       shards.filter(({ engine }) => engine === 'etcd').map((shard) => [shard.name, shard]),
     );
-    for (const [name, channel] of this.#channels) {
+    for (const [name, channel] of this.channels) {
       if (etcds.has(name)) continue;
-      this.#channels.delete(name);
+      this.channels.delete(name);
       channel.close();
     }
     for (const [name, shard] of etcds) {
-      if (!this.#channels.has(name)) this.#channels.set(name, new Channel(readAccess(shard), DEADLINE_MS));
+      if (!this.channels.has(name)) this.channels.set(name, new Channel(readAccess(shard), DEADLINE_MS));
     }
   }
 
   handle(message: KeeperMessage): void {
     const id = `${message.shard} ${message.lease}`;
     if (message.kind === 'drop') {
-      this.#kept.delete(id);
+      this.kept.delete(id);
       return;
     }
-    if (this.#kept.has(id) || !this.#channels.has(message.shard)) return;
-    const { lane, shard, lease } = message;
+    if (this.kept.has(id) || !this.channels.has(message.shard)) return;
+    const { worker, shard, lease } = message;
     const now = performance.now();
-    if (this.#movedAt[lane] === undefined) this.#readProgress(lane, now);
-    this.#kept.set(id, {
-      lane,
+    if (this.movedAt[worker] === undefined) this.readProgress(worker, now);
+    this.kept.set(id, {
+      worker,
       shard,
       lease,
       request: [encodeKeepAlive(lease)],
@@ -113,60 +113,60 @@ export class KeeperLoop {
     });
   }
 
-  /** Forgets the leases of a lane whose thread has ended. */
-  dropLane(lane: number): void {
-    for (const [id, kept] of this.#kept) if (kept.lane === lane) this.#kept.delete(id);
+  /** Forgets the leases of a worker whose thread has ended. */
+  dropWorker(worker: number): void {
+    for (const [id, kept] of this.kept) if (kept.worker === worker) this.kept.delete(id);
   }
 
   close(): void {
-    clearInterval(this.#timer);
-    this.#kept.clear();
-    for (const channel of this.#channels.values()) channel.close();
+    clearInterval(this.timer);
+    this.kept.clear();
+    for (const channel of this.channels.values()) channel.close();
   }
 
-  #tick(now: number): void {
-    const main = this.#progress.length - 1;
-    for (let thread = 0; thread <= main; thread++) this.#readProgress(thread, now);
-    for (const [id, kept] of this.#kept) {
-      const movedAt = Math.min(this.#movedAt[main], this.#movedAt[kept.lane]);
+  private tick(now: number): void {
+    const main = this.progress.length - 1;
+    for (let thread = 0; thread <= main; thread++) this.readProgress(thread, now);
+    for (const [id, kept] of this.kept) {
+      const movedAt = Math.min(this.movedAt[main], this.movedAt[kept.worker]);
       if (kept.inFlight || now < kept.dueAt || now - movedAt > hangMsMax(kept.ttlMs)) continue;
-      void this.#keep(id, kept, now);
+      void this.keep(id, kept, now);
     }
   }
 
-  #setTtl(kept: KeptLease, ttlMs: number): void {
+  private setTtl(kept: KeptLease, ttlMs: number): void {
     const before = kept.ttlMs;
     kept.ttlMs = ttlMs;
-    if (ttlMs <= before || this.#warnedShards.has(kept.shard)) return;
-    this.#warnedShards.add(kept.shard);
+    if (ttlMs <= before || this.warnedShards.has(kept.shard)) return;
+    this.warnedShards.add(kept.shard);
     const message = `etcd extends leases to ${ttlMs / 1000} s because of its --election-timeout: other processes take over the locks of a dead process only after this time`;
-    this.#log('warn', message, { shard: kept.shard, wantedMs: LIMITS.leaseTtlMs });
+    this.log('warn', message, { shard: kept.shard, wantedMs: LIMITS.leaseTtlMs });
   }
 
-  #readProgress(thread: number, now: number): void {
-    const count = Atomics.load(this.#progress, thread);
-    if (this.#movedAt[thread] !== undefined && this.#lastCount[thread] === count) return;
-    this.#lastCount[thread] = count;
-    this.#movedAt[thread] = now;
+  private readProgress(thread: number, now: number): void {
+    const count = Atomics.load(this.progress, thread);
+    if (this.movedAt[thread] !== undefined && this.lastCount[thread] === count) return;
+    this.lastCount[thread] = count;
+    this.movedAt[thread] = now;
   }
 
-  async #keep(id: string, kept: KeptLease, now: number): Promise<void> {
-    const channel = this.#channels.get(kept.shard);
+  private async keep(id: string, kept: KeptLease, now: number): Promise<void> {
+    const channel = this.channels.get(kept.shard);
     if (channel === undefined) return;
     kept.inFlight = true;
     try {
       const seconds = decodeKeepAlive(await channel.call(Method.leaseKeepAlive, kept.request));
-      if (seconds > 0) this.#setTtl(kept, seconds * 1000);
+      if (seconds > 0) this.setTtl(kept, seconds * 1000);
       kept.dueAt = now + everyMs(kept.ttlMs);
       kept.failing = false;
-      if (seconds === 0 && this.#kept.get(id) === kept) {
-        this.#kept.delete(id);
-        this.#log('info', 'a lease has ended', { shard: kept.shard, lane: kept.lane, lease: kept.lease });
+      if (seconds === 0 && this.kept.get(id) === kept) {
+        this.kept.delete(id);
+        this.log('info', 'a lease has ended', { shard: kept.shard, lane: kept.worker, lease: kept.lease });
       }
     } catch (error) {
       kept.dueAt = performance.now() + RETRY_MS;
-      const fields = { shard: kept.shard, lane: kept.lane, error: String(error) };
-      if (!kept.failing) this.#log('warn', 'cannot renew a lease; trying again', fields);
+      const fields = { shard: kept.shard, lane: kept.worker, error: String(error) };
+      if (!kept.failing) this.log('warn', 'cannot renew a lease; trying again', fields);
       kept.failing = true;
     } finally {
       kept.inFlight = false;

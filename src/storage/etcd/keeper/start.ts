@@ -6,7 +6,7 @@ import type { MessagePort } from 'node:worker_threads';
 import type { ShardSettings } from '../../../platform/config/shards.ts';
 import { type KeeperThread, type KeeperThreadOptions, startKeeperThread } from './keeper.ts';
 
-/** Interval at which the main thread increments its progress counter, which lanes and the keeper thread watch. */
+/** Interval at which the main thread increments its progress counter, which workers and the keeper thread watch. */
 const PROGRESS_MS = 400;
 
 type Start = (options: KeeperThreadOptions) => KeeperThread;
@@ -18,7 +18,7 @@ type Start = (options: KeeperThreadOptions) => KeeperThread;
  */
 export function startKeeper(options: KeeperThreadOptions, start: Start = startKeeperThread): KeeperThread {
   const progress = new Int32Array(options.progress);
-  /** By lane: lanes that the thread doesn't know yet. */
+  /** By worker: workers that the thread doesn't know yet. */
   const ports: MessagePort[] = [];
   let thread: KeeperThread | undefined;
   const timer = setInterval(() => Atomics.add(progress, progress.length - 1, 1), PROGRESS_MS);
@@ -27,13 +27,13 @@ export function startKeeper(options: KeeperThreadOptions, start: Start = startKe
     if (thread !== undefined) return thread.setShards(shardsInEtcd);
     if (shardsInEtcd.length === 0) return;
     thread = start({ ...options, shards: shardsInEtcd });
-    for (const [lane, port] of ports.entries()) thread.addLane(lane, port);
+    for (const [worker, port] of ports.entries()) thread.addWorker(worker, port);
   };
   setShards(options.shards);
   return {
-    addLane: (lane, port) => {
-      if (thread === undefined) ports[lane] = port;
-      else thread.addLane(lane, port);
+    addWorker: (worker, port) => {
+      if (thread === undefined) ports[worker] = port;
+      else thread.addWorker(worker, port);
     },
     setShards,
     stop: async () => {

@@ -12,7 +12,7 @@ export interface KeeperThreadData {
 
 /** main → keeper thread. */
 export type KeeperTask =
-  | { readonly kind: 'lane'; readonly lane: number; readonly port: MessagePort }
+  | { readonly kind: 'worker'; readonly worker: number; readonly port: MessagePort }
   | { readonly kind: 'shards'; readonly shards: readonly ShardSettings[] }
   | { readonly kind: 'stop' };
 
@@ -36,12 +36,12 @@ function serve(main: MessagePort, data: KeeperThreadData): void {
       return;
     }
     if (task.kind === 'shards') return loop.setShards(task.shards);
-    const { lane, port } = task;
+    const { worker, port } = task;
     ports.add(port);
     port.on('message', (message: KeeperMessage) => loop.handle(message));
     port.on('close', () => {
       ports.delete(port);
-      loop.dropLane(lane);
+      loop.dropWorker(worker);
     });
   });
 }

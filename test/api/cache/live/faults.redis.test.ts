@@ -45,8 +45,8 @@ async function hits(world: World): Promise<void> {
 /** Waits until Redis is known to be out of use, and sees that reads are answered all the same. */
 async function isDown(world: World): Promise<void> {
   await vi.waitFor(() => expect(world.reader.isUp).toBe(false), { timeout: 40_000, interval: 5 });
-  const before = world.answered;
-  await vi.waitFor(() => expect(world.answered).toBeGreaterThan(before + 500), { timeout: 40_000 });
+  const before = world.responded;
+  await vi.waitFor(() => expect(world.responded).toBeGreaterThan(before + 500), { timeout: 40_000 });
 }
 
 /** Runs `fault` while cached reads go on, and judges all answers. */
@@ -59,7 +59,7 @@ async function during(url: string, fault: (world: World) => Promise<void>): Prom
   } finally {
     await world.stop();
   }
-  expect(world.answered).toBe(world.asked);
+  expect(world.responded).toBe(world.asked);
   expect(world.staleness.tooOld, `the oldest answer was ${world.staleness.maxMs} ms old`).toBe(0);
 }
 

@@ -8,11 +8,11 @@ import { parseRedisUrl } from '../../../../src/platform/config/urls/redis-url.ts
 import { Kind, Op, OpFlag } from '../../../../src/platform/op.ts';
 import { readAge } from '../../../../src/protocol/binary/aged-response.ts';
 import {
-  Answer,
-  AnswerBytes,
-  readAnswer,
+  OpResponse,
+  ResponseBytes,
+  readResponse,
   Section,
-  writeAnswer,
+  writeResponse,
 } from '../../../../src/protocol/binary/response.ts';
 import { pause, temporaryFolder } from '../../../servers/holdfast.ts';
 import { redisMissing } from '../../../servers/missing/redis.ts';
@@ -29,7 +29,7 @@ describe.skipIf(redisMissing)('a state that reaches Redis late', () => {
   /** Ids of the reads that the owner has been asked to answer. */
   const asked: number[] = [];
   /** The answers to clients: how old each is. */
-  const answers: (number | undefined)[] = [];
+  const responses: (number | undefined)[] = [];
 
   beforeAll(async () => {
     folder = await temporaryFolder();
@@ -41,13 +41,13 @@ describe.skipIf(redisMissing)('a state that reaches Redis late', () => {
       clock: systemClock,
       askOwner: ({ id }) => asked.push(id),
       deliver: (_connection, source, at, end) => {
-        const answer = new Answer();
+        const response = new OpResponse();
         for (let next = at; next < end;) {
-          next = readAnswer(source, next, answer);
-          answers.push(readAge(answer));
+          next = readResponse(source, next, response);
+          responses.push(readAge(response));
         }
       },
-      refuse: () => {},
+      reject: () => {},
       checker: undefined,
       log: { info: () => {}, warn: () => {}, error: () => {} },
     });
@@ -57,7 +57,7 @@ describe.skipIf(redisMissing)('a state that reaches Redis late', () => {
 
   beforeEach(() => {
     asked.length = 0;
-    answers.length = 0;
+    responses.length = 0;
   });
 
   afterAll(async () => {
@@ -77,40 +77,40 @@ describe.skipIf(redisMissing)('a state that reaches Redis late', () => {
     expect(cache.take(op)).toBe(true);
   }
 
-  function ownerAnswers(id: number): void {
-    const answer = new Answer();
-    answer.id = id;
-    answer.status = 200;
-    answer.sections = Section.state;
-    answer.revision = 7;
-    const out = new AnswerBytes();
-    writeAnswer(out, answer);
-    cache.answers(out, 0, out.length);
+  function ownerResponses(id: number): void {
+    const response = new OpResponse();
+    response.id = id;
+    response.status = 200;
+    response.sections = Section.state;
+    response.revision = 7;
+    const out = new ResponseBytes();
+    writeResponse(out, response);
+    cache.responses(out, 0, out.length);
   }
 
   test('is shown while it is new', async () => {
     read('new');
     await vi.waitFor(() => expect(asked).toHaveLength(1));
-    ownerAnswers(asked[0]);
+    ownerResponses(asked[0]);
     read('new');
-    await vi.waitFor(() => expect(answers).toEqual([undefined, expect.any(Number)]));
+    await vi.waitFor(() => expect(responses).toEqual([undefined, expect.any(Number)]));
   });
 
   test('is asked for again once when it is read late in its time, so that it never runs out', async () => {
     read('popular');
     await vi.waitFor(() => expect(asked).toHaveLength(1));
-    ownerAnswers(asked[0]);
+    ownerResponses(asked[0]);
     await pause(600);
     read('popular');
     read('popular');
     await vi.waitFor(() => expect(asked).toHaveLength(2));
-    ownerAnswers(asked[1]);
+    ownerResponses(asked[1]);
     await pause(600);
     read('popular');
     // The owner's second answer was for nobody: these are one from it, and three from Redis.
-    await vi.waitFor(() => expect(answers).toHaveLength(4));
-    expect(answers[0]).toBe(undefined);
-    expect(Math.max(...answers.slice(1).map(Number))).toBeLessThan(900);
+    await vi.waitFor(() => expect(responses).toHaveLength(4));
+    expect(responses[0]).toBe(undefined);
+    expect(Math.max(...responses.slice(1).map(Number))).toBeLessThan(900);
     expect(asked).toHaveLength(3);
   });
 
@@ -118,30 +118,30 @@ describe.skipIf(redisMissing)('a state that reaches Redis late', () => {
     read('stood-still');
     await vi.waitFor(() => expect(asked).toHaveLength(1));
     await pause(1_000);
-    ownerAnswers(asked[0]);
+    ownerResponses(asked[0]);
     read('stood-still');
     await vi.waitFor(() => expect(asked).toHaveLength(2));
-    expect(answers).toEqual([undefined]);
+    expect(responses).toEqual([undefined]);
   });
 
   test('because Redis stood still', async () => {
     read('frozen');
     await vi.waitFor(() => expect(asked).toHaveLength(1));
     server.pause();
-    ownerAnswers(asked[0]);
+    ownerResponses(asked[0]);
     await pause(1_000);
     server.resume();
     await vi.waitFor(() => expect(cache.isUp).toBe(true));
     read('frozen');
     await vi.waitFor(() => expect(asked).toHaveLength(2));
-    expect(answers).toEqual([undefined]);
+    expect(responses).toEqual([undefined]);
   });
 
   test('and an answer of Redis that was under way for too long', async () => {
     const readAt = performance.now();
     read('slow-reply');
     await vi.waitFor(() => expect(asked).toHaveLength(1));
-    ownerAnswers(asked[0]);
+    ownerResponses(asked[0]);
     await pause(readAt + 850 - performance.now());
     server.pause();
     read('slow-reply');
@@ -151,6 +151,6 @@ describe.skipIf(redisMissing)('a state that reaches Redis late', () => {
     const until = performance.now() + 80;
     while (performance.now() < until);
     await vi.waitFor(() => expect(asked).toHaveLength(2));
-    expect(answers).toEqual([undefined]);
+    expect(responses).toEqual([undefined]);
   });
 });

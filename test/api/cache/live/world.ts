@@ -9,13 +9,13 @@ import { parseRedisUrl } from '../../../../src/platform/config/urls/redis-url.ts
 import { Kind, Op, OpFlag } from '../../../../src/platform/op.ts';
 import { readAge } from '../../../../src/protocol/binary/aged-response.ts';
 import {
-  Answer,
-  type AnswerBytes,
-  AnswerBytes as Bytes,
+  OpResponse,
+  type ResponseBytes,
+  ResponseBytes as Bytes,
   Event,
-  readAnswer,
+  readResponse,
   Section,
-  writeAnswer,
+  writeResponse,
 } from '../../../../src/protocol/binary/response.ts';
 import { pause } from '../../../servers/holdfast.ts';
 
@@ -34,7 +34,7 @@ export interface Staleness {
 export class World {
   readonly reader: RedisReadCache;
   readonly log: string[] = [];
-  answered = 0;
+  responded = 0;
   asked = 0;
   private readonly owner: RedisReadCache;
   /** By name: when each of its holders came. The number of holders is the token of the last one. */
@@ -71,7 +71,7 @@ export class World {
       clock: systemClock,
       askOwner: (op) => this.ask(op, cache),
       deliver: (_connection, source, at, end) => this.judge(source, at, end),
-      refuse: () => {},
+      reject: () => {},
       checker: undefined,
       log: {
         info: (line) => this.log.push(line),
@@ -89,32 +89,32 @@ export class World {
     const out = new Bytes();
     this.write(out, op.hash, id, 200);
     const reply = (): void =>
-      connection === cache.connection ? cache.answers(out, 0, out.length) : this.judge(out, 0, out.length);
+      connection === cache.connection ? cache.responses(out, 0, out.length) : this.judge(out, 0, out.length);
     setTimeout(reply, Math.random() * OWNER_MS);
   }
 
-  private write(out: AnswerBytes, name: number, id: number, status: number): void {
-    const answer = new Answer();
-    answer.id = id;
-    answer.status = status;
-    answer.sections = Section.state;
-    answer.holderCount = 1;
-    answer.revision = this.revision;
-    answer.fencingToken = this.changes[name].length;
-    answer.expiresInMs = 60_000;
-    writeAnswer(out, answer);
+  private write(out: ResponseBytes, name: number, id: number, status: number): void {
+    const response = new OpResponse();
+    response.id = id;
+    response.status = status;
+    response.sections = Section.state;
+    response.holderCount = 1;
+    response.revision = this.revision;
+    response.fencingToken = this.changes[name].length;
+    response.expiresInMs = 60_000;
+    writeResponse(out, response);
   }
 
-  private judge(source: AnswerBytes, at: number, end: number): void {
-    const answer = new Answer();
+  private judge(source: ResponseBytes, at: number, end: number): void {
+    const response = new OpResponse();
     const now = systemClock.now();
     for (let next = at; next < end;) {
-      next = readAnswer(source, next, answer);
-      const name = answer.id % NAMES;
-      this.answered++;
-      if (readAge(answer) === undefined) continue;
+      next = readResponse(source, next, response);
+      const name = response.id % NAMES;
+      this.responded++;
+      if (readAge(response) === undefined) continue;
       // The next holder came at this time, and ended the state in the answer.
-      const endedAt = this.changes[name][answer.fencingToken] ?? now;
+      const endedAt = this.changes[name][response.fencingToken] ?? now;
       this.maxMs = Math.max(this.maxMs, now - endedAt);
       if (now - endedAt > PROMISED_MS) this.tooOld++;
     }
@@ -138,7 +138,7 @@ export class World {
       }
       await pause(1);
     }
-    while (this.answered < this.asked) await pause(1);
+    while (this.responded < this.asked) await pause(1);
   }
 
   /** Changes locks. Some changes are never reported to the cache. */
@@ -154,14 +154,14 @@ export class World {
 
   private report(name: number): void {
     const out = new Bytes();
-    const answer = new Answer();
-    answer.id = name;
-    answer.status = Event.changed;
-    answer.sections = Section.detail;
-    answer.detailBytes = Buffer.from(`name-${name}`);
-    answer.detailLength = answer.detailBytes.length;
-    writeAnswer(out, answer);
+    const response = new OpResponse();
+    response.id = name;
+    response.status = Event.changed;
+    response.sections = Section.detail;
+    response.detailBytes = Buffer.from(`name-${name}`);
+    response.detailLength = response.detailBytes.length;
+    writeResponse(out, response);
     this.write(out, name, name, Event.changed);
-    this.owner.answers(out, 0, out.length);
+    this.owner.responses(out, 0, out.length);
   }
 }

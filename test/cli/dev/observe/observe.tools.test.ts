@@ -59,12 +59,12 @@ describe.skipIf(isMissing)('holdfast up --full --observe', () => {
 
   const call = async (method: string, path: string, body?: object, token = ''): Promise<void> => {
     const headers = { 'content-type': 'application/json', 'holdfast-lock-token': token };
-    const answer = await fetch(`${watched.url}/v1/locks/${path}`, {
+    const response = await fetch(`${watched.url}/v1/locks/${path}`, {
       method,
       headers,
       ...(body && { body: JSON.stringify(body) }),
     });
-    await answer.text();
+    await response.text();
   };
 
   /** Everyday use of many locks, in both shards, and of one that everybody wants. */
@@ -109,23 +109,23 @@ describe.skipIf(isMissing)('holdfast up --full --observe', () => {
   });
 
   it('answers what the panels about locks ask, with all their columns', async () => {
-    const questions = targets.filter((target) => 'url' in target);
-    expect(questions).toHaveLength(4);
-    for (const question of questions) {
+    const queries = targets.filter((target) => 'url' in target);
+    expect(queries).toHaveLength(4);
+    for (const query of queries) {
       await vi.waitFor(async () => {
-        const rows = await askInfinity(watched.url, question);
-        for (const { text, type } of question.columns) {
+        const rows = await askInfinity(watched.url, query);
+        for (const { text, type } of query.columns) {
           const value =
             type === 'string' ? expect.stringMatching(/^(hot|order-\d+|me)$/) : expect.any(Number);
           expect(
             rows.map((row) => row[text]),
-            `${question.url} ${text}`,
+            `${query.url} ${text}`,
           ).toContainEqual(value);
         }
         // Infinity makes series only of sorted times.
         const times = rows.flatMap((row) => (row['time'] as number | undefined) ?? []);
         expect(times).toEqual(times.toSorted((a, b) => a - b));
-        expect(times).toHaveLength(question.parser === 'jq-backend' ? rows.length : 0);
+        expect(times).toHaveLength(query.parser === 'jq-backend' ? rows.length : 0);
       }, TIMEOUT);
     }
   });

@@ -20,15 +20,15 @@ export class Watched {
   readonly messages: string[] = [];
   readonly up: Up;
   readonly url: string;
-  readonly #folder: string;
-  readonly #receiver: Server;
-  #etcd: ChildProcess | undefined;
+  private readonly folder: string;
+  private readonly receiver: Server;
+  private etcd: ChildProcess | undefined;
 
   constructor(folder: string, port: number) {
-    this.#folder = join(folder, 'up', 'observe');
+    this.folder = join(folder, 'up', 'observe');
     this.url = `http://127.0.0.1:${port}`;
     this.up = new Up(folder, port, ['--observe', '--full']);
-    this.#receiver = createServer((request, response) => {
+    this.receiver = createServer((request, response) => {
       let body = '';
       request.setEncoding('utf8').on('data', (text: string) => (body += text));
       request.on('end', () => {
@@ -40,17 +40,17 @@ export class Watched {
   }
 
   async start(): Promise<void> {
-    await new Promise<void>((resolve) => this.#receiver.listen(0, '127.0.0.1', resolve));
+    await new Promise<void>((resolve) => this.receiver.listen(0, '127.0.0.1', resolve));
     await this.up.says(`holdfast listening on ${this.url}\n`);
-    for (const name of ['prometheus.yml', 'recording.yml', 'alerts.yml']) this.#edit(name, shorter);
-    this.#edit('alertmanager.yml', (text) => this.#withReceivers(shorter(text)));
-    for (const name of ['prometheus', 'alertmanager']) process.kill(this.#pidOf(name), 'SIGHUP');
+    for (const name of ['prometheus.yml', 'recording.yml', 'alerts.yml']) this.edit(name, shorter);
+    this.edit('alertmanager.yml', (text) => this.withReceivers(shorter(text)));
+    for (const name of ['prometheus', 'alertmanager']) process.kill(this.pidOf(name), 'SIGHUP');
   }
 
   async stop(): Promise<void> {
-    this.#etcd?.kill('SIGKILL');
+    this.etcd?.kill('SIGKILL');
     await this.up.stop();
-    this.#receiver.close();
+    this.receiver.close();
   }
 
   /** `kill -9` for the only etcd of the shard. Returns what starts it again. */
@@ -61,15 +61,15 @@ export class Watched {
     )!;
     const [program, ...args] = wordsOf(pid);
     process.kill(Number(pid), 'SIGKILL');
-    return () => (this.#etcd = spawn(program, args, { stdio: 'ignore' }));
+    return () => (this.etcd = spawn(program, args, { stdio: 'ignore' }));
   }
 
   /** The result of a query, at this moment. */
   async ask(query: string): Promise<{ metric: Record<string, string>; value: [number, string] }[]> {
     const url = `${this.addressOf('prometheus')}/api/v1/query?query=${encodeURIComponent(query)}`;
-    const answer = (await (await fetch(url)).json()) as { error?: string; data?: { result: [] } };
-    if (answer.data === undefined) throw new Error(`${query}: ${answer.error}`);
-    return answer.data.result;
+    const response = (await (await fetch(url)).json()) as { error?: string; data?: { result: [] } };
+    if (response.data === undefined) throw new Error(`${query}: ${response.error}`);
+    return response.data.result;
   }
 
   /** The names of the alerts that fire, in Prometheus' eyes. */
@@ -82,20 +82,20 @@ export class Watched {
     return new RegExp(`^${name} \\S+: (\\S+), pid`, 'm').exec(this.up.output)![1];
   }
 
-  #pidOf(name: string): number {
+  private pidOf(name: string): number {
     return Number(new RegExp(`^${name} .*, pid (\\d+)$`, 'm').exec(this.up.output)![1]);
   }
 
-  #edit(name: string, change: (text: string) => string): void {
-    const path = join(this.#folder, name);
+  private edit(name: string, change: (text: string) => string): void {
+    const path = join(this.folder, name);
     writeFileSync(path, change(readFileSync(path, 'utf8')));
   }
 
   /** Those of deploy/, which reach only the server of this test. */
-  #withReceivers(text: string): string {
-    const { port } = this.#receiver.address() as AddressInfo;
+  private withReceivers(text: string): string {
+    const { port } = this.receiver.address() as AddressInfo;
     const own = `http://127.0.0.1:${port}`;
-    const secrets = { pagerduty: join(this.#folder, 'pagerduty'), slack: join(this.#folder, 'slack') };
+    const secrets = { pagerduty: join(this.folder, 'pagerduty'), slack: join(this.folder, 'slack') };
     writeFileSync(secrets.pagerduty, 'a-routing-key');
     writeFileSync(secrets.slack, `${own}/slack`);
     const { receivers } = parse(readFileSync(join(ROOT, 'deploy/alertmanager/alertmanager.yml'), 'utf8')) as {

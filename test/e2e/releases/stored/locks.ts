@@ -5,7 +5,7 @@
  */
 import { expect } from 'vitest';
 import { pause } from '../../../servers/holdfast.ts';
-import type { HttpAnswer, HttpClient } from '../../http.ts';
+import type { HttpResponse, HttpClient } from '../../http.ts';
 
 export const PREFIX = 'stored/';
 const DAY_MS = 86_400_000;
@@ -19,8 +19,8 @@ const KEYED = { 'idempotency-key': '"attempt-1"' };
 const UUID = '0a1b2c3d-0000-4000-8000-0123456789ab';
 const token = (of: string): string => `token-of-${of}-0123456789-abcdefgh`;
 
-async function expectStatus(answer: Promise<{ status: number; body: unknown }>, status: number) {
-  const { status: found, body } = await answer;
+async function expectStatus(response: Promise<{ status: number; body: unknown }>, status: number) {
+  const { status: found, body } = await response;
   expect(found, JSON.stringify(body)).toBe(status);
   return body as any;
 }
@@ -70,7 +70,7 @@ export async function writeLater(http: HttpClient): Promise<void> {
 }
 
 /** Joins the queue, or comes back to the place in it. */
-function wait(http: HttpClient, name: string): Promise<HttpAnswer> {
+function wait(http: HttpClient, name: string): Promise<HttpResponse> {
   const body = { lockToken: token(name), ttlMs: DAY_MS, owner: name, waitMs: 300_000 };
   return http.call('POST', `/v1/locks/${encodeURIComponent(`${PREFIX}waited-for`)}`, {
     body,
@@ -81,12 +81,12 @@ function wait(http: HttpClient, name: string): Promise<HttpAnswer> {
 /** All locks as anybody sees them, without what changes with time. Waits until every slot is served. */
 export async function listed(http: HttpClient): Promise<unknown[]> {
   const list = () => http.call('GET', `/v1/locks?prefix=${PREFIX}&limit=1000`);
-  let answer = await list();
-  for (const until = Date.now() + SERVED_MS; answer.status === 503 && Date.now() < until;) {
+  let response = await list();
+  for (const until = Date.now() + SERVED_MS; response.status === 503 && Date.now() < until;) {
     await pause(50);
-    answer = await list();
+    response = await list();
   }
-  const { locks } = await expectStatus(Promise.resolve(answer), 200);
+  const { locks } = await expectStatus(Promise.resolve(response), 200);
   for (const lock of locks) {
     delete lock.ageMs;
     for (const holder of lock.holders) delete holder.expiresInMs;
@@ -99,11 +99,11 @@ export async function listed(http: HttpClient): Promise<unknown[]> {
  * The waiters come back, in the wrong order. To be called first: their places
  * are kept for some seconds only.
  */
-export function comeBack(http: HttpClient): { first: Promise<HttpAnswer>; second: Promise<HttpAnswer> } {
+export function comeBack(http: HttpClient): { first: Promise<HttpResponse>; second: Promise<HttpResponse> } {
   const second = wait(http, 'waiter-2');
   const first = wait(http, 'waiter-1');
   // What else fails first is what the test should tell.
-  for (const answer of [first, second]) answer.catch(() => undefined);
+  for (const response of [first, second]) response.catch(() => undefined);
   return { first, second };
 }
 

@@ -24,16 +24,16 @@ export class MovingShards {
   /** Four etcd clusters, s0 to s3. The processes begin with the first two. */
   shards: readonly EtcdCluster[] = [];
   contenders!: Contenders;
-  #processes: Processes | undefined;
-  #folder: Awaited<ReturnType<typeof temporaryFolder>> | undefined;
+  private processes: Processes | undefined;
+  private folder: Awaited<ReturnType<typeof temporaryFolder>> | undefined;
 
   get places(): readonly Place[] {
-    return this.#processes!.places;
+    return this.processes!.places;
   }
 
   /** The shards file. */
   get file(): string {
-    return join(this.#folder!.path, 'shards.yaml');
+    return join(this.folder!.path, 'shards.yaml');
   }
 
   http(process = 0): HttpClient {
@@ -41,10 +41,10 @@ export class MovingShards {
   }
 
   async start(held: number): Promise<void> {
-    const folder = (this.#folder = await temporaryFolder());
+    const folder = (this.folder = await temporaryFolder());
     this.shards = await startTestShards([1, 1, 1, 1]);
     const etcd = this.shards.slice(0, 2).map((shard) => shard.endpoints);
-    this.#processes = await Processes.start({ count: 2, etcd, folder: folder.path });
+    this.processes = await Processes.start({ count: 2, etcd, folder: folder.path });
     for (let at = 0; at < held; at += BATCH) {
       const names = Array.from({ length: Math.min(BATCH, held - at) }, (_, i) => `held/${at + i}`);
       const ops = names.map((name) => ({ op: 'acquire', name, ttlMs: TTL_MS }));
@@ -56,15 +56,15 @@ export class MovingShards {
       sockets: 4,
       clientsPerSocket: 3,
       ttlMs: 2_000,
-      answerMs: 10_000,
+      responseMs: 10_000,
     });
     this.contenders.start();
   }
 
   async close(): Promise<void> {
-    await this.#processes?.kill();
+    await this.processes?.kill();
     await Promise.all(this.shards.map((shard) => shard.stop()));
-    await this.#folder?.remove();
+    await this.folder?.remove();
   }
 
   /** Writes a shards file with these weights by shard; undefined: it has no lines for it. */
@@ -79,7 +79,7 @@ export class MovingShards {
 
   /** Runs `holdfast shards …` at the second process. */
   command(...args: readonly string[]): Promise<Ran> {
-    const { path } = this.#folder!;
+    const { path } = this.folder!;
     return holdfast(['shards', ...args], path, { HOLDFAST_URL: this.places[1].url, XDG_STATE_HOME: path });
   }
 

@@ -49,10 +49,10 @@ async function connect(
 const call = (session: Session, bytes: Uint8Array = new Uint8Array(10), timeoutMs = 5_000) =>
   session.call('/x/y', '', [bytes], timeoutMs);
 
-/** What a lane learns about a call. */
-async function outcomeOf(answer: Promise<Uint8Array>): Promise<string> {
+/** What a worker learns about a call. */
+async function outcomeOf(response: Promise<Uint8Array>): Promise<string> {
   try {
-    return `answer ${Buffer.from(await answer).toString('hex')}`;
+    return `answer ${Buffer.from(await response).toString('hex')}`;
   } catch (error) {
     if (!(error instanceof ShardError)) throw error;
     const status = error instanceof EtcdError ? error.status : 'not sent';
@@ -80,7 +80,7 @@ function on(stream: number, bytes: Buffer): Buffer {
   return copy;
 }
 
-function answerOf(stream: number, bytes: readonly number[]): Buffer {
+function responseOf(stream: number, bytes: readonly number[]): Buffer {
   return Buffer.concat([on(stream, OK), frame(Type.data, 0, stream, message(bytes)), on(stream, END)]);
 }
 
@@ -90,7 +90,7 @@ const STREAMS = [1, 3, 5];
 const ending: fc.Arbitrary<(stream: number) => Buffer> = fc.oneof(
   fc
     .array(fc.integer({ min: 0, max: 255 }), { maxLength: 20 })
-    .map((bytes) => (id: number) => answerOf(id, bytes)),
+    .map((bytes) => (id: number) => responseOf(id, bytes)),
   fc.constantFrom(0, 1, 3, 4, 5, 8, 9, 12, 13, 14, 16).map((status) => (id: number) => {
     const values = { ':status': '200', 'grpc-status': String(status), 'grpc-message': 'etcdserver%3A why' };
     return frame(Type.headers, END_HEADERS | END_STREAM, id, headers(values));
@@ -251,14 +251,14 @@ describe('a call', () => {
     const port = await startRawMember(async (client) => {
       client.socket.write(SETTINGS);
       await client.until(requests(1));
-      client.socket.write(answerOf(last, [1]));
+      client.socket.write(responseOf(last, [1]));
     });
     const open: OpenTransport = (endpoint, certificates, events) =>
       new FrameConnection(endpoint, certificates, events, last);
     const session = await connect(port, open);
-    const answer = outcomeOf(call(session));
+    const response = outcomeOf(call(session));
     expect(session.usable).toBe(false);
-    expect(await answer).toBe('answer 01');
+    expect(await response).toBe('answer 01');
   });
 
   it('acknowledges settings, and answers pings with their own bytes', async () => {
@@ -284,11 +284,11 @@ describe('a call', () => {
       client.socket.write(SETTINGS);
       for (let i = 0; ; i++) {
         await client.until(requests(i + 1));
-        const answered = client.frames.filter(
+        const responded = client.frames.filter(
           ({ type, flags }) => type === Type.ping && flags === ACK,
         ).length;
-        if (answered === pings) client.socket.write(frame(Type.ping, 0, 0, uint32(0, ++pings)));
-        client.socket.write(answerOf(2 * i + 1, [1]));
+        if (responded === pings) client.socket.write(frame(Type.ping, 0, 0, uint32(0, ++pings)));
+        client.socket.write(responseOf(2 * i + 1, [1]));
       }
     });
     const session = await connect(port);
@@ -331,9 +331,9 @@ describe('flow control', () => {
       const settings = { initialWindowSize: window, maxConcurrentStreams: streamsMax };
       const session = await connect(await startHasher(settings, (one) => (server = one)));
       const bodies = sizes.map((size, i) => new Uint8Array(size).map((_, at) => at * 7 + i));
-      const answers = bodies.map((body) => outcomeOf(call(session, body)));
+      const responses = bodies.map((body) => outcomeOf(call(session, body)));
       server?.settings({ initialWindowSize: next });
-      expect(await Promise.all(answers)).toEqual(bodies.map(hashOf));
+      expect(await Promise.all(responses)).toEqual(bodies.map(hashOf));
       session.cut('over');
     };
     const size = fc.oneof(fc.integer({ min: 5, max: 100 }), fc.integer({ min: 5, max: 300_000 }));

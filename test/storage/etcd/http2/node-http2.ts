@@ -22,31 +22,31 @@ export const openNodeHttp2: OpenTransport = (endpoint, certificates, events) =>
   new NodeHttp2(endpoint, certificates, events);
 
 class NodeHttp2 implements Transport {
-  readonly #endpoint: Address;
-  readonly #socket: Socket;
-  readonly #http2: ClientHttp2Session;
+  private readonly endpoint: Address;
+  private readonly socket: Socket;
+  private readonly http2: ClientHttp2Session;
 
   constructor(endpoint: Address, certificates: Certificates | undefined, events: TransportEvents) {
-    this.#endpoint = endpoint;
-    this.#socket = openSocket(endpoint, certificates);
-    this.#socket.on('error', (error) => events.lost(error.message));
-    this.#http2 = connect(endpoint.url, {
-      createConnection: () => this.#socket,
+    this.endpoint = endpoint;
+    this.socket = openSocket(endpoint, certificates);
+    this.socket.on('error', (error) => events.lost(error.message));
+    this.http2 = connect(endpoint.url, {
+      createConnection: () => this.socket,
       settings: { enablePush: false },
     });
-    this.#http2.on('error', (error) => events.lost(error.message));
-    this.#http2.on('close', () => events.lost('connection closed'));
-    this.#http2.on('goaway', () => events.goingAway());
-    this.#http2.once('remoteSettings', () => events.ready());
+    this.http2.on('error', (error) => events.lost(error.message));
+    this.http2.on('close', () => events.lost('connection closed'));
+    this.http2.on('goaway', () => events.goingAway());
+    this.http2.once('remoteSettings', () => events.ready());
   }
 
   get isOpen(): boolean {
-    return !this.#http2.closed;
+    return !this.http2.closed;
   }
 
   request({ path, token, timeoutMs, needsLeader, pieces }: Request, receiver: Receiver): void {
-    const stream = this.#http2.request({
-      ...headersOf(this.#endpoint, path, token),
+    const stream = this.http2.request({
+      ...headersOf(this.endpoint, path, token),
       ...(needsLeader && Object.fromEntries([NEEDS_LEADER])),
       ...(timeoutMs !== undefined && { 'grpc-timeout': timeoutText(timeoutMs) }),
     });
@@ -63,15 +63,15 @@ class NodeHttp2 implements Transport {
     stream.end(pieces[pieces.length - 1]);
   }
 
-  ping(answered: () => void): void {
-    if (this.#http2.destroyed) return;
-    this.#http2.ping((error) => {
-      if (error === null) answered();
+  ping(responded: () => void): void {
+    if (this.http2.destroyed) return;
+    this.http2.ping((error) => {
+      if (error === null) responded();
     });
   }
 
   destroy(): void {
-    this.#socket.destroy();
-    this.#http2.destroy();
+    this.socket.destroy();
+    this.http2.destroy();
   }
 }

@@ -9,7 +9,7 @@ import { openEtcdStore } from '../../../../src/storage/etcd/store.ts';
 import type { EtcdStore } from '../../../../src/storage/etcd/store.ts';
 import { PROVISION_MS, shardOn, startTestShards } from '../../../servers/etcd.ts';
 import type { EtcdCluster } from '../../../servers/etcd.ts';
-import { answerWith, startMember } from '../fake-member.ts';
+import { respondWith, startMember } from '../fake-member.ts';
 import { etcdMissing } from '../../../servers/missing/etcd.ts';
 
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
@@ -52,17 +52,17 @@ describe.skipIf(etcdMissing)('the loop', TOGETHER, () => {
   const shards = () => clusters.map((cluster, i) => shardOn(cluster, `s${i}`));
 
   /**
-   * `moving` says whether a lane makes progress. It is called for each lane, and
-   * for the main thread as lane `lanes`.
+   * `moving` says whether a worker makes progress. It is called for each worker, and
+   * for the main thread as worker `lanes`.
    */
-  function start(lanes: number, moving: (lane: number) => boolean) {
-    const progress = new Int32Array(new SharedArrayBuffer(4 * (lanes + 1)));
+  function start(workers: number, moving: (worker: number) => boolean) {
+    const progress = new Int32Array(new SharedArrayBuffer(4 * (workers + 1)));
     const logs: string[] = [];
     const loop = new KeeperLoop(shards(), progress, (_level, message, fields) =>
       logs.push(`${message} ${fields['shard']}`),
     );
     const timer = setInterval(() => {
-      for (let lane = 0; lane <= lanes; lane++) if (moving(lane)) Atomics.add(progress, lane, 1);
+      for (let worker = 0; worker <= workers; worker++) if (moving(worker)) Atomics.add(progress, worker, 1);
     }, 50);
     const stop = () => {
       clearInterval(timer);
@@ -71,19 +71,19 @@ describe.skipIf(etcdMissing)('the loop', TOGETHER, () => {
     return { loop, logs, stop };
   }
 
-  it('keeps the leases of lanes that move, not of one that stands still, and lets go of dropped ones', async ({
+  it('keeps the leases of workers that move, not of one that stands still, and lets go of dropped ones', async ({
     expect,
   }) => {
-    const { loop, logs, stop } = start(3, (lane) => lane !== 1);
+    const { loop, logs, stop } = start(3, (worker) => worker !== 1);
     const [kept, still, dropped, gone] = await Promise.all([0, 1, 2, 3].map(() => leased(stores[0])));
     const other = await leased(stores[1]);
-    loop.handle({ kind: 'keep', lane: 0, shard: 's0', lease: kept.lease });
-    loop.handle({ kind: 'keep', lane: 0, shard: 's1', lease: other.lease });
-    loop.handle({ kind: 'keep', lane: 1, shard: 's0', lease: still.lease });
-    loop.handle({ kind: 'keep', lane: 0, shard: 's0', lease: dropped.lease });
-    loop.handle({ kind: 'keep', lane: 2, shard: 's0', lease: gone.lease });
-    loop.handle({ kind: 'drop', lane: 0, shard: 's0', lease: dropped.lease });
-    loop.dropLane(2);
+    loop.handle({ kind: 'keep', worker: 0, shard: 's0', lease: kept.lease });
+    loop.handle({ kind: 'keep', worker: 0, shard: 's1', lease: other.lease });
+    loop.handle({ kind: 'keep', worker: 1, shard: 's0', lease: still.lease });
+    loop.handle({ kind: 'keep', worker: 0, shard: 's0', lease: dropped.lease });
+    loop.handle({ kind: 'keep', worker: 2, shard: 's0', lease: gone.lease });
+    loop.handle({ kind: 'drop', worker: 0, shard: 's0', lease: dropped.lease });
+    loop.dropWorker(2);
     await sleep(GONE_MS + LIMITS.leaseTtlMs / 2);
     expect(await lives(stores[0], kept.key)).toBe(true);
     expect(await lives(stores[1], other.key)).toBe(true);
@@ -96,20 +96,20 @@ describe.skipIf(etcdMissing)('the loop', TOGETHER, () => {
   }, 90_000);
 
   it('keeps no lease while the main thread stands still', async ({ expect }) => {
-    const { loop, stop } = start(1, (lane) => lane === 0);
+    const { loop, stop } = start(1, (worker) => worker === 0);
     const { lease, key } = await leased(stores[0]);
-    loop.handle({ kind: 'keep', lane: 0, shard: 's0', lease });
+    loop.handle({ kind: 'keep', worker: 0, shard: 's0', lease });
     await sleep(LIMITS.leaseTtlMs / 2);
     expect(await lives(stores[0], key)).toBe(true);
     await expect.poll(() => lives(stores[0], key), { timeout: PATIENCE_MS }).toBe(false);
     stop();
   }, 90_000);
 
-  it('a lane that moves again before its lease ends keeps it', async () => {
+  it('a worker that moves again before its lease ends keeps it', async () => {
     let paused = false;
     const { loop, stop } = start(1, () => !paused);
     const { lease, key } = await leased(stores[0]);
-    loop.handle({ kind: 'keep', lane: 0, shard: 's0', lease });
+    loop.handle({ kind: 'keep', worker: 0, shard: 's0', lease });
     for (let i = 0; i < 2; i++) {
       await sleep(1_000);
       paused = true;
@@ -124,8 +124,8 @@ describe.skipIf(etcdMissing)('the loop', TOGETHER, () => {
   it('a frozen shard does not disturb another, and is kept again when it is back', async ({ expect }) => {
     const { loop, logs, stop } = start(1, () => true);
     const [one, two] = [await leased(stores[2]), await leased(stores[1])];
-    loop.handle({ kind: 'keep', lane: 0, shard: 's2', lease: one.lease });
-    loop.handle({ kind: 'keep', lane: 0, shard: 's1', lease: two.lease });
+    loop.handle({ kind: 'keep', worker: 0, shard: 's2', lease: one.lease });
+    loop.handle({ kind: 'keep', worker: 0, shard: 's1', lease: two.lease });
     await sleep(1_000);
     clusters[2].members[0].pause();
     await sleep(GONE_MS);
@@ -137,7 +137,7 @@ describe.skipIf(etcdMissing)('the loop', TOGETHER, () => {
       .poll(async () => stores[2].confirm('holdfast/x').catch(() => -1), { timeout: PATIENCE_MS })
       .toBe(0);
     const again = await leased(stores[2]);
-    loop.handle({ kind: 'keep', lane: 0, shard: 's2', lease: again.lease });
+    loop.handle({ kind: 'keep', worker: 0, shard: 's2', lease: again.lease });
     await sleep(GONE_MS);
     expect(await lives(stores[2], again.key)).toBe(true);
     stop();
@@ -148,20 +148,20 @@ it.concurrent('leases that etcd makes last longer than asked are kept by what wa
   const sentAt: number[] = [];
   const logs: string[] = [];
   const progress = new Int32Array(new SharedArrayBuffer(8));
-  // The lane and the main thread.
-  const timer = setInterval(() => [0, 1].forEach((lane) => Atomics.add(progress, lane, 1)), 50);
+  // The worker and the main thread.
+  const timer = setInterval(() => [0, 1].forEach((worker) => Atomics.add(progress, worker, 1)), 50);
   let loop: KeeperLoop | undefined;
   await new Promise<void>((resolve, reject) => {
     const port = startMember((stream) => {
       // A LeaseKeepAliveResponse { TTL=3 }: 8 s.
-      answerWith(stream, Buffer.from([0x18, 8]));
+      respondWith(stream, Buffer.from([0x18, 8]));
       if (sentAt.push(performance.now()) === 3) resolve();
     });
     port.then((number) => {
       const endpoints = [`http://127.0.0.1:${number}`];
       const shards = [{ name: 's0', engine: 'etcd', endpoints, weight: 1 }] as const;
       loop = new KeeperLoop(shards, progress, (_level, message) => logs.push(message));
-      loop.handle({ kind: 'keep', lane: 0, shard: 's0', lease: '1' });
+      loop.handle({ kind: 'keep', worker: 0, shard: 's0', lease: '1' });
     }, reject);
   });
   loop?.close();
@@ -175,7 +175,7 @@ it.concurrent('leases that etcd makes last longer than asked are kept by what wa
 const built = new URL('../../../../dist/storage/etcd/keeper/start.js', import.meta.url);
 
 describe.skipIf(etcdMissing)('the thread', TOGETHER, () => {
-  it('keeps what lanes tell it to keep, and stops', async ({ expect }) => {
+  it('keeps what workers tell it to keep, and stops', async ({ expect }) => {
     const { startKeeper } = (await import(built.href)) as typeof Keeper;
     const progress = new SharedArrayBuffer(8);
     const failures: Error[] = [];
@@ -186,7 +186,7 @@ describe.skipIf(etcdMissing)('the thread', TOGETHER, () => {
       onFailure: (error) => failures.push(error),
     });
     const { port1, port2 } = new MessageChannel();
-    thread.addLane(0, port1);
+    thread.addWorker(0, port1);
     const keeper = new PortKeeper(port2, 0);
     const { lease, key } = await leased(stores[0]);
     keeper.keep('s0', lease);

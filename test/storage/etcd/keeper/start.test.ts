@@ -11,7 +11,7 @@ function start(shards: readonly ShardSettings[]) {
   const progress = new SharedArrayBuffer(8);
   const told: unknown[] = [];
   const thread = {
-    addLane: (lane: number, port: MessagePort) => void told.push(['lane', lane, port]),
+    addWorker: (worker: number, port: MessagePort) => void told.push(['lane', worker, port]),
     setShards: (list: readonly ShardSettings[]) => void told.push(['shards', list]),
     stop: async () => void told.push('stop'),
   };
@@ -23,10 +23,10 @@ function start(shards: readonly ShardSettings[]) {
   return { keeper, told, progress: new Int32Array(progress) };
 }
 
-it('starts its thread with the first shard in etcd, and hands it the lanes', async () => {
+it('starts its thread with the first shard in etcd, and hands it the workers', async () => {
   const { keeper, told } = start([embedded]);
   const { port1 } = new MessageChannel();
-  keeper.addLane(0, port1);
+  keeper.addWorker(0, port1);
   keeper.setShards([embedded]);
   expect(told).toEqual([]);
   keeper.setShards([embedded, etcd]);
@@ -41,7 +41,7 @@ it('starts its thread at once for a shard in etcd', async () => {
   expect(told).toEqual([['start', [etcd]], 'stop']);
 });
 
-it('shows lanes that the main thread makes progress, until it stops', async () => {
+it('shows workers that the main thread makes progress, until it stops', async () => {
   vi.useFakeTimers();
   try {
     const { keeper, progress } = start([embedded]);
