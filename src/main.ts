@@ -10,7 +10,7 @@
  *
  *   refuse clients ─► hand slots over ─► answer open requests ─► stop workers, links, front
  */
-import { randomBytes, randomFillSync, randomUUID } from 'node:crypto';
+import { randomBytes, randomFillSync } from 'node:crypto';
 import { extname } from 'node:path';
 import { MessageChannel } from 'node:worker_threads';
 import type { Logger } from 'pino';
@@ -20,36 +20,31 @@ import { WorkerPool, type WorkerSetup } from './worker/pool/pool.ts';
 import { Routing } from './cluster/routing/routing.ts';
 import { AuditThread } from './audit/audit.ts';
 import { sleep, systemClock } from './platform/clock.ts';
-import { isWildcard } from './platform/config/urls/address.ts';
 import { readCertificate } from './platform/config/certificate.ts';
-import { ConfigError } from './platform/config/error.ts';
 import type { Settings } from './platform/config/settings.ts';
 import { CODES } from './platform/errors.ts';
 import { readKeysFile } from './platform/config/access/keys.ts';
 import { checkRegion } from './platform/config/places.ts';
 import { ownOrigins } from './platform/config/access/own-origins.ts';
-import {
-  defaultShards,
-  readShardsFile,
-  type ShardSettings,
-  type ShardsFile,
-} from './platform/config/shards.ts';
+import { defaultShards, readShardsFile, type ShardSettings } from './platform/config/shards.ts';
 import { Authenticator } from './api/auth/auth.ts';
 import { SlotDemand } from './api/slot-demand.ts';
 import { Front, type FrontDependencies, type FrontNetwork } from './api/front.ts';
 import { HostCheck } from './api/auth/host-check.ts';
 import { Outages } from './api/health/outages.ts';
 import { Overload } from './api/admission/overload.ts';
+import { reloadCertificate, reloadKeys } from './api/reload.ts';
 import { chooseListener } from './api/server/choose-listener.ts';
 import type { Listener } from './api/server/listener.ts';
 import { respondWhileStarting } from './api/health/starting.ts';
-import type { WorkerLog, WorkerMessage, ProcessIdentity } from './worker/channel/messages.ts';
+import type { WorkerMessage, ProcessIdentity } from './worker/channel/messages.ts';
 import { LIMITS } from './platform/limits.ts';
 import { activityOf } from './platform/metrics/activity.ts';
 import { WorkerCounters } from './platform/metrics/counters.ts';
 import { measureEventLoop } from './platform/metrics/event-loop.ts';
 import { Metrics } from './platform/metrics/registry.ts';
 import type { PeerIdentity } from './cluster/peers/handshake.ts';
+import { listeningUrl, newProcessIdentity, openPeersWarning } from './cluster/peers/own-identity.ts';
 import { Peers } from './cluster/peers/peers.ts';
 import { openReadCache } from './api/cache/open.ts';
 import { openShards } from './cluster/admin/open-shards.ts';
@@ -58,13 +53,13 @@ import { ShardOperator } from './cluster/admin/shard-operator.ts';
 import type { Deliver } from './cluster/peers/response-groups.ts';
 import { openWebSocket } from './cluster/peers/wire.ts';
 import { KeyedTokens } from './protocol/keyed-token.ts';
-import { lockFolder, type FolderLock } from './storage/embedded/folder-lock.ts';
-import { readAccess } from './storage/etcd/grpc/credentials.ts';
-import type { KeeperThread } from './storage/etcd/keeper/keeper.ts';
+import { engineOf, isSharedShard } from './storage/engines.ts';
+import { DataFolderLock, sizeThreadPool } from './storage/local-shards.ts';
+import type { KeeperThread } from './storage/keeper/keeper.ts';
 import { parseHashKey } from './storage/slots/hash.ts';
-import { Places } from './storage/slots/places.ts';
+import { Places, slotsInUse } from './storage/slots/places.ts';
 import type { ClusterRecord } from './storage/slots/records.ts';
-import { startKeeper } from './storage/etcd/keeper/start.ts';
+import { startKeeper } from './storage/keeper/start.ts';
 import { Traces } from './platform/traces/traces.ts';
 import { VERSION } from './platform/version.ts';
 
@@ -97,15 +92,17 @@ export async function serve(
     settings.rates,
   );
   const certificate = settings.tls && readCertificate(settings.tls, Date.now());
-  warnOfOpenPeers(settings, shardsFile, log);
+  const peersWarning = openPeersWarning(settings, shardsFile.shards.some(isSharedShard));
+  if (peersWarning !== undefined) log.warn(peersWarning);
   if (settings.tracesProblem !== undefined) log.warn(`no traces are sent: ${settings.tracesProblem}`);
-  sizeThreadPool(settings.workers, shardsFile);
+  sizeThreadPool(settings.workers, shardsFile.shards);
   const outages = new Outages(log, systemClock);
   const names = shardsFile.shards.map(({ name }) => name);
   const hosts = new HostCheck(settings, () => auth.rejections.count('host'));
   const starting = respondWhileStarting(names, outages, hosts);
   const { listener, notice } = chooseListener(settings.front, starting, certificate);
-  let lock = lockData(settings, shardsFile);
+  const lock = new DataFolderLock(settings.data);
+  lock.acquireFor(shardsFile.shards);
   // The threads load their code while the shards are opened.
   const pool = new WorkerPool({
     workers: settings.workers,
@@ -114,9 +111,7 @@ export async function serve(
   });
   try {
     const port = await listener.listen(settings.host, settings.port);
-    const { cluster, plan } = await openShards(settings, shardsFile, outages, log, () => {
-      lock ??= lockFolder(settings.data);
-    });
+    const { cluster, plan } = await openShards(settings, shardsFile, outages, log, lock);
     if (notice !== undefined) log.info(notice);
     const early = { listener, hosts, port, outages, pool };
     return await startParts(
@@ -132,42 +127,9 @@ export async function serve(
   } catch (error) {
     await pool.stop();
     await listener.close();
-    lock?.release();
+    lock.release();
     throw error;
   }
-}
-
-/**
- * Makes libuv's thread pool large enough: a write to an embedded shard occupies a
- * thread until it is on disk, and the whole process shares one pool. The size can
- * be set only before the first use of the pool.
- */
-function sizeThreadPool(workers: number, shardsFile: ShardsFile): void {
-  const embedded = shardsFile.shards.filter((shard) => shard.engine === 'embedded').length;
-  process.env['UV_THREADPOOL_SIZE'] ??= String(Math.min(1_024, workers * embedded + 4));
-}
-
-/** Forwarded requests are not authorised again, so only real peers may connect as one. */
-function warnOfOpenPeers(settings: Settings, { shards }: ShardsFile, log: Logger): void {
-  if (settings.keys === undefined || settings.clusterKey !== undefined) return;
-  if (shards.every(({ engine }) => engine === 'embedded')) return;
-  log.warn(
-    'keys without cluster-key: anyone who connects from a loopback address can pose as another process',
-  );
-}
-
-function lockData(settings: Settings, shardsFile: ShardsFile): FolderLock | undefined {
-  return shardsFile.shards.some((shard) => shard.engine === 'embedded')
-    ? lockFolder(settings.data)
-    : undefined;
-}
-
-/** What other processes learn about this one. The address is set before the workers publish it. */
-type Identity = { -readonly [K in keyof ProcessIdentity]: ProcessIdentity[K] };
-
-function newIdentity({ tls, region }: Settings): Identity {
-  const place = region === undefined ? {} : { region };
-  return { id: randomUUID(), address: '', tls: tls !== undefined, version: VERSION, ...place };
 }
 
 /** The parts that exist before the shards are open. */
@@ -180,7 +142,7 @@ interface EarlyParts {
 }
 
 interface Parts {
-  readonly identity: Identity;
+  readonly identity: ProcessIdentity;
   /** How many numbers slots have. */
   readonly slots: number;
   readonly keeper: KeeperThread;
@@ -204,7 +166,7 @@ async function startParts(
   early: EarlyParts,
   auth: Authenticator,
   log: Logger,
-  lock: FolderLock | undefined,
+  lock: DataFolderLock,
   failed: (error: Error) => void,
 ): Promise<Server> {
   const { settings: shards, names } = list;
@@ -232,8 +194,6 @@ async function startParts(
   };
   const { identity, front, cache, slots } = parts;
   try {
-    const url = `${settings.tls ? 'https' : 'http'}://${hostAndPort(settings.host, early.port)}`;
-    identity.address = settings.advertise ?? hostAndPort(defaultAddress(settings.host), early.port);
     front.serve();
     const { requestTimeoutMs, data: dataFolder } = settings;
     const setup = {
@@ -249,10 +209,10 @@ async function startParts(
     };
     await startWorkers(parts, counters, setup, log);
     front.applyQuotas();
-    list.start(shardListHost(settings, parts, lock, log));
+    list.start(shardListHost(parts, lock, log));
     await front.ready();
     return {
-      url,
+      url: listeningUrl(settings, early.port),
       reload: () => {
         reloadKeys(settings.keys, front, log);
         void reloadCertificate(settings.tls, early.listener, log);
@@ -274,7 +234,7 @@ type Reports = Pick<FrontDependencies, 'metrics' | 'activity' | 'traces'> & {
 function createReports(
   settings: Settings,
   { names, settings: shards }: ShardList,
-  { slots, places }: ClusterRecord,
+  cluster: ClusterRecord,
   writers: readonly WorkerCounters[],
   auth: Authenticator,
   parts: () => Parts,
@@ -282,7 +242,7 @@ function createReports(
   const metrics = new Metrics({
     writers,
     shardNames: names,
-    slots: places?.reduce((sum, place) => sum + place.slots, 0) ?? slots,
+    slots: slotsInUse(cluster),
     regionsOf: (shard) => shards.find(({ name }) => name === shard)?.place?.regions ?? [],
     sockets: () => parts().front.sockets,
     unownedSlots: () => parts().routing.unowned.count,
@@ -330,7 +290,7 @@ function createFront(
   log: Logger,
 ): Pick<Parts, 'identity' | 'slots' | 'pool' | 'front' | 'routing' | 'list' | 'peers' | 'cache'> {
   const { requestTimeoutMs, workers } = settings;
-  const identity = newIdentity(settings);
+  const identity = newProcessIdentity(settings, port);
   const { buffers } = pool;
   const collector = new Collector(workers, pool, buffers);
   const routing = newRouting(collector, cluster, list, requestTimeoutMs, identity.id);
@@ -464,7 +424,7 @@ async function startWorkers(
   log: Logger,
 ): Promise<void> {
   const onMessage = (worker: number, message: WorkerMessage): void => {
-    if (message.kind === 'log') logWorker(log, message);
+    if (message.kind === 'log') log[message.level](message.fields, message.message);
     else if (message.kind === 'plan') list.follow(message.plan);
     else if (message.kind === 'refused') audit?.rejected('lock_held', message.rejected);
     else if (message.kind === 'socketsElsewhere') front.socketQuotas.setElsewhere(message);
@@ -480,16 +440,14 @@ async function startWorkers(
 
 /** What follows when an operator changes the shards. */
 function shardListHost(
-  { data }: Settings,
   { pool, keeper, audit, list }: Parts,
-  lock: FolderLock | undefined,
+  lock: DataFolderLock,
   log: Logger,
 ): ShardListHost {
-  let own = lock;
   return {
     prepare: (shard) => {
-      if (shard.engine === 'etcd') readAccess(shard);
-      else own ??= lockFolder(data);
+      engineOf(shard).checkSettings?.(shard);
+      lock.acquireFor([shard]);
     },
     tell: (change) => {
       keeper.setShards(change.shards);
@@ -500,29 +458,8 @@ function shardListHost(
   };
 }
 
-function reloadKeys(path: string | undefined, front: Front, log: Logger): void {
-  if (path === undefined) return;
-  try {
-    log.info(front.replaceCallers(readKeysFile(path)), 'API keys reloaded');
-  } catch (error) {
-    if (!(error instanceof ConfigError)) throw error;
-    log.error(`API keys not reloaded, the old ones stay valid: ${error.message}`);
-  }
-}
-
-async function reloadCertificate(files: Settings['tls'], listener: Listener, log: Logger): Promise<void> {
-  if (files === undefined) return;
-  try {
-    const certificate = readCertificate(files, Date.now());
-    await listener.replaceCertificate(certificate);
-    log.info({ expires: new Date(certificate.expiresAt).toISOString() }, 'certificate reloaded');
-  } catch (error) {
-    log.error(`certificate not reloaded, the old one stays in use: ${(error as Error).message}`);
-  }
-}
-
 /** Returns the function that stops the process. Further calls return the same promise. */
-function createStop(settings: Settings, parts: Parts, lock: FolderLock | undefined): () => Promise<void> {
+function createStop(settings: Settings, parts: Parts, lock: DataFolderLock): () => Promise<void> {
   const { front, pool, list } = parts;
   let stopped: Promise<void> | undefined;
   const stop = async (): Promise<void> => {
@@ -532,7 +469,7 @@ function createStop(settings: Settings, parts: Parts, lock: FolderLock | undefin
     await pool.handOverSlots();
     await front.drain(settings.requestTimeoutMs + LIMITS.stallMs);
     await stopParts(parts, balancersKnow);
-    lock?.release();
+    lock.release();
   };
   return () => (stopped ??= stop());
 }
@@ -544,18 +481,4 @@ async function stopParts(parts: Parts, balancersKnow?: Promise<void>): Promise<v
   peers.close();
   await Promise.all([audit?.stop(), front.peersLeft(LIMITS.peersLeaveMs), balancersKnow]);
   await Promise.all([front.close(), keeper.stop(), traces?.close()]);
-}
-
-function logWorker(log: Logger, message: WorkerLog): void {
-  log[message.level](message.fields, message.message);
-}
-
-/** The host for other processes if `--advertise` is not set. For a wildcard it is the loopback address. */
-function defaultAddress(host: string): string {
-  if (!isWildcard(host)) return host;
-  return host.includes(':') ? '::1' : '127.0.0.1';
-}
-
-function hostAndPort(host: string, port: number): string {
-  return `${host.includes(':') ? `[${host}]` : host}:${port}`;
 }

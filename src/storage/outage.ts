@@ -55,3 +55,8 @@ function describe({ address, reason, detail }: AddressFailure): string {
   const words = WITH_DETAIL.has(reason) ? `${REASON_TEXT[reason]} (${detail})` : REASON_TEXT[reason];
   return address === '' ? words : `${address}: ${words}`;
 }
+
+/** Formats a size for messages about the space of a store. */
+export function formatMib(bytes: number): string {
+  return `${Math.round(bytes / 1024 ** 2)} MiB`;
+}

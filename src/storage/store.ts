@@ -137,9 +137,32 @@ export interface StoreLeader {
   moveTo(region: string): Promise<void>;
 }
 
+/** Everything that differs between the kinds of store, apart from their calls. engines.ts lists the engines. */
+export interface Engine {
+  /**
+   * True for a server that several processes can use at the same time. It has leases, which end the
+   * terms of a dead process.
+   *
+   * False for a store that runs inside this process, in the data folder. It has no leases, so the
+   * folder is locked to one process, and every term of another process is known to be over.
+   */
+  readonly isShared: boolean;
+  /** Completes the sentence "the shard is empty: it lost its data, ..." with other causes and the remedies. */
+  emptyStoreAdvice(shard: string): string;
+  /**
+   * Returns the warning for a store that is short of space.
+   * @param usage describes how much of the quota is in use; undefined if the store is full
+   */
+  spaceWarning(usage: string | undefined): string;
+  /** Returns a warning if the quota is unknown, or too small for this many workers. */
+  quotaWarning?(status: ShardStatus, workers: number): string | undefined;
+  /** Returns a warning if `ShardStatus.version` is not recommended. */
+  versionWarning?(version: string): string | undefined;
+}
+
 export interface ShardStore {
   readonly name: string;
-  readonly engine: 'etcd' | 'embedded';
+  readonly engine: Engine;
 
   /** Linearizable. */
   get(key: string): Promise<KeyValue | undefined>;
@@ -363,4 +386,13 @@ export function newestReader(store: ShardStore): Reader {
 export interface LeaseKeeper {
   keep(shard: string, lease: string): void;
   drop(shard: string, lease: string): void;
+}
+
+/** The connection over which the keeper thread renews the leases of one shard. */
+export interface LeaseRenewer {
+  /** Resolves with the TTL that the store granted, in ms, or with 0 if the lease has ended. */
+  renew(lease: string): Promise<number>;
+  /** Returns the warning for a store that grants a longer TTL than was requested. */
+  longLeaseWarning(ttlMs: number): string;
+  close(): void;
 }

@@ -13,7 +13,7 @@ import type { Outages } from '../../api/health/outages.ts';
 import { addPlaces } from './add-places.ts';
 import { checkNoneMissing } from './missing-shards.ts';
 import { readPlan } from './plan-copies.ts';
-import { versionWarning } from '../../storage/etcd/version.ts';
+import type { DataFolderLock } from '../../storage/local-shards.ts';
 import { openStore } from '../../storage/open.ts';
 import { outageOf } from '../../storage/outage.ts';
 import { prefixEnd, type ShardStore } from '../../storage/store.ts';
@@ -33,14 +33,14 @@ export interface OpenedShards {
 
 /**
  * Opens the stores only for this check; the workers open their own.
- * @param lockData locks the data folder to this process, unless it is locked already
+ * @param lock is acquired if the applied plan has a local shard that the shards file lacks
  */
 export async function openShards(
   settings: Settings,
   shardsFile: ShardsFile,
   outages: Outages,
   log: Logger,
-  lockData: () => void,
+  lock: DataFolderLock,
 ): Promise<OpenedShards> {
   const stores = shardsFile.shards.map((shard) => openStore(shard, settings.data));
   const own = stores.filter((_, i) => isServedIn(shardsFile.shards[i], settings.region));
@@ -54,8 +54,7 @@ export async function openShards(
         const plan = planFor(shardsFile, cluster, applied, settings.region, log);
         await checkNoneMissing(stores, cluster, applied, plan.shards, log);
         for (const shard of plan.shards)
-          if (!stores.some(({ name }) => name === shard.name))
-            await openUnlisted(shard, settings.data, lockData);
+          if (!stores.some(({ name }) => name === shard.name)) await openUnlisted(shard, settings.data, lock);
         return { cluster, plan };
       } catch (error) {
         if (!(error instanceof ClusterUnreachable)) throw error;
@@ -121,8 +120,8 @@ function planFor(
 }
 
 /** Prepares a shard that the applied plan has, but the shards file lacks. */
-async function openUnlisted(shard: ShardSettings, dataFolder: string, lockData: () => void): Promise<void> {
-  if (shard.engine === 'embedded') lockData();
+async function openUnlisted(shard: ShardSettings, dataFolder: string, lock: DataFolderLock): Promise<void> {
+  lock.acquireFor([shard]);
   let store: ShardStore;
   try {
     store = openStore(shard, dataFolder);
@@ -145,16 +144,16 @@ async function openUnlisted(shard: ShardSettings, dataFolder: string, lockData: 
  * holds the folder's lock, so the earlier one has ended and no lease has to run out.
  */
 async function deleteOldTerms(store: ShardStore): Promise<void> {
-  if (store.engine !== 'embedded') return;
+  if (store.engine.isShared) return;
   const changes = [TERM_PREFIX, USAGE_PREFIX].map((prefix) => ({ delete: prefix, upTo: prefixEnd(prefix) }));
   await store.txn({ compares: [], changes });
 }
 
 async function checkVersions(stores: readonly ShardStore[], log: Logger): Promise<void> {
   for (const store of stores) {
-    if (store.engine !== 'etcd') continue;
+    if (store.engine.versionWarning === undefined) continue;
     try {
-      const warning = versionWarning((await store.status()).version);
+      const warning = store.engine.versionWarning((await store.status()).version);
       if (warning !== undefined) log.warn({ shard: store.name }, warning);
     } catch (error) {
       log.debug({ shard: store.name, err: error }, 'could not read the version of the shard');

@@ -7,6 +7,7 @@
  */
 import type { Logger } from 'pino';
 import { changedConnection, nearFirst, type ShardSettings } from '../../platform/config/shards.ts';
+import { isSharedShard } from '../../storage/engines.ts';
 import { type ShardsPlan, targetsOf } from '../../storage/slots/shards-plan.ts';
 import type { WorkerShards } from '../../worker/channel/messages.ts';
 
@@ -45,7 +46,7 @@ export class ShardList {
 
   /** True if other processes can use one of the shards, too. */
   get isShared(): boolean {
-    return this.settings.some(({ name, engine }) => name !== REMOVED && engine === 'etcd');
+    return this.current.some(isSharedShard);
   }
 
   /** The shards without removed ones. */

@@ -15,6 +15,7 @@ import type { ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { Routing } from '../routing/routing.ts';
 import type { UnownedGroup } from '../routing/unowned-slots.ts';
+import { isSharedShard } from '../../storage/engines.ts';
 import { openStore } from '../../storage/open.ts';
 import { PositionFiles } from '../../storage/position-files.ts';
 import { prefixEnd, ShardError, type ShardStatus, type ShardStore } from '../../storage/store.ts';
@@ -300,7 +301,7 @@ export class ShardOperator {
   /** Gives the cluster back the slots of a shard that has lost everything. */
   async lost(name: string, longestTtlMs?: number): Promise<object> {
     const shard = this.shardNamed(name);
-    if (shard.engine !== 'etcd') throw rejected(`shard ${name} is a folder: restore a copy of it`);
+    if (!isSharedShard(shard)) throw rejected(`shard ${name} is a folder: restore a copy of it`);
     const options = { ...this.restoreOptions(), longestTtlMs };
     const siblings = this.siblingsOf(shard);
     const all = this.dependencies.list.current;

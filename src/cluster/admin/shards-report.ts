@@ -1,6 +1,7 @@
 /** What operators see of the shards: where slots are, what would move, and what keeps it from moving. */
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import type { Routing } from '../routing/routing.ts';
+import { isSharedShard } from '../../storage/engines.ts';
 import { HomePlan, type HomeShard } from '../../storage/slots/home-plan.ts';
 import type { SlotLoad } from '../../storage/slots/load-survey.ts';
 import { isServedIn } from '../../storage/slots/places.ts';
@@ -76,9 +77,9 @@ export function obstacles(
   }
   for (const { address, region, shards: own } of reached.values())
     for (const shard of shards) {
-      const { name, engine } = shard;
+      const { name } = shard;
       if (own.has(name) || !isServedIn(shard, region)) continue;
-      const why = engine === 'embedded' ? 'is a folder of another process' : "can't be reached";
+      const why = isSharedShard(shard) ? "can't be reached" : 'is a folder of another process';
       found.add(`shard ${name} ${why} for process ${address}`);
     }
   return [...found].sort();

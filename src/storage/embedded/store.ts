@@ -31,6 +31,7 @@ import type {
 } from '../store.ts';
 import { ShardError } from '../store.ts';
 import { dataFileOf } from './data-file.ts';
+import { EMBEDDED_ENGINE } from './engine.ts';
 import { encodeBound, encodeKey, Environment } from './environment.ts';
 import { lmdb } from './lmdb.ts';
 import { EmbeddedWatch } from './watch.ts';
@@ -66,7 +67,7 @@ type Step =
 
 class EmbeddedStore implements ShardStore {
   readonly name: string;
-  readonly engine = 'embedded';
+  readonly engine = EMBEDDED_ENGINE;
   private readonly environment: Environment;
   private readonly watches = new Set<EmbeddedWatch>();
   private closed = false;

@@ -15,6 +15,7 @@ import type {
   Watch,
   WatchEvent,
 } from '../store.ts';
+import { ETCD_ENGINE } from './engine.ts';
 import { Channel } from './grpc/channel.ts';
 import { readAccess } from './grpc/credentials.ts';
 import type { Access } from './grpc/credentials.ts';
@@ -56,7 +57,7 @@ export function openEtcdStore(settings: ShardSettings): EtcdStore {
 
 export class EtcdStore implements ShardStore {
   readonly name: string;
-  readonly engine = 'etcd';
+  readonly engine = ETCD_ENGINE;
   private readonly access: Access;
   /** From the settings, because etcd 3.4 and 3.5 do not report it. */
   private readonly quotaBytes: number;

@@ -317,14 +317,8 @@ async function whyEmpty(store: ShardStore, cluster: string): Promise<Error> {
 }
 
 function lostData({ name, engine }: ShardStore, cluster: string): ClusterMismatch {
-  const remedy =
-    engine === 'embedded'
-      ? `or the data folder is wrong. Correct --data, or restore a copy of the folder ${name} in it. ` +
-        'If the shard had no slots, delete its lines from the shards file, start, and run holdfast shards apply'
-      : 'or the endpoints are wrong. Correct them or restore a backup. If the data is gone for good: stop that etcd, ' +
-        `start Holdfast, start etcd again, and run holdfast shards apply --lost ${name}`;
   return new ClusterMismatch(
-    `shard ${name} belongs to cluster ${cluster} but is empty: it lost its data, ${remedy}`,
+    `shard ${name} belongs to cluster ${cluster} but is empty: it lost its data, ${engine.emptyStoreAdvice(name)}`,
   );
 }
 

@@ -112,3 +112,11 @@ export function placeOf(slot: number): number {
 export function namesPlace(name: string): boolean {
   return name.startsWith('@') && name.includes(':');
 }
+
+/** The number of slots that are in use, over all places. */
+export function slotsInUse(cluster: {
+  readonly slots: number;
+  readonly places?: readonly PlaceSlots[] | undefined;
+}): number {
+  return cluster.places?.reduce((sum, place) => sum + place.slots, 0) ?? cluster.slots;
+}

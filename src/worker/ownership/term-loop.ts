@@ -268,7 +268,7 @@ export class TermLoop {
     this.lastTerm = undefined;
     await this.olderCopy.checkBeforeTerm();
     // Before the next attempt, so that a disk that stays slow doesn't collect terms.
-    if (this.store.engine === 'embedded') await this.endAbandoned((await readTerms(this.store)).living);
+    if (!this.store.engine.isShared) await this.endAbandoned((await readTerms(this.store)).living);
     const identity = { process: this.host.process, worker: this.host.worker, id: this.host.randomHex(8) };
     const term = await Term.begin(this.store, this.clock, this.shard.observer, this.host.keeper, identity);
     this.begunAt = this.clock.now();
@@ -306,7 +306,7 @@ export class TermLoop {
       return;
     }
     // A write that timed out may be committed after the next term has begun.
-    if (this.store.engine === 'embedded' && (await this.endAbandoned(living, term))) return this.wake();
+    if (!this.store.engine.isShared && (await this.endAbandoned(living, term))) return this.wake();
     if (this.shard.currentTerm !== term || this.stopped) return;
     this.shard.publisher?.publishTerms(living);
     if (this.shard.publisher !== undefined)

@@ -41,7 +41,7 @@ it('a store that its own journal has filled is emptied again, though nobody asks
   }
   expect(rig.store.status().bytesInUse).toBeGreaterThan(quotaBytes / 2);
   report(a, { quotaBytes });
-  expect(await rig.until(() => warningsOf(a).some((line) => line.includes('refused')), CUT_MS, 10)).toBe(
+  expect(await rig.until(() => warningsOf(a).some((line) => line.includes('rejected')), CUT_MS, 10)).toBe(
     true,
   );
   expect(await a.ask(acquire(1, 'while-it-is-full-0123456789'))).toMatchObject({ code: 'overloaded' });
@@ -95,7 +95,7 @@ it('refuses acquires under the alarm of a full etcd, whatever its quota is, unti
   a.connection.status = async () => ({ ...(await status()), noSpace });
   await rig.run(LIMITS.statusEveryMs + SOON_MS);
   expect(await a.ask(acquire(1, 'while-it-is-full-0123456789'))).toMatchObject({ code: 'overloaded' });
-  expect(warningsOf(a)).toContainEqual(expect.stringMatching(/NOSPACE.*operations\.md/));
+  expect(warningsOf(a)).toContainEqual(expect.stringMatching(/NOSPACE.*operating\/etcd\.md/));
   noSpace = false;
   await rig.run(LIMITS.statusEveryMs + SOON_MS);
   expect((await a.ask(acquire(1, 'once-there-is-room-0123456789'))).status).toBe(201);

@@ -1,8 +1,8 @@
 /** The entry point of the keeper thread, which keeper.ts starts. */
 import { parentPort, workerData } from 'node:worker_threads';
 import type { MessagePort } from 'node:worker_threads';
-import type { ShardSettings } from '../../../platform/config/shards.ts';
-import type { KeeperMessage } from '../../../worker/channel/messages.ts';
+import type { ShardSettings } from '../../platform/config/shards.ts';
+import type { KeeperMessage } from '../../worker/channel/messages.ts';
 import { KeeperLoop } from './loop.ts';
 
 export interface KeeperThreadData {

@@ -1,7 +1,7 @@
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { expect, it, vi } from 'vitest';
-import type { ShardSettings } from '../../../../src/platform/config/shards.ts';
-import { startKeeper } from '../../../../src/storage/etcd/keeper/start.ts';
+import type { ShardSettings } from '../../../src/platform/config/shards.ts';
+import { startKeeper } from '../../../src/storage/keeper/start.ts';
 
 const embedded: ShardSettings = { name: 's0', engine: 'embedded', endpoints: [], weight: 1 };
 const etcd: ShardSettings = { name: 's1', engine: 'etcd', endpoints: ['http://127.0.0.1:1'], weight: 1 };

@@ -3,7 +3,8 @@
  * ones have no leases, and a thread is a tenth of the work of a start.
  */
 import type { MessagePort } from 'node:worker_threads';
-import type { ShardSettings } from '../../../platform/config/shards.ts';
+import type { ShardSettings } from '../../platform/config/shards.ts';
+import { isSharedShard } from '../engines.ts';
 import { type KeeperThread, type KeeperThreadOptions, startKeeperThread } from './keeper.ts';
 
 /** Interval at which the main thread increments its progress counter, which workers and the keeper thread watch. */
@@ -23,10 +24,10 @@ export function startKeeper(options: KeeperThreadOptions, start: Start = startKe
   let thread: KeeperThread | undefined;
   const timer = setInterval(() => Atomics.add(progress, progress.length - 1, 1), PROGRESS_MS);
   const setShards = (shards: readonly ShardSettings[]): void => {
-    const shardsInEtcd = shards.filter(({ engine }) => engine === 'etcd');
-    if (thread !== undefined) return thread.setShards(shardsInEtcd);
-    if (shardsInEtcd.length === 0) return;
-    thread = start({ ...options, shards: shardsInEtcd });
+    const shared = shards.filter(isSharedShard);
+    if (thread !== undefined) return thread.setShards(shared);
+    if (shared.length === 0) return;
+    thread = start({ ...options, shards: shared });
     for (const [worker, port] of ports.entries()) thread.addWorker(worker, port);
   };
   setShards(options.shards);

@@ -1,16 +1,16 @@
 /** Tests on a real etcd which leases the keeper renews. */
 import { MessageChannel } from 'node:worker_threads';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { LIMITS } from '../../../../src/platform/limits.ts';
-import { KeeperLoop } from '../../../../src/storage/etcd/keeper/loop.ts';
-import { PortKeeper } from '../../../../src/storage/etcd/keeper/keeper.ts';
-import type * as Keeper from '../../../../src/storage/etcd/keeper/start.ts';
-import { openEtcdStore } from '../../../../src/storage/etcd/store.ts';
-import type { EtcdStore } from '../../../../src/storage/etcd/store.ts';
-import { PROVISION_MS, shardOn, startTestShards } from '../../../servers/etcd.ts';
-import type { EtcdCluster } from '../../../servers/etcd.ts';
-import { respondWith, startMember } from '../fake-member.ts';
-import { etcdMissing } from '../../../servers/missing/etcd.ts';
+import { LIMITS } from '../../../src/platform/limits.ts';
+import { KeeperLoop } from '../../../src/storage/keeper/loop.ts';
+import { PortKeeper } from '../../../src/storage/keeper/keeper.ts';
+import type * as Keeper from '../../../src/storage/keeper/start.ts';
+import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
+import type { EtcdStore } from '../../../src/storage/etcd/store.ts';
+import { PROVISION_MS, shardOn, startTestShards } from '../../servers/etcd.ts';
+import type { EtcdCluster } from '../../servers/etcd.ts';
+import { respondWith, startMember } from '../etcd/fake-member.ts';
+import { etcdMissing } from '../../servers/missing/etcd.ts';
 
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 /**
@@ -172,7 +172,7 @@ it.concurrent('leases that etcd makes last longer than asked are kept by what wa
 });
 
 /** Starts the compiled thread, because Node cannot start a worker from TypeScript. */
-const built = new URL('../../../../dist/storage/etcd/keeper/start.js', import.meta.url);
+const built = new URL('../../../dist/storage/keeper/start.js', import.meta.url);
 
 describe.skipIf(etcdMissing)('the thread', TOGETHER, () => {
   it('keeps what workers tell it to keep, and stops', async ({ expect }) => {

@@ -19,13 +19,11 @@
  * before the lease ends if one is frozen. Each keep-alive is a stream with one
  * request, so that it has a deadline.
  */
-import type { ShardSettings } from '../../../platform/config/shards.ts';
-import type { KeeperMessage } from '../../../worker/channel/messages.ts';
-import { LIMITS } from '../../../platform/limits.ts';
-import { Channel } from '../grpc/channel.ts';
-import { readAccess } from '../grpc/credentials.ts';
-import { decodeKeepAlive, encodeKeepAlive } from '../grpc/messages.ts';
-import { Method } from '../grpc/methods.ts';
+import type { ShardSettings } from '../../platform/config/shards.ts';
+import type { KeeperMessage } from '../../worker/channel/messages.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { engineOf } from '../engines.ts';
+import type { LeaseRenewer } from '../store.ts';
 
 /** Interval between the starts of two keep-alives of a lease. */
 const everyMs = (ttlMs: number) => ttlMs / 5;
@@ -44,7 +42,6 @@ interface KeptLease {
   readonly worker: number;
   readonly shard: string;
   readonly lease: string;
-  readonly request: readonly Uint8Array[];
   ttlMs: number;
   dueAt: number;
   inFlight: boolean;
@@ -53,7 +50,7 @@ interface KeptLease {
 }
 
 export class KeeperLoop {
-  private readonly channels = new Map<string, Channel>();
+  private readonly renewers = new Map<string, LeaseRenewer>();
   private readonly progress: Int32Array;
   private readonly log: KeeperLog;
   private readonly kept = new Map<string, KeptLease>();
@@ -77,16 +74,15 @@ export class KeeperLoop {
 
   /** Connects to new shards, and forgets those that are gone. */
   setShards(shards: readonly ShardSettings[]): void {
-    const etcds = new Map(
-      shards.filter(({ engine }) => engine === 'etcd').map((shard) => [shard.name, shard]),
-    );
-    for (const [name, channel] of this.channels) {
-      if (etcds.has(name)) continue;
-      this.channels.delete(name);
-      channel.close();
+    for (const [name, renewer] of this.renewers) {
+      if (shards.some((shard) => shard.name === name)) continue;
+      this.renewers.delete(name);
+      renewer.close();
     }
-    for (const [name, shard] of etcds) {
-      if (!this.channels.has(name)) this.channels.set(name, new Channel(readAccess(shard), DEADLINE_MS));
+    for (const shard of shards) {
+      if (this.renewers.has(shard.name)) continue;
+      const renewer = engineOf(shard).openLeaseRenewer?.(shard, DEADLINE_MS);
+      if (renewer !== undefined) this.renewers.set(shard.name, renewer);
     }
   }
 
@@ -96,7 +92,7 @@ export class KeeperLoop {
       this.kept.delete(id);
       return;
     }
-    if (this.kept.has(id) || !this.channels.has(message.shard)) return;
+    if (this.kept.has(id) || !this.renewers.has(message.shard)) return;
     const { worker, shard, lease } = message;
     const now = performance.now();
     if (this.movedAt[worker] === undefined) this.readProgress(worker, now);
@@ -104,7 +100,6 @@ export class KeeperLoop {
       worker,
       shard,
       lease,
-      request: [encodeKeepAlive(lease)],
       ttlMs: LIMITS.leaseTtlMs,
       // Send the first keep-alive now, because its answer has the TTL.
       dueAt: now,
@@ -121,7 +116,7 @@ export class KeeperLoop {
   close(): void {
     clearInterval(this.timer);
     this.kept.clear();
-    for (const channel of this.channels.values()) channel.close();
+    for (const renewer of this.renewers.values()) renewer.close();
   }
 
   private tick(now: number): void {
@@ -134,13 +129,12 @@ export class KeeperLoop {
     }
   }
 
-  private setTtl(kept: KeptLease, ttlMs: number): void {
+  private setTtl(kept: KeptLease, ttlMs: number, renewer: LeaseRenewer): void {
     const before = kept.ttlMs;
     kept.ttlMs = ttlMs;
     if (ttlMs <= before || this.warnedShards.has(kept.shard)) return;
     this.warnedShards.add(kept.shard);
-    const message = `etcd extends leases to ${ttlMs / 1000} s because of its --election-timeout: other processes take over the locks of a dead process only after this time`;
-    this.log('warn', message, { shard: kept.shard, wantedMs: LIMITS.leaseTtlMs });
+    this.log('warn', renewer.longLeaseWarning(ttlMs), { shard: kept.shard, wantedMs: LIMITS.leaseTtlMs });
   }
 
   private readProgress(thread: number, now: number): void {
@@ -151,15 +145,15 @@ export class KeeperLoop {
   }
 
   private async keep(id: string, kept: KeptLease, now: number): Promise<void> {
-    const channel = this.channels.get(kept.shard);
-    if (channel === undefined) return;
+    const renewer = this.renewers.get(kept.shard);
+    if (renewer === undefined) return;
     kept.inFlight = true;
     try {
-      const seconds = decodeKeepAlive(await channel.call(Method.leaseKeepAlive, kept.request));
-      if (seconds > 0) this.setTtl(kept, seconds * 1000);
+      const ttlMs = await renewer.renew(kept.lease);
+      if (ttlMs > 0) this.setTtl(kept, ttlMs, renewer);
       kept.dueAt = now + everyMs(kept.ttlMs);
       kept.failing = false;
-      if (seconds === 0 && this.kept.get(id) === kept) {
+      if (ttlMs === 0 && this.kept.get(id) === kept) {
         this.kept.delete(id);
         this.log('info', 'a lease has ended', { shard: kept.shard, lane: kept.worker, lease: kept.lease });
       }

@@ -1,0 +1,48 @@
+/** How this process presents itself to clients and to the other processes of its cluster. */
+import { randomUUID } from 'node:crypto';
+import type { Settings } from '../../platform/config/settings.ts';
+import { isWildcard } from '../../platform/config/urls/address.ts';
+import { VERSION } from '../../platform/version.ts';
+import type { ProcessIdentity } from '../../worker/channel/messages.ts';
+
+/** Creates the identity that the workers publish in their term records. @param port the port that the process listens on */
+export function newProcessIdentity(
+  { host, advertise, tls, region }: Settings,
+  port: number,
+): ProcessIdentity {
+  return {
+    id: randomUUID(),
+    address: advertise ?? hostAndPort(reachableHost(host), port),
+    tls: tls !== undefined,
+    version: VERSION,
+    ...(region !== undefined && { region }),
+  };
+}
+
+export function listeningUrl({ host, tls }: Settings, port: number): string {
+  return `${tls ? 'https' : 'http'}://${hostAndPort(host, port)}`;
+}
+
+/**
+ * Returns a warning if clients need API keys but peers need no key. Forwarded requests are not
+ * authorised again, so a client that poses as a peer would bypass the API keys.
+ *
+ * @param hasSharedShards false if no other process can join the cluster
+ */
+export function openPeersWarning(
+  { keys, clusterKey }: Settings,
+  hasSharedShards: boolean,
+): string | undefined {
+  if (keys === undefined || clusterKey !== undefined || !hasSharedShards) return undefined;
+  return 'keys without cluster-key: anyone who connects from a loopback address can pose as another process';
+}
+
+/** Peers can't connect to a wildcard address, so the loopback address replaces it. */
+function reachableHost(host: string): string {
+  if (!isWildcard(host)) return host;
+  return host.includes(':') ? '::1' : '127.0.0.1';
+}
+
+function hostAndPort(host: string, port: number): string {
+  return `${host.includes(':') ? `[${host}]` : host}:${port}`;
+}

@@ -1,0 +1,46 @@
+/**
+ * The table of storage engines. To add a kind of store, implement `ShardStore` in a folder of its
+ * own, add a row here, and add its settings to platform/config/shards.ts.
+ *
+ * Code that has an open store reads `store.engine`. This table is for code that has only the
+ * settings of a shard.
+ */
+import type { ShardSettings } from '../platform/config/shards.ts';
+import { EMBEDDED_ENGINE } from './embedded/engine.ts';
+import { openEmbeddedStore } from './embedded/store.ts';
+import { ETCD_ENGINE } from './etcd/engine.ts';
+import { readAccess } from './etcd/grpc/credentials.ts';
+import { openEtcdLeaseRenewer } from './etcd/lease-renewer.ts';
+import { openEtcdStore } from './etcd/store.ts';
+import type { Engine, LeaseRenewer, ShardStore } from './store.ts';
+
+export interface EngineRow extends Engine {
+  /** @param folder the shard's folder in the data folder, which only engines that are not shared use */
+  open(shard: ShardSettings, folder: string): ShardStore;
+  /** Checks the files that the settings name, without connecting. @throws ConfigError */
+  checkSettings?(shard: ShardSettings): void;
+  /** Connects the keeper thread to a shard. Every shared engine needs it, because its terms have leases. */
+  openLeaseRenewer?(shard: ShardSettings, timeoutMs: number): LeaseRenewer;
+}
+
+const ENGINES: Readonly<Record<ShardSettings['engine'], EngineRow>> = {
+  etcd: {
+    ...ETCD_ENGINE,
+    open: openEtcdStore,
+    checkSettings: readAccess,
+    openLeaseRenewer: openEtcdLeaseRenewer,
+  },
+  embedded: {
+    ...EMBEDDED_ENGINE,
+    open: ({ name }, folder) => openEmbeddedStore({ name, folder }),
+  },
+};
+
+export function engineOf({ engine }: Pick<ShardSettings, 'engine'>): EngineRow {
+  return ENGINES[engine];
+}
+
+/** Whether several processes can use the shard. See `Engine.isShared`. */
+export function isSharedShard(shard: Pick<ShardSettings, 'engine'>): boolean {
+  return engineOf(shard).isShared;
+}

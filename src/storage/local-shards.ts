@@ -1,0 +1,39 @@
+/** Prepares this process for local shards: the shards that are not shared, and live in its data folder. */
+import type { ShardSettings } from '../platform/config/shards.ts';
+import { type FolderLock, lockFolder } from './embedded/folder-lock.ts';
+import { isSharedShard } from './engines.ts';
+
+/** libuv's default and maximum number of pool threads. */
+const POOL_THREADS_DEFAULT = 4;
+const POOL_THREADS_MAX = 1_024;
+
+/** Locks the data folder to this process, but only once the process has a local shard. */
+export class DataFolderLock {
+  private readonly folder: string;
+  private lock: FolderLock | undefined;
+
+  constructor(folder: string) {
+    this.folder = folder;
+  }
+
+  /** Call this before opening any of the shards. @throws FolderLockError */
+  acquireFor(shards: readonly ShardSettings[]): void {
+    if (!shards.every(isSharedShard)) this.lock ??= lockFolder(this.folder);
+  }
+
+  /** Close all stores in the folder first. */
+  release(): void {
+    this.lock?.release();
+    this.lock = undefined;
+  }
+}
+
+/**
+ * Makes libuv's thread pool large enough. A write to a local shard occupies a thread until the data
+ * is on disk, and the whole process shares one pool. The size can only be set before the pool is
+ * first used.
+ */
+export function sizeThreadPool(workers: number, shards: readonly ShardSettings[]): void {
+  const writers = workers * shards.filter((shard) => !isSharedShard(shard)).length;
+  process.env['UV_THREADPOOL_SIZE'] ??= String(Math.min(POOL_THREADS_MAX, writers + POOL_THREADS_DEFAULT));
+}
