@@ -1,14 +1,13 @@
 /**
- * Starts and stops a Holdfast process. This is the only file that connects its
- * parts. The start:
+ * Starts and stops a Holdfast process. This is the only file that connects its parts. Startup:
  *
  *   lock the data folder ─► threads ─► listen ─► open the shards ─► front ─► workers
  *
- * The port is open before the shards are, so that health probes can learn what the
- * start waits for. The front serves requests before the workers start, because the
- * workers publish the address at which other processes reach this one. The stop:
+ * The port opens before the shards do, so that health probes can report what startup is waiting for. The
+ * front serves requests before the workers start, because the workers publish the address at which other
+ * processes reach this one. Shutdown:
  *
- *   refuse clients ─► hand slots over ─► answer open requests ─► stop workers, links, front
+ *   reject clients ─► hand slots over ─► finish open requests ─► stop workers, links, front
  */
 import { randomBytes, randomFillSync } from 'node:crypto';
 import { extname } from 'node:path';
@@ -65,9 +64,12 @@ import { VERSION } from './platform/version.ts';
 
 export interface Server {
   readonly url: string;
-  /** Reads API keys and certificate again. Where that fails, it logs the error and keeps the old ones. */
+  /** Reloads the API keys and the certificate. After a failure, it logs the error and keeps the old ones. */
   reload(): void;
-  /** Refuses new requests, hands its slots over, answers open requests, and gives up its terms. Locks stay. */
+  /**
+   * Rejects new requests, hands over the slots, finishes open requests and ends the terms. Locks stay
+   * held.
+   */
   stop(): Promise<void>;
 }
 
@@ -143,7 +145,7 @@ interface EarlyParts {
 
 interface Parts {
   readonly identity: ProcessIdentity;
-  /** How many numbers slots have. */
+  /** The size of the range of slot numbers. With places, not all numbers are in use. */
   readonly slots: number;
   readonly keeper: KeeperThread;
   readonly pool: WorkerPool;
@@ -151,11 +153,11 @@ interface Parts {
   readonly routing: Routing;
   readonly list: ShardList;
   readonly peers: Peers;
-  /** undefined: cached reads are answered as strong ones. */
+  /** Undefined without Redis: cached reads are then served as strong reads. */
   readonly cache: RedisReadCache | undefined;
-  /** undefined: there is no audit trail. */
+  /** Undefined if the audit trail is off. */
   readonly audit: AuditThread | undefined;
-  /** undefined: there are no traces. */
+  /** Undefined if tracing is off. */
   readonly traces: Traces | undefined;
 }
 
@@ -225,12 +227,12 @@ async function startParts(
   }
 }
 
-/** What the process tells about its work, and the counters of the front and of each worker. */
+/** The sources of metrics, activity and traces, and the counters of the front and of each worker. */
 type Reports = Pick<FrontDependencies, 'metrics' | 'activity' | 'traces'> & {
   readonly writers: readonly WorkerCounters[];
 };
 
-/** What the process tells about its work. `parts` are asked for only when somebody wants to know. */
+/** The parts don't exist yet, so `parts` is called only when a report is requested. */
 function createReports(
   settings: Settings,
   { names, settings: shards }: ShardList,
@@ -355,7 +357,7 @@ function newRouting(
   });
 }
 
-/** @param writers those of the front and of each worker */
+/** @param writers the counters of the front, followed by those of the workers */
 function createOverload({ sent }: Collector, [front, ...workers]: readonly WorkerCounters[]): Overload {
   const loads = workers.map((counters, worker) => ({
     sent: () => sent[worker],
@@ -438,7 +440,7 @@ async function startWorkers(
   await Promise.all(starts);
 }
 
-/** What follows when an operator changes the shards. */
+/** Connects the shard list to the parts that must react when an operator changes the shards. */
 function shardListHost(
   { pool, keeper, audit, list }: Parts,
   lock: DataFolderLock,
@@ -449,7 +451,7 @@ function shardListHost(
       engineOf(shard).checkSettings?.(shard);
       lock.acquireFor([shard]);
     },
-    tell: (change) => {
+    publish: (change) => {
       keeper.setShards(change.shards);
       pool.setShards(change);
       audit?.setShards(list.current.filter(({ name }) => !change.removed.includes(name)));
@@ -464,21 +466,24 @@ function createStop(settings: Settings, parts: Parts, lock: DataFolderLock): () 
   let stopped: Promise<void> | undefined;
   const stop = async (): Promise<void> => {
     // Load balancers keep idle connections, and send requests over them until their next check.
-    const balancersKnow = list.isShared ? sleep(systemClock, LIMITS.balancerCheckMs) : undefined;
+    const balancersUpdated = list.isShared ? sleep(systemClock, LIMITS.balancerCheckMs) : undefined;
     front.rejectClients();
     await pool.handOverSlots();
     await front.drain(settings.requestTimeoutMs + LIMITS.stallMs);
-    await stopParts(parts, balancersKnow);
+    await stopParts(parts, balancersUpdated);
     lock.release();
   };
   return () => (stopped ??= stop());
 }
 
-/** @param balancersKnow the front answers until then */
-async function stopParts(parts: Parts, balancersKnow?: Promise<void>): Promise<void> {
+/**
+ * @param balancersUpdated resolves once load balancers have noticed the shutdown; the front stays open until
+ * then
+ */
+async function stopParts(parts: Parts, balancersUpdated?: Promise<void>): Promise<void> {
   const { pool, peers, front, keeper, audit, traces } = parts;
   await pool.stop();
   peers.close();
-  await Promise.all([audit?.stop(), front.peersLeft(LIMITS.peersLeaveMs), balancersKnow]);
+  await Promise.all([audit?.stop(), front.peersLeft(LIMITS.peersLeaveMs), balancersUpdated]);
   await Promise.all([front.close(), keeper.stop(), traces?.close()]);
 }

@@ -1,4 +1,7 @@
-/** Reloads the API keys and the TLS certificate of a running process. After a failure, the old ones stay in use. */
+/**
+ * Reloads the API keys and the TLS certificate of a running process. After a failure, the old ones stay in
+ * use.
+ */
 import type { Logger } from 'pino';
 import { readKeysFile } from '../platform/config/access/keys.ts';
 import { readCertificate, type TlsFiles } from '../platform/config/certificate.ts';

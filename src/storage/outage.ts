@@ -2,7 +2,7 @@
 import { ShardError, type AddressFailure, type ShardReason } from './store.ts';
 
 export interface Outage {
-  /** A short reason without addresses, safe to show to anybody. */
+  /** A short reason without addresses, safe to show to any client. */
   readonly reason: string;
   /** The reason for each address, for the log. */
   readonly detail: string;
@@ -12,25 +12,25 @@ export interface Outage {
 const REASON_TEXT: Readonly<Record<ShardReason, string>> = {
   refused: 'connection refused',
   name_not_found: 'host name not found',
-  no_answer: 'no answer',
-  certificate: 'certificate refused',
+  no_answer: 'no response',
+  certificate: 'certificate rejected',
   wrong_password: 'wrong user name or password',
   login_required: 'a user name is needed',
   not_allowed: 'the user lacks rights',
   no_quorum: 'no quorum',
   learner: 'the member is a learner',
   wrong_cluster: 'the member belongs to another cluster',
-  not_understood: 'something else than etcd answers, or http is used for https',
+  not_understood: 'the server is not etcd, or http is used instead of https',
   file: 'a file cannot be used',
   full: 'out of space',
   too_large: 'a message exceeds a size limit',
   halted: 'halted, because its data went back in time',
-  other: 'it fails',
+  other: 'unexpected error',
 };
 
 /**
- * For these reasons the text also includes the original error, because the short
- * reason does not tell how to fix it.
+ * For these reasons, the description includes the original error, because the short reason doesn't show
+ * how to fix it.
  */
 const WITH_DETAIL: ReadonlySet<ShardReason> = new Set([
   'certificate',
@@ -44,10 +44,10 @@ const WITH_DETAIL: ReadonlySet<ShardReason> = new Set([
 export function outageOf(error: unknown): Outage {
   if (!(error instanceof ShardError)) return { reason: REASON_TEXT.other, detail: String(error) };
   const { reason, message: detail } = error;
-  const places = error.addresses.length === 0 ? [{ address: '', reason, detail }] : error.addresses;
+  const failures = error.addresses.length === 0 ? [{ address: '', reason, detail }] : error.addresses;
   return {
-    reason: [...new Set(places.map((place) => REASON_TEXT[place.reason]))].join(', '),
-    detail: places.map(describe).join('; '),
+    reason: [...new Set(failures.map((failure) => REASON_TEXT[failure.reason]))].join(', '),
+    detail: failures.map(describe).join('; '),
   };
 }
 

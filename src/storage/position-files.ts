@@ -1,4 +1,4 @@
-/** Keeps in the data folder how far each shard is, in one small file for each. */
+/** Stores the position of each shard in the data folder, in one small file per shard. */
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pid } from 'node:process';
@@ -21,7 +21,7 @@ export class PositionFiles {
     }
   }
 
-  /** Processes may share the folder, so the file is replaced in one step. */
+  /** Processes may share the folder, so the file is replaced atomically. */
   async write(position: ShardPosition): Promise<void> {
     const file = this.fileOf(position.id);
     await mkdir(this.folder, { recursive: true, mode: 0o700 });

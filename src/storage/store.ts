@@ -20,7 +20,7 @@ export interface KeyValue {
 /** A condition of a transaction. If one of them is false, nothing of the transaction is applied. */
 export interface Compare {
   readonly key: string;
-  /** 0: the key must be absent. */
+  /** 0 requires the key to be absent. */
   readonly modRevision: number;
 }
 
@@ -29,7 +29,7 @@ export type Change =
       readonly put: string;
       readonly value: Uint8Array;
       readonly lease?: string;
-      /** Nobody watches this key, so watches need not look at once. */
+      /** No watch covers this key, so the store need not wake its watches. */
       readonly unwatched?: true;
     }
   /** Deletes the keys in [delete, upTo), or one key if `upTo` is missing. */
@@ -55,8 +55,8 @@ export interface Page {
   /** There are more keys after the last one. */
   readonly more: boolean;
   /**
-   * The id of the etcd cluster that answered. It reveals two shards that are
-   * configured with the same etcd.
+   * The id of the store's cluster, if it has one. It helps to detect two shards that are configured with
+   * the same store.
    */
   readonly cluster?: string;
 }
@@ -92,14 +92,14 @@ export interface Commit {
 export const COMMIT_HEADROOM = 2_048;
 
 export interface CommitResult {
-  /** False: the term key had another revision or was gone, so nothing was written. */
+  /** False if the term key had another revision or was gone. Nothing was written then. */
   readonly succeeded: boolean;
   readonly revision: number;
 }
 
 export interface WatchEvent {
   readonly key: string;
-  /** undefined: deleted. */
+  /** Undefined if the key was deleted. */
   readonly value: Uint8Array | undefined;
   readonly modRevision: number;
 }
@@ -112,7 +112,7 @@ export interface ShardStatus {
   /** Size of the store on disk, and the part of it in use. */
   readonly bytes: number;
   readonly bytesInUse: number;
-  /** Size at which the store refuses writes. 0: unknown, or no limit. */
+  /** The size at which the store rejects writes, or 0 if that is unknown or unlimited. */
   readonly quotaBytes: number;
   /** The store has reached its quota and accepts only deletions until an operator clears the alarm. */
   readonly noSpace: boolean;
@@ -129,15 +129,18 @@ export interface Reader {
   getMany(keys: readonly string[]): Promise<readonly KeyValue[]>;
 }
 
-/** The member by which every commit goes. */
+/** The member of a replicated store through which every commit goes. */
 export interface StoreLeader {
-  /** The regions to which it belongs: usually one. */
+  /** Returns the regions that the leader belongs to, usually just one. */
   regions(): Promise<readonly string[]>;
   /** Makes a member in this region the leader. */
   moveTo(region: string): Promise<void>;
 }
 
-/** Everything that differs between the kinds of store, apart from their calls. engines.ts lists the engines. */
+/**
+ * Everything that differs between the kinds of store, apart from their calls. engines.ts lists the
+ * engines.
+ */
 export interface Engine {
   /**
    * True for a server that several processes can use at the same time. It has leases, which end the
@@ -147,7 +150,9 @@ export interface Engine {
    * folder is locked to one process, and every term of another process is known to be over.
    */
   readonly isShared: boolean;
-  /** Completes the sentence "the shard is empty: it lost its data, ..." with other causes and the remedies. */
+  /**
+   * Completes the sentence "the shard is empty: it lost its data, ..." with other causes and the remedies.
+   */
   emptyStoreAdvice(shard: string): string;
   /**
    * Returns the warning for a store that is short of space.
@@ -181,7 +186,7 @@ export interface ShardStore {
    * journalKey, changes".
    */
   commit(commit: Commit): Promise<CommitResult>;
-  /** Reads the mod revision of the term key; 0 = it is gone. Linearizable. */
+  /** Reads the mod revision of the term key, or 0 if the key is gone. Linearizable. */
   confirm(termKey: string): Promise<number>;
 
   /**
@@ -198,7 +203,7 @@ export interface ShardStore {
     onReset: (reason: Error) => void,
   ): Watch;
 
-  /** Why a watch can't connect. undefined: all are connected, or the store has no connections. */
+  /** Why a watch can't connect. Undefined if all watches are connected, or the store has no connections. */
   readonly watchFailure?: ShardError | undefined;
 
   /**
@@ -211,11 +216,11 @@ export interface ShardStore {
   /** Deletes the history up to `revision`. Resolves when its space is free, which may take many seconds. */
   compact(revision: number): Promise<void>;
   status(): Promise<ShardStatus>;
-  /** undefined: the store has no members in several regions. */
+  /** Undefined unless the store has members in several regions. */
   readonly leader?: StoreLeader | undefined;
   /**
-   * Returns a reader of the state at `revision`, or a newer one, that spares the quorum a question.
-   * undefined: the quorum is near.
+   * Returns a reader of the state at `revision` or later, which avoids the round trip to a quorum.
+   * Undefined if the quorum is nearby.
    */
   readonly readerFrom?: ((revision: number) => Reader) | undefined;
   close(): Promise<void>;
@@ -228,16 +233,15 @@ export interface ShardStore {
 export type ShardOutcome = 'refused' | 'unknown';
 
 /**
- * Why a store is unavailable. The detail text beside it says more, such as which
- * check a certificate failed.
+ * Why a store is unavailable. The error's detail has more, such as which check a certificate failed.
  */
 export type ShardReason =
   /** Nothing listens at the address. */
   | 'refused'
   | 'name_not_found'
-  /** No answer in time: a frozen member, a firewall, or a lost network. */
+  /** No response in time: a frozen member, a firewall, or a network failure. */
   | 'no_answer'
-  /** This side refused the server's certificate, or the server refused ours. */
+  /** The client rejected the server's certificate, or the server rejected the client's. */
   | 'certificate'
   | 'wrong_password'
   /** The store requires a user, and none is configured. */
@@ -252,7 +256,7 @@ export type ShardReason =
   | 'wrong_cluster'
   /** The server does not speak the protocol of the store, or uses TLS where none is expected. */
   | 'not_understood'
-  /** Cannot use a file with a password, certificate or key. */
+  /** A password, certificate or key file can't be used. */
   | 'file'
   | 'full'
   /** The store, or a proxy in front of it, limits the size of messages. */
@@ -312,11 +316,11 @@ export function prefixEnd(prefix: string): string {
   return prefix.slice(0, -1) + String.fromCharCode(last + 1);
 }
 
-const KEYS_A_PAGE = 1_000;
+const KEYS_PER_PAGE = 1_000;
 
 /**
- * Visits every entry under `prefix` in key order. Reads in pages, so not one
- * snapshot. For small values.
+ * Visits every entry under `prefix` in key order. It reads in pages, so the result is not one snapshot.
+ * Use it only for small values.
  */
 export async function eachEntry(
   store: ShardStore,
@@ -324,11 +328,11 @@ export async function eachEntry(
   options: { keysOnly?: boolean },
   visit: (entry: KeyValue) => void,
 ): Promise<void> {
-  await eachPage(prefix, (from, to) => store.range(from, to, { ...options, limit: KEYS_A_PAGE }), visit);
+  await eachPage(prefix, (from, to) => store.range(from, to, { ...options, limit: KEYS_PER_PAGE }), visit);
 }
 
 /** This many slot records, the largest values that are read this way, take a few hundred KB. */
-const CHANGED_A_PAGE = 500;
+const CHANGED_PER_PAGE = 500;
 
 /**
  * Visits entries like `eachEntry`, but only those written after `revision`.
@@ -340,7 +344,7 @@ export function eachChangedAfter(
   revision: number,
   visit: (entry: KeyValue) => void,
 ): Promise<number> {
-  return eachPage(prefix, (from, to) => store.changedAfter(from, to, revision, CHANGED_A_PAGE), visit);
+  return eachPage(prefix, (from, to) => store.changedAfter(from, to, revision, CHANGED_PER_PAGE), visit);
 }
 
 async function eachPage(

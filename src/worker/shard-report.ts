@@ -1,4 +1,7 @@
-/** Reports about one worker's work on one shard: whether the shard answers, log lines, and counts for the metrics. */
+/**
+ * Reports on one worker and one shard: whether the shard is available, log lines, and counts for the
+ * metrics.
+ */
 import type { Clock } from '../platform/clock.ts';
 import type { WorkerCounters } from '../platform/metrics/counters.ts';
 import { type Outage, outageOf } from '../storage/outage.ts';
@@ -15,7 +18,7 @@ interface ReportHost {
 }
 
 export class ShardReport {
-  /** True while the process stops: warnings are left out, since terms are meant to end then. */
+  /** True during shutdown. Warnings are then suppressed, because terms are expected to end. */
   stopping = false;
   readonly tasks: BackgroundTasks;
   private readonly shard: string;
@@ -24,10 +27,10 @@ export class ShardReport {
   /** Reads and commits can fail separately, for example when etcd is full or has no quorum. */
   private readOutage: Outage | undefined;
   private commitOutage: Outage | undefined;
-  /** The detail that was sent last. */
+  /** The outage detail that was last sent to the main thread. */
   private lastDetail = '';
 
-  /** @param index the shard's place in shards.yaml */
+  /** @param index the shard's number in this process */
   constructor(shard: string, index: number, host: ReportHost) {
     this.shard = shard;
     this.index = index;
@@ -39,7 +42,7 @@ export class ShardReport {
     });
   }
 
-  /** The shard answered a commit, or a read of the term key. */
+  /** Called when the shard has responded to a commit, or to a read of the term key. */
   responded(): void {
     this.readOutage = undefined;
     this.commitOutage = undefined;
@@ -82,9 +85,10 @@ export class ShardReport {
   }
 
   /**
-   * Tells the metrics where the leader of the shard is.
-   * @param region its number in the place, from 1 on; 0: another worker knows
-   * @param isAway whether the owners of the slots are elsewhere
+   * Updates the metrics on the location of the shard's leader.
+   * @param region the position of the leader's region in the place, starting at 1; 0 if this worker has
+   * no result
+   * @param isAway whether the leader is outside the region of the slot owners
    */
   leaderSeen(region: number, isAway: boolean): void {
     this.host.counters.setLeader(this.index, region, isAway);
@@ -104,7 +108,7 @@ export class ShardReport {
 
   private sendState(): void {
     const outage = this.readOutage ?? this.commitOutage;
-    const detail = outage?.detail ?? 'answers';
+    const detail = outage?.detail ?? 'available';
     if (detail === this.lastDetail) return;
     this.lastDetail = detail;
     const up = outage === undefined;
@@ -113,7 +117,7 @@ export class ShardReport {
   }
 }
 
-/** An unexpected error is logged with its stack. For a shard that doesn't answer the message is enough. */
+/** An unexpected error is logged with its stack. For an unavailable shard, the message is enough. */
 function describe(error: unknown, withStack: boolean): string {
   if (!(error instanceof Error)) return String(error);
   return withStack ? (error.stack ?? error.message) : error.message;

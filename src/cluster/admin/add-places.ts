@@ -1,12 +1,13 @@
 /**
- * Adds places to a cluster that had none. Its locks stay where they are: in the first place.
+ * Adds places to a cluster that had none. Its existing locks stay where they are, in the first place.
  *
- *   no process serves it, and no lock's name begins with a place
- *     ──► the records say "adding": no other program starts on them
- *     ──► both are still true of what began before ──► added
- *           └─ else the records become what they were
+ *   check that no process serves the cluster, and that no lock name begins with a place
+ *     ──► mark the cluster records as "adding", so that no process without places can start
+ *     ──► check again, for processes that were already starting ──► added
+ *           └─ the check fails: restore the records
  *
- * A lock named `@eu-west:order-7` would live elsewhere from then on, and could get a second holder.
+ * The names are checked because a lock such as `@eu-west:order-7` would belong to another place
+ * afterwards, and could get a second holder there.
  */
 import { Buffer } from 'node:buffer';
 import { type Clock, sleep } from '../../platform/clock.ts';
@@ -34,15 +35,21 @@ import {
   TERM_PREFIX,
 } from '../../storage/slots/records.ts';
 
-/** Slots whose state is in memory at the same time. */
-const SLOTS_A_GROUP = 1_024;
-/** A process that had read the records before begins its terms within this time, and shows them. */
+/** How many slots are loaded into memory at a time. */
+const SLOTS_PER_GROUP = 1_024;
+/**
+ * A process that read the records before they were marked begins its terms within this time, and so
+ * becomes visible.
+ */
 const STARTING_MS = LIMITS.leaseTtlMs + 1_000;
 
-/** Does nothing if there is no cluster yet, or if it has places. @throws ClusterMismatch, ClusterUnreachable */
+/**
+ * Does nothing if there is no cluster yet, or if it has places.
+ * @throws ClusterMismatch, ClusterUnreachable
+ */
 export async function addPlaces(all: readonly ShardStore[], file: PlacedFile, clock: Clock): Promise<void> {
   const { found, failures } = await readAll(all);
-  const before = found.filter(({ record }) => record !== undefined && isWithout(record));
+  const before = found.filter(({ record }) => record !== undefined && lacksPlaces(record));
   if (before.length === 0) return;
   const [first] = file.places;
   const firstStores = storesOf(first.name, file, all);
@@ -51,7 +58,7 @@ export async function addPlaces(all: readonly ShardStore[], file: PlacedFile, cl
     throw new ClusterMismatch(
       `shard ${elsewhere.store.name} has locks from before there were places: it belongs to the first one, ${first.name}`,
     );
-  // A shard that doesn't answer may hold such a lock.
+  // An unreachable shard may hold a lock whose name begins with a place.
   if (firstStores.some(({ name }) => failures.has(name))) throw new ClusterUnreachable(failures);
   const stores = before.map(({ store }) => store);
   const check = async (): Promise<void> => {
@@ -64,14 +71,15 @@ export async function addPlaces(all: readonly ShardStore[], file: PlacedFile, cl
     await sleep(clock, STARTING_MS);
     await check();
   } catch (error) {
-    // An earlier attempt may have been interrupted behind its change.
+    // Undo even if this attempt has marked nothing: an earlier one may have been interrupted after marking
+    // the records.
     await change(stores, undo);
     throw error;
   }
   await change(stores, (record) => ({ ...record, adding: undefined }));
 }
 
-function isWithout({ places, adding }: ClusterRecord): boolean {
+function lacksPlaces({ places, adding }: ClusterRecord): boolean {
   return places === undefined || adding !== undefined;
 }
 
@@ -82,7 +90,7 @@ async function change(
   for (const store of stores)
     await asUnreachable(
       store,
-      changeRecord(store, (record) => (isWithout(record) ? to(record) : record)),
+      changeRecord(store, (record) => (lacksPlaces(record) ? to(record) : record)),
     );
 }
 
@@ -99,7 +107,7 @@ function undo(record: ClusterRecord): ClusterRecord {
   return { ...record, format: record.adding, place: undefined, places: undefined, adding: undefined };
 }
 
-/** Processes that know the places say in which region they are. */
+/** Fails if a process without places serves a shard. Such a process has no region in its term record. */
 async function checkUnserved(stores: readonly ShardStore[]): Promise<void> {
   for (const store of stores) {
     let found: string | undefined;
@@ -131,8 +139,8 @@ async function checkNames(store: ShardStore, clock: Clock): Promise<void> {
     if (pending) claimed.push({ slot, record: { ...NEW_SLOT, checkpoint }, direct: false });
   });
   const me = { term: '', endedKeepMs: LIMITS.idempotencyWindowMs, now: () => clock.now() };
-  for (let at = 0; at < claimed.length; at += SLOTS_A_GROUP) {
-    for (const { slot } of await recover(newestReader(store), claimed.slice(at, at + SLOTS_A_GROUP), me)) {
+  for (let at = 0; at < claimed.length; at += SLOTS_PER_GROUP) {
+    for (const { slot } of await recover(newestReader(store), claimed.slice(at, at + SLOTS_PER_GROUP), me)) {
       const { claims } = slot;
       for (const row of claims.rows()) {
         const keyAt = claims.keyAt(row);
@@ -141,7 +149,7 @@ async function checkNames(store: ShardStore, clock: Clock): Promise<void> {
         if (namesPlace(name))
           throw new ClusterMismatch(
             `places can't be added while the lock ${JSON.stringify(name)} is held: its name would belong to a place. ` +
-              'Start without places, and have it released',
+              'Start without places, and release the lock first',
           );
       }
     }

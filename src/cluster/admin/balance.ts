@@ -6,8 +6,8 @@ const WEIGHT_MAX = 1_000;
 const ROUNDS = 60;
 
 /**
- * @param names the shards that shall have slots
- * @param loads by slot, in any unit
+ * @param names the shards that should get slots
+ * @param loads the load of each slot, in any unit
  * @param first the number of the first slot
  * @returns the weight of each shard, in the order of `names`
  */
@@ -22,7 +22,7 @@ export function balancedWeights(names: readonly string[], loads: readonly number
     const sums = sharesOf(draws, weights, loads);
     const most = Math.max(...sums);
     if (most < least) [least, best] = [most, weights];
-    // The square root keeps it from swinging. A shard without load gets twice the weight.
+    // The square root damps oscillation. A shard without load doubles its weight.
     const next = weights.map((weight, i) => weight * Math.min(2, Math.sqrt(share / Math.max(sums[i], 1e-9))));
     const middle = next.reduce((sum, weight) => sum + weight, 0) / next.length;
     weights = next.map((weight) => Math.min(WEIGHT_MAX, Math.max(1, Math.round((weight * WEIGHT) / middle))));

@@ -1,6 +1,6 @@
 /**
- * For how long clients may still rely on locks that a shard has lost: as the operator says, or as
- * the other shards have noted (cluster/longest-ttl/records.ts).
+ * Determines how long clients may still rely on the locks that a shard has lost, from the operator's
+ * input or from the TTL records of the other shards (cluster/longest-ttl/records.ts).
  */
 import { eachEntry, type ShardStore } from '../../storage/store.ts';
 import { decodeTermRecord, TERM_PREFIX, type TermRecord } from '../../storage/slots/records.ts';
@@ -19,26 +19,27 @@ import {
 export interface Wait {
   readonly waitMs: number;
   /**
-   * - stated: by the operator
-   * - noted: no client was promised more
-   * - unnoted: it is not known what was promised in the last day, so it may be the longest TTL
+   * - stated: the operator supplied the longest TTL
+   * - noted: the TTL records cover every lock that was granted
+   * - unnoted: the TTL records don't cover the whole last day, so a lock may have the maximum TTL
    */
   readonly waitFrom: 'stated' | 'noted' | 'unnoted';
 }
 
 /**
- * To be called when nothing is granted in the shard any more.
- * @param store gets the notes of the others: its own may be old, or gone
- * @param siblings the other shards of its place: no others know anything of it
- * @param statedMs the longest TTL, if the operator says it
+ * Call this only once the shard has stopped granting locks.
+ * @param store receives the merged TTL records of its siblings, because its own record may be outdated or
+ * gone
+ * @param siblings the other shards of its place, which are the only ones with records about it
+ * @param statedMs the longest TTL, if the operator supplied it
  */
 export async function waitForLocks(
   store: ShardStore,
   siblings: readonly ShardStore[],
   statedMs: number | undefined,
 ): Promise<Wait> {
-  const notes = await Promise.all(siblings.map(async (sibling) => (await readTtlRecord(sibling)).note));
-  const known = mergeTtlRecords(notes);
+  const records = await Promise.all(siblings.map(async (sibling) => (await readTtlRecord(sibling)).record));
+  const known = mergeTtlRecords(records);
   const areComplete = await Promise.all(siblings.map(isComplete));
   const keptMs = areComplete.includes(false) ? 0 : known.keptMs;
   await changeTtlRecord(store, (own) => ({ ...withTtls(own, known.askedMs, known.notedMs), keptMs }));
@@ -50,7 +51,10 @@ export async function waitForLocks(
     : { waitMs: notedMs, waitFrom: 'noted' };
 }
 
-/** False if a program that notes nothing works on the shard, or had slots there that nobody has taken over yet. */
+/**
+ * False if a version that doesn't record TTLs serves the shard, or owned slots there that have not been
+ * taken over yet.
+ */
 async function isComplete(store: ShardStore): Promise<boolean> {
   const living = new Map<string, TermRecord>();
   await eachEntry(store, TERM_PREFIX, {}, ({ key, value }) => {

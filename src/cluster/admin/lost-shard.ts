@@ -1,21 +1,22 @@
 /**
- * Gives a cluster back the slots of a shard that has lost everything, after an operator has said
- * so. An empty etcd is there in its place.
+ * Recreates the slots of a shard that an operator has declared lost. The shard's store must have been
+ * replaced by an empty one.
  *
- *   empty ──► halted, with a cluster record that says "not born" ──► all workers have given up the
- *     lost shard: what left it in its last moments is in another shard now, or nowhere
- *     ──► the others say for how long clients may still rely on its locks (lost-locks.ts)
- *     ──► each slot that is in no other shard is made anew, with a raised counter
- *     ──► born; workers serve the shard when no lost lock can be held any more
+ *   empty ──► halted, with a cluster record that has `born: false`
+ *     ──► all workers give up the lost shard, so a slot that was just leaving it has
+ *         either arrived in another shard or never will
+ *     ──► the other shards show how long clients may still rely on its locks (lost-locks.ts)
+ *     ──► each slot that is in no other shard is recreated empty, with a raised counter
+ *     ──► `born: true`; workers serve the shard once all lost locks must have expired
  *
- * If this ends halfway, it is done again from the start.
+ * If the procedure is interrupted, it can be run again from the start.
  */
 import type { Clock } from '../../platform/clock.ts';
 import type { Change, ShardStore } from '../../storage/store.ts';
 import { eachEntry } from '../../storage/store.ts';
 import { writableFormats } from '../../storage/slots/formats.ts';
 import { EMPTY, haltShard } from '../../storage/slots/halt.ts';
-import { askToGiveUp } from '../../storage/slots/lost-shard.ts';
+import { requestGiveUp } from '../../storage/slots/lost-shard.ts';
 import {
   CLUSTER_KEY,
   type ClusterRecord,
@@ -34,9 +35,12 @@ import { type Wait, waitForLocks } from './lost-locks.ts';
 import { readPlan } from './plan-copies.ts';
 import { acceptRestored, hasData, type RestoreOptions, ShardChanged } from './restored-shard.ts';
 
-/** Only a shard that was alone in its place knows how often it was restored: certainly fewer times. */
+/**
+ * A shard that was alone in its place held the only count of its restores. The lost count is assumed to be
+ * below this.
+ */
 const RESTORES_ALONE = 1_024;
-/** Workers finish old moves into the shard at the same time, each only once. */
+/** Workers may cause conflicts by finishing old moves into the shard, but each move is finished only once. */
 const ATTEMPTS = 4;
 
 /** The shard can't be declared lost. */
@@ -47,21 +51,22 @@ export class NotLost extends Error {
 interface Declared {
   readonly slots: number;
   readonly waitMs: number;
-  /** undefined: the wait was decided by an earlier call. */
+  /** Undefined if an earlier call determined the wait. */
   readonly waitFrom?: Wait['waitFrom'];
 }
 
 export interface LostOptions extends Omit<RestoreOptions, 'waitMs'> {
   readonly clock: Clock;
-  /** The longest TTL that any client uses. undefined: what the others have noted. */
+  /** The longest TTL that any client uses. If undefined, the TTL records of the other shards are used. */
   readonly longestTtlMs: number | undefined;
 }
 
 /**
- * @param store the empty etcd
- * @param place the place that it belongs to, if there are places
- * @param others all other shards of the cluster, or of the place; if it was alone there, those of all other places
- * @returns how many slots were made anew, and how long nobody serves them
+ * @param store the empty store that replaces the lost one
+ * @param place the shard's place, if the cluster has places
+ * @param others the other shards of the cluster or place; if the shard was alone in its place, the shards
+ * of all other places
+ * @returns how many slots were recreated, and how long they stay unserved
  * @throws NotLost, ShardError, ShardChanged
  */
 export async function declareLost(
@@ -80,7 +85,7 @@ export async function declareLost(
   const restoresForgotten = siblings.length > 0 ? 0 : RESTORES_ALONE;
   const create = { put: CLUSTER_KEY, value: encodeRecord(record) };
   await store.txn({ compares: [{ key: CLUSTER_KEY, modRevision: 0 }], changes: [create] });
-  for (const sibling of siblings) await haveGivenUp(sibling, store.name, options);
+  for (const sibling of siblings) await waitUntilGivenUp(sibling, store.name, options);
   const wait = await waitForLocks(store, siblings, options.longestTtlMs);
   const born: Change[] = [{ put: CLUSTER_KEY, value: encodeRecord({ ...record, born: true }) }];
   const plan = await readPlan(others);
@@ -100,7 +105,7 @@ export async function declareLost(
   }
 }
 
-/** Returns their cluster records. */
+/** Checks that the other shards can support the recovery, and returns their cluster records. */
 async function checkOthers(others: readonly ShardStore[]): Promise<ClusterRecord[]> {
   const records: ClusterRecord[] = [];
   for (const store of others) {
@@ -110,7 +115,7 @@ async function checkOthers(others: readonly ShardStore[]): Promise<ClusterRecord
       const term = decodeTermRecord(value);
       if (writableFormats([term]).lost === 0)
         throw new NotLost(
-          `process ${term.address} has version ${term.version}, which knows no lost shards: upgrade it first`,
+          `process ${term.address} has version ${term.version}, which can't recover lost shards: upgrade it first`,
         );
     });
   }
@@ -118,11 +123,13 @@ async function checkOthers(others: readonly ShardStore[]): Promise<ClusterRecord
   return records;
 }
 
-/** Returns a record of the place, made from those of other places if they are all that is left. */
+/**
+ * Returns a cluster record for the place. If none is left, it is rebuilt from the records of other places.
+ */
 function recordIn(place: string | undefined, records: readonly ClusterRecord[]): ClusterRecord {
   const own = records.find((record) => record.place === place);
   if (own !== undefined) return own;
-  // Each list has all places that are older than its own, and that one.
+  // Each record lists at least its own place and all older ones, so the longest list is the newest.
   const [newest] = records.toSorted((a, b) => b.places!.length - a.places!.length);
   const places = newest.places!.map((one) => {
     return { ...one, born: one.born || records.some((record) => record.place === one.name) };
@@ -131,13 +138,16 @@ function recordIn(place: string | undefined, records: readonly ClusterRecord[]):
   return { ...newest, place, places, slots, birth: bootstrap };
 }
 
-/** The shard has data: is it there because the same was asked before? Then the operator may have another TTL to say. */
+/**
+ * Handles a shard that has data. If an earlier call declared it lost, the operator may now correct the
+ * longest TTL.
+ */
 async function alreadyDeclared(store: ShardStore, { longestTtlMs }: LostOptions): Promise<Declared> {
   const halted = await store.get(HALTED_KEY);
   const record = halted && decodeHalted(halted.value);
   if (record?.emptyWaitMs === undefined)
     throw new NotLost(
-      `shard ${store.name} has data: only a shard whose members are all gone, with an empty etcd in its place, can be declared lost`,
+      `shard ${store.name} has data: only a shard whose members are all gone, and replaced by an empty etcd, can be declared lost`,
     );
   let slots = 0;
   await eachEntry(store, SLOT_PREFIX, { keysOnly: true }, () => void slots++);
@@ -147,14 +157,14 @@ async function alreadyDeclared(store: ShardStore, { longestTtlMs }: LostOptions)
     compares: [{ key: HALTED_KEY, modRevision: halted!.modRevision }],
     changes: [{ put: HALTED_KEY, value: encodeRecord({ ...record, emptyWaitMs: waitMs }) }],
   });
-  if (!succeeded) throw new ShardChanged(`shard ${store.name} is served already`);
+  if (!succeeded) throw new ShardChanged(`shard ${store.name} is already being served`);
   return { slots, waitMs, waitFrom: 'stated' };
 }
 
-async function haveGivenUp(other: ShardStore, shard: string, { clock, id }: LostOptions): Promise<void> {
-  const missing = await askToGiveUp(other, clock, { id, shard });
+async function waitUntilGivenUp(other: ShardStore, shard: string, { clock, id }: LostOptions): Promise<void> {
+  const missing = await requestGiveUp(other, clock, { id, shard });
   if (missing.length === 0) return;
   throw new ShardChanged(
-    `${missing.length} lanes on shard ${other.name} have not given up shard ${shard} yet: try again`,
+    `${missing.length} workers on shard ${other.name} have not given up shard ${shard} yet: try again`,
   );
 }

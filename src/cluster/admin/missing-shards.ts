@@ -1,4 +1,7 @@
-/** Keeps a process from starting without a shard that has slots: nobody could serve them. */
+/**
+ * Prevents a process from starting without a shard that has slots, because those slots could not be
+ * served.
+ */
 import type { Logger } from 'pino';
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import { eachEntry, ShardError, type ShardStore } from '../../storage/store.ts';
@@ -7,11 +10,11 @@ import { type ClusterRecord, SLOT_PREFIX } from '../../storage/slots/records.ts'
 import type { ShardsPlan } from '../../storage/slots/shards-plan.ts';
 
 /**
- * The bootstrap and the applied plan only say which shards may have slots, and the copy of the plan
- * that was read may be outdated. So the slot records decide.
+ * The bootstrap record and the applied plan only show which shards may have slots, and the copy of the
+ * plan that was read may be outdated. So the slot records decide.
  *
- * @param stores those of the shards file
- * @param applied the newest plan that was found in them
+ * @param stores the stores of the shards in the shards file
+ * @param applied the newest plan found in those stores
  * @param used the shards that the process is about to work with
  * @throws ClusterMismatch
  */
@@ -23,7 +26,7 @@ export async function checkNoneMissing(
   log: Pick<Logger, 'warn'>,
 ): Promise<void> {
   const places = (cluster.places ?? [{ ...cluster, name: '' }]).filter(({ born }, i) => i === 0 || born);
-  // A plan without places is about the first place. It knows nothing of places that were added later.
+  // A plan without places covers only the first place, and no plan covers places that were added after it.
   const planned = applied === undefined ? [] : (applied.places ?? [places[0].name]);
   const unplanned = places
     .filter(({ name }) => !planned.includes(name))

@@ -1,7 +1,6 @@
 /**
- * Opens the shards when a process starts, checks that they form one cluster, and
- * reads the cluster's record and what operators have changed since its birth. It waits
- * for shards that don't answer.
+ * Opens the shards when a process starts, checks that they form one cluster, and reads the cluster record
+ * and the plan that operators applied last. Waits for shards that don't respond.
  */
 import { randomBytes } from 'node:crypto';
 import type { Logger } from 'pino';
@@ -27,7 +26,7 @@ const RETRY_MS = 1_000;
 
 export interface OpenedShards {
   readonly cluster: ClusterRecord;
-  /** The shards to work with: those that were applied last, or those of the file. */
+  /** The shards to use: those of the last applied plan or, without one, those of the shards file. */
   readonly plan: ShardsPlan;
 }
 
@@ -81,8 +80,8 @@ async function open(
 }
 
 /**
- * An applied plan counts more than this process's file, which may be older. But the file says
- * how this process reaches the shards.
+ * An applied plan takes precedence over this process's shards file, which may be older. The file still
+ * determines how this process connects to the shards.
  */
 function planFor(
   { shards, places }: ShardsFile,
@@ -94,10 +93,10 @@ function planFor(
   const before = weightsOf({ shards: firstShards(cluster) });
   const none = { version: 0, shards, movesPerSecond: 0, paused: false, before, at: '', by: '' };
   if (plan === undefined) return { ...none, places: places?.map(({ name }) => name) };
-  // A plan from before there were places knows none. What it would move waits for the operator.
+  // This plan predates the places. Its moves stay paused until an operator resumes them.
   if (places !== undefined && plan.places === undefined)
     return { ...plan, shards, places: places.map(({ name }) => name), paused: true };
-  // Places that were added since come with the file.
+  // The shards of places that were added after the plan come from the file.
   const added = shards.filter(({ place }) => place !== undefined && !plan.places!.includes(place.name));
   const names = [...plan.shards, ...added].map(({ name }) => name);
   const missing = names.filter((name) => !shards.some((shard) => shard.name === name));
@@ -106,7 +105,7 @@ function planFor(
     const { version, at } = plan;
     log.warn(
       { version, at, missing, extra },
-      'the shards file is not the one that was applied last: this process follows that one. ' +
+      'the shards file differs from the plan that was applied last, so this process follows the plan. ' +
         'Copy the new file here, or apply this one (holdfast shards apply)',
     );
   }
@@ -140,8 +139,8 @@ async function openUnlisted(shard: ShardSettings, dataFolder: string, lock: Data
 }
 
 /**
- * Deletes the terms, and the counts for quotas, that an earlier process left in an embedded shard. This process
- * holds the folder's lock, so the earlier one has ended and no lease has to run out.
+ * Deletes the terms and quota usage that an earlier process left in a local shard. This process holds the
+ * folder's lock, so the earlier process has ended and there is no lease to wait for.
  */
 async function deleteOldTerms(store: ShardStore): Promise<void> {
   if (store.engine.isShared) return;

@@ -1,10 +1,10 @@
-/** Reads and writes the copies of the shards plan that the shards have. */
+/** Reads and writes the shards plan, of which every shard has a copy. */
 import { getMany, ShardError, type ShardStore } from '../../storage/store.ts';
 import { respondsSoon } from '../../storage/slots/bootstrap.ts';
 import { PLAN_KEY } from '../../storage/slots/records.ts';
 import { decidingShard, decodePlan, encodePlan, type ShardsPlan } from '../../storage/slots/shards-plan.ts';
 
-/** Returns the newest plan of the shards that answer; undefined: nobody has changed the shards yet. */
+/** Returns the newest plan in the shards that respond, or undefined if no plan has been applied yet. */
 export async function readPlan(stores: readonly ShardStore[]): Promise<ShardsPlan | undefined> {
   const reads = await Promise.allSettled(stores.map((store) => respondsSoon(store, store.get(PLAN_KEY))));
   let newest: ShardsPlan | undefined;
@@ -17,8 +17,9 @@ export async function readPlan(stores: readonly ShardStore[]): Promise<ShardsPla
 }
 
 /**
- * Makes `next` the plan after `before`. Returns false when another plan has come after it.
- * @throws ShardError: the shard that decides does not answer
+ * Stores `next` as the successor of `before`. Returns false if another plan has already succeeded
+ * `before`.
+ * @throws ShardError if the deciding shard is unavailable
  */
 export async function decidePlan(
   stores: readonly ShardStore[],
@@ -33,7 +34,7 @@ export async function decidePlan(
   return true;
 }
 
-/** Replaces the shard's copy if it is older. Returns false if it is not. */
+/** Replaces the shard's copy if it is older than `plan`. Returns whether it did. */
 async function replace(store: ShardStore, plan: ShardsPlan): Promise<boolean> {
   for (;;) {
     const [copy] = await getMany(store, [PLAN_KEY]);

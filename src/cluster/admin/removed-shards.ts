@@ -1,10 +1,14 @@
-/** Finds slots that are in a shard which an operator removes, or on their way there: nobody would serve them. */
+/**
+ * Finds slots that are in a shard that is being removed, or are moving there. The removal would leave them
+ * unserved.
+ */
 import { eachEntry, type ShardStore } from '../../storage/store.ts';
 import { decodeMovedRecord, HOMES_PREFIX, MOVED_PREFIX, SLOT_PREFIX } from '../../storage/slots/records.ts';
 
 /**
- * Counts the slots that need the shard, from the records themselves: what a process knows may be a
- * little old. The other shards are read first, because a move is pending there until it has arrived.
+ * Counts the slots that need the shard. It reads the records, because this process's owner map may be
+ * slightly outdated. The other shards are read first, because a move stays pending in its source shard
+ * until the slot has arrived.
  *
  * @throws ShardError
  */

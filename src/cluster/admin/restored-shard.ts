@@ -1,18 +1,18 @@
 /**
- * Makes the data of a halted shard safe to serve, after an operator has said that there is no
- * newer one. Nobody serves the shard meanwhile, and nothing is lost if this ends halfway: it
- * can be done again.
+ * Makes the data of a halted shard safe to serve, after an operator has confirmed that no newer data
+ * exists. The shard is not served in the meantime, so an interrupted run loses nothing and can be started
+ * again.
  *
  *   halted ──► count the restore in all shards ──► each slot, by where it is now:
- *     in this shard      its counter is raised: above all fencing tokens that it ever gave
- *     came after the copy   created again, empty, with a raised counter
- *     left after the copy   its old record is deleted: another shard has the slot
- *   ──► the key `halted` says how long to wait ──► workers serve the shard after that time
+ *     in this shard           its counter is raised above every fencing token it ever issued
+ *     arrived after the copy  it is recreated empty, with a raised counter
+ *     left after the copy     its old record is deleted, because another shard has the slot
+ *   ──► the key `halted` records how long to wait ──► workers serve the shard after that time
  *       (worker/maintenance/older-copy.ts)
  *
- * The upper part of a counter is the number of restores that the cluster has had, the lower
- * 32 bits count on. So a restore makes every counter higher than any was before, also if the
- * copy is from before an earlier restore.
+ * The upper part of a counter is the number of restores that the cluster has had, and the lower 32 bits
+ * keep counting. So a restore raises every counter above all its earlier values, even if the copy
+ * predates an earlier restore.
  */
 import { recover } from '../../worker/takeover/recovery.ts';
 import { LIMITS } from '../../platform/limits.ts';
@@ -37,35 +37,35 @@ import {
   type SlotRecord,
 } from '../../storage/slots/records.ts';
 import { slotsOf } from '../../storage/slots/places.ts';
-import { place, type Placed, placeLost } from './slot-places.ts';
+import { locateSlots, type SlotLocation, locateLostSlots } from './slot-locations.ts';
 
-/** Distance of the counters before and after a restore. A slot never has so many changes between two restores. */
+/** How much each restore adds to the counters. A slot never has this many changes between two restores. */
 const RAISE = 2 ** 32;
 /** Each slot needs two reads in each shard. */
-const SLOTS_A_READ = LIMITS.txnOpsMax / 2;
-/** Slots whose state is in memory at the same time. Their journals are read once for each group. */
-const SLOTS_A_GROUP = 1_024;
+const SLOTS_PER_READ = LIMITS.txnOpsMax / 2;
+/** How many slots are loaded into memory at a time. The journals are read once per group. */
+const SLOTS_PER_GROUP = 1_024;
 
-/** Somebody else has changed the shard meanwhile. */
+/** Another writer changed the shard during the operation. */
 export class ShardChanged extends Error {
   override readonly name = 'ShardChanged';
 }
 
 export interface RestoreOptions {
-  /** How long a lock can still be held that the copy does not know. */
+  /** How long a lock that is missing from the copy can still be held. */
   readonly waitMs: number;
-  /** How many restores others than the shards remember. */
+  /** The number of restores according to sources outside the shards, such as the position files. */
   readonly restoresKnown: number;
-  /** How many restores may have been forgotten with the shard. */
+  /** How many restores may have been lost together with the shard's data. */
   readonly restoresForgotten?: number;
-  /** Unique: names the checkpoints that are written. */
+  /** A unique id, used in the keys of the new checkpoints. */
   readonly id: string;
-  /** The shard has lost everything, and no worker has anything of it any more: its slots are made anew, empty. */
+  /** The shard has lost all its data and all workers have given it up, so its slots are recreated empty. */
   readonly isLost?: boolean;
   now(): number;
 }
 
-/** False if the shard is empty: nobody would know which slots it had. */
+/** False if the shard is empty, in which case it doesn't show which slots it had. */
 export async function hasData(store: ShardStore): Promise<boolean> {
   const entry = await store.get(CLUSTER_KEY);
   return entry !== undefined && decodeClusterRecord(entry.value).born;
@@ -74,7 +74,7 @@ export async function hasData(store: ShardStore): Promise<boolean> {
 /**
  * @param store the halted shard
  * @param others all other shards of the cluster
- * @param last what is to be written in the last transaction
+ * @param last further changes for the last transaction
  * @returns the number of slots that the shard has now
  * @throws ShardError, ShardChanged
  */
@@ -90,17 +90,18 @@ export async function acceptRestored(
   const slots = slotsOf(decodeClusterRecord((await store.get(CLUSTER_KEY))!.value));
   const restores = await countRestore([store, ...others], options);
   const writer = new PackedWriter(store, { key: HALTED_KEY, modRevision: halted.modRevision });
-  const here: Placed[] = [];
-  for (let at = 0; at < slots.length; at += SLOTS_A_READ) {
-    const some = slots.slice(at, at + SLOTS_A_READ);
-    for (const placed of await (isLost ? placeLost : place)(store, others, some)) {
-      if (placed.home === store.name) here.push(placed);
-      // A lost shard needs the note of every slot: a move into it may be unfinished that was older.
-      else if (isLost || placed.record !== undefined) await leave(placed, writer);
+  const here: SlotLocation[] = [];
+  for (let at = 0; at < slots.length; at += SLOTS_PER_READ) {
+    const some = slots.slice(at, at + SLOTS_PER_READ);
+    for (const location of await (isLost ? locateLostSlots : locateSlots)(store, others, some)) {
+      if (location.home === store.name) here.push(location);
+      // A lost shard needs a move record for every slot that is elsewhere. Otherwise an older, unfinished
+      // move into the shard could still be finished.
+      else if (isLost || location.record !== undefined) await leave(location, writer);
     }
   }
-  for (let at = 0; at < here.length; at += SLOTS_A_GROUP)
-    await raise(store, here.slice(at, at + SLOTS_A_GROUP), restores, options, writer);
+  for (let at = 0; at < here.length; at += SLOTS_PER_GROUP)
+    await raise(store, here.slice(at, at + SLOTS_PER_GROUP), restores, options, writer);
   const { reason } = decodeHalted(halted.value);
   const wait = isLost ? { emptyWaitMs: waitMs } : { waitMs };
   await writer.add([{ put: HALTED_KEY, value: encodeRecord({ reason, ...wait }) }, ...last]);
@@ -108,7 +109,7 @@ export async function acceptRestored(
   return here.length;
 }
 
-/** Counts one more restore in all shards, because a copy of this one may not know of the earlier ones. */
+/** Increments the restore count in all shards, because the restored copy may predate earlier restores. */
 async function countRestore(
   stores: readonly ShardStore[],
   { restoresKnown, restoresForgotten = 0 }: RestoreOptions,
@@ -126,8 +127,8 @@ async function countRestore(
   return restores;
 }
 
-/** The slot went to another shard after the copy was made: this shard gives it up once more. */
-async function leave({ slot, home, epoch, modRevision }: Placed, writer: PackedWriter): Promise<void> {
+/** Records again that the slot has left this shard. It moved after the copy was made. */
+async function leave({ slot, home, epoch, modRevision }: SlotLocation, writer: PackedWriter): Promise<void> {
   const moved: MovedRecord = { epoch, shard: home, term: '', checkpoint: null, pending: false };
   const checkpoints = checkpointsOfSlot(slot);
   await writer.add(
@@ -140,22 +141,22 @@ async function leave({ slot, home, epoch, modRevision }: Placed, writer: PackedW
   );
 }
 
-/** Writes the state of these slots anew, with higher counters. No term owns them then. */
+/** Rewrites the state of these slots with higher counters, and leaves them without an owner. */
 async function raise(
   store: ShardStore,
-  placed: readonly Placed[],
+  locations: readonly SlotLocation[],
   restores: number,
   { id, now }: RestoreOptions,
   writer: PackedWriter,
 ): Promise<void> {
-  const claimed = placed.map(({ slot, record = NEW_SLOT }) => ({ slot, record, direct: false }));
+  const claimed = locations.map(({ slot, record = NEW_SLOT }) => ({ slot, record, direct: false }));
   const recovered = await recover(newestReader(store), claimed, {
     term: '',
     endedKeepMs: LIMITS.idempotencyWindowMs,
     now,
   });
   for (const [i, { slot, claimed: before }] of recovered.entries()) {
-    const { epoch, modRevision } = placed[i];
+    const { epoch, modRevision } = locations[i];
     slot.counter = restores * RAISE + (slot.counter % RAISE);
     const chunks = encodeCheckpoint(slot, LIMITS.checkpointChunkBytes);
     const position = { term: id, seq: 0 };
@@ -188,7 +189,7 @@ class PackedWriter {
     this.guard = guard;
   }
 
-  /** Takes changes that belong together, and what must hold for them. */
+  /** Adds changes that must share a transaction, with an optional condition. */
   async add(changes: readonly Change[], compare?: Compare): Promise<void> {
     const bytes = changes.reduce((sum, change) => sum + ('put' in change ? change.value.length : 0) + 100, 0);
     const isFull = this.changes.length + changes.length >= LIMITS.txnOpsMax;
@@ -203,7 +204,8 @@ class PackedWriter {
     if (changes.length === 0) return;
     const compares = [this.guard, ...this.compares];
     const { succeeded } = await this.store.txn({ compares, changes });
-    if (!succeeded) throw new ShardChanged(`shard ${this.store.name} was changed at the same time`);
+    if (!succeeded)
+      throw new ShardChanged(`shard ${this.store.name} was changed by another writer during the recovery`);
     this.compares = [];
     this.changes = [];
     this.bytes = 0;

@@ -1,9 +1,9 @@
 /**
- * The shards that this process works with, in the order in which workers, routing and metrics
- * number them. It follows what an operator applies, without a restart:
+ * The shards that this process uses, in the order in which workers, routing and metrics number them. The
+ * list follows the plans that operators apply, without a restart:
  *
  *   a newer plan ──► new shards are opened, weights change, slots begin to move
- *     └─► a shard that is not in it has no slots any more: closed; its number stays unused
+ *     └─► a shard that the plan lacks has no slots left: it is closed, and its number is not reused
  */
 import type { Logger } from 'pino';
 import { changedConnection, nearFirst, type ShardSettings } from '../../platform/config/shards.ts';
@@ -15,15 +15,15 @@ import type { WorkerShards } from '../../worker/channel/messages.ts';
 const REMOVED = '';
 
 export interface ShardListHost {
-  /** Gets ready for a new shard. @throws Error: this process can't use it */
+  /** Prepares the process for a new shard. @throws Error if this process can't use the shard */
   prepare(shard: ShardSettings): void;
-  /** Tells the workers and the thread that keeps leases. */
-  tell(change: Omit<WorkerShards, 'kind'>): void;
+  /** Sends the change to the workers and the other threads. */
+  publish(change: Omit<WorkerShards, 'kind'>): void;
   readonly log: Pick<Logger, 'info' | 'warn' | 'error'>;
 }
 
 export class ShardList {
-  /** Both grow, and are shared with all that number shards. */
+  /** These two arrays only grow, and are shared with every part that refers to shards by number. */
   readonly settings: ShardSettings[];
   readonly names: string[];
   plan: ShardsPlan;
@@ -34,7 +34,7 @@ export class ShardList {
   private readonly region: string | undefined;
 
   /**
-   * @param plan what was applied last, with the settings that this process uses
+   * @param plan the plan that was applied last, with this process's connection settings
    * @param region where this process runs, if there are places
    */
   constructor(plan: ShardsPlan, region?: string) {
@@ -49,32 +49,34 @@ export class ShardList {
     return this.current.some(isSharedShard);
   }
 
-  /** The shards without removed ones. */
+  /** The shards that have not been removed. */
   get current(): ShardSettings[] {
     return this.settings.filter(({ name }) => name !== REMOVED);
   }
 
-  /** Begins to follow changes. To be called when the workers run. */
+  /** Starts following changes. Call this once the workers are running. */
   start(host: ShardListHost): void {
     this.host = host;
-    if (this.plan.version > 0) this.tell([]);
+    if (this.plan.version > 0) this.publish([]);
     if (this.early !== undefined) this.follow(this.early);
   }
 
-  /** Takes a plan that a worker found in a shard. */
+  /** Adopts a plan that was found in a shard, if it is newer than the current one. */
   follow(plan: ShardsPlan): void {
     const { host, names, settings } = this;
-    // A plan from before there were places knows none.
+    // Ignore a plan that predates the places.
     const isOld = plan.places === undefined && settings.some(({ place }) => place !== undefined);
     if (plan.version <= this.plan.version || isOld) return;
     if (host === undefined) {
       if (plan.version > (this.early?.version ?? 0)) this.early = plan;
       return;
     }
-    // Settings that the last plan had, too, may differ from this machine's on purpose.
+    // Warn only about settings that this plan changes. Other settings may differ on this machine on
+    // purpose.
     const last = this.plan.shards;
-    const changed = plan.shards.filter((shard) => restartNotes(last, [shard]).length > 0);
-    for (const note of restartNotes(this.current, changed)) host.log.warn({ version: plan.version }, note);
+    const changed = plan.shards.filter((shard) => restartWarnings(last, [shard]).length > 0);
+    for (const warning of restartWarnings(this.current, changed))
+      host.log.warn({ version: plan.version }, warning);
     this.plan = plan;
     for (const shard of plan.shards) {
       const at = names.indexOf(shard.name);
@@ -84,8 +86,8 @@ export class ShardList {
     const wanted = new Set(plan.shards.map(({ name }) => name));
     const removed = names.filter((name) => name !== REMOVED && !wanted.has(name));
     const { version, by, paused } = plan;
-    host.log.info({ version, by, paused, removed }, `the shards were changed: ${textOf(plan)}`);
-    this.tell(removed);
+    host.log.info({ version, by, paused, removed }, `the shards were changed: ${describeWeights(plan)}`);
+    this.publish(removed);
     for (const name of removed) {
       const at = names.indexOf(name);
       names[at] = REMOVED;
@@ -108,13 +110,13 @@ export class ShardList {
     this.settings.push(shard);
   }
 
-  private tell(removed: readonly string[]): void {
-    this.host!.tell({ shards: this.settings, removed, targets: targetsOf(this.plan) });
+  private publish(removed: readonly string[]): void {
+    this.host!.publish({ shards: this.settings, removed, targets: targetsOf(this.plan) });
   }
 }
 
-/** One sentence for each shard whose new settings take effect only at the next start. */
-export function restartNotes(used: readonly ShardSettings[], wanted: readonly ShardSettings[]): string[] {
+/** Returns a warning for each shard whose new settings take effect only after a restart. */
+export function restartWarnings(used: readonly ShardSettings[], wanted: readonly ShardSettings[]): string[] {
   return wanted.flatMap((shard) => {
     const before = used.find(({ name }) => name === shard.name);
     const changed = before === undefined ? [] : changedConnection(before, shard);
@@ -126,6 +128,6 @@ export function restartNotes(used: readonly ShardSettings[], wanted: readonly Sh
   });
 }
 
-function textOf({ shards }: ShardsPlan): string {
+function describeWeights({ shards }: ShardsPlan): string {
   return shards.map(({ name, weight }) => `${name} has weight ${weight}`).join(', ');
 }

@@ -1,5 +1,5 @@
 /**
- * Changes the shards of the running cluster for an operator.
+ * Carries out an operator's changes to the shards of a running cluster.
  *
  *   plan    compares where slots are with where another shards file would have them
  *   apply   stores that file's shards as the next plan in all shards. The workers follow it and
@@ -44,10 +44,10 @@ import { declareLost, NotLost } from './lost-shard.ts';
 import { decidePlan, readPlan } from './plan-copies.ts';
 import { slotsThatNeed } from './removed-shards.ts';
 import { acceptRestored, hasData, type RestoreOptions, ShardChanged } from './restored-shard.ts';
-import { restartNotes, type ShardList } from './shard-list.ts';
+import { restartWarnings, type ShardList } from './shard-list.ts';
 import { countOf, type Homes, homesOf, obstacles, type PlannedMoves, plannedMoves } from './shards-report.ts';
 
-/** The operator asked for something that can't be done. */
+/** The operator's request can't be carried out. */
 export class OperatorRejection extends Error {
   override readonly name = 'OperatorRefusal';
   readonly code: ErrorCode;
@@ -70,7 +70,7 @@ export interface OperatorDependencies {
   randomHex(bytes: number): string;
 }
 
-/** What an operator wants to be applied. */
+/** The desired state that an operator submits. */
 export interface WantedShards {
   readonly file: ShardsFile;
   readonly movesPerSecond?: number | undefined;
@@ -78,14 +78,14 @@ export interface WantedShards {
   readonly version?: number | undefined;
 }
 
-/** A shard that went back in time, and what its operator says about it. */
+/** An operator's request to accept a shard that was restored from older data. */
 export interface Restored {
   readonly shard: string;
-  /** No client takes a lock for longer. undefined: what the other shards have noted. */
+  /** The longest TTL that any client uses. If undefined, the TTL records of the other shards are used. */
   readonly longestTtlMs: number | undefined;
-  /** Serve it at once, though locks that clients still hold may be given to others. */
+  /** Serve the shard immediately, even though locks that clients still hold may be granted to others. */
   readonly acceptTwoHolders: boolean;
-  /** Nobody has noticed it: halt the shard first. */
+  /** No process has detected the restore, so the shard must be halted first. */
   readonly unnoticed: boolean;
 }
 
@@ -95,9 +95,9 @@ export interface ShardsPlanned {
   readonly slotsToMove: number;
   readonly expectedMs: number;
   readonly obstacles: readonly string[];
-  /** What applying the file doesn't do: settings that need a restart. */
+  /** Warnings about settings that take effect only after a restart. */
   readonly notes: readonly string[];
-  /** By shard: the weights that were proposed. */
+  /** The proposed weight of each shard. */
   readonly weights?: Readonly<Record<string, number>>;
 }
 
@@ -110,7 +110,7 @@ export interface ShardReport {
   readonly waiters?: number;
   readonly bytes?: number;
   readonly changesPerSecond?: number;
-  /** Why the shard can't be asked. */
+  /** Why the shard's figures are unavailable. */
   readonly detail?: string;
 }
 
@@ -134,13 +134,13 @@ export class ShardOperator {
     this.dependencies = dependencies;
   }
 
-  /** @param isBrief only what this process knows without asking anybody */
+  /** @param isBrief report only what this process has in memory, without querying the shards */
   async status(isBrief: boolean): Promise<ShardsReport> {
     const { cluster, list, routing } = this.dependencies;
     const { plan, names, current } = list;
     const homes = homesOf(list, routing);
     const moves = plan.version === 0 ? [] : plannedMoves(homes, homeShards(plan.shards, plan.places));
-    // A slot is in no shard that this process knows of for a moment while another process moves it.
+    // While another process moves a slot, this process briefly sees it in no shard.
     const unknown = plan.version === 0 ? 0 : countOf(homes, undefined);
     const slotsToMove = unknown + sum(moves, ({ slots }) => slots);
     const shards = current.map(({ name, engine, weight }): ShardReport => {
@@ -164,7 +164,7 @@ export class ShardOperator {
   async plan(wanted: WantedShards): Promise<ShardsPlanned> {
     const { file, movesPerSecond = LIMITS.movesPerSecondDefault } = wanted;
     const { list, routing } = this.dependencies;
-    // The version from before the slots are surveyed: the result may not reflect a later one.
+    // Read the version before surveying the slots, because the survey may not reflect a later plan.
     const { version } = await this.planAt(wanted.version);
     this.checkKept(file);
     const known = list.current;
@@ -175,11 +175,14 @@ export class ShardOperator {
     const slotsToMove = sum(moves, ({ slots }) => slots);
     const expectedMs = Math.ceil((slotsToMove * 1_000) / movesPerSecond);
     const all = obstacles(known, list.names, routing);
-    const notes = restartNotes(known, file.shards);
+    const notes = restartWarnings(known, file.shards);
     return { version, moves, slotsToMove, expectedMs, obstacles: all, notes };
   }
 
-  /** Measures the load of each slot for a while, and plans with weights that spread it evenly over the shards in use. */
+  /**
+   * Measures the load of each slot for a while, and plans with weights that spread it evenly over the
+   * shards in use.
+   */
   async planBalance(movesPerSecond?: number): Promise<ShardsPlanned> {
     const { list, routing, clock } = this.dependencies;
     const loads = await this.withStores(list.current, async (stores) => {
@@ -198,7 +201,7 @@ export class ShardOperator {
     return { ...planned, weights: weightsOf({ shards }) };
   }
 
-  /** Slots stay in their place, so each one is balanced by itself. @param loads by slot */
+  /** Slots stay in their place, so each place is balanced separately. @param loads the load of each slot */
   private proposeWeights(loads: readonly number[]): Map<string, number> {
     const { plan, current } = this.dependencies.list;
     const proposed = new Map<string, number>();
@@ -225,7 +228,7 @@ export class ShardOperator {
     if (old !== undefined) {
       const { address, version: its } = old.info;
       throw rejected(
-        `process ${address} has version ${its}, which knows no moves between shards: upgrade it first`,
+        `process ${address} has version ${its}, which can't move slots between shards: upgrade it first`,
       );
     }
     const removed = list.current.filter(({ name }) => !file.shards.some((shard) => shard.name === name));
@@ -237,19 +240,19 @@ export class ShardOperator {
       const rate = movesPerSecond ?? LIMITS.movesPerSecondDefault;
       await this.decide(stores, before, { shards: file.shards, movesPerSecond: rate, paused }, by);
     });
-    return { notes: restartNotes(list.current, file.shards) };
+    return { notes: restartWarnings(list.current, file.shards) };
   }
 
-  /** Pauses the moves, or lets them go on. */
+  /** Pauses or resumes the moves. */
   async setPaused(paused: boolean, by: string, movesPerSecond?: number): Promise<void> {
     const { list } = this.dependencies;
     const { plan } = list;
-    if (plan.version === 0) throw rejected('the shards have not been changed since the birth of the cluster');
+    if (plan.version === 0) throw rejected('the shards have not been changed since the cluster was created');
     const change = { paused, ...(movesPerSecond !== undefined && { movesPerSecond }) };
     await this.withStores(list.current, (stores) => this.decide(stores, plan, change, by));
   }
 
-  /** Gives the shards back the weights that they had before the last change of weights. */
+  /** Restores the weights from before the last change of weights. */
   async undo(by: string, movesPerSecond: number = LIMITS.movesPerSecondDefault): Promise<void> {
     const { list } = this.dependencies;
     const { plan } = list;
@@ -261,7 +264,7 @@ export class ShardOperator {
       throw rejected(
         `the last change of weights can't be undone, because shard ${gone} was removed since: add it to the shards file and apply that`,
       );
-    // A place that was added since keeps its weights: its slots must be somewhere.
+    // A place that was added after that change keeps its weights, because its slots need a shard.
     const places = new Set(
       plan.shards.filter(({ name }) => weightIn(before, name) > 0).map(({ place }) => place?.name),
     );
@@ -284,7 +287,7 @@ export class ShardOperator {
         throw rejected(
           `shard ${shard} has lost its data: restore a backup first, or give it up (holdfast shards apply --lost ${shard})`,
         );
-      if (unnoticed) await haltShard(store, 'an operator said that it was restored');
+      if (unnoticed) await haltShard(store, 'an operator reported that it was restored');
       else if ((await store.get(HALTED_KEY)) === undefined)
         throw rejected(`shard ${shard} is not halted: nothing shows that it went back in time`);
       await checkUnserved(store);
@@ -298,7 +301,7 @@ export class ShardOperator {
     });
   }
 
-  /** Gives the cluster back the slots of a shard that has lost everything. */
+  /** Recreates the slots of a shard that has lost all its data. */
   async lost(name: string, longestTtlMs?: number): Promise<object> {
     const shard = this.shardNamed(name);
     if (!isSharedShard(shard)) throw rejected(`shard ${name} is a folder: restore a copy of it`);
@@ -311,13 +314,13 @@ export class ShardOperator {
     });
   }
 
-  /** The other shards in its place: slots don't leave that. */
+  /** Returns the other shards in the shard's place. Slots never leave their place. */
   private siblingsOf(shard: ShardSettings): ShardSettings[] {
     const { current } = this.dependencies.list;
     return current.filter((one) => one !== shard && one.place?.name === shard.place?.name);
   }
 
-  /** Works on a shard that nobody serves. The others have to answer. */
+  /** Runs a repair on a shard that is not being served. The other shards must be available. */
   private async repair(
     shard: ShardSettings,
     others: readonly ShardSettings[],
@@ -351,7 +354,7 @@ export class ShardOperator {
   private async planAt(version: number | undefined): Promise<ShardsPlan> {
     const { list } = this.dependencies;
     if (version !== undefined && version > list.plan.version) {
-      // The operator saw it at another process, and this one is about to learn of it.
+      // The operator got this version from another process, and it has not reached this one yet.
       const newest = await this.withStores(list.current, readPlan);
       if (newest !== undefined) list.follow(newest);
     }
@@ -360,9 +363,9 @@ export class ShardOperator {
   }
 
   /**
-   * Where all slots are. Right after a start, not all of them have owners who say so; a slot
-   * that another process is moving is back after a moment. A file that only adds shards is
-   * accepted without that, because the slots that nobody serves may be in those shards.
+   * Waits until the shard of every slot is known. Right after a start, some slots have no owner to report
+   * them, and a slot that another process is moving disappears for a moment. A file that only adds shards
+   * is accepted even if some slots stay unknown, because those slots may be in the added shards.
    */
   private async knownHomes({ shards }: ShardsFile): Promise<Homes> {
     const { list, routing, clock } = this.dependencies;
@@ -378,21 +381,24 @@ export class ShardOperator {
       if (isLate)
         throw new OperatorRejection(
           'shard_unavailable',
-          `nobody serves ${unknown} of the ${homes.size} slots yet, so it is not known in which shard they are: try again when all shards are up`,
+          `${unknown} of the ${homes.size} slots have no owner yet, so their shards are unknown: try again when all shards are up`,
         );
       await sleep(clock, HOMES_POLL_MS);
     }
   }
 
-  /** undefined: there are none. */
+  /** Undefined if the cluster has no places. */
   private get places(): PlaceSettings[] | undefined {
     const { plan, current } = this.dependencies.list;
     return plan.places?.map((name) => current.find(({ place }) => place!.name === name)!.place!);
   }
 
-  /** Stores keep their data, so a shard can't become another one. Processes know the places from their start. */
+  /**
+   * Rejects a change to the engine or place of a shard, because its data would not follow. Also rejects a
+   * change to the places, which processes read only at startup.
+   */
   private checkKept({ shards: wanted, places }: ShardsFile): void {
-    const [now, then] = [this.places, places].map(textOf);
+    const [now, then] = [this.places, places].map(describePlaces);
     if (now !== then)
       throw rejected(
         `the places are ${now}, not ${then}: to change them, restart the processes with the new file (docs/operating/regions.md)`,
@@ -436,7 +442,7 @@ export class ShardOperator {
 
   // ---- stores
 
-  /** Opens the stores for this work only: operators come seldom. */
+  /** Opens the stores just for this call, because operator requests are rare. */
   private async withStores<T>(
     shards: readonly ShardSettings[],
     work: (stores: readonly ShardStore[]) => Promise<T>,
@@ -472,7 +478,10 @@ export class ShardOperator {
       await openPlaces(stores, { ...file, places }, region, randomHex);
   }
 
-  /** @param now what the operator has seen: if another plan has come after it, nothing is changed */
+  /**
+   * Stores the next plan.
+   * @param now the plan that the operator saw; if it has been superseded, nothing changes
+   */
   private async decide(
     stores: readonly ShardStore[],
     now: ShardsPlan,
@@ -511,7 +520,7 @@ export class ShardOperator {
           try {
             if (!(await hasData(store))) return { ...shards[i], detail: 'empty: it has lost its data' };
             const halted = await store.get(HALTED_KEY);
-            if (halted !== undefined) return { ...shards[i], detail: haltedText(halted.value) };
+            if (halted !== undefined) return { ...shards[i], detail: describeHalt(halted.value) };
             const before = await store.status();
             const from = clock.now();
             const loads = await surveyLoads(store, clock, randomHex(8));
@@ -526,15 +535,15 @@ export class ShardOperator {
   }
 }
 
-function textOf(places: readonly PlaceSettings[] | undefined): string {
+function describePlaces(places: readonly PlaceSettings[] | undefined): string {
   return places?.map(({ name, regions }) => `${name} in ${regions.join(' + ')}`).join(', ') ?? 'none';
 }
 
-function haltedText(value: Uint8Array): string {
+function describeHalt(value: Uint8Array): string {
   const { reason, waitMs, emptyWaitMs } = decodeHalted(value);
   return waitMs === undefined && emptyWaitMs === undefined
     ? `halted: ${reason}`
-    : 'accepted: waits until its old locks are over';
+    : 'accepted: waiting for its old locks to expire';
 }
 
 function loadOf(
@@ -551,12 +560,12 @@ function loadOf(
   };
 }
 
-/** Processes of the first version do not know that a shard can be halted. */
+/** Fails if a process still serves the shard: the first version ignores that a shard is halted. */
 async function checkUnserved(store: ShardStore): Promise<void> {
   for (const { value } of (await store.range(TERM_PREFIX, prefixEnd(TERM_PREFIX), { limit: 1 })).entries) {
     const { address, version } = decodeTermRecord(value);
     throw rejected(
-      `process ${address} with version ${version} serves shard ${store.name} all the same: stop it first`,
+      `process ${address} with version ${version} is still serving shard ${store.name}: stop it first`,
     );
   }
 }
@@ -568,10 +577,10 @@ function notEmpty(name: string, slots: number): OperatorRejection {
 }
 
 function changed({ version, at, by }: ShardsPlan): OperatorRejection {
-  const who = by === '' ? 'somebody' : by;
+  const who = by === '' ? 'another operator' : by;
   return new OperatorRejection(
     'shards_changed',
-    `${who} has changed the shards meanwhile (version ${version}, ${at})`,
+    `${who} has changed the shards in the meantime (version ${version}, ${at})`,
   );
 }
 

@@ -1,4 +1,4 @@
-/** What operators see of the shards: where slots are, what would move, and what keeps it from moving. */
+/** What operators see of the shards: where the slots are, which would move, and what blocks the moves. */
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import type { Routing } from '../routing/routing.ts';
 import { isSharedShard } from '../../storage/engines.ts';
@@ -16,7 +16,7 @@ export interface PlannedMoves {
   bytes: number;
 }
 
-/** By slot: the name of its shard; undefined: no worker says that it has the slot. */
+/** The name of each slot's shard, or undefined if no worker has reported the slot. */
 export type Homes = ReadonlyMap<number, string | undefined>;
 
 export function homesOf({ names }: ShardList, routing: Routing): Homes {
@@ -55,7 +55,7 @@ export function plannedMoves(
   return [...moves.values()].sort((a, b) => (a.from + a.to < b.from + b.to ? -1 : 1));
 }
 
-/** Why slots can't move now, one sentence each. */
+/** Returns the reasons why slots can't move at the moment, one sentence each. */
 export function obstacles(
   shards: readonly ShardSettings[],
   names: readonly string[],
@@ -66,7 +66,7 @@ export function obstacles(
   for (const { shard, info } of routing.map.living()) {
     if (info.state === 'leaving') continue;
     if (info.knowsMoves !== true)
-      found.add(`process ${info.address} has version ${info.version}, which knows no moves between shards`);
+      found.add(`process ${info.address} has version ${info.version}, which can't move slots between shards`);
     const process = reached.get(info.process) ?? {
       address: info.address,
       region: info.region,
@@ -79,8 +79,8 @@ export function obstacles(
     for (const shard of shards) {
       const { name } = shard;
       if (own.has(name) || !isServedIn(shard, region)) continue;
-      const why = isSharedShard(shard) ? "can't be reached" : 'is a folder of another process';
-      found.add(`shard ${name} ${why} for process ${address}`);
+      const why = isSharedShard(shard) ? '' : ", which is in another process's data folder";
+      found.add(`process ${address} can't reach shard ${name}${why}`);
     }
   return [...found].sort();
 }

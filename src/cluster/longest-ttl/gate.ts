@@ -1,12 +1,12 @@
 /**
- * Holds back ops whose TTL is longer than what the shards have noted: if one of them is lost, the
- * others must know for how long clients may still rely on its locks (records.ts).
+ * Holds back ops whose TTL is longer than the longest one recorded in the shards. If a shard is lost, the
+ * remaining shards must show how long clients may still rely on its locks (records.ts).
  *
- *   held back ──► a worker is asked to note it ──► noted: the op is routed
- *                                            └─► it can't be noted now: `shard_unavailable`
+ *   held back ──► a worker records the TTL ──► success: the op is routed
+ *                                          └─► failure: `shard_unavailable`
  *
- * That happens a few times in the life of a cluster, and once in that of a process. All other ops
- * cost two comparisons.
+ * An op is held back only a few times in the life of a cluster, and typically once after a process
+ * starts. For all other ops, the check costs two comparisons.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import type { Op } from '../../platform/op.ts';
@@ -15,13 +15,13 @@ import { classOfDelays } from './records.ts';
 export class LongTtls {
   private ttlMsMax = Infinity;
   private lockDelayMsMax = Infinity;
-  /** What a worker is noting just now; 0: nothing. */
-  private askedMs = 0;
-  private ask: (ttlMs: number) => void = () => {};
+  /** The TTL that a worker is recording at the moment, or 0. */
+  private pendingMs = 0;
+  private record: (ttlMs: number) => void = () => {};
 
-  /** From now on longer TTLs than those that need no note are held back until `ask` has them noted. */
-  recordWith(ask: (ttlMs: number) => void): void {
-    this.ask = ask;
+  /** Enables the gate: TTLs that need a record are held back until `record` has had them recorded. */
+  recordWith(record: (ttlMs: number) => void): void {
+    this.record = record;
     this.allow(LIMITS.ttlUnnotedMs);
   }
 
@@ -29,20 +29,20 @@ export class LongTtls {
     return op.ttlMs > this.ttlMsMax || op.lockDelayMs > this.lockDelayMsMax;
   }
 
-  /** True if the op has to wait until its TTL is noted. */
+  /** Returns true if the op has to wait until its TTL is recorded, and requests the record. */
   holdBack(op: Op): boolean {
     if (!this.isTooLong(op)) return false;
-    if (this.askedMs === 0) {
-      this.askedMs = op.lockDelayMs > 0 ? Math.max(op.ttlMs, classOfDelays()) : op.ttlMs;
-      this.ask(this.askedMs);
+    if (this.pendingMs === 0) {
+      this.pendingMs = op.lockDelayMs > 0 ? Math.max(op.ttlMs, classOfDelays()) : op.ttlMs;
+      this.record(this.pendingMs);
     }
     return true;
   }
 
-  /** A worker has noted this TTL. Returns false if that is less than it was asked for. */
+  /** Called when a worker has recorded this TTL. Returns false if it is shorter than the one requested. */
   noted(ttlMs: number): boolean {
-    const isDone = ttlMs >= this.askedMs;
-    this.askedMs = 0;
+    const isDone = ttlMs >= this.pendingMs;
+    this.pendingMs = 0;
     if (ttlMs > this.ttlMsMax) this.allow(ttlMs);
     return isDone;
   }

@@ -1,14 +1,14 @@
 /**
- * How long clients may rely on locks, as each shard remembers it for the others: when one of them
- * is lost, its slots must not be served before (docs/internals/journal.md, "Longest TTLs").
+ * Each shard records how long clients may rely on the locks of the other shards. The slots of a lost
+ * shard must not be served until that time has passed (docs/internals/journal.md, "Longest TTLs").
  *
- *   a TTL up to LIMITS.ttlUnnotedMs   needs no note
+ *   a TTL up to LIMITS.ttlUnnotedMs   needs no record
  *   a longer one                      `askedMs` is raised in two shards ──► `notedMs` in both
  *                                       ──► requests with such TTLs are let through
  *
- * So whoever reads `notedMs` in any one shard knows that another one has it as `askedMs`, and can
- * go on while all others are down. Programs of older versions note nothing. `keptMs` is the time
- * for which there was none of them.
+ * So a process that finds a TTL as `notedMs` in any one shard can be sure that a second shard has it as
+ * `askedMs`, and can accept that TTL even while all other shards are down. Older versions don't record
+ * TTLs. `keptMs` is the time for which no such version has served the cluster.
  */
 import { Buffer } from 'node:buffer';
 import { LIMITS, ttlPadMs } from '../../platform/limits.ts';
@@ -23,50 +23,59 @@ import {
 } from '../../storage/slots/records.ts';
 
 const TTL_RECORD_KEY = 'holdfast/longest-ttl';
-/** TTLs are noted in classes, each twice as long as the one before: a cluster makes at most eleven notes in its life. */
+/**
+ * TTLs are recorded in classes, each twice as long as the previous one, so a cluster raises the record at
+ * most eleven times.
+ */
 const CLASS_FACTOR = 2;
-/** With one of them lost, another one still has the note. */
+/** If one of these shards is lost, the other still has the record. */
 const SHARDS_THAT_KNOW = 2;
 
 export interface TtlRecord {
-  /** Nobody lets a longer TTL through, except programs that note nothing. */
+  /** No process accepts a longer TTL, except for versions that don't record TTLs. */
   readonly askedMs: number;
-  /** Another shard has this, or more, as `askedMs`. */
+  /** A second shard has at least this value as its `askedMs`. */
   readonly notedMs: number;
-  /** For how long all programs have kept these notes; at most `keptMsMax()`. */
+  /** How long all processes have been recording TTLs without a gap, up to `keptMsMax()`. */
   readonly keptMs: number;
 }
 
 export interface SeenTtlRecord {
-  readonly note: TtlRecord;
+  readonly record: TtlRecord;
   readonly modRevision: number;
 }
 
 const EMPTY_TTL_RECORD: TtlRecord = { askedMs: 0, notedMs: 0, keptMs: 0 };
 
-/** How long a lock can still be held that was granted until now with this TTL. */
+/** How long a lock that was just granted with this TTL can remain held. */
 export function untilFreeMs(ttlMs: number): number {
   return ttlMs + Math.ceil(ttlPadMs(ttlMs));
 }
 
-/** Whatever a program has granted that notes nothing is over after this time. */
+/** Upper bound on the lifetime of locks granted by versions that don't record TTLs. */
 export function keptMsMax(): number {
   return untilFreeMs(LIMITS.ttlMsMax + LIMITS.lockDelayMsMax);
 }
 
-/** The TTL to note for one of `ttlMs`: the end of its class. */
+/** Returns the value to record for `ttlMs`: the upper end of its class. */
 export function classOf(ttlMs: number): number {
   let classMs: number = LIMITS.ttlUnnotedMs;
   while (classMs < ttlMs) classMs *= CLASS_FACTOR;
   return Math.min(classMs, LIMITS.ttlMsMax);
 }
 
-/** The TTL to note for any claim with a lock delay: from here on `promisedMs` has room for the longest one. */
+/**
+ * Returns the TTL to record for any claim with a lock delay. From this class on, `promisedMs` includes the
+ * longest lock delay.
+ */
 export function classOfDelays(): number {
   return classOf(LIMITS.ttlUnnotedMs + 1);
 }
 
-/** How long clients may still rely on a lock of another shard, if all its programs kept these notes. */
+/**
+ * How long clients may still rely on a lock of another shard, provided that all its processes recorded
+ * their TTLs.
+ */
 export function promisedMs({ askedMs }: TtlRecord): number {
   const isShort = askedMs <= LIMITS.ttlUnnotedMs;
   return untilFreeMs(isShort ? LIMITS.ttlUnnotedMs : askedMs + LIMITS.lockDelayMsMax);
@@ -74,85 +83,97 @@ export function promisedMs({ askedMs }: TtlRecord): number {
 
 export async function readTtlRecord(store: ShardStore): Promise<SeenTtlRecord> {
   const entry = await store.get(TTL_RECORD_KEY);
-  if (entry === undefined) return { note: EMPTY_TTL_RECORD, modRevision: 0 };
-  const note = JSON.parse(Buffer.from(entry.value).toString('utf8')) as TtlRecord;
-  return { note, modRevision: entry.modRevision };
+  if (entry === undefined) return { record: EMPTY_TTL_RECORD, modRevision: 0 };
+  const record = JSON.parse(Buffer.from(entry.value).toString('utf8')) as TtlRecord;
+  return { record, modRevision: entry.modRevision };
 }
 
-/** Notes in a shard of a new cluster, which nobody serves yet, that no program has ever granted anything. */
+/**
+ * Records in a shard of a new cluster, before it is served, that no lock was ever granted without a TTL
+ * record.
+ */
 export async function recordBootstrap(store: ShardStore): Promise<void> {
   await replaceTtlRecord(
     store,
-    { note: EMPTY_TTL_RECORD, modRevision: 0 },
+    { record: EMPTY_TTL_RECORD, modRevision: 0 },
     { ...EMPTY_TTL_RECORD, keptMs: keptMsMax() },
   );
 }
 
-/** Replaces the note that was seen. Returns undefined if somebody else has done that. */
+/** Replaces the record that was read. Returns undefined if another writer has changed it since. */
 export async function replaceTtlRecord(
   store: ShardStore,
   { modRevision }: SeenTtlRecord,
-  note: TtlRecord,
+  record: TtlRecord,
 ): Promise<SeenTtlRecord | undefined> {
   const compares = [{ key: TTL_RECORD_KEY, modRevision }];
-  const changes = [{ put: TTL_RECORD_KEY, value: Buffer.from(JSON.stringify(note)) }];
+  const changes = [{ put: TTL_RECORD_KEY, value: Buffer.from(JSON.stringify(record)) }];
   const { succeeded, revision } = await store.txn({ compares, changes });
-  return succeeded ? { note, modRevision: revision } : undefined;
+  return succeeded ? { record, modRevision: revision } : undefined;
 }
 
 /** @param change returns the same object if nothing is to be written */
 export async function changeTtlRecord(
   store: ShardStore,
-  change: (note: TtlRecord) => TtlRecord,
+  change: (record: TtlRecord) => TtlRecord,
 ): Promise<SeenTtlRecord> {
   for (;;) {
     const seen = await readTtlRecord(store);
-    const next = change(seen.note);
-    const written = next === seen.note ? seen : await replaceTtlRecord(store, seen, next);
+    const next = change(seen.record);
+    const written = next === seen.record ? seen : await replaceTtlRecord(store, seen, next);
     if (written !== undefined) return written;
   }
 }
 
-/** What several shards know together. */
-export function mergeTtlRecords(notes: readonly TtlRecord[]): TtlRecord {
-  if (notes.length === 0) return EMPTY_TTL_RECORD;
+/** Merges the records of several shards, taking the longest TTLs and the shortest `keptMs`. */
+export function mergeTtlRecords(records: readonly TtlRecord[]): TtlRecord {
+  if (records.length === 0) return EMPTY_TTL_RECORD;
   return {
-    askedMs: Math.max(...notes.map(({ askedMs }) => askedMs)),
-    notedMs: Math.max(...notes.map(({ notedMs }) => notedMs)),
-    keptMs: Math.min(...notes.map(({ keptMs }) => keptMs)),
+    askedMs: Math.max(...records.map(({ askedMs }) => askedMs)),
+    notedMs: Math.max(...records.map(({ notedMs }) => notedMs)),
+    keptMs: Math.min(...records.map(({ keptMs }) => keptMs)),
   };
 }
 
-/** The same note with these TTLs, or longer ones if it had them. */
-export function withTtls(note: TtlRecord, askedMs: number, notedMs: number): TtlRecord {
-  if (note.askedMs >= askedMs && note.notedMs >= notedMs) return note;
-  return { ...note, askedMs: Math.max(note.askedMs, askedMs), notedMs: Math.max(note.notedMs, notedMs) };
+/** Raises the TTLs of the record to at least these values. Returns the same object if nothing changes. */
+export function withTtls(record: TtlRecord, askedMs: number, notedMs: number): TtlRecord {
+  if (record.askedMs >= askedMs && record.notedMs >= notedMs) return record;
+  return {
+    ...record,
+    askedMs: Math.max(record.askedMs, askedMs),
+    notedMs: Math.max(record.notedMs, notedMs),
+  };
 }
 
 /**
- * Notes that clients are about to rely on locks for so long. Returns the longest TTL that they may have now.
- * @param places the shards of each place: those of the others know nothing of the slots there
- * @throws Error: too few shards answer
+ * Records that clients are about to rely on locks for `ttlMs`. Returns the longest TTL that is now
+ * allowed.
+ * @param places the shards, grouped by place. Each place needs its own records, because its recovery
+ * reads only its own shards
+ * @throws Error if too few shards respond
  */
 export async function recordTtl(places: readonly (readonly ShardStore[])[], ttlMs: number): Promise<number> {
   const classMs = classOf(ttlMs);
   const isRecorded = async (store: ShardStore): Promise<void> => {
-    const { note } = await readTtlRecord(store);
-    if (note.notedMs < classMs) throw new Error(`shard ${store.name} has no note`);
+    const { record } = await readTtlRecord(store);
+    if (record.notedMs < classMs) throw new Error(`shard ${store.name} has not recorded the TTL`);
   };
   const write = async (): Promise<void> => {
-    await changeInTwo(places, (note) => withTtls(note, classMs, 0));
-    await changeInTwo(places, (note) => withTtls(note, classMs, classMs));
+    await changeInTwo(places, (record) => withTtls(record, classMs, 0));
+    await changeInTwo(places, (record) => withTtls(record, classMs, classMs));
   };
-  // One shard that knows it is enough, whoever else is down.
+  // A single shard with the TTL as `notedMs` is enough, even if all others are down.
   await Promise.any([write(), ...places.flat().map(isRecorded)]);
   return classMs;
 }
 
-/** Resolves when two shards of each place have the change, or its only one. The others get it when they answer. */
+/**
+ * Resolves when each place has the change in two shards, or in its only shard. Slower shards get the
+ * change later.
+ */
 async function changeInTwo(
   places: readonly (readonly ShardStore[])[],
-  change: (note: TtlRecord) => TtlRecord,
+  change: (record: TtlRecord) => TtlRecord,
 ): Promise<void> {
   await Promise.all(
     places.map((stores) => {
@@ -178,27 +199,33 @@ function settleSome(needed: number, all: readonly Promise<unknown>[]): Promise<v
   });
 }
 
-// ---- which programs keep notes
+// ---- which terms record TTLs
 
 export function recordsTtls(term: Pick<TermRecord, 'formats'>): boolean {
   return writableFormats([term]).ttls > 0;
 }
 
 /**
- * Written when a term begins whose program keeps notes: an entry without effects, before the first
- * one of its journal. It tells about the term when that is over, for as long as a slot names it.
+ * Marks a new term as one that records TTLs, with an empty entry at seq 0 of its journal. The marker
+ * outlives the term for as long as a slot record names the term.
  */
-export function putKeeper(term: string): { put: string; value: Uint8Array } {
+export function putTtlMarker(term: string): { put: string; value: Uint8Array } {
   return { put: journalKey(term, 0), value: Uint8Array.of(1) };
 }
 
-/** The term that served a slot last, or was to serve it, if only its journal tells whether it kept notes. */
+/**
+ * Returns the slot's last owner or designated owner, unless the slot record already shows that this term
+ * recorded TTLs.
+ */
 export function ownerToLookUp({ owner, next, notesTtls }: SlotRecord): string | undefined {
   const last = owner ?? next ?? undefined;
   return last === notesTtls ? undefined : last;
 }
 
-/** Returns those of the terms that are over whose programs kept no notes, or whose journals are gone. */
+/**
+ * Returns those of the ended `terms` that have no marker: either they didn't record TTLs, or their
+ * journals are gone.
+ */
 export async function withoutTtlRecords(store: ShardStore, terms: Iterable<string>): Promise<string[]> {
   const all = [...terms];
   const entries = await Promise.all(all.map((term) => store.get(journalKey(term, 0))));
@@ -206,8 +233,8 @@ export async function withoutTtlRecords(store: ShardStore, terms: Iterable<strin
 }
 
 /**
- * Whether a slot was last served by a program that kept no notes.
- * @param judged terms that need not be looked at
+ * Whether any slot was last served by a version that doesn't record TTLs.
+ * @param judged terms that have already been checked
  */
 export async function hasOlderOwner(store: ShardStore, judged: ReadonlySet<string>): Promise<boolean> {
   for (let before: readonly string[] = []; ;) {
@@ -217,7 +244,8 @@ export async function hasOlderOwner(store: ShardStore, judged: ReadonlySet<strin
       if (last !== undefined && !judged.has(last)) owners.add(last);
     });
     const found = await withoutTtlRecords(store, owners);
-    // The journal of a term can be deleted once no slot names it, perhaps since its name was read.
+    // A marker may be missing only because the slots changed owner and the journal was deleted after the
+    // records were read. So a term counts only if two passes in a row find it.
     if (found.length === 0 || found.some((term) => before.includes(term))) return found.length > 0;
     before = found;
   }

@@ -1,11 +1,11 @@
 /**
- * Keeps what one shard knows of the longest TTLs complete (records.ts), in three ways:
+ * Keeps the TTL record of one shard (records.ts) up to date:
  *
- *   TTLs that others have noted, or that older versions granted   are noted here as well
- *   all programs of all shards keep notes     ──► one worker adds up for how long
- *   one is found that doesn't                 ──► that time begins anew
+ * - It copies TTLs that other shards have recorded, or that older versions have granted.
+ * - While all processes on all shards record TTLs, one worker adds the elapsed time to `keptMs`.
+ * - When a process is found that doesn't record TTLs, `keptMs` is reset to 0.
  *
- * A program that doesn't is found while its term lives, or when a slot is claimed that it had.
+ * Such a process is detected while its term lives, or when one of its former slots is claimed.
  */
 import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
@@ -27,36 +27,42 @@ import {
 import type { ShardReport } from '../../worker/shard-report.ts';
 import type { WorkerTtls } from './worker-tracker.ts';
 
-export interface TtlKeeperHost {
+export interface ShardTtlsHost {
   readonly clock: Clock;
   readonly ttls: WorkerTtls;
   readonly counters: { readonly longestTtlMs: number };
 }
 
-/** Terms that are remembered, more than there are at a time. */
+/** The limit on remembered terms. It is higher than the number of terms that live at one time. */
 const TERMS_MAX = 4_096;
 
-export class TtlKeeper {
+export class ShardTtls {
   private readonly store: ShardStore;
-  private readonly host: TtlKeeperHost;
+  private readonly host: ShardTtlsHost;
   private readonly report: Pick<ShardReport, 'tasks'>;
   private seen: SeenTtlRecord | undefined;
   private readAt = 0;
-  /** The time from here on is not in `keptMs` yet. undefined: it is not this worker that counts, or notes may be missing. */
+  /**
+   * `keptMs` includes the time up to this moment. Undefined if another worker counts, or if TTLs may have
+   * gone unrecorded.
+   */
   private countedTo: number | undefined;
   private clearedAt = -Infinity;
-  /** Terms that need not be looked at again. */
+  /** Terms that have already been checked. */
   private readonly judged = new Set<string>();
   private hasOlder = false;
   private busy = false;
 
-  constructor(store: ShardStore, host: TtlKeeperHost, report: Pick<ShardReport, 'tasks'>) {
+  constructor(store: ShardStore, host: ShardTtlsHost, report: Pick<ShardReport, 'tasks'>) {
     this.store = store;
     this.host = host;
     this.report = report;
   }
 
-  /** A term begins: others may have changed the note, and served the shard, since the last one. */
+  /**
+   * Call this when a term begins. Since the last term, other workers may have served the shard and changed
+   * the record.
+   */
   begin(): void {
     this.seen = undefined;
     this.countedTo = undefined;
@@ -73,7 +79,7 @@ export class TtlKeeper {
     this.hasOlder = hasOlder;
   }
 
-  /** To be called before this worker claims slots, because that hides who had them. @throws ShardError */
+  /** Call this before claiming slots, because a claim overwrites the previous owner. @throws ShardError */
   async beforeClaims(records: Iterable<{ readonly record: SlotRecord }>): Promise<void> {
     const owners = new Set<string>();
     for (const { record } of records) {
@@ -82,7 +88,7 @@ export class TtlKeeper {
     }
     if (owners.size === 0) return;
     const found = await withoutTtlRecords(this.store, owners);
-    // What this worker knows of the slots may be old.
+    // This worker's copy of the slot records may be outdated, so confirm with the store.
     if (found.length > 0 && (await hasOlderOwner(this.store, this.judged))) {
       this.found();
       await this.clear();
@@ -90,7 +96,7 @@ export class TtlKeeper {
     for (const term of owners) this.judged.add(term);
   }
 
-  /** Does what is due. @param counts whether this worker adds up the time, for all */
+  /** Runs the updates that are due. @param counts whether this is the one worker that adds to `keptMs` */
   async keep(counts: boolean): Promise<void> {
     if (!counts) this.countedTo = undefined;
     if (this.busy) return;
@@ -114,12 +120,13 @@ export class TtlKeeper {
   private async clear(): Promise<void> {
     const now = this.host.clock.now();
     this.countedTo = undefined;
-    // In any case with a write: then a worker that is about to add to the old time can't.
-    this.seen = await changeTtlRecord(this.store, (note) => ({ ...note, keptMs: 0 }));
+    // Write even if `keptMs` is already 0. The new revision stops a worker that is about to add to the old
+    // value.
+    this.seen = await changeTtlRecord(this.store, (record) => ({ ...record, keptMs: 0 }));
     this.clearedAt = now;
   }
 
-  /** Brings this shard's note and those of the others together. */
+  /** Merges this shard's record with the TTLs that the worker has seen in other shards. */
   private async share(): Promise<void> {
     const { clock, ttls, counters } = this.host;
     const now = clock.now();
@@ -127,33 +134,34 @@ export class TtlKeeper {
       const before = this.seen?.modRevision;
       this.seen = await readTtlRecord(this.store);
       this.readAt = now;
-      // Another worker counts.
+      // A changed record means that another worker has written it, and may be counting.
       if (this.seen.modRevision !== before) this.countedTo = undefined;
     }
-    const { note } = this.seen;
-    ttls.askedMs = Math.max(ttls.askedMs, note.askedMs);
-    ttls.notedMs = Math.max(ttls.notedMs, note.notedMs);
+    const { record } = this.seen;
+    ttls.askedMs = Math.max(ttls.askedMs, record.askedMs);
+    ttls.notedMs = Math.max(ttls.notedMs, record.notedMs);
     const longestMs = Math.max(ttls.askedMs, counters.longestTtlMs);
     const askedMs = longestMs > LIMITS.ttlUnnotedMs ? classOf(longestMs) : 0;
-    if (withTtls(note, askedMs, ttls.notedMs) === note) return;
+    if (withTtls(record, askedMs, ttls.notedMs) === record) return;
     this.seen = await changeTtlRecord(this.store, (newest) => withTtls(newest, askedMs, ttls.notedMs));
     this.countedTo = undefined;
   }
 
   private async count(): Promise<void> {
     const { seen, host } = this;
-    if (seen === undefined || seen.note.keptMs >= keptMsMax()) return;
+    if (seen === undefined || seen.record.keptMs >= keptMsMax()) return;
     const now = host.clock.now();
     if (!host.ttls.areComplete(this.store.name)) {
       this.countedTo = undefined;
       return;
     }
-    // Long TTLs of claims that were just taken over are noted meanwhile.
+    // Start counting one interval later, so that long TTLs of claims that were just taken over are
+    // recorded first.
     this.countedTo ??= now + LIMITS.ttlRecordsEveryMs;
     const passedMs = now - this.countedTo;
     if (passedMs < LIMITS.ttlRecordsEveryMs) return;
-    const keptMs = Math.min(keptMsMax(), seen.note.keptMs + Math.floor(passedMs));
+    const keptMs = Math.min(keptMsMax(), seen.record.keptMs + Math.floor(passedMs));
     this.countedTo = now;
-    this.seen = await replaceTtlRecord(this.store, seen, { ...seen.note, keptMs });
+    this.seen = await replaceTtlRecord(this.store, seen, { ...seen.record, keptMs });
   }
 }

@@ -1,4 +1,7 @@
-/** What a worker knows over all its shards of the longest TTLs, and how it notes new ones there (records.ts). */
+/**
+ * Tracks the longest TTLs across all shards of a worker, and records new ones in those shards
+ * (records.ts).
+ */
 import { LIMITS } from '../../platform/limits.ts';
 import type { ShardStore } from '../../storage/store.ts';
 import { writableFormats } from '../../storage/slots/formats.ts';
@@ -7,7 +10,7 @@ import type { TermRecord } from '../../storage/slots/records.ts';
 import { classOfDelays, recordTtl } from './records.ts';
 import type { WorkerMessage } from '../../worker/channel/messages.ts';
 
-/** The worker's work on a shard. */
+/** The part of the worker that serves one shard. */
 interface TrackedShard {
   readonly store: ShardStore;
   readonly isStopping: boolean;
@@ -23,19 +26,21 @@ export interface WorkerTtlsHost {
 }
 
 export class WorkerTtls {
-  /** The longest TTL that each shard has to have as `askedMs`, and as `notedMs`. */
+  /** The values that every shard's record should have, at least, as `askedMs` and `notedMs`. */
   askedMs = 0;
   notedMs = 0;
-  /** When a program was found last that keeps no notes (monotonic ms). */
+  /** When a process that doesn't record TTLs was last detected (monotonic ms). */
   foundAt = -Infinity;
   private readonly host: WorkerTtlsHost;
-  private complainedAt = -Infinity;
+  private failureLoggedAt = -Infinity;
 
   constructor(host: WorkerTtlsHost) {
     this.host = host;
   }
 
-  /** Notes that clients are about to rely on locks for so long, and tells the front what they may. */
+  /**
+   * Records that clients are about to rely on locks for `ttlMs`, and reports the allowed TTL to the front.
+   */
   async note(ttlMs: number): Promise<void> {
     const places = new Map<string | undefined, ShardStore[]>();
     for (const { store } of this.shards()) {
@@ -47,17 +52,17 @@ export class WorkerTtls {
       notedMs = await recordTtl([...places.values()], ttlMs);
       this.askedMs = Math.max(this.askedMs, notedMs);
     } catch (error) {
-      this.complain(ttlMs, error as AggregateError);
+      this.logFailure(ttlMs, error as AggregateError);
     }
     this.host.emit({ kind: 'noted', ttlMs: notedMs });
   }
 
-  /** An op came with a lock delay, or a slot that has some: clients may rely on them for longer than any TTL. */
+  /** Called when an op or a recovered slot has a lock delay, which extends a lock beyond its TTL. */
   sawLockDelay(): void {
     this.askedMs = Math.max(this.askedMs, classOfDelays());
   }
 
-  /** Whether all programs of the shard's place keep notes, and each of them works on all its shards. */
+  /** Whether every process in the shard's place records TTLs and has terms on all shards of that place. */
   areComplete(shard: string): boolean {
     const place = this.host.placeOf(shard)?.name;
     const processes = new Set<string>();
@@ -73,11 +78,11 @@ export class WorkerTtls {
     return this.host.shards.filter(({ isStopping }) => !isStopping);
   }
 
-  private complain(ttlMs: number, { errors }: AggregateError): void {
+  private logFailure(ttlMs: number, { errors }: AggregateError): void {
     const now = this.host.clock.now();
-    if (now - this.complainedAt < LIMITS.outageLogIntervalMs) return;
-    this.complainedAt = now;
-    const message = `requests with a TTL of ${ttlMs} ms are refused: it has to be noted in two shards first (docs/operating/recovery.md, "How long lost locks last")`;
+    if (now - this.failureLoggedAt < LIMITS.outageLogIntervalMs) return;
+    this.failureLoggedAt = now;
+    const message = `requests with a TTL of ${ttlMs} ms are rejected until that TTL has been recorded in two shards (docs/operating/recovery.md, "How long lost locks last")`;
     this.host.emit({ kind: 'log', level: 'warn', message, fields: { error: String(errors[0]) } });
   }
 }

@@ -5,7 +5,10 @@ import { isWildcard } from '../../platform/config/urls/address.ts';
 import { VERSION } from '../../platform/version.ts';
 import type { ProcessIdentity } from '../../worker/channel/messages.ts';
 
-/** Creates the identity that the workers publish in their term records. @param port the port that the process listens on */
+/**
+ * Creates the identity that the workers publish in their term records.
+ * @param port the port that the process listens on
+ */
 export function newProcessIdentity(
   { host, advertise, tls, region }: Settings,
   port: number,

@@ -81,12 +81,16 @@ class DataFile {
       const expected = numberAt(meta, MetaAt.dataTree + TreeAt.entries);
       if (entries !== expected) throw new Damage(`it has ${entries} of its ${expected} keys`);
     } catch (error) {
-      // A writer has the file open and has reused pages meanwhile, which says nothing against the file.
+      // If the meta page has changed, a writer has reused pages during the check, and the file may well be
+      // intact.
       if (this.newestMeta().equals(meta)) throw error;
     }
   }
 
-  /** LMDB would use the other meta page in place of a damaged one, and so forget a commit. */
+  /**
+   * Both meta pages must be valid: LMDB would silently use the other one instead of a damaged one, and so
+   * lose a commit.
+   */
   private newestMeta(): Buffer {
     const first = this.meta(0);
     this.pageBytes = first.readUInt32LE(MetaAt.freeTree + TreeAt.pageBytes);
@@ -100,7 +104,7 @@ class DataFile {
   private meta(number: number): Buffer {
     const meta = this.read(number, META_BYTES);
     if (kindOf(meta) !== PageKind.meta || meta.readUInt32LE(MetaAt.magic) !== MAGIC)
-      throw new Damage(`page ${number} is not a header of LMDB`);
+      throw new Damage(`page ${number} is not an LMDB header`);
     return meta;
   }
 

@@ -16,7 +16,7 @@ import { ShardError, type ShardOutcome } from '../store.ts';
 import { dataFileOf } from './data-file.ts';
 import { type DiskSpace, diskSpaceOf } from './disk-space.ts';
 
-/** No disk fills this many bytes in that time, so the free space needn't be read before each write. */
+/** No disk fills PLENTY_BYTES within PLENTY_MS, so the free space needn't be read before each write. */
 const PLENTY_BYTES = 1024 ** 3;
 const PLENTY_MS = 100;
 /** The reserve of a tiny file system, as a share of its size. */
@@ -75,7 +75,10 @@ export class DiskGuard {
     return new ShardError(outcome, detail, { noSpace, cause });
   }
 
-  /** Writes the size of a commit to a sparse file, where the data file ends: the size of files may be limited too. */
+  /**
+   * Tests a write of the maximum commit size. It writes to a sparse file, at the offset where the data
+   * file ends, because file sizes may be limited too.
+   */
   private probe(): ShardError | undefined {
     const path = join(this.folder, `probe-${threadId}`);
     try {
@@ -95,7 +98,7 @@ export class DiskGuard {
     }
   }
 
-  /** In bytes. Infinity if the file system doesn't tell: then only a failed write can. */
+  /** Returns infinite sizes if the file system reports none. Only a failed write then reveals a full disk. */
   private space(): DiskSpace {
     try {
       return diskSpaceOf(this.folder) ?? UNKNOWN_SPACE;

@@ -1,4 +1,4 @@
-/** The space on the file system of a folder, as far as this process may use it. */
+/** Reads how much space this process may use on the file system of a folder. */
 import { statfsSync } from 'node:fs';
 
 /** In bytes. */

@@ -11,13 +11,12 @@
  * (Measured with 30 KB entries: the default mode saves nothing with one worker,
  * and a quarter of the latency with two.)
  *
- * Threads. Every worker's thread opens the folder. lmdb-js shares one LMDB
- * environment between them, whose writer lock orders their transactions. The
- * function of a transaction runs on the thread that started it, while a thread
- * of libuv's pool holds the lock; that pool thread then writes and flushes. So
- * each write in progress takes one thread of the pool (4 per process, unless
- * UV_THREADPOOL_SIZE is set). Most commits need no function (`writeAt`). If one of our threads is terminated during a
- * write, the lock stays held, so the whole process must exit.
+ * Threads. Every worker thread opens the folder. lmdb-js shares one LMDB environment between them, whose
+ * writer lock orders their transactions. The callback of a transaction runs on the thread that started
+ * it, while a thread of libuv's pool holds the lock; that pool thread then writes and flushes. So each
+ * write in progress occupies one pool thread (4 per process, unless UV_THREADPOOL_SIZE is set). Most
+ * commits need no callback (`writeAt`). If a worker thread is terminated during a write, the lock stays
+ * held, so the whole process must exit.
  *
  * Revisions. The mod revision of a key is its LMDB version. Two reserved keys
  * sort after all others, which are UTF-8 text:
@@ -51,7 +50,7 @@ function reserved(name: string): Buffer {
   return Buffer.concat([Buffer.of(0xff), Buffer.from(name)]);
 }
 
-/** @throws ShardError refused, for a key that cannot be stored */
+/** @throws ShardError with the outcome `refused` if the key cannot be stored */
 export function encodeKey(key: string): Buffer {
   const bytes = Buffer.from(key, 'utf8');
   if (bytes.length === 0 || bytes.length > KEY_BYTES_MAX) {
@@ -73,7 +72,10 @@ const FIRST = Buffer.of(0);
  */
 const opened = new Map<string, Environment>();
 
-/** Folders whose files were checked. The main thread opens each shard before the workers do, and often later. */
+/**
+ * The folders whose files have been checked. The main thread opens each shard before the workers do, and
+ * often again later.
+ */
 const checked = new Set<string>();
 
 export class Environment {
@@ -119,7 +121,7 @@ export class Environment {
     this.checkFormat();
   }
 
-  /** Finds what would make LMDB crash instead of reporting an error. */
+  /** Checks for conditions under which LMDB would crash instead of reporting an error. */
   private checkFiles(isNew: boolean): void {
     const { folder } = this;
     const lockFile = join(folder, 'lock.mdb');
@@ -166,10 +168,9 @@ export class Environment {
   }
 
   /**
-   * Makes the writes of `run` durable if the store is at `revision`, else resolves with
-   * false. A thread of the pool does all of it, and needn't wait until this one has time
-   * for a function. It reads the values until `over` is called, which may be after a
-   * timeout.
+   * Makes the writes of `run` durable if the store is at `revision`, and otherwise resolves with false. A
+   * pool thread does all the work, without waiting for this thread to run a callback. The pool thread may
+   * read the values until `over` is called, which can be after a timeout.
    */
   writeAt(revision: number, run: () => void, over: () => void): Promise<boolean> {
     const written = this.db.ifVersion(REVISION_KEY, revision, run);
@@ -177,7 +178,7 @@ export class Environment {
     return this.inTime(written, () => 'unknown');
   }
 
-  /** @param late says what may become of a write that takes too long */
+  /** @param late returns the outcome to report if the write times out */
   private inTime<T>(written: Promise<T>, late: () => ShardOutcome): Promise<T> {
     return new Promise((resolve, reject) => {
       const timer = setTimeout(() => {
@@ -198,10 +199,9 @@ export class Environment {
   }
 
   /**
-   * A transaction that failed while its pages were written or flushed never
-   * takes effect, because the meta page was not changed. If writing the meta
-   * page itself failed, LMDB refuses all further calls, including reads; then
-   * nobody knows what the next process will find.
+   * A transaction that failed while its pages were written or flushed never takes effect, because the
+   * meta page was not changed. If writing the meta page itself failed, LMDB rejects all further calls,
+   * including reads, and it is unknown what the next process will find.
    */
   private async toShardError(error: unknown): Promise<ShardError> {
     if (error instanceof ShardError) return error;
@@ -251,7 +251,7 @@ export class Environment {
   }
 }
 
-/** The user may pass the folder but not read it, or its file system can't flush folders. */
+/** The user may traverse the folder but not read it, or its file system can't flush folders. */
 const NOT_FLUSHABLE: ReadonlySet<string | undefined> = new Set(['EACCES', 'EPERM', 'EINVAL']);
 
 /** Flushes the parent folders where that is possible, so that a new file is durable. */

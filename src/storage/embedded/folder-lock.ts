@@ -73,7 +73,7 @@ export function lockFolder(folder: string): FolderLock {
   const descriptor = open(folder, path);
   try {
     if (!hasExlock && !flock(descriptor, path)) throw heldError(folder, path);
-    // Some network file systems grant every lock, so check that a second one is refused.
+    // Some network file systems grant every lock, so check that a second attempt fails.
     if (canLockAgain(path)) {
       throw new FolderLockError(
         `${folder}: its file system does not keep locks; allowed: a folder on a local disk`,
@@ -89,7 +89,7 @@ export function lockFolder(folder: string): FolderLock {
 
 const hasExlock = process.platform === 'darwin' || process.platform.endsWith('bsd');
 
-/** The locks in the folder have their tokens, which must not be read by other users of the machine. */
+/** The folder contains lock tokens, which other users of the machine must not be able to read. */
 const PRIVATE = 0o700;
 
 /** Does not truncate the file: until we have the lock, it names the current holder. */

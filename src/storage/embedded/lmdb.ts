@@ -1,4 +1,4 @@
-/** Loads LMDB when something first opens a folder with it: with etcd shards no thread needs its native code. */
+/** Loads LMDB on first use. A process with only etcd shards may never need its native code. */
 import { createRequire } from 'node:module';
 import type * as Lmdb from 'lmdb';
 import { UnsupportedSystem } from '../../platform/errors.ts';

@@ -2,9 +2,9 @@
  * The store interface over LMDB, in a folder of this machine. `npm start` uses
  * it, because it needs no other software.
  *
- * The data folder is locked to one process (folder-lock.ts), so there are no
- * leases. All terms of the previous process have ended, and main deletes them
- * before the first worker starts.
+ * The data folder is locked to one process (folder-lock.ts), so there are no leases. All terms of the
+ * previous process have ended, and cluster/admin/open-shards.ts deletes them before the first worker
+ * starts.
  *
  * Differences from etcd, all allowed by the interface:
  * - there is no history: a range at any revision but the current one rejects
@@ -45,7 +45,10 @@ const PAGE_BYTES = 3 * 1024 * 1024;
 /** A page of keys ends early after reading values of this size, which takes about 3 ms. */
 const KEYS_PAGE_BYTES = 16 * 1024 * 1024;
 
-/** After another thread has written in between, this many commits don't count on being the next write. */
+/**
+ * After another thread has written in between, this many commits skip the fast path, which assumes that
+ * they are the next write.
+ */
 const CAREFUL_COMMITS = 32;
 
 /**
@@ -71,10 +74,16 @@ class EmbeddedStore implements ShardStore {
   private readonly environment: Environment;
   private readonly watches = new Set<EmbeddedWatch>();
   private closed = false;
-  /** The revision after the last write of this store, and how many commits are still careful. */
+  /**
+   * The revision after this store's last write. `careful` is the number of commits that must still skip
+   * the fast path.
+   */
   private revision = 0;
   private careful = 0;
-  /** LMDB may still read `copy`: the term's value and the entry of the last plain commit. */
+  /**
+   * True while LMDB may still read `copy`, which holds the term value and the entry of the last plain
+   * commit.
+   */
   private isWriting = false;
   private copy = new Uint8Array(0);
 
@@ -221,8 +230,8 @@ class EmbeddedStore implements ShardStore {
   }
 
   /**
-   * Makes the commit the next write after the last one of this store. Resolves with
-   * undefined if another thread has written in between; then nothing was done.
+   * The fast path: commits on the assumption that nothing was written since this store's last write.
+   * Resolves with undefined, without any effect, if another thread has written in between.
    */
   private async commitNext(commit: Commit): Promise<CommitResult | undefined> {
     const { termValue, buffer, entryAt, entryEnd, expectedRevision } = commit;
@@ -231,7 +240,8 @@ class EmbeddedStore implements ShardStore {
     const { db } = this.environment;
     const revision = this.revision;
     const next = revision + 1;
-    // The caller may use its memory again after a timeout, when LMDB has perhaps not read it yet.
+    // Copy the bytes: after a timeout the caller may reuse its buffer, although LMDB may not have read it
+    // yet.
     const end = termValue.length + entryEnd - entryAt;
     if (end > this.copy.length) this.copy = new Uint8Array(2 * end);
     const copy = this.copy;
@@ -269,7 +279,7 @@ class EmbeddedStore implements ShardStore {
   ): { changed: boolean; complete: boolean } {
     const { db } = this.environment;
     let changed = false;
-    let room = deletesMax;
+    let deletesLeft = deletesMax;
     for (const step of steps) {
       if ('put' in step) {
         void db.put(step.put, step.value, revision);
@@ -278,15 +288,15 @@ class EmbeddedStore implements ShardStore {
         if (this.environment.modRevision(step.delete) === 0) continue;
         void db.remove(step.delete);
         changed = true;
-        room--;
+        deletesLeft--;
       } else {
-        const keys = this.keys(step.delete, step.upTo, room + 1);
-        const more = keys.length > room;
-        if (more) keys.length = room;
+        const keys = this.keys(step.delete, step.upTo, deletesLeft + 1);
+        const more = keys.length > deletesLeft;
+        if (more) keys.length = deletesLeft;
         for (const key of keys) void db.remove(key);
         changed ||= keys.length > 0;
         if (more) return { changed, complete: false };
-        room -= keys.length;
+        deletesLeft -= keys.length;
       }
     }
     return { changed, complete: true };

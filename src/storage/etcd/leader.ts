@@ -1,7 +1,7 @@
 /**
- * Finds the leader of an etcd cluster whose members are in several regions, and moves it. etcd
- * elects any member and knows no priorities. Only the leader can give its role away, so the call
- * goes to its own address.
+ * Finds and moves the leader of an etcd cluster whose members are in several regions. etcd may elect any
+ * member, and has no priorities. Only the leader can transfer its role, so that call goes to the leader's
+ * own address.
  */
 import { type AddressFailure, ShardError, type StoreLeader } from '../store.ts';
 import type { Address } from './grpc/addresses.ts';
@@ -20,28 +20,28 @@ interface MemberAt extends Member {
 export class EtcdLeader implements StoreLeader {
   private readonly access: Access;
   private readonly login: Login;
-  private readonly currentRegions: Readonly<Record<string, readonly string[]>>;
+  private readonly urlsByRegion: Readonly<Record<string, readonly string[]>>;
 
   /** @param regions the addresses of the members, by region */
   constructor(access: Access, login: Login, regions: Readonly<Record<string, readonly string[]>>) {
     this.access = access;
     this.login = login;
-    this.currentRegions = regions;
+    this.urlsByRegion = regions;
   }
 
   async regions(): Promise<readonly string[]> {
     const { url } = leaderOf(await this.members(), this.access.shard).address;
-    return Object.keys(this.currentRegions).filter((region) => this.currentRegions[region].includes(url));
+    return Object.keys(this.urlsByRegion).filter((region) => this.urlsByRegion[region].includes(url));
   }
 
   async moveTo(region: string): Promise<void> {
     const members = await this.members();
     const leader = leaderOf(members, this.access.shard);
-    const there = members.filter(({ address }) => this.currentRegions[region].includes(address.url));
+    const there = members.filter(({ address }) => this.urlsByRegion[region].includes(address.url));
     if (there.length === 0)
       throw new ShardError('refused', `${this.access.shard}: no member in ${region} can be reached`);
     if (there.some(({ id }) => id === leader.id)) return;
-    await this.ask(leader.address, Method.moveLeader, grpcPieces(encodeMoveLeader(there[0].id)));
+    await this.call(leader.address, Method.moveLeader, grpcPieces(encodeMoveLeader(there[0].id)));
   }
 
   /** Returns the members that respond. @throws ShardError with the causes if none does */
@@ -49,9 +49,9 @@ export class EtcdLeader implements StoreLeader {
     const { shard, endpoints, addresses, limits } = this.access;
     const failures: AddressFailure[] = [];
     const members: MemberAt[] = [];
-    const ask = async (address: Address): Promise<void> => {
+    const readStatus = async (address: Address): Promise<void> => {
       try {
-        const status = await this.ask(address, Method.status, [encodeEmpty()]);
+        const status = await this.call(address, Method.status, [encodeEmpty()]);
         members.push({ ...decodeResponse(decodeMember, status, address.label), address });
       } catch (error) {
         failures.push(...addressesOf(error, address.label));
@@ -59,13 +59,13 @@ export class EtcdLeader implements StoreLeader {
     };
     const calls: Promise<void>[] = [];
     for await (const address of addresses.ofAll(endpoints, limits.commitTimeoutMs, failures))
-      calls.push(ask(address));
+      calls.push(readStatus(address));
     await Promise.all(calls);
-    if (members.length === 0) throw noneReached(shard, failures, 'no member tells its status');
+    if (members.length === 0) throw noneReached(shard, failures, 'no member reports its status');
     return members;
   }
 
-  private async ask(address: Address, path: string, pieces: readonly Uint8Array[]): Promise<Uint8Array> {
+  private async call(address: Address, path: string, pieces: readonly Uint8Array[]): Promise<Uint8Array> {
     const token = await this.login.token();
     const timeoutMs = this.access.limits.commitTimeoutMs;
     const session = await Session.open(this.access, address, timeoutMs);
@@ -77,7 +77,7 @@ export class EtcdLeader implements StoreLeader {
   }
 }
 
-/** @throws ShardError if no member knows a leader, or if the leader has none of the addresses */
+/** @throws ShardError if no member has a leader, or if the leader is not among the members that responded */
 function leaderOf(members: readonly MemberAt[], shard: string): MemberAt {
   const leader = members.find(({ id, leader: known }) => id === known);
   if (leader === undefined) throw new ShardError('refused', `${shard}: the leader can't be reached`);

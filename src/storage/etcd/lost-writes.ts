@@ -1,10 +1,10 @@
 /**
- * Finds writes that were lost when etcd got another leader. A member passes writes on to the
- * leader. If that one has lost its role, or is giving it away, it drops them and tells nobody:
- * their callers would wait for the timeout.
+ * Detects writes that were lost in a change of etcd's leader. A member forwards writes to the leader. A
+ * leader that has lost its role, or is transferring it, drops them silently, so their callers would wait
+ * until the timeout.
  *
- *   open ─ answered ─► forgotten
- *    │ └─ no answer for lostWriteMs ─► the member is asked for Raft's term ─ as before ─► open
+ *   open ─ response ─► forgotten
+ *    │ └─ no response for lostWriteMs ─► query the member's Raft term ─ unchanged ─► open
  *    └─ the term has risen since the write began ─► lost. It may still have taken effect
  */
 import { LIMITS } from '../../platform/limits.ts';
@@ -14,28 +14,28 @@ export interface OpenWrite {
 }
 
 export class LostWrites {
-  private readonly askTerm: () => void;
+  private readonly queryTerm: () => void;
   private readonly open = new Map<OpenWrite, { readonly term: number; readonly sentAt: number }>();
-  /** Raft's term, as the member knew it last; 0: it has said nothing yet. */
+  /** The latest Raft term that the member has reported, or 0 before its first response. */
   private term = 0;
   private timer: NodeJS.Timeout | undefined;
 
-  /** @param askTerm has the member say something, so that `heard` gets its term */
-  constructor(askTerm: () => void) {
-    this.askTerm = askTerm;
+  /** @param queryTerm sends the member a request, whose response leads to a call of `observeTerm` */
+  constructor(queryTerm: () => void) {
+    this.queryTerm = queryTerm;
   }
 
   begin(write: OpenWrite): void {
     this.open.set(write, { term: this.term, sentAt: performance.now() });
-    this.lookLater();
+    this.scheduleCheck();
   }
 
   end(write: OpenWrite): void {
     this.open.delete(write);
   }
 
-  /** The member has answered something in this term. */
-  heard(term: number): void {
+  /** Called with the Raft term of each response. */
+  observeTerm(term: number): void {
     if (term <= this.term) return;
     this.term = term;
     this.endLost();
@@ -45,19 +45,19 @@ export class LostWrites {
     clearTimeout(this.timer);
   }
 
-  private lookLater(): void {
+  private scheduleCheck(): void {
     this.timer ??= setTimeout(() => {
       this.timer = undefined;
       this.endLost();
-      if (this.late().length > 0) this.askTerm();
-      if (this.open.size > 0) this.lookLater();
+      if (this.late().length > 0) this.queryTerm();
+      if (this.open.size > 0) this.scheduleCheck();
     }, LIMITS.lostWriteMs / 4);
   }
 
   private endLost(): void {
     for (const write of this.late()) {
       const { term } = this.open.get(write)!;
-      if (term !== 0 && term < this.term) write.lost('leader changed before it answered');
+      if (term !== 0 && term < this.term) write.lost('leader changed before it responded');
     }
   }
 

@@ -1,7 +1,7 @@
 /**
- * Finds out whether a member can serve. `Maintenance/Status` tells that in one call, but etcd
- * 3.4.42+, 3.5.28–3.5.31 and 3.6.0–3.6.11 allow it only to the role root. Other users learn the
- * same from reading a key.
+ * Checks whether a member can serve. `Maintenance/Status` shows that in one call, but etcd 3.4.42+,
+ * 3.5.28–3.5.31 and 3.6.0–3.6.11 restrict it to the role root. For other users, reading a key gives the
+ * same information.
  */
 import { decodeResponse, EtcdError, isDenied } from './grpc/failure.ts';
 import { clusterOf, decodeMember, encodeEmpty } from './grpc/messages.ts';

@@ -1,10 +1,9 @@
 /**
- * Reads the state at one revision from the member in use alone. Other reads wait until a quorum
- * has confirmed the leader, which may take a round trip between regions for each page.
+ * Reads the state at a given revision from the current member alone. Linearizable reads wait until a
+ * quorum has confirmed the leader, which may cost a cross-region round trip per page.
  *
- *   at the revision ──the member hasn't got so far, or has forgotten it──► the newest state,
- *     ▲                                                                     as other reads
- *     └────────────────── from now on at the revision of that ──────────────────┘
+ * If the member has not reached that revision yet, or has compacted it, the reader makes one
+ * linearizable read, and uses the revision of that read from then on.
  */
 import type { KeyValue, Page, RangeOptions, Reader } from '../store.ts';
 import type { Channel } from './grpc/channel.ts';
@@ -29,7 +28,7 @@ export class NearReader implements Reader {
   range(from: string, to: string, { limit }: Pick<RangeOptions, 'limit'>): Promise<Page> {
     return this.read((point) => {
       const request = encodeRange({ key: from, to, limit, ...point });
-      return this.channel.ask('repeatable', Method.range, request, decodePage);
+      return this.channel.request('idempotent', Method.range, request, decodePage);
     });
   }
 
@@ -37,14 +36,14 @@ export class NearReader implements Reader {
     if (keys.length === 0) return [];
     const { found } = await this.read((point) => {
       const request = encodeReads(keys.map((key) => ({ key, limit: 1, ...point })));
-      return this.channel.ask('repeatable', Method.txn, request, decodeTxn);
+      return this.channel.request('idempotent', Method.txn, request, decodeTxn);
     });
     return found;
   }
 
-  private async read<Answer extends { readonly revision: number }>(
-    read: (point: Point) => Promise<Answer>,
-  ): Promise<Answer> {
+  private async read<Result extends { readonly revision: number }>(
+    read: (point: Point) => Promise<Result>,
+  ): Promise<Result> {
     try {
       return await read({ revision: this.revision, serializable: true });
     } catch (error) {

@@ -8,15 +8,15 @@
  * connection is not enough, because the kernel accepts connections for a stopped
  * process.
  *
- * A call without an answer sends a ping after some time. If the ping is not
- * answered for as long again, the peer is frozen. The connection to such a peer,
- * or to one that lets a call reach its deadline, is closed.
+ * A call that has waited for some time sends a ping. If the ping gets no response within the same time
+ * again, the peer is considered frozen. The connection is closed if the peer is frozen, or if a call
+ * reaches its deadline.
  *
  * etcd closes the connection (GOAWAY) after pings less than 5 s apart while it
  * sends nothing else. So all calls of a connection share one ping.
  *
- * A call also fails if a change of etcd's leader has lost it (lost-writes.ts).
- * That says nothing against the member, so the connection stays.
+ * A call also fails if it was lost in a change of etcd's leader (lost-writes.ts). The member is not at
+ * fault then, so the connection stays open.
  */
 import { Call, type CallConnection, type Ping } from './grpc/call.ts';
 import type { Address } from './grpc/addresses.ts';
@@ -32,8 +32,8 @@ import type { OpenTransport, Request, Transport } from './grpc/transport.ts';
 /** The minimum interval between pings that etcd allows, plus a margin for the network. */
 const PING_EVERY_MS = 5_500;
 
-/** A member that says nothing for so long is frozen. */
-const ASK_MS_MAX = 3_000;
+/** The timeout for a query of the Raft term. A member that takes longer is frozen. */
+const TERM_QUERY_MS_MAX = 3_000;
 
 type State = 'connecting' | 'ready' | 'draining' | 'gone';
 
@@ -41,20 +41,20 @@ export class Session implements CallConnection {
   readonly address: Address;
   /** Whether the member had a leader in its last status. */
   hasLeader = true;
-  /** The member tells its status only to the role root, which this user lacks. */
+  /** The member reports its status only to the role root, which this user lacks. */
   isStatusDenied = false;
   private readonly transport: Transport;
   private readonly onReady: () => void;
   private readonly onEnd: (session: Session, reason: string) => void;
   private readonly calls = new Set<Call>();
-  private readonly writes = new LostWrites(() => this.askTerm());
-  /** Of the last call. */
+  private readonly writes = new LostWrites(() => this.queryTerm());
+  /** The login token of the last call. */
   private token = '';
-  /** Asks for Raft's term. */
+  /** The query of the Raft term that is in progress. */
   private query: Call | undefined;
   private state: State = 'connecting';
   private currentPing: (Ping & { readonly sentAt: number }) | undefined;
-  /** etcd has sent an answer since the last ping, so another ping is allowed. */
+  /** etcd has sent a response since the last ping, so another ping is allowed. */
   private respondedSincePing = false;
 
   /** `onEnd` is called once, when the connection accepts no more calls. */
@@ -104,7 +104,7 @@ export class Session implements CallConnection {
         else reject(neverSent(reason, { address: address.label }));
       });
       const timer = setTimeout(() => {
-        // Wait for one more turn of the event loop: if this thread was busy, the answer may be in the
+        // Wait for one more turn of the event loop: if this thread was busy, the response may be in the
         // socket.
         setImmediate(() => !ready && session.cut(`no connection within ${timeoutMs} ms`));
       }, timeoutMs);
@@ -124,7 +124,7 @@ export class Session implements CallConnection {
 
   /**
    * Sends the pieces one after the other as one request, and resolves with the
-   * message of the answer. The caller must not change the pieces before the
+   * response message. The caller must not change the pieces before the
    * promise settles.
    */
   call(
@@ -150,23 +150,26 @@ export class Session implements CallConnection {
     }
   }
 
-  /** The answer has the term. It comes from the member alone, so it also comes while there is no leader. */
-  private askTerm(): void {
+  /**
+   * Queries the Raft term, which every response header contains. The member responds on its own, even
+   * without a leader.
+   */
+  private queryTerm(): void {
     if (this.query !== undefined || !this.usable) return;
     const ignore = () => {};
-    this.query = new Call(this, ASK_MS_MAX, ignore, ignore);
+    this.query = new Call(this, TERM_QUERY_MS_MAX, ignore, ignore);
     const request = {
       path: this.isStatusDenied ? Method.range : Method.status,
       token: this.token,
       pieces: this.isStatusDenied ? encodeProbe({ serializable: true }) : [encodeEmpty()],
-      timeoutMs: ASK_MS_MAX,
+      timeoutMs: TERM_QUERY_MS_MAX,
     };
     this.send(this.query, request);
   }
 
   /**
-   * Sends a ping, or returns the last one if it is too early. `answered` becomes
-   * true when the peer replies.
+   * Sends a ping, or returns the last one if it is too early for another. `responded` becomes true when
+   * the peer replies.
    */
   ping(): Ping {
     const now = performance.now();
@@ -182,13 +185,13 @@ export class Session implements CallConnection {
     return ping;
   }
 
-  /** Removes a call that has ended. `message`: its answer, if it succeeded. */
+  /** Removes a call that has ended. @param message its response, if it succeeded */
   release(call: Call, hasResponse: boolean, message?: Uint8Array): void {
     if (call === this.query) this.query = undefined;
     else this.respondedSincePing ||= hasResponse;
     this.calls.delete(call);
     this.writes.end(call);
-    if (message !== undefined) this.writes.heard(raftTermOf(message));
+    if (message !== undefined) this.writes.observeTerm(raftTermOf(message));
     if (this.state === 'draining' && this.calls.size === 0) this.cut('drained');
   }
 
@@ -207,7 +210,7 @@ export class Session implements CallConnection {
     this.state = 'gone';
     this.transport.destroy();
     this.writes.stop();
-    const detail = this.hasLeader ? reason : `the member knows no leader; ${reason}`;
+    const detail = this.hasLeader ? reason : `the member has no leader; ${reason}`;
     for (const call of this.calls) call.lost(detail);
     if (before !== 'draining') this.onEnd(this, reason);
   }

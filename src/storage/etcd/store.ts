@@ -1,4 +1,7 @@
-/** `ShardStore` over an etcd cluster (3.4 – 3.6). All calls use one connection (storage/etcd/grpc/channel.ts), watches their own. */
+/**
+ * `ShardStore` over an etcd cluster (3.4 – 3.6). Calls share one connection
+ * (storage/etcd/grpc/channel.ts), and each watch has its own.
+ */
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { CommitTooLarge, ShardError } from '../store.ts';
@@ -62,7 +65,10 @@ export class EtcdStore implements ShardStore {
   /** From the settings, because etcd 3.4 and 3.5 do not report it. */
   private readonly quotaBytes: number;
   private readonly channel: Channel;
-  /** A call that takes too long ends its connection, which must not be that of the commits. */
+  /**
+   * Compactions have their own connection, because a call that times out closes its connection, which
+   * would fail commits.
+   */
   private readonly compactions: Channel;
   private readonly watches = new Set<EtcdWatch>();
   private readonly pages = new PageSizer();
@@ -103,10 +109,9 @@ export class EtcdStore implements ShardStore {
   }
 
   /**
-   * Finds out whether a commit took effect that etcd answered with "no space".
-   * etcd applies the commit that crosses the quota, but not the later ones, and
-   * gives all of them this answer. The commit is no longer in progress, so a
-   * read shows the result.
+   * Determines whether a commit took effect although etcd responded with "no space". etcd applies the
+   * commit that crosses the quota but not later ones, and returns this error for all of them. The commit
+   * is no longer in progress, so a read shows the result.
    */
   private async resolveNoSpace(commit: Commit, error: EtcdError): Promise<CommitResult> {
     this.wasFull = true;
@@ -141,7 +146,7 @@ export class EtcdStore implements ShardStore {
 
   async get(key: string): Promise<KeyValue | undefined> {
     const request = encodeRange({ key, limit: 1 });
-    return (await this.channel.ask('repeatable', Method.range, request, decodePage)).entries[0];
+    return (await this.channel.request('idempotent', Method.range, request, decodePage)).entries[0];
   }
 
   /**
@@ -152,7 +157,7 @@ export class EtcdStore implements ShardStore {
     const { keysOnly = false, revision } = options;
     const limit = keysOnly ? options.limit : this.pages.limit(from, options.limit);
     const request = encodeRange({ key: from, to, limit, revision, keysOnly });
-    const page = await this.channel.ask('repeatable', Method.range, request, (response) => ({
+    const page = await this.channel.request('idempotent', Method.range, request, (response) => ({
       ...decodePage(response),
       cluster: clusterOf(response),
     }));
@@ -160,7 +165,7 @@ export class EtcdStore implements ShardStore {
     return page;
   }
 
-  /** Asks the member in use alone, and so needs no quorum. */
+  /** The reader queries only the current member, so it needs no quorum. */
   get readerFrom(): ShardStore['readerFrom'] {
     if (this.access.near === 0) return undefined;
     return (revision) => new NearReader(this.channel, revision);
@@ -168,11 +173,11 @@ export class EtcdStore implements ShardStore {
 
   changedAfter(from: string, to: string, revision: number, limit: number): Promise<Page> {
     const request = encodeRange({ key: from, to, limit, afterRevision: revision });
-    return this.channel.ask('repeatable', Method.range, request, decodePage);
+    return this.channel.request('idempotent', Method.range, request, decodePage);
   }
 
   txn(txn: Txn): Promise<TxnResult> {
-    return this.channel.ask('once', Method.txn, encodeTxn(txn), decodeTxn);
+    return this.channel.request('once', Method.txn, encodeTxn(txn), decodeTxn);
   }
 
   watch(
@@ -197,7 +202,7 @@ export class EtcdStore implements ShardStore {
         onReset(reason);
       },
     );
-    // Whoever retries after a cancellation has not succeeded until etcd creates the new watch.
+    // After a cancellation, the failure stays visible until etcd has created the new watch.
     watch.failure = this.cancelled?.failure;
     this.cancelled = undefined;
     this.watches.add(watch);
@@ -216,15 +221,15 @@ export class EtcdStore implements ShardStore {
   /** etcd uses whole seconds, and extends short leases to about two election timeouts. */
   async grantLease(ttlMs: number): Promise<string> {
     const request = encodeLeaseGrant(Math.ceil(ttlMs / 1000));
-    const { lease, error } = await this.channel.ask('once', Method.leaseGrant, request, decodeLeaseGrant);
+    const { lease, error } = await this.channel.request('once', Method.leaseGrant, request, decodeLeaseGrant);
     if (error !== '') throw neverSent(`${this.name}: ${error}`);
     this.wasFull = false;
     return lease;
   }
 
   revokeLease(lease: string): Promise<void> {
-    const call = this.channel.ask(
-      'repeatable',
+    const call = this.channel.request(
+      'idempotent',
       Method.leaseRevoke,
       encodeLeaseRevoke(lease),
       () => undefined,
@@ -234,7 +239,7 @@ export class EtcdStore implements ShardStore {
 
   compact(revision: number): Promise<void> {
     const pieces = grpcPieces(encodeCompaction(revision));
-    const call = this.compactions.run('repeatable', this.access.limits.callTimeoutMs, ({ session, token }) =>
+    const call = this.compactions.run('idempotent', this.access.limits.callTimeoutMs, ({ session, token }) =>
       session.call(Method.compact, token, pieces, LIMITS.compactionMsMax),
     );
     return unless('required revision has been compacted', call);
@@ -249,7 +254,7 @@ export class EtcdStore implements ShardStore {
   }
 }
 
-/** Ignores a failure with `already` in its text: there was nothing left to do. */
+/** Ignores a failure whose message contains `already`, which means that there was nothing left to do. */
 async function unless(already: string, call: Promise<unknown>): Promise<void> {
   try {
     await call;

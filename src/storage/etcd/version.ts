@@ -1,7 +1,7 @@
 /**
  * Recommended etcd versions. Older ones can end leases that were renewed, or
  * report dead leases as alive. That costs availability but never safety, because
- * no answer depends on a lease.
+ * no response depends on a lease.
  */
 
 /**
@@ -17,5 +17,5 @@ export function versionWarning(version: string): string | undefined {
   if (major !== 3 || minor > 6) return undefined;
   if (minor === 6 && patch >= 5) return undefined;
   if (minor === 5 && patch >= 23) return undefined;
-  return `etcd ${version} can lose leases that are kept alive, which costs fail-overs; 3.5.23, 3.6.5 or newer is advised`;
+  return `etcd ${version} can lose leases that are kept alive, which causes needless failovers; use 3.5.23, 3.6.5 or newer`;
 }

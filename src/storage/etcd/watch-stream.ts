@@ -1,8 +1,8 @@
 /**
- * A connection to one etcd member with one watch on it. It belongs to the watch alone, so that
- * nothing else can close it, and pings show whether the member still lives: a watch may hear
- * nothing for days. The watch needs a leader: a member that is cut off from its cluster would
- * otherwise keep it open and silent.
+ * A connection to one etcd member with one watch on it. The watch has the connection to itself, so that
+ * nothing else can close it. Pings show whether the member is still alive, because a watch may receive
+ * nothing for days. The watch requires a leader: a member that is cut off from its cluster would
+ * otherwise keep it open without sending events.
  */
 import type { Address } from './grpc/addresses.ts';
 import type { Access } from './grpc/credentials.ts';
@@ -79,7 +79,7 @@ export class WatchStream implements Receiver {
 
   private pingLater(): void {
     this.timer = setTimeout(() => {
-      this.timer = setTimeout(() => this.lose('the member does not answer pings'), PING_RESPONSE_MS_MAX);
+      this.timer = setTimeout(() => this.lose('the member does not respond to pings'), PING_RESPONSE_MS_MAX);
       this.transport.ping(() => {
         clearTimeout(this.timer);
         if (this.isOpen) this.pingLater();

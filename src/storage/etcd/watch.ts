@@ -5,7 +5,7 @@
  *      └──────── history compacted, cancelled by etcd ────────► closed (onReset)
  *
  * After a reconnect the watch continues after the last revision that it
- * delivered, so it neither misses nor repeats changes. If etcd has compacted
+ * delivered, so it neither misses nor duplicates changes. If etcd has compacted
  * that revision, it calls `onReset`, and the caller must read the range again.
  */
 import { ShardError } from '../store.ts';
@@ -22,7 +22,10 @@ const PAUSE_MS_MIN = 50;
 const PAUSE_MS_MAX = 1_000;
 
 export class EtcdWatch implements Watch {
-  /** Why the watch is not connected, or why etcd cancelled it. undefined: nothing has failed since it connected. */
+  /**
+   * Why the watch is not connected, or why etcd cancelled it. Undefined if nothing has failed since it
+   * connected.
+   */
   failure: ShardError | undefined;
   private readonly access: Access;
   private readonly login: Login;
@@ -33,7 +36,7 @@ export class EtcdWatch implements Watch {
   private readonly pick: (tries: number) => number;
   private afterRevision: number;
   private address: Address | undefined;
-  /** How often it has connected since it was open. */
+  /** The number of connection attempts since the watch was last open. */
   private tries = 0;
   private stream: WatchStream | undefined;
   private timer: NodeJS.Timeout | undefined;
@@ -41,7 +44,7 @@ export class EtcdWatch implements Watch {
   private pauseMs = 0;
   private closed = false;
 
-  /** @param pick returns the number of the member to use, by how many were tried since the watch was open */
+  /** @param pick returns the number of the member to use, given the number of attempts so far */
   constructor(
     access: Access,
     login: Login,
@@ -93,7 +96,7 @@ export class EtcdWatch implements Watch {
       const late = `the watch was not created within ${limits.callTimeoutMs} ms`;
       this.timer = setTimeout(() => this.lost(address, late), limits.callTimeoutMs);
     } catch (error) {
-      // There is no login or no address, or a certificate can't be read now.
+      // The login or the DNS lookup failed, or a certificate can't be read at the moment.
       this.failure = neverSent((error as Error).message, { cause: error });
       if (!this.closed) this.reconnect();
     }

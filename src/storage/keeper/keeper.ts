@@ -20,7 +20,7 @@ export interface KeeperThread {
    * closes, the keeper drops the leases of that worker.
    */
   addWorker(worker: number, port: MessagePort): void;
-  /** To be called before a worker has leases of a new shard. */
+  /** Call this before any worker gets a lease from a new shard. */
   setShards(shards: readonly ShardSettings[]): void;
   /** Stops the thread. Leases are not revoked; they expire. */
   stop(): Promise<void>;
@@ -28,7 +28,7 @@ export interface KeeperThread {
 
 export interface KeeperThreadOptions {
   readonly shards: readonly ShardSettings[];
-  /** WorkerStart.progress. */
+  /** The progress counters of the workers and, last, of the main thread. */
   readonly progress: SharedArrayBuffer;
   readonly onLog: (report: KeeperReport) => void;
   /**

@@ -1,23 +1,19 @@
 /**
- * Renews leases, in the keeper thread. Leases only decide how soon another
- * process takes over; the safety of answers does not depend on them.
+ * Renews leases in the keeper thread. Leases only determine how soon another process takes over. The
+ * safety of responses does not depend on them.
  *
  *   kept ─ drop, port closed, TTL 0 ─► forgotten
  *    └─ its worker or the main thread hangs for > TTL/2 ─► not renewed
  *                                            └─ both make progress ─► kept
  *
- * A worker that is busy for a long time must keep its lease, and a worker that hangs
- * must lose it. So the loop checks the progress counter of each worker, in shared
- * memory. It also checks that of the main thread, without which no request
- * reaches the workers.
+ * A worker that is busy for a long time must keep its lease, and a worker that hangs must lose it. So the
+ * loop checks each worker's progress counter in shared memory. It also checks the counter of the main
+ * thread, without which no request reaches the workers.
  *
- * TTL is the time that etcd granted, which its answers contain: at least one and
- * a half election timeouts, which may be longer than requested.
+ * TTL is the time that the store granted, which may be longer than requested. Every renewal returns it.
  *
- * Every shard has its own connection, and every keep-alive a deadline of TTL/4.
- * So a dead shard does not delay the others, and another member is tried long
- * before the lease ends if one is frozen. Each keep-alive is a stream with one
- * request, so that it has a deadline.
+ * Every shard has its own connection, and every renewal has a deadline of TTL/4. So a dead shard does not
+ * delay the others, and if one member is frozen, another is tried long before the lease ends.
  */
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import type { KeeperMessage } from '../../worker/channel/messages.ts';
@@ -101,7 +97,7 @@ export class KeeperLoop {
       shard,
       lease,
       ttlMs: LIMITS.leaseTtlMs,
-      // Send the first keep-alive now, because its answer has the TTL.
+      // Send the first keep-alive now, because its response contains the TTL.
       dueAt: now,
       inFlight: false,
       failing: false,

@@ -1,13 +1,16 @@
 /**
- * Starts the thread that renews leases when there is the first shard in etcd: embedded
- * ones have no leases, and a thread is a tenth of the work of a start.
+ * Starts the thread that renews leases, but only once the process has a shared shard. Local shards have
+ * no leases, and starting a thread adds about a tenth to the cost of startup.
  */
 import type { MessagePort } from 'node:worker_threads';
 import type { ShardSettings } from '../../platform/config/shards.ts';
 import { isSharedShard } from '../engines.ts';
 import { type KeeperThread, type KeeperThreadOptions, startKeeperThread } from './keeper.ts';
 
-/** Interval at which the main thread increments its progress counter, which workers and the keeper thread watch. */
+/**
+ * Interval at which the main thread increments its progress counter, which workers and the keeper thread
+ * watch.
+ */
 const PROGRESS_MS = 400;
 
 type Start = (options: KeeperThreadOptions) => KeeperThread;
@@ -15,11 +18,11 @@ type Start = (options: KeeperThreadOptions) => KeeperThread;
 /**
  * From now on the calling thread increments its own element of `progress`, as long as its event loop runs.
  *
- * @param options `shards` may have embedded ones
+ * @param options its `shards` may include local shards, which are ignored
  */
 export function startKeeper(options: KeeperThreadOptions, start: Start = startKeeperThread): KeeperThread {
   const progress = new Int32Array(options.progress);
-  /** By worker: workers that the thread doesn't know yet. */
+  /** The ports of workers that were added before the thread started, indexed by worker. */
   const ports: MessagePort[] = [];
   let thread: KeeperThread | undefined;
   const timer = setInterval(() => Atomics.add(progress, progress.length - 1, 1), PROGRESS_MS);

@@ -10,13 +10,13 @@ export interface KeeperThreadData {
   readonly progress: SharedArrayBuffer;
 }
 
-/** main → keeper thread. */
+/** A message from the main thread to the keeper thread. */
 export type KeeperTask =
   | { readonly kind: 'worker'; readonly worker: number; readonly port: MessagePort }
   | { readonly kind: 'shards'; readonly shards: readonly ShardSettings[] }
   | { readonly kind: 'stop' };
 
-/** keeper thread → main. */
+/** A log line that the keeper thread sends to the main thread. */
 export interface KeeperReport {
   readonly level: 'info' | 'warn';
   readonly message: string;

@@ -5,13 +5,13 @@
  *   no records ──► `cluster` record in the first shard (a transaction decides which process wins)
  *     ──► `cluster` records of the other shards and all slot records, by the plan
  *         in that first record, not by this process's own file
- *     ──► a note in each shard that nobody has relied on a lock yet (cluster/longest-ttl/records.ts)
- *     ──► every record says born: true
+ *     ──► a TTL record in each shard: no lock has been granted yet (cluster/longest-ttl/records.ts)
+ *     ──► every cluster record gets `born: true`
  *
- * If a process dies in between, the next one continues. Once any shard says born, a
- * shard without its record has lost its data if it is one of the first shards, or if an
- * operator has applied it since. Continuing would grant locks that are held, or leave
- * its slots without an owner, so the start is refused.
+ * If a process dies halfway, the next one continues. Once any shard is marked `born`, a shard without a
+ * cluster record has lost its data if it is one of the initial shards or an operator has added it since.
+ * Continuing would grant locks that are still held, or leave slots without an owner, so the process does
+ * not start.
  */
 import type { ShardsFile } from '../../platform/config/shards.ts';
 import { LIMITS } from '../../platform/limits.ts';
@@ -34,9 +34,10 @@ import { decodePlan } from './shards-plan.ts';
 import { recordBootstrap } from '../../cluster/longest-ttl/records.ts';
 
 /**
- * 1: slots stay in the shard where they were born. 2: they may move to others. Programs that
- * don't know that would look for them in the old shard; they refuse to start on format 2.
- * 3: there are places (place-bootstrap.ts), whose names other programs would look for in the first one.
+ * In format 1, slots stay in their initial shard. In format 2, they may move to other shards. Versions
+ * without moves would look for them in the old shard, so they don't start on format 2. In format 3, the
+ * cluster has places (place-bootstrap.ts), and older versions would look for every lock in the first
+ * place.
  */
 const FORMAT_MAX = 3;
 
@@ -45,34 +46,34 @@ export class ClusterMismatch extends Error {
   override readonly name = 'ClusterMismatch';
 }
 
-/** Too few shards answered. Another attempt may succeed. */
+/** Too few shards responded. Another attempt may succeed. */
 export class ClusterUnreachable extends Error {
   override readonly name = 'ClusterUnreachable';
   /** The error of each shard, by the shard's name. */
   readonly failures: ReadonlyMap<string, ShardError>;
 
   constructor(failures: ReadonlyMap<string, ShardError>) {
-    super(`no answer from shard ${[...failures.keys()].join(', ')}`);
+    super(`no response from shard ${[...failures.keys()].join(', ')}`);
     this.failures = failures;
   }
 }
 
-/** What is opened together: a whole cluster, or a place of one. */
+/** The unit that is opened together: a whole cluster, or one of its places. */
 export interface Part {
   readonly slots: number;
-  /** The shards over which the slots are spread at birth. */
+  /** The shards over which the slots are spread at bootstrap. */
   readonly birth: ClusterRecord['birth'];
-  /** What the records of a place have in common with those of the others. */
+  /** The fields that the cluster records of this place share with those of other places. */
   readonly shared?: Pick<ClusterRecord, 'format' | 'place' | 'places'> & Partial<ClusterRecord>;
-  /** It is known to have been born: if all its shards are empty, they have lost their data. */
+  /** The part is known to have been bootstrapped. If all its shards are empty, they have lost their data. */
   readonly wasBootstrapped?: boolean;
 }
 
 interface Found {
   readonly store: ShardStore;
   readonly record: ClusterRecord | undefined;
-  /** Id of the etcd cluster that answered. */
-  readonly etcd: string | undefined;
+  /** The id of the store's own cluster (`Page.cluster`). */
+  readonly storeId: string | undefined;
 }
 
 /**
@@ -88,7 +89,7 @@ export async function openCluster(
   return openPart(stores, { slots, birth: shards.map(({ name, weight }) => ({ name, weight })) }, randomHex);
 }
 
-/** The same for the shards of one place. */
+/** Like `openCluster`, for one part, such as the shards of one place. */
 export async function openPart(
   stores: readonly ShardStore[],
   part: Part,
@@ -117,7 +118,7 @@ export async function openPart(
     if (record !== undefined) continue;
     if (born && (await wasMember(store, cluster, found)))
       await asUnreachable(store, checkHalted(store, cluster));
-    // A shard that doesn't respond may be the only one to know that the empty shard had slots.
+    // An unreachable shard may hold the only evidence that the empty shard had slots.
     else if (!born || failures.size === 0) await asUnreachable(store, addShard(store, cluster, born));
   }
   if (born) return cluster;
@@ -140,7 +141,7 @@ export async function readAll(
         const read = store.range(CLUSTER_KEY, `${CLUSTER_KEY}\0`, { limit: 1 });
         const { entries, cluster } = await respondsSoon(store, read);
         const record = entries.length === 0 ? undefined : readRecord(store, entries[0].value);
-        found.push({ store, record, etcd: cluster });
+        found.push({ store, record, storeId: cluster });
       } catch (error) {
         if (!(error instanceof ShardError)) throw error;
         failures.set(store.name, error);
@@ -151,10 +152,10 @@ export async function readAll(
   return { found, failures };
 }
 
-/** When a shard last took too long. The reads that follow soon after give it little time. */
+/** When each shard last timed out. Reads that follow soon after get a shorter timeout. */
 const lateAt = new WeakMap<ShardStore, number>();
 
-/** Rejects with a ShardError when the shard takes too long for a process that starts. */
+/** Limits a read during startup. Rejects with a ShardError if the shard takes too long. */
 export async function respondsSoon<T>(store: ShardStore, read: Promise<T>): Promise<T> {
   const wasLate = performance.now() - (lateAt.get(store) ?? -Infinity) < 4 * LIMITS.openingReadMs;
   const mostMs = wasLate ? LIMITS.openingReadMs / 8 : LIMITS.openingReadMs;
@@ -162,8 +163,8 @@ export async function respondsSoon<T>(store: ShardStore, read: Promise<T>): Prom
   const late = new Promise<never>((_, reject) => {
     timer = setTimeout(() => {
       if (!wasLate) lateAt.set(store, performance.now());
-      const text = `${store.name}: no answer within ${mostMs} ms`;
-      reject(new ShardError('refused', text, { reason: 'no_answer' }));
+      const message = `${store.name}: no response within ${mostMs} ms`;
+      reject(new ShardError('refused', message, { reason: 'no_answer' }));
     }, mostMs);
   });
   try {
@@ -182,10 +183,10 @@ export async function respondsSoon<T>(store: ShardStore, read: Promise<T>): Prom
 async function checkDistinct(found: readonly Found[], randomHex: (bytes: number) => string): Promise<void> {
   for (const [i, a] of found.entries()) {
     for (const b of found.slice(i + 1)) {
-      if (a.etcd === undefined || a.etcd !== b.etcd) continue;
+      if (a.storeId === undefined || a.storeId !== b.storeId) continue;
       if (!(await asUnreachable(b.store, isSameEtcd(a.store, b.store, randomHex(8))))) continue;
       throw new ClusterMismatch(
-        `shards ${a.store.name} and ${b.store.name} are the same etcd cluster (${a.etcd}): each shard needs its own`,
+        `shards ${a.store.name} and ${b.store.name} are the same etcd cluster (${a.storeId}): each shard needs its own`,
       );
     }
   }
@@ -211,7 +212,10 @@ function readRecord(store: ShardStore, value: Uint8Array): ClusterRecord {
   }
 }
 
-/** Reports a shard that fails here as one that did not answer. The next attempt continues from there. */
+/**
+ * Turns a failure of the shard into ClusterUnreachable, so that the caller retries and continues from
+ * there.
+ */
 export async function asUnreachable<T>(store: ShardStore, work: Promise<T>): Promise<T> {
   try {
     return await work;
@@ -223,7 +227,9 @@ export async function asUnreachable<T>(store: ShardStore, work: Promise<T>): Pro
 
 function checkSame(a: ClusterRecord, b: ClusterRecord): void {
   if (b.format > FORMAT_MAX)
-    throw new ClusterMismatch(`shard ${b.shard} has format ${b.format}, this version knows ${FORMAT_MAX}`);
+    throw new ClusterMismatch(
+      `shard ${b.shard} has format ${b.format}, but this version supports only up to ${FORMAT_MAX}`,
+    );
   if (a.id !== b.id) {
     throw new ClusterMismatch(
       `shards ${a.shard} and ${b.shard} belong to different clusters (${a.id}, ${b.id})`,
@@ -269,7 +275,7 @@ async function create(store: ShardStore, record: ClusterRecord): Promise<Cluster
   return result.succeeded ? record : decodeClusterRecord(result.found[0].value);
 }
 
-/** Whether the shard is one of the first shards, or in the newest plan that an operator applied. */
+/** Whether the shard is one of the initial shards, or in the newest plan that an operator applied. */
 async function wasMember(
   { name }: ShardStore,
   cluster: ClusterRecord,
@@ -281,7 +287,10 @@ async function wasMember(
   return [...cluster.birth, ...applied].some((shard) => shard.name === name);
 }
 
-/** A member without a record may stay if it is halted: nobody serves it, and an operator may declare it lost. */
+/**
+ * A shard without a cluster record is tolerated if it is halted: it is not served, and an operator may
+ * declare it lost.
+ */
 async function checkHalted(store: ShardStore, cluster: ClusterRecord): Promise<void> {
   if ((await store.get(HALTED_KEY)) !== undefined) return;
   // An operator may have added the shard since its record was read.
@@ -299,7 +308,7 @@ function checkFirstShards(stores: readonly ShardStore[], { birth: bootstrap }: C
 /** The error for shards that have slots, but no lines in the shards file. */
 export function missingShards(names: readonly string[]): ClusterMismatch {
   return new ClusterMismatch(
-    `the shards file lacks shard ${names.join(', ')}, whose slots nobody could serve: put the lines back. ` +
+    `the shards file lacks shard ${names.join(', ')}, so its slots could not be served: put the lines back. ` +
       'To remove a shard, give it weight 0 and run holdfast shards apply; when it has no slots, delete its lines and apply again',
   );
 }
@@ -309,9 +318,9 @@ async function addShard(store: ShardStore, cluster: ClusterRecord, born: boolean
   checkSame(cluster, await create(store, { ...cluster, shard: store.name, born }));
 }
 
-/** The first shard of a place that was born has no data. */
+/** Returns the error for a bootstrapped place whose first shard has no data. */
 async function whyEmpty(store: ShardStore, cluster: string): Promise<Error> {
-  // An operator may declare it lost, or is doing so.
+  // A halted shard is waiting to be declared lost, or an operator is doing that now.
   if ((await asUnreachable(store, store.get(HALTED_KEY))) === undefined) return lostData(store, cluster);
   return new ClusterUnreachable(new Map([[store.name, new ShardError('refused', `halted: ${EMPTY}`)]]));
 }
@@ -358,7 +367,7 @@ async function createSomeSlotRecords(store: ShardStore, slots: readonly number[]
   }
 }
 
-/** Keeps programs that don't know moves of slots from starting on these shards. @throws ShardError */
+/** Prevents versions that can't move slots from starting on these shards. @throws ShardError */
 export async function raiseFormat(stores: readonly ShardStore[]): Promise<void> {
   for (const store of stores)
     await changeRecord(store, (record) => (record.format > 1 ? record : { ...record, format: 2 }));
@@ -368,7 +377,10 @@ async function markBootstrapped(store: ShardStore): Promise<void> {
   await changeRecord(store, (record) => (record.born ? record : { ...record, born: true }));
 }
 
-/** Changes a shard's cluster record. `change` returns the same object if nothing is to be written. Another process may write the same meanwhile. */
+/**
+ * Changes a shard's cluster record. `change` returns the same object if nothing needs writing. A conflict
+ * is ignored, because another process may be making the same change.
+ */
 export async function changeRecord(
   store: ShardStore,
   change: (record: ClusterRecord) => ClusterRecord,

@@ -14,13 +14,16 @@ export interface Formats {
   readonly checkpoint: number;
   /** Records in JSON: cluster, terms, slots. */
   readonly records: number;
-  /** Records of slots that moved to another shard. Missing, or 0: the process knows no such moves. */
+  /** Records of slots that moved to another shard. If missing or 0, the process doesn't support moves. */
   readonly moves?: number;
-  /** What other processes send it to be answered. Missing, or 0: without addresses of clients. */
+  /** Requests that other processes forward. If missing or 0, they must not include client addresses. */
   readonly forwards?: number;
-  /** Questions about shards that are lost. Missing, or 0: the process does not answer them. */
+  /** Queries about lost shards. If missing or 0, the process doesn't respond to them. */
   readonly lost?: number;
-  /** Notes of the longest TTLs (cluster/longest-ttl/records.ts). Missing, or 0: the process writes none. */
+  /**
+   * Records of the longest TTLs (cluster/longest-ttl/records.ts). If missing or 0, the process doesn't
+   * write them.
+   */
   readonly ttls?: number;
 }
 

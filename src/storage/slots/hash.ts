@@ -1,6 +1,6 @@
 /**
  * The hash that decides which slot a lock belongs to: HalfSipHash-1-3 with 32 bits of
- * output. Each cluster creates a random key for it at its birth.
+ * output. Each cluster creates a random key for it at bootstrap.
  *
  * The hash has a key because clients choose the names. With an unkeyed hash, anybody
  * could put all their locks into one slot. HalfSipHash works on 32-bit words, which
@@ -99,8 +99,8 @@ export function slotOf(hash: number, slots: number): number {
  * that is at least one byte. Other braces do not count: `{}{a}` and `a}b{c` have no tag,
  * and the tag of `{{a}}` is `{a`.
  *
- * Returns two numbers in one, to avoid an object: start · 2^16 + length. The start
- * counts from `at`; 0 = no tag. `length` < 2^15.
+ * Returns two numbers in one, to avoid an object: start · 2^16 + length. The start counts from `at`.
+ * Returns 0 if the name has no tag. `length` must be below 2^15.
  */
 export function tagRange(bytes: Uint8Array, at: number, length: number): number {
   const end = at + length;
@@ -115,7 +115,7 @@ export function tagRange(bytes: Uint8Array, at: number, length: number): number 
 const OPEN = 0x7b;
 const CLOSE = 0x7d;
 
-/** Holds a namespace, its separator and a tag. All are parts of a key, so the bytes are enough. */
+/** Holds a namespace, its separator and a tag. All three come from one key, so the buffer is large enough. */
 const scratch = new Uint8Array(2_048);
 const scratchView = new DataView(scratch.buffer);
 

@@ -1,27 +1,28 @@
 /**
- * In which shard each slot should be, and how fast slots may move there. The records in the
- * shards say where a slot is; this is only the wish, from the shards file that was applied last.
+ * The target shard of each slot, and the rate at which slots may move there. This is only the desired
+ * state, from the shards file that was applied last. The records in the shards determine where a slot
+ * actually is.
  */
 import { placeOf } from './places.ts';
 import { shardOf, type Candidate } from './rendezvous.ts';
 
 export interface HomeShard extends Candidate {
-  /** The number of its place; undefined: there are no places. */
+  /** The number of the shard's place. Undefined if the cluster has no places. */
   readonly place?: number | undefined;
 }
 
 export interface HomeTargets {
   readonly shards: readonly HomeShard[];
-  /** Slots that all processes together may move in a second. 0: none, the moves are paused. */
+  /** How many slots all processes together may move per second. 0 pauses the moves. */
   readonly movesPerSecond: number;
 }
 
-/** Moves that were not made in time may be made up for, but not more than this many seconds of them. */
+/** Unused allowance accumulates for at most this many seconds. */
 const BURST_SECONDS = 0.1;
 
 export class HomePlan {
   private targets: HomeTargets | undefined;
-  /** By slot. Computed on first use. */
+  /** The target shard of each slot, computed on first use. */
   private readonly homes = new Map<number, string>();
   private allowed = 0;
   private allowedAt = 0;
@@ -37,7 +38,7 @@ export class HomePlan {
     return this.targets !== undefined && this.targets.movesPerSecond > 0;
   }
 
-  /** The name of the shard that should have the slot. Only while `isMoving`. */
+  /** Returns the name of the shard that should have the slot. Valid only while `isMoving`. */
   homeOf(slot: number): string {
     let home = this.homes.get(slot);
     if (home === undefined) {
@@ -51,7 +52,7 @@ export class HomePlan {
     return home;
   }
 
-  /** How many slots one of `lanes` workers may move now. */
+  /** Returns how many slots this worker may move now, if `workers` workers share the rate. */
   allowance(now: number, workers: number): number {
     const perSecond = this.targets!.movesPerSecond / Math.max(1, workers);
     const most = Math.max(1, perSecond * BURST_SECONDS);
@@ -60,7 +61,7 @@ export class HomePlan {
     return Math.floor(this.allowed);
   }
 
-  /** The worker moves a slot. */
+  /** Counts one move against the allowance. */
   moved(): void {
     this.allowed--;
   }

@@ -1,9 +1,9 @@
-/** Asks all workers of all processes what their slots hold (queries.ts). */
+/** Queries all workers of all processes for the load of their slots (queries.ts). */
 import { Buffer } from 'node:buffer';
 import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { ShardStore } from '../store.ts';
-import { askTerms } from './queries.ts';
+import { queryTerms } from './queries.ts';
 import { SURVEY_KEY, SURVEYS_PREFIX } from './records.ts';
 
 export interface SlotLoad {
@@ -11,13 +11,13 @@ export interface SlotLoad {
   /** Claims that hold a lock. */
   readonly held: number;
   readonly waiting: number;
-  /** All changes that the slot ever had. */
+  /** The number of changes that the slot has ever had. */
   readonly counter: number;
   /** Size of a checkpoint. */
   readonly bytes: number;
 }
 
-/** The key for the answer of this term. */
+/** The key under which this term writes its response. */
 export function surveyKey(query: Uint8Array, term: string): string {
   return `${SURVEYS_PREFIX}${Buffer.from(query).toString('utf8')}/${term}`;
 }
@@ -39,12 +39,12 @@ function decodeLoads(value: Uint8Array): SlotLoad[] {
 }
 
 /**
- * Returns the load of the slots in this shard whose owners answer within LIMITS.surveyMs.
- * @param id unique for each question
+ * Returns the load of the slots in this shard whose owners respond within LIMITS.surveyMs.
+ * @param id unique for each survey
  * @throws ShardError
  */
 export async function surveyLoads(store: ShardStore, clock: Clock, id: string): Promise<SlotLoad[]> {
   const query = { key: SURVEY_KEY, value: Buffer.from(id), responses: `${SURVEYS_PREFIX}${id}/` };
-  const { found } = await askTerms(store, clock, query, LIMITS.surveyMs);
+  const { found } = await queryTerms(store, clock, query, LIMITS.surveyMs);
   return found.flatMap(decodeLoads);
 }

@@ -1,13 +1,13 @@
 /**
- * Makes all workers give up a shard that is lost, before its slots are made anew: a worker may still
- * have a slot in memory that left the shard in its last moments. Such a slot is in its new shard
- * when the worker has answered there, or nowhere.
+ * Makes all workers give up a lost shard before its slots are recreated. A worker may still hold a slot
+ * in memory that left the shard just before the loss. Once the worker has responded in the slot's new
+ * shard, the slot has either arrived there or never will.
  */
 import { Buffer } from 'node:buffer';
 import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { ShardStore } from '../store.ts';
-import { askTerms } from './queries.ts';
+import { queryTerms } from './queries.ts';
 import { GIVEN_UP_PREFIX, LOST_KEY } from './records.ts';
 
 interface LostQuery {
@@ -20,24 +20,25 @@ export function decodeLostQuery(value: Uint8Array): LostQuery {
   return JSON.parse(Buffer.from(value).toString('utf8')) as LostQuery;
 }
 
-/** The key for the answer of this term. */
+/** The key under which this term writes its response. */
 export function givenUpKey({ id }: LostQuery, term: string): string {
   return `${GIVEN_UP_PREFIX}${id}/${term}`;
 }
 
 /**
- * Returns the terms on `store`, another shard, that have not given up the lost one in time.
+ * Sends the request through `store`, a surviving shard. Returns its terms that did not give up the lost
+ * shard in time.
  * @throws ShardError
  */
-export async function askToGiveUp(
+export async function requestGiveUp(
   store: ShardStore,
   clock: Clock,
   query: LostQuery,
 ): Promise<readonly string[]> {
-  const asked = {
+  const request = {
     key: LOST_KEY,
     value: Buffer.from(JSON.stringify(query)),
     responses: givenUpKey(query, ''),
   };
-  return (await askTerms(store, clock, asked, LIMITS.givenUpMs)).missing;
+  return (await queryTerms(store, clock, request, LIMITS.givenUpMs)).missing;
 }

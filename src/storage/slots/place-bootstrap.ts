@@ -1,14 +1,14 @@
 /**
- * Opens a cluster with places. The first place is born first; its records list all places, so
- * that a shard of another one that has lost its data is refused, and not born again.
+ * Opens a cluster with places. The first place is bootstrapped first, and its cluster records list all
+ * places. So when another place has lost its data, it is rejected instead of being bootstrapped again.
  *
  *   first place: as a cluster of its own (bootstrap.ts)
  *     ──► new places are appended to the list in its records
- *     ──► each other place of this region: born as part of the same cluster
- *     ──► the list says that it was born
+ *     ──► each other place of this region: bootstrapped as part of the same cluster
+ *     ──► the list marks that place as `born`
  *
- * While the first place can't be reached, the other places of this region are opened alone, if
- * they were born before.
+ * While the first place is unreachable, the other places of this region are opened without it, provided
+ * that they are already bootstrapped.
  */
 import type { ShardsFile } from '../../platform/config/shards.ts';
 import type { PlaceSettings } from '../../platform/config/places.ts';
@@ -26,7 +26,7 @@ import type { ClusterRecord, PlaceRecord } from './records.ts';
 
 export type PlacedFile = ShardsFile & { readonly places: readonly PlaceSettings[] };
 
-/** The places as they are to be born. */
+/** Returns the records that the places get at bootstrap. */
 export function plannedPlaces({ places, shards }: PlacedFile): PlaceRecord[] {
   return places.map(({ name, regions }) => {
     const own = shards.filter(({ place }) => place!.name === name);
@@ -89,7 +89,8 @@ async function openFirst(
   if (cluster !== undefined) checkListed(cluster.places!, file);
   if (first.regions.includes(region)) {
     const { slots, birth: bootstrap } = cluster ?? planned[0];
-    // Other places are born later.
+    // Other places are bootstrapped after the first, so a record in any of them proves that the first
+    // place existed.
     const later = cluster?.born
       ? undefined
       : (await readAll(others)).found.find(({ record }) => record)?.record;
@@ -137,10 +138,10 @@ async function openOther(
       throw new ClusterMismatch(
         `shards ${cluster.shard} and ${record.shard} belong to different clusters (${id}, ${record.id})`,
       );
-    // Without the first place, the region knows of other places only by this copy.
+    // While the first place is unreachable, this copy is the region's only list of the places.
     if (record.places!.length < places.length) await changePlaces(stores, () => places);
   } catch (error) {
-    // Its workers go on trying.
+    // Start anyway: the workers keep trying to reach the place.
     if (born && error instanceof ClusterUnreachable) return;
     throw error;
   }
@@ -150,7 +151,10 @@ async function openOther(
     );
 }
 
-/** Returns the newest record of these places; undefined: one of them was not born yet, or the file has newer places. */
+/**
+ * Returns the newest cluster record of these places. Returns undefined if one of them is not bootstrapped
+ * yet, or the file has newer places.
+ */
 async function readBootstrapped(
   places: readonly PlaceSettings[],
   file: PlacedFile,
@@ -168,18 +172,21 @@ async function readBootstrapped(
   return newest.places!.length < file.places.length ? undefined : newest;
 }
 
-/** A slot's number tells its place, so the order of the places is for ever. */
+/** A slot's number determines its place, so the order of the places can never change. */
 function checkListed(listed: readonly PlaceRecord[], { places }: PlacedFile): void {
   const at = listed.findIndex(({ name }, i) => places[i]?.name !== name);
   if (at < 0) return;
   const names = listed.map(({ name }) => name).join(', ');
   throw new ClusterMismatch(
     `place ${listed[at].name} was removed or has moved in the shards file: the cluster has ${names}, ` +
-      'in this order, and new places can only be added behind them',
+      'in this order, and new places can only be added after them',
   );
 }
 
-/** Changes the list in all copies of these shards. The first one, by name, decides. */
+/**
+ * Changes the list of places in all these shards. Returns the record of the first shard by name, which is
+ * authoritative.
+ */
 async function changePlaces(
   stores: readonly ShardStore[],
   change: (places: readonly PlaceRecord[]) => readonly PlaceRecord[],

@@ -1,7 +1,7 @@
 /**
- * Computes which living term should own each slot. All processes compute the same
- * from the same records. They may read the records at different times; this is
- * harmless, because a transaction decides every change of owner.
+ * Computes which living term should own each slot. All processes get the same result from the same
+ * records. They may read the records at different times, which is harmless, because a transaction decides
+ * every change of owner.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import { writableFormats } from './formats.ts';
@@ -10,16 +10,16 @@ import { successorOf, ownerOf } from './rendezvous.ts';
 
 export class Placement {
   private terms: readonly string[] = [];
-  /** The terms by the names that are drawn for slots. */
+  /** The terms, keyed by the names that rendezvous hashing uses for them. */
   private byName: ReadonlyMap<string, string> = new Map();
   private names: readonly string[] = [];
   private changedAt = -Infinity;
-  /** By slot. Computed on first use. */
+  /** The target owner of each slot, computed on first use. */
   private readonly owners = new Map<number, string | undefined>();
 
   /**
    * Sets the terms that may own slots, at monotonic time `now`.
-   * @param names what is drawn for slots in place of a term's id: see `workerNames`
+   * @param names the name to hash for each term instead of its id; see `workerNames`
    */
   update(terms: readonly string[], now: number, names: ReadonlyMap<string, string> = new Map()): void {
     const byName = new Map(terms.filter((term) => !names.has(term)).map((term) => [term, term]));
@@ -37,7 +37,7 @@ export class Placement {
     return now - this.changedAt >= forMs;
   }
 
-  /** undefined: there is no term. */
+  /** Returns undefined if there are no terms. */
   ownerOf(slot: number): string | undefined {
     if (!this.owners.has(slot)) this.owners.set(slot, this.byName.get(ownerOf(slot, this.names) ?? ''));
     return this.owners.get(slot);
@@ -59,10 +59,10 @@ export class Placement {
 }
 
 /**
- * Names each term after its worker, so that a worker owns the same slots whatever shard they are
- * in: a slot that moves to another shard stays with its worker. Processes that don't know such
- * moves draw the ids of the terms. While one of them lives, all must do that, or they would
- * hand slots to and fro. The oldest terms come first: of two terms of a worker, the younger one counts.
+ * Names each term after its worker, so that a worker owns the same slots whichever shard they are in: a
+ * slot that moves to another shard stays with its worker. Versions without moves hash the term ids
+ * instead. While such a process lives, all processes must hash the ids, or they would hand slots back and
+ * forth. The result lists the oldest terms first, so that the newer of two terms of one worker wins.
  */
 export function workerNames(living: ReadonlyMap<string, TermRecord>): ReadonlyMap<string, string> {
   const names = new Map<string, string>();
@@ -74,7 +74,8 @@ export function workerNames(living: ReadonlyMap<string, TermRecord>): ReadonlyMa
 
 /**
  * Returns the terms that may get slots: those that are serving, or all if none is.
- * @param regions of the shard's place, if there are places: the first one that has serving terms counts
+ * @param regions the regions of the shard's place, if any; only the first region with serving terms is
+ * used
  */
 export function candidates(
   living: ReadonlyMap<string, TermRecord>,
@@ -84,7 +85,10 @@ export function candidates(
   return serving.length > 0 ? serving : [...living.keys()];
 }
 
-/** Returns the serving terms of all processes except `process`; with `regions` only those of the first one that has any. */
+/**
+ * Returns the serving terms of all processes except `process`. With `regions`, returns only the terms of
+ * the first region that has any.
+ */
 export function servingElsewhere(
   living: ReadonlyMap<string, TermRecord>,
   process: string,

@@ -6,8 +6,8 @@
  *   eu-west.9f0e…       a session in the place eu-west
  *   9f0e…, mars.9f0e…   a session in the first place
  *
- * Place i has the slot numbers from i · 4,096 on, and uses as many of them as its record says.
- * So a slot's number tells its place, and places can be added without moving a lock.
+ * Place i has the slot numbers from i · 4,096 on, and uses as many of them as its record specifies. So a
+ * slot's number determines its place, and places can be added without moving a lock.
  */
 import { Buffer } from 'node:buffer';
 import { LIMITS } from '../../platform/limits.ts';
@@ -22,16 +22,16 @@ export interface PlaceSlots {
 /** Where a place is served. */
 export interface PlaceRegions {
   readonly name: string;
-  /** The first one that has serving terms owns the slots. The first of all is the home. */
+  /** The first region with serving terms owns the slots. The first region in the list is the home region. */
   readonly regions: readonly string[];
 }
 
-/** Whether processes of the region take part in a shard; without places all do. */
+/** Whether processes in the region serve the shard. Without places, all processes do. */
 export function isServedIn(shard: { readonly place?: PlaceRegions }, region: string | undefined): boolean {
   return shard.place === undefined || shard.place.regions.includes(region ?? '');
 }
 
-/** A cluster record, as far as it says which slots there are. */
+/** The fields of a cluster record that determine which slots exist. */
 interface SlotsOwner {
   readonly slots: number;
   readonly place?: string | undefined;
@@ -44,8 +44,8 @@ const DOT = 0x2e;
 
 export class Places {
   /**
-   * All numbers that slots can have. They include those of places to come, so that processes
-   * agree on them while a place is added.
+   * The size of the range of slot numbers. It includes the numbers of future places, so that processes
+   * agree on it while a place is being added.
    */
   readonly slots = LIMITS.placesMax * LIMITS.slots;
   private readonly all: readonly PlaceSlots[];
@@ -61,12 +61,12 @@ export class Places {
     return slot % LIMITS.slots < (this.all[placeOf(slot)]?.slots ?? 0);
   }
 
-  /** Returns the slot for a name in bytes[at, end), by the hash that counts for it. */
+  /** Returns the slot of the name in bytes[at, end). `hash` is the result of `slotHash` for that name. */
   slotOf(hash: number, bytes: Uint8Array, at: number, end: number): number {
     return this.slotIn(Math.max(0, this.find(bytes, at, end)), hash);
   }
 
-  /** The same for the session whose id is in bytes[at, end). */
+  /** Returns the slot of the session whose id is in bytes[at, end). */
   slotOfSession(hash: number, bytes: Uint8Array, at: number, end: number): number {
     const dot = bytes.subarray(at, end).indexOf(DOT);
     return this.slotIn(dot < 0 ? 0 : Math.max(0, this.named(bytes, at, at + dot)), hash);
@@ -76,14 +76,14 @@ export class Places {
     return place * LIMITS.slots + slotOf(hash, this.all[place].slots);
   }
 
-  /** Returns '', or what is wrong with a name that begins with a place that doesn't exist. */
+  /** Returns an error message if the name begins with a place that doesn't exist, and otherwise ''. */
   check(bytes: Uint8Array, at: number, length: number): string {
     if (this.find(bytes, at, at + length) >= 0) return '';
     const names = this.all.map(({ name }) => name).join(', ');
     return `a lock name that begins with @…: must name a place; there are ${names}`;
   }
 
-  /** Returns the number of the place in which the name lives; -1: there is none. */
+  /** Returns the number of the place that the name belongs to, or -1 if that place doesn't exist. */
   private find(bytes: Uint8Array, at: number, end: number): number {
     if (bytes[at] !== AT) return 0;
     let colon = at + 1;
@@ -97,7 +97,7 @@ export class Places {
   }
 }
 
-/** The numbers of the slots of the place that a cluster record is about, from the first one on. */
+/** Returns the slot numbers of the place that a cluster record describes, in ascending order. */
 export function slotsOf({ slots, place, places = [] }: SlotsOwner): number[] {
   const at = places.findIndex(({ name }) => name === place);
   return Array.from({ length: slots }, (_, i) => Math.max(0, at) * LIMITS.slots + i);

@@ -1,11 +1,14 @@
-/** How far a shard is, as others remember it (docs/internals/journal.md, "Positions"). */
+/**
+ * The position of a shard: how far its commits had got, as recorded outside it (docs/internals/journal.md,
+ * "Positions").
+ */
 import { Buffer } from 'node:buffer';
 import type { ShardStore } from '../store.ts';
 
 const ID_KEY = 'holdfast/shard-id';
 
 export interface ShardPosition {
-  /** Of the shard's data: another shard that gets its name has another one. */
+  /** Identifies the shard's data. A new shard that reuses the name gets a different id. */
   readonly id: string;
   /** How often the cluster had accepted a shard that had gone back in time. */
   readonly restores: number;
@@ -25,7 +28,7 @@ export function decodePosition(value: Uint8Array): ShardPosition {
   return JSON.parse(Buffer.from(value).toString('utf8')) as ShardPosition;
 }
 
-/** Returns the id of the shard's data. `next` becomes it if there is none yet. */
+/** Returns the id of the shard's data. If it has none yet, `next` is stored as its id. */
 export async function shardId(store: ShardStore, next: string): Promise<string> {
   const { succeeded, found } = await store.txn({
     compares: [{ key: ID_KEY, modRevision: 0 }],

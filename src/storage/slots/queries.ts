@@ -1,6 +1,6 @@
 /**
- * Asks all workers that have a term on a shard. The question is a key that every worker watches; each
- * answers with one key of its own, on the lease of its term.
+ * Queries all workers that have a term on a shard. The query is a key that every worker watches. Each
+ * worker responds by writing a key of its own, bound to the lease of its term.
  */
 import { type Clock, sleep } from '../../platform/clock.ts';
 import { eachEntry, prefixEnd, type ShardStore } from '../store.ts';
@@ -9,19 +9,25 @@ import { TERM_PREFIX } from './records.ts';
 export interface Query {
   readonly key: string;
   readonly value: Uint8Array;
-  /** Each term puts its answer under this prefix and its id. Unique for each question. */
+  /**
+   * Each term writes its response under this prefix followed by its id. The prefix is unique for each
+   * query.
+   */
   readonly responses: string;
 }
 
 const POLL_MS = 20;
-/** A worker that begins its term while the question is there may not have seen it. */
-const AGAIN_MS = 1_000;
+/**
+ * The query is rewritten at this interval, because a worker that has just begun its term may have missed
+ * it.
+ */
+const RESEND_MS = 1_000;
 
 /**
- * Returns the answers that came within `withinMs`, and the terms that live and have not answered.
+ * Returns the responses that arrived within `withinMs`, and the living terms that have not responded.
  * @throws ShardError
  */
-export async function askTerms(
+export async function queryTerms(
   store: ShardStore,
   clock: Clock,
   { key, value, responses }: Query,
@@ -30,14 +36,14 @@ export async function askTerms(
   const until = clock.now() + withinMs;
   const lease = await store.grantLease(2 * withinMs);
   const put = { put: key, value, ...(lease !== '' && { lease }) };
-  let askedAt = -Infinity;
+  let sentAt = -Infinity;
   try {
     for (;;) {
-      if (clock.now() - askedAt >= AGAIN_MS) {
-        askedAt = clock.now();
+      if (clock.now() - sentAt >= RESEND_MS) {
+        sentAt = clock.now();
         await store.txn({ compares: [], changes: [put] });
       }
-      // The terms first: one that begins later has no answer to give.
+      // Read the terms first: a term that begins later has nothing to report.
       const missing = new Set<string>();
       await eachEntry(store, TERM_PREFIX, { keysOnly: true }, (term) => {
         missing.add(term.key.slice(TERM_PREFIX.length));

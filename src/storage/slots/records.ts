@@ -3,8 +3,8 @@
  * (docs/internals/journal.md, "Keys and records"). Journal entries and checkpoints are binary and
  * defined elsewhere.
  *
- * Slot records are created once, at the birth of the cluster. A missing record means
- * "not in this shard", never "free".
+ * Slot records are created once, when the cluster is bootstrapped. A missing record means "not in this
+ * shard", never "free".
  */
 import { Buffer } from 'node:buffer';
 import { LIMITS } from '../../platform/limits.ts';
@@ -19,10 +19,16 @@ export const SLOT_PREFIX = `${PREFIX}slot/`;
 export const MOVED_PREFIX = `${PREFIX}slot-moved/`;
 /** The shards as they were applied last (shards-plan.ts). Each shard has a copy. */
 export const PLAN_KEY = `${PREFIX}slot-plan`;
-/** While this key exists, each worker writes what its slots hold under the prefix that the key names (load-survey.ts). */
+/**
+ * While this key exists, each worker writes what its slots hold under the prefix that the key names
+ * (load-survey.ts).
+ */
 export const SURVEY_KEY = `${PREFIX}slot-survey`;
 export const SURVEYS_PREFIX = `${PREFIX}survey/`;
-/** While this key exists, each worker gives up the shard that it names, and says so (lost-shard.ts). */
+/**
+ * While this key exists, each worker gives up the shard that the key names, and confirms that
+ * (lost-shard.ts).
+ */
 export const LOST_KEY = `${PREFIX}slot-lost`;
 export const GIVEN_UP_PREFIX = `${PREFIX}given-up/`;
 /** All keys that workers follow begin with this, so one read and one watch cover them. */
@@ -30,11 +36,11 @@ export const HOMES_PREFIX = `${PREFIX}slot`;
 export const TERM_PREFIX = `${PREFIX}term/`;
 /** The entries of the audit trail, in the same commits as those of the journal. */
 export const TRAIL_PREFIX = `${PREFIX}trail/`;
-/** How far each reader of the audit trail got. */
+/** The position of each reader of the audit trail. */
 export const TRAIL_READER_PREFIX = `${PREFIX}trail-reader/`;
-/** What principals and namespaces have in the slots of each worker, for their quotas. */
+/** The quota usage of principals and namespaces in the slots of each worker. */
 export const USAGE_PREFIX = `${PREFIX}usage/`;
-/** In one shard: which process publishes the audit trail to Kafka, and how far it got. */
+/** Exists in one shard only: the process that publishes the audit trail to Kafka, and its position. */
 export const PUBLISHER_KEY = `${PREFIX}publisher`;
 export const PUBLISHER_HEADS_PREFIX = `${PREFIX}publisher-heads/`;
 export const CLUSTER_KEY = `${PREFIX}cluster`;
@@ -120,7 +126,7 @@ export interface Position {
 export interface Segment {
   readonly term: string;
   readonly from: number;
-  /** null: up to the last entry of that term. */
+  /** Null if the segment extends to the last entry of the term. */
   readonly to: number | null;
 }
 
@@ -133,7 +139,7 @@ export interface CheckpointRef extends Position {
 export interface SlotRecord {
   /** Increases whenever the slot moves to another shard. */
   readonly epoch: number;
-  /** The term that may write for the slot. null: no term at the moment. */
+  /** The term that may write for the slot, or null if it has no owner. */
   readonly owner: string | null;
   /**
    * Set when the slot has no owner: the term that it was handed to. While that term
@@ -144,8 +150,9 @@ export interface SlotRecord {
   /** The journal since the checkpoint, oldest first. */
   readonly segments: readonly Segment[];
   /**
-   * A term whose program notes long TTLs (cluster/longest-ttl/records.ts). Written by whoever gives the slot to
-   * another term: that one may be over, and its journal deleted.
+   * Names the term that the slot was given to, if that term records TTLs
+   * (cluster/longest-ttl/records.ts). The giver writes this, because by the time it is needed, the term
+   * may be over and its journal deleted.
    */
   readonly notesTtls?: string | undefined;
 }
@@ -161,10 +168,10 @@ export interface MovedRecord {
   readonly shard: string;
   /** The term in the new shard that owns the slot there. */
   readonly term: string;
-  /** The slot's state, in this shard, while the move is pending. null: the slot has no state. */
+  /** The slot's state, kept in this shard while the move is pending. Null if the slot has no state. */
   readonly checkpoint: CheckpointRef | null;
   readonly pending: boolean;
-  /** Present if the program of `term` notes long TTLs (cluster/longest-ttl/records.ts). */
+  /** Present if `term` records TTLs (cluster/longest-ttl/records.ts). */
   readonly ttls?: 1;
 }
 
@@ -199,7 +206,7 @@ export interface TermRecord {
 }
 
 export interface ClusterRecord {
-  /** 2: slots may move between shards. 3: the cluster has places. */
+  /** From 2 on, slots may move between shards. 3 means that the cluster has places. */
   readonly format: 1 | 2 | 3;
   readonly id: string;
   readonly slots: number;
@@ -210,15 +217,20 @@ export interface ClusterRecord {
   readonly secret: string;
   /** The name of the shard that stores this copy. */
   readonly shard: string;
-  /** The shards, with their weights, over which the slots were spread at birth. */
+  /** The shards, with their weights, over which the slots were spread at bootstrap. */
   readonly birth: readonly { readonly name: string; readonly weight: number }[];
   /** True once every shard has all its slot records. */
   readonly born: boolean;
-  /** The place that the shard belongs to: `slots`, `birth` and `born` are about this place only. undefined: there are none. */
+  /**
+   * The shard's place, if the cluster has places. `slots`, `birth` and `born` then describe only this
+   * place.
+   */
   readonly place?: string | undefined;
-  /** All places, in their order. Copies outside of the first place may lack some, and not know that one was born. */
+  /**
+   * All places, in order. Copies outside the first place may lack some places, or have an outdated `born`.
+   */
   readonly places?: readonly PlaceRecord[] | undefined;
-  /** Only while places are added to a cluster that had none: the format to go back to. */
+  /** Set only while places are being added to a cluster that had none: the format to return to on failure. */
   readonly adding?: 1 | 2 | undefined;
 }
 
@@ -230,16 +242,16 @@ export interface PlaceRecord {
 }
 
 export interface HaltedRecord {
-  /** For people. */
+  /** A human-readable explanation. */
   readonly reason: string;
   /**
-   * Set once an operator has accepted the data, and all counters are raised: the shard may be
-   * served when it has been halted for so long.
+   * Set once an operator has accepted the data and all counters are raised. The shard may be served after
+   * it has been halted for this long.
    */
   readonly waitMs?: number;
   /**
-   * Set once the slots of a lost shard are there again, empty: the shard may be served this long
-   * after a worker has seen it. Versions that don't know it keep the shard halted.
+   * Set once the slots of a lost shard have been recreated empty. The shard may be served this long after
+   * a worker first sees the field. Versions that don't support the field keep the shard halted.
    */
   readonly emptyWaitMs?: number;
 }
@@ -254,7 +266,10 @@ type StoredSlotRecord = Omit<SlotRecord, 'next' | 'checkpoint'> & {
   readonly checkpoint: (Omit<CheckpointRef, 'bytes'> & { readonly bytes?: number }) | null;
 };
 
-/** The slot record that was decoded last. All slots that are new, or were claimed together, have equal ones. */
+/**
+ * Caches the last decoded slot record. Slots that are new, or were claimed together, have identical
+ * records.
+ */
 let lastSlotRecord = { text: '', record: NEW_SLOT };
 
 /** Equal records may be the same object. */

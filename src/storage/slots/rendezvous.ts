@@ -9,7 +9,7 @@
  * (Schindelhauer and Schomaker, "Weighted distributed hash tables").
  *
  * All machines must compute the same numbers. `Math.log` is only an approximation, and
- * engines may differ in it. So the logarithm here uses only + − × ÷, whose results IEEE
+ * JavaScript engines may differ. So the logarithm here uses only + − × ÷, whose results IEEE
  * 754 and ECMAScript define to the last bit.
  */
 import { hashBytes, type HashKey } from './hash.ts';
@@ -44,8 +44,8 @@ export function shardDraw(slot: number, shard: string): number {
 }
 
 /**
- * Returns the term that should own the slot; `terms` can be any set of unique names.
- * Each term has the same chance, independent of `shardOf`. undefined: there is no term.
+ * Returns the term that should own the slot, or undefined if `terms` is empty. `terms` can be any set of
+ * unique names. Each term has the same chance, independent of `shardOf`.
  */
 export function ownerOf(slot: number, terms: readonly string[]): string | undefined {
   return lowestDraw(slot, terms);

@@ -1,10 +1,10 @@
 /**
- * The shards of a running cluster, as an operator applied them last. Each shard has a copy
- * under PLAN_KEY; the one with the highest version counts. Processes follow it without a
- * restart, and a process that starts with an older shards file does so, too.
+ * The shards of a running cluster, as an operator last applied them. Each shard has a copy under
+ * PLAN_KEY, and the copy with the highest version is valid. Running processes follow the plan without a
+ * restart, and so does a process that starts with an older shards file.
  *
- * A new version is decided in one place: by a transaction on the copy in the first shard, by
- * name, of the version before. So of two operators one wins, and the other one is told.
+ * A single transaction decides each new version. It runs on the shard whose name sorts first in the
+ * previous version. So if two operators apply changes at once, one succeeds and the other gets an error.
  */
 import { Buffer } from 'node:buffer';
 import type { ShardSettings } from '../../platform/config/shards.ts';
@@ -13,12 +13,12 @@ import type { ClusterRecord } from './records.ts';
 import type { Candidate } from './rendezvous.ts';
 
 export interface ShardsPlan {
-  /** Rises by one with each change. 0: nobody has changed the shards since the birth of the cluster. */
+  /** Increases by one with each change. 0 means that the shards have not been changed since bootstrap. */
   readonly version: number;
   readonly shards: readonly ShardSettings[];
-  /** The names of the places, in their order; undefined: there are none. */
+  /** The names of the places, in order. Undefined if the cluster has no places. */
   readonly places?: readonly string[] | undefined;
-  /** Slots that all processes together may move in a second. */
+  /** How many slots all processes together may move per second. */
   readonly movesPerSecond: number;
   readonly paused: boolean;
   /**
@@ -26,7 +26,7 @@ export interface ShardsPlan {
    * the weights at bootstrap, which the shards file of a process may no longer have.
    */
   readonly before: Readonly<Record<string, number>>;
-  /** When, and by the name of which API key. */
+  /** When the plan was applied. `by` is the name of the API key that applied it. */
   readonly at: string;
   readonly by: string;
 }
@@ -39,7 +39,7 @@ export function decodePlan(value: Uint8Array): ShardsPlan {
   return JSON.parse(Buffer.from(value).toString('utf8')) as ShardsPlan;
 }
 
-/** Where slots should be by this plan. */
+/** Returns the target assignment of slots to shards under this plan. */
 export function targetsOf({ version, shards, places, movesPerSecond, paused }: ShardsPlan): HomeTargets {
   const isMoving = version > 0 && !paused;
   return {
@@ -48,7 +48,7 @@ export function targetsOf({ version, shards, places, movesPerSecond, paused }: S
   };
 }
 
-/** What decides where slots should be. Slots stay in their place. */
+/** Returns the shard settings that determine where slots should be. Slots stay in their place. */
 export function homeShards(shards: readonly ShardSettings[], places: readonly string[] = []): HomeShard[] {
   return shards.map(({ name, weight, place }) => {
     return { name, weight, ...(place !== undefined && { place: places.indexOf(place.name) }) };
@@ -64,7 +64,7 @@ export function weightsOf({ shards }: { readonly shards: readonly Candidate[] })
   return Object.fromEntries(shards.map(({ name, weight }) => [name, weight]));
 }
 
-/** The weights that say where slots are, or are moving to. */
+/** The weights that determine where the slots are, or are moving to. */
 export function weightsInEffect(plan: ShardsPlan): Readonly<Record<string, number>> {
   return plan.version === 0 ? plan.before : weightsOf(plan);
 }

@@ -1,7 +1,7 @@
 /**
- * A slot that came from another shard, read back from the checkpoint that left it. So it is
- * the same as after a handover to another worker: claims keep the time that they have left, and
- * clients who wait come back to their places.
+ * Rebuilds a slot that came from another shard, from the checkpoint that was written when it left. The
+ * result is the same as after a handover to another worker: claims keep their remaining time, and waiting
+ * clients return to their positions in the queue.
  */
 import { loadCheckpoint } from '../../lock/journal/checkpoint.ts';
 import { Slot } from '../../lock/slot.ts';

@@ -1,7 +1,7 @@
 /**
  * The slots of one shard that this worker hands over to other terms.
  *
- *   planned ──a commit has room──► frozen ──its record names `next`──► handed over ──claimed──► done
+ *   planned ──fits in a commit───► frozen ──its record names `next`──► handed over ──claimed──► done
  *      └─ dropped when the                  (in the same commit)         └─ if `next` is over,
  *         plan changes                                                      its successor claims the slot
  *
@@ -13,13 +13,19 @@ import { LIMITS } from '../../platform/limits.ts';
 import type { SlotRecord } from '../../storage/slots/records.ts';
 
 export class Handovers {
-  /** By slot: the term that should own it. */
+  /** The term that should own each slot. */
   private planned = new Map<number, string>();
-  /** Frozen or handed over, and not known to be claimed. By slot: its new term. */
+  /**
+   * The open handovers: slots that are frozen or handed over and not known to be claimed, with their new
+   * terms.
+   */
   private readonly open = new Map<number, string>();
   private openMax: number = LIMITS.handoversOpenMax;
 
-  /** Replaces the plan; slots that are frozen already stay frozen. `openMax`: how many may be open at a time. */
+  /**
+   * Replaces the plan. Slots that are already frozen stay frozen.
+   * @param openMax the limit on open handovers
+   */
   plan(moves: Map<number, string>, openMax: number): void {
     this.planned = moves;
     this.openMax = openMax;
@@ -47,12 +53,18 @@ export class Handovers {
     return undefined;
   }
 
-  /** True while the slot is being handed over: this worker no longer serves it, and no other term has claimed it. */
+  /**
+   * True while the slot is being handed over: this worker no longer serves it, and no other term has
+   * claimed it.
+   */
   isOpen(slot: number): boolean {
     return this.open.has(slot);
   }
 
-  /** Takes note of a record as it is in the shard. Returns true when another slot can be handed over for it. */
+  /**
+   * Called when a slot's record has changed in the shard. Returns true if that closes a handover, so that
+   * another can start.
+   */
   recordChanged(slot: number, { owner, next }: SlotRecord, me: string): boolean {
     const to = this.open.get(slot);
     if (to === undefined || owner === me || (owner === null && next === to)) return false;
@@ -60,12 +72,14 @@ export class Handovers {
     return true;
   }
 
-  /** This term owns the slot again. */
+  /** Closes the slot's handover without completing it. */
   forget(slot: number): void {
     this.open.delete(slot);
   }
 
-  /** Keeps only the open slots for which `isOpen` is true: not handed over yet, or handed to a living term. */
+  /**
+   * Keeps only the open slots for which `isOpen` is true: not handed over yet, or handed to a living term.
+   */
   forgetDead(isOpen: (slot: number, next: string) => boolean): void {
     for (const [slot, next] of this.open) if (!isOpen(slot, next)) this.open.delete(slot);
   }

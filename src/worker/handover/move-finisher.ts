@@ -1,15 +1,16 @@
 /**
- * Finishes moves of slots to other shards whose owner died or lost its state in between.
+ * Finishes moves of slots to other shards, when the owner died or lost the slot's state halfway through.
  *
  *   record deleted here, move pending ──the owner creates the record there──► moved
  *        │                                                                      │
- *        ├── its term there is over: anybody copies the slot's checkpoint       ▼
- *        │   and creates the record in that term's name; its successor takes over   the checkpoint here
- *        └── its term there lives, but the worker has lost the state:            is deleted
- *            that worker does the same
+ *        ├── the owner's term there is over: any worker copies the slot's    ▼
+ *        │   checkpoint and creates the record in that term's name,    the checkpoint here
+ *        │   and the term's successor takes over                       is deleted
+ *        └── the term lives, but its worker has lost the slot's state:
+ *            that worker copies the checkpoint and creates the record
  *
- * A slot's epoch rises with each move, and its new shard always has a newer record of the
- * slot, or of its next move, once it has had the slot. So a move can't be finished twice.
+ * A move can't be finished twice. The slot's epoch rises with each move, and once a shard has had the
+ * slot, it always keeps either the slot's record or the record of its next move, with a higher epoch.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import {
@@ -36,7 +37,10 @@ import type { SeenMove, SlotView } from '../ownership/slot-view.ts';
 import type { Term } from '../ownership/term.ts';
 
 export interface FinisherHost {
-  /** The worker's work on the shard with this name. undefined: this process doesn't know the shard. */
+  /**
+   * Returns the part of the worker that serves the named shard, or undefined if this process doesn't know
+   * the shard.
+   */
   shardNamed(
     name: string,
   ): { readonly store: ShardStore; readonly currentTerm: Term | undefined } | undefined;
@@ -56,14 +60,14 @@ export class MoveFinisher {
   private readonly view: SlotView;
   private readonly host: FinisherHost;
 
-  /** @param store the shard that the slots left, and `view` what is known of its records */
+  /** @param store the shard that the slots left @param view the worker's copy of that shard's records */
   constructor(store: ShardStore, view: SlotView, host: FinisherHost) {
     this.store = store;
     this.view = view;
     this.host = host;
   }
 
-  /** @param deletes whether this worker deletes what finished moves left in the shard. @throws ShardError */
+  /** @param deletes whether this worker also deletes the checkpoints of finished moves @throws ShardError */
   async finish(deletes: boolean): Promise<void> {
     const byShard = new Map<string, Pending[]>();
     for (const [slot, move] of this.view.moved) {
@@ -103,10 +107,10 @@ export class MoveFinisher {
     const { slot, record } = move;
     const { checkpoint, epoch, term } = record;
     const chunks = await new CheckpointReads(newestReader(this.store), [move]).chunksOf(slot);
-    // Somebody else has finished the move meanwhile.
+    // Chunks are missing because another worker has finished the move in the meantime.
     if (chunks.length !== (checkpoint?.chunks ?? 0)) return;
     const isAbsent = { key: slotKey(slot), modRevision: 0 };
-    // Names the chunks, so that the janitor doesn't delete them before the record does.
+    // This move record names the chunks, so that the janitor keeps them until the slot record names them.
     const mark = encodeRecord({ ...record, pending: false });
     const marked = await to.txn({
       compares: [isAbsent, { key: movedKey(slot), modRevision: movedRevision }],
@@ -133,7 +137,7 @@ export class MoveFinisher {
     await to.txn({ compares, changes });
   }
 
-  /** Deletes the checkpoints of finished moves. What is left says where the slots went. */
+  /** Deletes the checkpoints of finished moves. The move records stay, to show where the slots went. */
   private async forget(done: readonly Pending[]): Promise<void> {
     if (done.length === 0) return;
     const compares: Compare[] = [];

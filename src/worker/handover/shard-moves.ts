@@ -2,12 +2,12 @@
  * Picks the slots of one shard that this worker moves to other shards.
  *
  *   its home is another shard ──the rate allows it, and that shard is ready──► due
- *     ──a commit has room──► frozen (slot-freezer.ts)
+ *     ──fits in a commit──► frozen (slot-freezer.ts)
  *
- * A move is a handover from this worker to itself: from its term on one shard to its term on
- * another. One commit in the old shard carries the slot's whole state, deletes its record and
- * writes where it is now. That commit decides. Then the worker goes on in the new shard, whose
- * next commit creates the record there. If the worker dies in between, move-finisher.ts does that.
+ * A move is a handover from this worker to itself: from its term on one shard to its term on another. One
+ * commit in the old shard writes the slot's whole state, deletes its record and records its new shard.
+ * That commit decides the move. The worker then serves the slot in the new shard, where its next commit
+ * creates the record. If the worker dies in between, move-finisher.ts creates the record.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import { writableFormats } from '../../storage/slots/formats.ts';
@@ -17,14 +17,14 @@ import type { TermRecord } from '../../storage/slots/records.ts';
 import type { OwnedSlot } from '../ownership/owned-slot.ts';
 import type { Term } from '../ownership/term.ts';
 
-/** The worker's work on a shard that gives slots away or takes them. */
+/** The part of the worker that serves the source or the target shard of a move. */
 export interface MovingShard {
   readonly store: ShardStore;
   readonly currentTerm: Term | undefined;
   readonly ownedSlots: ReadonlyMap<number, Pick<OwnedSlot, 'lacksRecord'>>;
-  /** The living terms of the shard, as this worker read them last. */
+  /** The living terms of the shard, as of this worker's last read. */
   readonly living: ReadonlyMap<string, TermRecord>;
-  /** The shard answers and has space, and no slot waits for a commit there. */
+  /** The shard is available and has space, and no slot is waiting for a commit there. */
   readonly isReadyForSlots: boolean;
 }
 
@@ -45,7 +45,7 @@ export class ShardMoves {
   private readonly shard: MovingShard;
   private readonly host: MovesHost;
   private due: ShardMove[] = [];
-  /** Nothing was to be moved at this time (monotonic ms). */
+  /** When `refill` last found nothing to move (monotonic ms). */
   private emptyAt = -Infinity;
 
   constructor(shard: MovingShard, host: MovesHost) {
@@ -58,7 +58,7 @@ export class ShardMoves {
     return this.due.length > 0;
   }
 
-  /** Looks for slots to move. To be called every few tens of milliseconds. */
+  /** Looks for slots to move. Call this every few tens of milliseconds. */
   refill(now: number): void {
     const { homes } = this.host;
     this.due = [];
@@ -79,7 +79,7 @@ export class ShardMoves {
     if (isEmpty && wanted > 0) this.emptyAt = now;
   }
 
-  /** Looks again at once: the plan or the slots are others now. */
+  /** Makes the next `refill` search again, because the plan or the served slots have changed. */
   reset(): void {
     this.due = [];
     this.emptyAt = -Infinity;
@@ -99,8 +99,8 @@ export class ShardMoves {
 }
 
 /**
- * Slots may move only if every process of the old shard can serve them in the new one, and
- * if every process knows such moves: an older one would look for them in the old shard.
+ * Slots may move only if every process of the old shard can serve them in the new one, and if every
+ * process supports moves: an older version would look for the slots in the old shard.
  */
 function mayMove(from: MovingShard, to: MovingShard): boolean {
   if (from.currentTerm === undefined || to.currentTerm === undefined || !to.isReadyForSlots) return false;

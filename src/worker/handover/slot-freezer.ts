@@ -2,11 +2,11 @@
  * Freezes slots that go to another term. It does so while a round is prepared
  * for sending, so that this round carries the last state of the slot.
  *
- *   served ──the commit has room for it──► frozen ──the commit is planned──► announced
+ *   served ──it fits in the commit──► frozen ──the commit is planned──► announced
  *
- * To announce a slot means: the front is told that the worker has lost it and gets
- * the slot's undecided ops back, and waiters and watchers get the answer `moving`
- * when the round has succeeded.
+ * Announcing a slot does three things: it notifies the front that the worker has lost the slot, returns
+ * the slot's undecided ops to the front, and arranges for waiters and watchers to get the response
+ * `moving` once the round has succeeded.
  */
 import type { TermRecord } from '../../storage/slots/records.ts';
 import { recordsTtls } from '../../cluster/longest-ttl/records.ts';
@@ -41,7 +41,7 @@ export class SlotFreezer {
     this.attached = attached;
   }
 
-  /** Freezes the next slot that is to go to another term or shard: it takes no more ops. */
+  /** Freezes the next slot that is due to go to another term or shard, so that it accepts no more ops. */
   next(): Leaving | undefined {
     const { ownedSlots, handovers, moves, living } = this.shard;
     const mayLeave = (slot: number): boolean => ownedSlots.get(slot)?.lacksRecord !== true;
@@ -66,7 +66,10 @@ export class SlotFreezer {
     return owned;
   }
 
-  /** To be called once the commit of `round` is planned, which carries the last effects of the frozen slots. */
+  /**
+   * Call this once the commit of `round` is planned. That commit carries the last effects of the frozen
+   * slots.
+   */
   announce(round: Round, now: number): void {
     const { frozen, host, shard, undecided } = this;
     if (frozen.length === 0) return;

@@ -42,7 +42,7 @@ export class BackgroundTasks {
     this.host = host;
   }
 
-  /** @param advice replaces the usual text for a cause with a known remedy, and is logged only once */
+  /** @param advice replaces the usual message if the cause has a known remedy, and is logged only once */
   failed(task: BackgroundTask, error: unknown, advice?: string): void {
     const now = this.host.clock.now();
     const streak: Streak = this.streaks.get(task) ?? { failures: 0, since: now };
@@ -53,8 +53,8 @@ export class BackgroundTasks {
     streak.loggedAt = now;
     streak.advice = advice;
     this.host.setFailing(task, true);
-    const text = advice ?? `the background task ${task} keeps failing: ${EFFECTS[task]}`;
-    this.host.log('warn', text, error, { task });
+    const message = advice ?? `the background task ${task} keeps failing: ${EFFECTS[task]}`;
+    this.host.log('warn', message, error, { task });
   }
 
   succeeded(task: BackgroundTask): void {

@@ -35,11 +35,14 @@ export class Janitor {
   private readonly compactor: Compactor;
   private compactedAt = 0;
   private sweptAt = 0;
-  /** False: the last sweep failed, so the next one is due sooner. */
+  /** False if the last sweep failed. The next one is then due sooner. */
   private isSwept = true;
   private statusAt = 0;
 
-  /** @param isFirst whether this is the first worker of its process: only that one logs how full the store is */
+  /**
+   * @param isFirst whether this is the first worker of its process, the only one that logs how full the
+   * store is
+   */
   constructor(store: ShardStore, clock: Clock, report: Pick<ShardReport, 'log' | 'tasks'>, isFirst: boolean) {
     this.store = store;
     this.clock = clock;
@@ -49,7 +52,7 @@ export class Janitor {
   }
 
   /**
-   * Does what is due. Never rejects.
+   * Runs the tasks that are due. Never rejects.
    * @param workers how many workers share the shard
    * @param isOldest whether this worker does the work that is needed only once for the shard
    * @param recordsAreCurrent whether the records of this worker's slots no longer name dead terms
@@ -81,10 +84,10 @@ export class Janitor {
   }
 
   /**
-   * Deletes journals and checkpoints that nobody needs. The order of the reads
-   * matters: first which terms have a journal or checkpoint, then which terms are
-   * living, then what the records name. A term that has a journal and is not living
-   * stays dead, so no record can begin to name it later.
+   * Deletes journals and checkpoints that are no longer needed. The order of the reads matters: first
+   * which terms have a journal or checkpoint, then which terms are living, and last what the records
+   * name. A term that has a journal and is not living stays dead, so no record can start to name it
+   * later.
    */
   private async sweep(): Promise<void> {
     const journals = await this.journalTerms();
@@ -108,9 +111,9 @@ export class Janitor {
   }
 
   /**
-   * Reads which terms and checkpoints the slot records name. The records may be of
-   * different revisions: meanwhile one can stop naming a dead term, but none begins to.
-   * A slot that moves to another shard keeps its checkpoint here until it has one there.
+   * Reads which terms and checkpoints the slot records name. The records may come from different
+   * revisions. That is safe, because a record can stop naming a dead term during the read, but can't
+   * start to. A slot that moves to another shard keeps its checkpoint here until it has one there.
    */
   private async readNamedInRecords(): Promise<{ terms: Set<string>; checkpoints: Set<string> }> {
     const terms = new Set<string>();
@@ -127,7 +130,7 @@ export class Janitor {
       if (!key.startsWith(SLOT_PREFIX)) return;
       const record = decodeSlotRecord(value);
       for (const { term } of record.segments) terms.add(term);
-      // The first entry of its journal says what its program was.
+      // Keep the journal of the last owner: its first entry shows whether that version recorded TTLs.
       terms.add(ownerToLookUp(record) ?? '');
       name(key.slice(SLOT_PREFIX.length), record.checkpoint);
     });

@@ -1,6 +1,6 @@
 /**
- * Keeps the leader of a shard over several regions where the owners of its slots are. Each commit
- * goes by the leader, so one elsewhere costs every commit another round trip between regions.
+ * Keeps the leader of a multi-region shard in the region of the slot owners. Every commit goes through
+ * the leader, so a leader in another region adds a cross-region round trip to each commit.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import type { ShardStore } from '../../storage/store.ts';
@@ -10,7 +10,7 @@ import type { SeenRecord } from '../ownership/slot-view.ts';
 
 export class LeaderRegion {
   private readonly store: Pick<ShardStore, 'leader'>;
-  /** Of the shard's place. */
+  /** The regions of the shard's place. */
   private readonly regions: readonly string[];
   private readonly report: Pick<ShardReport, 'log' | 'leaderSeen' | 'tasks'>;
   private checkedAt = -Infinity;
@@ -27,7 +27,10 @@ export class LeaderRegion {
     this.report = report;
   }
 
-  /** @param owners the region of the owners; undefined: there are none, or another worker takes care */
+  /**
+   * @param owners the region of the slot owners; undefined if there are no owners, or another worker does
+   * this check
+   */
   async check(owners: string | undefined, now: number): Promise<void> {
     const { leader } = this.store;
     if (leader === undefined) return;
@@ -60,14 +63,14 @@ export class LeaderRegion {
       this.hasWarned = false;
       this.report.log('info', `the leader of etcd was moved from ${from} to ${owners}, where the slots are`);
     } catch (error) {
-      const text = `the leader of etcd is in ${from} and can't be moved to ${owners}, where the slots are`;
-      this.report.log(this.hasWarned ? 'debug' : 'warn', text, error);
+      const message = `the leader of etcd is in ${from} and can't be moved to ${owners}, where the slots are`;
+      this.report.log(this.hasWarned ? 'debug' : 'warn', message, error);
       this.hasWarned = true;
     }
   }
 }
 
-/** Returns the region whose processes own the most slots; undefined: no slot has an owner. */
+/** Returns the region whose processes own the most slots, or undefined if no slot has an owner. */
 export function regionOfOwners(
   records: Iterable<Pick<SeenRecord, 'record'>>,
   living: ReadonlyMap<string, Pick<TermRecord, 'region'>>,

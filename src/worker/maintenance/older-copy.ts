@@ -10,8 +10,8 @@
  *     │                                                      ▼ cluster/admin/restored-shard.ts
  *     └── no lock from before can still be held ◄── counters raised
  *
- * It compares only results of linearizable reads and commits, and only with what
- * was known before they were sent. So a member that lags behind raises no alarm.
+ * The detector compares only the results of linearizable reads and commits, and only with what it knew
+ * before they were sent. So a lagging member can't cause a false alarm.
  */
 import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
@@ -33,7 +33,7 @@ import type { SlotView } from '../ownership/slot-view.ts';
 
 /** No term may begin, because the shard is halted. */
 export class ShardHalted extends ShardError {
-  /** Time until the shard is served again. undefined: an operator has to accept its data first. */
+  /** The time until the shard is served again. Undefined if an operator has to accept its data first. */
   readonly leftMs: number | undefined;
 
   constructor(reason: string, leftMs?: number) {
@@ -50,15 +50,21 @@ export class OlderCopyDetector {
   private revision = 0;
   /** Seq of the last journal entry of each living term. */
   private seqs = new Map<string, number>();
-  /** How an older state was found; undefined: none was, or the shard has been halted for it. */
+  /**
+   * The evidence of an older state. Undefined if none was found, or if the shard has already been halted
+   * for it.
+   */
   private found: string | undefined;
-  /** Since when this worker has found the shard halted (monotonic ms). Nothing was granted there since. */
+  /** When this worker first saw the shard halted (monotonic ms). Nothing has been granted there since. */
   private haltedSince: number | undefined;
-  /** The same with empty slots in the place of those that were lost. */
+  /** When this worker first saw that the slots of a lost shard had been recreated empty (monotonic ms). */
   private emptySince: number | undefined;
   private readonly clock: Clock;
   private readonly positions: ShardPositions | undefined;
-  /** What others are to remember of the shard. undefined: it was not compared with that yet. */
+  /**
+   * The position to record outside the shard. Undefined until the shard has been compared with its
+   * recorded positions.
+   */
   private position: ShardPosition | undefined;
   private rememberedAt = -Infinity;
 
@@ -92,13 +98,16 @@ export class OlderCopyDetector {
     this.revision = Math.max(this.revision, revision);
   }
 
-  /** Something older than before was found, such as the term's own key. The first report counts. */
+  /**
+   * Reports evidence of an older state, such as an old value of the term's own key. Only the first report
+   * is kept.
+   */
   report(how: string): void {
     this.found ??= how;
   }
 
   /**
-   * To be called before a term begins. Halts the shard if its store is an older copy.
+   * Call this before a term begins. Halts the shard if its store is an older copy.
    * @throws ShardHalted, ShardError
    */
   async checkBeforeTerm(): Promise<void> {
@@ -106,7 +115,7 @@ export class OlderCopyDetector {
     if (page.entries.length > 0) await this.stayHalted(page.entries[0]);
     this.compareRevision(page.revision);
     if ((await this.store.get(CLUSTER_KEY)) === undefined) {
-      // It may be new. Until somebody has given it slots, there is nothing to serve.
+      // The shard may be new. There is nothing to serve until it has been given slots.
       if (this.revision === 0) throw new ShardError('refused', EMPTY);
       this.found = EMPTY;
     }
@@ -120,7 +129,10 @@ export class OlderCopyDetector {
     this.halt(this.found);
   }
 
-  /** Returns when the shard may be served again. @throws ShardHalted, ShardError */
+  /**
+   * Lifts the halt if the wait after an operator's acceptance is over, and otherwise throws.
+   * @throws ShardHalted, ShardError
+   */
   private async stayHalted({ value, modRevision }: KeyValue): Promise<void> {
     const { reason, waitMs, emptyWaitMs } = decodeHalted(value);
     const now = this.clock.now();
@@ -135,7 +147,9 @@ export class OlderCopyDetector {
     this.forget();
   }
 
-  /** Tells others how far the shard is, if there were commits since they were told. */
+  /**
+   * Records the shard's position outside the shard, if there have been commits since it was last recorded.
+   */
   async remember(revision: number, inShards: boolean): Promise<void> {
     const { position, clock } = this;
     if (position === undefined || revision <= position.revision || this.isFound) return;
@@ -145,7 +159,10 @@ export class OlderCopyDetector {
     await this.positions?.write(this.store.name, this.position, inShards);
   }
 
-  /** Compares the shard with what others remember of it. Their knowledge is read first, so it can't be newer. */
+  /**
+   * Compares the shard with its recorded positions. Those are read first, so a shard that was not restored
+   * can't be behind them.
+   */
   private async comparePosition(positions: ShardPositions): Promise<void> {
     const id = await shardId(this.store, positions.newId());
     const remembered = await positions.read(this.store.name, id);

@@ -1,8 +1,9 @@
 /**
- * Remembers how far each shard is, outside of it: in two other shards, and in files of this
- * process. So a shard that was restored while all processes were stopped is noticed, too.
+ * Records the position of each shard outside that shard: in two other shards, and in files of this
+ * process. This reveals a restore even if it happened while all processes were stopped.
  *
- * What is remembered is up to LIMITS.positionEveryMs old. A copy that is as new is not noticed.
+ * A recorded position is up to LIMITS.positionEveryMs old. A restored copy that is at least that recent
+ * goes undetected.
  */
 import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
@@ -14,7 +15,7 @@ import {
   type ShardPosition,
 } from '../../storage/slots/positions.ts';
 
-/** More would cost more writes than they are worth. */
+/** More copies would not be worth the extra writes. */
 const SHARDS_THAT_REMEMBER = 2;
 
 export interface PositionFiles {
@@ -29,7 +30,7 @@ export class ShardPositions {
   readonly newId: () => string;
 
   /**
-   * @param stores of all shards; it may grow
+   * @param stores the stores of all shards; the caller may add more later
    * @param newId returns a random id for a shard that has none
    */
   constructor(stores: readonly ShardStore[], files: PositionFiles, clock: Clock, newId: () => string) {
@@ -39,7 +40,7 @@ export class ShardPositions {
     this.newId = newId;
   }
 
-  /** Returns what is remembered of the shard, by all who answer soon. */
+  /** Returns the recorded positions of the shard, from every source that responds in time. */
   async read(shard: string, id: string): Promise<ShardPosition[]> {
     const found: ShardPosition[] = [];
     const take = (position: ShardPosition | undefined): void => {
@@ -61,7 +62,10 @@ export class ShardPositions {
     return found;
   }
 
-  /** @param inShards another worker doesn't write it into the other shards */
+  /**
+   * @param inShards whether this worker writes the position to the other shards too, and not only to the
+   * file
+   */
   async write(shard: string, position: ShardPosition, inShards: boolean): Promise<void> {
     const put = { put: positionKey(shard), value: encodePosition(position) };
     const stores = inShards ? this.othersOf(shard).slice(0, SHARDS_THAT_REMEMBER) : [];
@@ -71,7 +75,10 @@ export class ShardPositions {
     ]);
   }
 
-  /** The next ones by name come first, so that each shard remembers about as many. */
+  /**
+   * Returns the other shards, starting with the next by name, so that all shards store about equally many
+   * positions.
+   */
   private othersOf(shard: string): ShardStore[] {
     const others = this.stores.filter(({ name }) => name !== shard);
     const after = (name: string): string => `${name > shard ? 0 : 1}${name}`;

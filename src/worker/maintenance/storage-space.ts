@@ -1,7 +1,7 @@
 /**
  * Watches how full a shard's store is.
  *
- *   enough ──over half of the quota in use──► low: acquires are refused, so that
+ *   enough ──over half of the quota in use──► low: acquires are rejected, so that
  *     ▲                                       releases still fit, and the journal
  *     │                                       is kept as short as possible
  *     │                                         │
@@ -16,19 +16,19 @@ import type { ShardReport } from '../shard-report.ts';
 
 export class StorageSpace {
   state: 'enough' | 'low' | 'full' = 'enough';
-  /** This worker's share of the bytes that may be in use before acquires are refused. */
+  /** This worker's share of the bytes that may be in use before acquires are rejected. */
   shareBytes = Infinity;
   private readonly store: ShardStore;
   private readonly report: Pick<ShardReport, 'log'> | undefined;
   private readonly loggedWarnings = new Set<string>();
 
-  /** @param report undefined: another worker of the process logs this */
+  /** @param report undefined if another worker of the process does the logging */
   constructor(store: ShardStore, report: Pick<ShardReport, 'log'> | undefined) {
     this.store = store;
     this.report = report;
   }
 
-  /** The store refused a write because it is full. */
+  /** Called when the store has rejected a write because it is full. */
   writeRejected(): void {
     this.enter('full');
   }

@@ -1,6 +1,6 @@
 /**
- * Tells the other workers and processes what principals and namespaces have in the slots of
- * this worker, and reads what they tell. Each worker has one key, on the lease of its term.
+ * Publishes the quota usage of principals and namespaces in this worker's slots, and reads the usage that
+ * all other workers have published. Each worker has one key, bound to the lease of its term.
  *
  *   write own counts, if they changed ─► read those of others ─► pause ─┐
  *     ▲                                                                 │
@@ -22,7 +22,7 @@ export interface UsageExchangeHost {
   readonly worker: number;
   readonly process: ProcessIdentity;
   readonly quotas: Quotas | undefined;
-  /** A shard on which this worker has a term, the same for all workers. */
+  /** The shard through which all workers exchange their usage. This worker has a term on it. */
   readonly exchangeShard:
     | {
         readonly store: ShardStore;
@@ -30,15 +30,15 @@ export interface UsageExchangeHost {
         readonly report: { readonly tasks: BackgroundTasks };
       }
     | undefined;
-  /** Called with what others have. */
+  /** Called with the total usage of all other workers. */
   exchanged(elsewhere: Usage): void;
 }
 
-type Told = Readonly<Record<'principals' | 'namespaces', readonly (readonly [string, Counts])[]>>;
+type UsageRecord = Readonly<Record<'principals' | 'namespaces', readonly (readonly [string, Counts])[]>>;
 
 export class UsageExchange {
   private readonly host: UsageExchangeHost;
-  private told = '';
+  private lastWritten = '';
   private isRunning = false;
 
   constructor(host: UsageExchangeHost) {
@@ -65,9 +65,9 @@ export class UsageExchange {
         await this.exchange();
         tasks?.succeeded('usage_exchange');
       } catch (error) {
-        // The last counts of others stay in use.
+        // The last known usage of the other workers stays in effect.
         tasks?.failed('usage_exchange', error);
-        this.told = '';
+        this.lastWritten = '';
       }
       await sleep(this.host.clock, LIMITS.usageEveryMs);
     }
@@ -81,28 +81,28 @@ export class UsageExchange {
     const value = JSON.stringify({
       principals: largest(quotas.usage.principals),
       namespaces: largest(quotas.usage.namespaces),
-    } satisfies Told);
-    const told = term.id + value;
-    if (told !== this.told) {
+    } satisfies UsageRecord);
+    const written = term.id + value;
+    if (written !== this.lastWritten) {
       const change = { put: key, value: Buffer.from(value) };
       await shard.store.txn({
         compares: [],
         changes: [term.lease === '' ? change : { ...change, lease: term.lease }],
       });
-      this.told = told;
+      this.lastWritten = written;
     }
     const elsewhere = new Usage();
     await eachEntry(shard.store, USAGE_PREFIX, {}, (entry) => {
-      if (entry.key !== key) add(elsewhere, JSON.parse(Buffer.from(entry.value).toString()) as Told);
+      if (entry.key !== key) add(elsewhere, JSON.parse(Buffer.from(entry.value).toString()) as UsageRecord);
     });
     quotas.elsewhere = elsewhere;
     this.host.exchanged(elsewhere);
   }
 }
 
-function add(sum: Usage, told: Told): void {
+function add(sum: Usage, record: UsageRecord): void {
   for (const scope of ['principals', 'namespaces'] as const) {
-    for (const [name, counts] of told[scope]) {
+    for (const [name, counts] of record[scope]) {
       const before = sum[scope].get(name);
       sum[scope].set(
         name,
@@ -112,7 +112,10 @@ function add(sum: Usage, told: Told): void {
   }
 }
 
-/** Those with most, so that the record stays small. Who has little is far from a quota. */
+/**
+ * Keeps only the largest counts, so that the record stays small. An entry with small counts is far from
+ * its quota.
+ */
 function largest(counts: ReadonlyMap<string, Counts>): [string, Counts][] {
   const all = [...counts];
   if (all.length <= LIMITS.usageEntriesMax) return all;

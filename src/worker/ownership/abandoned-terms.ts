@@ -1,6 +1,6 @@
 /**
- * Ends terms of an embedded shard that no worker uses. In etcd such a term ends with its lease.
- * An embedded shard has no leases, so the term would be given slots, and keep them, forever.
+ * Ends terms that no worker uses, in a store that is not shared. In a shared store, such a term expires
+ * with its lease. Without leases, the term would be given slots and would keep them forever.
  *
  * A term is abandoned when the write that began it timed out but was committed, when its worker
  * gave it up after a failure, or when its process has ended.

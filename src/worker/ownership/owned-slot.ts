@@ -1,4 +1,4 @@
-/** A slot that this worker serves, and the interface of the work on its shard. */
+/** A slot that this worker serves, and the interface of the part of the worker that serves its shard. */
 import type { Slot } from '../../lock/slot.ts';
 import type { MovedRecord, SlotRecord } from '../../storage/slots/records.ts';
 import type { Op } from '../../platform/op.ts';
@@ -10,39 +10,48 @@ export interface MovingSlot {
   readonly slot: number;
   readonly record: MovedRecord;
   readonly chunks: readonly Uint8Array[];
-  /** Since when the slot takes no ops (monotonic ms). */
+  /** When the slot stopped accepting ops (monotonic ms). */
   readonly frozenAt: number;
 }
 
 export interface OwnedSlot {
   readonly slot: Slot;
-  /** The worker's work on the slot's shard; undefined until the worker serves the slot. */
+  /** The shard that the slot belongs to. Undefined until the worker serves the slot. */
   shard: ServingShard | undefined;
-  /** Number of the announcement that told the front about this slot. */
+  /** The number of the announcement that reported this slot to the front. */
   announcement: number;
   /** The slot record as it is in the shard, or will be after the commits in flight. */
   record: SlotRecord;
   /** Number of the round with the slot's last effect (round-trips.ts). */
   changedIn: number;
-  /** Seq of this term's oldest journal entry with an effect that no checkpoint covers; 0: none. */
+  /**
+   * The seq of this term's oldest journal entry with an effect that no checkpoint covers, or 0 if there is
+   * none.
+   */
   dirtySince: number;
   /** Bytes that the term had written when the slot became dirty. */
   dirtyAtBytes: number;
   /** The record names journals of earlier terms, so the slot needs a checkpoint soon. */
   inherited: boolean;
-  /** The slot's counter in its last checkpoint; 0: no checkpoint. While it equals the slot's, the checkpoint is complete. */
+  /**
+   * The slot's counter in its last checkpoint, or 0 without one. While it equals the current counter, the
+   * checkpoint is up to date.
+   */
   checkpointCounter: number;
   /** Size of the last checkpoint. */
   checkpointBytes: number;
-  /** Since when the slot took no ops, if it came from another shard and is not served yet. */
+  /** When the slot stopped accepting ops. Set only if it came from another shard and is not served yet. */
   frozenAt?: number | undefined;
-  /** It came from another shard, and only the next commit creates its record: until then it can't go to another term. */
+  /**
+   * The slot came from another shard, and the next commit will create its record. Until then it can't be
+   * handed over.
+   */
   lacksRecord?: boolean;
   /** Set once a commit is planned that moves the slot to another shard. */
   moving?: MovingSlot;
 }
 
-/** The work on one shard, as the worker and its slots use it. */
+/** The part of a worker that serves one shard, as the worker and its slots see it. */
 export interface ServingShard {
   /** The shard's number in this process. */
   readonly index: number;
@@ -51,7 +60,7 @@ export interface ServingShard {
   readonly currentTerm: Term | undefined;
   readonly intake: { take(op: Op, owned: OwnedSlot, now: number): void };
   expire(owned: OwnedSlot, row: number, now: number): number;
-  /** The term there is over, or to be given up. */
+  /** Called when the term on this shard is over, or must be given up. */
   loseTerm(): void;
   detach(connection: number, now: number): void;
 }

@@ -1,6 +1,6 @@
 /**
- * Follows who owns the slots of a shard that is served in other regions only. This process
- * takes no part there: it begins no term and writes nothing. Its front forwards to the owners.
+ * Tracks the slot owners of a shard that is served only in other regions. This process begins no term
+ * there and writes nothing. Its front forwards requests to the owners.
  *
  *   read the living terms, and the slot records if they are not watched ──► pause ─┐
  *     ▲                                                                            │
@@ -33,7 +33,7 @@ export class OwnerFollower {
     this.report = report;
     this.view = new SlotView(store, clock, {
       ownersChanged: (slots) => this.ownersChanged(slots),
-      noticed: () => {},
+      keyWritten: () => {},
     });
   }
 

@@ -1,6 +1,6 @@
 /**
- * Tells the front of this process which term owns which slots of a shard. It
- * sends changes only. One worker of each process does this for all its workers.
+ * Reports to the front of this process which term owns each slot of a shard. It sends only changes. One
+ * worker per process does this.
  */
 import { writableFormats } from '../../storage/slots/formats.ts';
 import type { SlotRecord, TermRecord } from '../../storage/slots/records.ts';
@@ -28,27 +28,27 @@ export class OwnerMapPublisher {
       const own = { ...(tls && { tls }), ...(region !== undefined && { region }) };
       terms.push({ id, process, address, ...own, version, worker, state, ...knows });
     }
-    const text = JSON.stringify(terms);
-    if (text === this.lastTerms) return;
-    this.lastTerms = text;
+    const json = JSON.stringify(terms);
+    if (json === this.lastTerms) return;
+    this.lastTerms = json;
     this.emit({ kind: 'terms', shard: this.shard, terms });
   }
 
-  /** An operator has changed the shards. */
+  /** Passes on a plan that an operator has applied. */
   publishPlan(value: Uint8Array): void {
     this.emit({ kind: 'plan', plan: decodePlan(value) });
   }
 
   publishOwners(slots: readonly number[], view: SlotView): void {
     const terms: string[] = [];
-    const places = new Map<string, number>();
+    const indexes = new Map<string, number>();
     const owners = Uint16Array.from(slots, (slot) => {
       const record = view.records.get(slot)?.record;
       const term = record === undefined ? null : ownerOrNext(record);
       if (term === null) return NO_TERM;
-      const place = places.get(term) ?? terms.push(term) - 1;
-      places.set(term, place);
-      return place;
+      const index = indexes.get(term) ?? terms.push(term) - 1;
+      indexes.set(term, index);
+      return index;
     });
     const epochs = Uint32Array.from(slots, (slot) => {
       return (view.records.get(slot) ?? view.moved.get(slot))?.record.epoch ?? 0;

@@ -1,6 +1,6 @@
 /**
- * A worker's answers to what operators ask all workers of a shard (storage/slots/queries.ts): what its
- * slots hold, and to give up another shard that is lost.
+ * Responds to the queries that operators send to all workers of a shard (storage/slots/queries.ts): a
+ * survey of the load of each slot, and the request to give up another shard that is lost.
  */
 import type { ShardStore } from '../../storage/store.ts';
 import { encodeLoads, surveyKey } from '../../storage/slots/load-survey.ts';
@@ -10,18 +10,18 @@ import type { ShardReport } from '../shard-report.ts';
 import type { OwnedSlot } from './owned-slot.ts';
 import type { Term } from './term.ts';
 
-/** The worker's work on the shard that was asked. */
+/** The part of the worker that serves the shard in which the query was written. */
 export interface QueriedShard {
   readonly store: ShardStore;
   readonly currentTerm: Term | undefined;
   readonly ownedSlots: ReadonlyMap<number, OwnedSlot>;
   readonly report: ShardReport;
-  /** Resolves once all slots that have come here are in the shard's records, or the term is over. */
+  /** Resolves once every slot that has moved into this shard has a record here, or the term is over. */
   settled(): Promise<void>;
 }
 
 export interface QueriesHost {
-  /** Ends this worker's work on the shard with this name. */
+  /** Makes this worker stop serving the named shard. */
   giveUp(shard: string): Promise<void>;
 }
 
@@ -34,15 +34,15 @@ export class Queries {
     this.host = host;
   }
 
-  /** Answers if `key` is a question. */
-  async asked(key: string, query: Uint8Array): Promise<void> {
+  /** Responds if `key` is the key of a query, and otherwise does nothing. */
+  async handle(key: string, query: Uint8Array): Promise<void> {
     const term = this.shard.currentTerm;
     if (term === undefined) return;
     try {
       if (key === SURVEY_KEY) await this.respond(term, surveyKey(query, term.id), this.loads());
       if (key === LOST_KEY) await this.giveUp(term, query);
     } catch (error) {
-      this.shard.report.log('debug', "an operator's question could not be answered", error);
+      this.shard.report.log('debug', "could not respond to an operator's query", error);
     }
   }
 
@@ -54,7 +54,10 @@ export class Queries {
     return encodeLoads(loads);
   }
 
-  /** First nothing can come from the lost shard any more; then what has come is in this one. */
+  /**
+   * The order matters. Giving up the lost shard ensures that no further slot arrives from it. Only then
+   * can the worker wait until all slots that did arrive are recorded in this shard.
+   */
   private async giveUp(term: Term, query: Uint8Array): Promise<void> {
     const lost = decodeLostQuery(query);
     await this.host.giveUp(lost.shard);

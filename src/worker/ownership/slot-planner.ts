@@ -1,6 +1,6 @@
 /**
- * Plans which slots of this worker go to which other term, and knows which term
- * may claim slots that nobody serves.
+ * Plans which of this worker's slots are handed to which other term, and determines which term may claim
+ * slots that have no owner.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import { candidates, workerNames, Placement, servingElsewhere } from '../../storage/slots/placement.ts';
@@ -12,7 +12,7 @@ import type { SlotView } from './slot-view.ts';
 export interface PlannedShard {
   readonly ownedSlots: ReadonlyMap<number, OwnedSlot>;
   readonly handovers: Handovers;
-  /** Of its place, the home first; none if there are no places. */
+  /** The regions of the shard's place, home region first. Empty if the cluster has no places. */
   readonly regions: readonly string[];
 }
 
@@ -28,14 +28,14 @@ export interface PlanInputs {
 }
 
 export class SlotPlanner {
-  /** Says which term may claim a slot that nobody serves. */
+  /** Determines which term may claim a slot that has no living owner. */
   readonly successors = new Placement();
-  /** Says which term should own each slot. */
+  /** Determines which term should own each slot. */
   private readonly targets = new Placement();
   private readonly shard: PlannedShard;
   private readonly process: string;
   private readonly view: SlotView;
-  /** The inputs of the last plan, as text; '' when there is none. */
+  /** The inputs of the last plan, serialised for comparison. Empty if there is no plan. */
   private plannedFor = '';
 
   /** @param process id of this worker's process */
@@ -45,12 +45,12 @@ export class SlotPlanner {
     this.view = view;
   }
 
-  /** The next call of `plan` makes a new plan in any case. */
+  /** Forces the next call of `plan` to make a new plan. */
   reset(): void {
     this.plannedFor = '';
   }
 
-  /** Plans anew when something has changed that matters. Returns whether it did. */
+  /** Makes a new plan if its inputs have changed. Returns whether it did. */
   plan({ term, living, state, takeovers, now }: PlanInputs): boolean {
     const { ownedSlots, handovers, regions } = this.shard;
     const all = candidates(living, regions);

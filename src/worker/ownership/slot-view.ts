@@ -5,9 +5,9 @@
  *
  *   stale ──read──► fresh ──the watch broke, a claim failed, or recordPollMs passed──► stale
  *
- * After the first complete read, each read fetches only records written since. It does
- * not show deletions. But a slot's record is deleted only by a move to another shard,
- * which writes a record of the move at the same revision: the newer one of the two counts.
+ * After the first complete read, each read fetches only the records written since, so it does not show
+ * deletions. That is enough, because a slot's record is deleted only by a move to another shard, which
+ * writes a move record at the same revision. Of a slot record and a move record, the newer one is valid.
  */
 import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
@@ -38,12 +38,12 @@ export interface SeenMove {
   readonly modRevision: number;
 }
 
-/** What workers hear through the shard, besides the slot records. */
-export interface Notices {
-  /** Slots have another owner or next owner than before, or are gone. */
+/** Receives the changes that the view finds. */
+export interface SlotViewListener {
+  /** These slots have a new owner or next owner, or have left the shard. */
   ownersChanged(slots: readonly number[]): void;
-  /** Another key under HOMES_PREFIX was written. */
-  noticed(key: string, value: Uint8Array): void;
+  /** A key under HOMES_PREFIX was written that is neither a slot record nor a move record. */
+  keyWritten(key: string, value: Uint8Array): void;
 }
 
 export class SlotView {
@@ -53,17 +53,17 @@ export class SlotView {
   readonly moved = new Map<number, SeenMove>();
   private readonly store: ShardStore;
   private readonly clock: Clock;
-  private readonly notices: Notices;
+  private readonly listener: SlotViewListener;
   private watch: Watch | undefined;
   /** The records are known as of this revision, or newer. */
   private known = 0;
   private readAt = -Infinity;
   private closed = false;
 
-  constructor(store: ShardStore, clock: Clock, notices: Notices) {
+  constructor(store: ShardStore, clock: Clock, listener: SlotViewListener) {
     this.store = store;
     this.clock = clock;
-    this.notices = notices;
+    this.listener = listener;
   }
 
   get isStale(): boolean {
@@ -97,14 +97,14 @@ export class SlotView {
     this.report(changed);
   }
 
-  /** Takes records that this worker wrote at `modRevision`. */
+  /** Adds slot records that this worker wrote at `modRevision`. */
   recordsWritten(records: Iterable<readonly [number, SlotRecord]>, modRevision: number): void {
     const changed: number[] = [];
     for (const [slot, record] of records) this.set(slot, record, modRevision, changed);
     this.report(changed);
   }
 
-  /** Takes moves to other shards that this worker wrote at `modRevision`. */
+  /** Adds move records that this worker wrote at `modRevision`. */
   movesWritten(moves: Iterable<readonly [number, MovedRecord]>, modRevision: number): void {
     const changed: number[] = [];
     for (const [slot, record] of moves) this.setMoved(slot, record, modRevision, changed);
@@ -146,7 +146,7 @@ export class SlotView {
         this.set(slot, decodeSlotRecord(value), modRevision, changed);
     } else if (key.startsWith(MOVED_PREFIX)) {
       this.setMoved(Number(key.slice(MOVED_PREFIX.length)), decodeMovedRecord(value), modRevision, changed);
-    } else this.notices.noticed(key, value);
+    } else this.listener.keyWritten(key, value);
   }
 
   private set(slot: number, record: SlotRecord, modRevision: number, changed: number[]): void {
@@ -156,7 +156,7 @@ export class SlotView {
     this.records.set(slot, { record, modRevision });
     this.moved.delete(slot);
     const { owner, next, epoch } = before?.record ?? {};
-    // With another epoch the slot was in another shard in between.
+    // A different epoch means that the slot was in another shard in between.
     if (owner !== record.owner || next !== record.next || epoch !== record.epoch) changed.push(slot);
   }
 
@@ -169,6 +169,6 @@ export class SlotView {
   }
 
   private report(changed: readonly number[]): void {
-    if (changed.length > 0) this.notices.ownersChanged(changed);
+    if (changed.length > 0) this.listener.ownersChanged(changed);
   }
 }

@@ -1,13 +1,13 @@
 /**
- * The background loop of one worker on one shard. It begins a term, reads which
- * terms are living, has slots claimed and handed over, and begins a new term
- * when the old one is over. No request passes through here.
+ * The background loop of one worker on one shard. It begins a term, polls the living terms, triggers
+ * claims and handovers of slots, and begins a new term when the old one is over. No request passes
+ * through this loop.
  *
  *   begin a term ──► read the living terms ──► plan ──► claim slots ──► pause ─┐
  *     ▲                ▲                                  ▲                     │
  *     │                └── every termPoll(Alone)Ms ───────┼─────────────────────┤
  *     │                      a slot was handed to this term ────────────────────┤
- *     └── the term is over: its key is gone, or a commit failed for that ───────┘
+ *     └── the term is over: its key is gone, as a read or a commit showed ─────┘
  */
 import { type Clock, sleep } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
@@ -26,7 +26,7 @@ import { LeaderRegion, regionOfOwners } from '../maintenance/leader-region.ts';
 import { OlderCopyDetector, ShardHalted } from '../maintenance/older-copy.ts';
 import type { ShardPositions } from '../maintenance/shard-positions.ts';
 import type { StorageSpace } from '../maintenance/storage-space.ts';
-import { TtlKeeper, type TtlKeeperHost } from '../../cluster/longest-ttl/shard-tracker.ts';
+import { ShardTtls, type ShardTtlsHost } from '../../cluster/longest-ttl/shard-tracker.ts';
 import { endAbandonedTerms } from './abandoned-terms.ts';
 import { type FinisherHost, MoveFinisher } from '../handover/move-finisher.ts';
 import type { OwnedSlot } from './owned-slot.ts';
@@ -38,20 +38,20 @@ import { SlotView } from './slot-view.ts';
 import { readTerms } from '../takeover/takeover.ts';
 import { Term, type TermObserver } from './term.ts';
 
-/** What the loop needs of its worker. */
-export interface TermLoopHost extends ClaimerHost, FinisherHost, QueriesHost, TtlKeeperHost {
+/** What the loop needs from its worker. */
+export interface TermLoopHost extends ClaimerHost, FinisherHost, QueriesHost, ShardTtlsHost {
   readonly worker: number;
   readonly workers: number;
   readonly process: ProcessIdentity;
   readonly keeper: LeaseKeeper;
-  /** undefined: nobody remembers how far the shards are. */
+  /** Undefined if the positions of shards are not recorded. */
   readonly positions: ShardPositions | undefined;
   randomHex(bytes: number): string;
   /** A number that rises while the main thread makes progress. */
   mainHeartbeat(): number;
 }
 
-/** The worker's work on the shard, which the loop directs. */
+/** The part of the worker that serves the shard. The loop controls it. */
 export interface TermLoopShard extends ClaimerShard, QueriedShard {
   /** Publishes the map of owners; undefined when another worker of the process does. */
   readonly publisher: OwnerMapPublisher | undefined;
@@ -60,7 +60,7 @@ export interface TermLoopShard extends ClaimerShard, QueriedShard {
   readonly observer: TermObserver;
   begin(term: Term): void;
   loseTerm(): void;
-  /** Makes a commit, because the term's record has changed. */
+  /** Triggers a commit, because the term's record has changed. */
   commitTermRecord(): void;
   /** Starts a round trip when one is due. */
   sendDue(): void;
@@ -68,7 +68,10 @@ export interface TermLoopShard extends ClaimerShard, QueriedShard {
   countClaims(): void;
 }
 
-/** How long a worker waits for the other workers of its process, so that all get their share from the start. */
+/**
+ * How long a worker waits for the other workers of its process, so that all get their share from the
+ * start.
+ */
 const WORKERS_MS = 1_000;
 const WORKERS_POLL_MS = 20;
 const REST_POLL_MS = 5;
@@ -82,7 +85,7 @@ export class TermLoop {
   private readonly leaderRegion: LeaderRegion;
   private readonly view: SlotView;
   private readonly olderCopy: OlderCopyDetector;
-  private readonly ttlKeeper: TtlKeeper;
+  private readonly ttls: ShardTtls;
   private readonly planner: SlotPlanner;
   private readonly claimer: SlotClaimer;
   private readonly finisher: MoveFinisher;
@@ -92,7 +95,7 @@ export class TermLoop {
   private stateSetAt = -Infinity;
   private stopped = false;
   private endPause: (() => void) | undefined;
-  /** The next pause is left out. */
+  /** Skip the next pause. */
   private skipPause = false;
   private begunAt = 0;
   /** The main thread's heartbeat when the last term was found to be over; undefined while there is a term. */
@@ -101,7 +104,7 @@ export class TermLoop {
   private terms = 0;
   private lastTerm: Term | undefined;
   private haltReported: 'no' | 'halted' | 'accepted' = 'no';
-  /** When the terms were read last. */
+  /** When the terms were last read. */
   private readAt = -Infinity;
   private tidying = false;
   private finishing = false;
@@ -116,10 +119,10 @@ export class TermLoop {
     this.leaderRegion = new LeaderRegion(shard.store, shard.regions, shard.report);
     this.view = new SlotView(shard.store, host.clock, {
       ownersChanged: (slots) => this.ownersChanged(slots),
-      noticed: (key, value) => this.noticed(key, value),
+      keyWritten: (key, value) => this.keyWritten(key, value),
     });
     this.olderCopy = new OlderCopyDetector(shard.store, this.view, host.clock, host.positions);
-    this.ttlKeeper = new TtlKeeper(shard.store, host, shard.report);
+    this.ttls = new ShardTtls(shard.store, host, shard.report);
     this.planner = new SlotPlanner(shard, host.process.id, this.view);
     this.claimer = new SlotClaimer(shard, host, this.view);
     this.finisher = new MoveFinisher(shard.store, this.view, host);
@@ -130,12 +133,12 @@ export class TermLoop {
     return this.janitor.space;
   }
 
-  /** The living terms, as they were read last. */
+  /** The living terms as of the last read. */
   get livingTerms(): ReadonlyMap<string, TermRecord> {
     return this.living;
   }
 
-  /** The term found that the store was replaced by an older copy. */
+  /** Called when the term detects that the store was replaced by an older copy. */
   storeIsOlder(how: string): void {
     this.olderCopy.report(how);
   }
@@ -148,7 +151,7 @@ export class TermLoop {
   /** Reads the terms again at once. */
   wake(): void {
     this.readAt = -Infinity;
-    this.goOn();
+    this.resume();
   }
 
   kill(): void {
@@ -158,7 +161,7 @@ export class TermLoop {
     this.wake();
   }
 
-  /** The worker serves other slots now, so their owners have to be planned anew. */
+  /** Called when the set of served slots has changed, so that handovers are planned again. */
   slotsChanged(): void {
     this.planner.reset();
   }
@@ -176,11 +179,11 @@ export class TermLoop {
   /** True when this worker has no slot left that another process could take. */
   get isHandedOver(): boolean {
     if (this.shard.currentTerm === undefined) return true;
-    // Terms that were read earlier may lack a process that has just begun.
+    // A list of terms from before the state change may lack a process that has just started.
     return this.readAt >= this.stateSetAt && this.planner.isHandedOver(this.living);
   }
 
-  /** Resolves when this worker finishes no moves out of the shard. */
+  /** Resolves once this worker is not in the middle of finishing moves out of the shard. */
   async movesRest(): Promise<void> {
     while (this.finishing) await sleep(this.clock, REST_POLL_MS);
   }
@@ -195,7 +198,7 @@ export class TermLoop {
     await this.deleteTerm(term);
   }
 
-  /** This worker's own commit wrote the records of these slots. */
+  /** Called when a commit of this worker has written the records of these slots. */
   recordsWritten(ownedSlots: readonly OwnedSlot[], revision: number): void {
     const records: [number, SlotRecord][] = [];
     const moves: [number, MovedRecord][] = [];
@@ -215,7 +218,7 @@ export class TermLoop {
         const term = this.shard.currentTerm;
         if (term !== undefined && this.untilReadMs() <= 0) await this.refreshTerms(term);
         if (term !== undefined && this.claimer.isDue)
-          await this.ttlKeeper.beforeClaims(this.view.records.values());
+          await this.ttls.beforeClaims(this.view.records.values());
         if (term !== undefined && this.claimer.isDue && this.shard.currentTerm === term && !this.stopped)
           await this.claimer.claim(term, this.living, this.planner.successors, this.areWorkersMissing());
       } catch (error) {
@@ -231,8 +234,8 @@ export class TermLoop {
   }
 
   /**
-   * A term ends early when the main thread stands still. A new term before that
-   * thread makes progress would take slots from processes that can serve them.
+   * A term ends early when the main thread stalls. Beginning a new term before that thread makes progress
+   * again would take slots away from processes that can serve them.
    */
   private isMainThreadAlive(): boolean {
     const heartbeat = this.host.mainHeartbeat();
@@ -240,7 +243,10 @@ export class TermLoop {
     return heartbeat !== this.heartbeatAtEnd;
   }
 
-  /** Logs from one worker of the process that the shard is halted, and once more when an operator has accepted its data. */
+  /**
+   * Logs that the shard is halted, and again when an operator has accepted its data. One worker per
+   * process does this.
+   */
   private reportHalt({ message, leftMs }: ShardHalted): void {
     const { report, publisher, store } = this.shard;
     const state = leftMs === undefined ? 'halted' : 'accepted';
@@ -267,7 +273,7 @@ export class TermLoop {
     if (this.lastTerm !== undefined) this.olderCopy.recordOwnTerm(this.lastTerm);
     this.lastTerm = undefined;
     await this.olderCopy.checkBeforeTerm();
-    // Before the next attempt, so that a disk that stays slow doesn't collect terms.
+    // Clean up before each attempt, so that abandoned terms don't pile up while the disk is slow.
     if (!this.store.engine.isShared) await this.endAbandoned((await readTerms(this.store)).living);
     const identity = { process: this.host.process, worker: this.host.worker, id: this.host.randomHex(8) };
     const term = await Term.begin(this.store, this.clock, this.shard.observer, this.host.keeper, identity);
@@ -280,7 +286,7 @@ export class TermLoop {
     this.claimer.request();
     this.planner.reset();
     this.view.distrust();
-    this.ttlKeeper.begin();
+    this.ttls.begin();
     this.shard.begin(term);
     if (this.state !== 'serving') {
       term.setState(this.state);
@@ -296,7 +302,7 @@ export class TermLoop {
     const { living, revision, committed } = await readTerms(this.store);
     this.living = living;
     this.olderCopy.check(revision, living);
-    this.ttlKeeper.sawTerms(living);
+    this.ttls.sawTerms(living);
     this.readAt = now;
     this.shard.report.readSucceeded();
     this.shard.countClaims();
@@ -315,7 +321,7 @@ export class TermLoop {
     this.plan(term, now);
     this.claimer.prepare(term, living);
     void this.tidy(term);
-    void this.ttlKeeper.keep(oldestOf(living) === term.id);
+    void this.ttls.keep(oldestOf(living) === term.id);
     if (this.shard.regions.length > 1) {
       const isOldest = oldestOf(living) === term.id;
       const owners = isOldest ? regionOfOwners(this.view.records.values(), living) : undefined;
@@ -324,7 +330,7 @@ export class TermLoop {
     void this.finishMoves(term);
   }
 
-  /** Returns true if some of the `living` terms were abandoned, and are gone now. */
+  /** Ends the abandoned terms among `living`. Returns true if there were any. */
   private async endAbandoned(living: ReadonlyMap<string, TermRecord>, own?: Term): Promise<boolean> {
     const holder = { process: this.host.process.id, worker: this.host.worker, term: own?.id };
     const terms = await endAbandonedTerms(this.store, living, holder);
@@ -340,30 +346,36 @@ export class TermLoop {
     this.shard.sendDue();
   }
 
-  /** Slot records have a new owner: tells the front, and claims at once what was handed to this term. */
+  /**
+   * Publishes new slot owners to the front, and immediately claims the slots that were handed to this
+   * term.
+   */
   private ownersChanged(slots: readonly number[]): void {
     const { publisher, handovers, currentTerm } = this.shard;
     if (this.stopped) return;
     publisher?.publishOwners(slots, this.view);
-    let hasPlace = false;
+    let canHandOverMore = false;
     let wasGivenSlot = false;
     this.claimer.request();
     for (const slot of slots) {
       const record = this.view.records.get(slot)?.record;
       if (record === undefined || currentTerm === undefined) continue;
-      if (handovers.recordChanged(slot, record, currentTerm.id)) hasPlace = true;
+      if (handovers.recordChanged(slot, record, currentTerm.id)) canHandOverMore = true;
       if (record.owner === null && record.next === currentTerm.id) wasGivenSlot = true;
     }
-    if (wasGivenSlot) this.goOn();
-    if (hasPlace) this.shard.sendDue();
+    if (wasGivenSlot) this.resume();
+    if (canHandOverMore) this.shard.sendDue();
   }
 
-  private noticed(key: string, value: Uint8Array): void {
+  private keyWritten(key: string, value: Uint8Array): void {
     if (key === PLAN_KEY) this.shard.publisher?.publishPlan(value);
-    else if (!this.stopped) void this.queries.asked(key, value);
+    else if (!this.stopped) void this.queries.handle(key, value);
   }
 
-  /** True while other workers of this process are about to begin their terms: they should get their share of slots. */
+  /**
+   * True while other workers of this process are about to begin their terms: they should get their share
+   * of slots.
+   */
   private areWorkersMissing(): boolean {
     if (this.clock.now() - this.begunAt > WORKERS_MS) return false;
     const workers = new Set<number>();
@@ -372,7 +384,7 @@ export class TermLoop {
     return workers.size < this.host.workers;
   }
 
-  /** Cleans the shard up. The worker of the oldest term does what is needed only once for the shard. */
+  /** Runs the janitor. The worker with the oldest term does the tasks that are needed only once per shard. */
   private async tidy(term: Term): Promise<void> {
     if (this.tidying) return;
     this.tidying = true;
@@ -397,16 +409,16 @@ export class TermLoop {
     }
   }
 
-  /** Time until the terms are to be read again. */
+  /** The time until the next read of the terms. */
   private untilReadMs(): number {
     const isAlone = [...this.living.values()].every(({ process }) => process === this.host.process.id);
-    // A failed claim is tried again with what is read then.
+    // A failed claim is retried after the next read, so that read must come soon.
     const everyMs = isAlone && !this.claimer.isDue ? LIMITS.termPollAloneMs : LIMITS.termPollMs;
     return this.readAt + (this.areWorkersMissing() ? WORKERS_POLL_MS : everyMs) - this.clock.now();
   }
 
-  /** Ends the current pause, or leaves the next one out. */
-  private goOn(): void {
+  /** Ends the current pause, or skips the next one. */
+  private resume(): void {
     this.skipPause = true;
     this.endPause?.();
   }

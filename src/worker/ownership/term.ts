@@ -4,17 +4,16 @@
  * term key still has the revision that the last commit gave it.
  *
  * A commit ends in one of three ways:
- *   committed    the entry is in the journal, so its answers may leave
+ *   committed    the entry is in the journal, so its responses may be sent
  *   lost         the term is over, and the entry is certainly not in the journal
  *   lostUnknown  the term is over, and the entry may have taken effect
  *
- * When a commit has no reply, it may still arrive at the store later. First it is sent
- * once more: of two commits on the same revision only one succeeds. If that tells nothing,
- * a transaction puts the term key again if its revision is unchanged. If it
- * succeeds, the late commit can't succeed any more, and the entry is sent again. If
- * the revision has changed, the seq in the term key says whether the commit
- * arrived. Only reading the key would prove nothing, since the commit may arrive
- * after the read.
+ * A commit that gets no reply may still reach the store later. The term first sends it once more, which
+ * is safe because only one of two commits on the same revision can succeed. If the outcome is still
+ * unknown, a transaction rewrites the term key, on condition that its revision is unchanged. If that
+ * transaction succeeds, the late commit can no longer succeed, and the entry is sent again. If the
+ * revision has changed, the seq in the term key shows whether the commit arrived. Merely reading the key
+ * would prove nothing, because the commit could arrive after the read.
  */
 import type { Clock } from '../../platform/clock.ts';
 import { sleep } from '../../platform/clock.ts';
@@ -33,7 +32,7 @@ import {
   type TermRecord,
   type TermState,
 } from '../../storage/slots/records.ts';
-import { putKeeper } from '../../cluster/longest-ttl/records.ts';
+import { putTtlMarker } from '../../cluster/longest-ttl/records.ts';
 import type { ProcessIdentity } from '../channel/messages.ts';
 
 export type CommitEnd = 'committed' | 'lost' | 'lostUnknown';
@@ -48,7 +47,10 @@ export interface EntryBytes {
   readonly changes: readonly Change[];
 }
 
-/** Learns when a commit or read has no answer, so that the worker stops deciding ops. */
+/**
+ * Is notified when a commit or read fails, so that the worker stops deciding ops until the doubt is
+ * resolved.
+ */
 export interface TermObserver {
   doubt(cause: ShardError): void;
   resolved(): void;
@@ -99,8 +101,8 @@ export class Term {
   }
 
   /**
-   * Begins a new term. If the reply is lost, a key may be left. It ends with its lease, or in an
-   * embedded shard by abandoned-terms.ts.
+   * Begins a new term. If the reply is lost, the term key may be left behind. It then expires with its
+   * lease or, in a store without leases, is deleted by abandoned-terms.ts.
    * @throws ShardError
    */
   static async begin(
@@ -132,15 +134,15 @@ export class Term {
         { key, modRevision: 0 },
         { key: HALTED_KEY, modRevision: 0 },
       ],
-      changes: [lease === '' ? { put: key, value } : { put: key, value, lease }, putKeeper(id)],
+      changes: [lease === '' ? { put: key, value } : { put: key, value, lease }, putTtlMarker(id)],
     });
     if (!result.succeeded)
-      throw new ShardError('refused', `the shard was halted meanwhile, or term ${id} exists already`);
+      throw new ShardError('refused', `the shard has just been halted, or term ${id} already exists`);
     if (lease !== '') keeper.keep(store.name, lease);
     return new Term(store, clock, observer, id, lease, value, result.revision);
   }
 
-  /** Revision of the term key after the last round trip; 0: the key is gone. */
+  /** The revision of the term key after the last round trip, or 0 if the key is gone. */
   get keyRevision(): number {
     return this.revision;
   }
@@ -155,10 +157,10 @@ export class Term {
     this.abandoned = true;
   }
 
-  /** Writes one journal entry, and retries until its outcome is known or can't be known any more. */
+  /** Writes one journal entry. Retries until the outcome is known, or can no longer be determined. */
   async commit(entry: EntryBytes): Promise<CommitEnd> {
     let mayHaveArrived = false;
-    /** When the one was sent that may have arrived: times that clients get begin then. */
+    /** When the first attempt that may have arrived was sent. Times reported to clients count from then. */
     let firstSentAt = 0;
     for (let attempt = 0; ; attempt++) {
       this.throwIfAbandoned();
@@ -204,8 +206,8 @@ export class Term {
   }
 
   /**
-   * Reads the term key linearizably. Returns true when the term still exists.
-   * Repeats until the shard answers; `sentAt` is the time of the successful read.
+   * Reads the term key linearizably, and returns true if the term still exists. Retries until the shard
+   * responds; `sentAt` becomes the time at which the successful read was sent.
    */
   async confirm(): Promise<boolean> {
     for (let attempt = 0; ; attempt++) {
@@ -226,8 +228,9 @@ export class Term {
   }
 
   /**
-   * Deletes the term key, because the next entry can never be written and its effects are in memory
-   * already. If that fails, the commit is sent and rejected once more.
+   * Ends the term by deleting its key: the next entry can never be written, but its effects are already
+   * applied in memory. If the deletion fails, the commit is sent and rejected again, which leads back
+   * here.
    */
   private async resign(): Promise<void> {
     const compares = [{ key: this.key, modRevision: this.revision }];
@@ -242,7 +245,7 @@ export class Term {
   }
 
   /**
-   * Finds out what became of the commit of seq + 1.
+   * Determines the outcome of the commit of seq + 1. Besides `committed`, it can be:
    *   resend  it is not in the journal and never will be
    *   gone    the term is over, and the entry was not found
    */
@@ -294,7 +297,7 @@ export class Term {
     return 'resend';
   }
 
-  /** Returns true, and reports it, when the store has an older state than this term left in it. */
+  /** Checks whether the store has an older state than this term wrote, and if so notifies the observer. */
   private reportIfOlder(revision: number, seq: number): boolean {
     const isOlder = revision < this.revision || seq < this.seq;
     if (isOlder && !this.abandoned)
@@ -304,7 +307,7 @@ export class Term {
     return isOlder;
   }
 
-  /** Calls of an abandoned term may fail much later: that says nothing about the next term. */
+  /** A call of an abandoned term may fail much later. That failure must not put the next term in doubt. */
   private doubt(fault: ShardError): void {
     this.throwIfAbandoned();
     this.observer.doubt(fault);

@@ -1,6 +1,6 @@
 /**
- * Reads the checkpoints of many slots, a few pages ahead of whoever loads them. So the store works
- * while the worker does, and no more than these pages are in memory.
+ * Reads the checkpoints of many slots, a few pages ahead of the caller that loads them. The store and the
+ * worker then run in parallel, and only those few pages are in memory.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import type { KeyValue, Reader } from '../../storage/store.ts';
@@ -17,31 +17,31 @@ interface Checkpointed {
 
 export class CheckpointReads {
   private readonly store: Pick<Reader, 'getMany'>;
-  /** The keys of all chunks, as many in each page as one reply can carry. */
+  /** The keys of all chunks, split into pages that each fit in one response. */
   private readonly pages: string[][] = [];
-  /** By slot: how many pages have to be read for its last chunk. */
+  /** For each slot, how many pages must be read to reach its last chunk. */
   private readonly pagesNeeded = new Map<number, number>();
   private pagesRead = 0;
   private readonly running: Promise<readonly KeyValue[]>[] = [];
-  /** By slot: what was read and not asked for yet. */
+  /** For each slot, the chunks that were read and not requested yet. */
   private readonly chunks = new Map<number, Uint8Array[]>();
 
-  /** Begins to read. @param slots in the order in which they will be asked for */
+  /** Starts reading. @param slots in the order in which they will be requested */
   constructor(store: Pick<Reader, 'getMany'>, slots: readonly Checkpointed[]) {
     this.store = store;
     const { pages } = this;
-    let room = 0;
+    let bytesLeft = 0;
     for (const { slot, record } of slots) {
       const { checkpoint } = record;
       if (checkpoint === null) continue;
       const bytes = Math.ceil(checkpoint.bytes / checkpoint.chunks);
       for (let chunk = 0; chunk < checkpoint.chunks; chunk++) {
-        if (room < bytes || pages[pages.length - 1].length === LIMITS.txnOpsMax) {
+        if (bytesLeft < bytes || pages[pages.length - 1].length === LIMITS.txnOpsMax) {
           pages.push([]);
-          room = LIMITS.pageBytesMax;
+          bytesLeft = LIMITS.pageBytesMax;
         }
         pages[pages.length - 1].push(checkpointKey(slot, checkpoint, chunk));
-        room -= bytes;
+        bytesLeft -= bytes;
       }
       this.pagesNeeded.set(slot, pages.length);
       this.chunks.set(slot, []);
@@ -49,7 +49,7 @@ export class CheckpointReads {
     this.readAhead();
   }
 
-  /** Returns those chunks of the slot's checkpoint that exist. Once for each slot. @throws ShardError */
+  /** Returns the existing chunks of the slot's checkpoint. Call it once per slot. @throws ShardError */
   async chunksOf(slot: number): Promise<Uint8Array[]> {
     for (; this.pagesRead < (this.pagesNeeded.get(slot) ?? 0); this.pagesRead++) {
       this.readAhead();
@@ -65,7 +65,7 @@ export class CheckpointReads {
     const { pages, pagesRead, running } = this;
     for (const keys of pages.slice(pagesRead + running.length, pagesRead + PARALLEL_READS)) {
       const read = this.store.getMany(keys);
-      // It fails when its turn has come, which may be never.
+      // A failure is thrown when the page is awaited, which may never happen.
       read.catch(() => undefined);
       running.push(read);
     }

@@ -1,6 +1,7 @@
 /**
- * Reads the journals that the records of slots name, each once, and sorts their effects by groups of
- * slots. In a journal the effects of all slots are mixed, so no slot would be complete before its end.
+ * Reads each journal that the slot records name once, and sorts its effects into groups of slots. A
+ * journal interleaves the effects of all slots, so no slot is complete until the whole journal has been
+ * read.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import type { EffectList } from '../../lock/journal/effect-list.ts';
@@ -11,19 +12,22 @@ import type { Claimed } from './takeover.ts';
 
 export interface JournalGroup {
   readonly claimed: readonly Claimed[];
-  /** Gets those after the checkpoints of its slots. */
+  /** Receives the effects that follow the checkpoints of the group's slots. */
   readonly effects: EffectList;
 }
 
-/** What is needed of one journal. */
+/** The part of one journal that has to be read. */
 interface Needed {
   segment: Segment;
-  /** By slot: from which entry on, and where its effects go. */
+  /**
+   * Both indexed by slot: the seq of the first entry that is needed, and the list that receives the
+   * effects.
+   */
   readonly from: number[];
   readonly lists: (EffectList | undefined)[];
 }
 
-/** Leaves out the journal of `ownTerm`. @throws ShardError, JournalError */
+/** Skips the journal of `ownTerm`. @throws ShardError, JournalError */
 export async function readJournals(
   store: Reader,
   groups: Iterable<JournalGroup>,
@@ -77,7 +81,7 @@ async function eachEntryInPages(
     const bytes = entries.reduce((sum, entry) => sum + entry.value.length, 1);
     const fits = Math.floor((entries.length * LIMITS.pageBytesMax) / bytes);
     const limit = Math.max(1, Math.min(fits, entries.length * 4, 1_000));
-    // The store reads the next page while this one is visited.
+    // Read the next page while this page is being visited.
     next = more && last !== undefined ? readPage(store, `${last.key}\0`, to, limit) : undefined;
     next?.catch(() => undefined);
     for (const entry of entries) visit(entry);

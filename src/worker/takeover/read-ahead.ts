@@ -1,13 +1,13 @@
 /**
- * Loads the checkpoints of a process that seems to have died, while its leases run out. So its
- * successor has less to read when it may claim the slots.
+ * Loads the checkpoints of a process that seems to have died, while its leases are still running out. Its
+ * successor then has less to read once it may claim the slots.
  *
  *   idle ─ a process is silent, and this term would be its successor ─► reading ─► read
  *     ▲                                                               │         │
- *     └──── the slots are taken over, the process is heard again, or its term stays too long
+ *     └──── the slots are taken over, the process reconnects, or its term stays too long
  *
- * Nothing is decided on what was read here. A checkpoint never changes, and one is used only if the
- * record that was claimed still names it. The journal is read after the claim, as always.
+ * No decision depends on data that was read ahead. A checkpoint never changes, and it is used only if the
+ * claimed record still names it. The journal is always read after the claim.
  */
 import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
@@ -31,21 +31,21 @@ export interface ReadAheadHost {
 
 export interface ReadAheadShard {
   readonly store: ShardStore;
-  /** Of its place, the home first; none if there are no places. */
+  /** The regions of the shard's place, home region first. Empty if the cluster has no places. */
   readonly regions: readonly string[];
   readonly report: Pick<ShardReport, 'log'>;
 }
 
-/** What is read for one silence. */
+/** One read-ahead, started when some processes fell silent. */
 class Reading {
-  /** This worker's term, and those whose slots are read. */
+  /** This worker's term. `suspects` are the terms whose slots are being read. */
   readonly term: string;
   readonly suspects: readonly string[];
   readonly begunAt: number;
   readonly slots: ReadonlySet<number>;
-  /** By slot: what is loaded and was not taken. */
+  /** The slots that are loaded and not taken yet, by slot number. */
   readonly loaded = new Map<number, Recovered>();
-  /** Those of the slots that were taken. */
+  /** The arenas of the slots that were taken. */
   readonly arenas = new Set<Arena>();
   isStopped = false;
   ended = Promise.resolve();
@@ -63,7 +63,7 @@ export class ReadAhead {
   private readonly host: ReadAheadHost;
   private readonly view: Pick<SlotView, 'records'>;
   private reading: Reading | undefined;
-  /** Terms that were read for, and have been silent since. */
+  /** Terms whose slots were already read ahead, and that have stayed silent since. */
   private tried: readonly string[] = [];
   private restUntil = -Infinity;
 
@@ -74,8 +74,8 @@ export class ReadAhead {
   }
 
   /**
-   * To be called whenever the living terms were read.
-   * @param isClaimDue the worker is about to claim slots, perhaps those that were read
+   * Call this after each read of the living terms.
+   * @param isClaimDue whether the worker is about to claim slots, possibly the ones that were read ahead
    */
   update(term: string, living: ReadonlyMap<string, TermRecord>, isClaimDue: boolean): void {
     const now = this.host.clock.now();
@@ -92,7 +92,10 @@ export class ReadAhead {
     }
   }
 
-  /** Returns those of the slots that are loaded from the checkpoints that their records name, each only once. */
+  /**
+   * Returns the claimed slots that were loaded from the checkpoint that their record still names. Each
+   * slot is returned only once.
+   */
   async take(term: string, claimed: readonly Claimed[]): Promise<Recovered[]> {
     const { reading } = this;
     if (reading?.term !== term) return [];
@@ -117,21 +120,21 @@ export class ReadAhead {
     if (reading === undefined) return;
     this.reading = undefined;
     reading.isStopped = true;
-    // Other arenas go to the garbage collector as a whole.
+    // Arenas from which no slot was taken are garbage-collected as a whole.
     for (const { slot } of reading.loaded.values()) if (reading.arenas.has(slot.arena)) slot.dispose();
     reading.loaded.clear();
     if (reading.arenas.size === 0) this.restUntil = this.host.clock.now() + LIMITS.readAheadRestMs;
   }
 
-  /** The terms of silent processes whose successor `term` is if all of these have died. */
+  /** Returns the terms of silent processes that `term` would succeed if all silent processes had died. */
   private suspectsOf(term: string, living: ReadonlyMap<string, TermRecord>): string[] {
     const { silent } = this.host;
     const { regions } = this.shard;
-    // Over several regions these reads would delay the claims, which take the same long way.
+    // Across regions, these reads would delay the claims, which use the same slow link.
     if (silent.size === 0 || regions.length > 1) return [];
-    const heard = new Map([...living].filter(([, { process }]) => !silent.has(process)));
-    const successors = candidates(heard, regions);
-    return [...living.keys()].filter((id) => !heard.has(id) && successorOf(id, successors) === term);
+    const reachable = new Map([...living].filter(([, { process }]) => !silent.has(process)));
+    const successors = candidates(reachable, regions);
+    return [...living.keys()].filter((id) => !reachable.has(id) && successorOf(id, successors) === term);
   }
 
   private begin(term: string, suspects: readonly string[], now: number): void {
@@ -153,7 +156,8 @@ export class ReadAhead {
         if (reading.isStopped) return;
       }
     } catch (error) {
-      // An owner that lives replaces its checkpoints. Other faults come again in the takeover.
+      // This is expected if the owner is alive, because it replaces its checkpoints. Any other fault will
+      // recur in the takeover.
       this.shard.report.log('debug', 'checkpoints could not be read ahead', error);
     }
   }

@@ -1,11 +1,11 @@
 /**
- * Reads the state of slots after a takeover. First the journals that their records name are sorted by
- * groups of slots that share an arena. Then each group is loaded from its checkpoints, and its effects are
- * replayed while its memory is in the processor's cache. So slots are complete step by step, and those that
- * requests wait for come first.
+ * Rebuilds the state of slots after a takeover. First, the effects in the journals that the slot records
+ * name are sorted into groups of slots that share an arena. Then each group is loaded from its
+ * checkpoints, and its effects are replayed while its memory is still in the CPU cache. So the slots
+ * become ready step by step, starting with those that requests are waiting for.
  *
- * The effects of a slot are numbered without gaps. If an effect comes too early, one of another journal
- * has to be replayed first, so all are replayed again until no effect is early.
+ * The effects of a slot are numbered without gaps. An effect that comes too early depends on an effect in
+ * another journal, so the replay runs in passes until no effect is early.
  */
 import { type Clock, sleep } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
@@ -19,9 +19,12 @@ import { CheckpointReads } from './checkpoint-reads.ts';
 import { readJournals } from './journal-reads.ts';
 import type { Claimed } from './takeover.ts';
 
-/** A journal gets as large as the checkpoints, and its effects are a little more than their records. */
+/**
+ * The journal can grow as large as the checkpoints, and its effects need a little more memory than
+ * checkpoint records do.
+ */
 const JOURNAL_GROWTH = 2.5;
-/** From this size of checkpoints on it takes long to let an arena grow step by step. */
+/** Above this checkpoint size, growing an arena step by step takes too long. */
 const LARGE_BYTES = 16 * 1024;
 
 export interface Recovered {
@@ -37,7 +40,7 @@ export class RecoveryError extends Error {
   override readonly name = 'RecoveryError';
 }
 
-/** The term that reads. */
+/** The term that recovers the slots. */
 interface Successor {
   readonly term: string;
   readonly endedKeepMs: number;
@@ -46,7 +49,7 @@ interface Successor {
   pause?(): Promise<void>;
 }
 
-/** A worker's term as it reads. */
+/** Returns the `Successor` for a worker's term. */
 export function successorIn(
   term: string,
   { clock, requestTimeoutMs }: { clock: Clock; requestTimeoutMs: number },
@@ -59,7 +62,7 @@ type IsWanted = (slot: number) => boolean;
 /** Slots that share an arena. */
 class Group {
   readonly claimed: Claimed[] = [];
-  /** All of them, if their checkpoints were read ahead. */
+  /** Initially empty, or all slots of the group if their checkpoints were read ahead. */
   readonly loaded: Recovered[] = [];
   readonly effects = new EffectList();
 
@@ -84,10 +87,10 @@ export async function recover(
 }
 
 /**
- * Yields slots with about LIMITS.takeOverStepBytes at a time, and pauses in between.
+ * Yields the slots in steps of about LIMITS.takeOverStepBytes, and pauses between steps.
  *
- * @param loaded those of the slots whose checkpoints are loaded already
- * @param isWanted whether requests wait for a slot; that changes meanwhile
+ * @param loaded the slots whose checkpoints are already loaded
+ * @param isWanted whether requests are waiting for a slot, which can change during the recovery
  * @throws ShardError, JournalError, RecoveryError
  */
 export async function* recoverInSteps(
@@ -111,7 +114,7 @@ export async function* recoverInSteps(
   };
   for (let next = beginStep(); next.groups.length > 0;) {
     const { groups, reads } = next;
-    // The store reads the next checkpoints while these are loaded.
+    // Read the checkpoints of the next step while this step is being loaded.
     next = beginStep();
     const step: Recovered[] = [];
     for (const { loaded, unloaded, effects } of groups) {
@@ -124,7 +127,7 @@ export async function* recoverInSteps(
   }
 }
 
-/** Slots that are wanted now get groups of their own, so that they wait for no others. */
+/** Slots that requests are waiting for get their own groups, so that other slots don't delay them. */
 function groupsOf(claimed: readonly Claimed[], loaded: readonly Recovered[], isWanted: IsWanted): Group[] {
   const byArena = new Map<Arena, Group>();
   for (const one of loaded) {
@@ -145,7 +148,10 @@ function groupsOf(claimed: readonly Claimed[], loaded: readonly Recovered[], isW
   return groups;
 }
 
-/** Removes the groups of the next step from `left`: only wanted ones, if there are any. */
+/**
+ * Removes the groups for the next step from `left`. If requests are waiting for any groups, it picks only
+ * from those.
+ */
 function takeStep(left: Set<Group>, isWanted: IsWanted): Group[] {
   const first = [...left].filter(({ claimed }) => claimed.some(({ slot }) => isWanted(slot)));
   const step: Group[] = [];
@@ -170,7 +176,8 @@ export async function* loadCheckpoints(
     const { slot: number, record, direct } = claim;
     const hasJournal = record.segments.some((segment) => segment.term !== me.term);
     if (i % SLOTS_PER_ARENA === 0) arena = new Arena();
-    // After the first slot of an arena, the sizes of the checkpoints say how much the others need.
+    // Once the first slot of an arena is loaded, the checkpoint sizes predict how much memory the other
+    // slots need.
     if (i % SLOTS_PER_ARENA === 1) {
       const [first = 0, ...others] = claimed.slice(i - 1, i - 1 + SLOTS_PER_ARENA).map(checkpointBytesOf);
       if (first > 0)
@@ -186,7 +193,8 @@ export async function* loadCheckpoints(
         `slot ${number} has ${chunks.length} checkpoint chunks, but its record names ${record.checkpoint?.chunks ?? 0}`,
       );
     }
-    // If journal entries follow the checkpoint, its times are older than their effects and don't count.
+    // If journal entries follow the checkpoint, the remaining times in it predate their effects and must
+    // be ignored.
     const timed = direct && !hasJournal;
     if (chunks.length > 0) loadCheckpoint(slot, chunks, me.now(), timed);
     const bytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0);

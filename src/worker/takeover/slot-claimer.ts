@@ -24,7 +24,7 @@ export interface ClaimerHost extends ReadAheadHost {
 
 export interface ClaimerShard {
   readonly store: ShardStore;
-  /** Of its place, the home first; none if there are no places. */
+  /** The regions of the shard's place, home region first. Empty if the cluster has no places. */
   readonly regions: readonly string[];
   readonly ownedSlots: ReadonlyMap<number, OwnedSlot>;
   readonly handovers: Handovers;
@@ -58,25 +58,29 @@ export class SlotClaimer {
     return this.due;
   }
 
-  /** Makes a claim due. */
+  /** Requests another attempt to claim slots. */
   request(): void {
     this.due = true;
   }
 
-  /** No slot is served from now on, even if its claim is under way. */
+  /** Prevents any further slot from being served, even one whose claim is in progress. */
   stop(): void {
     this.stopped = true;
     this.readAhead.drop();
   }
 
-  /** Prepares the takeover of terms that seem to be about to end. To be called whenever the living terms were read. */
+  /**
+   * Prepares to take over from terms that seem about to end. Call this after each read of the living
+   * terms.
+   */
   prepare(term: Term, living: ReadonlyMap<string, TermRecord>): void {
     if (!this.stopped) this.readAhead.update(term.id, living, this.due);
   }
 
   /**
    * Claims and serves all slots that this worker should have.
-   * @param onlyHandedOver other workers of the process are about to begin their terms: claims what was handed to this term
+   * @param onlyHandedOver claim only slots that were handed to this term, because other workers of the
+   * process are about to begin their terms
    */
   async claim(
     term: Term,

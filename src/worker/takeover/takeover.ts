@@ -1,18 +1,17 @@
 /**
- * Claims slots for a term, by transactions on their records. A worker may claim
- * a slot in three cases:
+ * Claims slots for a term with transactions on their records. A worker may claim a slot in three cases:
  *
  *   the record                           the transaction compares
  *   was handed to this term              the record's revision
- *   names a dead term whose successor is      the record's revision, and that the
- *     this term                            dead term's key is absent
+ *   names a dead term whose successor    the record's revision, and that the
+ *     is this term                         dead term's key is absent
  *   has never had an owner, and this     the record's revision
  *     term should own the slot
  *
- * So two workers can't both succeed, and nobody can take a slot from a living owner.
+ * So two workers can't both claim a slot, and no worker can take a slot from a living owner.
  *
- * Where each claim crosses regions, only a few are made at once: those of slots that requests
- * wait for come first, and are served before the next ones are claimed.
+ * If claims have to cross regions, only a few are sent at a time. Slots that requests are waiting for are
+ * claimed first, and are served before the next slots are claimed.
  *
  * If the reply to a claim was lost, the record names this term although the worker
  * does not serve the slot. The next call finds such slots.
@@ -35,12 +34,12 @@ import type { SeenRecord, SlotView } from '../ownership/slot-view.ts';
 export interface Claimed {
   readonly slot: number;
   readonly record: SlotRecord;
-  /** The slot was handed to this term: its claims keep the time that they had left. */
+  /** True if the slot was handed to this term. Its locks then keep their remaining time. */
   readonly direct: boolean;
 }
 
 export interface Claim extends Claimed {
-  /** Of the store, when the record was written. */
+  /** The store's revision when the record was written. */
   readonly revision: number;
 }
 
@@ -52,7 +51,7 @@ interface Claimable extends SeenRecord {
 /** Half of txnOpsMax: each slot needs one compare, and its dead owner may need another. */
 const SLOTS_PER_TXN = LIMITS.txnOpsMax / 2 - 1;
 
-/** Reads all terms whose key exists, the store's revision, and that of the last commit of a living term. */
+/** Reads the living terms, the store's revision, and the revision of the last commit of any living term. */
 export async function readTerms(
   store: ShardStore,
 ): Promise<{ living: Map<string, TermRecord>; revision: number; committed: number }> {
@@ -69,7 +68,9 @@ export interface Claimant {
   readonly term: string;
   readonly living: ReadonlyMap<string, TermRecord>;
   readonly placement: Placement;
-  /** Claim only slots that were handed to this term, since other workers of its process are about to begin. */
+  /**
+   * Claim only slots that were handed to this term, since other workers of its process are about to begin.
+   */
   readonly onlyHandedOver: boolean;
   /** Slots that requests wait for. */
   readonly wanted: ReadonlySet<number>;
@@ -82,10 +83,9 @@ export interface Claimant {
 }
 
 /**
- * Claims every slot that this worker may and should have. Returns all slots whose
- * record now names its term and that it does not serve yet. `complete` is false
- * when a claim failed or another worker changed a record meanwhile. `more`: there are slots left to
- * claim with the next call.
+ * Claims every slot that this worker may and should own. Returns all slots whose record now names its
+ * term and that it does not serve yet. `complete` is false if a claim failed or another worker changed a
+ * record in the meantime. `more` is true if slots are left for the next call.
  */
 export async function claimSlots(
   store: ShardStore,
@@ -95,7 +95,8 @@ export async function claimSlots(
   const claimed: Claim[] = [];
   const claimable: Claimable[] = [];
   for (const [slot, { record, modRevision }] of view.records) {
-    // A record that names no owner or another one would mean that this term is over, and does not know it yet.
+    // Never claim a slot that is being served. If its record names another owner or none, this term is
+    // over and has not noticed yet.
     if (me.isServing(slot)) continue;
     if (record.owner === me.term) {
       if (!me.isHandingOver(slot)) claimed.push({ slot, record, direct: false, revision: modRevision });
@@ -103,7 +104,8 @@ export async function claimSlots(
       claimable.push({ slot, record, modRevision, direct: record.next === me.term });
     }
   }
-  // In separate transactions: a conflict on a dead term's slots must not fail the claims of handed-over slots.
+  // Use separate transactions, so that a conflict on a dead term's slots can't fail the claims of
+  // handed-over slots.
   const direct = claimable.filter((slot) => slot.direct);
   const wanted = claimable.filter((slot) => !slot.direct && me.wanted.has(slot.slot));
   const others = claimable.filter((slot) => !slot.direct && !me.wanted.has(slot.slot));
@@ -143,7 +145,7 @@ async function claimGroup(
   const changes: Change[] = [];
   const claimed: Claimed[] = [];
   const dead = new Set<string>();
-  /** All new slots have one record, so it is written anew only once. */
+  /** All new slots share one record object, so its replacement is built and encoded only once. */
   const writes = new Map<SlotRecord, { mine: SlotRecord; value: Uint8Array }>();
   for (const { slot, record, modRevision, direct } of slots) {
     let write = writes.get(record);

@@ -12,13 +12,13 @@ const FILE = {
   shards: [{ name: 's0', engine: 'etcd', endpoints: [], weight: 1, place: home }],
 } as const;
 
-it('adds places once nobody serves the cluster, and no lock is held whose name would belong to one', async () => {
+it('adds places only when no process serves the cluster and no held lock has a name that begins with a place', async () => {
   const rig = await WorkerRig.begin();
   const domain = new Domain('operator');
   const { connection, clock } = rig.connect('operator', domain);
   const record = (): ClusterRecord => decodeClusterRecord(rig.store.get(CLUSTER_KEY)!.value);
   const born = record();
-  /** Returns why it was refused; ''. */
+  /** Returns the reason for the rejection, or '' on success. */
   const add = async (): Promise<string> => {
     const added = addPlaces([connection], FILE, clock.for(domain)).then(
       () => '',

@@ -6,7 +6,7 @@ import { shardOf } from '../../../src/storage/slots/rendezvous.ts';
 const SLOTS = 4_096;
 
 /**
- * The largest share of the load that a shard has with these weights, 1 = all have the same.
+ * The load of the busiest shard under these weights, relative to the mean: 1 is perfectly even.
  * @param first the number of the first slot
  */
 function unevenness(
@@ -24,7 +24,7 @@ function unevenness(
   return (Math.max(...sums.values()) * names.length) / loads.reduce((sum, load) => sum + load, 0);
 }
 
-test('the proposed weights spread any load evenly, as the slots then really lie', () => {
+test('the proposed weights spread any load evenly under the actual assignment of slots', () => {
   fc.assert(
     fc.property(
       fc.integer({ min: 2, max: 6 }),
@@ -50,7 +50,7 @@ test('the proposed weights spread any load evenly, as the slots then really lie'
   );
 });
 
-test('a slot with the load of a whole shard makes nothing worse, and no load changes nothing', () => {
+test('a slot with the load of a whole shard does not worsen the balance, and zero load keeps the weights', () => {
   const loads = Array.from({ length: SLOTS }, (_, slot) => (slot === 7 ? SLOTS / 3 : 1));
   const names = ['s0', 's1', 's2'];
   const before = unevenness(names, [1, 1, 1], loads);

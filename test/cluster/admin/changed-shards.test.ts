@@ -1,10 +1,10 @@
-/** What an operator is told about changed settings, and when a shard may be removed. */
+/** The warnings that operators get about changed settings, and when a shard may be removed. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { readShardsRequest, type ShardSettings } from '../../../src/platform/config/shards.ts';
 import { slotsThatNeed } from '../../../src/cluster/admin/removed-shards.ts';
-import { restartNotes, ShardList } from '../../../src/cluster/admin/shard-list.ts';
+import { restartWarnings, ShardList } from '../../../src/cluster/admin/shard-list.ts';
 import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
 import { encodeRecord, movedKey } from '../../../src/storage/slots/records.ts';
 import { temporaryFolder } from '../../servers/holdfast.ts';
@@ -22,15 +22,15 @@ it.each<[string, Partial<ShardSettings>]>([
   ['tls', { tls: { ca: 'ca.pem' } }],
   ['auth', { auth: { username: 'holdfast', passwordFile: 'password' } }],
   ['quotaBytes', { quotaBytes: 1_000 }],
-])('notes that new %s need a restart', (setting, change) => {
-  expect(restartNotes([S0], [{ ...S0, ...change }])).toEqual([
+])('warns that new %s need a restart', (setting, change) => {
+  expect(restartWarnings([S0], [{ ...S0, ...change }])).toEqual([
     expect.stringMatching(`shard s0 has new settings \\(${setting}\\).*restart is required`),
   ]);
 });
 
 it('needs no restart for weights, new shards, or endpoints in another order', () => {
   const reordered = { ...S0, weight: 2, endpoints: S0.endpoints.toReversed() };
-  expect(restartNotes([S0], [reordered, { ...S0, name: 's1', endpoints: ['http://c:1'] }])).toEqual([]);
+  expect(restartWarnings([S0], [reordered, { ...S0, name: 's1', endpoints: ['http://c:1'] }])).toEqual([]);
 });
 
 it('logs once in each process that it needs a restart', () => {
@@ -38,7 +38,7 @@ it('logs once in each process that it needs a restart', () => {
   const list = new ShardList(plan);
   const warnings: unknown[] = [];
   const log = { info: () => {}, error: () => {}, warn: (...args: unknown[]) => void warnings.push(args[1]) };
-  list.start({ prepare: () => {}, tell: () => {}, log });
+  list.start({ prepare: () => {}, publish: () => {}, log });
   for (const version of [1, 2])
     list.follow({ ...plan, version, shards: [{ ...S0, endpoints: ['http://c:1'] }] });
   expect(warnings).toEqual([expect.stringContaining('restart is required')]);

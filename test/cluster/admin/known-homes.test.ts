@@ -12,7 +12,7 @@ import { temporaryFolder } from '../../servers/holdfast.ts';
 
 const SLOTS = 64;
 
-it('plans the moves of slots that get their owners only now', async () => {
+it('includes slots that get their owners while the plan is being made', async () => {
   const folder = await temporaryFolder();
   const names = ['s0', 's1'];
   const shards = names.map((name, i): ShardSettings => ({

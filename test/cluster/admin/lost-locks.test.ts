@@ -1,4 +1,4 @@
-/** For how long the slots of a lost shard are not served, as the other shards know it. */
+/** How long the slots of a lost shard stay unserved, according to the records of the other shards. */
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -23,7 +23,7 @@ import {
   keptMsMax,
   recordTtl,
   promisedMs,
-  putKeeper,
+  putTtlMarker,
   readTtlRecord,
   untilFreeMs,
 } from '../../../src/cluster/longest-ttl/records.ts';
@@ -32,7 +32,7 @@ const HOUR_MS = 3_600_000;
 const UNNOTED = { waitMs: keptMsMax(), waitFrom: 'unnoted' };
 
 let folder: string;
-/** The empty one, and those that are left. */
+/** The empty shard and the surviving shards. */
 let lost: ShardStore;
 let others: ShardStore[];
 
@@ -50,34 +50,34 @@ afterEach(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-it('is short where nobody has asked for a long TTL', async () => {
+it('is short if no client has requested a long TTL', async () => {
   const wait = await waitForLocks(lost, others, undefined);
   expect(wait).toEqual({ waitMs: untilFreeMs(LIMITS.ttlUnnotedMs), waitFrom: 'noted' });
 });
 
-it('is the longest TTL that was noted, which the shard gets to know again', async () => {
+it('is the longest recorded TTL, which is also copied to the empty shard', async () => {
   await recordTtl([others], HOUR_MS);
   const known = { askedMs: classOf(HOUR_MS), notedMs: classOf(HOUR_MS), keptMs: keptMsMax() };
   expect(await waitForLocks(lost, others, undefined)).toEqual({
     waitMs: promisedMs(known),
     waitFrom: 'noted',
   });
-  expect((await readTtlRecord(lost)).note).toEqual(known);
+  expect((await readTtlRecord(lost)).record).toEqual(known);
 });
 
-it('is what the operator says, also if that is shorter', async () => {
+it('is the TTL that the operator states, even if that is shorter', async () => {
   await recordTtl([others], HOUR_MS);
   expect(await waitForLocks(lost, others, 5_000)).toEqual({ waitMs: untilFreeMs(5_000), waitFrom: 'stated' });
 });
 
-it('is the longest TTL that is allowed, less the time for which notes were kept', async () => {
+it('is the maximum TTL minus the time for which TTLs have been recorded', async () => {
   expect(await waitForLocks(lost, [], undefined)).toEqual(UNNOTED);
-  await changeTtlRecord(others[1], (note) => ({ ...note, keptMs: HOUR_MS }));
+  await changeTtlRecord(others[1], (record) => ({ ...record, keptMs: HOUR_MS }));
   const waitMs = keptMsMax() - HOUR_MS;
   expect(await waitForLocks(lost, others, undefined)).toEqual({ waitMs, waitFrom: 'unnoted' });
 });
 
-it('trusts no note while a program lives that writes none', async () => {
+it('distrusts the records while a process that does not record TTLs is alive', async () => {
   const { ttls: _, ...formats } = READABLE_FORMATS;
   const record = {
     process: 'p',
@@ -96,11 +96,11 @@ it('trusts no note while a program lives that writes none', async () => {
   expect(await waitForLocks(lost, others, undefined)).toMatchObject({ waitFrom: 'noted' });
 });
 
-it('trusts no note while slots were last served by such a program', async () => {
+it('distrusts the records while slots were last served by a process that did not record TTLs', async () => {
   const [store] = others;
   const value = encodeRecord({ ...NEW_SLOT, owner: 'bb' });
   await store.txn({ compares: [], changes: [{ put: slotKey(1), value }] });
   expect(await waitForLocks(lost, others, undefined)).toEqual(UNNOTED);
-  await store.txn({ compares: [], changes: [putKeeper('bb')] });
+  await store.txn({ compares: [], changes: [putTtlMarker('bb')] });
   expect(await waitForLocks(lost, others, undefined)).toMatchObject({ waitFrom: 'noted' });
 });

@@ -1,4 +1,7 @@
-/** Shards that lost everything: right after a slot had left them, and alone in their place. */
+/**
+ * Shards that lose all their data, right after a slot has left them or while they are alone in their
+ * place.
+ */
 import { Buffer } from 'node:buffer';
 import { randomBytes } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -36,9 +39,9 @@ import { SimClock } from '../../sim/world/sim-clock.ts';
 import { checkStores } from '../../sim/checks/store-audit.ts';
 
 const SLOTS = 16;
-/** A lease lasts longer, and so does the time that a commit may take. */
+/** Shorter than a lease, and shorter than the commit timeout. */
 const SLOW_MS = 1_000;
-/** What clients may rely on without a note, and some tries. */
+/** The longest TTL that needs no record, plus time for a few attempts. */
 const SERVED_MS = LIMITS.ttlUnnotedMs + 20_000;
 
 /** One process with one worker, which serves two stores. */
@@ -72,14 +75,14 @@ function connectionsOf(cluster: Cluster): readonly ModelConnection[] {
   return cluster.processes[0].workers[0].connections;
 }
 
-function isMadeAnew(store: ModelStore): boolean {
+function isRecreated(store: ModelStore): boolean {
   const halted = store.get(HALTED_KEY);
   return halted !== undefined && decodeHalted(halted.value).emptyWaitMs !== undefined;
 }
 
 type Scene = (from: ModelConnection, to: ModelConnection) => void;
 
-/** Keeps the commits of a connection back, but nothing else. */
+/** Holds back the commits of a connection, and lets all other calls through. */
 function delayCommits(connection: ModelConnection, { scheduler }: Cluster): void {
   const commit = connection.commit.bind(connection);
   const slowUntil = scheduler.now + SLOW_MS;
@@ -91,10 +94,10 @@ function delayCommits(connection: ModelConnection, { scheduler }: Cluster): void
 }
 
 it.each<[string, (cluster: Cluster) => Scene]>([
-  ['its new shard does not answer', () => (_, to) => void (to.partitioned = true)],
+  ['its new shard does not respond', () => (_, to) => void (to.partitioned = true)],
   ['its new shard is slow', (cluster) => (_, to) => delayCommits(to, cluster)],
-  ['its lane has yet to hear that it has left', () => (from) => void (from.deaf = true)],
-])('makes no slot anew that has left, though %s', async (_, sceneOf) => {
+  ['its worker has not learned yet that it has left', () => (from) => void (from.deaf = true)],
+])('does not recreate a slot that has left, even if %s', async (_, sceneOf) => {
   const cluster = await begin();
   const [lost] = cluster.stores;
   const [from, to] = connectionsOf(cluster);
@@ -106,7 +109,7 @@ it.each<[string, (cluster: Cluster) => Scene]>([
   lost.down = false;
   declareStoreLost(cluster, lost, new Random(2));
   const until = cluster.scheduler.now + SLOW_MS;
-  while (!isMadeAnew(lost) && cluster.scheduler.now < until) await run(cluster, 1);
+  while (!isRecreated(lost) && cluster.scheduler.now < until) await run(cluster, 1);
   to.heal();
   from.heal();
   await run(cluster, SERVED_MS);
@@ -115,7 +118,7 @@ it.each<[string, (cluster: Cluster) => Scene]>([
   expect(cluster.scheduler.crashes).toEqual([]);
 });
 
-it('makes no slot anew for as long as a living worker has not given the shard up', async () => {
+it('recreates no slot until every living worker has given up the shard', async () => {
   const cluster = await begin();
   const [lost] = cluster.stores;
   const hanging = vi.spyOn(WorkerLoop.prototype, 'giveUp').mockReturnValue(new Promise(() => undefined));
@@ -132,7 +135,7 @@ it('makes no slot anew for as long as a living worker has not given the shard up
   };
   const ended = declareLost(empty, undefined, [other], options).catch(String);
   await run(cluster, LIMITS.givenUpMs + 2_000);
-  expect(isMadeAnew(lost)).toBe(false);
+  expect(isRecreated(lost)).toBe(false);
   expect(await ended).toContain('have not given up');
 });
 
@@ -194,12 +197,12 @@ describe('a shard that was alone in its place', () => {
       const reopened = lost === 0 ? [empty, other] : [other, empty];
       expect((await openAll(...reopened)).id).toBe(before.id);
     }
-    // Nobody else knows how often it was restored before.
+    // No other shard has its restore count.
     expect(tops[0]).toBeGreaterThan(1_000);
     expect(tops[1]).toBeGreaterThan(tops[0] + 1_000);
   });
 
-  it.each([0, 1])('is not born again while it is empty, as place %i', async (lost) => {
+  it.each([0, 1])('is not bootstrapped again while it is empty, as place %i', async (lost) => {
     const stores = PLACES.map(({ name }) => open(name));
     const { id } = await openAll(...stores);
     const empty = open(PLACES[lost].name, 'empty');

@@ -63,7 +63,7 @@ const isHalted = (rig: WorkerRig): boolean => rig.store.get(HALTED_KEY) !== unde
 const ownerOf = (workers: readonly RigWorker[], slot: number): RigWorker =>
   workers.find(({ served }) => served.has(slot))!;
 
-/** Takes a lock of its own in the slot and returns its fencing token. */
+/** Acquires a new lock in the slot and returns its fencing token. */
 async function take(workers: readonly RigWorker[], slot: number, name: string): Promise<number> {
   const said = await ownerOf(workers, slot).ask(acquire(slot, `${name}-0123456789`, { name }));
   expect(said.status).toBe(201);
@@ -99,7 +99,7 @@ it('grants nothing before the longest TTL has passed, and then only higher fenci
   end(rig);
 });
 
-it('raises the tokens above those of an earlier restore, though the copy is from before it', async () => {
+it('raises the tokens above those of an earlier restore, even if the copy predates it', async () => {
   const { rig, workers } = await WorkerRig.resolved('a', 'b');
   const other = otherShard(rig);
   const restore = rig.store.snapshot();
@@ -158,7 +158,7 @@ it('follows slots that have moved between the shards since the copy', async () =
   end(rig);
 });
 
-it('writes nothing when somebody else changes the shard meanwhile', async () => {
+it('writes nothing if another writer changes the shard in the meantime', async () => {
   const { rig, workers } = await WorkerRig.resolved('a', 'b');
   await expect(accept(rig)).rejects.toThrow('is not halted');
   for (const worker of workers) worker.killWithLease();
@@ -170,12 +170,12 @@ it('writes nothing when somebody else changes the shard meanwhile', async () => 
     rig.store.txn({ compares: [], changes: [halt] }, 'somebody else');
   };
   rig.store.watchers.add(watcher);
-  await expect(accept(rig)).rejects.toThrow('was changed at the same time');
+  await expect(accept(rig)).rejects.toThrow('was changed by another writer');
   for (let slot = 0; slot < SLOTS; slot++) expect(rig.record(slot).checkpoint).toBeNull();
   end(rig);
 });
 
-it('lets no term begin that was under way when the shard was halted', async () => {
+it('rejects a term that was beginning when the shard was halted', async () => {
   const rig = await WorkerRig.begin();
   const domain = new Domain('late');
   const { connection, clock } = rig.connect('late', domain);
@@ -197,13 +197,13 @@ it('lets no term begin that was under way when the shard was halted', async () =
     { keep: nothing, drop: nothing },
     identity,
   );
-  const rejected = expect(begun).rejects.toThrow('halted meanwhile');
+  const rejected = expect(begun).rejects.toThrow('has just been halted');
   await rig.run(SOON_MS);
   await rejected;
   expect(rig.terms().size).toBe(0);
 });
 
-it('tells an empty store from one with the data of the shard', async () => {
+it('distinguishes an empty store from one with the data of the shard', async () => {
   const rig = await WorkerRig.begin();
   const { connection } = rig.connect('operator', new Domain('operator'));
   const ask = async (): Promise<boolean> => {

@@ -1,4 +1,4 @@
-/** Ops with TTLs that the shards don't know yet: what they wait for, and who waits behind them. */
+/** Ops whose TTLs are not recorded yet: what they wait for, and which ops wait behind them. */
 import { setImmediate as turn } from 'node:timers/promises';
 import fc from 'fast-check';
 import { beforeEach, expect, test } from 'vitest';
@@ -10,13 +10,13 @@ const SHORT_MS = LIMITS.ttlUnnotedMs;
 const HOUR_MS = 3_600_000;
 
 let rig: Rig;
-/** What a worker was asked to note. */
-let asked: number[];
+/** The TTLs that a worker was requested to record. */
+let requested: number[];
 
 beforeEach(() => {
   rig = new Rig();
-  asked = [];
-  rig.routing.recordTtlsWith((ttlMs) => void asked.push(ttlMs));
+  requested = [];
+  rig.routing.recordTtlsWith((ttlMs) => void requested.push(ttlMs));
 });
 
 function acquire(key: string, id: number, ttlMs: number, more: Partial<Op> = {}): number {
@@ -25,7 +25,7 @@ function acquire(key: string, id: number, ttlMs: number, more: Partial<Op> = {})
   return op.slot;
 }
 
-test('an op with a long TTL waits until it is noted, with all that came later for its slot', async () => {
+test('an op with a long TTL waits until the TTL is recorded, and so do later ops for its slot', async () => {
   rig.own(0, ALL);
   acquire('a', 1, SHORT_MS);
   acquire('a', 2, SHORT_MS + 1);
@@ -33,15 +33,15 @@ test('an op with a long TTL waits until it is noted, with all that came later fo
   rig.submit('a', 4);
   acquire('b', 5, SHORT_MS);
   await turn();
-  expect([ids(rig.sent), asked]).toEqual([[1, 5], [SHORT_MS + 1]]);
+  expect([ids(rig.sent), requested]).toEqual([[1, 5], [SHORT_MS + 1]]);
   rig.routing.noted(5 * SHORT_MS);
   acquire('a', 6, 5 * SHORT_MS);
   await turn();
   expect(ids(rig.sent)).toEqual([1, 5, 2, 3, 4, 6]);
-  expect([asked.length, rig.rejected]).toEqual([1, []]);
+  expect([requested.length, rig.rejected]).toEqual([1, []]);
 });
 
-test("it is refused if the shards can't note it, and the others go on", async () => {
+test("the op is rejected if its TTL can't be recorded, and the other ops continue", async () => {
   rig.own(0, ALL);
   acquire('a', 1, HOUR_MS);
   acquire('a', 2, 0);
@@ -54,16 +54,16 @@ test("it is refused if the shards can't note it, and the others go on", async ()
     [3, 'shard_unavailable'],
   ]);
   acquire('a', 4, HOUR_MS);
-  expect(asked).toEqual([HOUR_MS, HOUR_MS]);
+  expect(requested).toEqual([HOUR_MS, HOUR_MS]);
 });
 
-test('a longer one is noted after the one that is under way', async () => {
+test('a longer TTL is recorded after the one in progress', async () => {
   rig.own(0, ALL);
   acquire('a', 1, 2 * SHORT_MS);
   acquire('b', 2, HOUR_MS);
   rig.routing.noted(5 * SHORT_MS);
   await turn();
-  expect([ids(rig.sent), asked]).toEqual([[1], [2 * SHORT_MS, HOUR_MS]]);
+  expect([ids(rig.sent), requested]).toEqual([[1], [2 * SHORT_MS, HOUR_MS]]);
   rig.routing.noted(2 * HOUR_MS);
   await turn();
   expect(ids(rig.sent)).toEqual([1, 2]);
@@ -73,29 +73,29 @@ test('an op for another process waits as well', () => {
   rig.terms(termOf(FOREIGN, 'other'));
   const slot = acquire('a', 1, HOUR_MS);
   rig.give(slot, FOREIGN);
-  expect([rig.forwarded, asked]).toEqual([[], [HOUR_MS]]);
+  expect([rig.forwarded, requested]).toEqual([[], [HOUR_MS]]);
   rig.routing.noted(2 * HOUR_MS);
   expect(ids(rig.forwarded)).toEqual([1]);
 });
 
-test('one without an owner is not noted yet: no worker may be there to do it', () => {
+test('the TTL of an op without an owner is not recorded yet, because no worker may be available', () => {
   acquire('a', 1, HOUR_MS);
-  expect(asked).toEqual([]);
+  expect(requested).toEqual([]);
   rig.own(0, ALL);
-  expect(asked).toEqual([HOUR_MS]);
+  expect(requested).toEqual([HOUR_MS]);
 });
 
-test('a lock delay comes on top of any TTL, so it needs a note', async () => {
+test('a lock delay extends any TTL, so it needs a record', async () => {
   rig.own(0, ALL);
   acquire('a', 1, 0, { lockDelayMs: 1 });
-  expect(asked).toEqual([2 * SHORT_MS]);
+  expect(requested).toEqual([2 * SHORT_MS]);
   rig.routing.noted(2 * SHORT_MS);
   acquire('b', 2, SHORT_MS, { lockDelayMs: LIMITS.lockDelayMsMax });
   await turn();
-  expect([ids(rig.sent), asked.length]).toEqual([[1, 2], 1]);
+  expect([ids(rig.sent), requested.length]).toEqual([[1, 2], 1]);
 });
 
-test('ops on one lock keep their order, and none passes before its TTL is noted', async () => {
+test('ops on one lock keep their order, and none passes before its TTL is recorded', async () => {
   const ttl = fc.constantFrom(0, 1_000, SHORT_MS, SHORT_MS + 1, HOUR_MS, LIMITS.ttlMsMax);
   const step = fc.oneof(
     { weight: 5, arbitrary: fc.record({ name: fc.integer({ min: 0, max: 3 }), ttlMs: ttl }) },
@@ -104,13 +104,13 @@ test('ops on one lock keep their order, and none passes before its TTL is noted'
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 60 }), async (steps) => {
       rig = new Rig();
-      asked = [];
+      requested = [];
       const ttls: number[] = [];
       let notedMs: number = SHORT_MS;
-      rig.routing.recordTtlsWith((ttlMs) => void asked.push(ttlMs));
+      rig.routing.recordTtlsWith((ttlMs) => void requested.push(ttlMs));
       rig.own(0, ALL);
       const respond = async (isDone: boolean): Promise<void> => {
-        const ttlMs = asked.pop();
+        const ttlMs = requested.pop();
         if (ttlMs === undefined) return;
         if (isDone) notedMs = Math.max(notedMs, ttlMs);
         rig.routing.noted(isDone ? ttlMs : 0);
@@ -124,7 +124,7 @@ test('ops on one lock keep their order, and none passes before its TTL is noted'
         else acquire(`lock-${next.name}`, ttls.push(next.ttlMs) - 1, next.ttlMs);
         await check();
       }
-      while (asked.length > 0) await respond(true);
+      while (requested.length > 0) await respond(true);
       await check();
       expect(rig.sent.length + rig.rejected.length).toBe(ttls.length);
       for (const { key } of rig.sent) {

@@ -1,4 +1,4 @@
-/** What the shards know of the longest TTLs, when any of them is lost at any moment. */
+/** The TTL records must survive the loss of any one shard at any moment. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
@@ -47,19 +47,19 @@ class Shards {
     });
   }
 
-  /** Returns the longest TTL that clients may have then; 0: too few shards answer. */
-  async note(ttlMs: number, ms = 10_000): Promise<number> {
+  /** Returns the longest TTL that is allowed afterwards, or 0 if too few shards respond. */
+  async record(ttlMs: number, ms = 10_000): Promise<number> {
     let notedMs = 0;
     recordTtl([this.connections], ttlMs).then(
-      (noted) => (notedMs = noted),
+      (recorded) => (notedMs = recorded),
       () => undefined,
     );
     await this.scheduler.run(this.scheduler.now + ms);
     return notedMs;
   }
 
-  /** What each store has, without the network. */
-  get notes(): TtlRecord[] {
+  /** The record in each store, read directly. */
+  get records(): TtlRecord[] {
     return this.stores.map((store) => {
       const entry = store.get('holdfast/longest-ttl');
       if (entry === undefined) return { askedMs: 0, notedMs: 0, keptMs: 0 };
@@ -68,7 +68,7 @@ class Shards {
   }
 }
 
-it('has few classes, and each TTL is in one that is not shorter', () => {
+it('has few classes, and rounds each TTL up to its class', () => {
   const ttl = fc.integer({ min: LIMITS.ttlMsMin, max: LIMITS.ttlMsMax });
   const classes = new Set<number>();
   fc.assert(
@@ -82,11 +82,11 @@ it('has few classes, and each TTL is in one that is not shorter', () => {
   expect(classOf(LIMITS.ttlMsMax)).toBe(LIMITS.ttlMsMax);
 });
 
-describe('a TTL is noted', () => {
-  it('in all shards, if all answer', async () => {
+describe('a TTL is recorded', () => {
+  it('in all shards, if all respond', async () => {
     const shards = new Shards(3);
-    expect(await shards.note(HOUR_MS)).toBe(classOf(HOUR_MS));
-    expect(shards.notes.every(({ notedMs }) => notedMs === classOf(HOUR_MS))).toBe(true);
+    expect(await shards.record(HOUR_MS)).toBe(classOf(HOUR_MS));
+    expect(shards.records.every(({ notedMs }) => notedMs === classOf(HOUR_MS))).toBe(true);
   });
 
   it('while one of three is down, but not while one of two is', async () => {
@@ -97,20 +97,20 @@ describe('a TTL is noted', () => {
     ]) {
       const shards = new Shards(count);
       shards.stores[0].down = true;
-      expect(await shards.note(HOUR_MS)).toBe(expected);
+      expect(await shards.record(HOUR_MS)).toBe(expected);
     }
   });
 
-  it('in the only shard that there is', async () => {
-    expect(await new Shards(1).note(HOUR_MS)).toBe(classOf(HOUR_MS));
+  it('in a cluster with a single shard', async () => {
+    expect(await new Shards(1).record(HOUR_MS)).toBe(classOf(HOUR_MS));
   });
 
   it('for a process that starts while all but one are down', async () => {
     const shards = new Shards(2);
-    await shards.note(HOUR_MS);
+    await shards.record(HOUR_MS);
     shards.stores[1].down = true;
-    expect(await shards.note(HOUR_MS, 100)).toBe(classOf(HOUR_MS));
-    expect(await shards.note(5 * HOUR_MS)).toBe(0);
+    expect(await shards.record(HOUR_MS, 100)).toBe(classOf(HOUR_MS));
+    expect(await shards.record(5 * HOUR_MS)).toBe(0);
   });
 
   it('so that no loss of one shard hides it, whenever shards fail and come back', async () => {
@@ -127,20 +127,20 @@ describe('a TTL is noted', () => {
         async (seed, count, steps) => {
           const shards = new Shards(count, seed);
           const wrong: string[] = [];
-          // A process may die after any write: who starts then believes any shard.
+          // A process may die after any write, and the next process trusts whichever shard it can read.
           for (const store of shards.stores)
             store.watchers.add(() => {
-              const { notes } = shards;
-              for (const [i, { notedMs }] of notes.entries()) {
-                const others = notes.filter((_, at) => at !== i);
-                if (mergeTtlRecords(others).askedMs < notedMs) wrong.push(JSON.stringify(notes));
+              const { records } = shards;
+              for (const [i, { notedMs }] of records.entries()) {
+                const others = records.filter((_, at) => at !== i);
+                if (mergeTtlRecords(others).askedMs < notedMs) wrong.push(JSON.stringify(records));
               }
             });
           for (const { ttlMs, down, ms } of steps) {
             for (const [i, store] of shards.stores.entries()) store.down = down.includes(i);
-            const notedMs = await shards.note(ttlMs, ms);
+            const notedMs = await shards.record(ttlMs, ms);
             for (const lost of shards.stores.keys()) {
-              const others = shards.notes.filter((_, at) => at !== lost);
+              const others = shards.records.filter((_, at) => at !== lost);
               expect(promisedMs(mergeTtlRecords(others))).toBeGreaterThan(notedMs);
             }
           }
@@ -156,17 +156,17 @@ it('loses no change when two processes write at once', async () => {
   const shards = new Shards(1);
   const [store] = shards.connections;
   const changes = [1, 2, 3, 4].map((ms) =>
-    changeTtlRecord(store, (note) => ({ ...note, keptMs: note.keptMs + ms })),
+    changeTtlRecord(store, (record) => ({ ...record, keptMs: record.keptMs + ms })),
   );
   await shards.scheduler.run(1_000);
   await Promise.all(changes);
-  expect(shards.notes[0].keptMs).toBe(10);
+  expect(shards.records[0].keptMs).toBe(10);
   const read = readTtlRecord(store);
   await shards.scheduler.run(2_000);
   expect((await read).modRevision).toBe(shards.stores[0].revision);
 });
 
-it('leaves room for the longest lock delay, except where nobody has one', () => {
+it('allows for the longest lock delay, unless no claim has one', () => {
   const promised = (askedMs: number): number => promisedMs({ askedMs, notedMs: askedMs, keptMs: 0 });
   expect(promised(0)).toBeLessThan(LIMITS.ttlUnnotedMs + 100);
   expect(promised(HOUR_MS)).toBeGreaterThan(HOUR_MS + LIMITS.lockDelayMsMax);

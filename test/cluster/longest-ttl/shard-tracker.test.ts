@@ -1,4 +1,4 @@
-/** How workers keep complete what a shard knows of the longest TTLs. */
+/** How workers keep the TTL record of a shard up to date. */
 import { expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { READABLE_FORMATS } from '../../../src/storage/slots/formats.ts';
@@ -12,19 +12,19 @@ import { acquire, allSlots, WorkerRig, SOON_MS } from '../../worker/rig.ts';
 const TTL_RECORD_KEY = 'holdfast/longest-ttl';
 const HOUR_MS = 3_600_000;
 const SERVED_MS = LIMITS.leaseTtlMs + 2 * LIMITS.rebalanceDelayMs + SOON_MS;
-/** Until time is added up for the first time. */
+/** The time until `keptMs` first increases. */
 const COUNTED_MS = 2 * LIMITS.ttlRecordsEveryMs + 2 * LIMITS.termPollAloneMs;
 
 function recordIn(store: ModelStore): TtlRecord {
   return JSON.parse(Buffer.from(store.get(TTL_RECORD_KEY)!.value).toString()) as TtlRecord;
 }
 
-function write(store: ModelStore, note: TtlRecord): void {
-  const put = { put: TTL_RECORD_KEY, value: Buffer.from(JSON.stringify(note)) };
+function write(store: ModelStore, record: TtlRecord): void {
+  const put = { put: TTL_RECORD_KEY, value: Buffer.from(JSON.stringify(record)) };
   store.txn({ compares: [], changes: [put] }, 'test');
 }
 
-it('adds up for how long all programs have kept notes, and begins anew after one that does not', async () => {
+it('counts how long all processes have recorded TTLs, and restarts after one that does not', async () => {
   const rig = await WorkerRig.begin();
   rig.start('a');
   await rig.run(SERVED_MS);
@@ -49,26 +49,29 @@ it('adds up for how long all programs have kept notes, and begins anew after one
   rig.checkRun();
 });
 
-it.each([true, false])('goes on after a full stop if the last owners kept notes: %s', async (kept) => {
-  const rig = await WorkerRig.begin();
-  const first = rig.start('a');
-  await rig.run(SERVED_MS);
-  const { term } = first;
-  first.killWithLease();
-  if (!kept) rig.store.txn({ compares: [], changes: [{ delete: journalKey(term, 0) }] }, 'test');
-  const from = rig.store.log.length;
-  const second = rig.start('b');
-  await rig.run(SERVED_MS);
-  expect(second.served.size).toBeGreaterThan(0);
-  expect(recordIn(rig.store).keptMs).toBe(kept ? keptMsMax() : 0);
-  const written = rig.store.log.slice(from).flatMap(({ changes }) => changes.map(({ key }) => key));
-  const cleared = written.indexOf(TTL_RECORD_KEY);
-  // The claims hide who had the slots before.
-  if (!kept) expect(cleared).toBeLessThan(written.findIndex((key) => key.startsWith(SLOT_PREFIX)));
-  rig.checkRun();
-});
+it.each([true, false])(
+  'keeps counting after a full stop if the last owners recorded TTLs: %s',
+  async (kept) => {
+    const rig = await WorkerRig.begin();
+    const first = rig.start('a');
+    await rig.run(SERVED_MS);
+    const { term } = first;
+    first.killWithLease();
+    if (!kept) rig.store.txn({ compares: [], changes: [{ delete: journalKey(term, 0) }] }, 'test');
+    const from = rig.store.log.length;
+    const second = rig.start('b');
+    await rig.run(SERVED_MS);
+    expect(second.served.size).toBeGreaterThan(0);
+    expect(recordIn(rig.store).keptMs).toBe(kept ? keptMsMax() : 0);
+    const written = rig.store.log.slice(from).flatMap(({ changes }) => changes.map(({ key }) => key));
+    const cleared = written.indexOf(TTL_RECORD_KEY);
+    // The claims overwrite the previous owners.
+    if (!kept) expect(cleared).toBeLessThan(written.findIndex((key) => key.startsWith(SLOT_PREFIX)));
+    rig.checkRun();
+  },
+);
 
-it('goes on after a handover to a term that is over, and whose journal is deleted', async () => {
+it('keeps counting after a handover to a term that has ended and whose journal is deleted', async () => {
   const { rig, workers } = await WorkerRig.resolved('a');
   const [a] = workers;
   const b = rig.start('b');
@@ -88,7 +91,7 @@ it('goes on after a handover to a term that is over, and whose journal is delete
   rig.checkRun();
 });
 
-it('notes long TTLs and lock delays that older versions let through, also those of claims taken over', async () => {
+it('records long TTLs and lock delays that older versions accepted, including those of claims taken over', async () => {
   const rig = await WorkerRig.begin();
   const first = rig.start('a');
   await rig.run(SERVED_MS);
@@ -108,7 +111,7 @@ it('notes long TTLs and lock delays that older versions let through, also those 
   rig.checkRun();
 });
 
-it('brings the notes of two shards together, and counts only while all processes work on both', async () => {
+it('merges the records of two shards, and counts only while all processes serve both', async () => {
   const random = new Random(1);
   const cluster = await beginCalm(random, 2, 16);
   const { scheduler } = cluster;

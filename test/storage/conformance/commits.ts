@@ -7,7 +7,7 @@ import { string, text } from './scene.ts';
 import type { Scene } from './scene.ts';
 
 export function describeChain(scene: () => Scene): void {
-  it('commits a chain: each on the revision of the one before', async () => {
+  it('commits a chain in which each commit builds on the revision of the previous one', async () => {
     const s = scene();
     let last = await s.term();
     for (let seq = 1; seq <= 5; seq++) {
@@ -24,7 +24,7 @@ export function describeChain(scene: () => Scene): void {
     expect(await s.store.confirm(s.key('term/t1'))).toBe(last);
   });
 
-  it('refuses a commit on another revision, and a late duplicate of one', async () => {
+  it('rejects a commit on another revision, and a late duplicate of one', async () => {
     const s = scene();
     const first = await s.term();
     const done = await s.commit(1, first, text('one'));
@@ -36,7 +36,7 @@ export function describeChain(scene: () => Scene): void {
     expect(await s.store.confirm(s.key('term/t1'))).toBe(done.revision);
   });
 
-  it('refuses a commit of a term that is gone', async () => {
+  it('rejects a commit of a term that is gone', async () => {
     const s = scene();
     const first = await s.term();
     await s.store.txn({ compares: [], changes: [{ delete: s.key('term/t1') }] });
@@ -47,7 +47,7 @@ export function describeChain(scene: () => Scene): void {
 }
 
 export function describeEntries(scene: () => Scene): void {
-  it('lets puts and deletions ride along, or none of them', async () => {
+  it('applies extra puts and deletions atomically with the commit', async () => {
     const s = scene();
     await s.put('old1', 'old2', 'gone');
     const first = await s.term();
@@ -85,7 +85,7 @@ export function describeEntries(scene: () => Scene): void {
     }
   }, 20_000);
 
-  it('commits and confirms side by side', async () => {
+  it('commits and confirms concurrently', async () => {
     const s = scene();
     let last = await s.term();
     for (let seq = 1; seq <= 20; seq++) {

@@ -48,7 +48,7 @@ function describeRest(scene: () => Scene, made: () => StoreUnderTest, facts: Sto
       expect((await s.all(2, now)).map((entry) => string(entry.value))).toEqual(['a', 'c', 'd']);
     });
 
-  it('compacting what is compacted is not an error', async () => {
+  it('compacting an already compacted revision is not an error', async () => {
     const s = scene();
     const now = await s.put('a');
     await s.store.compact(now);
@@ -57,7 +57,7 @@ function describeRest(scene: () => Scene, made: () => StoreUnderTest, facts: Sto
     expect(await s.names()).toEqual(['a']);
   });
 
-  it('tells its size, version and revision', async () => {
+  it('reports its size, version and revision', async () => {
     const s = scene();
     const revision = await s.put('a');
     const status = await s.store.status();

@@ -17,7 +17,7 @@ export function describeReads(scene: () => Scene): void {
     expect(await s.store.get(s.key('b'))).toBeUndefined();
   });
 
-  it('pages through a range in key order, without what is outside of it', async () => {
+  it('pages through a range in key order, without keys outside it', async () => {
     const s = scene();
     const names = Array.from({ length: 25 }, (_, i) => `k${String(i).padStart(3, '0')}`);
     await s.put(...names.slice().reverse());
@@ -54,7 +54,7 @@ export function describeReads(scene: () => Scene): void {
     expect((await read(first, 10)).found).toEqual([entry('b', last), entry('e', last)]);
   });
 
-  it('reads only keys where asked to', async () => {
+  it('omits the values with keysOnly', async () => {
     const s = scene();
     const revision = await s.put('a', 'b');
     const page = await s.store.range(s.folder, s.end, { limit: 10, keysOnly: true });
@@ -65,7 +65,7 @@ export function describeReads(scene: () => Scene): void {
     expect(page.revision).toBeGreaterThanOrEqual(revision);
   });
 
-  it('pages of large values stay within what a reply can carry', async () => {
+  it('pages of large values fit in one response', async () => {
     const s = scene();
     for (let i = 0; i < 12; i++) {
       const change: Change = {
@@ -145,7 +145,7 @@ export function describeMoreTxns(scene: () => Scene, facts: StoreFacts): void {
   });
 
   if (facts.limitsOps)
-    it('refuses more operations than a transaction may have', async () => {
+    it('rejects more operations than a transaction may have', async () => {
       const s = scene();
       const many = (count: number): Change[] =>
         Array.from({ length: count }, (_, i) => ({ put: s.key(`k${i}`), value: text('x') }));
@@ -156,7 +156,7 @@ export function describeMoreTxns(scene: () => Scene, facts: StoreFacts): void {
 }
 
 export function describeManyReads(scene: () => Scene): void {
-  it('reads many keys at once: those that exist, in the order asked for', async () => {
+  it('reads many keys at once, and returns the existing ones in the requested order', async () => {
     const s = scene();
     const first = await s.put('a', 'c');
     const second = await s.put('b', 'empty');

@@ -20,7 +20,7 @@ export interface StoreFacts {
   readonly history: boolean;
   /** A watch reports each change, not only the latest state. */
   readonly everyChange: boolean;
-  /** The store refuses a transaction of more than LIMITS.txnOpsMax operations. */
+  /** The store rejects a transaction of more than LIMITS.txnOpsMax operations. */
   readonly limitsOps: boolean;
   /** Time limit for a hook, which may have to build a server first. */
   readonly openMs: number;

@@ -36,8 +36,8 @@ export function describeWatches(scene: () => Scene, facts: StoreFacts): void {
     for (let i = 0; i < 20; i++) await s.put(`k${i % 3}`);
     await s.store.txn({ compares: [], changes: [{ delete: s.key('a') }, { delete: s.key('k1') }] });
     await s.put('last');
-    const told = () => ['last=last', 'a gone'].every((line) => seen.lines.includes(line));
-    await expect.poll(told, { timeout: 25_000 }).toBe(true);
+    const isReported = () => ['last=last', 'a gone'].every((line) => seen.lines.includes(line));
+    await expect.poll(isReported, { timeout: 25_000 }).toBe(true);
     watch.close();
     const state = new Map<string, string | undefined>();
     for (const [i, event] of seen.events.entries()) {
@@ -65,13 +65,13 @@ export function describeMoreWatches(scene: () => Scene, facts: StoreFacts): void
     await expect.poll(() => two.lines.includes('b2=b2'), { timeout: 25_000, interval: 5 }).toBe(true);
     second.close();
     // A store that does not report every change may report one twice.
-    const told = (lines: string[]) => (facts.everyChange ? lines : [...new Set(lines)]);
-    expect(told(one.lines)).toEqual(['a1=a1']);
-    expect(told(two.lines)).toEqual(['b1=b1', 'b2=b2']);
+    const reported = (lines: string[]) => (facts.everyChange ? lines : [...new Set(lines)]);
+    expect(reported(one.lines)).toEqual(['a1=a1']);
+    expect(reported(two.lines)).toEqual(['b1=b1', 'b2=b2']);
   });
 
   if (facts.history)
-    it('says so when what it should show is compacted away', async () => {
+    it('reports a reset when its start revision has been compacted', async () => {
       const s = scene();
       const old = await s.put('a');
       await s.put('b');
@@ -114,7 +114,7 @@ export function describeLeases(scene: () => Scene, facts: StoreFacts): void {
   });
 
   if (facts.leases)
-    it('a lease that nobody keeps ends, and its keys with it', async () => {
+    it('a lease that is not renewed expires, and its keys are deleted', async () => {
       const s = scene();
       const at = await s.put('x');
       const seen = new Seen(s);
@@ -127,7 +127,7 @@ export function describeLeases(scene: () => Scene, facts: StoreFacts): void {
     }, 15_000);
 
   if (facts.leases)
-    it('refuses a put on a lease that does not exist', async () => {
+    it('rejects a put on a lease that does not exist', async () => {
       const s = scene();
       const changes: Change[] = [{ put: s.key('a'), value: text('v'), lease: '4711' }];
       expect((await failureOf(s.store.txn({ compares: [], changes }))).outcome).toBe('refused');

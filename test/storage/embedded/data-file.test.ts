@@ -64,7 +64,7 @@ it.each<[string, () => Uint8Array]>([
   ['zeros', () => filled(0, 0)],
   ['without its second header', () => filled(0, PAGE_BYTES, 2 * PAGE_BYTES)],
   ['overwritten after its header', () => filled(0xa5, 8 * PAGE_BYTES)],
-])('a file that is %s is not opened, and the error names it and the way out', (_, bytes) => {
+])('a file that is %s is not opened, and the error names the file and the remedy', (_, bytes) => {
   const folder = folderWith(bytes());
   const open = () => openEmbeddedStore({ name: 's0', folder });
   expect(open).toThrow(ConfigError);

@@ -1,4 +1,7 @@
-/** Tests the embedded store on a file system that is full or denies access. The errors are injected, so no root is needed. */
+/**
+ * Tests the embedded store on a file system that is full or denies access. The errors are injected, so no
+ * root is needed.
+ */
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { constants, tmpdir } from 'node:os';
@@ -93,7 +96,7 @@ it('after a write has failed, the next one waits until a test write succeeds', (
   expect(fs.readdirSync(root)).toEqual(['data.mdb']);
 });
 
-it('a store is created below a folder that may be passed but not read', async () => {
+it('a store is created below a folder that may be traversed but not read', async () => {
   const { openSync } = fs;
   const spy = vi.spyOn(fs, 'openSync').mockImplementation((path, ...rest) => {
     if (path === root) throw systemError('EACCES');

@@ -51,17 +51,17 @@ it.skipIf(strace === undefined)(
     const opened = lines.filter((line) => line.includes('/data.mdb"'));
     const throughMeta = /= (\d+)$/.exec(opened.find((line) => line.includes('O_DSYNC'))!)![1];
     const data = /= (\d+)$/.exec(opened.filter((line) => !line.includes('O_DSYNC')).at(-1)!)![1];
-    // The order must be: write the pages, flush, write the meta page, answer.
+    // The order must be: write the pages, flush, write the meta page, respond.
     const steps = lines.flatMap((line) => {
-      if (/ write\(1, "\d+\\n"/.test(line)) return ['answer'];
+      if (/ write\(1, "\d+\\n"/.test(line)) return ['response'];
       if (new RegExp(`fdatasync\\(${data}\\)? .*= 0`).test(line)) return ['flush'];
       if (new RegExp(`pwrite64\\(${throughMeta},`).test(line)) return ['meta'];
       if (new RegExp(` (writev|pwritev|pwrite64)\\(${data},`).test(line)) return ['pages'];
       return [];
     });
-    const upTo = steps.lastIndexOf('answer');
-    const order = steps.slice(steps.indexOf('answer') + 1, upTo + 1).join(' ');
-    expect(order).toMatch(/^((pages )+flush meta answer ?){15,}$/);
+    const upTo = steps.lastIndexOf('response');
+    const order = steps.slice(steps.indexOf('response') + 1, upTo + 1).join(' ');
+    expect(order).toMatch(/^((pages )+flush meta response ?){15,}$/);
   },
   60_000,
 );

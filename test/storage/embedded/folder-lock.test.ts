@@ -57,7 +57,7 @@ describe('the lock of a data folder', () => {
     expect(statSync(fresh).mode & 0o777).toBe(0o700);
   });
 
-  it('lets one process in and tells the second who it is', async () => {
+  it('admits one process, and names it in the error for the second', async () => {
     const first = await start();
     expect(first.said).toContain('locked');
     const second = await start();
@@ -67,7 +67,7 @@ describe('the lock of a data folder', () => {
     expect(() => lockFolder(folder)).toThrow(FolderLockError);
   });
 
-  it('is free at once after kill -9, again and again', async () => {
+  it('is free immediately after kill -9, every time', async () => {
     for (let i = 0; i < 5; i++) {
       const held = await start();
       expect(held.said).toContain('locked');
@@ -81,7 +81,7 @@ describe('the lock of a data folder', () => {
     }
   });
 
-  it('does not outlive its process in a child of it', async () => {
+  it('is not kept alive by a child of its process', async () => {
     const held = await start('child');
     const child = Number(held.said.split(' ')[1]);
     try {
@@ -93,14 +93,14 @@ describe('the lock of a data folder', () => {
     }
   });
 
-  it('is kept by a process that stands still', async () => {
+  it('stays held while its process is paused', async () => {
     const held = await start();
     held.child.kill('SIGSTOP');
     expect(() => lockFolder(folder)).toThrow(`process ${held.pid} `);
     held.child.kill('SIGCONT');
   });
 
-  it('can be given back', async () => {
+  it('can be released', async () => {
     const held = await start();
     held.child.stdin.write('\n');
     expect(await held.next()).toBe('released');
@@ -117,7 +117,7 @@ describe('the lock of a data folder', () => {
     for (const { said } of holders) expect(said).toMatch(/^locked|^FolderLockError: .* in use by /);
   });
 
-  it('ignores what a file of an earlier process says', () => {
+  it('ignores the lock file of an earlier process', () => {
     writeFileSync(join(folder, 'holdfast.lock'), `{"pid":${process.pid},"host":"elsewhere"}`);
     lockFolder(folder).release();
     writeFileSync(join(folder, 'holdfast.lock'), 'not JSON');
@@ -127,7 +127,7 @@ describe('the lock of a data folder', () => {
     lock.release();
   });
 
-  it('makes the folder, and says when it cannot', () => {
+  it('creates the folder, and reports when it cannot', () => {
     lockFolder(join(folder, 'a', 'b')).release();
     writeFileSync(join(folder, 'file'), '');
     const inFile = (): unknown => lockFolder(join(folder, 'file', 'data'));
@@ -137,7 +137,7 @@ describe('the lock of a data folder', () => {
 });
 
 describe('a system that cannot lock', () => {
-  it('is named if it is Windows, with what to do instead', () => {
+  it('reports Windows as unsupported, and suggests alternatives', () => {
     const { platform } = process;
     Object.defineProperty(process, 'platform', { value: 'win32' });
     onTestFinished(() => void Object.defineProperty(process, 'platform', { value: platform }));
@@ -150,7 +150,7 @@ describe('a system that cannot lock', () => {
     expect(() => lockFolder(folder).release()).not.toThrow();
   });
 
-  it.runIf(needsFlock)('says which program it lacks', () => {
+  it.runIf(needsFlock)('names the missing program', () => {
     vi.mocked(spawnSync).mockReturnValueOnce(spawnSync('no-such-program'));
     expect(() => lockFolder(folder)).toThrow('the program flock is not installed (package util-linux)');
   });

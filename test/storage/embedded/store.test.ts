@@ -84,7 +84,7 @@ describe('revisions', () => {
 });
 
 describe('keys and values', () => {
-  it('are listed in the order of their bytes, and nothing but them', async () => {
+  it('are listed in byte order, without the reserved keys', async () => {
     const names = ['b', 'a', 'a/', 'a0', 'é', '\u{1f512}', '\uffee', 'Z'];
     await put(...names);
     expect(await keys('', '\u{10ffff}')).toEqual([...names].sort((a, b) => Buffer.compare(text(a), text(b))));
@@ -93,7 +93,7 @@ describe('keys and values', () => {
     expect(await keys('', '')).toEqual([]);
   });
 
-  it('have their own revision in a listing of keys, however large the values passed over', async () => {
+  it('have the right revision in a keys-only listing, however large their values are', async () => {
     const value = new Uint8Array(1_000_000);
     for (let i = 10; i < 30; i++) {
       await store.txn({ compares: [], changes: [{ put: `big${i}`, value }] });
@@ -110,7 +110,7 @@ describe('keys and values', () => {
     expect(pages).toBe(2);
   });
 
-  it('that cannot be stored are refused, with all of their transaction', async () => {
+  it('that cannot be stored are rejected, together with their whole transaction', async () => {
     for (const key of ['', 'k'.repeat(1_025)]) {
       await rejection(put('good', key));
       await rejection(store.get(key));
@@ -121,7 +121,7 @@ describe('keys and values', () => {
     expect(await keys()).toHaveLength(1);
   });
 
-  it('are copies, both ways', async () => {
+  it('are copied when written and when read', async () => {
     const value = new Uint8Array(100_000).fill(1);
     await store.txn({ compares: [], changes: [{ put: 'a', value }] });
     value.fill(2);
@@ -153,7 +153,7 @@ function commitOf(name: string, seq: number, expectedRevision: number, changes: 
 }
 
 describe('large deletions', () => {
-  it('are done in pieces that let others in between', async () => {
+  it('run in steps, with other writes in between', async () => {
     const count = 25_000;
     for (let at = 0; at < count; at += 5_000) {
       await put(
@@ -185,7 +185,7 @@ describe('large deletions', () => {
     expect((await keys('k', 'l')).length).toBeGreaterThan(0);
   });
 
-  it('are one step where they ride along with something else', async () => {
+  it('are atomic when their transaction also writes', async () => {
     await put('term/t', ...Array.from({ length: 5_000 }, (_, i) => `k${i}`));
     const done = await store.commit(commitOf('t', 1, 1, [{ delete: 'k', upTo: 'l' }]));
     expect(done).toEqual({ succeeded: true, revision: 2 });
@@ -194,7 +194,7 @@ describe('large deletions', () => {
 });
 
 describe('a thread that could not write in time', () => {
-  it('is told that nothing happened, and nothing does', async () => {
+  it('gets the outcome `refused`, and the write never takes effect', async () => {
     const late = put('late');
     // The thread is blocked: the transaction has not run when the deadline comes.
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, LIMITS.commitTimeoutMs + 100);
@@ -205,8 +205,8 @@ describe('a thread that could not write in time', () => {
   });
 });
 
-describe('a thread that has no time', () => {
-  it('has its commit done meanwhile', async () => {
+describe('a blocked thread', () => {
+  it('has its commit completed in the background', async () => {
     const { revision } = await put('term/t');
     const commit = commitOf('t', 1, revision);
     const done = store.commit(commit);
@@ -222,8 +222,8 @@ describe('a thread that has no time', () => {
   });
 });
 
-describe('what is in the folder', () => {
-  it('is made where needed, and closes with its last user', async () => {
+describe('the data in the folder', () => {
+  it('is created on demand, and closed with its last user', async () => {
     const path = join(folder, 'a', 'b');
     const one = openEmbeddedStore({ name: 'x', folder: path });
     const two = openEmbeddedStore({ name: 'x', folder: path });
@@ -236,7 +236,7 @@ describe('what is in the folder', () => {
     expect(() => openEmbeddedStore({ name: 'x', folder: join(path, 'data.mdb') })).toThrow();
   });
 
-  it('is refused when it is of another program', async () => {
+  it('is rejected if it belongs to another program', async () => {
     const path = join(folder, 'foreign');
     const foreign = open({ path, noSubdir: false });
     await foreign.put('key', 'value');
@@ -262,7 +262,7 @@ describe('threads', () => {
     });
   }
 
-  it('see each other, and their transactions have one order', async () => {
+  it("see each other's writes, and their transactions are totally ordered", async () => {
     const rounds = 150;
     const revisions = await Promise.all(['a', 'b', 'c'].map((name) => run(name, rounds)));
     for (const own of revisions) expect(own).toEqual([...own].sort((a, b) => a - b));
@@ -272,7 +272,7 @@ describe('threads', () => {
     expect(await keys('journal/', 'journal0')).toHaveLength(3 * rounds);
   }, 60_000);
 
-  it('are watched from another one', async () => {
+  it('have their writes reported to a watch in another thread', async () => {
     const events: WatchEvent[] = [];
     const { revision } = await put('gone');
     const resets: Error[] = [];
@@ -298,7 +298,7 @@ describe('threads', () => {
 });
 
 describe('a watch from the past', () => {
-  it('starts where only commits went by, and says so where more did', async () => {
+  it('starts if there were only plain commits since, and otherwise reports a reset', async () => {
     const { revision } = await put('term/t');
     await store.commit(commitOf('t', 1, revision));
     const events: WatchEvent[] = [];

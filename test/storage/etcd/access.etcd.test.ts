@@ -95,7 +95,7 @@ describe.skipIf(etcdMissing)('TLS', () => {
     await use(open({ ...shardOn(cluster), tls }));
   });
 
-  it('without one, or with a CA that is not the server’s, every call is refused in time', async () => {
+  it('without a client certificate, or with the wrong CA, every call is rejected in time', async () => {
     for (const wrong of [{ ca: tls.ca }, {}]) {
       const store = openEtcdStore({ ...shardOn(cluster), tls: wrong });
       for (const call of [store.commit(commitOn('holdfast/term/x', 1)), store.get('holdfast/term/x')]) {
@@ -107,7 +107,7 @@ describe.skipIf(etcdMissing)('TLS', () => {
     }
   }, 30_000);
 
-  it('certificates that are renewed, by another CA even, are used for the next connection', async () => {
+  it('renewed certificates are used for the next connection, even if another CA issued them', async () => {
     const store = open({ ...shardOn(cluster), tls });
     await use(store);
     makeCertificates(folder);
@@ -128,7 +128,7 @@ describe.skipIf(etcdMissing)('TLS', () => {
     await use(open({ ...shardOn(cluster), tls: files }));
   });
 
-  it('no proxy of the environment is used', async () => {
+  it('proxy settings in the environment are ignored', async () => {
     let connections = 0;
     const proxy = createServer((socket) => {
       connections++;
@@ -143,7 +143,7 @@ describe.skipIf(etcdMissing)('TLS', () => {
     expect(connections).toBe(0);
   });
 
-  it('a certificate and a key that do not fit are named as such', () => {
+  it('a key that does not match its certificate is reported', () => {
     const settings = (files: typeof tls | { ca: string }) => ({ ...shardOn(cluster), tls: files });
     const swapped = settings({ ca: tls.ca, cert: tls.key, key: tls.cert });
     expect(() => openEtcdStore(swapped)).toThrow(/tls\.cert and tls\.key swapped/);
@@ -153,7 +153,7 @@ describe.skipIf(etcdMissing)('TLS', () => {
     expect(() => openEtcdStore(noCa)).toThrow(/tls\.ca holds no certificate/);
   });
 
-  it('a file that is not there is a setting that is wrong', () => {
+  it('a missing file is a configuration error', () => {
     const settings = { ...shardOn(cluster), tls: { ca: join(folder, 'absent.pem') } };
     expect(() => openEtcdStore(settings)).toThrow(ConfigError);
     expect(() => openEtcdStore(settings)).toThrow(/tls\.ca.*absent\.pem/);
@@ -215,7 +215,7 @@ describe.skipIf(etcdMissing)('users', () => {
     await use(early);
   });
 
-  it('a token that is older than a change of roles is replaced without anybody noticing', async () => {
+  it('a token from before a change of roles is replaced transparently', async () => {
     const store = open(as('password'));
     await use(store);
     await admin.role('another').create();
@@ -239,7 +239,7 @@ describe.skipIf(etcdMissing)('users', () => {
     await use(store);
   }, 30_000);
 
-  it('a token that has expired is replaced without anybody noticing', async () => {
+  it('an expired token is replaced transparently', async () => {
     const store = openEtcdStore(as('password'));
     const term = 'holdfast/term/expiring';
     let { revision } = await store.txn({ compares: [], changes: [{ put: term, value }] });
@@ -251,7 +251,7 @@ describe.skipIf(etcdMissing)('users', () => {
     await store.close();
   }, 30_000);
 
-  it('with a wrong password, none, or no file every call is refused', async () => {
+  it('with a wrong password, no password or no password file, every call is rejected', async () => {
     const cases = [
       [as('wrong'), 'wrong_password'],
       [shardOn(cluster), 'login_required'],
@@ -277,7 +277,7 @@ describe.skipIf(etcdMissing)('users', () => {
 });
 
 describe.skipIf(etcdMissing)('a full store', () => {
-  it('the commit that crosses the quota is applied and says so, those after it are refused; deletions still work', async () => {
+  it('the commit that crosses the quota succeeds, later commits are rejected, and deletions still work', async () => {
     const cluster = await startTestEtcd({ settings: [['quota-backend-bytes', String(8 * 1024 * 1024)]] });
     onTestFinished(() => cluster.stop());
     const store = openEtcdStore(shardOn(cluster));

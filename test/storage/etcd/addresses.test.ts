@@ -77,7 +77,7 @@ describe.skipIf(process.platform !== 'linux')('one name for several members', ()
     return { port, store };
   }
 
-  it('passes by a frozen member, for calls and for watches', async () => {
+  it('skips a frozen member, for calls and for watches', async () => {
     setLimits({ callTimeoutMs: 500 });
     const { port, store } = await open();
     await listen(
@@ -102,7 +102,7 @@ describe.skipIf(process.platform !== 'linux')('one name for several members', ()
       .toEqual(Array(2).fill(`etcd.test:${port}`));
   });
 
-  it('passes by a member without a leader', async () => {
+  it('skips a member without a leader', async () => {
     const { port, store } = await open();
     const cutOff = vi.fn(respond);
     await startMember(cutOff, { hasLeader: false }, { port });

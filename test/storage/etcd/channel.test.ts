@@ -17,7 +17,7 @@ import { setLimits } from '../../worker/rig.ts';
 import { failureOf } from '../conformance/scene.ts';
 import { respond, RESPONSE, respondWith, listen, startMember } from './fake-member.ts';
 
-/** The two that exist. Whatever a member does, both must say the same about a call. */
+/** Both transports must report the same outcome for a call, whatever the member does. */
 const TRANSPORTS = [
   ['frames', openFrameConnection],
   ['node:http2', openNodeHttp2],
@@ -77,7 +77,7 @@ describe.each(TRANSPORTS)('a call over %s', (_, open) => {
     expect(all.includes(Buffer.alloc(16, 0x42))).toBe(false);
   }, 20_000);
 
-  it('leaves at once when it is connected', async () => {
+  it('is sent immediately when the channel is connected', async () => {
     const port = await startMember((stream) => respond(stream));
     const sent: string[] = [];
     openTransport = (...parts) => {
@@ -100,7 +100,7 @@ describe.each(TRANSPORTS)('a call over %s', (_, open) => {
     expect(await call).toEqual(RESPONSE);
   });
 
-  it('gets an answer that is larger than the window of its stream', async () => {
+  it('receives a response that is larger than the window of its stream', async () => {
     const responseBytes = Buffer.alloc(20 * 1024 * 1024, 7);
     const port = await startMember((stream) => {
       stream.resume();
@@ -111,7 +111,7 @@ describe.each(TRANSPORTS)('a call over %s', (_, open) => {
     expect(Buffer.compare(received, responseBytes)).toBe(0);
   });
 
-  it('whose stream is refused has no effect; one that is reset may have', async () => {
+  it('has no effect after REFUSED_STREAM, but may have one after another reset', async () => {
     let code: number = constants.NGHTTP2_REFUSED_STREAM;
     const port = await startMember((stream) => stream.close(code));
     const channel = channelTo([port], 1_000);
@@ -120,7 +120,7 @@ describe.each(TRANSPORTS)('a call over %s', (_, open) => {
     expect((await failureOf(channel.call('/x/y', [message(10)]))).outcome).toBe('unknown');
   });
 
-  it('goes to a new connection after GOAWAY, and one under way still gets its answer', async () => {
+  it('goes to a new connection after GOAWAY, while a call in progress still gets its response', async () => {
     let sessions = 0;
     const seen = new Set<unknown>();
     const port = await startMember((stream) => {
@@ -135,7 +135,7 @@ describe.each(TRANSPORTS)('a call over %s', (_, open) => {
     }
   });
 
-  it('is not cut while the member answers pings, but ends at its deadline', async () => {
+  it('stays open while the member responds to pings, but ends at its deadline', async () => {
     const port = await startMember((stream) => stream.resume());
     const channel = channelTo([port], 600);
     const started = performance.now();
@@ -143,11 +143,11 @@ describe.each(TRANSPORTS)('a call over %s', (_, open) => {
     expect(performance.now() - started).toBeGreaterThan(550);
   });
 
-  it('outlasts a thread that is busy beyond the deadline while the answer arrives', async () => {
+  it('succeeds if the response arrives while the thread is busy beyond the deadline', async () => {
     const port = await startMember((stream) => setTimeout(() => respond(stream), 20));
     const channel = channelTo([port], 500);
     const call = channel.call('/x/y', [message(10)]);
-    // Server and client share this thread, so let the request arrive and the answer leave first.
+    // Server and client share this thread, so let the request arrive and the response leave first.
     await channel.call('/x/y', [message(10)]);
     expect(await call).toEqual(RESPONSE);
     const late = channel.call('/x/y', [message(10)]);
@@ -155,14 +155,14 @@ describe.each(TRANSPORTS)('a call over %s', (_, open) => {
     expect(await late).toEqual(RESPONSE);
   });
 
-  it('passes by a member that accepts connections and never speaks', async () => {
+  it('skips a member that accepts connections but never sends anything', async () => {
     const silent = createServer((socket) => void onTestFinished(() => void socket.destroy()));
     const ports = [await listen(silent), await startMember(respond)];
     const channel = channelTo(ports, 1_000);
     expect(await channel.call('/x/y', [message(10)])).toEqual(RESPONSE);
   });
 
-  it('ends refused and in time when nobody is there, and is not tried in a tight loop', async () => {
+  it('fails in time and without effect when nothing listens, and is not retried in a tight loop', async () => {
     let attempts = 0;
     const rude = createServer((socket) => {
       attempts++;
@@ -178,7 +178,7 @@ describe.each(TRANSPORTS)('a call over %s', (_, open) => {
     expect(calls).toBeLessThan(20);
   });
 
-  it('answers that are not gRPC end in a failure', async () => {
+  it('fails if the response is not gRPC', async () => {
     const bodies: Buffer[] = [
       Buffer.from([1, 0, 0, 0, 0]),
       Buffer.from([0, 255, 0, 0, 0]),
@@ -203,46 +203,46 @@ describe.each(TRANSPORTS)('a member behind %s', (_, open) => {
   beforeEach(() => void (openTransport = open));
   const ask = (channel: Channel) => channel.call('/x/y', [message(10)]);
 
-  it('that is a learner, of another cluster or without a leader is passed by for one that serves', async () => {
-    const asked: string[] = [];
+  it('is skipped if it is a learner, belongs to another cluster or has no leader', async () => {
+    const called: string[] = [];
     const start = (name: string, state: object) =>
       startMember((stream) => {
-        asked.push(name);
+        called.push(name);
         respond(stream);
       }, state);
     const learner = await start('learner', { isLearner: true });
     const leaderless = await start('leaderless', { hasLeader: false });
     const channel = channelTo([learner, leaderless, await start('fit', {})], 1_000);
     await ask(channel);
-    expect(asked).toEqual(['fit']);
+    expect(called).toEqual(['fit']);
     await ask(channelTo([learner, leaderless], 1_000));
-    expect(asked).toEqual(['fit', 'leaderless']);
+    expect(called).toEqual(['fit', 'leaderless']);
     const failure = await failureOf(ask(channelTo([learner], 1_000)));
     expect(failure).toMatchObject({ outcome: 'refused', reason: 'learner' });
   });
 
   it('that is near is used first, and again once it serves', async () => {
     setLimits({ nearCheckMs: 100 });
-    let asked = '';
+    let called = '';
     const state = { isLearner: false };
     const start = (name: string, its?: object) =>
       startMember((stream) => {
-        asked = name;
+        called = name;
         if (state.isLearner && name === 'near') stream.session?.destroy();
         else respond(stream);
       }, its);
     const ports = [await start('near', state), await start('far'), await start('farther')];
     const channel = channelTo(ports, 1_000, undefined, 1);
     await ask(channel);
-    expect([asked, channel.member]).toEqual(['near', 0]);
+    expect([called, channel.member]).toEqual(['near', 0]);
     state.isLearner = true;
     await failureOf(ask(channel));
     await ask(channel);
-    expect([asked, channel.member]).toEqual(['far', 1]);
+    expect([called, channel.member]).toEqual(['far', 1]);
     state.isLearner = false;
     await expect.poll(() => channel.member).toBe(0);
     await ask(channel);
-    expect(asked).toBe('near');
+    expect(called).toBe('near');
   });
 
   it('whose leader changed may have lost a write, which ends long before its timeout', async () => {
@@ -259,16 +259,16 @@ describe.each(TRANSPORTS)('a member behind %s', (_, open) => {
     const failure = await failureOf(ask(channel));
     expect(failure).toMatchObject({ outcome: 'unknown', reason: 'no_quorum' });
     expect(performance.now() - from).toBeGreaterThan(450);
-    expect(failure.message).toContain('leader changed before it answered');
-    // The member itself is fine, and a call that may be repeated is sent to it again.
+    expect(failure.message).toContain('leader changed before it responded');
+    // The member itself is healthy, and an idempotent call is sent to it again.
     expect(await ask(channel)).toEqual(RESPONSE);
     isLost = true;
-    expect(await channel.ask('repeatable', '/any', RESPONSE, (response) => response)).toEqual(RESPONSE);
+    expect(await channel.request('idempotent', '/any', RESPONSE, (response) => response)).toEqual(RESPONSE);
     expect(isLost).toBe(false);
     expect(channel.member).toBe(0);
   });
 
-  it('that drops a write is left only if it knows no leader', async () => {
+  it('that drops a write is abandoned only if it has no leader', async () => {
     const state = { hasLeader: true };
     const drop = (stream: ServerHttp2Stream) => {
       stream.resume();
@@ -291,12 +291,12 @@ describe.each(TRANSPORTS)('a member behind %s', (_, open) => {
     expect(await failureOf(ask(channel))).toMatchObject({ outcome: 'refused', reason: 'wrong_cluster' });
   });
 
-  it('that knows no leader and lets a call run into its deadline has no quorum', async () => {
+  it('that has no leader and lets a call time out is reported as having no quorum', async () => {
     const port = await startMember((stream) => stream.resume(), { hasLeader: false });
     expect(await failureOf(ask(channelTo([port], 300)))).toMatchObject({ reason: 'no_quorum' });
   });
 
-  it('that says so only when it is called is left for the next one', async () => {
+  it('that reveals only in a call that it cannot serve is replaced by the next member', async () => {
     const learner = await startMember((stream) => {
       stream.resume();
       stream.respond({ 'grpc-status': '14', 'grpc-message': 'etcdserver: rpc not supported for learner' });
@@ -323,7 +323,7 @@ describe.each(TRANSPORTS)('a member behind %s', (_, open) => {
     expect(pings).toBe(1);
   });
 
-  it('that takes long to check a password does so once, while calls that wait for it give up', async () => {
+  it('that is slow to check a password checks it only once, while the waiting calls time out', async () => {
     const folder = mkdtempSync(join(tmpdir(), 'holdfast-test-login-'));
     onTestFinished(() => rmSync(folder, { recursive: true }));
     const passwordFile = join(folder, 'password');

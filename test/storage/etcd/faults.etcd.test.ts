@@ -24,9 +24,9 @@ const CALL_MS = LIMITS.callTimeoutMs + SLACK_MS;
 /** For conditions that must come true at some time. */
 const PATIENCE_MS = 40_000;
 
-/** Each suite has servers of its own and mostly waits for them, so the suites run side by side, … */
+/** Each suite has its own servers and mostly waits for them, so the suites run concurrently. */
 const TOGETHER = { concurrent: true };
-/** … and the tests of one suite in turn. */
+/** The tests within one suite run sequentially. */
 const it = test.sequential;
 
 let terms = 0;
@@ -70,7 +70,7 @@ class Chain {
     return done.succeeded;
   }
 
-  /** Repeats until a commit succeeds. It resolves unknown outcomes like a worker. */
+  /** Retries until a commit succeeds. It resolves unknown outcomes like a worker. */
   async recover(): Promise<void> {
     const until = performance.now() + PATIENCE_MS;
     for (;;) {
@@ -86,7 +86,10 @@ class Chain {
 
 const TICK_MS = 50;
 
-/** Expects the call to end in time. Time is counted in ticks of this thread, so a pause of the machine adds none. */
+/**
+ * Expects the call to end in time. Time is counted in ticks of this thread, so a pause of the machine adds
+ * none.
+ */
 async function timed<T>(limitMs: number, call: Promise<T>): Promise<T> {
   let ticks = 0;
   const timer = setInterval(() => ticks++, TICK_MS);
@@ -108,7 +111,7 @@ describe.skipIf(etcdMissing)('one member', TOGETHER, () => {
   afterEach(() => store.close());
   const chain = () => new Chain((store = openEtcdStore(shardOn(cluster)))).begin();
 
-  it('killed and started again: refused meanwhile, then working', async () => {
+  it('killed and started again: calls are rejected in between, then working', async () => {
     const c = await chain();
     expect(await c.commit()).toBe(true);
     await cluster.members[0].kill();
@@ -124,7 +127,7 @@ describe.skipIf(etcdMissing)('one member', TOGETHER, () => {
     expect((await store.get(c.termKey))?.modRevision).toBe(c.revision);
   }, 60_000);
 
-  it('frozen in the middle of a commit: unknown, then refused, then working', async () => {
+  it('frozen in the middle of a commit: unknown, then rejected, then working', async () => {
     const c = await chain();
     expect(await c.commit()).toBe(true);
     cluster.members[0].pause();
@@ -138,7 +141,7 @@ describe.skipIf(etcdMissing)('one member', TOGETHER, () => {
     expect((await store.get(c.termKey))?.modRevision).toBe(c.revision);
   }, 60_000);
 
-  it('a watch goes on behind a restart without losing a change', async ({ expect }) => {
+  it('a watch continues after a restart without losing a change', async ({ expect }) => {
     const c = await chain();
     const seen: WatchEvent[] = [];
     const resets: Error[] = [];
@@ -162,7 +165,7 @@ describe.skipIf(etcdMissing)('one member', TOGETHER, () => {
     expect(resets).toEqual([]);
   }, 60_000);
 
-  it('never there: calls are refused in time, and work once it is', async () => {
+  it('never started: calls are rejected in time, and succeed once it is up', async () => {
     await cluster.members[0].stop();
     store = openEtcdStore(shardOn(cluster));
     const c = new Chain(store);
@@ -202,13 +205,13 @@ describe.skipIf(etcdMissing)('three members', TOGETHER, () => {
     for (let i = 0; i < 6; i++) expect(await timed(CALL_MS, store.get(c.termKey))).toBeDefined();
   }, 60_000);
 
-  it('the member in use is frozen: found out by a ping, the next call goes to another', async () => {
+  it('the member in use is frozen: detected by a ping, the next call goes to another', async () => {
     const c = await chain();
     await c.commit();
     cluster.members[0].pause();
     const failure = await timed(COMMIT_MS, failureOf(c.commit()));
     expect(failure.outcome).toBe('unknown');
-    expect(failure.message).toContain('does not answer pings');
+    expect(failure.message).toContain('does not respond to pings');
     await c.recover();
     for (let i = 0; i < 5; i++) expect(await timed(COMMIT_MS, c.commit())).toBe(true);
     for (let i = 0; i < 6; i++) expect(await timed(CALL_MS, store.get(c.termKey))).toBeDefined();
@@ -227,7 +230,7 @@ describe.skipIf(etcdMissing)('three members', TOGETHER, () => {
     expect(await timed(COMMIT_MS, c.commit())).toBe(true);
   }, 60_000);
 
-  it('watches on a member that has lost its leader end, and say why', async ({ expect }) => {
+  it('watches on a member that has lost its leader end, and report why', async ({ expect }) => {
     store = openEtcdStore({ ...shardOn(cluster), endpoints: [cluster.endpoints[0]] });
     const c = await new Chain(store).begin();
     let seen = 0;
@@ -247,8 +250,8 @@ describe.skipIf(etcdMissing)('three members', TOGETHER, () => {
   it('a watch on a frozen member moves to another and misses nothing', async ({ expect }) => {
     const c = await chain();
     const seen: number[] = [];
-    const note = (events: readonly WatchEvent[]) => seen.push(...events.map((event) => event.modRevision));
-    for (let i = 0; i < 3; i++) store.watch(c.termKey, `${c.termKey}~`, c.revision, note, () => undefined);
+    const collect = (events: readonly WatchEvent[]) => seen.push(...events.map((event) => event.modRevision));
+    for (let i = 0; i < 3; i++) store.watch(c.termKey, `${c.termKey}~`, c.revision, collect, () => undefined);
     await c.commit();
     await expect.poll(() => seen.length, { timeout: PATIENCE_MS }).toBe(3);
     cluster.members[0].pause();
@@ -260,7 +263,7 @@ describe.skipIf(etcdMissing)('three members', TOGETHER, () => {
 });
 
 describe.skipIf(etcdMissing)('a learner among the endpoints', TOGETHER, () => {
-  it('is passed by when the voter was away for a moment', async ({ onTestFinished }) => {
+  it('is skipped after the voting member was briefly away', async ({ onTestFinished }) => {
     const [client, peer, learnerClient, learnerPeer] = await freePorts(4);
     const voter = await startTestEtcd({ ports: [client, peer] });
     onTestFinished(() => voter.stop());

@@ -65,7 +65,7 @@ function expectedOp(one: Change): object {
 }
 
 describe('a commit', () => {
-  it('is read by etcd3 as what was meant, wherever the entry lies', () => {
+  it('is decoded correctly by etcd3, wherever the entry is in its buffer', () => {
     const headroom = fc.constantFrom(0, 10, 200, COMMIT_HEADROOM, COMMIT_HEADROOM + 3);
     fc.assert(
       fc.property(
@@ -146,7 +146,7 @@ function kvOf(name: string, modRevision: number): object {
   };
 }
 
-describe('answers', () => {
+describe('responses', () => {
   it('of a commit', () => {
     fc.assert(
       fc.property(header, fc.boolean(), fc.integer({ min: 0, max: 5 }), (head, succeeded, puts) => {
@@ -296,7 +296,7 @@ describe('requests', () => {
 });
 
 describe('varints', () => {
-  it('come back as they went, in as many bytes as was said', () => {
+  it('survive a round trip, and have the predicted size', () => {
     fc.assert(
       fc.property(revision, (value) => {
         const out = new WireWriter(new Uint8Array(10));

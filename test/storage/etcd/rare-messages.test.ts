@@ -133,7 +133,7 @@ describe('requests', () => {
   });
 });
 
-describe('answers', () => {
+describe('responses', () => {
   it('of a transaction', () => {
     fc.assert(
       fc.property(id, revision, fc.array(keyValue, { maxLength: 4 }), (cluster, at, entries) => {
@@ -215,13 +215,13 @@ describe('messages on a stream', () => {
           for (let one; (one = reader.next()) !== undefined;) found.push(one);
           at = end;
         }
-        // They must also outlast what came later.
+        // Earlier messages must stay intact when later chunks arrive.
         expect(found.map((one) => Uint8Array.from(one))).toEqual(sent);
       }),
     );
   });
 
-  it('are refused if they are compressed or too long', () => {
+  it('are rejected if they are compressed or too long', () => {
     for (const prefix of [
       [1, 0, 0, 0, 0],
       [0, 255, 0, 0, 0],

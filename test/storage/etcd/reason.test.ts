@@ -1,4 +1,4 @@
-/** Tests the reasons derived from error texts, which are those of the library versions in use. */
+/** Tests the reasons derived from error messages. The samples come from the library versions in use. */
 import { createServer } from 'node:net';
 import type { AddressInfo } from 'node:net';
 import { expect, it } from 'vitest';

@@ -49,13 +49,13 @@ describe('members that deny their status', () => {
     return startMember(respond, { deniesStatus: true });
   }
 
-  it('serve, and the status says that sizes are unknown', async () => {
+  it('are used, and the status reports that sizes are unknown', async () => {
     const store = open(await start({}));
     expect((await store.commit(commitOf(10))).revision).toBe(9);
     expect(await store.status()).toMatchObject({ isDenied: true, revision: 9, noSpace: false });
   });
 
-  it('are passed by if they are learners or have no leader', async () => {
+  it('are skipped if they are learners or have no leader', async () => {
     const used: string[] = [];
     const learner = await start({ isLearner: true });
     const leaderless = await start({ hasLeader: false }, () => used.push('leaderless'));
@@ -72,7 +72,7 @@ describe('members that deny their status', () => {
     expect(used).toEqual(['own']);
   });
 
-  it('and every key say that the user lacks rights', async () => {
+  it('report missing permissions if they also deny every key', async () => {
     const deny = (stream: ServerHttp2Stream) => rejectWith(stream, 7, 'etcdserver: permission denied');
     const store = open(await startMember(deny, { deniesStatus: true }));
     expect(await failureOf(store.status())).toMatchObject({ outcome: 'refused', reason: 'not_allowed' });
@@ -124,7 +124,7 @@ describe('a watch', () => {
   }
   const CREATED = [0x18, 1];
 
-  it('needs a leader, and the store knows why it fails until it is connected', async () => {
+  it('requires a leader, and the store reports why it fails until it is connected', async () => {
     let hasLeader = false;
     const port = await startMember((stream, headers) => {
       if (!hasLeader && headers['hasleader'] === 'true') rejectWith(stream, 14, 'etcdserver: no leader');

@@ -52,8 +52,8 @@ describe.skipIf(etcdMissing)('the loop', TOGETHER, () => {
   const shards = () => clusters.map((cluster, i) => shardOn(cluster, `s${i}`));
 
   /**
-   * `moving` says whether a worker makes progress. It is called for each worker, and
-   * for the main thread as worker `lanes`.
+   * `moving` returns whether a thread makes progress. It is called for each worker, and with the number
+   * `workers` for the main thread.
    */
   function start(workers: number, moving: (worker: number) => boolean) {
     const progress = new Int32Array(new SharedArrayBuffer(4 * (workers + 1)));
@@ -71,7 +71,7 @@ describe.skipIf(etcdMissing)('the loop', TOGETHER, () => {
     return { loop, logs, stop };
   }
 
-  it('keeps the leases of workers that move, not of one that stands still, and lets go of dropped ones', async ({
+  it('renews the leases of workers that make progress, but not those of a stalled worker or dropped ones', async ({
     expect,
   }) => {
     const { loop, logs, stop } = start(3, (worker) => worker !== 1);
@@ -95,7 +95,7 @@ describe.skipIf(etcdMissing)('the loop', TOGETHER, () => {
     await expect.poll(() => lives(stores[1], other.key), { timeout: PATIENCE_MS }).toBe(false);
   }, 90_000);
 
-  it('keeps no lease while the main thread stands still', async ({ expect }) => {
+  it('renews no lease while the main thread is stalled', async ({ expect }) => {
     const { loop, stop } = start(1, (worker) => worker === 0);
     const { lease, key } = await leased(stores[0]);
     loop.handle({ kind: 'keep', worker: 0, shard: 's0', lease });
@@ -105,7 +105,7 @@ describe.skipIf(etcdMissing)('the loop', TOGETHER, () => {
     stop();
   }, 90_000);
 
-  it('a worker that moves again before its lease ends keeps it', async () => {
+  it('a worker that resumes before its lease ends keeps the lease', async () => {
     let paused = false;
     const { loop, stop } = start(1, () => !paused);
     const { lease, key } = await leased(stores[0]);
@@ -121,7 +121,9 @@ describe.skipIf(etcdMissing)('the loop', TOGETHER, () => {
     stop();
   }, 90_000);
 
-  it('a frozen shard does not disturb another, and is kept again when it is back', async ({ expect }) => {
+  it('a frozen shard does not affect another, and its leases are renewed again when it is back', async ({
+    expect,
+  }) => {
     const { loop, logs, stop } = start(1, () => true);
     const [one, two] = [await leased(stores[2]), await leased(stores[1])];
     loop.handle({ kind: 'keep', worker: 0, shard: 's2', lease: one.lease });
@@ -144,7 +146,7 @@ describe.skipIf(etcdMissing)('the loop', TOGETHER, () => {
   }, 60_000);
 });
 
-it.concurrent('leases that etcd makes last longer than asked are kept by what was granted', async () => {
+it.concurrent('leases that etcd extends are renewed according to the granted TTL', async () => {
   const sentAt: number[] = [];
   const logs: string[] = [];
   const progress = new Int32Array(new SharedArrayBuffer(8));
@@ -175,7 +177,7 @@ it.concurrent('leases that etcd makes last longer than asked are kept by what wa
 const built = new URL('../../../dist/storage/keeper/start.js', import.meta.url);
 
 describe.skipIf(etcdMissing)('the thread', TOGETHER, () => {
-  it('keeps what workers tell it to keep, and stops', async ({ expect }) => {
+  it('renews the leases that workers register, and stops', async ({ expect }) => {
     const { startKeeper } = (await import(built.href)) as typeof Keeper;
     const progress = new SharedArrayBuffer(8);
     const failures: Error[] = [];

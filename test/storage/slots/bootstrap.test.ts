@@ -70,7 +70,7 @@ describe('openCluster', () => {
     expect(await slotsIn(a)).toEqual(inA);
   });
 
-  it('gives two processes that are born at once the same cluster', async () => {
+  it('gives the same cluster to two processes that bootstrap at the same time', async () => {
     const other = [open('a', 'a'), open('b', 'b')];
     const [one, two] = await Promise.all([
       openCluster([a, b], targetFor('a', 'b'), randomHex),
@@ -80,7 +80,7 @@ describe('openCluster', () => {
     expect((await slotsIn(a)).size + (await slotsIn(b)).size).toBe(4096);
   });
 
-  it('finishes a birth that was interrupted, by the plan of the one who began it', async () => {
+  it('finishes an interrupted bootstrap with the plan of the process that began it', async () => {
     const cluster = await openCluster([a, b], targetFor('a', 'b'), randomHex);
     const inA = await slotsIn(a);
     const missing = [...inA].slice(0, 300);
@@ -101,7 +101,7 @@ describe('openCluster', () => {
     expect(await slotsIn(a)).toEqual(inA);
   });
 
-  it('refuses a shard that has lost its data', async () => {
+  it('rejects a shard that has lost its data', async () => {
     await openCluster([a, b], targetFor('a', 'b'), randomHex);
     const empty = open('b', 'empty');
     await expect(openCluster([a, empty], targetFor('a', 'b'), randomHex)).rejects.toThrow(ClusterMismatch);
@@ -117,7 +117,7 @@ describe('openCluster', () => {
     expect(await b.get(CLUSTER_KEY)).toBeUndefined();
   });
 
-  it('does not take an empty shard for a new one while another shard is down', async () => {
+  it('does not treat an empty shard as new while another shard is down', async () => {
     await openCluster([a, b], targetFor('a', 'b'), randomHex);
     await b.close();
     const c = open('c');
@@ -149,7 +149,7 @@ describe('openCluster', () => {
     });
   }
 
-  it('refuses two shards that are the same etcd before it writes anything', async () => {
+  it('rejects two shards that are the same etcd before it writes anything', async () => {
     const [one, two] = [asEtcd(a, 'cdf8'), asEtcd(open('b', 'a'), 'cdf8')];
     const opening = openCluster([one, two], targetFor('a', 'b'), randomHex);
     await expect(opening).rejects.toThrow(/shards a and b are the same etcd cluster/);
@@ -157,12 +157,12 @@ describe('openCluster', () => {
     expect(await a.get(CLUSTER_KEY)).toBeUndefined();
   });
 
-  it('takes two etcds that only have the same id, as those with default settings do', async () => {
+  it('accepts two etcd clusters that merely have the same id, as they do with default settings', async () => {
     await openCluster([asEtcd(a, 'cdf8'), asEtcd(b, 'cdf8')], targetFor('a', 'b'), randomHex);
     expect((await slotsIn(a)).size + (await slotsIn(b)).size).toBe(4096);
   });
 
-  it('refuses shards of two clusters, and shards in the wrong place', async () => {
+  it('rejects shards of different clusters, and shards under the wrong name', async () => {
     await openCluster([a], targetFor('a'), randomHex);
     await openCluster([b], targetFor('b'), randomHex);
     await expect(openCluster([a, b], targetFor('a', 'b'), randomHex)).rejects.toThrow(/different clusters/);
@@ -184,7 +184,7 @@ describe('openCluster', () => {
     });
   });
 
-  it('is born only when every shard answers, and starts later when one does', async () => {
+  it('bootstraps only when every shard responds, but later starts with just one', async () => {
     await b.close();
     const opening = openCluster([a, b], targetFor('a', 'b'), randomHex);
     await expect(opening).rejects.toThrow(ClusterUnreachable);
@@ -196,7 +196,7 @@ describe('openCluster', () => {
     expect((await openCluster([a, back], targetFor('a', 'b'), randomHex)).id).toBe(cluster.id);
   });
 
-  it('refuses another number of slots', async () => {
+  it('rejects another number of slots', async () => {
     await openCluster([a], targetFor('a'), randomHex);
     await expect(openCluster([a], { ...targetFor('a'), slots: 1024 }, randomHex)).rejects.toThrow(
       /4096 slots/,

@@ -12,7 +12,7 @@ describe('what may be written', () => {
     ttls: READABLE_FORMATS.ttls + 1,
   };
 
-  it('is what this version reads, when nobody else lives or all read more', () => {
+  it('is what this version reads, if no other term lives or all read newer formats', () => {
     expect(writableFormats([])).toEqual(READABLE_FORMATS);
     expect(writableFormats([{ formats: next }, { formats: READABLE_FORMATS }])).toEqual(READABLE_FORMATS);
   });
@@ -27,7 +27,7 @@ describe('what may be written', () => {
     });
   });
 
-  it('is the first version of each while a term lives that does not say', () => {
+  it('is the first version of each format while a term lives that lists no formats', () => {
     expect(writableFormats([{ formats: next }, {}])).toEqual({
       journal: 1,
       checkpoint: 1,

@@ -56,7 +56,7 @@ describe('HalfSipHash', () => {
     `);
   });
 
-  it('agrees with a second, plainer implementation for any key, bytes and place', () => {
+  it('agrees with a second, plainer implementation for any key, bytes and offset', () => {
     const word = fc.integer({ min: 0, max: 0xffffffff });
     fc.assert(
       fc.property(word, word, fc.uint8Array({ maxLength: 600 }), fc.nat(64), (k0, k1, bytes, at) => {

@@ -40,7 +40,7 @@ async function slotsIn(store: ShardStore): Promise<number[]> {
   return slots;
 }
 
-describe('the birth of places', () => {
+describe('the bootstrap of places', () => {
   let folder: string;
   const opened: ShardStore[] = [];
 
@@ -68,7 +68,7 @@ describe('the birth of places', () => {
     expect(Math.min(...(await slotsIn(us)))).toBe(8_192);
   });
 
-  it('refuses a place that has lost all its data', async () => {
+  it('rejects a place that has lost all its data', async () => {
     const global = open('global');
     await openPlaces([global, open('eu')], fileOf('global', 'eu'), 'eu', randomHex);
     const empty = open('eu', 'empty');
@@ -78,7 +78,7 @@ describe('the birth of places', () => {
     expect(await slotsIn(empty)).toEqual([]);
   });
 
-  it('opens the places of a region without the first one, if they were born', async () => {
+  it('opens the places of a region without the first one, if they are already bootstrapped', async () => {
     const [global, eu, us] = ['global', 'eu', 'us'].map((name) => open(name));
     const { id } = await openPlaces([global, eu], fileOf('global', 'eu'), 'eu', randomHex);
     await global.close();
@@ -89,7 +89,7 @@ describe('the birth of places', () => {
     await expect(openPlaces([global, eu, us], file, 'us', randomHex)).rejects.toThrow(ClusterUnreachable);
   });
 
-  it('waits only a little for the first place when its etcd says nothing', async () => {
+  it('waits only a little for the first place when its etcd does not respond', async () => {
     const [global, eu] = [open('global'), open('eu')];
     const { id } = await openPlaces([global, eu], fileOf('global', 'eu'), 'eu', randomHex);
     setLimits({ openingReadMs: 50 });
@@ -105,7 +105,7 @@ describe('the birth of places', () => {
     onTestFinished(() => void vi.useRealTimers());
     const from = performance.now();
     for (let i = 0; i < 5; i++) {
-      const rejected = expect(respondsSoon(silent, never)).rejects.toThrow('no answer within');
+      const rejected = expect(respondsSoon(silent, never)).rejects.toThrow('no response within');
       await Promise.all([rejected, vi.runAllTimersAsync()]);
     }
     expect(performance.now() - from).toBeGreaterThan(550);
@@ -113,7 +113,7 @@ describe('the birth of places', () => {
     expect(await respondsSoon(silent, Promise.resolve('back'))).toBe('back');
   });
 
-  it('appends places, and refuses to remove or reorder them', async () => {
+  it('appends places, and rejects removing or reordering them', async () => {
     const [global, eu, us] = ['global', 'eu', 'us'].map((name) => open(name));
     await openPlaces([global, eu], fileOf('global', 'eu'), 'eu', randomHex);
     const { places } = await openPlaces([global, eu, us], fileOf('global', 'eu', 'us'), 'eu', randomHex);
@@ -127,14 +127,14 @@ describe('the birth of places', () => {
     }
   });
 
-  it('refuses processes without places', async () => {
+  it('rejects processes without places', async () => {
     const global = open('global');
     await openPlaces([global], fileOf('global'), 'eu', randomHex);
     const opening = openCluster([global], fileOf('global'), randomHex);
     await expect(opening).rejects.toThrow('the cluster has the places global, the shards file has none');
   });
 
-  it('waits for the first place in a region that has no part in it', async () => {
+  it('waits for the first place in a region that does not serve it', async () => {
     const [eu, us] = [open('eu'), open('us')];
     const opening = openPlaces([eu, us], fileOf('eu', 'us'), 'us', randomHex);
     await expect(opening).rejects.toMatchObject({

@@ -22,7 +22,7 @@ function ownersOf(placement: Placement): (string | undefined)[] {
 }
 
 describe('a placement', () => {
-  it('is that of the terms it was told last', () => {
+  it('uses the terms from the last update', () => {
     const placement = new Placement();
     expect(placement.ownerOf(3)).toBeUndefined();
     expect(placement.successorOf(C)).toBeUndefined();
@@ -51,7 +51,7 @@ describe('a placement', () => {
     expect(placement.isStable(20_000)).toBe(false);
   });
 
-  it('starts anew for a term that came back', () => {
+  it('becomes unsettled again when a term comes back', () => {
     const placement = new Placement();
     placement.update([A, B], 0);
     placement.update([A], 100);
@@ -60,7 +60,7 @@ describe('a placement', () => {
     expect(placement.isStable(LIMITS.rebalanceDelayMs + 200)).toBe(true);
   });
 
-  it('leaves the list that it was given alone', () => {
+  it('does not modify the list that it was given', () => {
     const terms = [C, A, B];
     new Placement().update(terms, 0);
     expect(terms).toEqual([C, A, B]);
@@ -82,7 +82,7 @@ describe('slots may be given', () => {
     expect(candidates(new Map())).toEqual([]);
   });
 
-  it('by a process that should not own any to other processes only, not to its own other workers', () => {
+  it('by a leaving process only to other processes, not to its own other workers', () => {
     const terms = living({ [A]: ['p', 'serving'], [B]: ['p', 'serving'], [C]: ['q', 'serving'] });
     expect(candidates(terms)).toEqual([A, B, C]);
     expect(servingElsewhere(terms, 'p')).toEqual([C]);
@@ -102,7 +102,7 @@ describe('candidates of a place over several regions', () => {
     expect(candidates(at({ [A]: 'eu', [B]: 'eu', [C]: 'us' }), ['us', 'eu'])).toEqual([A, B]);
   });
 
-  it('of a process that leaves its region are others there, then those of the next region', () => {
+  it('of a leaving process are the other terms in its region, then those of the next region', () => {
     expect(servingElsewhere(at({ [A]: 'us', [B]: 'us', [C]: 'eu' }), 'p', ['us', 'eu'])).toEqual([B]);
     expect(servingElsewhere(at({ [A]: 'us', [B]: 'eu', [C]: 'eu' }), 'p', ['us', 'eu'])).toEqual([B]);
   });

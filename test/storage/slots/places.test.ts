@@ -20,7 +20,7 @@ function slotOf(name: string, namespace = ''): number {
 const names = (prefix: string): string[] => Array.from({ length: 2_000 }, (_, i) => `${prefix}order-${i}`);
 
 describe('places', () => {
-  it('have slot numbers of their own, which a name tells', () => {
+  it('have their own slot numbers, and a lock name determines its place', () => {
     const inFirst = names('').map((name) => slotOf(name));
     expect(Math.max(...inFirst)).toBeLessThan(512);
     expect(new Set(inFirst).size).toBeGreaterThan(450);
@@ -54,7 +54,7 @@ describe('places', () => {
     }
   });
 
-  it('are missed in a name that begins with another one', () => {
+  it('are required to exist if a lock name begins with one', () => {
     const check = (name: string): string => places.check(Buffer.from(name), 0, name.length);
     for (const name of ['order-7', '@eu:x', '@eu-west:x', '@eu', 'a@mars:x', '@'])
       expect([name, check(name)]).toEqual([name, '']);

@@ -62,20 +62,20 @@ describe('a term record', () => {
     expect(new Set(TERM_STATES.map((state) => state[0])).size).toBe(TERM_STATES.length);
   });
 
-  it('says what its process reads, in front of what is overwritten', () => {
+  it('lists the formats that its process reads, before the fields that are overwritten', () => {
     const value = encodeTermRecord({ ...TERM, formats: READABLE_FORMATS });
     expect(decodeTermRecord(value).formats).toEqual(READABLE_FORMATS);
     expect(text(value)).toMatch(/"formats":\{[^}]+\},"state":"s","seq":"0{12}"\}$/);
   });
 
-  it('of an earlier version serves', () => {
+  it('of an earlier version has the state serving', () => {
     const { state: _, ...earlier } = TERM;
     expect(decodeTermRecord(bytes({ ...earlier, seq: '000000000012' }))).toEqual({ ...TERM, seq: 12 });
   });
 });
 
 describe('a slot record', () => {
-  it('comes back as it was', () => {
+  it('survives a round trip', () => {
     const record: SlotRecord = {
       epoch: 2,
       owner: null,
@@ -86,12 +86,12 @@ describe('a slot record', () => {
     for (const one of [record, NEW_SLOT]) expect(decodeSlotRecord(encodeRecord(one))).toEqual(one);
   });
 
-  it('of an earlier version is not handed to anybody', () => {
+  it('of an earlier version has no next owner', () => {
     const { next: _, ...earlier } = NEW_SLOT;
     expect(decodeSlotRecord(bytes(earlier))).toEqual(NEW_SLOT);
   });
 
-  it('of an earlier version has a checkpoint whose size can be reckoned with', () => {
+  it('of an earlier version gets an estimated checkpoint size', () => {
     const checkpoint = { term: A, seq: 5, chunks: 3 };
     const record = decodeSlotRecord(bytes({ epoch: 1, owner: A, checkpoint, segments: [] }));
     expect(record).toMatchObject({ owner: A, next: null, checkpoint });
@@ -100,7 +100,7 @@ describe('a slot record', () => {
 });
 
 describe('keys', () => {
-  it('tell what they are of', () => {
+  it('can be parsed back into their numbers', () => {
     expect(seqOfJournalKey(journalKey(A, 123))).toBe(123);
     for (const slot of [0, 7, 4_095, 65_535]) {
       const position = { term: A, seq: 99 };

@@ -97,7 +97,7 @@ describe('shardOf', () => {
     );
   });
 
-  it('gives nothing to weight 0, and refuses to choose among nothing', () => {
+  it('gives no slots to weight 0, and throws if all weights are 0', () => {
     const all = [
       { name: 'full', weight: 0 },
       { name: 's0', weight: 1 },
@@ -167,7 +167,7 @@ describe('ownerOf', () => {
     }
   });
 
-  it('moves nothing but what a newcomer wins, or one that left had', () => {
+  it('moves only the slots that a new term wins or a departed term had', () => {
     fc.assert(
       fc.property(terms, fc.stringMatching(/^[0-9a-f]{15}$/), (all, rest) => {
         const joining = `x${rest}`;
@@ -181,7 +181,7 @@ describe('ownerOf', () => {
     );
   });
 
-  it('depends on no order', () => {
+  it('does not depend on the order of the terms', () => {
     fc.assert(
       fc.property(terms, (all) => {
         expect(owners([...all].reverse())).toEqual(owners(all));
@@ -190,7 +190,7 @@ describe('ownerOf', () => {
     );
   });
 
-  it('has one choice where there is one, and none where there is none', () => {
+  it('returns the only term, or undefined if there is none', () => {
     expect(ownerOf(77, ['only'])).toBe('only');
     expect(ownerOf(77, [])).toBeUndefined();
   });
@@ -203,16 +203,16 @@ describe('ownerOf', () => {
   });
 });
 
-describe('heirOf', () => {
+describe('successorOf', () => {
   const living = ['a', 'b', 'c', 'd'].map((letter) => letter.repeat(16));
   const dead = Array.from({ length: 4_000 }, (_, i) => i.toString(16).padStart(16, '0'));
 
-  it('spreads the dead evenly over the living', () => {
+  it('spreads dead terms evenly over the living terms', () => {
     const found = counts(dead.map((term) => successorOf(term, living)!));
     for (const term of living) expectEven(found.get(term) ?? 0, dead.length, living.length);
   });
 
-  it('changes only for those whose successor left, or that a newcomer wins', () => {
+  it('changes only if the successor has left or a new term wins', () => {
     const joining = 'e'.repeat(16);
     for (const term of dead) {
       const before = successorOf(term, living);
@@ -224,24 +224,24 @@ describe('heirOf', () => {
     }
   });
 
-  it('depends on no order', () => {
+  it('does not depend on the order of the terms', () => {
     const reversed = [...living].reverse();
     for (const term of dead) expect(successorOf(term, reversed)).toBe(successorOf(term, living));
   });
 
-  it('is independent of who should own a slot of the same number', () => {
+  it('is independent of the owner of the slot with the same number', () => {
     let same = 0;
     for (const [slot, term] of dead.entries())
       if (successorOf(term, living) === ownerOf(slot, living)) same++;
     expectEven(same, dead.length, living.length);
   });
 
-  it('is the only one that lives; of none there is none', () => {
+  it('is the only living term, or undefined if there is none', () => {
     expect(successorOf(dead[0], [living[2]])).toBe(living[2]);
     expect(successorOf(dead[0], [])).toBeUndefined();
   });
 
-  it('stays who it is: processes of several versions share a shard', () => {
+  it('never changes, because processes of several versions share a shard', () => {
     const successors = dead.slice(0, 64).map((term) => successorOf(term, living)![0]);
     expect(successors.join('')).toMatchInlineSnapshot(
       `"babbabcbcdabacabdcaddbaabbdddaaacdcdcbdcabacadabbdbbdbbbaddbcbba"`,
@@ -258,7 +258,7 @@ describe('naturalLog', () => {
     );
   });
 
-  it('never falls where its argument rises, at the seams of its ranges too', () => {
+  it('is monotonic, even at the boundaries of its ranges', () => {
     for (let e = 0; e < 32; e++) {
       for (const seam of [0.75, 1, 1.5]) {
         const x = seam * 2 ** e;

@@ -1,4 +1,4 @@
-/** Handovers that fail half-way: a process dies, a reply is lost, or the state is large. */
+/** Handovers that fail halfway: a process dies, a reply is lost, or the state is large. */
 import { describe, expect, it, vi } from 'vitest';
 import { LIMITS, ttlPadMs } from '../../../src/platform/limits.ts';
 import type { SlotRecord } from '../../../src/storage/slots/records.ts';
@@ -51,7 +51,7 @@ async function serves(
 }
 
 describe('a handover to a term that dies', () => {
-  it('before it claimed goes to its successor, with whole TTLs', async () => {
+  it('before it claimed goes to its successor, with full TTLs', async () => {
     const { rig, workers } = await held(20_000, 'a', 'b', 'c');
     const [a, b, c] = workers;
     rig.scheduler.pause(b.domain);
@@ -74,7 +74,7 @@ describe('a handover to a term that dies', () => {
     rig.check();
   });
 
-  it('comes back to the giver when that is the successor', async () => {
+  it('returns to the old owner if that is the successor', async () => {
     const { rig, workers } = await held(10_000, 'a', 'b');
     const [a, b] = workers;
     rig.scheduler.pause(b.domain);
@@ -89,7 +89,7 @@ describe('a handover to a term that dies', () => {
     rig.check();
   });
 
-  it('just after it claimed goes to its successor, with whole TTLs', async () => {
+  it('just after it claimed goes to its successor, with full TTLs', async () => {
     const { rig, workers } = await held(20_000, 'a', 'b', 'c');
     const [a, b, c] = workers;
     const bTerm = b.term;
@@ -107,8 +107,8 @@ describe('a handover to a term that dies', () => {
   });
 });
 
-describe('a giver that dies', () => {
-  it('with its entry written has given the slot, and the times in it count', async () => {
+describe('an old owner that dies', () => {
+  it('after its entry is written has handed the slot over, and the remaining times stay valid', async () => {
     const { rig, workers, grantedAt } = await held(20_000, 'a', 'b');
     const [a, b] = workers;
     const [slot] = a.served;
@@ -120,7 +120,7 @@ describe('a giver that dies', () => {
     rig.check();
   });
 
-  it('with its entry on the way that never arrives leaves the slot to its successor, with whole TTLs', async () => {
+  it('before its entry arrives leaves the slot to its successor, with full TTLs', async () => {
     const { rig, workers } = await held(20_000, 'a', 'b');
     const [a, b] = workers;
     const slots = [...a.served];
@@ -142,7 +142,7 @@ describe('a giver that dies', () => {
 });
 
 describe('a lost reply', () => {
-  it('of the entry that gives slots away is settled: the entry counts, its answers leave, nothing is given twice', async () => {
+  it('to the handover entry is resolved: the entry counts, its responses are sent, and no slot is handed over twice', async () => {
     const { rig, workers, grantedAt } = await held(10_000, 'a', 'b');
     const [a, b] = workers;
     const [slot] = a.served;
@@ -179,7 +179,7 @@ describe('a lost reply', () => {
     rig.check();
   });
 
-  it('of the entry that gives a slot away may come after the slot has come back and leaves again', async () => {
+  it('to the handover entry may be resolved after the slot has returned and is due to leave again', async () => {
     setLimits({ rebalanceDelayMs: 20, termPollMs: 15, handoversOpenMax: SLOTS });
     const rig = await WorkerRig.begin();
     const a = rig.start('a');
@@ -212,7 +212,7 @@ describe('a lost reply', () => {
     rig.check();
   });
 
-  it('of the claim is found by the record: the slot is served, with whole TTLs', async () => {
+  it('to the claim is resolved from the record: the slot is served, with full TTLs', async () => {
     const { rig, workers } = await held(20_000, 'a', 'b');
     const [a, b] = workers;
     const slots = [...a.served];
@@ -241,7 +241,7 @@ describe('a slot whose state takes several commits', () => {
     return acquire(slot, `uuid:${i}`, { name: `claim ${i}`, metadata: `{"m":"${'x'.repeat(1_000)}"}` });
   }
 
-  it('leaves with all of it, is frozen from the first to the last, and is never half given', async () => {
+  it('is handed over completely, stays frozen throughout, and is never half transferred', async () => {
     const { rig, workers } = await WorkerRig.resolved('a', 'b');
     const [a, b] = workers;
     const [slot] = a.served;
@@ -311,7 +311,7 @@ describe('a slot whose state takes several commits', () => {
 });
 
 describe('a dead term', () => {
-  it('has one successor for all of its slots, who hands on by plan', async () => {
+  it('has one successor for all its slots, which then hands them over according to the plan', async () => {
     const { rig, workers } = await held(5_000, 'a', 'b', 'c', 'd');
     const d = workers[3];
     const alive = workers.slice(0, 3);
@@ -342,7 +342,7 @@ describe('a dead term', () => {
     rig.check();
   });
 
-  it('has its slots served by the requests that wait for them first', async () => {
+  it('has the slots that requests are waiting for served first', async () => {
     const { rig, workers } = await held(1_000, 'a', 'b');
     const [a, b] = workers;
     const slots = [...b.served];

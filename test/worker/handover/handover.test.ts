@@ -31,7 +31,7 @@ async function held(): Promise<{ rig: WorkerRig; a: RigWorker; grantedAt: number
   return { rig, a, grantedAt };
 }
 
-/** The slots that `lane` should own when `lanes` are the serving ones. */
+/** The slots that a worker should own, given the serving workers. */
 function share(worker: RigWorker, workers: readonly RigWorker[]): number[] {
   return allSlots().filter((slot) => plannedWorker(slot, workers) === worker);
 }
@@ -55,7 +55,7 @@ describe('a newcomer', () => {
     rig.check();
   });
 
-  it('serves each slot soon after its loss was told, and never waits for more than may be open', async () => {
+  it('serves each slot soon after its loss was announced, and never exceeds the limit on open handovers', async () => {
     setLimits({ handoversOpenMax: 4 });
     const { rig } = await held();
     const b = rig.start('b');
@@ -89,7 +89,7 @@ describe('a newcomer', () => {
     rig.check();
   });
 
-  it('keeps claims for the time that they had left, not for a whole TTL', async () => {
+  it('keeps claims for their remaining time, not for a full TTL', async () => {
     const { rig, grantedAt } = await held();
     await rig.run(16_000);
     const b = rig.start('b');
@@ -109,7 +109,7 @@ describe('a newcomer', () => {
     rig.check();
   });
 
-  it('keeps a claim whose renewal leaves in the very entry that hands its slot over for a whole TTL', async () => {
+  it('keeps a claim for a full TTL if its renewal is in the same entry as the handover', async () => {
     const { rig, a } = await held();
     await rig.run(10_000);
     const b = rig.start('b');
@@ -145,14 +145,14 @@ describe('a newcomer', () => {
       const { at, expiresInMs } = a.responses.get(renewed.get(slot)!.id)!;
       const now = await b.ask(acquire(slot, 'uuid:second'));
       expect(now.at + now.expiresInMs).toBeGreaterThan(at + expiresInMs - 5);
-      // The answers of that entry contain the claim's times although the slot is gone.
+      // The responses of that entry contain the claim's times although the slot is gone.
       const told = a.responses.get(renewed.get(slot)!.rejected)!;
       expect(told).toMatchObject({ code: 'lock_held', expiresInMs });
     }
     rig.check();
   });
 
-  it('knows the tokens that ended before it came, and goes on numbering', async () => {
+  it('remembers the tokens that ended before the handover, and continues the numbering', async () => {
     const { rig, a } = await held();
     const release = (slot: number): SlotOp => ({
       kind: 'release',

@@ -71,7 +71,7 @@ class Client {
 }
 
 describe('a worker that leaves', () => {
-  it('has given everything to others, and they serve it, before it says so', async () => {
+  it('reports completion only after other workers serve all its slots', async () => {
     const { rig, workers } = await WorkerRig.resolved('a', 'b', 'c');
     const [a, b, c] = workers;
     const aTerm = a.term;
@@ -102,7 +102,7 @@ describe('a worker that leaves', () => {
     rig.check();
   });
 
-  it('alone keeps all, and is not held up', async () => {
+  it('keeps all slots and is not delayed if it is alone', async () => {
     const rig = await WorkerRig.begin();
     const a = rig.start('a');
     await rig.run(1_000);
@@ -113,7 +113,7 @@ describe('a worker that leaves', () => {
     rig.check();
   });
 
-  it('gives its slots to a process that has begun since it last looked', async () => {
+  it('hands its slots to a process that started after its last read of the terms', async () => {
     const rig = await WorkerRig.begin();
     const a = rig.start('a');
     await rig.run(2.25 * LIMITS.termPollAloneMs);
@@ -124,7 +124,7 @@ describe('a worker that leaves', () => {
     rig.check();
   });
 
-  it('keeps all where the others leave too', async () => {
+  it('keeps all slots if the other workers are leaving too', async () => {
     const { rig, workers } = await WorkerRig.resolved('a', 'b');
     const [a, b] = workers;
     await leave(rig, a);
@@ -134,7 +134,7 @@ describe('a worker that leaves', () => {
     rig.check();
   });
 
-  it('is not held up by one that does not come to take what it is given, beyond the request timeout', async () => {
+  it('waits no longer than the request timeout for a worker that does not claim its slots', async () => {
     const { rig, workers } = await WorkerRig.resolved('a', 'b');
     const [a, b] = workers;
     rig.scheduler.pause(b.domain);
@@ -161,8 +161,8 @@ describe('a worker that leaves', () => {
   });
 });
 
-describe('a worker that others do not reach', () => {
-  it('hands its slots over at once, and gets its part back once it is reached again', async () => {
+describe('a worker that other processes cannot reach', () => {
+  it('hands its slots over immediately, and gets its share back once it is reachable again', async () => {
     const { rig, workers } = await WorkerRig.resolved('a', 'b');
     const [a, b] = workers;
     const before = [...a.served].sort();
@@ -180,11 +180,11 @@ describe('a worker that others do not reach', () => {
     rig.check();
   });
 
-  it('keeps its slots where no other is reached either', async () => {
+  it('keeps its slots if no other worker is reachable either', async () => {
     const { rig, workers } = await WorkerRig.resolved('a', 'b');
     for (const { worker } of workers) worker.setReachable(false);
     await rig.run(3 * LIMITS.rebalanceDelayMs);
-    // One worker may hear too late that the other can't be reached either, and hand
+    // One worker may learn too late that the other can't be reached either, and hand
     // over its first slots. But every slot stays served.
     expect(workers[0].served.size + workers[1].served.size).toBe(SLOTS);
     const { length } = rig.heard.filter(({ kind }) => kind === 'owned' || kind === 'lost');
@@ -194,8 +194,8 @@ describe('a worker that others do not reach', () => {
   });
 });
 
-describe('slots that go to and fro between two terms', () => {
-  it('keep their claims about as long as they had left, and number on', async () => {
+describe('slots that move back and forth between two terms', () => {
+  it('keep their claims for about their remaining time, and continue the numbering', async () => {
     const { rig, workers } = await WorkerRig.resolved('a', 'b');
     const [a, b] = workers;
     const [slot] = a.served;
@@ -234,7 +234,7 @@ describe('slots that go to and fro between two terms', () => {
     rig.check();
   });
 
-  it('write no checkpoint where nothing has happened', async () => {
+  it('write no checkpoint if nothing has changed', async () => {
     const { rig, workers } = await WorkerRig.resolved('a', 'b');
     const [a, b] = workers;
     for (let hop = 0; hop < 4; hop++) {

@@ -1,4 +1,4 @@
-/** Who creates the record of a slot in its new shard, after it has left the old one. */
+/** Which worker creates a slot's record in its new shard, after the slot has left the old one. */
 import { expect, it } from 'vitest';
 import { MoveFinisher } from '../../../src/worker/handover/move-finisher.ts';
 import { SlotView } from '../../../src/worker/ownership/slot-view.ts';
@@ -13,17 +13,17 @@ const SLOT = 7;
 
 it.each([
   [
-    'is left to the commit of a lane that has the state in memory',
+    'is left to the commit of a worker that has the state in memory',
     { term: ME, keeps: true, lives: true },
     false,
   ],
-  ['is finished by its lane if that has lost the state', { term: ME, keeps: false, lives: true }, true],
+  ['is finished by its worker if that has lost the state', { term: ME, keeps: false, lives: true }, true],
   ['is left to another term that lives', { term: OTHER, keeps: false, lives: true }, false],
   ['is finished for a term that is over', { term: OTHER, keeps: false, lives: false }, true],
 ])('a pending move %s', async (_, { term, keeps, lives }, isCreated) => {
   const domain = new Domain('me');
   const from = (await WorkerRig.begin()).connect('me', domain);
-  const view = new SlotView(from.connection, from.clock.for(domain), { ownersChanged() {}, noticed() {} });
+  const view = new SlotView(from.connection, from.clock.for(domain), { ownersChanged() {}, keyWritten() {} });
   view.movesWritten([[SLOT, { epoch: 2, shard: 'new', term, checkpoint: null, pending: true }]], 1);
   const to = await WorkerRig.begin();
   const terms = lives ? [{ put: termKey(term), value: new Uint8Array(1) }] : [];

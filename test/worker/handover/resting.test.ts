@@ -15,8 +15,8 @@ async function ticks(rig: WorkerRig, a: RigWorker, ms: number): Promise<number> 
   return a.progress - before;
 }
 
-describe('a worker that rests', () => {
-  it('looks after its claims a few times a second, and asks the store once', async () => {
+describe('an idle worker', () => {
+  it('checks its claims a few times per second, and queries the store once per second', async () => {
     const { rig, a } = await alone();
     const asked = vi.spyOn(ModelConnection.prototype, 'changedAfter');
     const found = await ticks(rig, a, 10_000);
@@ -25,7 +25,7 @@ describe('a worker that rests', () => {
     expect(asked.mock.calls.length).toBeLessThan(1.5 * (10_000 / LIMITS.termPollAloneMs));
   });
 
-  it('looks every few ms while there are requests, and shortly after', async () => {
+  it('checks every few ms while there are requests, and for a short time afterwards', async () => {
     const { rig, a } = await alone();
     let found = 0;
     for (let i = 0; i < 20; i++) {
@@ -35,7 +35,7 @@ describe('a worker that rests', () => {
     expect(found).toBeGreaterThan((0.7 * 20 * 50) / LIMITS.workerTickMs);
   });
 
-  it('ends a wait in time that came while it rested', async () => {
+  it('ends a wait on time that arrived while it was idle', async () => {
     const { rig, a } = await alone();
     await a.ask(claim('x'));
     for (let i = 0; i < 10; i++) {
@@ -48,7 +48,7 @@ describe('a worker that rests', () => {
     rig.checkRun();
   });
 
-  it('frees a claim in time that ends while it rests', async () => {
+  it('frees a claim on time that expires while it is idle', async () => {
     const { rig, a } = await alone();
     const { at } = await a.ask(claim('x', { ttlMs: TTL_MS }));
     expect(await ticks(rig, a, at + ENDS_MS - LIMITS.workerIdleTickMs - rig.now)).toBeLessThan(40);
@@ -59,7 +59,7 @@ describe('a worker that rests', () => {
     rig.checkRun();
   });
 
-  it('frees one in time whose end was not known when it began to rest', async () => {
+  it('frees a claim on time whose expiry was not known when it became idle', async () => {
     const { rig, a } = await alone();
     const freed: number[] = [];
     for (let i = 0; i < 20; i++) {

@@ -13,7 +13,7 @@ function term(process: string, region: string): TermRecord {
   return { process, region, address: '', version: '', lane: 0, born: 1, state: 'serving', seq: 0 };
 }
 
-it('gives slots back to their home region after its terms were steady for a minute', () => {
+it('returns slots to their home region once its terms have been stable for a minute', () => {
   const handovers = new Handovers();
   const ownedSlots = new Map([[7, {} as OwnedSlot]]);
   const planner = new SlotPlanner({ ownedSlots, handovers, regions: ['us', 'eu'] }, 'away', {
@@ -26,7 +26,7 @@ it('gives slots back to their home region after its terms were steady for a minu
   };
   expect(plan(0)).toBe(false);
   expect(plan(1_000_000)).toBe(false);
-  // The home is back, but not for long.
+  // The home region is back, but only briefly.
   expect(plan(1_000_001, HOME)).toBe(false);
   expect(plan(1_050_000, HOME)).toBe(false);
   expect(plan(1_050_001)).toBe(false);

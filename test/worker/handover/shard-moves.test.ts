@@ -64,7 +64,7 @@ function scene(movesPerSecond = 1_000): Scene {
 }
 
 describe('slots in the wrong shard', () => {
-  it('move, a few at a time and no faster than was asked for', () => {
+  it('move, a few at a time and no faster than the configured rate', () => {
     const { at } = scene(100);
     let moved = 0;
     for (let now = 20; now <= 500; now += LIMITS.workerTickMs) {
@@ -80,16 +80,16 @@ describe('slots in the wrong shard', () => {
   it.each<[string, (scene: Scene) => void]>([
     ['a process does not reach the new shard', ({ to }) => to.living.delete('other@s1')],
     [
-      'a process has a version that knows no moves',
+      'a process has a version that does not support moves',
       ({ from }) => {
         const { formats: _, ...old } = from.living.get('other@s0')!;
         from.living.set('other@s0', old);
       },
     ],
     ['the new shard is in doubt, full or busy', ({ to }) => (to.isReadyForSlots = false)],
-    ['the lane has no term there', ({ to }) => (to.currentTerm = undefined)],
+    ['the worker has no term there', ({ to }) => (to.currentTerm = undefined)],
     [
-      'the lane is about to leave',
+      'the worker is about to leave',
       ({ from }) => from.living.set('me@s0', { ...from.living.get('me@s0')!, state: 'leaving' }),
     ],
     ['the moves are paused', ({ homes }) => homes.update({ shards: [], movesPerSecond: 0 }, 0)],
@@ -100,7 +100,7 @@ describe('slots in the wrong shard', () => {
     expect(scene().at(100).length).toBeGreaterThan(0);
   });
 
-  it('go although a process that stops has left the new shard already', () => {
+  it('move even if a stopping process has already left the new shard', () => {
     const { from, to, at } = scene();
     from.living.set('other@s0', { ...from.living.get('other@s0')!, state: 'leaving' });
     to.living.delete('other@s1');

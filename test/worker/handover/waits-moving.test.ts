@@ -41,7 +41,7 @@ async function serveInOrder(
 }
 
 describe('waits in a slot that is handed over', () => {
-  it('hear that it moves when that is committed, and go on in their order at the next owner', async () => {
+  it('are notified of the move once it is committed, and continue in order at the next owner', async () => {
     const { rig, workers, slot, waits } = await queue(20, 'a', 'b');
     const [a, b] = workers;
     a.worker.setReachable(false);
@@ -53,7 +53,7 @@ describe('waits in a slot that is handed over', () => {
     rig.checkRun();
   });
 
-  it('keep their order also when they come back the other way round', async () => {
+  it('keep their order even if they reconnect in reverse order', async () => {
     const { rig, workers, slot, waits } = await queue(5, 'a', 'b');
     const [a, b] = workers;
     for (const [i, one] of waits.entries()) one.delayMs = (waits.length - i) * 100;
@@ -66,7 +66,7 @@ describe('waits in a slot that is handed over', () => {
 });
 
 describe('waits in a slot whose owner is killed', () => {
-  it('go on in their order at its successor', async () => {
+  it('continue in order at its successor', async () => {
     const { rig, workers, slot, waits } = await queue(20, 'a', 'b');
     const [a, b] = workers;
     a.killWithLease();
@@ -77,7 +77,7 @@ describe('waits in a slot whose owner is killed', () => {
     rig.checkRun();
   });
 
-  it('that do not come back are withdrawn after the grace, and hold up the others only so long', async () => {
+  it('that do not reconnect are withdrawn after the grace period, and delay the others only that long', async () => {
     const { rig, workers, slot, waits } = await queue(4, 'a', 'b');
     const [a, b] = workers;
     a.killWithLease();
@@ -89,7 +89,7 @@ describe('waits in a slot whose owner is killed', () => {
     expect(back.map(({ positions }) => positions.at(-1))).toEqual([2, 4]);
     await b.ask(release('first', { slot }));
     await rig.run(servedAt + LIMITS.reattachMs - 50 - rig.now);
-    // The client of the first waiter is gone. The waiter keeps its place but is not granted the lock.
+    // The client of the first waiter is gone. The waiter keeps its position but is not granted the lock.
     expect(statuses(back)).toEqual([undefined, undefined]);
     await rig.run(50 + 5 * LIMITS.workerTickMs);
     expect(statuses(back)).toEqual([201, undefined]);
@@ -103,7 +103,7 @@ describe('waits in a slot whose owner is killed', () => {
     rig.checkRun();
   });
 
-  it('whose grant was committed before it was told are told so', async () => {
+  it('whose grant was committed but not delivered get it from the successor', async () => {
     const { rig, workers, slot, waits } = await queue(2, 'a', 'b');
     const [a, b] = workers;
     a.connection.deaf = true;

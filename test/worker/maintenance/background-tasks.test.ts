@@ -18,7 +18,7 @@ function observed() {
   return { time, clock, lines, failing, tasks };
 }
 
-it('says nothing about failures that are few, brief or interrupted by a success', () => {
+it('does not report failures that are few, brief or interrupted by a success', () => {
   const { time, lines, failing, tasks } = observed();
   for (let i = 0; i < 20; i++) tasks.failed('watch', 'brief');
   for (let round = 0; round < 3; round++) {
@@ -41,7 +41,7 @@ it('reports a task that keeps failing once a minute, and when it works again', (
   expect([...failing]).toEqual([]);
 });
 
-it('each task of the janitor fails by itself, and only while it is that of this worker', async () => {
+it('each janitor task fails independently, and only while this worker is responsible for it', async () => {
   const { time, clock, failing, tasks } = observed();
   const error = new ShardError('unknown', 'broken');
   const fail = () => Promise.reject(error);

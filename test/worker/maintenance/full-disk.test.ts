@@ -1,4 +1,4 @@
-/** An embedded shard on a file system that other files fill: a small one, which only root can make. */
+/** An embedded shard on a small file system that other files fill up. Only root can mount one. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,7 +7,7 @@ import { StorageSpace } from '../../../src/worker/maintenance/storage-space.ts';
 import { openEmbeddedStore } from '../../../src/storage/embedded/store.ts';
 import { temporaryFolder } from '../../servers/holdfast.ts';
 
-it('says that the disk is full until it has space again', async ({ skip, onTestFinished }) => {
+it('reports that the disk is full until there is space again', async ({ skip, onTestFinished }) => {
   const folder = await temporaryFolder();
   onTestFinished(() => folder.remove());
   const mount = spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=2m', 'tmpfs', folder.path]);
@@ -15,8 +15,8 @@ it('says that the disk is full until it has space again', async ({ skip, onTestF
   onTestFinished(() => void execFileSync('umount', ['--lazy', folder.path]));
   const store = openEmbeddedStore({ name: 's0', folder: join(folder.path, 's0') });
   onTestFinished(() => store.close());
-  const said: string[] = [];
-  const space = new StorageSpace(store, { log: (_, line) => said.push(line) });
+  const lines: string[] = [];
+  const space = new StorageSpace(store, { log: (_, line) => lines.push(line) });
   const write = () => store.txn({ compares: [], changes: [{ put: 'key', value: new Uint8Array(100_000) }] });
 
   const other = join(folder.path, 'other');
@@ -25,11 +25,11 @@ it('says that the disk is full until it has space again', async ({ skip, onTestF
   space.writeRejected();
   await space.check(1);
   expect(space.state).toBe('full');
-  expect(said).toEqual([expect.stringMatching(/^the disk is full: .* "Disk space"$/)]);
+  expect(lines).toEqual([expect.stringMatching(/^the disk is full: .* "Disk space"$/)]);
 
   rmSync(other);
   await space.check(1);
   expect(space.state).toBe('enough');
   await write();
-  expect(said[1]).toMatch(/^there is enough space again/);
+  expect(lines[1]).toMatch(/^there is enough space again/);
 });

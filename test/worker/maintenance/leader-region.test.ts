@@ -4,7 +4,7 @@ import { LeaderRegion, regionOfOwners } from '../../../src/worker/maintenance/le
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { NEW_SLOT } from '../../../src/storage/slots/records.ts';
 
-it('moves the leader to the region of the owners, and says where it is if that fails', async () => {
+it('moves the leader to the region of the owners, and reports its region if that fails', async () => {
   let at = 'eu';
   let rejects = true;
   const leader = {

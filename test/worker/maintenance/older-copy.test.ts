@@ -41,7 +41,7 @@ function end({ workers, scheduler }: WorkerRig): void {
   for (const worker of workers) worker.kill();
 }
 
-it('halts the shard for all, also for a process that comes later, though nobody asks for anything', async () => {
+it('halts the shard for all processes, including one that starts later, even without requests', async () => {
   const { rig, workers, restore } = await begin();
   await take(workers[1], 'token-after-the-copy');
   restore();
@@ -53,7 +53,7 @@ it('halts the shard for all, also for a process that comes later, though nobody 
   end(rig);
 });
 
-it('does so under traffic, and grants nothing of what a client still holds', async () => {
+it('halts the shard under traffic, and grants no lock that a client still holds', async () => {
   const { rig, workers, restore } = await begin();
   const [, b] = workers;
   const [slot] = b.served;
@@ -65,7 +65,7 @@ it('does so under traffic, and grants nothing of what a client still holds', asy
   end(rig);
 });
 
-it('notices a copy from before all living terms, once it has a newer revision than they knew', async () => {
+it('detects a copy that predates all living terms, even if its revision is newer than they have seen', async () => {
   const rig = await WorkerRig.begin();
   const restore = rig.store.snapshot();
   const workers = ['a', 'b'].map((process) => rig.start(process));
@@ -77,7 +77,7 @@ it('notices a copy from before all living terms, once it has a newer revision th
   end(rig);
 });
 
-it('notices a copy with a newer revision that has the living terms', async () => {
+it('detects a copy that has a newer revision and contains the living terms', async () => {
   const { rig, workers, restore } = await begin();
   await take(workers[1], 'token-after-the-copy');
   restore();
@@ -86,7 +86,7 @@ it('notices a copy with a newer revision that has the living terms', async () =>
   end(rig);
 });
 
-it('serves what the copy has once an operator has deleted the key', async () => {
+it('serves the data of the copy once an operator has deleted the key `halted`', async () => {
   const { rig, workers, restore } = await begin();
   const [slot] = workers[0].served;
   await take(workers[1], 'token-after-the-copy');

@@ -1,4 +1,6 @@
-/** A shard is restored while no process runs: only others can know that it was further. */
+/**
+ * A shard is restored while no process runs, so only positions recorded outside it can reveal the restore.
+ */
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
@@ -86,7 +88,7 @@ it('is halted if only another shard remembers it', async () => {
   end(rig);
 });
 
-it('is served if others remember another shard of that name', async () => {
+it('is served if the recorded positions belong to an earlier shard of the same name', async () => {
   const rig = await WorkerRig.begin();
   const files = new Files();
   rig.positionsOf = (store, clock) => new ShardPositions([store], files, clock, () => 'id');
@@ -97,7 +99,7 @@ it('is served if others remember another shard of that name', async () => {
   end(rig);
 });
 
-it('raises no alarm for commits that were made while others were asked', async () => {
+it('raises no alarm for commits made while the positions were being read', async () => {
   const rig = await WorkerRig.begin();
   const files = new Files();
   rig.positionsOf = (store, clock) => new ShardPositions([store], files, clock, () => 'id');
@@ -113,7 +115,7 @@ it('raises no alarm for commits that were made while others were asked', async (
   end(rig);
 });
 
-it('is served although nobody who remembers it answers', async () => {
+it('is served even if no source of positions responds', async () => {
   const rig = await WorkerRig.begin();
   const files = new Files();
   files.read = () => new Promise(() => undefined);
@@ -132,7 +134,7 @@ it('compares the restores first, because an accepted copy has lower revisions', 
   expect(isOlder(position(1, 5), position(1, 5))).toBe(false);
 });
 
-it('keeps files that only their owner can read, and takes a damaged one for none', async () => {
+it('writes files that only their owner can read, and ignores a damaged file', async () => {
   const folder = await temporaryFolder();
   try {
     const files = new RealFiles(folder.path);

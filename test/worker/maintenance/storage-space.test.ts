@@ -29,7 +29,7 @@ async function alone(): Promise<{ rig: WorkerRig; a: RigWorker }> {
   return { rig, a: workers[0] };
 }
 
-it('a store that its own journal has filled is emptied again, though nobody asks for anything', async () => {
+it('a store filled by its own journal is cleaned up, even without requests', async () => {
   const { rig, a } = await alone();
   const quotaBytes = 2 * rig.store.status().bytesInUse + 200_000;
   for (let i = 0; i < 150; i++) {
@@ -51,7 +51,7 @@ it('a store that its own journal has filled is emptied again, though nobody asks
   rig.check();
 });
 
-it('a small quota keeps the journal small before it comes to that', async () => {
+it('a small quota keeps the journal short before space runs low', async () => {
   const KiB = 1_024;
   setLimits({ journalBytesMax: 4_096 * KiB, journalTrimBytes: 32 * KiB, workerSpaceBytesMin: 256 * KiB });
   const { rig, a } = await alone();
@@ -75,7 +75,7 @@ it('a small quota keeps the journal small before it comes to that', async () => 
   rig.check();
 });
 
-it('says once what would end in an outage: a quota that is not told, one that is too small', async () => {
+it('warns once about a quota that is unknown or too small', async () => {
   for (const [quotaBytes, words] of [
     [0, /quotaBytes/],
     [16 * 1024 ** 2, /quota-backend-bytes=/],
@@ -88,7 +88,7 @@ it('says once what would end in an outage: a quota that is not told, one that is
   }
 });
 
-it('refuses acquires under the alarm of a full etcd, whatever its quota is, until that is disarmed', async () => {
+it("rejects acquires while etcd's NOSPACE alarm is raised, whatever the quota is", async () => {
   const { rig, a } = await alone();
   const status = a.connection.status.bind(a.connection);
   let noSpace = true;
@@ -101,7 +101,7 @@ it('refuses acquires under the alarm of a full etcd, whatever its quota is, unti
   expect((await a.ask(acquire(1, 'once-there-is-room-0123456789'))).status).toBe(201);
 });
 
-it('warns once where etcd does not let it forget history, unless somebody else does that', async () => {
+it('warns once if etcd denies compaction, unless something else compacts the history', async () => {
   for (const others of [false, true]) {
     const rig = await WorkerRig.begin();
     if (others) rig.store.compact(rig.store.revision);
@@ -110,7 +110,7 @@ it('warns once where etcd does not let it forget history, unless somebody else d
     await rig.run(10 * LIMITS.compactEveryMs);
     const warnings = () => warningsOf(a).filter((line) => line.includes('auto-compaction'));
     expect(warnings()).toHaveLength(others ? 0 : 1);
-    // From now on nobody deletes the history. Still, there is only one warning.
+    // From now on nothing compacts the history, but there is still only one warning.
     await rig.run(LIMITS.historyMsMax + 10 * LIMITS.compactEveryMs);
     expect(warnings()).toHaveLength(1);
     rig.checkRun();

@@ -14,7 +14,7 @@ async function expectAllServed(rig: WorkerRig, worker: RigWorker): Promise<void>
   expect([worker.served.size, rig.terms().size]).toEqual([SLOTS, 1]);
 }
 
-it('collects no terms while every write times out, and serves all slots afterwards', async () => {
+it('does not accumulate terms while every write times out, and serves all slots afterwards', async () => {
   const rig = await embeddedRig();
   rig.store.slowWrites = 1;
   const worker = rig.start('p');

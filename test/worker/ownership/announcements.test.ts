@@ -26,15 +26,15 @@ function inDoubt({ connection, term }: RigWorker): () => void {
   const ended = new Promise<void>((resolve) => {
     end = resolve;
   });
-  vi.spyOn(connection, 'txn').mockImplementation(async (asked) => {
-    if (asked.compares[0]?.key === termKey(term)) await ended;
-    return txn(asked);
+  vi.spyOn(connection, 'txn').mockImplementation(async (request) => {
+    if (request.compares[0]?.key === termKey(term)) await ended;
+    return txn(request);
   });
   return end;
 }
 
 describe('an op', () => {
-  it('that was routed before the front heard of the slot goes back; with the same batch known ones are decided', async () => {
+  it('that was routed before the front saw the announcement is returned, while other ops in its batch are decided', async () => {
     setLimits({ handoversOpenMax: 4 });
     const { rig, workers } = await WorkerRig.resolved('a', 'b');
     const [, b] = workers;
@@ -53,7 +53,7 @@ describe('an op', () => {
     rig.check();
   });
 
-  it('for a slot that is given away goes back', async () => {
+  it('for a slot that was handed over is returned', async () => {
     const { rig, workers } = await WorkerRig.resolved('a', 'b');
     const [a, b] = workers;
     const [given] = b.served;
@@ -65,7 +65,7 @@ describe('an op', () => {
     rig.check();
   });
 
-  it('that waits undecided when its slot leaves goes back, behind the loss and in the order of arrival', async () => {
+  it('that is undecided when its slot leaves is returned after the announcement, in order of arrival', async () => {
     const { rig, workers } = await WorkerRig.resolved('a', 'b');
     const [a, b] = workers;
     const [slot, other] = a.served;
@@ -91,7 +91,7 @@ describe('an op', () => {
 });
 
 describe('a loss', () => {
-  it('is settled by the first batch of a front that has heard of it, also an empty one', async () => {
+  it('is settled by the first batch that the front sends after the announcement, even an empty one', async () => {
     setLimits({ handoversOpenMax: 4 });
     const { rig, workers } = await WorkerRig.resolved('a', 'b');
     const [a] = workers;
@@ -103,7 +103,7 @@ describe('a loss', () => {
     a.send([], losses[0] - 1);
     expect(a.said('returnsDone')).toEqual([]);
     a.send([], losses[0]);
-    // `returnsDone` names the last announcement that the front had heard, not the
+    // `returnsDone` names the last announcement that the front had received, not the
     // newest one, because later batches may still be on their way.
     expect(a.said('returnsDone').map(({ announcement }) => announcement)).toEqual([losses[0]]);
     const [given] = workers[1].served;
@@ -141,7 +141,7 @@ describe('a loss', () => {
 });
 
 describe('the map', () => {
-  it('tells all living terms, and each change of an owner or of who was given a slot', async () => {
+  it("reports all living terms, and every change of a slot's owner or next owner", async () => {
     const { rig, workers } = await WorkerRig.resolved('a', 'b');
     await rig.run(SOON_MS);
     for (const worker of workers) {
@@ -150,8 +150,8 @@ describe('the map', () => {
       expect(terms.map(({ state }) => state)).toEqual(['serving', 'serving']);
       expect(new Set(terms.map(({ address }) => address))).toEqual(new Set(['a:1', 'b:1']));
       const map = new Map<number, string>();
-      for (const told of worker.said('owners')) {
-        for (const [i, slot] of told.slots.entries()) map.set(slot, told.terms[told.owners[i]]);
+      for (const message of worker.said('owners')) {
+        for (const [i, slot] of message.slots.entries()) map.set(slot, message.terms[message.owners[i]]);
       }
       expect(map.size).toBe(64);
       for (const [slot, term] of map) expect(rig.record(slot).owner).toBe(term);

@@ -27,12 +27,12 @@ function acquire(): BatchBytes {
   return batch;
 }
 
-it('a lease is no longer kept once a commit was told that its term is over', async () => {
+it('a lease is no longer renewed once a commit has shown that its term is over', async () => {
   const scheduler = new Scheduler(new Random(1));
   const store = new ModelStore(scheduler, new Random(2), 's0');
-  const domain = new Domain('lane');
+  const domain = new Domain('worker');
   const clock = new SimClock(scheduler, new Random(3), 1).for(domain);
-  const connection = new ModelConnection(scheduler, new Random(4), store, 'lane', { domain, clock }, CALM);
+  const connection = new ModelConnection(scheduler, new Random(4), store, 'worker', { domain, clock }, CALM);
   const random = new Random(5);
   const randomHex = (bytes: number): string => random.hex(bytes);
   const shards = [{ name: 's0', engine: 'etcd', endpoints: [], weight: 1 }] as const;
@@ -75,7 +75,7 @@ it('a lease is no longer kept once a commit was told that its term is over', asy
   worker.kill();
 });
 
-it('a worker whose main thread stands still takes nothing back, and has its part again once that gets on', async () => {
+it('a worker claims no slots while its main thread is stalled, and regains its share afterwards', async () => {
   const { rig, workers } = await WorkerRig.resolved('a', 'b');
   const [a, b] = workers;
   a.mainStands = true;

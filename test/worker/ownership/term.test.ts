@@ -9,13 +9,13 @@ import { Domain, Scheduler } from '../../sim/world/scheduler.ts';
 import { SimClock } from '../../sim/world/sim-clock.ts';
 
 /** A term whose first commit was applied, and whose reply was lost. */
-async function unanswered() {
+async function withLostReply() {
   const scheduler = new Scheduler(new Random(1));
   const store = new ModelStore(scheduler, new Random(2), 's0');
-  const domain = new Domain('lane');
+  const domain = new Domain('worker');
   const clock = new SimClock(scheduler, new Random(3), 1).for(domain);
-  const connection = new ModelConnection(scheduler, new Random(4), store, 'lane', { domain, clock }, CALM);
-  /** How the call ended within `ms`. undefined: it has not ended. */
+  const connection = new ModelConnection(scheduler, new Random(4), store, 'worker', { domain, clock }, CALM);
+  /** The result of the call, or undefined if it has not ended within `ms`. */
   const play = async (call: Promise<unknown>, ms: number): Promise<unknown> => {
     let end: unknown;
     const ended = (how: unknown) => (end = how);
@@ -47,15 +47,15 @@ async function unanswered() {
   return { store, term, entry, commit, sentAt, play };
 }
 
-it('counts the times of a commit that was sent twice from the first one', async () => {
-  const { term, commit, sentAt, play } = await unanswered();
+it('measures times from the first attempt when a commit was sent twice', async () => {
+  const { term, commit, sentAt, play } = await withLostReply();
   expect(await play(commit, 3_000)).toBe('committed');
   expect(term.sentAt).toBe(sentAt);
 });
 
 // The revision of its key is 0 then. The term must not take that for the revision of its last write.
-it('does nothing more after its end was seen together with its last entry', async () => {
-  const { store, term, entry, commit, play } = await unanswered();
+it('makes no more calls after it finds its last entry committed and its key gone', async () => {
+  const { store, term, entry, commit, play } = await withLostReply();
   store.endLease(store.leases[0], 'test');
   expect(await play(commit, 10_000)).toBe('committed');
 

@@ -43,7 +43,7 @@ async function expectHeld(worker: RigWorker, slots: readonly number[], round: nu
   }
 }
 
-/** Returns a function that says how many chunks of checkpoints the worker has asked for since. */
+/** Returns a function that counts the checkpoint chunks that the worker has requested since this call. */
 function countReads({ connection }: RigWorker): () => number {
   const txn = vi.spyOn(connection, 'txn');
   return () =>
@@ -84,16 +84,17 @@ it('does not use a checkpoint that the owner has replaced since', async () => {
   await holdAll(rig, owner, changed, 1);
   owner.kill();
   await takesOver(rig, successor);
-  // With a journal behind it an old checkpoint makes the takeover fail, and the next one succeeds.
+  // An outdated checkpoint followed by a journal would make the takeover fail, and only a retry would
+  // succeed.
   expect(successor.said('log').map(({ message }) => message)).not.toContain('the shard could not be read');
-  // What was not used is freed meanwhile, beside the rows of the slots that are served.
+  // The unused slots are freed, although they share an arena with slots that are being served.
   await rig.run(SOON_MS + LIMITS.termPollAloneMs);
   await expectHeld(successor, slots, 0);
   await expectHeld(successor, changed, 1);
   rig.check();
 });
 
-it('takes over all the same if reading ahead fails', async () => {
+it('still takes over if reading ahead fails', async () => {
   const { rig, workers, slots } = await withCheckpoints('a', 'b');
   const [owner, successor] = workers;
   const txn = vi.spyOn(successor.connection, 'txn').mockRejectedValue(new ShardError('refused', 'not now'));
@@ -119,7 +120,7 @@ it('leaves the reading to the successor', async () => {
   rig.check();
 });
 
-it('reads once for a silence however long, and pauses after it has read in vain', async () => {
+it('reads once however long a process stays silent, and pauses after an unused read-ahead', async () => {
   const { rig, workers, slots } = await withCheckpoints('a', 'b');
   const [owner, successor] = workers;
   const reads = countReads(successor);

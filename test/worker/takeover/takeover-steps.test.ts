@@ -1,4 +1,7 @@
-/** A worker that has taken many claims over loads and serves them in steps, and does its other work in between. */
+/**
+ * A worker that has taken many claims over loads and serves them in steps, and does its other work in
+ * between.
+ */
 import { expect, it, vi } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { SLOTS_PER_ARENA } from '../../../src/lock/table/arena.ts';

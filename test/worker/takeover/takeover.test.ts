@@ -36,7 +36,7 @@ function placed(...terms: readonly string[]): Placement {
 
 /**
  * Creates a shard with the given records. OTHER owns all other slots. ME and OTHER
- * are alive. `knows`: the terms that ME has heard of.
+ * are alive. `knows`: the terms that ME has seen.
  */
 async function scene(
   records: Readonly<Record<number, Partial<SlotRecord>>>,
@@ -58,7 +58,7 @@ async function scene(
   };
   const view = new SlotView(connection, clock.for(domain), {
     ownersChanged: () => undefined,
-    noticed: () => undefined,
+    keyWritten: () => undefined,
   });
   await play(view.read());
   const living = new Map(knows.map((term) => [term, termRecord(term)]));
@@ -81,7 +81,7 @@ async function scene(
 const MINE = { term: ME, from: 9, to: null };
 
 describe('a slot', () => {
-  it('that was handed to this term is claimed, also by one that has just begun, and its times count', async () => {
+  it('that was handed to this term is claimed, even by a term that has just begun, and keeps its remaining times', async () => {
     for (const onlyHandedOver of [false, true]) {
       const { rig, claim } = await scene({ [SLOT]: { next: ME } }, [ME, OTHER], { onlyHandedOver });
       const record = { ...NEW_SLOT, owner: ME, next: null, segments: [MINE] };
@@ -100,7 +100,7 @@ describe('a slot', () => {
     expect(rig.record(SLOT)).toMatchObject({ owner: null, next: OTHER });
   });
 
-  it('that was handed to a term that is over is claimed by its successor, with whole TTLs', async () => {
+  it('that was handed to a term that is over is claimed by its successor, with full TTLs', async () => {
     const { claim } = await scene({ [SLOT]: { next: DEAD } }, [ME, OTHER], {
       placement: placed(ME),
     });
@@ -109,7 +109,7 @@ describe('a slot', () => {
     });
   });
 
-  it('of a term that is over is claimed by its successor alone, behind the segments that it had', async () => {
+  it('of an ended term is claimed only by its successor, which appends a segment to the existing ones', async () => {
     const segments = [{ term: DEAD, from: 3, to: null }];
     const { rig, claim } = await scene({ [SLOT]: { owner: DEAD, segments } }, [ME, OTHER], {
       placement: placed(ME),
@@ -124,7 +124,7 @@ describe('a slot', () => {
     expect(await notSuccessor.claim()).toEqual({ claimed: [], complete: true, more: false });
   });
 
-  it('that never had an owner is claimed by whom it falls to, once all workers of the process are there', async () => {
+  it('that never had an owner is claimed by its assigned term, once all workers of the process have begun', async () => {
     const none = Object.fromEntries(allSlots().map((slot) => [slot, {}]));
     const early = await scene(none, [ME, OTHER], { onlyHandedOver: true });
     expect(await early.claim()).toEqual({ claimed: [], complete: true, more: false });
@@ -135,7 +135,7 @@ describe('a slot', () => {
     expect(rig.owned(ME)).toEqual(claimed.map(({ slot }) => slot).sort((a, b) => a - b));
   });
 
-  it('that names this term and is not served is served, with whole TTLs and without a Txn', async () => {
+  it('that names this term and is not served is served, with full TTLs and without a Txn', async () => {
     const record = { owner: ME, segments: [MINE] };
     const { rig, claim } = await scene({ [SLOT]: record });
     const { revision } = rig.store;
@@ -192,7 +192,7 @@ describe('a slot', () => {
 });
 
 describe('a claim', () => {
-  it('of a slot whose owner lives, though this worker has not heard of it, fails and changes nothing', async () => {
+  it('of a slot whose owner is alive fails and changes nothing, even if this worker has not seen that owner', async () => {
     for (const record of [{ owner: OTHER }, { next: OTHER }]) {
       const { rig, claim } = await scene({ [SLOT]: record }, [ME], { isServing: (slot) => slot !== SLOT });
       const { revision } = rig.store;
@@ -201,7 +201,7 @@ describe('a claim', () => {
     }
   });
 
-  it('of a record that another changed meanwhile fails, and says that the view is old', async () => {
+  it('of a record that another term has changed fails, and reports that the view is outdated', async () => {
     const { rig, view, set, claim } = await scene({ [SLOT]: { next: ME } });
     view.close();
     set(SLOT, { owner: OTHER });
@@ -221,7 +221,7 @@ describe('a claim', () => {
     expect(new Set(second.claimed.map(({ slot }) => slot))).toEqual(new Set(allSlots()));
   });
 
-  it('of many slots takes as many Txns as their bound asks for; one that fails does not undo the others', async () => {
+  it('of many slots is split into transactions, and one that fails does not undo the others', async () => {
     const dead = Object.fromEntries(allSlots().map((slot) => [slot, { owner: DEAD }]));
     const { rig, view, set, claim } = await scene(dead, [ME]);
     view.close();
@@ -233,7 +233,7 @@ describe('a claim', () => {
     expect(rig.owned(OTHER)).toEqual([63]);
   });
 
-  it('knows who lives by the keys that are there', async () => {
+  it('determines the living terms from the keys that exist', async () => {
     const { connection, play } = await scene({});
     expect([...(await play(readTerms(connection))).living.keys()].sort()).toEqual([ME, OTHER]);
   });

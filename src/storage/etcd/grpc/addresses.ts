@@ -21,7 +21,7 @@ export interface Address extends Endpoint {
 
 export class Addresses {
   private readonly endpoints: readonly Endpoint[];
-  /** By URL: the result of the last lookup. The address that failed last is at the end. */
+  /** The result of the last lookup for each URL. The address that failed last is at the end. */
   private readonly known = new Map<string, readonly string[]>();
   /** A lookup can't be cancelled and occupies a thread of libuv's pool, so callers share it. */
   private readonly lookups = new Map<string, Promise<void>>();

@@ -1,14 +1,14 @@
 /**
- * One unary gRPC call on an HTTP/2 stream, from its request to an answer, an
- * error status or a deadline. storage/etcd/session.ts explains how it detects a frozen peer.
+ * One unary gRPC call on an HTTP/2 stream, from its request to a response, an error status or its
+ * deadline. storage/etcd/session.ts explains how it detects a frozen peer.
  */
 import { EtcdError, GrpcStatus, neverSent } from './failure.ts';
 import { GrpcMessages } from './grpc-messages.ts';
 import type { Receiver } from './transport.ts';
 
 /**
- * A call without an answer sends a ping after this time, and then waits as long
- * for the answer to the ping.
+ * A call that has no response after this time sends a ping, and then waits equally long for the ping's
+ * response.
  */
 const QUIET_MS_MAX = 500;
 
@@ -53,7 +53,8 @@ export class Call implements Receiver {
     this.reject = reject;
     this.quietMs = Math.min(timeoutMs / 3, QUIET_MS_MAX);
     this.deadline = performance.now() + timeoutMs;
-    // The socket keeps the thread alive. For a timer that doesn't, Node keeps its list for the next call.
+    // The socket already keeps the thread alive. With an unreferenced timer, Node reuses its timer list
+    // for the next call.
     this.timer = setTimeout(() => this.sendPing(), this.quietMs).unref();
   }
 
@@ -66,7 +67,7 @@ export class Call implements Receiver {
     this.fail(neverSent(cause.message, { ...this.where(), cause }));
   }
 
-  /** Fails the call because its connection was lost, or its request on the way to etcd's leader. */
+  /** Fails the call because its connection was lost, or its request was lost on the way to etcd's leader. */
   lost(reason: string): void {
     this.fail(new EtcdError(-1, reason, this.where()));
   }
@@ -78,7 +79,7 @@ export class Call implements Receiver {
 
   /**
    * Checks the ping and the deadline, after one more turn of the event loop: if
-   * this thread was busy, timers run first, and the answer may still be in the
+   * this thread was busy, timers run first, and the response may still be in the
    * socket.
    */
   private checkPing(ping: Ping): void {
@@ -86,8 +87,8 @@ export class Call implements Receiver {
       if (!this.open) return;
       const within = `within ${Math.round(this.timeoutMs)} ms`;
       const leftMs = this.deadline - performance.now();
-      if (!ping.responded) this.connection.cut(`the member does not answer pings ${within}`);
-      else if (leftMs <= 0) this.connection.cut(`no answer ${within}`);
+      if (!ping.responded) this.connection.cut(`the member does not respond to pings ${within}`);
+      else if (leftMs <= 0) this.connection.cut(`no response ${within}`);
       else if (leftMs > PING_AGAIN_MS) this.timer = setTimeout(() => this.sendPing(), PING_AGAIN_MS);
       else this.timer = setTimeout(() => this.checkPing(ping), leftMs);
     });
@@ -101,12 +102,12 @@ export class Call implements Receiver {
       if (message !== undefined) this.succeed(message);
       return true;
     } catch (cause) {
-      this.fail(new EtcdError(-1, 'the answer was not understood', { ...this.where(), cause }));
+      this.fail(new EtcdError(-1, 'the response was not understood', { ...this.where(), cause }));
       return false;
     }
   }
 
-  /** Reads the status from the headers of an answer without a message, or from its trailers. */
+  /** Reads the status from the trailers, or from the headers of a response that has no message. */
   headers(get: (name: string) => string | undefined): void {
     const http = get(':status');
     if (http !== undefined && Number(http) !== 200) {
@@ -121,10 +122,11 @@ export class Call implements Receiver {
   }
 
   closed(isRejected: boolean): void {
-    // Nearly always the answer has come. An error with its stack would cost more than the call.
+    // The response has nearly always arrived by now. Creating an error with its stack would cost more than
+    // the call.
     if (!this.open) return;
     if (isRejected) this.fail(neverSent('stream refused', this.where()));
-    else this.fail(new EtcdError(-1, 'the stream ended without an answer', this.where()));
+    else this.fail(new EtcdError(-1, 'the stream ended without a response', this.where()));
   }
 
   private where(): { address: string } {

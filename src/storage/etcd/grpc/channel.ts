@@ -39,13 +39,13 @@ import { Session } from '../session.ts';
 import type { OpenTransport } from './transport.ts';
 
 const BACKOFF_MS_MIN = 50;
-/** All calls to the cluster wait for this pause once the members are back, so it is short. */
+/** Kept short, because after an outage all calls to the cluster wait for this pause. */
 const BACKOFF_MS_MAX = 250;
 /** A call with less time left than this is not sent any more. */
 const SEND_MS_MIN = 20;
 
-/** `repeatable`: the call does no harm if it takes effect twice. */
-export type Kind = 'repeatable' | 'once';
+/** An `idempotent` call does no harm if it takes effect twice. */
+export type Kind = 'idempotent' | 'once';
 
 /** The connection, the token and the timeout for one call. */
 export interface CallTarget {
@@ -59,7 +59,10 @@ export class Channel {
   private readonly openTransport: OpenTransport | undefined;
   private readonly access: Access;
   private readonly timeoutMs: number;
-  /** Called when an address is unreachable or frozen, or an endpoint too far, so that other connections leave it, too. */
+  /**
+   * Called when an address is unreachable or frozen, or a nearer member is available again, so that other
+   * connections switch too.
+   */
   private readonly onAddressLost: ((address: Address | Endpoint) => void) | undefined;
   private session: Session | undefined;
   private opening: Promise<Session> | undefined;
@@ -106,7 +109,7 @@ export class Channel {
   }
 
   /** Makes a rare call, with the call timeout of the shard and a retry. Rejects with a ShardError. */
-  async ask<T>(
+  async request<T>(
     kind: Kind,
     path: string,
     message: Uint8Array,
@@ -121,7 +124,7 @@ export class Channel {
 
   /**
    * Runs `send`, which rejects with a ShardError. Runs it a second time, on
-   * another connection if possible, if etcd refused the token, or if the member
+   * another connection if possible, if etcd rejected the token, or if the member
    * failed and the call cannot have taken effect twice.
    */
   async run<T>(kind: Kind, timeoutMs: number, send: (target: CallTarget) => Promise<T>): Promise<T> {
@@ -146,7 +149,7 @@ export class Channel {
     } catch (error) {
       const failure = error as ShardError;
       this.handleFailure(second, failure, kind);
-      // This member also refused a new token, so it may verify tokens with another key.
+      // This member also rejected a new token, so it may verify tokens with another key.
       if (isStaleToken(failure.message) && this.access.addresses.areSeveral) {
         second.session.retire(failure.message);
       }
@@ -156,30 +159,33 @@ export class Channel {
 
   /**
    * Renews the token or leaves the member, depending on the failure. Returns
-   * true if the call may be repeated.
+   * true if the call may be retried.
    */
   private handleFailure({ session, token }: CallTarget, failure: ShardError, kind: Kind): boolean {
     if (failure instanceof EtcdError && failure.staleToken) {
       this.login.renew(token);
       return this.access.username !== undefined;
     }
-    if (isLeaderChange(failure)) return kind === 'repeatable';
+    if (isLeaderChange(failure)) return kind === 'idempotent';
     if (isDropped(failure)) {
       void this.leaveIfLeaderless(session);
       return false;
     }
     if (!isMemberFault(failure)) return false;
     if (this.access.addresses.areSeveral) session.retire(failure.message);
-    return kind === 'repeatable' || failure.outcome === 'refused';
+    return kind === 'idempotent' || failure.outcome === 'refused';
   }
 
-  /** A member drops writes while it knows no leader, and for a moment when it gives that role away. */
+  /**
+   * A member drops writes while it has no leader, and briefly while it transfers leadership. Only the
+   * first case is a reason to leave it.
+   */
   private async leaveIfLeaderless(session: Session): Promise<void> {
     await this.check(session).catch(() => (session.hasLeader = false));
-    if (!session.hasLeader && this.access.addresses.areSeveral) session.retire('the member knows no leader');
+    if (!session.hasLeader && this.access.addresses.areSeveral) session.retire('the member has no leader');
   }
 
-  /** undefined: it has to connect or to log in first. */
+  /** Returns undefined if the channel has to connect or log in first. */
   private readyTarget(timeoutMs: number): CallTarget | undefined {
     const session = this.session;
     const token = this.login.known;
@@ -214,7 +220,7 @@ export class Channel {
       try {
         const session = await this.openMember(address);
         if (session.hasLeader) {
-          leaderless?.cut('another member knows a leader');
+          leaderless?.cut('another member has a leader');
           return this.use(session);
         }
         leaderless?.cut('not needed');
@@ -257,7 +263,10 @@ export class Channel {
     const address = session.address.label;
     const member = await this.stateOf(session);
     if (member.isLearner) {
-      throw neverSent('a learner, which serves nobody until it is promoted', { address, reason: 'learner' });
+      throw neverSent('a learner, which serves no clients until it is promoted', {
+        address,
+        reason: 'learner',
+      });
     }
     this.cluster ??= member.cluster;
     if (this.cluster !== member.cluster) {
@@ -329,7 +338,7 @@ export class Channel {
   private withDeadline<T>(deadline: number, promise: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const expire = () => {
-        const summary = this.login.isUnderWay ? 'the login takes longer' : 'no connection in time';
+        const summary = this.login.isUnderWay ? 'the login is still in progress' : 'no connection in time';
         reject(noneReached(this.access.shard, this.failures, summary));
       };
       const timer = setTimeout(expire, Math.max(0, deadline - performance.now()));

@@ -14,7 +14,7 @@ import { Addresses } from './addresses.ts';
 
 /** In PEM. */
 export interface Certificates {
-  /** Trusted certificate authorities. undefined: those of Node. */
+  /** The trusted certificate authorities. If undefined, Node's defaults are used. */
   readonly ca: Buffer | undefined;
   readonly cert: Buffer | undefined;
   readonly key: Buffer | undefined;
@@ -24,12 +24,12 @@ export interface Access {
   readonly shard: string;
   readonly endpoints: readonly Endpoint[];
   readonly addresses: Addresses;
-  /** Uses TLS, which all endpoints or none must do. */
+  /** Whether the endpoints use TLS. Either all of them do, or none. */
   readonly tls: boolean;
   readonly username: string | undefined;
-  /** Reads its file. @throws ConfigError */
+  /** Reads the password file. @throws ConfigError */
   readonly password: () => string;
-  /** Reads their files. @throws ConfigError */
+  /** Reads the certificate files. @throws ConfigError */
   readonly certificates: () => Certificates;
   readonly limits: TimeLimits;
   /** How many of the first endpoints are preferred to the others, because they are near. */
@@ -63,7 +63,7 @@ export function readAccess(settings: ShardSettings): Access {
   };
 }
 
-/** The variable that other gRPC clients read, too. */
+/** The environment variable for root certificates, which other gRPC clients also read. */
 const ROOTS = 'GRPC_DEFAULT_SSL_ROOTS_FILE_PATH';
 
 function readCertificates(shard: string, tls: ShardSettings['tls']): Certificates {

@@ -1,11 +1,11 @@
 /**
- * Turns failed calls to etcd into `ShardError`s. The outcome is `refused` only
- * if the request certainly has no effect, now or later. "raft proposal dropped" is
- * such a rejection: the member knows no leader, or is one that gives its role away.
+ * Turns failed calls to etcd into `ShardError`s. The outcome is `refused` only if the request certainly
+ * has no effect, now or later. "raft proposal dropped" is such a rejection: the member has no leader, or
+ * is transferring leadership.
  *
  * Two statuses look like rejections but are not:
  * - "database space exceeded": etcd *applies* the write that crosses the quota
- *   and then answers with this error (quotaApplierV3 in server/etcdserver/apply
+ *   and then responds with this error (quotaApplierV3 in server/etcdserver/apply
  *   of etcd).
  * - UNAVAILABLE with an etcd message (timeout, leader changed, server stopped):
  *   the request may already be proposed to Raft.
@@ -42,7 +42,7 @@ const REJECTIONS: ReadonlySet<number> = new Set([
   GrpcStatus.unauthenticated,
 ]);
 
-/** Errors of the request itself: every member would answer the same. */
+/** Errors of the request itself: every member would reject it. */
 const REQUEST_ERRORS: ReadonlySet<number> = new Set([
   GrpcStatus.invalidArgument,
   GrpcStatus.notFound,
@@ -52,7 +52,10 @@ const REQUEST_ERRORS: ReadonlySet<number> = new Set([
   GrpcStatus.outOfRange,
 ]);
 
-/** `etcd grpc-proxy` passes etcd's errors on with the status `unknown`. Their texts tell the real one. */
+/**
+ * `etcd grpc-proxy` forwards etcd's errors with the status `unknown`. Their messages reveal the real
+ * status.
+ */
 const STATUS_BY_TEXT: readonly (readonly [RegExp, number])[] = [
   [/etcdserver: permission denied/, GrpcStatus.permissionDenied],
   [/etcdserver: invalid auth token/, GrpcStatus.unauthenticated],
@@ -71,15 +74,15 @@ function realStatus(status: number, detail: string): number {
 }
 
 export interface FailureOptions {
-  /** The address of the member. It is put in front of the text. */
+  /** The address of the member, used as a prefix of the message. */
   readonly address?: string;
   readonly cause?: unknown;
   readonly reason?: ShardReason;
 }
 
-/** A failure with its gRPC status, which decides about a new login or another member. */
+/** A failure with its gRPC status, which determines whether to log in again or to try another member. */
 export class EtcdError extends ShardError {
-  /** −1: no status was received. */
+  /** −1 if no status was received. */
   readonly status: number;
 
   constructor(receivedStatus: number, detail: string, options: FailureOptions = {}) {
@@ -108,7 +111,7 @@ export function isStaleToken(text: string): boolean {
 
 const DROPPED = 'raft proposal dropped';
 
-/** Errors of a member that answers but cannot serve. */
+/** Errors of a member that responds but cannot serve. */
 const CANNOT_SERVE = /not supported for learner|not capable/;
 
 /** The user lacks the permission for this call. */
@@ -116,17 +119,17 @@ export function isDenied(error: unknown): boolean {
   return error instanceof EtcdError && error.status === GrpcStatus.permissionDenied;
 }
 
-/** The member is fine: it has a new leader. */
+/** The call failed because the leader changed. The member itself is healthy. */
 export function isLeaderChange(error: unknown): boolean {
   return error instanceof EtcdError && error.message.includes('leader changed');
 }
 
-/** The member passed the write on to nobody. */
+/** The member dropped the write without forwarding it. */
 export function isDropped(error: unknown): boolean {
   return error instanceof EtcdError && error.message.includes(DROPPED);
 }
 
-/** Tells whether another member may succeed. */
+/** Whether the call may succeed on another member. */
 export function isMemberFault(error: unknown): boolean {
   if (!(error instanceof EtcdError)) return error instanceof ShardError;
   if (isLeaderChange(error) || isDropped(error)) return false;
@@ -144,7 +147,7 @@ export function neverSent(detail: string, options: FailureOptions = {}): ShardEr
   return new ShardError('refused', withAddress(detail, options), describeFailure(detail, options));
 }
 
-/** @throws EtcdError if the answer cannot be decoded */
+/** @throws EtcdError if the response cannot be decoded */
 export function decodeResponse<T>(
   decode: (message: Uint8Array) => T,
   message: Uint8Array,
@@ -153,7 +156,7 @@ export function decodeResponse<T>(
   try {
     return decode(message);
   } catch (cause) {
-    const detail = `the answer was not understood: ${(cause as Error).message}`;
+    const detail = `the response was not understood: ${(cause as Error).message}`;
     throw new EtcdError(-1, detail, { cause, ...(address !== undefined && { address }) });
   }
 }

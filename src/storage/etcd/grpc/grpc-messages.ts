@@ -1,14 +1,14 @@
 /**
- * Finds the gRPC messages in the data of an HTTP/2 stream, however it is cut. On the wire a
- * message is `0:u8 length:u32 (big-endian) message`.
+ * Extracts the gRPC messages from the data of an HTTP/2 stream, however that is split into chunks. On the
+ * wire, a message is `0:u8 length:u32 (big-endian) message`.
  */
 import { readUint32 } from '../http2/frames.ts';
 import { GRPC_PREFIX_BYTES } from './messages.ts';
 import { WireError } from './wire.ts';
 
 /**
- * Most answers have a few hundred bytes, a page of the journal up to 2 MB. This fits a page of a
- * few entries of the maximum size.
+ * Most responses have a few hundred bytes, and a page of the journal has up to 2 MB. This limit fits a
+ * page with a few entries of the maximum size.
  */
 const MESSAGE_BYTES_MAX = 64 * 1024 * 1024;
 
@@ -16,7 +16,7 @@ const NOTHING = new Uint8Array(0);
 
 export class GrpcMessages {
   private bytes: Uint8Array = NOTHING;
-  /** How many of `bytes` have arrived. The rest is for the message that they begin. */
+  /** How much of `bytes` is filled. The rest is reserved for the remainder of the current message. */
   private length = 0;
 
   /** Copies the chunk. */
@@ -39,7 +39,7 @@ export class GrpcMessages {
   /**
    * Returns the next message, or undefined if it hasn't arrived completely.
    *
-   * @throws WireError as soon as its prefix makes no sense
+   * @throws WireError as soon as its prefix is invalid
    */
   next(): Uint8Array | undefined {
     const end = this.messageEnd();

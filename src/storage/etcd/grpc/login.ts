@@ -1,7 +1,7 @@
 /**
  * The login token of a thread for one shard, shared by all calls.
  *
- *   none ─ token() ─► logging in ─ answered ─► known ─ renew(): etcd refused it ─► none
+ *   none ─ token() ─► logging in ─ success ──► known ─ renew(): etcd rejected it ─► none
  *                          └─ failed ─► calls fail for 1 s ─► none
  *
  * etcd checks passwords slowly on purpose, and one at a time. So a login has its
@@ -9,7 +9,7 @@
  * time out.
  *
  * The token is empty while authentication is disabled in etcd. After it is
- * enabled, etcd refuses the empty token like an expired one.
+ * enabled, etcd rejects the empty token like an expired one.
  */
 import { LIMITS } from '../../../platform/limits.ts';
 import type { AddressFailure } from '../../store.ts';
@@ -27,7 +27,7 @@ import { decodeToken, encodeAuthenticate } from './messages.ts';
 import { Method } from './methods.ts';
 import { Session } from '../session.ts';
 
-/** Pause after a failed login: checking a password costs etcd up to a second of a core. */
+/** Pause after a failed login: checking a password costs etcd up to a second of CPU time. */
 const PAUSE_MS = 1_000;
 
 export class Login {
@@ -61,7 +61,7 @@ export class Login {
   }
 
   /**
-   * Discards `token`, which etcd refused. The next call logs in again, unless
+   * Discards `token`, which etcd rejected. The next call logs in again, unless
    * another call has done so already.
    */
   renew(token: string): void {

@@ -136,7 +136,7 @@ function prepareChange(change: Change): Operation {
   return { tag: 0x1a, bytes, key: change.delete, keyBytes, second, lease: undefined };
 }
 
-/** Lease ids use all 63 bits, so they are decimal text elsewhere and bigint here. */
+/** Lease ids use all 63 bits, so they are bigints here and decimal strings everywhere else. */
 function int64Bytes(value: bigint): number {
   let bytes = 1;
   for (let rest = BigInt.asUintN(64, value); rest >= 128n; rest >>= 7n) bytes++;
@@ -171,7 +171,7 @@ export function headerRevision(reader: WireReader): number {
   return revision;
 }
 
-/** Returns the Raft term in the header of any answer; 0: it has none, or makes no sense. */
+/** Returns the Raft term from the header of any response, or 0 if it is missing or malformed. */
 export function raftTermOf(message: Uint8Array): number {
   if (message[0] !== 0x0a) return 0;
   try {
@@ -183,7 +183,7 @@ export function raftTermOf(message: Uint8Array): number {
       header.skip();
     }
   } catch {
-    // Whoever asked will find out what is wrong with it.
+    // The caller reports the error when it decodes the response.
   }
   return 0;
 }
@@ -298,17 +298,17 @@ export function decodeStatus(message: Uint8Array): ShardStatus {
   return status;
 }
 
-/** What the status of a member says about its place in the cluster. */
+/** A member's role in its cluster, according to its status. */
 export interface Member {
   /** The id of its cluster, in hexadecimal like in etcdctl. */
   readonly cluster: string;
   readonly id: bigint;
-  /** The id of the leader that it knows. 0n: none. */
+  /** The id of the member's leader, or 0n if it has none. */
   readonly leader: bigint;
   readonly isLearner: boolean;
 }
 
-/** From the same answer as `decodeStatus`. */
+/** Decodes the same response as `decodeStatus`. */
 export function decodeMember(message: Uint8Array): Member {
   const reader = new WireReader(message);
   const member = { cluster: '', id: 0n, leader: 0n, isLearner: false };
@@ -321,7 +321,7 @@ export function decodeMember(message: Uint8Array): Member {
   return member;
 }
 
-/** Returns the id of the cluster in the header of an answer. */
+/** Returns the id of the cluster in the header of a response. */
 export function clusterOf(message: Uint8Array): string {
   const reader = new WireReader(message);
   while (reader.next()) {

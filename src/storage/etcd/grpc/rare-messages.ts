@@ -1,6 +1,6 @@
 /**
- * Encodes and decodes the etcd messages of rare calls. `message` lays out any of them, which takes
- * more CPU time than the code that messages.ts has for each. The field numbers are those of
+ * Encodes and decodes the etcd messages of rare calls. They share the generic encoder `message`, which
+ * takes more CPU time than the specialised encoders in messages.ts. The field numbers are those of
  * rpc.proto and kv.proto of etcd 3.4 – 3.6:
  *
  *   RangeRequest       { key=1 range_end=2 limit=3 revision=4 serializable=7 keys_only=8 min_mod_revision=10 }
@@ -19,7 +19,7 @@ import { decodeKeyValue, decodePage, encodeChanges, grpcPieces, headerRevision }
 import { WireReader, WireType } from './wire.ts';
 
 type Value = string | number | bigint | boolean | Uint8Array;
-/** undefined: the field is left out. */
+/** A field whose value is undefined is omitted. */
 type Field = readonly [number: number, value: Value | undefined];
 
 const encoder = new TextEncoder();
@@ -47,12 +47,12 @@ function varint(value: number | bigint | boolean): Uint8Array {
 
 export interface RangeRequest {
   readonly key: string;
-  /** Reads the keys in [key, to). undefined: only `key`. */
+  /** Reads the keys in [key, to). If undefined, reads only `key`. */
   readonly to?: string;
   readonly limit: number;
-  /** 0 or undefined: the newest state. */
+  /** If 0 or undefined, reads the newest state. */
   readonly revision?: number | undefined;
-  /** The member answers alone, without asking the others. */
+  /** The member responds from its own data, without contacting the others. */
   readonly serializable?: boolean;
   readonly keysOnly?: boolean;
   /** Reads only keys that were written after this revision. */
@@ -65,7 +65,7 @@ export function encodeRange(range: RangeRequest): Uint8Array {
   return message([1, key], [2, to], [3, limit], [4, revision], [7, serializable], [8, keysOnly], [10, from]);
 }
 
-/** Encodes a read that every user of Holdfast may make, for the sake of the header of its response. */
+/** Encodes a read that any etcd user of Holdfast may make. Only the header of the response is of interest. */
 export function encodeProbe({ serializable }: { readonly serializable: boolean }): readonly Uint8Array[] {
   return grpcPieces(encodeRange({ key: 'holdfast/', limit: 1, keysOnly: true, serializable }));
 }

@@ -1,4 +1,4 @@
-/** Derives a reason from the error texts of Node, OpenSSL and etcd, which have no codes in common. */
+/** Derives a reason from the error messages of Node, OpenSSL and etcd, which have no codes in common. */
 import type { ShardReason } from '../../store.ts';
 
 /** The first match is used. */
@@ -21,9 +21,9 @@ const REASONS: readonly (readonly [RegExp, ShardReason])[] = [
     /wrong version number|packet length too long|Protocol error|not understood|HTTP status|Received HTTP/i,
     'not_understood',
   ],
-  [/ETIMEDOUT|EHOSTUNREACH|ENETUNREACH|within \d+ ms|does not answer|deadline exceeded/i, 'no_answer'],
+  [/ETIMEDOUT|EHOSTUNREACH|ENETUNREACH|within \d+ ms|does not respond|deadline exceeded/i, 'no_answer'],
 ];
 
-export function reasonOf(text: string): ShardReason {
-  return REASONS.find(([pattern]) => pattern.test(text))?.[1] ?? 'other';
+export function reasonOf(message: string): ShardReason {
+  return REASONS.find(([pattern]) => pattern.test(message))?.[1] ?? 'other';
 }

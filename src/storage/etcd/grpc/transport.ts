@@ -1,7 +1,7 @@
 /**
- * What calls and watches need of HTTP/2: streams with one request, and pings.
- * storage/etcd/http2/connection.ts implements it, and for comparison the tests do with
- * `node:http2`.
+ * The parts of HTTP/2 that calls and watches need: streams with one request, and pings.
+ * storage/etcd/http2/connection.ts implements this interface. The tests also implement it with
+ * `node:http2`, for comparison.
  */
 import { connect as connectTcp, isIP } from 'node:net';
 import type { OnReadOpts, Socket } from 'node:net';
@@ -14,21 +14,24 @@ export interface Request {
   readonly path: string;
   /** The login token, or '' if none is needed. */
   readonly token: string;
-  /** undefined: the peer may go on responding forever. */
+  /** If undefined, the response has no deadline. */
   readonly timeoutMs?: number;
   /** A member without a leader rejects the call, and ends it when it has lost its leader for some seconds. */
   readonly needsLeader?: boolean;
-  /** Sent one after the other. They are not read any more once the call is over. */
+  /** The pieces are sent in order, and are not read after the call has ended. */
   readonly pieces: readonly Uint8Array[];
 }
 
-/** Gets what arrives for one request. */
+/** Receives the response to one request. */
 export interface Receiver {
-  /** False: the call is over. The rest of its answer doesn't matter. */
+  /** False once the call has ended. The rest of its response is then ignored. */
   readonly isOpen: boolean;
-  /** Called with the headers of the answer, and with its trailers. */
+  /** Called with the headers of the response, and with its trailers. */
   headers(get: (name: string) => string | undefined): void;
-  /** The chunk is valid only during the call. False: the answer makes no sense, and the stream must be cancelled. */
+  /**
+   * The chunk is valid only during this call. Returns false if the response is malformed and the stream
+   * must be cancelled.
+   */
   data(chunk: Uint8Array): boolean;
   /** The stream has ended. `isRejected`: the peer has certainly not processed the request. */
   closed(isRejected: boolean): void;
@@ -37,9 +40,9 @@ export interface Receiver {
 export interface TransportEvents {
   /** The settings of the peer have arrived. */
   ready(): void;
-  /** There are no new streams any more; those that the peer accepted go on. */
+  /** No new streams are possible. Streams that the peer has accepted continue. */
   goingAway(): void;
-  /** Nothing will arrive any more. */
+  /** The connection is lost, and nothing more will arrive. */
   lost(reason: string): void;
 }
 
@@ -48,7 +51,7 @@ export interface Transport {
   readonly isOpen: boolean;
   /** @throws Error if the request can't be sent; nothing was sent then */
   request(request: Request, receiver: Receiver): void;
-  /** There is at most one unanswered ping. */
+  /** At most one ping is outstanding at a time. */
   ping(responded: () => void): void;
   /** Closes the socket immediately. Data that the kernel does not have yet is never sent. */
   destroy(): void;
@@ -82,7 +85,7 @@ export function timeoutText(timeoutMs: number): string {
   return `${Math.max(1, Math.floor(timeoutMs))}m`;
 }
 
-/** @param onread gets what arrives, instead of the socket's events */
+/** @param onread receives the incoming data, instead of the socket's `data` events */
 export function openSocket(
   { host, ip, port }: Address,
   certificates: Certificates | undefined,

@@ -70,7 +70,10 @@ export class WireWriter {
     this.varint(length);
   }
 
-  /** `length` is its size in UTF-8. Keys are short and ASCII, and for these a loop is faster than the encoder. */
+  /**
+   * `length` is its size in UTF-8. Keys are short and ASCII, and for these a loop is faster than the
+   * encoder.
+   */
   text(tag: number, text: string, length: number): void {
     this.head(tag, length);
     const { bytes, at } = this;
@@ -116,7 +119,7 @@ export class WireReader {
     let value = 0;
     let scale = 1;
     for (let i = 0; i < 10; i++) {
-      if (this.at >= this.end) throw new WireError('cut varint');
+      if (this.at >= this.end) throw new WireError('truncated varint');
       const byte = this.bytes[this.at++];
       value += (byte & 127) * scale;
       if (byte < 128) {
@@ -128,12 +131,12 @@ export class WireReader {
     throw new WireError('varint of more than 10 bytes');
   }
 
-  /** Returns the position of a length-delimited value and moves behind it. */
+  /** Returns the position of a length-delimited value and moves past it. */
   span(): { at: number; end: number } {
     if (this.type !== WireType.bytes) throw new WireError(`field ${this.number} is not length-delimited`);
     const length = this.varint();
     const at = this.at;
-    if (length > this.end - at) throw new WireError('cut field');
+    if (length > this.end - at) throw new WireError('truncated field');
     this.at = at + length;
     return { at, end: this.at };
   }
@@ -187,7 +190,7 @@ export class WireReader {
 
   private skipGroup(): void {
     for (let depth = 1; depth > 0;) {
-      if (!this.next()) throw new WireError('cut group');
+      if (!this.next()) throw new WireError('truncated group');
       if (this.type === WireType.groupStart) depth++;
       else if (this.type === WireType.groupEnd) depth--;
       else this.skip();
@@ -197,14 +200,14 @@ export class WireReader {
   /** Does not use `varint`, because ids of members and clusters are full 64-bit numbers. */
   private skipVarint(): void {
     for (let i = 0; i < 10; i++) {
-      if (this.at >= this.end) throw new WireError('cut varint');
+      if (this.at >= this.end) throw new WireError('truncated varint');
       if (this.bytes[this.at++] < 128) return;
     }
     throw new WireError('varint of more than 10 bytes');
   }
 
   private forward(bytes: number): void {
-    if (bytes > this.end - this.at) throw new WireError('cut field');
+    if (bytes > this.end - this.at) throw new WireError('truncated field');
     this.at += bytes;
   }
 }

@@ -1,14 +1,13 @@
 /**
- * The client's side of an HTTP/2 connection, for small requests with small
- * answers. It writes and reads the frames itself, because `node:http2` costs
- * almost three times as much CPU time.
+ * The client side of an HTTP/2 connection, for small requests with small responses. It writes and reads
+ * the frames itself, because `node:http2` costs almost three times as much CPU time.
  *
  *   request ─► waiting ─ the peer allows one more ─► open ─ END_STREAM, RST_STREAM ─► closed
  *                 └─ GOAWAY ─► refused                └─ GOAWAY that leaves it out ─► refused
  *
- * Whatever the peer does wrong ends the connection with all its calls, and
- * nobody knows whether they took effect. Only RST_STREAM with REJECTED_STREAM, and
- * GOAWAY without an error, say that a request was certainly not processed.
+ * Any protocol violation by the peer ends the connection and all its calls, with unknown outcomes. Only
+ * RST_STREAM with REFUSED_STREAM, and GOAWAY without an error, guarantee that a request was not
+ * processed.
  */
 import type { Socket } from 'node:net';
 import type { Address } from '../grpc/addresses.ts';
@@ -33,13 +32,12 @@ const STREAM_ID_MAX = 0x7fffffff;
 const HEADER_BYTES_MAX = 64 * 1024;
 
 /**
- * etcd sends a ping with every request to measure the network, unless it still
- * waits for the answer to the last one. Each one wakes the thread. So answers are
- * sent at most this often, which is early enough for a peer that checks whether
- * the client is alive.
+ * etcd sends a ping with every request to measure the network, unless its last ping is still
+ * unacknowledged. Each ping wakes the thread. So pings are acknowledged at most this often, which is
+ * still soon enough for a peer that checks whether the client is alive.
  */
 const PING_RESPONSE_MS = 100;
-/** With more unanswered pings than this, all are answered at once. */
+/** If more pings than this are waiting, all are acknowledged immediately. */
 const PINGS_HELD_MAX = 8;
 
 const Setting = { headerTableSize: 1, enablePush: 2, maxConcurrentStreams: 3, initialWindowSize: 4 } as const;
@@ -53,24 +51,24 @@ export class FrameConnection implements Transport {
   private readonly socket: Socket;
   private readonly out: Outbox;
   private readonly frames = new FrameReader();
-  /** The beginning of the headers for each path, with the last token. */
+  /** The encoded start of the header block for each path, with the token that it contains. */
   private readonly heads = new Map<string, { readonly token: string; readonly bytes: Uint8Array }>();
-  /** The header for the last timeout, and the last headers that came: they are the same for all commits. */
+  /** Caches of the last timeout header and the last response headers, which are the same for all commits. */
   private timeout: { readonly ms: number; readonly bytes: Uint8Array } | undefined;
   private decoded: { readonly bytes: Uint8Array; readonly headers: ReadonlyMap<string, string> } | undefined;
   private readonly streams = new Map<number, RequestStream>();
   private waiting: RequestStream[] = [];
   private nextId: number;
-  /** What the peer allows. */
+  /** The limits that the peer has set. */
   private streamsMax = Infinity;
   private streamWindow = INITIAL_WINDOW;
   private window = INITIAL_WINDOW;
-  /** Bytes that arrived since the peer was last told to go on. */
+  /** Bytes received since the last WINDOW_UPDATE for the connection. */
   private received = 0;
-  /** Headers that go on in the next frame. */
+  /** A header block that continues in the next frame. */
   private headers:
     { readonly stream: number; readonly flags: number; readonly bytes: Uint8Array } | undefined;
-  /** Pings of the peer that are answered later. */
+  /** Pings from the peer that have not been acknowledged yet. */
   private heldPings: Uint8Array[] = [];
   private pingTimer: NodeJS.Timeout | undefined;
   private pingAcknowledgedAt = -Infinity;
@@ -139,7 +137,7 @@ export class FrameConnection implements Transport {
     this.out.flush();
   }
 
-  /** @param stream 0: the whole connection */
+  /** Sends a WINDOW_UPDATE. @param stream 0 for the whole connection */
   private allowMore(bytes: number, stream = 0): void {
     this.out.begin(FrameType.windowUpdate, 0, stream, 4);
     this.out.addUint32(bytes);
@@ -176,7 +174,7 @@ export class FrameConnection implements Transport {
     else this.cancel(stream);
   }
 
-  /** Goes on with the requests that had to wait for a larger window. */
+  /** Continues the requests that were waiting for a larger window. */
   private sendRest(): void {
     for (const stream of this.streams.values()) if (!stream.isSent) this.send(stream);
   }
@@ -264,7 +262,7 @@ export class FrameConnection implements Transport {
     this.addHeaders(frame.stream, begun.flags, frame.flags, bytes);
   }
 
-  /** @param flags those of the first frame; the last one has `endHeaders` in `lastFlags` */
+  /** @param flags the flags of the block's first frame @param lastFlags the flags of the current frame */
   private addHeaders(id: number, flags: number, lastFlags: number, bytes: Uint8Array): void {
     this.headers = lastFlags & Flag.endHeaders ? undefined : { stream: id, flags, bytes };
     const stream = this.streams.get(id);
@@ -273,14 +271,14 @@ export class FrameConnection implements Transport {
       if (this.decoded === undefined || Buffer.compare(this.decoded.bytes, bytes) !== 0)
         this.decoded = { bytes, headers: decodeHeaders(bytes) };
       const { headers } = this.decoded;
-      // Headers before the real ones: 100 Continue, 103 Early Hints.
+      // Skip informational responses, such as 100 Continue and 103 Early Hints.
       if (headers.get(':status')?.startsWith('1')) return;
       stream.receiver.headers((name) => headers.get(name));
     }
     if (flags & Flag.endStream) this.end(stream);
   }
 
-  /** The answer is complete. If the request is not, nobody needs the rest of it. */
+  /** Handles the end of the response. If the request is not fully sent, the rest of it is cancelled. */
   private end(stream: RequestStream): void {
     if (!stream.isSent) return this.cancel(stream);
     stream.finish(this.out);
@@ -371,10 +369,10 @@ export class FrameConnection implements Transport {
   private goAway(lastId: number): void {
     this.isClosing = true;
     this.events.goingAway();
-    const refused = [...this.streams.values()].filter((stream) => stream.id > lastId);
-    refused.push(...this.waiting);
+    const rejected = [...this.streams.values()].filter((stream) => stream.id > lastId);
+    rejected.push(...this.waiting);
     this.waiting = [];
-    for (const stream of refused) this.close(stream, true);
+    for (const stream of rejected) this.close(stream, true);
   }
 }
 

@@ -23,8 +23,8 @@ export const ErrorCode = { none: 0, refusedStream: 7, cancel: 8 } as const;
 
 export const FRAME_HEAD_BYTES = 9;
 /**
- * The longest payload in both directions. Every peer takes it, so the client
- * need not know whether this one would take more.
+ * The largest payload in either direction. Every peer must accept this size, so the client can ignore
+ * larger limits.
  */
 export const PAYLOAD_BYTES_MAX = 16_384;
 
@@ -38,7 +38,10 @@ export class ProtocolError extends Error {
 
 const NOTHING = new Uint8Array(0);
 
-/** Finds the frames in what arrives, however it is cut. Its fields describe the current frame. */
+/**
+ * Extracts frames from the incoming bytes, however they are split into chunks. The fields describe the
+ * current frame.
+ */
 export class FrameReader {
   type = 0;
   flags = 0;
@@ -47,7 +50,10 @@ export class FrameReader {
   bytes: Uint8Array = NOTHING;
   at = 0;
   end = 0;
-  /** For a chunk that continues a frame. Used again, because most chunks of a large answer do. */
+  /**
+   * Joins a partial frame with the next chunk. The buffer is reused, because most chunks of a large
+   * response continue a frame.
+   */
   private joined = NOTHING;
   private offset = 0;
   private isFirst = true;
@@ -67,10 +73,10 @@ export class FrameReader {
   }
 
   /**
-   * Moves to the next frame. Returns false if it hasn't arrived completely; its
-   * part is kept, and the chunk isn't used any more.
+   * Moves to the next frame. Returns false if that frame is incomplete. The partial frame is then copied,
+   * so the caller may reuse the chunk.
    *
-   * @throws ProtocolError as soon as the head of a frame shows that it is impossible
+   * @throws ProtocolError as soon as the header of a frame shows that it is invalid
    */
   next(): boolean {
     const { bytes } = this;
@@ -94,7 +100,10 @@ export class FrameReader {
     return false;
   }
 
-  /** @throws ProtocolError if the payload has another length, or the frame is (not) one of a stream */
+  /**
+   * @throws ProtocolError if the payload has another length, or the frame's stream id contradicts
+   * `hasStream`
+   */
   expect(length: number, hasStream: boolean): void {
     if (this.end - this.at === length && this.stream > 0 === hasStream) return;
     throw new ProtocolError(`a malformed frame of type ${this.type}`);

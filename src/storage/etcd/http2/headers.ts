@@ -1,7 +1,7 @@
 /**
- * Headers in the form of HPACK (RFC 7541), without its dynamic table: the client
- * adds nothing to the peer's, and allows the peer none (SETTINGS_HEADER_TABLE_SIZE 0).
- * So no header block depends on an earlier one.
+ * Encodes and decodes headers with HPACK (RFC 7541), without its dynamic table. The client adds nothing
+ * to the peer's table, and allows the peer no table (SETTINGS_HEADER_TABLE_SIZE 0). So no header block
+ * depends on an earlier one.
  *
  *   block  := (1 index:7 | 01 entry:6 | 001 size:5 | 000n entry:4)*
  *   entry  := index string | 0 string string        string := huffman:1 length:7 bytes
@@ -34,12 +34,12 @@ const STATIC_TABLE: readonly (readonly [name: string, value: string])[] = [
 ];
 
 /**
- * Begins a block. The peer may have made its table smaller since the last one,
- * which the next block must confirm: the client's size is 0 anyway.
+ * Starts every block with a table size update. If the peer has reduced its table size, the next block
+ * must acknowledge that, and a size of 0 is always valid.
  */
 const TABLE_SIZE_0 = 0x20;
 
-/** Encodes the beginning of a header block. Nobody puts these headers into a table. */
+/** Encodes the start of a header block. The headers are marked as never indexed. */
 export function encodeHeaders(headers: Readonly<Record<string, string>>): Uint8Array {
   const bytes = [TABLE_SIZE_0];
   for (const [name, value] of Object.entries(headers)) pushHeader(bytes, name, value);
@@ -78,8 +78,7 @@ function pushLength(bytes: number[], length: number): void {
 }
 
 /**
- * Decodes a complete header block. Of headers with the same name the last one
- * counts.
+ * Decodes a complete header block. If a name occurs more than once, the last value wins.
  *
  * @throws ProtocolError
  */
@@ -136,7 +135,7 @@ class BlockReader {
     const isHuffman = this.bytes[this.at] >= 128;
     const length = this.integer(7);
     const { at } = this;
-    if (length > this.end - at) throw new ProtocolError('cut headers');
+    if (length > this.end - at) throw new ProtocolError('truncated headers');
     this.at = at + length;
     if (isHuffman) return decodeHuffman(this.bytes, at, this.at);
     let text = '';
@@ -145,7 +144,7 @@ class BlockReader {
   }
 
   private byte(): number {
-    if (this.at >= this.end) throw new ProtocolError('cut headers');
+    if (this.at >= this.end) throw new ProtocolError('truncated headers');
     return this.bytes[this.at++];
   }
 }

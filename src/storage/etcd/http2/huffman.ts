@@ -1,8 +1,7 @@
 /**
- * Decodes the Huffman code of HPACK (RFC 7541, appendix B). The code is
- * canonical: codes of one length follow each other in the order of their
- * symbols, after those of the next shorter length. So the symbols of each length
- * say everything.
+ * Decodes the Huffman code of HPACK (RFC 7541, appendix B). The code is canonical: codes of one length
+ * are consecutive, in the order of their symbols, and follow the codes of the next shorter length. So
+ * listing the symbols of each length defines the whole code.
  */
 import { ProtocolError } from './frames.ts';
 
@@ -40,7 +39,7 @@ const SYMBOLS: readonly (readonly [bits: number, symbols: string])[] = [
 ];
 
 const BITS_MAX = 30;
-/** By length: the symbols, and the code of the first one. */
+/** For each code length, its symbols and the code of the first symbol. */
 const symbolsOf: string[] = Array.from({ length: BITS_MAX + 1 }, () => '');
 const firstOf = new Int32Array(BITS_MAX + 1);
 for (const [bits, symbols] of SYMBOLS) symbolsOf[bits] = symbols;
@@ -64,7 +63,7 @@ export function decodeHuffman(bytes: Uint8Array, at: number, end: number): strin
       bits = 0;
     }
   }
-  // The last byte is filled up with ones.
-  if (bits > 7 || code !== (1 << bits) - 1) throw new ProtocolError('a header with a cut Huffman code');
+  // The last byte is padded with ones.
+  if (bits > 7 || code !== (1 << bits) - 1) throw new ProtocolError('a header with a truncated Huffman code');
   return text;
 }

@@ -1,6 +1,6 @@
 /**
- * Frames on their way to the socket. All that are written in one go leave with
- * one system call. Bytes are copied, so nobody has to keep what was sent.
+ * Buffers outgoing frames, so that frames written together need only one system call. The bytes are
+ * copied, so callers need not keep them.
  */
 import type { Socket } from 'node:net';
 import { FRAME_HEAD_BYTES, writeUint32 } from './frames.ts';
@@ -51,7 +51,7 @@ export class Outbox {
     if (this.at === 0) return;
     this.socket.write(this.bytes.subarray(0, this.at));
     this.at = 0;
-    // What the kernel hasn't taken yet is sent from this buffer later.
+    // The socket still needs this buffer for the bytes that the kernel has not accepted yet.
     if (this.socket.writableLength > 0) this.bytes = new Uint8Array(BUFFER_BYTES);
   }
 }

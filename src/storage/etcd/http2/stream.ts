@@ -1,19 +1,19 @@
-/** A request on its stream, as far as the peer's flow control has let it through. */
+/** One request on its stream, and how much of it the peer's flow control has allowed to be sent. */
 import type { Receiver } from '../grpc/transport.ts';
 import { ErrorCode, Flag, FrameType, PAYLOAD_BYTES_MAX } from './frames.ts';
 import type { Outbox } from './outbox.ts';
 
 export class RequestStream {
   readonly receiver: Receiver;
-  /** 0: not open yet. */
+  /** 0 until the stream is opened. */
   id = 0;
-  /** How many bytes the peer takes. Below zero after it has made its windows smaller. */
+  /** How many more bytes the peer accepts. It can be negative after the peer has reduced its window size. */
   window = 0;
-  /** Bytes of the answer that have arrived since the peer was last told to go on. */
+  /** Response bytes received since the last WINDOW_UPDATE for this stream. */
   received = 0;
   private readonly head: readonly Uint8Array[];
   private readonly pieces: readonly Uint8Array[];
-  /** The peer is not told that the request is complete until `finish` is called. */
+  /** If true, END_STREAM is not sent until `finish` is called. */
   private staysOpen: boolean;
   private piece = 0;
   /** Position in the current piece. */
@@ -46,7 +46,7 @@ export class RequestStream {
     for (const part of this.head) out.add(part);
   }
 
-  /** Sends what both windows have room for. Returns the number of bytes. */
+  /** Sends as much as both windows allow. Returns the number of bytes sent. */
   send(connectionWindow: number, out: Outbox): number {
     let sent = 0;
     while (this.left > 0) {
@@ -68,7 +68,7 @@ export class RequestStream {
     out.begin(FrameType.data, Flag.endStream, this.id, 0);
   }
 
-  /** Tells the peer that nobody waits for the answer, or sends the rest of the request. */
+  /** Resets the stream: the response is no longer needed, and the rest of the request won't be sent. */
   cancel(out: Outbox): void {
     this.left = 0;
     out.begin(FrameType.reset, 0, this.id, 4);

@@ -1,6 +1,6 @@
 /**
  * Tests the connection that writes its own frames: against `node:http2` as the
- * server, and next to `node:http2` as the client, which must say the same about
+ * server, and next to `node:http2` as the client, which must report the same outcome for
  * every call.
  */
 import { createHash } from 'node:crypto';
@@ -49,10 +49,10 @@ async function connect(
 const call = (session: Session, bytes: Uint8Array = new Uint8Array(10), timeoutMs = 5_000) =>
   session.call('/x/y', '', [bytes], timeoutMs);
 
-/** What a worker learns about a call. */
+/** The outcome of a call, as a worker sees it. */
 async function outcomeOf(response: Promise<Uint8Array>): Promise<string> {
   try {
-    return `answer ${Buffer.from(await response).toString('hex')}`;
+    return `response ${Buffer.from(await response).toString('hex')}`;
   } catch (error) {
     if (!(error instanceof ShardError)) throw error;
     const status = error instanceof EtcdError ? error.status : 'not sent';
@@ -190,11 +190,11 @@ describe('a call', () => {
       [bytes, places] = [what, cuts];
       const expected = await play(openNodeHttp2);
       expect(await play(openFrameConnection)).toEqual(expected);
-      for (const outcome of expected) seen.add(outcome.replace(/^answer .*/, 'answer'));
+      for (const outcome of expected) seen.add(outcome.replace(/^response .*/, 'response'));
     };
     const property = fc.asyncProperty(script, fc.array(place, { maxLength: 4 }), run);
     await fc.assert(property, { seed: 20, numRuns: 400 });
-    for (const one of ['answer', 'refused not sent', 'refused 3', 'unknown 14', 'unknown -1'])
+    for (const one of ['response', 'refused not sent', 'refused 3', 'unknown 14', 'unknown -1'])
       expect(seen).toContain(one);
   }, 60_000);
 
@@ -228,7 +228,7 @@ describe('a call', () => {
     expect(await outcomeOf(call(session))).toBe('refused not sent');
   });
 
-  it('that the member leaves without an answer is unknown at once', async () => {
+  it('whose stream ends without a response has an unknown outcome immediately', async () => {
     const port = await startRawMember(async (client) => {
       client.socket.write(SETTINGS);
       await client.until(requests(1));
@@ -258,10 +258,10 @@ describe('a call', () => {
     const session = await connect(port, open);
     const response = outcomeOf(call(session));
     expect(session.usable).toBe(false);
-    expect(await response).toBe('answer 01');
+    expect(await response).toBe('response 01');
   });
 
-  it('acknowledges settings, and answers pings with their own bytes', async () => {
+  it('acknowledges settings, and echoes the payload of pings', async () => {
     const ping = [8, 7, 6, 5, 4, 3, 2, 1];
     let acknowledged: Promise<void> | undefined;
     const port = await startRawMember((client) => {
@@ -278,7 +278,7 @@ describe('a call', () => {
     await acknowledged;
   });
 
-  it('is not woken by a ping for each request of a member that waits for its answers, as etcd does', async () => {
+  it('is not woken by a ping per request when the member waits for each acknowledgement, as etcd does', async () => {
     let pings = 0;
     const port = await startRawMember(async (client) => {
       client.socket.write(SETTINGS);
@@ -299,7 +299,9 @@ describe('a call', () => {
   });
 });
 
-/** A server that returns the SHA-256 of each request, and breaks the connection if its windows are ignored. */
+/**
+ * A server that returns the SHA-256 of each request, and breaks the connection if its windows are ignored.
+ */
 async function startHasher(
   settings: object,
   onSession: (session: ServerHttp2Session) => void,
@@ -323,9 +325,9 @@ async function startHasher(
 }
 
 describe('flow control', () => {
-  const hashOf = (bytes: Uint8Array) => `answer ${createHash('sha256').update(bytes).digest('hex')}`;
+  const hashOf = (bytes: Uint8Array) => `response ${createHash('sha256').update(bytes).digest('hex')}`;
 
-  it('lets requests of any size through windows of any size, that change meanwhile', async () => {
+  it('sends requests of any size through windows of any size, even if the windows change', async () => {
     const run = async (sizes: number[], window: number, next: number, streamsMax: number) => {
       let server: ServerHttp2Session | undefined;
       const settings = { initialWindowSize: window, maxConcurrentStreams: streamsMax };
@@ -343,7 +345,7 @@ describe('flow control', () => {
     await fc.assert(property, { seed: 20, numRuns: 60 });
   }, 60_000);
 
-  it('lets more than any window arrive', async () => {
+  it('receives more data than any window holds', async () => {
     const half = Buffer.alloc(4 * 1024 * 1024, 7);
     const prefix = Buffer.concat([Buffer.from([0]), uint32(half.length)]);
     const server = createServer();

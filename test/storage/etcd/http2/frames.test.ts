@@ -5,7 +5,7 @@ import { FrameReader, ProtocolError } from '../../../../src/storage/etcd/http2/f
 import { decodeHeaders, encodeHeader, encodeHeaders } from '../../../../src/storage/etcd/http2/headers.ts';
 import { frame, headers, SETTINGS, Type } from './raw-member.ts';
 
-/** Cuts the bytes at these places, each a share of the length. */
+/** Splits the bytes at these positions, each given as a fraction of the length. */
 function cut(bytes: Buffer, places: readonly number[]): Buffer[] {
   const ends = [...places.map((place) => Math.floor(place * bytes.length)), bytes.length].sort(
     (a, b) => a - b,
@@ -49,7 +49,7 @@ describe('frames', () => {
     expect(readAll([...all].map((one) => Buffer.from([one])))).toHaveLength(3);
   });
 
-  it('that are impossible are refused as soon as their head is there', () => {
+  it('that are invalid are rejected as soon as their header has arrived', () => {
     const tooLong = frame(Type.data, 0, 1, Buffer.alloc(16_385)).subarray(0, 9);
     expect(() => readAll([Buffer.concat([SETTINGS, tooLong])])).toThrow(/a frame of 16385 bytes/);
     expect(() => readAll([Buffer.from('HTTP/1.1 400 Bad Request')])).toThrow(/no HTTP\/2/);
@@ -96,7 +96,7 @@ describe('headers', () => {
     fc.assert(fc.property(text(200), text(20_000), run), { seed: 20, numRuns: 200 });
   });
 
-  it('that are damaged are refused or read, and never anything else', () => {
+  it('that are damaged are either decoded or rejected, and never crash the decoder', () => {
     const good = headers({ ':status': '200', 'grpc-status': '14', 'grpc-message': 'etcdserver: no leader' });
     const run = (bytes: Uint8Array) => {
       try {

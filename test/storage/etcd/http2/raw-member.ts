@@ -1,5 +1,5 @@
 /**
- * A server that answers calls with frames that a test writes byte by byte, for
+ * A server that responds to calls with frames that a test writes byte by byte, for
  * what no HTTP/2 library would send. It is stopped at the end of the test.
  */
 import { createServer } from 'node:net';
@@ -77,7 +77,7 @@ export interface RawClient {
   until(condition: (frames: readonly Frame[]) => boolean): Promise<void>;
 }
 
-/** Tells whether so many requests have arrived completely. */
+/** Whether this many requests have arrived completely. */
 export function requests(count: number): (frames: readonly Frame[]) => boolean {
   return (frames) =>
     frames.filter(({ type, flags }) => type <= Type.headers && (flags & END_STREAM) !== 0).length >= count;

@@ -1,0 +1,91 @@
+/**
+ * Determines which shard each slot is in, from the records of all shards, when one shard can't be trusted.
+ */
+import { getMany, type ShardStore } from '../../storage/store.ts';
+import {
+  decodeMovedRecord,
+  decodeSlotRecord,
+  movedKey,
+  slotKey,
+  type SlotRecord,
+} from '../../storage/slots/records.ts';
+
+/** The location of a slot, according to the shard under recovery and the other shards. */
+export interface SlotLocation {
+  readonly slot: number;
+  /** The shard that has the slot now, or '' if no shard has any record of it. */
+  readonly home: string;
+  readonly epoch: number;
+  /** The home has the slot's record, or will get it from a pending move. */
+  readonly isThere: boolean;
+  /** The slot's record in the shard under recovery, if it has one. */
+  readonly record: SlotRecord | undefined;
+  readonly modRevision: number;
+}
+
+/**
+ * Locates each slot by its slot record or move record with the highest epoch, which is the newest.
+ * @param store the shard under recovery, whose records are returned
+ * @param isTrusted whether the records in `store` count when locating the slots
+ */
+export async function locateSlots(
+  store: ShardStore,
+  others: readonly ShardStore[],
+  slots: readonly number[],
+  isTrusted = true,
+): Promise<SlotLocation[]> {
+  const keys = slots.flatMap((slot) => [slotKey(slot), movedKey(slot)]);
+  const stores = [store, ...others];
+  // Read each shard atomically: at any moment, a shard that has had the slot has either its record or a
+  // move record.
+  const found = await Promise.all(
+    stores.map(async (one) => new Map((await getMany(one, keys)).map((entry) => [entry.key, entry]))),
+  );
+  return slots.map((slot) => {
+    let newest = { home: '', epoch: 0, isThere: false };
+    for (const [i, entries] of found.entries()) {
+      if (i === 0 && !isTrusted) continue;
+      const here = entries.get(slotKey(slot));
+      const gone = entries.get(movedKey(slot));
+      const record = here && decodeSlotRecord(here.value);
+      const moved = gone && decodeMovedRecord(gone.value);
+      if (record !== undefined && record.epoch >= newest.epoch)
+        newest = { home: stores[i].name, epoch: record.epoch, isThere: true };
+      if (moved !== undefined && moved.epoch > newest.epoch)
+        newest = { home: moved.shard, epoch: moved.epoch, isThere: moved.pending };
+      else if (moved?.epoch === newest.epoch && moved.pending) newest.isThere = true;
+    }
+    const own = found[0].get(slotKey(slot));
+    const record = own && decodeSlotRecord(own.value);
+    return { slot, ...newest, record, modRevision: own?.modRevision ?? 0 };
+  });
+}
+
+/**
+ * Locates slots after `store` has lost all its data and all workers have given it up. A slot that is
+ * neither in another shard nor moving to one was in the lost shard.
+ */
+export async function locateLostSlots(
+  store: ShardStore,
+  others: readonly ShardStore[],
+  slots: readonly number[],
+): Promise<SlotLocation[]> {
+  const first = await locateSlots(store, others, slots, false);
+  const isSomewhere = ({ home, isThere }: SlotLocation): boolean => isThere && home !== store.name;
+  const missing = first.filter((location) => !isSomewhere(location)).map(({ slot }) => slot);
+  if (missing.length === 0) return first;
+  // A slot may have reached its new shard after that shard was read. A second read finds it there, or
+  // finds that it has moved on.
+  const second = new Map(
+    (await locateSlots(store, others, missing, false)).map((location) => [location.slot, location]),
+  );
+  return first.map((location) => {
+    const now = second.get(location.slot);
+    if (now === undefined) return location;
+    const hasMoved = now.epoch !== location.epoch || now.home !== location.home;
+    if (isSomewhere(now) || (hasMoved && now.home !== store.name)) return now;
+    // Choose an epoch above any that the lost shard could have used: it had the slot, and may have begun
+    // to move it on.
+    return { ...now, home: store.name, epoch: Math.max(1, now.epoch) + 2, record: undefined };
+  });
+}
