@@ -308,7 +308,7 @@ function checkFirstShards(stores: readonly ShardStore[], { birth: bootstrap }: C
 /** The error for shards that have slots, but no lines in the shards file. */
 export function missingShards(names: readonly string[]): ClusterMismatch {
   return new ClusterMismatch(
-    `the shards file lacks shard ${names.join(', ')}, so its slots could not be served: put the lines back. ` +
+    `the shards file lacks shard ${names.join(', ')}, whose slots would go unserved: put the lines back. ` +
       'To remove a shard, give it weight 0 and run holdfast shards apply; when it has no slots, delete its lines and apply again',
   );
 }

@@ -24,7 +24,7 @@ async function expectHalted(rig: WorkerRig, workers: readonly RigWorker[]): Prom
   expect(rig.terms().size).toBe(0);
   for (const worker of workers) {
     expect(worker.served.size).toBe(0);
-    expect(errorsOf(worker)).toEqual([expect.stringMatching(/halted: .*operations\.md/)]);
+    expect(errorsOf(worker)).toEqual([expect.stringMatching(/halted: .*operating\/recovery\.md/)]);
   }
 }
 
