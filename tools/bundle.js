@@ -22,7 +22,7 @@ const FIRST_LINES = process.platform === 'win32' ? '#!/usr/bin/env node\n' : `#!
 const ENTRIES = {
   'cli/main.js': (bundled) => `${FIRST_LINES}import '${bundled}';\n`,
   'worker/thread.js': (bundled) => `export { default } from '${bundled}';\n`,
-  'storage/etcd/keeper/thread.js': (bundled) => `import '${bundled}';\n`,
+  'storage/keeper/thread.js': (bundled) => `import '${bundled}';\n`,
   'audit/thread.js': (bundled) => `import '${bundled}';\n`,
 };
 

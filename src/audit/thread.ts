@@ -10,6 +10,7 @@ import type { KafkaSettings } from '../platform/config/kafka.ts';
 import type { ShardSettings } from '../platform/config/shards.ts';
 import { LIMITS } from '../platform/limits.ts';
 import type { RejectedRequests } from '../worker/channel/rejected.ts';
+import { isSharedShard } from '../storage/engines.ts';
 import { openStore } from '../storage/open.ts';
 import type { ShardStore } from '../storage/store.ts';
 import type { ChainIdentity } from './chain.ts';
@@ -59,7 +60,7 @@ async function serve(main: MessagePort, data: AuditThreadData): Promise<void> {
     new Stage(name, report, (update) => tell({ kind: 'stage', ...update }));
   const { identity } = data;
   // Embedded shards have one writer at a time, so workers would wait for a slow one.
-  if (data.shards.every(({ engine }) => engine === 'etcd')) yieldToOtherThreads();
+  if (data.shards.every(isSharedShard)) yieldToOtherThreads();
   const opened = new Map<string, ShardStore>();
   const open = (shards: readonly ShardSettings[]): ShardStore[] =>
     shards.map((shard) => {

@@ -18,6 +18,7 @@ import {
   type EffectDescription,
 } from '../lock/journal/dump.ts';
 import { FolderLockError, lockFolder } from '../storage/embedded/folder-lock.ts';
+import { isSharedShard } from '../storage/engines.ts';
 import { openStore } from '../storage/open.ts';
 import { prefixEnd, ShardError, type KeyValue, type ShardStore } from '../storage/store.ts';
 import {
@@ -88,7 +89,7 @@ function chosenShards({ shards: file, data, shard: name }: DumpOptions): readonl
   }
   for (const shard of chosen) {
     // Opening a missing shard would create it.
-    if (shard.engine === 'embedded' && !existsSync(join(data, shard.name))) {
+    if (!isSharedShard(shard) && !existsSync(join(data, shard.name))) {
       throw new CommandError(Exit.noInput, `${join(data, shard.name)}: shard ${shard.name} has no data`);
     }
   }
@@ -96,7 +97,7 @@ function chosenShards({ shards: file, data, shard: name }: DumpOptions): readonl
 }
 
 function lockEmbedded(shards: readonly ShardSettings[], data: string): { release(): void } | undefined {
-  if (!shards.some((shard) => shard.engine === 'embedded')) return undefined;
+  if (shards.every(isSharedShard)) return undefined;
   try {
     return lockFolder(data);
   } catch (error) {

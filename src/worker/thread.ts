@@ -9,7 +9,7 @@ import type { ShardSettings } from '../platform/config/shards.ts';
 import { WorkerCounters } from '../platform/metrics/counters.ts';
 import { measureEventLoop } from '../platform/metrics/event-loop.ts';
 import { openStore } from '../storage/open.ts';
-import { PortKeeper } from '../storage/etcd/keeper/keeper.ts';
+import { PortKeeper } from '../storage/keeper/keeper.ts';
 import { PositionFiles } from '../storage/position-files.ts';
 import type { ShardStore } from '../storage/store.ts';
 import { isServedIn } from '../storage/slots/places.ts';

@@ -53,7 +53,7 @@ describe.skipIf(etcdMissing)('an etcd that went back in time', () => {
     });
     await member.start();
     for (const { server } of processes.places)
-      while (!/ERROR.*halted: .*operations\.md/.test(server.output)) await pause(50);
+      while (!/ERROR.*halted: .*operating\/recovery\.md/.test(server.output)) await pause(50);
     isOver = true;
     await Promise.all(traffic);
     expect(statuses).not.toContain(201);

@@ -104,7 +104,7 @@ export class Publisher implements Sink {
         if (this.revision !== seenRevision) seenAt = now;
         seenRevision = this.revision;
         // Embedded shards have one process, so the last one is gone.
-        const isFree = this.record.process === '' || this.home.engine === 'embedded';
+        const isFree = this.record.process === '' || !this.home.engine.isShared;
         if (isFree || now - seenAt > LIMITS.publisherMs) await this.publish();
         this.stages.events.reset();
         this.stages.heads.reset();
@@ -149,7 +149,7 @@ export class Publisher implements Sink {
     const follower = new Follower(this.stores, this.identity, start, this, this.clock, stage);
     this.follower = follower;
     // Nobody else can publish the trail of embedded shards.
-    const beatMs = this.home.engine === 'embedded' ? LIMITS.trailReaderMs : LIMITS.publisherMs / 3;
+    const beatMs = this.home.engine.isShared ? LIMITS.publisherMs / 3 : LIMITS.trailReaderMs;
     const beat = setInterval(() => void this.write(this.record, []).catch(() => undefined), beatMs);
     try {
       await follower.run();

@@ -168,13 +168,13 @@ describe.skipIf(etcdMissing || releaseMissing).each(RELEASES)('a rolling upgrade
       const [first] = processes.places;
       const store = openEtcdStore(shardOn(etcd));
       try {
-        expect((await readTtlRecord(store)).note.keptMs).toBe(0);
+        expect((await readTtlRecord(store)).record.keptMs).toBe(0);
         await changeTtlRecord(store, (note) => ({ ...note, keptMs: keptMsMax() }));
         await first.stop();
         first.program = (await provideRelease(release)).path;
         await first.start();
         await processes.settled();
-        expect((await readTtlRecord(store)).note.keptMs).toBe(0);
+        expect((await readTtlRecord(store)).record.keptMs).toBe(0);
       } finally {
         await store.close();
       }

@@ -130,7 +130,7 @@ describe.skipIf(etcdMissing)('shards that are added, weighted and removed under 
     const [, second] = moving.places;
     await second.stop();
     await second.start();
-    expect(second.server.output).toContain('the shards file is not the one that was applied last');
+    expect(second.server.output).toContain('the shards file differs from the plan');
     await moving.checkHeld();
   });
 

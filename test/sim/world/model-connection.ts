@@ -13,6 +13,7 @@
  */
 import type { Clock } from '../../../src/platform/clock.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
+import { engineOf } from '../../../src/storage/engines.ts';
 import {
   COMMIT_HEADROOM,
   ShardError,
@@ -115,7 +116,7 @@ export class ModelConnection implements ShardStore {
   }
 
   get engine(): ShardStore['engine'] {
-    return this.store.engine;
+    return engineOf(this.store);
   }
 
   /** Ends the partition. Requests that the network still holds arrive now. */
@@ -223,7 +224,7 @@ export class ModelConnection implements ShardStore {
   }
 
   grantLease(ttlMs: number): Promise<string> {
-    if (this.engine === 'embedded') return Promise.resolve('');
+    if (!this.engine.isShared) return Promise.resolve('');
     return this.call('grantLease', LIMITS.callTimeoutMs, () => this.store.grant(ttlMs));
   }
 

@@ -11,7 +11,6 @@ import {
   type KeyValue,
   type Page,
   type ShardStatus,
-  type ShardStore,
   type Txn,
   type TxnResult,
   type WatchEvent,
@@ -69,7 +68,7 @@ export class ModelStore {
   /** Share of the writes that are committed although their calls time out, as with a slow disk. */
   slowWrites = 0;
   /** An embedded store has no leases. */
-  engine: ShardStore['engine'] = 'etcd';
+  engine: 'etcd' | 'embedded' = 'etcd';
   /** Called after every applied write. */
   readonly watchers = new Set<(events: readonly WatchEvent[], revision: number) => void>();
 
