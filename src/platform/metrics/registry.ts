@@ -1,8 +1,7 @@
 /**
- * Builds the answer to `GET /metrics`: the counters of all workers, summed at each
- * scrape, and the metrics of the process. Dashboards rely on the names, so they
- * do not change. Labels are operations, error codes and shards, never lock
- * names.
+ * Builds the response to `GET /metrics`: the counters of all workers, summed at each scrape, and the process
+ * metrics. Dashboards rely on the names, so they must not change. Labels are operations, error codes and
+ * shards, never lock names.
  */
 import { Counter, Gauge, Registry, collectDefaultMetrics, type Metric } from 'prom-client';
 import { CODES, codeOfWire } from '../errors.ts';
@@ -24,7 +23,10 @@ import {
 const EVENT_LOOP_PRECISION_MS = 100;
 
 const WIRES: readonly number[] = [0, ...Object.values(CODES).map((facts) => facts.wire)];
-/** They are counted from 0 on: a rate misses the first errors of a counter that appears with them. */
+/**
+ * Server errors are exported even at 0, because a rate misses the first increase of a series that has just
+ * appeared.
+ */
 const FAULT_WIRES = new Set<number>(
   Object.values(CODES).flatMap(({ status, wire }) =>
     status >= 500 && wire !== CODES.not_owner.wire ? [wire] : [],
@@ -39,24 +41,29 @@ interface Series {
 }
 
 export interface MetricsSources {
-  /** All writers: each worker, and the front, which counts what it answers without a worker. */
+  /**
+   * The counters of every worker, and of the front, which counts the requests that it handles without a
+   * worker.
+   */
   readonly writers: readonly WorkerCounters[];
-  /** The shards in the order by which workers number them. It may grow; '' is a removed one. */
+  /** Shard names, indexed by the workers' shard numbers. The list may grow, and '' marks a removed shard. */
   readonly shardNames: readonly string[];
   /** How many slots the cluster has. */
   readonly slots: number;
-  /** How many of them have had no owner for longer than a failover takes. */
+  /** How many slots have had no owner for longer than a failover takes. */
   readonly unownedSlots?: () => number;
-  /** The regions of a shard, as workers number them; none if there are no places. */
+  /** A shard's regions, in the order in which workers number them. Empty if there are no places. */
   readonly regionsOf: (shard: string) => readonly string[];
   /** Open WebSockets. */
   readonly sockets: () => number;
-  /** How many callers and requests were refused, by cause. */
+  /** Counts of rejected callers and requests, by cause. */
   readonly rejections: () => Iterable<readonly [cause: string, count: number]>;
-  /** undefined: the process has no cache. */
+  /** Undefined if the process has no cache. */
   readonly cache?: (() => CacheCounts) | undefined;
-  /** undefined: the process has no audit trail. */
+  /** Undefined if the process has no audit trail. */
   readonly audit?: (() => readonly AuditStage[]) | undefined;
+  /** Undefined if tracing is off. */
+  readonly spansDropped?: (() => number) | undefined;
 }
 
 /** What the cache has done since the start of the process. */
@@ -64,14 +71,14 @@ export interface CacheCounts {
   readonly isUp: boolean;
   readonly hits: number;
   readonly recentHits: number;
-  /** Reads that found no answer in Redis. */
+  /** Reads that found no entry in Redis. */
   readonly misses: number;
-  /** Reads that found Redis out of use. */
+  /** Reads made while Redis was unavailable. */
   readonly unavailable: number;
   /** Calls to Redis that failed or took too long. */
   readonly failedReads: number;
   readonly failedWrites: number;
-  /** How many answers were compared with those of the owners, by result. undefined: none is. */
+  /** Cached responses that were compared with the owner's, by result. Undefined if checking is off. */
   readonly checks: Readonly<Record<string, number>> | undefined;
 }
 
@@ -79,19 +86,20 @@ export class Metrics {
   readonly contentType = Registry.PROMETHEUS_CONTENT_TYPE;
   private readonly registry = new Registry();
   private readonly sources: MetricsSources;
-  /** The writers with shards, so without the front. */
+  /** The writers that have shards, which excludes the front. */
   private readonly workers: readonly WorkerCounters[];
 
   constructor(sources: MetricsSources) {
     this.sources = sources;
     this.workers = sources.writers.filter((writer) => writer.shardNames.length > 0);
     this.addOps();
-    this.addSpans();
+    this.addClaims();
     this.addShards();
     this.addLoopDelays();
     this.addRejections();
     if (sources.cache !== undefined) this.addCache(sources.cache);
     if (sources.audit !== undefined) addAuditMetrics(this.registry, sources.audit);
+    if (sources.spansDropped !== undefined) this.addSpansDropped(sources.spansDropped);
     collectDefaultMetrics({ register: this.registry, eventLoopMonitoringPrecision: EVENT_LOOP_PRECISION_MS });
   }
 
@@ -104,7 +112,7 @@ export class Metrics {
     const { writers } = this.sources;
     const ops = new Counter({
       name: 'holdfast_ops_total',
-      help: 'Answers to operations, by operation and by error code (ok: no error).',
+      help: 'Responses to operations, by operation and by error code (ok: no error).',
       labelNames: ['op', 'code'],
       registers: [this.registry],
       collect() {
@@ -121,7 +129,7 @@ export class Metrics {
     void ops;
     this.addHistogram(
       'holdfast_op_duration_seconds',
-      'From having read an operation to having written its answer.',
+      'Time from reading an operation to writing its response.',
       DURATION_BOUNDS_MS,
       1_000,
       KINDS.map((kind) => ({
@@ -135,7 +143,7 @@ export class Metrics {
     const { rejections } = this.sources;
     const counter = new Counter({
       name: 'holdfast_refusals_total',
-      help: 'Callers and requests that were refused because of who sent them, by cause.',
+      help: 'Callers and requests that were rejected by access control or rate limits, by cause.',
       labelNames: ['cause'],
       registers: [this.registry],
       collect() {
@@ -146,7 +154,20 @@ export class Metrics {
     void counter;
   }
 
-  private addSpans(): void {
+  private addSpansDropped(count: () => number): void {
+    const counter = new Counter({
+      name: 'holdfast_spans_dropped_total',
+      help: 'Trace spans that were lost because the collector failed or was too slow.',
+      registers: [this.registry],
+      collect() {
+        this.reset();
+        this.inc(count());
+      },
+    });
+    void counter;
+  }
+
+  private addClaims(): void {
     const { writers, sockets } = this.sources;
     this.addHistogram('holdfast_wait_seconds', 'How long granted claims had waited.', SPAN_BOUNDS_MS, 1_000, [
       { labels: {}, add: (sum) => writers.forEach((writer) => writer.addWaits(sum)) },
@@ -160,7 +181,7 @@ export class Metrics {
     );
     this.addHistogram(
       'holdfast_slot_move_seconds',
-      'How long slots stood still while they moved to another shard.',
+      'How long slots were paused while they moved to another shard.',
       DURATION_BOUNDS_MS,
       1_000,
       [{ labels: {}, add: (sum) => writers.forEach((writer) => writer.addMoves(sum)) }],
@@ -188,7 +209,7 @@ export class Metrics {
     const front = this.sources.writers.filter((writer) => !workers.includes(writer));
     this.addHistogram(
       'holdfast_event_loop_delay_seconds',
-      'How late the event loops were: that of the main thread, and those of the lanes.',
+      'Event loop delay of the main thread and of the workers.',
       DURATION_BOUNDS_MS,
       1_000,
       [series('main', front), series('lane', workers)],
@@ -200,13 +221,13 @@ export class Metrics {
     const { shardNames } = this.sources;
     this.addShardGauge(
       'holdfast_shard_up',
-      '1 while every lane of this process reaches the shard.',
+      '1 while every worker of this process can reach the shard.',
       (shard) => (workers.length > 0 && workers.every((worker) => worker.up(shard)) ? 1 : 0),
     );
     this.addShardGauge('holdfast_slots_owned', 'Slots of the shard that this process owns.', (shard) =>
       total(workers, (worker) => worker.slotsOwned(shard)),
     );
-    this.addGauge('holdfast_slots', 'Slots that the cluster has.', () => this.sources.slots);
+    this.addGauge('holdfast_slots', 'Total number of slots in the cluster.', () => this.sources.slots);
     this.addGauge(
       'holdfast_slots_unowned',
       'Slots that have had no owner for longer than a failover takes, as this process sees it.',
@@ -224,7 +245,7 @@ export class Metrics {
         });
     this.addHistogram(
       'holdfast_commit_duration_seconds',
-      'From sending a commit to the shard to its answer.',
+      'Time from sending a commit to the shard to receiving its response.',
       DURATION_BOUNDS_MS,
       1_000,
       series((worker, shard, sum) => worker.addCommitDurations(shard, sum)),
@@ -276,7 +297,7 @@ export class Metrics {
     const { shardNames, regionsOf } = this.sources;
     const gauge = new Gauge({
       name: 'holdfast_shard_leader_away',
-      help: "1 while the leader of a shard's etcd is in another region than the owners of its slots. The label has its region.",
+      help: "1 while the leader of a shard's etcd is in a different region than the owners of its slots. The region label is the leader's.",
       labelNames: ['shard', 'region'],
       registers: [this.registry],
       collect() {
@@ -298,7 +319,7 @@ export class Metrics {
     );
     this.addCounter(
       'holdfast_cache_hits_total',
-      'Cached reads answered without the owner of the lock, by where the answer came from.',
+      'Cached reads served without contacting the owner of the lock, by source.',
       'source',
       {
         memory: () => counts().recentHits + total(workers, (worker) => worker.memoryReads),
@@ -307,7 +328,7 @@ export class Metrics {
     );
     this.addCounter(
       'holdfast_cache_misses_total',
-      'Cached reads that the owner of the lock answered, because Redis had no answer or could not be used.',
+      'Cached reads served by the owner of the lock because Redis had no entry or was unavailable.',
       'reason',
       { absent: () => counts().misses, unavailable: () => counts().unavailable },
     );
@@ -318,7 +339,7 @@ export class Metrics {
     const result = (name: string) => (): number => counts().checks?.[name] ?? 0;
     this.addCounter(
       'holdfast_cache_checks_total',
-      'Answers to cached reads that were compared with the answer of the owner. "different" and "old" are defects.',
+      'Cached reads that were verified against the owner of the lock. "different" and "old" indicate a bug.',
       'result',
       { same: result('same'), newer: result('newer'), different: result('different'), old: result('old') },
     );

@@ -1,12 +1,9 @@
-/**
- * One request in a trace, in the JSON form of OTLP. It is under way from its creation
- * until `end`, which may be called only once.
- */
-import { randomBytes } from 'node:crypto';
+/** The span of one request, and the trace context that its client sent. */
 import { toUSVString } from 'node:util';
+import { type Span as SdkSpan, SpanStatusCode } from '@opentelemetry/api';
 import { LIMITS } from '../limits.ts';
 
-/** The trace that a request belongs to, as its client says (W3C Trace Context). */
+/** The trace context that a client sent with its request (W3C Trace Context). */
 export interface Parent {
   readonly traceId: string;
   readonly spanId: string;
@@ -24,59 +21,36 @@ export function readTraceparent(header: string): Parent | undefined {
 }
 
 export interface Outcome {
-  /** The HTTP status; 0: the client did not wait for it. */
+  /** The HTTP status, or 0 if the client disconnected before the response. */
   readonly status: number;
   readonly attributes: Readonly<Record<string, string | number | undefined>>;
 }
 
-/** OpenTelemetry's numbers: SPAN_KIND_SERVER, STATUS_CODE_ERROR. */
-const SERVER = 2;
-const ERROR = 2;
-
+/** Open from its creation until `end`, which may be called only once. */
 export class Span {
   readonly traceId: string;
-  private readonly parentSpanId: string | undefined;
-  private readonly startedAt = now();
-  private readonly ended: (span: object) => void;
+  private readonly span: SdkSpan;
+  private readonly onEnd: (span: SdkSpan) => void;
 
-  constructor(parent: Parent | undefined, ended: (span: object) => void) {
-    this.traceId = parent?.traceId ?? randomBytes(16).toString('hex');
-    this.parentSpanId = parent?.spanId;
-    this.ended = ended;
+  /** @param onEnd receives the completed span, and must end or discard it */
+  constructor(span: SdkSpan, onEnd: (span: SdkSpan) => void) {
+    this.traceId = span.spanContext().traceId;
+    this.span = span;
+    this.onEnd = onEnd;
   }
 
   end(name: string, { status, attributes }: Outcome): void {
-    const all = { ...attributes, 'http.response.status_code': status || undefined };
-    this.ended({
-      traceId: this.traceId,
-      spanId: randomBytes(8).toString('hex'),
-      parentSpanId: this.parentSpanId,
-      name,
-      kind: SERVER,
-      startTimeUnixNano: nanoseconds(this.startedAt),
-      endTimeUnixNano: nanoseconds(now()),
-      attributes: attributesOf(all),
-      status: status >= 500 ? { code: ERROR } : {},
-    });
+    const { span } = this;
+    span.updateName(name);
+    for (const [key, value] of Object.entries(attributes))
+      if (value !== undefined) span.setAttribute(key, typeof value === 'string' ? truncate(value) : value);
+    if (status !== 0) span.setAttribute('http.response.status_code', status);
+    if (status >= 500) span.setStatus({ code: SpanStatusCode.ERROR });
+    this.onEnd(span);
   }
 }
 
-export function attributesOf(values: Outcome['attributes']): object[] {
-  const given = Object.entries(values).filter(([, value]) => value !== undefined);
-  return given.map(([key, value]) => ({ key, value: valueOf(value!) }));
-}
-
-function valueOf(value: string | number): object {
-  if (typeof value === 'number') return { intValue: String(value) };
-  return { stringValue: toUSVString(value.slice(0, LIMITS.logTextCharactersMax)) };
-}
-
-/** Milliseconds since 1970, with fractions. */
-function now(): number {
-  return performance.timeOrigin + performance.now();
-}
-
-/** As text, because JSON numbers are too small for it. */
-function nanoseconds(ms: number): string {
-  return `${Math.round(ms * 1_000)}000`;
+/** The SDK's own length limit can split a surrogate pair, which collectors reject. */
+function truncate(value: string): string {
+  return toUSVString(value.slice(0, LIMITS.logTextCharactersMax));
 }

@@ -1,14 +1,33 @@
 /**
- * Sends spans of requests to an OpenTelemetry collector (OTLP over HTTP, as JSON). Exists
- * only if an endpoint is set. A slow or dead collector costs spans, never time of a
- * request: spans wait in a bounded queue, and what does not fit is not recorded.
+ * Records request spans with the OpenTelemetry SDK and exports them to a collector (OTLP over HTTP, as
+ * JSON). Import this module dynamically, and only if tracing is on, because it loads the SDK.
  *
- *   begin ─► open ─ end ─► queued ─► sent, or dropped with its batch
+ * A slow or dead collector costs spans but never delays a request. Spans wait in a bounded queue, and
+ * requests are not traced while that queue is full.
+ *
+ *   begin ─► open ─ end ─► queued ─► exported, or dropped with its batch
  */
-import { type Clock, sleep, type Timer } from '../clock.ts';
+import {
+  ROOT_CONTEXT,
+  type Span as SdkSpan,
+  SpanKind,
+  trace,
+  TraceFlags,
+  type Tracer,
+} from '@opentelemetry/api';
+import { type ExportResult, ExportResultCode } from '@opentelemetry/core';
+import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-http';
+import { resourceFromAttributes } from '@opentelemetry/resources';
+import {
+  AlwaysOnSampler,
+  BatchSpanProcessor,
+  type ReadableSpan,
+  TracerProvider,
+} from '@opentelemetry/sdk-trace';
+import { type Clock, sleep } from '../clock.ts';
 import type { TraceSettings } from '../config/traces.ts';
 import { LIMITS } from '../limits.ts';
-import { attributesOf, readTraceparent, Span } from './span.ts';
+import { readTraceparent, Span } from './span.ts';
 
 export interface TraceLog {
   info(fields: Readonly<Record<string, unknown>>, message: string): void;
@@ -16,102 +35,114 @@ export interface TraceLog {
 }
 
 export class Traces {
+  /** Spans that were lost because an export failed or the queue was full when they ended. */
+  dropped = 0;
   private readonly settings: TraceSettings;
   private readonly clock: Clock;
   private readonly log: TraceLog;
-  private readonly version: string;
+  private readonly exporter: OTLPTraceExporter;
+  private readonly provider: TracerProvider;
+  private readonly tracer: Tracer;
   private open = 0;
-  private readonly queue: object[] = [];
-  private timer: Timer | undefined;
-  private sending: Promise<void> | undefined;
+  /** The length of the SDK's queue, which the SDK does not expose. */
+  private queued = 0;
+  /** Resolves when the last full batch has been passed to the exporter. */
+  private delayed: Promise<void> = Promise.resolve();
   private isFailing = false;
   private isClosed = false;
 
   constructor(settings: TraceSettings, version: string, clock: Clock, log: TraceLog) {
     this.settings = settings;
-    this.version = version;
     this.clock = clock;
     this.log = log;
+    const { url, headers, timeoutMs, resource } = settings;
+    this.exporter = new OTLPTraceExporter({ url, headers, timeoutMillis: timeoutMs });
+    const processor = new BatchSpanProcessor({
+      exporter: {
+        export: (spans, done) => this.export(spans, done),
+        shutdown: () => this.delayed.then(() => this.exporter.shutdown()),
+      },
+      maxQueueSize: LIMITS.spansQueuedMax,
+      maxExportBatchSize: LIMITS.spansBatchMax,
+      scheduledDelayMillis: LIMITS.spansEveryMs,
+      // The exporter's timeout should fire first, because its error names the cause.
+      exportTimeoutMillis: LIMITS.spansEveryMs + 2 * timeoutMs,
+    });
+    this.provider = new TracerProvider({
+      resource: resourceFromAttributes({ ...resource, 'service.version': version }),
+      // `begin` does the sampling, so that a request that is not traced allocates nothing in the SDK.
+      sampler: new AlwaysOnSampler(),
+      spanProcessors: [processor],
+    });
+    this.tracer = this.provider.getTracer('holdfast', version);
   }
 
   /**
-   * Begins the span of a request. Returns undefined if it is not sampled.
+   * Begins the span of a request. Returns undefined if the request is not sampled.
    *
-   * @param traceparent the header of the request; '' = none
+   * @param traceparent the request's header, or '' if it has none
    */
   begin(traceparent: string): Span | undefined {
     const { ratio, followsClient } = this.settings;
     const parent = traceparent === '' ? undefined : readTraceparent(traceparent);
-    const isClients = followsClient && parent !== undefined;
-    if (isClients ? !parent.isSampled : Math.random() >= ratio) return undefined;
-    // Half of the room is for requests that somebody looks for.
-    const room = isClients ? 1 : 0.5;
-    if (this.queue.length >= room * LIMITS.spansQueuedMax || this.open >= room * LIMITS.spansOpenMax)
+    const clientDecides = followsClient && parent !== undefined;
+    if (clientDecides ? !parent.isSampled : Math.random() >= ratio) return undefined;
+    // Half of the capacity is reserved for requests that their clients are tracing.
+    const share = clientDecides ? 1 : 0.5;
+    if (this.queued >= share * LIMITS.spansQueuedMax || this.open >= share * LIMITS.spansOpenMax)
       return undefined;
     this.open++;
-    return new Span(parent, (span) => this.add(span));
+    const context =
+      parent === undefined
+        ? ROOT_CONTEXT
+        : trace.setSpanContext(ROOT_CONTEXT, { ...parent, traceFlags: TraceFlags.SAMPLED, isRemote: true });
+    return new Span(this.tracer.startSpan('', { kind: SpanKind.SERVER }, context), this.enqueue);
   }
 
-  /** Sends what is queued, but does not wait long. */
+  /** Exports the queued spans, but waits at most `spansCloseMs` for the collector. */
   async close(): Promise<void> {
     this.isClosed = true;
-    this.timer?.cancel();
-    const sent = (async () => {
-      await this.sending;
-      while (this.queue.length > 0) await this.send();
-    })();
-    await Promise.race([sent, sleep(this.clock, LIMITS.spansCloseMs)]);
+    // `export` has already logged any failure.
+    const flushed = this.provider.shutdown().catch(() => undefined);
+    await Promise.race([flushed, sleep(this.clock, LIMITS.spansCloseMs)]);
   }
 
-  private add(span: object): void {
+  private readonly enqueue = (span: SdkSpan): void => {
     this.open--;
-    if (this.queue.length >= LIMITS.spansQueuedMax) return;
-    this.queue.push(span);
-    this.sendLater();
-  }
-
-  /** One batch is under way at a time. */
-  private sendLater(): void {
-    if (this.isClosed || this.timer !== undefined || this.sending !== undefined || this.queue.length === 0)
-      return;
-    this.timer = this.clock.after(LIMITS.spansEveryMs, () => {
-      this.timer = undefined;
-      this.sending = this.send().then(() => {
-        this.sending = undefined;
-        this.sendLater();
-      });
-    });
-  }
-
-  private async send(): Promise<void> {
-    const spans = this.queue.splice(0, LIMITS.spansBatchMax);
-    if (spans.length === 0) return;
-    const { url, headers, timeoutMs, resource } = this.settings;
-    const sender = { attributes: attributesOf({ ...resource, 'service.version': this.version }) };
-    const scopeSpans = [{ scope: { name: 'holdfast', version: this.version }, spans }];
-    try {
-      const response = await fetch(url, {
-        method: 'POST',
-        headers: { 'content-type': 'application/json', ...headers },
-        body: JSON.stringify({ resourceSpans: [{ resource: sender, scopeSpans }] }),
-        redirect: 'error',
-        signal: AbortSignal.timeout(timeoutMs),
-      });
-      await response.body?.cancel();
-      this.report(response.ok ? '' : `status ${response.status}`);
-    } catch (error) {
-      const { message, cause } = error as Error;
-      this.report(cause instanceof Error ? cause.message : message);
+    if (this.queued >= LIMITS.spansQueuedMax) this.dropped++;
+    else {
+      this.queued++;
+      span.end();
     }
+  };
+
+  private export(spans: ReadableSpan[], done: (result: ExportResult) => void): void {
+    this.queued -= spans.length;
+    const send = (): void =>
+      this.exporter.export(spans, (result) => {
+        this.report(result, spans.length);
+        done(result);
+      });
+    // The SDK exports full batches back to back, starting inside the request that fills one. Delaying
+    // them keeps serialization out of that request, and caps the CPU time that tracing takes under load.
+    if (spans.length < LIMITS.spansBatchMax || this.isClosed) send();
+    else this.delayed = sleep(this.clock, LIMITS.spansEveryMs).then(send);
   }
 
-  /** Logs when the collector begins to fail, and when it works again. */
-  private report(problem: string): void {
-    const isFailing = problem !== '';
+  /** Counts lost spans, and logs when exports start to fail and when they recover. */
+  private report({ code, error }: ExportResult, spans: number): void {
+    const isFailing = code !== ExportResultCode.SUCCESS;
+    if (isFailing) this.dropped += spans;
     if (isFailing === this.isFailing) return;
     this.isFailing = isFailing;
-    const { origin } = new URL(this.settings.url);
-    if (isFailing) this.log.warn({ collector: origin }, `traces can't be sent and are dropped: ${problem}`);
-    else this.log.info({ collector: origin }, 'traces are sent again');
+    const fields = { collector: new URL(this.settings.url).origin };
+    if (isFailing) this.log.warn(fields, `traces can't be sent and are dropped: ${causeOf(error)}`);
+    else this.log.info(fields, 'traces are sent again');
   }
+}
+
+/** The exporter puts an HTTP status in `code`. A failed connection to several addresses has only a code. */
+function causeOf(error: (Error & { readonly code?: unknown }) | undefined): string {
+  if (typeof error?.code === 'number') return `status ${error.code}`;
+  return error?.message || String(error?.code);
 }

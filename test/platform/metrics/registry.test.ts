@@ -22,6 +22,20 @@ async function scrape(metrics: Metrics): Promise<Map<string, number>> {
 }
 
 describe('Metrics', () => {
+  it('counts dropped spans only if tracing is on', async () => {
+    const sources = {
+      writers: [writer()],
+      shardNames: SHARDS,
+      slots: 4_096,
+      regionsOf: () => [],
+      sockets: () => 0,
+      rejections: () => [],
+    };
+    const traced = new Metrics({ ...sources, spansDropped: () => 3 });
+    expect(await traced.metricsText()).toContain('\nholdfast_spans_dropped_total 3\n');
+    expect(await new Metrics(sources).metricsText()).not.toContain('holdfast_spans_dropped_total');
+  });
+
   it('has every name of the public surface from the start', async () => {
     const text = await new Metrics({
       writers: [writer()],
@@ -132,7 +146,7 @@ describe('Metrics', () => {
     expect(samples.get('holdfast_hold_seconds_sum')).toBe(1.5);
   });
 
-  it('counts faults from 0 on, so that a rate has their first ones', async () => {
+  it('exports server errors at 0, so that a rate includes the first ones', async () => {
     const samples = await scrape(
       new Metrics({
         writers: [writer()],
@@ -147,7 +161,7 @@ describe('Metrics', () => {
     expect(samples.has('holdfast_ops_total{op="acquire",code="lock_held"}')).toBe(false);
   });
 
-  it('tells the event loop of the main thread from those of the workers', async () => {
+  it('separates the event loop of the main thread from the event loops of the workers', async () => {
     const [main, worker] = [writer([]), writer()];
     main.recordLoopDelay(2);
     worker.recordLoopDelay(50);

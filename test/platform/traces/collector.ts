@@ -1,4 +1,4 @@
-/** A server that takes traces as a collector does, and records them. */
+/** A fake OpenTelemetry collector that records the spans it receives. */
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 
@@ -12,25 +12,25 @@ export interface Received {
   readonly ms: number;
 }
 
-type Pair = { readonly key: string; readonly value: Record<string, string> };
+type Pair = { readonly key: string; readonly value: Record<string, string | number> };
 
 const valuesOf = (pairs: readonly Pair[]): Record<string, string> =>
-  Object.fromEntries(pairs.map(({ key, value }) => [key, Object.values(value)[0]]));
+  Object.fromEntries(pairs.map(({ key, value }) => [key, String(Object.values(value)[0])]));
 
 export class Collector {
   readonly spans: Received[] = [];
-  /** Of the last message. */
+  /** The resource and headers of the last export. */
   resource: Record<string, string> = {};
   headers: NodeJS.Dict<string | string[]> = {};
   messages = 0;
-  /** The status of its answers; 0: it never answers. */
+  /** The status that it responds with. With 0 it never responds. */
   status = 200;
   private readonly server = createServer(async (request, response) => {
     let text = '';
     for await (const part of request.setEncoding('utf8')) text += String(part);
     this.messages++;
     this.headers = { ...request.headers, path: request.url };
-    if (this.status === 200) this.take(JSON.parse(text));
+    if (this.status === 200) this.record(JSON.parse(text));
     if (this.status !== 0) response.writeHead(this.status).end('{}');
   });
 
@@ -44,7 +44,7 @@ export class Collector {
     this.server.close();
   }
 
-  private take({ resourceSpans: [{ resource, scopeSpans }] }: any): void {
+  private record({ resourceSpans: [{ resource, scopeSpans }] }: any): void {
     this.resource = valuesOf(resource.attributes);
     for (const { startTimeUnixNano: from, endTimeUnixNano: to, ...span } of scopeSpans[0].spans) {
       const ms = Number(BigInt(to) - BigInt(from)) / 1e6;

@@ -1,4 +1,4 @@
-/** Requests of a real front in the traces that a collector gets. */
+/** The spans that a collector receives for requests to a real front. */
 import fc from 'fast-check';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { systemClock } from '../../../src/platform/clock.ts';
@@ -25,7 +25,7 @@ let lines: string[];
 beforeEach(async () => {
   collector = new Collector();
   lines = [];
-  const note = (_: unknown, message: string): void => void lines.push(message);
+  const record = (_: unknown, message: string): void => void lines.push(message);
   url = await collector.listen();
   const settings = readTraces({
     OTEL_EXPORTER_OTLP_ENDPOINT: url,
@@ -33,7 +33,7 @@ beforeEach(async () => {
     OTEL_EXPORTER_OTLP_TIMEOUT: '300',
     OTEL_RESOURCE_ATTRIBUTES: 'deployment.environment=test',
   });
-  traces = new Traces(settings!, '9.9.9', systemClock, { info: note, warn: note });
+  traces = new Traces(settings!, '9.9.9', systemClock, { info: record, warn: record });
   rig = await startRig({ traces });
 });
 afterEach(async () => {
@@ -73,7 +73,7 @@ test("a request joins its client's trace, with the id that its error and the log
   expect(collector.headers).toMatchObject({ path: '/v1/traces', authorization: 'Bearer secret' });
 });
 
-test('requests of WebSockets have spans of their own, and secrets are in none', async () => {
+test('WebSocket requests have their own spans, which contain no secrets', async () => {
   const session = 'a-secret-id-of-a-session-1';
   const [json, binary] = [
     await Client.open(rig.url, 'holdfast.v1.json'),
@@ -89,15 +89,15 @@ test('requests of WebSockets have spans of their own, and secrets are in none', 
   await jsonResponses(json, 2);
   await binaryResponses(binary, 2);
   await vi.waitFor(() => expect(collector.spans).toHaveLength(4), SOON);
-  const told = collector.spans.map(({ name, attributes }) => [
+  const spans = collector.spans.map(({ name, attributes }) => [
     name,
     attributes['holdfast.lock'],
     attributes['http.response.status_code'],
     attributes['holdfast.request_id'].replace(/^[^.]+/, ''),
     attributes['error.type'],
   ]);
-  expect(told).toHaveLength(4);
-  expect(told).toEqual(
+  expect(spans).toHaveLength(4);
+  expect(spans).toEqual(
     expect.arrayContaining([
       ['acquire', 'j', '201', '.a', undefined],
       ['acquire', 'b', '201', '.7', undefined],
@@ -135,9 +135,9 @@ test('without a collector nothing is done for a request', async () => {
   off.stop();
 });
 
-test('a collector that does not answer costs spans, and no request waits for it', async () => {
+test('a collector that does not respond loses spans, and no request waits for it', async () => {
   collector.status = 0;
-  // Requests that wait for long take no room from others.
+  // Open spans don't count towards the queue limit.
   const open = Array.from({ length: 2 * LIMITS.spansQueuedMax }, () => traces.begin('')!);
   for (const span of open) span.end('x', { status: 200, attributes: {} });
   expect(traces.begin('')).toBeUndefined();
@@ -149,7 +149,7 @@ test('a collector that does not answer costs spans, and no request waits for it'
     SOON,
   );
   collector.status = 200;
-  // Those that could not be sent have made room.
+  // The dropped spans have freed space in the queue.
   await vi.waitFor(async () => {
     await call(rig, 'GET', '/v1/locks/a');
     expect(collector.spans.map(({ name }) => name)).toContain('GET /v1/locks/{name}');
@@ -157,7 +157,24 @@ test('a collector that does not answer costs spans, and no request waits for it'
   expect(lines.at(-1)).toBe('traces are sent again');
 });
 
-test('the client decides about its own traces, the ratio about others', async () => {
+test('spans that the collector rejects are counted, and its status is logged', async () => {
+  collector.status = 401;
+  for (let i = 0; i < 3; i++) traces.begin('')!.end('x', { status: 200, attributes: {} });
+  await vi.waitFor(() => expect(traces.dropped).toBe(3), SOON);
+  expect(lines).toEqual(["traces can't be sent and are dropped: status 401"]);
+});
+
+test('closing exports every queued span, and long attributes are cut to valid strings', async () => {
+  const count = LIMITS.spansBatchMax + 1;
+  const kept = 'a'.repeat(LIMITS.logTextCharactersMax - 1);
+  for (let i = 0; i < count; i++)
+    traces.begin('')!.end('x', { status: 0, attributes: { long: `${kept}😀` } });
+  await traces.close();
+  await vi.waitFor(() => expect(collector.spans).toHaveLength(count), SOON);
+  expect(collector.spans[0].attributes).toEqual({ long: `${kept}\ufffd` });
+});
+
+test('the sampled flag decides for requests with a trace context, and the ratio for others', async () => {
   const never = readTraces({
     OTEL_EXPORTER_OTLP_ENDPOINT: url,
     OTEL_TRACES_SAMPLER_ARG: '0',
@@ -169,7 +186,7 @@ test('the client decides about its own traces, the ratio about others', async ()
   expect(traces.begin(SAMPLED.traceparent.replace(/01$/, '00'))).toBeUndefined();
 });
 
-test('only a valid traceparent counts', () => {
+test('an invalid traceparent is ignored', () => {
   const hex = (length: number) =>
     fc.string({ unit: fc.constantFrom(...'0123456789abcdef'), minLength: length, maxLength: length });
   fc.assert(

@@ -3,15 +3,17 @@
  * set what they rely on and leave nothing in the session, so it works behind a pooler in transaction mode and with
  * any defaults of the server, the database or the role.
  */
+import { pipeline } from 'node:stream/promises';
 import { type ClientBase, DatabaseError, Pool, type PoolClient } from 'pg';
+import { from as copyFrom } from 'pg-copy-streams';
 import { LIMITS } from '../../../platform/limits.ts';
 import { withDeadline } from '../../deadline.ts';
-import { copyIn } from './copy.ts';
+
 import { createDay } from './days.ts';
 import { type ArchivedEvent, COLUMNS, COPY, rowsOf } from './rows.ts';
 import { EVENTS, migrate, SCHEMA } from './schema.ts';
 
-/** Leaves out the events that are there already: the same `id` has the same key. */
+/** Skips events that are already stored. Equal ids imply equal primary keys. */
 const INSERT_NEW = `INSERT INTO ${EVENTS} (${COLUMNS})
   SELECT one.time, split_part(id, '/', 1), slot, number, place, one.event, namespace, coalesce(lock, ''), principal, "by", text
   FROM unnest(string_to_array($1::text, chr(10))) AS text,
@@ -41,7 +43,7 @@ export function withPermissions(error: unknown): unknown {
   return isDenied ? new Error(`${error.message} (${PERMISSIONS})`, { cause: error }) : error;
 }
 
-/** @param limitMs of each statement and of each pause between statements; 0: none */
+/** @param limitMs the timeout of each statement and of each pause between statements; 0 for none */
 export function begin(access: 'READ ONLY' | 'READ WRITE', limitMs: number): string {
   return `BEGIN ISOLATION LEVEL READ COMMITTED, ${access};
     SET LOCAL statement_timeout = ${limitMs};
@@ -59,7 +61,10 @@ export class Database {
   private isReady = false;
   /** Days that have a table. */
   private readonly days = new Set<string>();
-  /** The last events were there already, in part: so the next ones may be as well. That is likely after a start. */
+  /**
+   * Whether the last insert contained duplicates, in which case the next one may too. Duplicates are likely
+   * after a start.
+   */
   private hasDuplicates = true;
 
   constructor(url: string) {
@@ -70,14 +75,14 @@ export class Database {
       keepAlive: true,
       max: 4,
     });
-    // A connection that nobody uses was lost. The next query opens another one.
+    // An idle connection was lost. The next query opens another.
     this.pool.on('error', () => {});
   }
 
-  /** The caller gives it back with `release`. */
+  /** The caller must call `release` on the client. */
   async borrow(): Promise<PoolClient> {
     const client = await this.pool.connect();
-    // Losing the connection also fails the query that is under way, which tells enough.
+    // Losing the connection also fails the running query, which reports the error.
     if (client.listenerCount('error') === 0) client.on('error', () => {});
     return client;
   }
@@ -106,13 +111,13 @@ export class Database {
     }
   }
 
-  /** Makes or updates the tables, once. @throws ConfigError: the database cannot store every event */
+  /** Creates or migrates the tables, once. @throws ConfigError if the database cannot store every event */
   async prepare(): Promise<void> {
     if (!this.isReady) await this.transaction(migrate);
     this.isReady = true;
   }
 
-  /** Makes the tables of these days, if they don't exist. */
+  /** Creates the tables of these days, if they don't exist. */
   async createDays(days: Iterable<string>): Promise<void> {
     await this.prepare();
     for (const day of days) {
@@ -122,12 +127,12 @@ export class Database {
     }
   }
 
-  /** A day was taken away, perhaps by another program. */
+  /** Clears the cache of existing days. A day may have been dropped, possibly by another process. */
   forgetDays(): void {
     this.days.clear();
   }
 
-  /** Adds those that are not there yet. Resolves when all of them are durable. */
+  /** Inserts the events that are not yet stored. Resolves when all of them are durable. */
   async insert(events: readonly ArchivedEvent[]): Promise<void> {
     try {
       await this.createDays(new Set(events.map(({ time }) => time.slice(0, 10))));
@@ -138,10 +143,10 @@ export class Database {
     }
   }
 
-  /** Costs half as much as `insertNew`. Returns false, and adds nothing, if one of them is there already. */
+  /** Costs half as much as `insertNew`. Returns false, and inserts nothing, if any event is a duplicate. */
   private async copy(events: readonly ArchivedEvent[]): Promise<boolean> {
     try {
-      await this.transaction((client) => copyIn(client, COPY, rowsOf(events)));
+      await this.transaction((client) => pipeline([rowsOf(events)], client.query(copyFrom(COPY))));
       return true;
     } catch (error) {
       if ((error as { code?: string }).code !== UNIQUE_VIOLATION) throw error;
@@ -150,7 +155,7 @@ export class Database {
   }
 
   private async insertNew(events: readonly ArchivedEvent[]): Promise<void> {
-    // No text has a line break: `readArchived`.
+    // `readArchived` guarantees that no event contains a line break.
     const values = [events.map(({ text }) => text).join('\n')];
     const { rowCount } = await this.transaction((client) => client.query(INSERT_NEW, values));
     this.hasDuplicates = rowCount !== events.length;
