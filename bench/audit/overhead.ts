@@ -1,9 +1,9 @@
 /**
- * `npm run bench:audit`: what an audit trail costs. The same load runs on one etcd without it, with `--audit` and
- * with `--kafka`, in turns, each time on a new cluster. At the end stand the medians, and how far they are from those
- * without an audit trail.
+ * `npm run bench:audit`: the cost of the audit trail. The same load runs against one etcd without auditing,
+ * with `--audit` and with `--kafka`, in turns, each time on a new cluster. The last lines give the medians
+ * and their difference from the run without auditing.
  *
- *   npm run bench:audit -- [ops a second] [seconds] [rounds] [off,audit,kafka]
+ *   npm run bench:audit -- [ops/s] [seconds] [rounds] [off,audit,kafka]
  */
 import { failuresOf } from '../../loadtest/results/result.ts';
 import { type Cluster, runWithCluster } from '../../test/servers/cluster.ts';
@@ -16,7 +16,7 @@ interface Turn {
   readonly achieved: number;
   readonly p50Ms: number;
   readonly p95Ms: number;
-  /** Of Holdfast. */
+  /** Cores used by Holdfast. */
   readonly cores: number;
 }
 

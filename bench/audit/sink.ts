@@ -1,8 +1,8 @@
 /**
- * `npm run bench:sink`: how many events a second `holdfast audit sink` moves from Kafka to PostgreSQL.
+ * `npm run bench:sink`: how many events per second `holdfast audit sink` moves from Kafka to PostgreSQL.
  *
- *   npm run bench:sink -- [events] [seconds]             all of them are in Kafka before it starts: how many can it do?
- *   npm run bench:sink -- 0 [seconds] [events a second]  they come while it runs: does it keep up?
+ *   npm run bench:sink -- [events] [seconds]             peak rate, with all events already in Kafka
+ *   npm run bench:sink -- 0 [seconds] [events/s]         whether it keeps up with a steady rate
  */
 import { spawn } from 'node:child_process';
 import { hash } from 'node:crypto';
@@ -28,7 +28,7 @@ const WARMUP_MS = 5_000;
 const CHUNK = 20_000;
 const SLOTS = 4_096;
 
-/** Every second event ends the claim of the one before it. */
+/** Odd events release the claim that the preceding event granted. */
 function eventOf(i: number): ChainedEvent {
   const claim = i >> 1;
   const isEnd = i % 2 === 1;
@@ -74,7 +74,7 @@ const args = ['audit', 'sink', '--kafka', kafka.address, '--postgres', postgres.
 const sink = spawn(process.execPath, [join(ROOT, 'dist', 'cli', 'main.js'), ...args], { stdio: 'inherit' });
 killAtExit(sink);
 
-/** How many events PostgreSQL has got. */
+/** How many events the sink has sent to PostgreSQL. */
 async function moved(): Promise<number> {
   const text = await fetch(`http://${metrics}/metrics`).then((response) => response.text(), String);
   return Number(/^holdfast_sink_events_total (\d+)/m.exec(text)?.[1] ?? 0);
@@ -108,11 +108,11 @@ cores.stop();
 const perSecond = (after - before) / ((ended - started) / 1_000);
 const shares = Object.entries(cores.between(started, ended));
 const used = shares.map(
-  ([name, share]) => `${name} ${share.toFixed(2)} (${((share * 1e6) / perSecond).toFixed(1)} µs an event)`,
+  ([name, share]) => `${name} ${share.toFixed(2)} (${((share * 1e6) / perSecond).toFixed(1)} µs per event)`,
 );
 process.stdout.write(`${Math.round(perSecond)} events/s for ${seconds} s  cores: ${used.join(', ')}\n`);
-if (fed !== undefined) process.stdout.write(`events that waited: ${lagBefore} at first, ${lag} at the end\n`);
-else if (lag === 0) process.stdout.write('all events were moved before the end: ask for more\n');
+if (fed !== undefined) process.stdout.write(`backlog: ${lagBefore} at first, ${lag} at the end\n`);
+else if (lag === 0) process.stdout.write('all events were moved before the end: use more events\n');
 
 feeding.abort();
 await fed;

@@ -1,14 +1,14 @@
-/** Writes IP addresses as people do. */
+/** Formats IP addresses in their usual notation. */
 
 const IPV4_BYTES = 4;
-/** IPv4 addresses that a socket for both families sees. */
+/** The prefix of IPv4-mapped addresses, which a dual-stack socket reports for IPv4 clients. */
 const MAPPED = `${'\0'.repeat(10)}\xff\xff`;
 
-/** @param bytes 4 or 16 of them, as latin1 */
+/** @param bytes the 4 or 16 bytes of the address, as a latin1 string */
 export function addressText(bytes: string): string {
   const v4 = bytes.startsWith(MAPPED) ? bytes.slice(MAPPED.length) : bytes;
   if (v4.length === IPV4_BYTES) return Array.from(v4, (byte) => byte.charCodeAt(0)).join('.');
   const hex = Buffer.from(bytes, 'latin1').toString('hex');
-  // URLs have the short form, in brackets.
+  // `URL` produces the compressed IPv6 form, in brackets.
   return new URL(`http://[${hex.match(/.{4}/g)!.join(':')}]`).hostname.slice(1, -1);
 }

@@ -1,4 +1,4 @@
-/** Starts the audit thread, starts it again if it dies, and asks it questions. */
+/** Starts the audit thread, restarts it if it dies, and sends it queries. */
 import { extname } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import type { ShardSettings } from '../platform/config/shards.ts';
@@ -16,13 +16,13 @@ export type AuditLogger = (
   fields: Readonly<Record<string, unknown>>,
 ) => void;
 
-/** What the front has refused so far. */
+/** The requests that the front has rejected so far. */
 interface FrontRejections {
   readonly requests: { take(): RejectedRequests | undefined };
   of(cause: 'rate'): number;
 }
 
-interface Asked {
+interface PendingQuery {
   readonly resolve: (found: Found) => void;
   readonly reject: (error: Error) => void;
   readonly timer: NodeJS.Timeout;
@@ -30,14 +30,14 @@ interface Asked {
 
 interface StageState {
   errors: number;
-  /** By `performance.now()`; undefined: the stage works. */
+  /** A `performance.now()` time, or undefined while the stage works. */
   stuckSince: number | undefined;
 }
 
 export class AuditThread implements AuditTrail, AuditResponses {
   private data: AuditThreadData;
   private readonly log: AuditLogger;
-  private readonly asked = new Map<number, Asked>();
+  private readonly pending = new Map<number, PendingQuery>();
   private readonly queryMs: number;
   private readonly states = new Map<StageName, StageState>();
   private lastId = 0;
@@ -73,18 +73,19 @@ export class AuditThread implements AuditTrail, AuditResponses {
 
   ask(query: Query): Promise<Found> {
     return new Promise((resolve, reject) => {
-      if (this.worker === undefined) throw new AuditUnavailable('the audit thread is starting again');
-      if (this.asked.size >= LIMITS.auditQueriesMax)
+      if (this.worker === undefined) throw new AuditUnavailable('the audit thread is restarting');
+      if (this.pending.size >= LIMITS.auditQueriesMax)
         throw new AuditUnavailable('too many queries are waiting for the audit log');
       const late = `the audit log did not catch up with the shards within ${this.queryMs} ms`;
-      // A query that timed out stays in `asked`: the thread still works on it, so it counts towards the limit.
+      // A query that timed out stays in `pending`. The thread is still working on it, so it counts towards
+      // the limit.
       const timer = setTimeout(() => reject(new AuditUnavailable(late)), this.queryMs);
-      this.asked.set(++this.lastId, { resolve, reject, timer });
-      this.send({ kind: 'ask', id: this.lastId, query });
+      this.pending.set(++this.lastId, { resolve, reject, timer });
+      this.send({ kind: 'query', id: this.lastId, query });
     });
   }
 
-  /** For the metrics. */
+  /** The state of each stage, for the metrics. */
   stages(): { stage: StageName; errors: number; stuckMs: number }[] {
     const now = performance.now();
     return [...this.states].map(([stage, { errors, stuckSince = now }]) => ({
@@ -94,7 +95,7 @@ export class AuditThread implements AuditTrail, AuditResponses {
     }));
   }
 
-  /** Passes on what the front refuses, once a second. */
+  /** Forwards the front's rejections to the audit thread once per second. */
   collectRejected(front: FrontRejections): void {
     let rate = front.of('rate');
     const collect = (): void => {
@@ -107,10 +108,10 @@ export class AuditThread implements AuditTrail, AuditResponses {
   }
 
   rejected(code: RejectionCode, rejected: RejectedRequests | undefined): void {
-    if (rejected !== undefined) this.send({ kind: 'refused', code, rejected });
+    if (rejected !== undefined) this.send({ kind: 'rejected', code, rejected });
   }
 
-  /** Operators have added or removed shards. */
+  /** Called when shards are added or removed. */
   setShards(shards: readonly ShardSettings[]): void {
     this.data = { ...this.data, shards };
     this.send({ kind: 'shards', shards });
@@ -130,15 +131,13 @@ export class AuditThread implements AuditTrail, AuditResponses {
     const entry = new URL(`./thread${extname(import.meta.url)}`, import.meta.url);
     const worker = new Worker(entry, { workerData: this.data, name: 'audit' });
     this.worker = worker;
-    worker.on('message', (report: AuditReport) => this.heard(report));
-    worker.on('error', (error) =>
-      this.log('error', 'the audit thread died and starts again', { err: error }),
-    );
+    worker.on('message', (report: AuditReport) => this.onReport(report));
+    worker.on('error', (error) => this.log('error', 'the audit thread died; restarting it', { err: error }));
     this.ended = new Promise((resolve) => {
       worker.once('exit', () => {
         this.worker = undefined;
-        for (const id of this.asked.keys())
-          this.takeAsked(id)?.reject(new AuditUnavailable('the audit thread has ended'));
+        for (const id of this.pending.keys())
+          this.takePending(id)?.reject(new AuditUnavailable('the audit thread has ended'));
         for (const stage of this.states.keys()) this.update({ stage, isStuck: true, isError: true });
         if (!this.stopping) this.restart = setTimeout(() => this.begin(), LIMITS.auditRestartMs);
         resolve();
@@ -146,19 +145,19 @@ export class AuditThread implements AuditTrail, AuditResponses {
     });
   }
 
-  private heard(report: AuditReport): void {
+  private onReport(report: AuditReport): void {
     if (report.kind === 'log') return this.log(report.level, report.message, report.fields);
     if (report.kind === 'stage') return this.update(report);
-    const query = this.takeAsked(report.id);
+    const query = this.takePending(report.id);
     if (report.kind === 'found') query?.resolve(report.found);
     else query?.reject(report.kind === 'failed' ? report.error : new AuditUnavailable(report.why));
   }
 
-  private takeAsked(id: number): Asked | undefined {
-    const asked = this.asked.get(id);
-    this.asked.delete(id);
-    clearTimeout(asked?.timer);
-    return asked;
+  private takePending(id: number): PendingQuery | undefined {
+    const pending = this.pending.get(id);
+    this.pending.delete(id);
+    clearTimeout(pending?.timer);
+    return pending;
   }
 
   private update({ stage, isStuck, isError }: StageUpdate): void {

@@ -1,11 +1,11 @@
 /**
- * Turns the records of the audit trail into events, and chains those of each slot:
+ * Turns audit trail records into events, and links the events of each slot in a hash chain:
  *
- *   the next record of its slot   an event, with the hash of the one before it
- *   one that was there before     nothing
- *   a later one                   some are missing: an event `gap` first
+ *   the slot's next record   an event that carries the hash of the previous event
+ *   a record already seen    ignored
+ *   a later record           a `gap` event for the missing records, then the record's event
  *
- * The same records always give the same events, whoever reads them.
+ * The conversion is deterministic: every reader produces identical events from the same records.
  */
 import { Buffer } from 'node:buffer';
 import { createHmac } from 'node:crypto';
@@ -17,30 +17,33 @@ import { Phrase, TextWriter } from '../platform/text-writer.ts';
 
 /** Where the chain of a slot ends. */
 export interface Head {
-  /** Of the last record. */
+  /** The number of the last record. */
   readonly number: number;
-  /** Of the last event with this number; −1: none. */
+  /** The `place` of the last event with this number, or −1 if there is none. */
   readonly place: number;
-  /** More events with this number are to come. */
+  /** Whether more events with this number will follow. */
   readonly unfinished: boolean;
-  /** Hash of the last event; undefined: none so far. */
+  /** Hash of the last event, if there has been one. */
   readonly hash?: string | undefined;
   readonly shard: string;
 }
 
-/** An event as bytes. */
+/** A serialized event. */
 export interface ChainedEvent {
   readonly slot: number;
-  /** The text: `bytes[from, to)`. */
+  /** The event's JSON is `bytes[from, to)`. */
   readonly bytes: Buffer;
   readonly from: number;
   readonly to: number;
-  /** Between them are the members that don't follow from the place in the chain. */
+  /** The range of the JSON members that can't be derived from the event's position in the chain. */
   readonly membersFrom: number;
   readonly membersTo: number;
-  /** Hash of the event before it in its slot. */
+  /** Hash of the previous event in the slot. */
   readonly previous: string | undefined;
-  /** Namespace, NUL and name of the lock: `entry[keyAt, keyAt + keyLength)`. 0: there is no lock. */
+  /**
+   * The lock key (namespace, NUL, name) is `entry[keyAt, keyAt + keyLength)`. The length is 0 if the event
+   * has no lock.
+   */
   readonly entry: Uint8Array;
   readonly keyAt: number;
   readonly keyLength: number;
@@ -51,7 +54,7 @@ export interface ChainedEvent {
 export interface ChainIdentity {
   /** Id of the cluster. */
   readonly cluster: string;
-  /** Of the cluster: the key for hashes of session ids. */
+  /** The cluster's secret, used as the key for hashing session ids. */
   readonly secret: string;
 }
 
@@ -79,7 +82,7 @@ const WHYS: Readonly<Record<TrailWhy, string | undefined>> = {
   [TrailWhy.expired]: 'expired',
 };
 
-/** What stands before the values that nearly every event has. */
+/** Pre-encoded prefixes of the members that nearly every event has. */
 const BEFORE = {
   slot: new Phrase('","slot":'),
   number: new Phrase(',"number":'),
@@ -92,10 +95,10 @@ const BEFORE = {
   previous: new Phrase(PREVIOUS),
 };
 
-/** Hashes of sessions, and texts of addresses, that are remembered; a map is cleared when it is full. */
-const TEXTS_MAX = 10_000;
+/** Size of the caches of session hashes and formatted addresses. A full cache is cleared. */
+const CACHED_MAX = 10_000;
 const SESSION_HASH_CHARACTERS = 16;
-/** All that the text of an event has beside texts of users. */
+/** Maximum size of an event, not counting user-supplied strings. */
 const EVENT_BYTES_MAX = 1_024;
 /** A full buffer is never written again, so events can refer to it. */
 const CHUNK_BYTES = 1024 * 1024;
@@ -112,10 +115,10 @@ export class Chain {
   private readonly addresses = new Map<string, string>();
   private changed = new Map<number, Head>();
   private readonly out = new TextWriter(CHUNK_BYTES);
-  /** What every event begins with. */
+  /** The prefix shared by all events. */
   private readonly begin: Phrase;
 
-  /** @param heads the last event of each slot that has one. The chain keeps them up to date */
+  /** @param heads the head of each slot that has events. The chain updates this map in place */
   constructor(identity: ChainIdentity, heads: Map<number, Head>) {
     this.identity = identity;
     this.heads = heads;
@@ -129,7 +132,7 @@ export class Chain {
     return changed;
   }
 
-  /** True if records of the slots in this entry are missing, which may still come from another shard. */
+  /** Whether earlier records of this entry's slots are missing. They may still arrive from another shard. */
   isEarly(entry: Uint8Array): boolean {
     let isEarly = false;
     const seen = new Set<number>();
@@ -141,7 +144,7 @@ export class Chain {
     return isEarly;
   }
 
-  /** Returns the events of one entry that were not there before. @throws JournalError */
+  /** Returns the events for the entry's records, skipping records already seen. @throws JournalError */
   add(shard: string, entry: Uint8Array): ChainedEvent[] {
     const events: ChainedEvent[] = [];
     let time: Phrase | undefined;
@@ -159,10 +162,10 @@ export class Chain {
           place: before.place + 1,
           shard,
         } as const;
-        events.push(this.appendNote(moved, time, shard, before.unfinished));
+        events.push(this.appendInferred(moved, time, shard, before.unfinished));
       }
       const gap = gapBefore(slot, number, this.heads.get(slot));
-      if (gap !== undefined) events.push(this.appendNote(gap, time, shard, false));
+      if (gap !== undefined) events.push(this.appendInferred(gap, time, shard, false));
       const head = this.heads.get(slot);
       const place = head?.number === number ? head.place + 1 : 0;
       if (record.kind === TrailKind.none)
@@ -172,16 +175,21 @@ export class Chain {
     return events;
   }
 
-  /** An event that no record has. */
-  private appendNote(note: Note, time: Phrase, shard: string, unfinished: boolean): ChainedEvent {
+  /** Appends a `gap` or `moved` event, which has no record of its own. */
+  private appendInferred(
+    inferred: InferredEvent,
+    time: Phrase,
+    shard: string,
+    unfinished: boolean,
+  ): ChainedEvent {
     const { out } = this;
-    const { slot, number, place, event } = note;
-    out.ensureCapacity(EVENT_BYTES_MAX + ESCAPED_BYTES_MAX * (note.shard?.length ?? 0));
+    const { slot, number, place, event } = inferred;
+    out.ensureCapacity(EVENT_BYTES_MAX + ESCAPED_BYTES_MAX * (inferred.shard?.length ?? 0));
     const from = out.at;
-    const membersFrom = this.writePlace(slot, number, place, time, event);
-    if (note.why !== undefined) out.ascii(`,"why":"${note.why}","from":${note.from}`);
-    if (note.shard !== undefined) {
-      const name = Buffer.from(note.shard);
+    const membersFrom = this.writePosition(slot, number, place, time, event);
+    if (inferred.why !== undefined) out.ascii(`,"why":"${inferred.why}","from":${inferred.from}`);
+    if (inferred.shard !== undefined) {
+      const name = Buffer.from(inferred.shard);
       out.ascii(',"shard":');
       out.quoted(name, 0, name.length);
     }
@@ -193,10 +201,10 @@ export class Chain {
     const { out } = this;
     const { slot, number, kind, bytes, keyAt, keyLength, isUnfinished: unfinished } = record;
     const { ownerLength, principalLength, sessionLength, reasonLength, byLength } = record;
-    const texts = keyLength + ownerLength + principalLength + reasonLength + byLength;
-    out.ensureCapacity(EVENT_BYTES_MAX + ESCAPED_BYTES_MAX * texts);
+    const userBytes = keyLength + ownerLength + principalLength + reasonLength + byLength;
+    out.ensureCapacity(EVENT_BYTES_MAX + ESCAPED_BYTES_MAX * userBytes);
     const from = out.at;
-    const membersFrom = this.writePlace(slot, number, place, time, KINDS[kind as keyof typeof KINDS]);
+    const membersFrom = this.writePosition(slot, number, place, time, KINDS[kind as keyof typeof KINDS]);
     const isSession = kind === TrailKind.sessionOpened || kind === TrailKind.sessionEnded;
     const nameAt = this.writeNamespace(bytes, keyAt, keyLength);
     if (!isSession) {
@@ -220,7 +228,7 @@ export class Chain {
     const byAt = reasonAt + reasonLength;
     this.writeText(',"principal":', bytes, principalAt, principalLength);
     this.writeText(',"owner":', bytes, ownerAt, ownerLength);
-    // Behind the mark.
+    // Skip the marker byte that precedes the session id in the key.
     if (isSession) this.writeSession(bytes, nameAt + 1, keyAt + keyLength - nameAt - 1);
     else if (sessionLength > 0) this.writeSession(bytes, sessionAt, sessionLength);
     if (record.addressLength > 0) this.writeAddress(bytes, byAt + byLength, record.addressLength);
@@ -241,8 +249,8 @@ export class Chain {
     return this.end({ slot, number, place, shard, unfinished }, from, membersFrom, about);
   }
 
-  /** Returns where the members begin. */
-  private writePlace(slot: number, number: number, place: number, time: Phrase, event: EventKind): number {
+  /** Writes the start of an event, up to its `place`. Returns the offset for `membersFrom`. */
+  private writePosition(slot: number, number: number, place: number, time: Phrase, event: EventKind): number {
     const { out } = this;
     out.phrase(this.begin);
     out.number(slot);
@@ -263,7 +271,7 @@ export class Chain {
     return membersFrom;
   }
 
-  /** Returns where the name begins. */
+  /** Writes the key's namespace, if it has one. Returns the offset of the name. */
   private writeNamespace(bytes: Uint8Array, keyAt: number, keyLength: number): number {
     for (let at = keyAt; at < keyAt + keyLength; at++) {
       if (bytes[at] !== NUL) continue;
@@ -292,7 +300,7 @@ export class Chain {
         if (i > 0) out.character('.');
         out.number(bytes[at + i]);
       }
-    else out.ascii(this.textOfAddress(latin1(bytes, at, length)));
+    else out.ascii(this.formatAddress(latin1(bytes, at, length)));
     out.character('"');
   }
 
@@ -338,7 +346,7 @@ export class Chain {
   private hashOfSession(id: string): string {
     let hash = this.sessions.get(id);
     if (hash === undefined) {
-      if (this.sessions.size === TEXTS_MAX) this.sessions.clear();
+      if (this.sessions.size === CACHED_MAX) this.sessions.clear();
       const mac = createHmac('sha256', this.identity.secret).update('audit session ').update(id, 'latin1');
       hash = mac.digest('hex').slice(0, SESSION_HASH_CHARACTERS);
       this.sessions.set(id, hash);
@@ -346,10 +354,10 @@ export class Chain {
     return hash;
   }
 
-  private textOfAddress(bytes: string): string {
+  private formatAddress(bytes: string): string {
     let text = this.addresses.get(bytes);
     if (text === undefined) {
-      if (this.addresses.size === TEXTS_MAX) this.addresses.clear();
+      if (this.addresses.size === CACHED_MAX) this.addresses.clear();
       text = addressText(bytes);
       this.addresses.set(bytes, text);
     }
@@ -357,21 +365,21 @@ export class Chain {
   }
 }
 
-/** An event that follows from the numbers of records. */
-interface Note {
+/** An event that is inferred from the sequence of records. */
+interface InferredEvent {
   readonly event: 'gap' | 'moved';
   readonly slot: number;
   readonly number: number;
   readonly place: number;
-  /** `gap` */
+  /** Only in `gap` events. */
   readonly why?: 'before' | 'missing';
   readonly from?: number;
-  /** `moved` */
+  /** Only in `moved` events. */
   readonly shard?: string;
 }
 
-/** What is missing between `head` and the record with this number. */
-function gapBefore(slot: number, number: number, head: Head | undefined): Note | undefined {
+/** Returns the gap between `head` and the record with this number, if there is one. */
+function gapBefore(slot: number, number: number, head: Head | undefined): InferredEvent | undefined {
   const gap = { event: 'gap', slot, number: number - 1 } as const;
   if (head === undefined) return number === 1 ? undefined : { ...gap, place: 0, why: 'before', from: 1 };
   if (number === head.number || (number === head.number + 1 && !head.unfinished)) return undefined;

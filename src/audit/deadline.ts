@@ -1,8 +1,8 @@
 /** A time limit for calls into libraries that may never return. */
 
 /**
- * Rejects with `message` if `work` has not settled within `ms`, or with the reason of `stop`. The signal that `work`
- * gets is aborted then.
+ * Rejects with `message` if `work` has not settled within `ms`, or with the reason of `stop` if that is
+ * aborted. In both cases the signal passed to `work` is aborted.
  */
 export async function withDeadline<Result>(
   ms: number,

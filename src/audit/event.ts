@@ -3,13 +3,13 @@
  * lock or a session. docs/operating/audit.md has the schema for readers, and a test compares
  * the two.
  *
- * The text of an event is part of the format, because events are chained by the
- * hashes of their texts: members in the order of the schema, no spaces.
+ * The exact serialization is part of the format, because events are chained by the hashes of their JSON.
+ * Members appear in schema order, without spaces.
  */
 import { hash } from 'node:crypto';
 import * as z from 'zod';
 
-/** Raised when a member changes its meaning. New members don't raise it. */
+/** Incremented when a member changes its meaning, but not when a member is added. */
 export const EVENT_VERSION = 1;
 
 export const EVENT_KINDS = [
@@ -27,8 +27,8 @@ export const EVENT_KINDS = [
 ] as const;
 
 /**
- * Hashes are cut to 16 bytes: enough that nobody finds another event with the same one. As text in base64url, their
- * last character stands for two bits.
+ * Hashes are truncated to 16 bytes, enough to make finding a second event with the same hash infeasible. In
+ * base64url the last character then holds two bits.
  */
 const HASH_CHARACTERS = 22;
 const ALPHABET = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
@@ -54,24 +54,21 @@ const schema = z
       .describe('the order among events with the same number: one forced release can end many claims'),
     namespace: z.string().optional().describe('absent: default'),
     lock: z.string().optional().describe('name of the lock; absent for sessions, moved and gap'),
-    fencingToken: count.optional().describe('of the claim. A waiter has none yet'),
+    fencingToken: count.optional().describe('fencing token of the claim; a waiter has none yet'),
     mode: z.enum(['shared', 'semaphore']).optional().describe('absent: exclusive'),
-    limit: count.optional().describe('places of a semaphore'),
+    limit: count.optional().describe('permits of a semaphore'),
     ttlMs: count.optional().describe('granted, renewed, session_opened'),
-    principal: z
-      .string()
-      .optional()
-      .describe('whom the claim, place in the queue or session belongs to: the principal of an API key'),
-    owner: z.string().optional().describe('label that the client gave'),
+    principal: z.string().optional().describe('principal that the claim, waiter or session belongs to'),
+    owner: z.string().optional().describe('label supplied by the client'),
     session: z
       .string()
       .optional()
-      .describe("the session, by a keyed hash of its id: the id itself is the session's secret"),
+      .describe('keyed hash of the session id, because the id itself is a secret'),
     address: z
       .string()
       .optional()
-      .describe('IP address of the client whose request it was; absent: no request, or not known'),
-    by: z.string().optional().describe('forced: principal of whoever did it'),
+      .describe('IP address of the client; absent if unknown or if no request caused the event'),
+    by: z.string().optional().describe('forced: principal that forced the release'),
     why: z
       .string()
       .optional()
@@ -82,53 +79,53 @@ const schema = z
       .optional()
       .describe('how long the claim was held; absent if an earlier owner of the slot granted it'),
     from: count.optional().describe('gap: number of the first effect without events; `number` is the last'),
-    shard: z.string().optional().describe('moved: where the slot is now'),
+    shard: z.string().optional().describe('moved: the new shard of the slot'),
     previous: z
       .string()
       .regex(HASH)
       .optional()
-      .describe('hash of the event before it in its slot; absent in the first one'),
+      .describe('hash of the previous event in the slot; absent in the first event'),
   })
   .describe('An event of the audit trail of Holdfast');
 
 export type AuditEvent = z.infer<typeof schema>;
 export type EventKind = AuditEvent['event'];
 
-/** Where an event stands. */
+/** An event's position in its chain. */
 export interface EventPosition {
-  /** Of the schema. */
+  /** The schema version. */
   readonly version: number;
   readonly cluster: string;
   readonly slot: number;
   readonly number: number;
   readonly place: number;
-  /** Hash of the event before it in its slot. */
+  /** Hash of the previous event in the slot. */
   readonly previous: string | undefined;
 }
 
-/** @param members all of an event but its place in the chain, as JSON without braces */
+/** Rebuilds an event's JSON from its position and its other members, given as JSON without braces. */
 export function eventText(of: EventPosition, members: string): string {
   const end = of.previous === undefined ? '}' : `${PREVIOUS}${of.previous}"}`;
   return `{"version":${of.version},"id":"${of.cluster}/${of.slot}/${of.number}/${of.place}",${members}${end}`;
 }
 
-/** The last member of an event, if it isn't the first of its slot. */
+/** Starts the last member of every event except the first of a slot. */
 export const PREVIOUS = ',"previous":"';
 
 /** Returns the schema as JSON Schema (draft 2020-12). */
 export function eventSchema(): object {
-  // As input: later versions may add members.
+  // Input mode allows unknown members, which later versions may add.
   return z.toJSONSchema(schema, { io: 'input' });
 }
 
-/** Reads the text of an event. @throws ZodError, SyntaxError */
+/** Parses an event's JSON. @throws ZodError, SyntaxError */
 export function parseEvent(text: string): AuditEvent {
   return schema.parse(JSON.parse(text));
 }
 
-/** Returns what the next event of the slot has in `previous`. */
+/** Returns the hash that the slot's next event carries in `previous`. */
 export function hashOfEvent(text: string | Uint8Array): string {
-  // Cutting the text is several times quicker than cutting the bytes, and every event is hashed.
+  // Truncating the string is several times faster than truncating the bytes, and every event is hashed.
   const whole = hash('sha256', text, 'base64url');
   const last = ALPHABET.indexOf(whole[HASH_CHARACTERS - 1]);
   return whole.slice(0, HASH_CHARACTERS - 1) + ALPHABET[last & 0b110000];

@@ -1,17 +1,16 @@
 /**
- * Follows the trail of all shards, and delivers its events to one place: the log of this
- * process, or Kafka.
+ * Follows the audit trail of all shards and delivers its events to one sink: this process's audit log, or
+ * Kafka.
  *
- *   read ─► chain ─► deliver ─► note how far it got ─► pause ─┐
- *    ▲                  └─ fails: again, until it succeeds    │
+ *   read ─► chain ─► deliver ─► record the position ─► pause ─┐
+ *    ▲                  └─ on failure: retry until it works   │
  *    └────────────────────────────────────────────────────────┘
  *
- * Only committed entries are read, and nobody waits for this. While nothing can be
- * delivered, the shards keep the entries, up to a bound.
+ * Only committed entries are read, and no lock operation waits for the follower. While delivery fails, the
+ * shards keep the entries, up to a limit.
  *
- * A slot that has moved has entries in two shards. If records of a slot are missing,
- * they may stand in another shard that was read too early: so all others are read once
- * more before a gap is told.
+ * A slot that has moved has entries in two shards. Missing records may therefore be in another shard that was
+ * read before they were committed, so all other shards are read again before a gap is reported.
  */
 import { type Clock, sleep } from '../platform/clock.ts';
 import { LIMITS } from '../platform/limits.ts';
@@ -24,19 +23,19 @@ import type { Stage } from './stage.ts';
 export type Positions = Readonly<Record<string, number>>;
 
 export interface Sink {
-  /** Names this reader among those of all processes. */
+  /** Identifies this reader among the readers of all processes. */
   readonly reader: string;
-  /** Takes events in order. May be called again with the same events after it failed. */
+  /** Receives events in order. After a failure it may be called again with the same events. */
   deliver(
     events: readonly ChainedEvent[],
     heads: ReadonlyMap<number, Head>,
     positions: Positions,
   ): Promise<void>;
-  /** Makes sure that what was delivered needs no entries any more, and returns up to where. */
+  /** Returns the positions up to which delivery is durable, so that the shards can delete those entries. */
   settle(): Promise<Positions>;
 }
 
-/** Thrown by a sink that another one has replaced. */
+/** Thrown by a sink that another process has taken over from. */
 export class SinkClosed extends Error {
   override readonly name = 'SinkClosed';
 }
@@ -46,24 +45,24 @@ export interface FollowerStart {
   readonly positions: Positions;
 }
 
-/** What is read and delivered at once. */
+/** Events that are read and delivered together. */
 interface Group {
   readonly events: ChainedEvent[];
-  /** Of the entries. */
+  /** Size of the entries that were read. */
   bytes: number;
 }
 
 interface Source {
   readonly outbox: Outbox;
-  /** Entries that may come too early, and all after them. */
+  /** An entry whose predecessors may still be in another shard, and all entries after it. */
   waiting: KeyValue[];
-  /** Up to where the others have to be read before the first of them is taken. */
+  /** The revisions up to which the other shards must be read before the first waiting entry is processed. */
   targets: ReadonlyMap<Outbox, number> | undefined;
-  /** The shard was removed: it is left when all of it was read, or nothing can be read. */
+  /** The shard was removed. The source is dropped once it is fully read or unreadable. */
   isLeaving: boolean;
 }
 
-export const UNDELIVERED = 'the audit trail can not be delivered; the shards keep it';
+export const UNDELIVERED = 'the audit trail cannot be delivered; the shards keep it';
 
 const RETRY_MS_MAX = 5_000;
 
@@ -96,7 +95,7 @@ export class Follower {
     this.stage = stage;
   }
 
-  /** Operators have added or removed shards. */
+  /** Called when shards are added or removed. */
   setStores(stores: readonly ShardStore[]): void {
     for (const source of this.sources) source.isLeaving = !stores.includes(source.outbox.store);
     const added = stores.filter((store) => !this.sources.some(({ outbox }) => outbox.store === store));
@@ -124,7 +123,7 @@ export class Follower {
     }
   }
 
-  /** Delivers what was committed so far, if that is soon possible, and ends `run`. */
+  /** Delivers what has been committed, if that is possible in time, and ends `run`. */
   async stop(): Promise<void> {
     this.recordedAt = -Infinity;
     await Promise.race([this.catchUp(), sleep(this.clock, LIMITS.auditStopMs / 2)]).catch(() => undefined);
@@ -155,7 +154,10 @@ export class Follower {
     return this.next;
   }
 
-  /** What is committed meanwhile is left for the next time: under load that never ends, in ever smaller pieces. */
+  /**
+   * Delivers up to each shard's current revision. Chasing later commits would never end under load, and would
+   * deliver ever smaller groups.
+   */
   private async deliverAll(): Promise<void> {
     const goals = new Map<Source, number>();
     for (let hasMore = true; hasMore && !this.stopped;) {
@@ -163,12 +165,12 @@ export class Follower {
       while (hasMore && group.bytes < LIMITS.trailGroupBytes) hasMore = await this.readShards(group, goals);
       const heads = this.chain.takeChanged();
       if (heads.size > 0) await this.deliver(group.events, heads);
-      await this.note(this.sources.map(({ outbox }) => outbox));
+      await this.recordPositions(this.sources.map(({ outbox }) => outbox));
     }
   }
 
   /** Tells the shards which entries are no longer needed. */
-  private async note(outboxes: readonly Outbox[]): Promise<void> {
+  private async recordPositions(outboxes: readonly Outbox[]): Promise<void> {
     const now = this.clock.now();
     if (now - this.recordedAt < LIMITS.trailPollMs) return;
     this.recordedAt = now;
@@ -191,9 +193,9 @@ export class Follower {
   }
 
   /**
-   * Reads the next entries of each shard.
+   * Reads the next entries of each shard. Returns false once every shard has been read up to its goal.
    *
-   * @param goals the revision of each shard when it was read first. Returns false when all was read up to there
+   * @param goals each shard's revision at its first read in this pass
    */
   private async readShards(group: Group, goals: Map<Source, number>): Promise<boolean> {
     let some = false;
@@ -223,7 +225,7 @@ export class Follower {
     return isBehind || (some && this.sources.some(({ waiting }) => waiting.length > 0));
   }
 
-  /** Returns whether it took some of the entries that wait. */
+  /** Adds the source's waiting entries to the chain. Returns whether any entry was consumed. */
   private async addEntries(source: Source, events: ChainedEvent[]): Promise<boolean> {
     const { outbox, waiting } = source;
     let done = 0;
@@ -236,15 +238,15 @@ export class Follower {
         events.push(...this.chain.add(outbox.store.name, value));
       } catch (error) {
         if (!(error instanceof JournalError)) throw error;
-        // Its slots will have a gap.
-        this.stage.report('error', 'an entry of the audit trail can not be read', { key, err: error });
+        // The entry's slots will show a gap.
+        this.stage.report('error', 'an entry of the audit trail cannot be read', { key, err: error });
       }
     }
     source.waiting = waiting.slice(done);
     return done > 0;
   }
 
-  /** Whether all other shards were read up to where they were when this was asked for the first time. */
+  /** Whether every other shard has been read up to the revision that it had when this entry began to wait. */
   private async areOthersRead(source: Source): Promise<boolean> {
     const others = this.sources.filter((other) => other !== source).map(({ outbox }) => outbox);
     try {
@@ -267,7 +269,7 @@ export class Follower {
     );
   }
 
-  /** Delivers until it succeeds. Meanwhile it watches how much the shards keep. */
+  /** Retries until delivery succeeds. Meanwhile it keeps the shards' backlog within its limit. */
   private async deliver(events: readonly ChainedEvent[], heads: ReadonlyMap<number, Head>): Promise<void> {
     const { positions } = this;
     let scouts: readonly Outbox[] | undefined;
@@ -289,7 +291,9 @@ export class Follower {
     }
   }
 
-  /** Reads ahead, to learn how much the shards keep. */
+  /**
+   * Reads ahead to measure the backlog, so that `acknowledge` can drop the oldest entries if it is too large.
+   */
   private async scout(outboxes: readonly Outbox[]): Promise<void> {
     for (const outbox of outboxes) {
       try {
@@ -298,6 +302,6 @@ export class Follower {
         if (!(error instanceof ShardError)) throw error;
       }
     }
-    await this.note(outboxes);
+    await this.recordPositions(outboxes);
   }
 }

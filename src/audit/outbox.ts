@@ -4,14 +4,14 @@
  *
  *   terms ─► a page of each ─► merged by revision, up to where all of them were read
  *
- * Readers of different processes share the entries. Each notes how far it got; entries
- * are deleted when all have passed them, or when there are too many.
+ * Readers in different processes share the entries. Each reader records its position. Entries are deleted
+ * once all readers have passed them, or when they take too much space.
  */
 import { LIMITS } from '../platform/limits.ts';
 import { type Change, eachEntry, type KeyValue, prefixEnd, type ShardStore } from '../storage/store.ts';
 import { TRAIL_PREFIX, trailReaderKey, TRAIL_READER_PREFIX } from '../storage/slots/records.ts';
 
-/** Below the half at which a shard refuses acquires. */
+/** Just below half of the quota, at which a shard starts to reject acquires. */
 const TIGHT_SHARE = 0.45;
 
 interface Stream {
@@ -24,18 +24,18 @@ interface Stream {
   hasMore: boolean;
 }
 
-/** How far this reader was at some moment. */
+/** A snapshot of this reader's progress. */
 interface Mark {
   readonly revision: number;
-  /** Bytes of all entries before. */
+  /** Total size of the entries read up to this mark. */
   readonly bytes: number;
-  /** By prefix of a term: its last key. */
+  /** The last key read from each term, by the term's prefix. */
   readonly keys: ReadonlyMap<string, string>;
 }
 
 interface ReaderRecord {
   readonly revision: number;
-  /** ms since 1970. */
+  /** When the record was written, in ms since the epoch. */
   readonly at: number;
 }
 
@@ -45,7 +45,7 @@ export class Outbox {
   position: number;
   /** Everything up to this revision was returned. */
   complete = 0;
-  /** The revision of the shard when `next` was called last. */
+  /** The shard's revision at the last call of `next`. */
   seen = 0;
   private readonly streams = new Map<string, Stream>();
   private readonly lastKeys = new Map<string, string>();
@@ -53,7 +53,7 @@ export class Outbox {
   private deletedBytes = 0;
   /** Revision of the last entry that was deleted. */
   private deletedTo = 0;
-  private noted: ReaderRecord = { revision: -1, at: 0 };
+  private recorded: ReaderRecord = { revision: -1, at: 0 };
   private marks: Mark[] = [];
 
   constructor(store: ShardStore, position: number) {
@@ -61,11 +61,11 @@ export class Outbox {
     this.position = position;
   }
 
-  /** Returns the next entries, about a page of each term. None: all were read. @throws ShardError */
+  /** Returns the next entries, about one page per term, or none if all have been read. @throws ShardError */
   async next(): Promise<KeyValue[]> {
     for (;;) {
       this.seen = await this.findTerms();
-      // An entry of a term that came later has a higher revision.
+      // Entries of a term that starts after this read will have higher revisions.
       let complete = this.seen;
       for (const [prefix, stream] of this.streams) {
         if (stream.entries.length === 0) await this.read(prefix, stream);
@@ -91,7 +91,7 @@ export class Outbox {
     for (;;) {
       const page = await this.store.range(from, prefixEnd(TRAIL_PREFIX), { limit: 1, keysOnly: true });
       revision ??= page.revision;
-      if (revision < this.position) this.beginAnew();
+      if (revision < this.position) this.startOver();
       if (page.entries.length === 0) return revision;
       const { key } = page.entries[0];
       const prefix = key.slice(0, key.lastIndexOf('/') + 1);
@@ -101,8 +101,11 @@ export class Outbox {
     }
   }
 
-  /** The store is an older copy, or a new one in the place of one that was lost. Its revisions begin again lower. */
-  private beginAnew(): void {
+  /**
+   * Starts over after the revision went backwards, which means that the store was restored from a backup or
+   * replaced.
+   */
+  private startOver(): void {
     this.position = 0;
     this.streams.clear();
     this.lastKeys.clear();
@@ -138,18 +141,18 @@ export class Outbox {
   }
 
   /**
-   * Notes that the reader `id` needs no entry up to `revision`, and deletes what no reader
-   * needs. If the shard keeps too much then, the oldest are deleted all the same.
+   * Records that reader `id` has finished with the entries up to `revision`, and deletes the entries that no
+   * reader needs. If the backlog is still too large, the oldest entries are deleted anyway.
    *
    * @returns how many bytes were deleted although this reader needed them
    */
   async acknowledge(id: string, revision: number, wallMs: number): Promise<number> {
-    const isNews = revision !== this.noted.revision || this.marks.length > 0;
-    if (!isNews && wallMs - this.noted.at < LIMITS.trailReaderMs / 24) return 0;
+    const hasChanged = revision !== this.recorded.revision || this.marks.length > 0;
+    if (!hasChanged && wallMs - this.recorded.at < LIMITS.trailReaderMs / 24) return 0;
     let needed = revision;
     await eachEntry(this.store, TRAIL_READER_PREFIX, {}, ({ key, value }) => {
       const other = JSON.parse(Buffer.from(value).toString()) as ReaderRecord;
-      // Nothing more is kept for a reader that has missed entries already.
+      // Entries are no longer kept for a reader that has already missed some.
       const isWaitedFor = wallMs - other.at < LIMITS.trailReaderMs && other.revision >= this.deletedTo;
       if (key !== trailReaderKey(id) && isWaitedFor) needed = Math.min(needed, other.revision);
     });
@@ -166,7 +169,7 @@ export class Outbox {
     for (const [prefix, key] of mark?.keys ?? [])
       changes.push({ delete: prefix, upTo: `${key}\0`, unwatched: true });
     await this.store.txn({ compares: [], changes: changes.slice(0, LIMITS.txnOpsMax) });
-    this.noted = record;
+    this.recorded = record;
     if (mark === undefined) return 0;
     this.marks = this.marks.filter((other) => other.revision > mark.revision);
     for (const [prefix, key] of mark.keys) if (this.lastKeys.get(prefix) === key) this.forgetTerm(prefix);
@@ -177,17 +180,20 @@ export class Outbox {
     return dropped;
   }
 
-  /** How much the shard may keep: a quarter of its quota, and less when it is half full, because locks come first. */
+  /**
+   * The backlog limit: a quarter of the shard's quota, and less once the shard is nearly half full, because
+   * locks have priority.
+   */
   private async findBytesMax(): Promise<number> {
     const kept = this.bytes - this.deletedBytes;
-    // Small enough in any case.
+    // A backlog this small is always allowed.
     if (kept < LIMITS.trailBytesMin) return Infinity;
     const { quotaBytes, bytesInUse } = await this.store.status();
     if (quotaBytes === 0) return LIMITS.trailBytesMax;
     return bytesInUse > TIGHT_SHARE * quotaBytes ? kept / 2 : quotaBytes / 4;
   }
 
-  /** If the term goes on, it is found again. */
+  /** If the term writes more entries, `findTerms` finds it again. */
   private forgetTerm(prefix: string): void {
     const stream = this.streams.get(prefix);
     if (stream === undefined || stream.entries.length > 0) return;

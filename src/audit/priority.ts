@@ -1,17 +1,20 @@
-/** Lets the scheduler prefer other threads to this one. */
+/** Lowers the scheduling priority of the calling thread. */
 import { readlinkSync } from 'node:fs';
 import { setPriority } from 'node:os';
 
-/** Of 19: enough that locks hardly wait, and little enough that the thread goes on when processors are busy. */
+/**
+ * On a scale up to 19: high enough that lock operations hardly wait, and low enough that this thread still
+ * runs when all cores are busy.
+ */
 const NICE = 10;
 
-/** Linux has priorities of threads. Elsewhere nothing happens. */
+/** Only Linux has per-thread priorities. Elsewhere this does nothing. */
 export function yieldToOtherThreads(): void {
   if (process.platform !== 'linux') return;
   try {
     // `<process>/task/<thread>`
     setPriority(Number(readlinkSync('/proc/thread-self').split('/').at(-1)), NICE);
   } catch {
-    // Not allowed, or there is no /proc: only slower.
+    // Not permitted, or /proc is missing. The thread keeps its normal priority.
   }
 }

@@ -1,31 +1,31 @@
-/** Questions that the log of a process answers. */
+/** Queries to a process's audit log. */
 import type { AuditEvent } from './event.ts';
 
 export interface Query {
-  /** Of one lock with its slot, or of one principal. */
+  /** Selects the events of one lock, given with its slot, or of one principal. */
   readonly about: { readonly slot: number; readonly lock: string } | { readonly principal: string };
-  /** Events of other namespaces are left out; undefined: `default`. */
+  /** Only events of this namespace match. Undefined means `default`. */
   readonly namespace: string | undefined;
-  /** Only events of locks whose names begin with one of these; undefined: all events. */
+  /** If set, only events of locks whose names begin with one of these prefixes match. */
   readonly prefixes?: readonly string[] | undefined;
-  /** Times as events have them, both inclusive. */
+  /** Inclusive bounds, in the time format of events. */
   readonly from?: string;
   readonly to?: string;
   readonly limit: number;
   readonly cursor?: LogCursor;
 }
 
-/** A position in the log: a group, and how many of its events were passed. */
+/** A position in the log: a group, and how many of its events to skip. */
 export interface LogCursor {
   readonly group: number;
   readonly skip: number;
 }
 
-/** Newest first. */
+/** One page of results, newest first. */
 export interface Found {
-  /** Texts of events. */
+  /** Each event as JSON. */
   readonly events: readonly string[];
-  /** undefined: there are no more. */
+  /** Undefined on the last page. */
   readonly next: LogCursor | undefined;
 }
 
@@ -34,7 +34,7 @@ export class AuditUnavailable extends Error {
   override readonly name = 'AuditUnavailable';
 }
 
-/** Whoever answers them. */
+/** Runs queries against the audit log. */
 export interface AuditResponses {
   /** @throws AuditUnavailable */
   ask(query: Query): Promise<Found>;
@@ -42,11 +42,11 @@ export interface AuditResponses {
 
 /** The audit trail, as the front sees it. */
 export interface AuditTrail {
-  /** undefined: this process keeps no log. */
+  /** Undefined if this process has no audit log. */
   readonly responses: AuditResponses | undefined;
 }
 
-/** Whether the answer has this event. Gaps and moves concern every lock of their slot. */
+/** Whether an event matches the query. Gaps and moves concern every lock of their slot. */
 export function matches({ about, namespace, prefixes, from, to }: Query, event: AuditEvent): boolean {
   if ((from !== undefined && event.time < from) || (to !== undefined && event.time > to)) return false;
   if (event.event === 'gap' || event.event === 'moved') return 'lock' in about;

@@ -1,10 +1,10 @@
 /**
- * Where the chains of all slots ended at some moment, signed by the cluster. Events that were
- * cut off at an end leave a chain that looks whole: only its signed head tells.
+ * A snapshot of the heads of all slots' chains, signed by the cluster. A chain that was truncated at either
+ * end still looks intact, so only a signed head reveals the loss.
  *
  *   {"version":1,"cluster":…,"time":…,"heads":[[slot, number, place, hash], …],"key":…,"signature":…}
  *
- * The signature (Ed25519, base64url) is that of the text before `,"signature"`.
+ * The signature (Ed25519, base64url) covers the text before `,"signature"`.
  */
 import { createPrivateKey, createPublicKey, hkdfSync, type KeyObject, sign, verify } from 'node:crypto';
 import * as z from 'zod';
@@ -12,7 +12,7 @@ import type { ChainIdentity, Head } from './chain.ts';
 
 export const HEADS_TOPIC = 'holdfast.heads';
 
-/** What stands before the 32 bytes of a private key in PKCS #8, and of a public one in SPKI. */
+/** The DER prefixes of a 32-byte private key in PKCS #8, and of a public key in SPKI. */
 const PRIVATE = Buffer.from('302e020100300506032b657004220420', 'hex');
 const PUBLIC = Buffer.from('302a300506032b6570032100', 'hex');
 const SEED_BYTES = 32;
@@ -36,13 +36,13 @@ export interface SignedHead {
 export interface SignedHeads {
   readonly cluster: string;
   readonly time: string;
-  /** The public key of whoever signed. */
+  /** The signer's public key. */
   readonly key: string;
   /** By slot. */
   readonly heads: ReadonlyMap<number, SignedHead>;
 }
 
-/** Signs with a key that all processes of the cluster make from its secret. */
+/** Signs with a key that every process derives from the cluster's secret. */
 export function signHeads(
   { cluster, secret }: ChainIdentity,
   heads: ReadonlyMap<number, Head>,
@@ -54,12 +54,12 @@ export function signHeads(
     hash === undefined ? [] : [[slot, number, place, hash]],
   );
   const time = new Date(wallMs).toISOString();
-  const body = JSON.stringify({ version: 1, cluster, time, heads: rows, key: textOf(key) });
+  const body = JSON.stringify({ version: 1, cluster, time, heads: rows, key: encodePublicKey(key) });
   const signed = body.slice(0, -1);
   return `${signed}${SIGNATURE}${sign(null, Buffer.from(signed), key).toString('base64url')}"}`;
 }
 
-/** @throws Error: it was changed, or is something else */
+/** @throws Error if the message is malformed or its signature is invalid */
 export function readSignedHeads(text: string): SignedHeads {
   const end = text.lastIndexOf(SIGNATURE);
   const signed = text.slice(0, Math.max(0, end));
@@ -74,7 +74,7 @@ export function readSignedHeads(text: string): SignedHeads {
   return { cluster, time, key, heads: new Map(bySlot) };
 }
 
-function textOf(key: KeyObject): string {
+function encodePublicKey(key: KeyObject): string {
   const der = createPublicKey(key).export({ format: 'der', type: 'spki' });
   return der.subarray(PUBLIC.length).toString('base64url');
 }

@@ -9,7 +9,7 @@ export type Report = (
   fields: Record<string, unknown>,
 ) => void;
 
-/** `log`: the audit log. The others are Kafka's topics of events, signed heads and rejections. */
+/** `log` is the audit log. The other stages are the Kafka topics for events, signed heads and rejections. */
 export type StageName = 'log' | 'kafka' | 'heads' | 'refusals';
 
 export interface StageUpdate {
@@ -49,7 +49,7 @@ export class Stage {
     if (hadFailed || !this.hasUpdated) this.update(false);
   }
 
-  /** Another process does this work now. */
+  /** Clears all failures, for when another process has taken over this stage. */
   reset(): void {
     if (this.causes.size === 0 && this.hasUpdated) return;
     this.causes.clear();

@@ -1,6 +1,6 @@
 /**
- * The entry of the audit thread, which audit.ts starts. It follows the trail of all
- * shards: for the log of this process, which answers questions, and for Kafka.
+ * Entry point of the audit thread, which audit.ts starts. It follows the trail of all shards, to fill this
+ * process's audit log and to publish to Kafka.
  */
 import { randomUUID } from 'node:crypto';
 import { parentPort, workerData } from 'node:worker_threads';
@@ -27,17 +27,17 @@ export interface AuditThreadData {
   /** Folder of the embedded shards. */
   readonly dataFolder: string;
   readonly identity: ChainIdentity;
-  /** undefined: there is no log on this machine. */
+  /** Undefined if this process has no audit log. */
   readonly log: { readonly folder: string; readonly retention: Retention } | undefined;
-  /** undefined: nothing is published. */
+  /** Undefined if the trail is not published. */
   readonly kafka: KafkaSettings | undefined;
 }
 
 /** main → audit thread. */
 export type AuditTask =
-  | { readonly kind: 'ask'; readonly id: number; readonly query: Query }
+  | { readonly kind: 'query'; readonly id: number; readonly query: Query }
   | { readonly kind: 'shards'; readonly shards: readonly ShardSettings[] }
-  | { readonly kind: 'refused'; readonly code: RejectionCode; readonly rejected: RejectedRequests }
+  | { readonly kind: 'rejected'; readonly code: RejectionCode; readonly rejected: RejectedRequests }
   | { readonly kind: 'stop' };
 
 /** audit thread → main. */
@@ -54,12 +54,13 @@ export type AuditReport =
     };
 
 async function serve(main: MessagePort, data: AuditThreadData): Promise<void> {
-  const tell = (message: AuditReport): void => main.postMessage(message);
-  const report: Report = (level, message, fields) => tell({ kind: 'log', level, message, fields });
+  const post = (message: AuditReport): void => main.postMessage(message);
+  const report: Report = (level, message, fields) => post({ kind: 'log', level, message, fields });
   const stageOf = (name: StageName): Stage =>
-    new Stage(name, report, (update) => tell({ kind: 'stage', ...update }));
+    new Stage(name, report, (update) => post({ kind: 'stage', ...update }));
   const { identity } = data;
-  // Embedded shards have one writer at a time, so workers would wait for a slow one.
+  // An embedded shard has one writer at a time, so workers would wait for a low-priority thread that holds
+  // the write lock.
   if (data.shards.every(isSharedShard)) yieldToOtherThreads();
   const opened = new Map<string, ShardStore>();
   const open = (shards: readonly ShardSettings[]): ShardStore[] =>
@@ -82,21 +83,21 @@ async function serve(main: MessagePort, data: AuditThreadData): Promise<void> {
   const timer = setInterval(() => void rejections?.publish(Date.now()), LIMITS.rejectedEveryMs);
   const ended = Promise.all([history?.follower.run(), publisher?.run()]);
   main.on('message', (task: AuditTask) => {
-    if (task.kind === 'ask') void respond(task.id, task.query);
+    if (task.kind === 'query') void respond(task.id, task.query);
     else if (task.kind === 'shards') {
       const now = open(task.shards);
       history?.follower.setStores(now);
       publisher?.setStores(now);
-    } else if (task.kind === 'refused') rejections?.add(task.code, task.rejected);
+    } else if (task.kind === 'rejected') rejections?.add(task.code, task.rejected);
     else void stop();
   });
 
   async function respond(id: number, query: Query): Promise<void> {
     try {
-      tell({ kind: 'found', id, found: await history!.find(query) });
+      post({ kind: 'found', id, found: await history!.find(query) });
     } catch (error) {
-      if (error instanceof AuditUnavailable) tell({ kind: 'unavailable', id, why: error.message });
-      else tell({ kind: 'failed', id, error: error as Error });
+      if (error instanceof AuditUnavailable) post({ kind: 'unavailable', id, why: error.message });
+      else post({ kind: 'failed', id, error: error as Error });
     }
   }
 
@@ -116,7 +117,7 @@ async function openKafka(
   identity: ChainIdentity,
   stageOf: (name: StageName) => Stage,
 ): Promise<{ publisher: Publisher; rejections: Rejections; lossy: EventProducer }> {
-  // Only processes that publish load the library of Kafka.
+  // Only processes that publish load the Kafka library.
   const { KafkaProducer } = await import('./kafka/producer.ts');
   const stages = { events: stageOf('kafka'), heads: stageOf('heads') };
   const producer = new KafkaProducer(settings, LIMITS.kafkaSendMs, stages.events.report);

@@ -1,6 +1,6 @@
 /**
- * Checks the events of one slot: none is missing, changed or in the wrong place. Returns
- * who holds what after them.
+ * Verifies that no event of a slot is missing, modified or out of order, and computes the holders after the
+ * last event.
  */
 import { type AuditEvent, hashOfEvent, parseEvent } from './event.ts';
 
@@ -13,7 +13,7 @@ export interface Holder {
 
 export interface SlotCheck {
   readonly events: number;
-  /** What is wrong, one line each. */
+  /** One line per problem. */
   readonly problems: readonly string[];
   /** By fencing token. */
   readonly holders: ReadonlyMap<number, Holder>;
@@ -24,8 +24,8 @@ export interface SlotCheck {
 const ENDS: ReadonlySet<string> = new Set(['released', 'expired', 'forced']);
 
 /**
- * @param texts the events of the slot in order
- * @param lastHash of the last event, if it is known: events cut off at the end are found by it
+ * @param texts the slot's events as JSON, in order
+ * @param lastHash the hash of the last event, if known. It reveals a truncated chain
  */
 export function verifySlot(texts: Iterable<string>, lastHash?: string): SlotCheck {
   const verifier = new SlotVerifier();
@@ -33,7 +33,7 @@ export function verifySlot(texts: Iterable<string>, lastHash?: string): SlotChec
   return verifier.end(lastHash);
 }
 
-/** Takes the events of one slot in order. */
+/** Verifies the events of one slot incrementally. */
 export class SlotVerifier {
   private readonly start: { readonly hash: string | undefined } | undefined;
   private readonly problems: string[] = [];
@@ -43,21 +43,21 @@ export class SlotVerifier {
   private before: { readonly event: AuditEvent; readonly hash: string } | undefined;
 
   /**
-   * @param start hash of the event before the first one; without a hash, there was none. undefined: older events
-   *   may have been deleted
+   * @param start the hash that precedes the first event, with `hash` undefined if the chain starts here. Omit
+   *   `start` if older events may have been deleted
    */
   constructor(start?: { readonly hash: string | undefined }) {
     this.start = start;
   }
 
-  /** Returns the event, if it is one. */
+  /** Returns the parsed event, or undefined if it is invalid. */
   add(text: string): AuditEvent | undefined {
     const { problems, before, holders, start } = this;
     let event: AuditEvent;
     try {
       event = parseEvent(text);
     } catch {
-      problems.push(`event ${this.events + 1} is none: ${text.slice(0, 80)}`);
+      problems.push(`event ${this.events + 1} is invalid: ${text.slice(0, 80)}`);
       return undefined;
     }
     this.events++;
@@ -91,7 +91,7 @@ export class SlotVerifier {
 function wrongAfter(before: AuditEvent, hash: string, event: AuditEvent): string {
   const isLater =
     event.number > before.number || (event.number === before.number && event.place === before.place + 1);
-  if (!isLater) return `event ${event.id} stands behind ${before.id}`;
+  if (!isLater) return `event ${event.id} is out of order after ${before.id}`;
   return event.previous === hash
     ? ''
     : `${event.id} does not follow ${before.id}: one was changed or removed`;

@@ -1,12 +1,14 @@
 /**
- * Copies, compares and searches the few dozen bytes of names and tokens, four at a time. That takes a
- * third of the time of a loop over bytes, and `set` with a `subarray` takes longer than either.
+ * Copies, compares and searches short byte ranges such as names and tokens, four bytes at a time. This takes
+ * a third of the time of a bytewise loop, and `set` with a `subarray` is slower than either.
  */
 
 let lastBytes: Uint8Array = new Uint8Array(0);
 let lastView: DataView = new DataView(lastBytes.buffer);
 
-/** A view of the same bytes. The last one is kept, because many ops in a row come from one buffer. */
+/**
+ * Returns a DataView of `bytes`. The last view is cached, because many consecutive ops come from one buffer.
+ */
 export function viewOf(bytes: Uint8Array): DataView {
   if (bytes !== lastBytes) {
     lastView = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
@@ -27,18 +29,21 @@ export function copyWords(from: DataView, at: number, length: number, to: DataVi
   return toAt + length;
 }
 
-/** Not 0 if a byte of the word is `byte`. */
+/** Returns nonzero if any byte of the word equals `byte`. */
 export function equalBytes(word: number, byte: number): number {
   const zeroIfEqual = word ^ Math.imul(byte, 0x01010101);
   return (zeroIfEqual - 0x01010101) & ~zeroIfEqual & 0x80808080;
 }
 
-/** Not 0 if a byte of the word is not printable ASCII. */
+/** Returns nonzero if any byte of the word is not printable ASCII. */
 export function unprintableBytes(word: number): number {
   return ((word | (word - 0x20202020)) & 0x80808080) | equalBytes(word, 0x7f);
 }
 
-/** Returns the offset of the first word in [at, end) that has `byte`, or else of the bytes after the last word. */
+/**
+ * Returns the offset of the first word in [at, end) that contains `byte`, or else the offset after the last
+ * whole word.
+ */
 export function skipWordsWithout(byte: number, view: DataView, at: number, end: number): number {
   let i = at;
   while (i + 4 <= end && equalBytes(view.getInt32(i, true), byte) === 0) i += 4;

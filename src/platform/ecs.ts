@@ -1,9 +1,9 @@
 /**
- * Log lines in the Elastic Common Schema, for `--log ecs` (docs/operating/logs.md). The schema has
- * names for what most lines say. What it has no name for stands under `holdfast`.
+ * Log lines in the Elastic Common Schema, for `--log ecs` (docs/operating/logs.md). Fields that the schema
+ * has no name for are nested under `holdfast`.
  *
- * Texts in a line may come from users or other servers, so each is cut to a bound, and
- * the whole line stays below what log shippers accept.
+ * Strings in a line may come from users or other servers, so each is truncated, and the whole line stays
+ * within what log shippers accept.
  */
 import { hostname } from 'node:os';
 import { inspect, toUSVString } from 'node:util';
@@ -42,7 +42,7 @@ export function ecsOptions(): LoggerOptions {
   };
 }
 
-/** Gives the fields of one log call the names of the schema. */
+/** Renames the fields of one log call to their ECS names. */
 function ecsFields(fields: Fields): Record<string, unknown> {
   const named: Record<string, unknown> = {};
   const own: Record<string, unknown> = {};
@@ -58,7 +58,7 @@ function ecsFields(fields: Fields): Record<string, unknown> {
 
 function errorFields(error: unknown): Fields {
   if (!(error instanceof Error)) return { 'error.message': shown(String(error)) };
-  // Message and stack of these include those of the causes.
+  // The serialized message and stack include the error's causes.
   const { type, message, stack } = stdSerializers.err(error);
   return {
     'error.type': shown(type),
@@ -67,7 +67,10 @@ function errorFields(error: unknown): Fields {
   };
 }
 
-/** Everything but numbers and booleans becomes a text, also lists, so that the depth of a line is bounded. */
+/**
+ * Everything except numbers and booleans becomes a string, even lists, so that a line's nesting depth is
+ * bounded.
+ */
 function shown(value: unknown): string | number | boolean {
   if (typeof value === 'number' || typeof value === 'boolean') return value;
   const text = Array.isArray(value) ? value.map(textOf).join(', ') : textOf(value);
@@ -78,7 +81,7 @@ function textOf(value: unknown): string {
   return typeof value === 'string' ? value : inspect(value, { breakLength: Infinity });
 }
 
-/** Cuts a text that is too long. Half a surrogate pair, which JSON parsers refuse, is replaced. */
+/** Truncates a long string, and replaces lone surrogates, which JSON parsers reject. */
 function cut(text: string, charactersMax: number): string {
   return toUSVString(text.length <= charactersMax ? text : `${text.slice(0, charactersMax)}…`);
 }

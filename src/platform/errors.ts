@@ -1,8 +1,8 @@
 /**
- * All error codes, each with its HTTP status, whether a retry can help, and its
- * number in binary answers (`wire`).
+ * All error codes, each with its HTTP status, whether a retry can help, and its number in binary responses
+ * (`wire`).
  *
- * A number is never used again for another code (docs/reference/protocol.md).
+ * A number is never reused for another code (docs/reference/protocol.md).
  */
 
 interface CodeFacts {
@@ -21,8 +21,8 @@ export const CODES = {
   lock_held: { wire: 6, status: 409, retryable: true, title: 'The lock is held' },
   wait_timeout: { wire: 7, status: 409, retryable: true, title: 'The lock did not become free in time' },
   mode_conflict: { wire: 8, status: 409, retryable: false, title: 'The lock is held in another mode' },
-  session_bound: { wire: 9, status: 409, retryable: false, title: 'The claim hangs on a session' },
-  cancelled: { wire: 10, status: 409, retryable: false, title: 'The wait was withdrawn' },
+  session_bound: { wire: 9, status: 409, retryable: false, title: 'The claim is bound to a session' },
+  cancelled: { wire: 10, status: 409, retryable: false, title: 'The wait was cancelled' },
   not_held: { wire: 11, status: 410, retryable: false, title: 'This token does not hold the lock' },
   session_ended: { wire: 12, status: 410, retryable: false, title: 'The session has ended' },
   too_large: { wire: 13, status: 413, retryable: false, title: 'The request is too large' },
@@ -34,20 +34,20 @@ export const CODES = {
     title: 'The token was used for a different request',
   },
   rate_limited: { wire: 16, status: 429, retryable: true, title: 'Too many requests' },
-  quota_exceeded: { wire: 17, status: 429, retryable: true, title: 'The quota is used up' },
+  quota_exceeded: { wire: 17, status: 429, retryable: true, title: 'The quota is exhausted' },
   queue_full: { wire: 18, status: 429, retryable: true, title: 'The queue of waiters is full' },
-  internal: { wire: 19, status: 500, retryable: false, title: 'A defect in Holdfast' },
+  internal: { wire: 19, status: 500, retryable: false, title: 'Internal error in Holdfast' },
   shard_unavailable: {
     wire: 20,
     status: 503,
     retryable: true,
-    title: 'The shard did not answer; nothing was granted',
+    title: 'The shard did not respond; nothing was granted',
   },
   overloaded: {
     wire: 21,
     status: 503,
     retryable: true,
-    title: 'Too much work is waiting; nothing was granted',
+    title: 'The service is overloaded; nothing was granted',
   },
   moving: { wire: 22, status: 503, retryable: true, title: 'The slot has no owner yet; nothing was granted' },
   draining: { wire: 23, status: 503, retryable: true, title: 'This process is shutting down' },
@@ -55,21 +55,21 @@ export const CODES = {
     wire: 24,
     status: 504,
     retryable: true,
-    title: 'The shard did not answer in time; it may have taken effect',
+    title: 'The shard did not respond in time; the request may have taken effect',
   },
   shards_refused: {
     wire: 26,
     status: 409,
     retryable: false,
-    title: 'The shards can not be changed in this way now',
+    title: 'This change to the shards is not possible now',
   },
   shards_changed: {
     wire: 27,
     status: 409,
     retryable: false,
-    title: 'Somebody else has changed the shards',
+    title: 'The shards were changed concurrently',
   },
-  /** Used only between processes, never in an answer to a client. */
+  /** Used only between processes, never in a response to a client. */
   not_owner: { wire: 25, status: 503, retryable: true, title: 'Another process owns the slot' },
 } as const satisfies Record<string, CodeFacts>;
 
@@ -78,17 +78,17 @@ export type ErrorCode = keyof typeof CODES;
 const BY_WIRE: (ErrorCode | undefined)[] = [];
 for (const code of Object.keys(CODES) as ErrorCode[]) BY_WIRE[CODES[code].wire] = code;
 
-/** The code with this number in binary answers; undefined for an unknown number. */
+/** Returns the code for a number in a binary response, or undefined if the number is unknown. */
 export function codeOfWire(wire: number): ErrorCode | undefined {
   return BY_WIRE[wire];
 }
 
-/** This machine or its Node.js version can't run the service. The message is shown to whoever starts it. */
+/** This machine or its Node.js version can't run the service. The message is shown to the user. */
 export class UnsupportedSystem extends Error {
   override readonly name = 'UnsupportedSystem';
 }
 
-/** A wrong field in a request: its JSON pointer, and what is allowed there. */
+/** An invalid field in a request: its JSON pointer, and what is allowed there. */
 export interface Problem {
   readonly pointer: string;
   readonly detail: string;

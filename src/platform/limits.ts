@@ -1,6 +1,6 @@
 /**
- * All limits of the service, each with its unit (at the end of the name) and its
- * reason. A request over a limit is refused before any work is done for it.
+ * All limits of the service. Each has its unit at the end of its name and its reason in the comment. A
+ * request that exceeds a limit is rejected before any work is done for it.
  */
 
 const KiB = 1024;
@@ -8,334 +8,463 @@ const MiB = 1024 * KiB;
 
 export const LIMITS = {
   // ---- locks and sessions, as clients see them
+  /** Name, owner and metadata are kept in memory and in the journal, so they are small. */
   nameBytesMax: 512,
   ownerBytesMax: 256,
   metadataBytesMax: 1 * KiB,
   /** A lock token is 16 bytes when it is a UUID, else 22–64 characters. */
   tokenBytesMax: 64,
   tokenBytesMin: 22,
+  /** A shorter TTL leaves too little time to renew. */
   ttlMsMin: 1_000,
+  /** One day. The longest TTL in use is also how long a lost shard's locks stay blocked. */
   ttlMsMax: 86_400_000,
   ttlMsDefault: 30_000,
-  /** TTLs up to this need no note in the shards, so a lost shard is served again after this time at the earliest. Most TTLs are 10–60 s. */
+  /**
+   * TTLs up to this length are not recorded in the shards, so the slots of a lost shard stay blocked for at
+   * least this long. Most TTLs are 10–60 s.
+   */
   ttlUnnotedMs: 60_000,
+  /** A waiting acquire keeps its request open, so the wait is bounded. */
   waitMsMax: 300_000,
-  /** Places of a semaphore, and holders of a shared lock: the answer to a get lists all of them. */
+  /** Permits of a semaphore, and holders of a shared lock. The response to a get lists them all. */
   holdersMax: 10_000,
-  /** Bytes of the holders in the answer to a get. Holders beyond this are listed without metadata. */
+  /** Size of the holder list in the response to a get. Further holders are listed without metadata. */
   stateEntriesBytesMax: 1 * MiB,
   /** Waiters for one lock. The whole queue may be searched when the lock becomes free. */
   waitersMax: 1_000,
-  /** Waiters that a get lists: the first ones, about 10 KiB. */
+  /** A get lists only the front of the queue: about 10 KiB. */
   waitersShownMax: 100,
+  /** Nobody can acquire a lock during its lock delay, so the delay is bounded. */
   lockDelayMsMax: 300_000,
   /** Namespace and principal are stored with every claim. */
   namespaceBytesMax: 64,
   principalBytesMax: 64,
   /** The reason for a forced release, which is kept in the journal. */
   reasonBytesMax: 256,
-  /** API keys of a process. The main thread reads their file, also at a reload, which takes 0.2–0.5 s for this many. */
+  /**
+   * API keys per process. The main thread parses the keys file, also on reload, which takes 0.2–0.5 s at this
+   * size.
+   */
   keysMax: 1_000,
-  /** Name prefixes of one API key. Each name is compared with all of them. */
+  /** Name prefixes per API key. Every lock name is compared with all of them. */
   keyPrefixesMax: 64,
-  /** Identity providers in the keys file, rules for each, and claims of a rule: people write them by hand. */
+  /**
+   * Identity providers in the keys file, rules per provider, and claims per rule. All are written by hand.
+   */
   issuersMax: 16,
   issuerRulesMax: 256,
   ruleClaimsMax: 8,
+  /** Tolerated clock skew of an identity provider. An expired access token is accepted for this long. */
   leewayMsMax: 300_000,
-  /** An access token (JWT). With 40 groups of a user in it, it has about 3 KiB. */
+  /** An access token (JWT) that lists 40 groups is about 3 KiB. */
   accessTokenBytesMax: 8 * KiB,
+  /** Largest configurable rate limit and quota, far above what a process can serve. */
   requestsPerSecondMax: 10_000_000,
   quotaMax: 100_000_000,
-  /** Principals, and addresses without a valid key, whose requests are counted: about 100 B each. */
+  /** Rate limit buckets, one per principal and per unauthenticated address: about 100 B each. */
   bucketsMax: 65_536,
-  /** Access tokens that are remembered as valid, about 1 KiB each, and that are being checked. */
+  /** Verified access tokens in the cache, about 1 KiB each, and verifications in progress. */
   accessTokensMax: 16_384,
   accessTokenChecksMax: 1_024,
-  /** Bodies that wait while the token of their request is checked, all together. */
+  /** Total size of the request bodies that are buffered while their access tokens are verified. */
   earlyBodiesBytesMax: 32 * MiB,
   /** How often the public keys of an issuer are read again, and how long that may take. */
   issuerKeysEveryMs: 600_000,
   issuerKeysTimeoutMs: 5_000,
   issuerKeysBytesMax: 1 * MiB,
+  /** Length of the Idempotency-Key header. A UUID with a long prefix fits. */
   idempotencyKeyBytesMax: 255,
   /** How long an ended claim with an Idempotency-Key is remembered. */
   idempotencyWindowMs: 300_000,
+  /** Claims per session, all of which are released when the session ends. */
   sessionLocksMax: 100_000,
+  /** Locks per page of a listing, to keep a response small. */
   listLimitMax: 1_000,
   listLimitDefault: 100,
 
   // ---- requests
-  /** Headers that arrive in more than one piece. They must have room for an access token. */
+  /** Size of request headers that arrive in several packets. An access token must fit. */
   headerBytesMax: 16 * KiB,
+  /** A body is buffered and parsed in one piece on the main thread. Batches have a larger limit. */
   bodyBytesMax: 64 * KiB,
   batchBytesMax: 1 * MiB,
   batchOpsMax: 1_000,
-  /** Arrays and objects inside each other in a body. Metadata of 1 KiB in a batch can reach 513 levels. */
+  /** Nesting depth of a JSON body. 1 KiB of metadata inside a batch can reach 513 levels. */
   bodyDepthMax: 520,
-  /** Wrong fields that one error lists. */
+  /** Invalid fields that one error response lists. */
   problemsMax: 32,
-  /** Requests in one JSON frame. At most 50,000 valid ones fit, but ten times as many invalid ones. */
+  /**
+   * Requests per JSON frame. At most 50,000 valid requests fit in a frame, but ten times as many invalid
+   * ones.
+   */
   frameRequestsMax: 65_536,
   /** The packed state of a lock with one holder is smaller than this. Larger states count toward the next two limits. */
   smallStateBytesMax: 2 * KiB,
-  /** Large states in the response to one batch, frame or listing. The largest possible state has 7 MB as JSON. */
+  /**
+   * Total size of the large states in the response to one batch, frame or listing. The largest possible state
+   * is 7 MB as JSON.
+   */
   requestLargeStatesBytesMax: 8 * MiB,
-  /** Large states that all open batches of a process hold together. */
+  /** Total size of the large states held by all open batches of a process. */
   processLargeStatesBytesMax: 64 * MiB,
-  /** How much of a too large body is read and dropped before the connection is closed. */
+  /** How much of an oversized body is read and discarded before the connection is closed. */
   bodyBytesSkippedMax: 8 * MiB,
-  /** A WebSocket frame, of the JSON and the binary protocol. */
+  /** Size of a WebSocket frame, in both the JSON and the binary protocol. */
   frameBytesMax: 1 * MiB,
+  /** Default and range of the `request-timeout-ms` setting. The default outlasts a failover. */
   requestTimeoutMsDefault: 8_000,
   requestTimeoutMsMin: 100,
   requestTimeoutMsMax: 60_000,
 
   // ---- front
+  /** WebSockets per process. Each costs a file descriptor and buffers. */
   socketsMax: 20_000,
-  /** Open requests of one socket: one second of requests at 131,072 ops/s. */
+  /** Open requests per socket: one second's worth at 131,072 ops/s. */
   socketRequestsMax: 131_072,
-  /** Open requests of the process; more are refused with `overloaded`. 512 Ki × ~300 B is 150 MB. */
+  /** Open requests per process, about 300 B each or 150 MB in all. More are rejected with `overloaded`. */
   processRequestsMax: 524_288,
-  /** Bytes that may wait to be sent to a slow client before its socket is closed. */
+  /** Unsent bytes that a slow client may accumulate before its socket is closed. */
   socketBackpressureBytesMax: 16 * MiB,
+  /** A silent WebSocket is closed after this time, so that dead clients don't hold sockets. */
   socketIdleSecondsMax: 120,
   /** How long `node:http` waits for the next request, or for its headers. uWebSockets.js has the same limit built in. */
   httpIdleMsMax: 10_000,
   /** How long `node:http` waits for a whole request, so that a trickling body can't hold a connection. */
   httpRequestReadMsMax: 60_000,
-  /** Open waits and watches of the process, and of one socket. Each keeps its request, ~500 B. */
+  /** Open waits and watches per process, and per socket. Each keeps its request, about 500 B. */
   standingMax: 131_072,
   socketStandingMax: 16_384,
   /**
-   * New acquires are refused while ops are expected to wait for longer than this before their worker
-   * decides them; then reads and others, then renewals. The answer then takes up to two
-   * commits, which are long in a busy worker.
+   * Load shedding thresholds for the expected time that an op queues for its worker. New acquires are
+   * rejected first, then reads and other ops, then renewals. After queueing, a response takes up to two more
+   * commits, which are slow on a busy worker.
    */
   overloadAcquiresMs: 20,
   overloadReadsMs: 40,
   overloadRenewalsMs: 80,
-  /** A queue is a standing one if it is still long after acquires were refused for this time. */
+  /**
+   * A queue counts as a standing queue if it is still long after acquires have been rejected for this time.
+   */
   overloadStandingMs: 200,
-  /** The bounds for reads and renewals in a standing queue, so that answers come within 100 ms. */
+  /** Thresholds for reads and renewals in a standing queue, chosen to keep responses within 100 ms. */
   overloadStandingReadsMs: 30,
   overloadStandingRenewalsMs: 35,
-  /** A worker with fewer waiting ops is not full: it decides them in some 10 ms. */
+  /** A worker with fewer queued ops is not saturated: it processes them in about 10 ms. */
   overloadOpsMin: 2_048,
-  /** For how long ops must wait without a break until their worker counts as full. Bursts end sooner. */
+  /** How long ops must queue continuously before their worker counts as saturated. Bursts end sooner. */
   overloadPatienceMs: 1_000,
   /** Until a worker has decided this many ops, its rate says little about its capacity. */
   overloadWarmOps: 131_072,
-  /** A worker is full sooner if it was sent more than this burst meanwhile: what one socket may have open. */
+  /**
+   * A worker counts as saturated sooner if it was sent more ops than this in that time. One socket may have
+   * this many open.
+   */
   overloadBurstOps: 131_072,
-  /** Then its queue must also have grown by the work of so long a time. A smaller lag may be the machine's. */
+  /**
+   * In that case the queueing delay must also have grown by this much. A smaller lag may be a pause of the
+   * machine.
+   */
   overloadGrowthMs: 100,
-  /** How often the rate of a full worker is measured. */
+  /** How often the throughput of a saturated worker is measured. */
   overloadMeasureMs: 200,
-  /** A worker that decides nothing for this long waits for its shard. */
+  /** A worker that decides nothing for this long is assumed to be waiting for its shard. */
   overloadStuckMs: 100,
-  /** A worker with few waiting ops for this long is not full any more. */
+  /** A worker no longer counts as saturated once its queue has been short for this long. */
   overloadCalmMs: 1_000,
-  /** Delay before a wait or watch is sent again whose owner was lost. It doubles with each failure, up to `resumeMsMax`. */
+  /**
+   * Delay before a wait or watch is resent after its owner was lost. It doubles with each failure, up to
+   * `resumeMsMax`.
+   */
   resumeMs: 20,
   resumeMsMax: 500,
-  /** Longest delay between two attempts to release a claim that no client knows of. After that the claim ends by its TTL. */
+  /**
+   * Longest delay between attempts to release an orphaned claim, which no client knows about. After that the
+   * claim is left to expire.
+   */
   orphanRetryMsMax: 16_000,
-  /** Calls in flight at once for one request to many slots. A keep-alive of a large session has thousands of calls. */
+  /**
+   * Concurrent calls for one request that spans many slots. The keep-alive of a large session needs thousands
+   * of calls.
+   */
   fanOutMax: 512,
-  /** Pairs of session and slot that the front remembers: about 10 MiB. */
+  /** (session, slot) pairs that the front caches: about 10 MiB. */
   knownSessionSlotsMax: 131_072,
   /** Size at which a batch is sealed before the event-loop turn ends. */
   batchSealBytes: 128 * KiB,
-  /** The same for a worker that has no batch: some 100 ops, which take it longer than the front a further batch. */
+  /**
+   * A batch for an idle worker is sealed at about 100 ops, which keeps the worker busy while the front fills
+   * the next batch.
+   */
   batchIdleWorkerBytes: 8 * KiB,
-  /** Batches under way to a worker. The next one leaves when one is taken, or when it is full: so a busy worker gets few large ones. */
+  /**
+   * Batches in flight per worker. The next batch is sent when the worker picks one up or when it is full, so
+   * a busy worker receives a few large batches.
+   */
   batchesInFlightMax: 2,
   /**
-   * How long a worker works on batches before it looks for its shards' replies. An op of a full worker
-   * waits for two or three such turns; shorter ones make smaller rounds, and lower its rate.
+   * How long a worker processes batches before it checks for responses from its shards. On a saturated worker
+   * an op waits two or three such turns. Shorter turns make rounds smaller and lower the throughput.
    */
   workerTurnMs: 10,
-  /** Boxes of `batchSealBytes` in shared memory, for each worker and direction. What finds none free is cloned, which is slower. */
+  /**
+   * Shared-memory mailboxes of `batchSealBytes`, per worker and direction. If none is free, the batch is
+   * cloned, which is slower.
+   */
   mailboxes: 16,
   /** Buffers of `batchSealBytes` that a thread keeps for reuse: 4 MiB. */
   spareBuffersMax: 32,
 
   /**
-   * How long a stopping process keeps a WebSocket open for the answers to open
-   * requests. Not longer, because the client can't renew its other locks meanwhile.
+   * How long a stopping process keeps a WebSocket open to respond to pending requests. It is short because
+   * the client can't renew its other locks meanwhile.
    */
   closeGraceMs: 1_000,
 
   // ---- worker
-  /** Ops that wait: in a worker for one shard that doesn't answer or for room in the journal entry, and in routing for an owner. */
+  /**
+   * Ops that may queue in a worker, per shard, while the shard is unresponsive or the journal entry is full.
+   * Also bounds the ops that wait in routing for an owner.
+   */
   waitingOpsMax: 262_144,
-  /** The rest of a batch waits in its own buffer if it has at least this size, else it is copied. This is at most a quarter of a buffer. */
+  /**
+   * The unprocessed rest of a batch stays in the batch's buffer if it is at least this large, and is copied
+   * otherwise. At most a quarter of a buffer.
+   */
   waitingBatchBytesMin: 16 * KiB,
-  /** Journal entry and checkpoint chunks of one commit: etcd refuses requests over 1.5 MiB. */
+  /** Journal entry plus checkpoint chunks of one commit. etcd rejects requests over 1.5 MiB. */
   commitBytesMax: 1_228_800,
   /**
-   * Effects in one journal entry. Larger entries would fit, but their rounds don't
-   * fit the processor's caches and so slow down the worker (docs/internals/decisions.md).
+   * Size of the effects in one journal entry. Larger entries would fit in a commit, but their rounds overflow
+   * the CPU caches and slow the worker down (docs/internals/decisions.md).
    */
   entryBytesMax: 256 * KiB,
-  /** Answers of one round, and their bytes. */
+  /** Number and total size of the responses of one round, which are held in memory until its commit. */
   roundResponsesMax: 65_536,
   roundResponseBytesMax: 8 * MiB,
-  /** Bytes of lock states for watchers in one round. Watchers beyond this get a later state. */
+  /** Size of the lock states sent to watchers in one round. The remaining watchers get a later state. */
   roundWatchBytesMax: 4 * MiB,
-  /** How often a worker looks for expired claims and requests: a claim is freed at most this late. */
+  /** How often a worker checks for expired claims and requests. A claim is freed at most this late. */
   workerTickMs: 20,
-  /** The same for an idle worker with no claim that expires earlier. Far shorter than the worker's lease. */
+  /** Tick interval of an idle worker, unless a claim expires sooner. Far shorter than the worker's lease. */
   workerIdleTickMs: 200,
   /** Rows read for one page of a listing. Beyond this the page ends early, with a cursor. */
   listRowsMax: 50_000,
   /** Bytes of one page of a listing. Beyond this the page ends early, with a cursor. */
   listPageBytesMax: 1 * MiB,
-  /** When a commit takes longer than this, the worker decides no more ops: those can then be refused without any effect. */
+  /**
+   * Once a commit has taken this long, the worker stops deciding ops, so that it can reject them without any
+   * effect.
+   */
   stallMs: 250,
-  /** Checkpoints and effects that a worker loads at once when it takes slots over: some 50 ms, in which it answers nothing. */
+  /**
+   * Checkpoints and effects that a worker loads per step of a takeover. A step blocks the worker for about 50
+   * ms.
+   */
   takeOverStepBytes: 2 * MiB,
-  /** Waiters whose client has not come back this long after a takeover lose their place. */
+  /** A waiter loses its queue position if its client has not reattached this long after a takeover. */
   reattachMs: 5_000,
   /** Claims of an atomic batch end after this time if the batch is not confirmed. */
   unconfirmedMs: 10_000,
-  /** `Retry-After` for a client that was refused because a shard can't be used. */
+  /** `Retry-After` for a request that was rejected because its shard is unavailable. */
   retryAfterMs: 250,
+  /** Checkpoints are split into chunks of this size, so that several fit in a commit. */
   checkpointChunkBytes: 256 * KiB,
-  /** Slots are checkpointed when the journal is larger than this and than the state. */
+  /** Slots are checkpointed once the journal exceeds both this size and the size of the state. */
   journalBytesMax: 64 * MiB,
-  /** Smallest share of a worker in the space of a shard. With less, the worker would trim its journal all the time. */
+  /**
+   * Smallest share of a shard's space that a worker gets. With less, it would trim its journal constantly.
+   */
   workerSpaceBytesMin: 16 * MiB,
-  /** Each time the journal has grown by so much, a worker looks for entries that no slot needs. */
+  /** A worker looks for obsolete journal entries each time the journal has grown by this much. */
   journalTrimBytes: 2 * MiB,
-  /** Entries that one commit deletes: etcd takes some 12 µs for each, and thousands become unneeded at once. */
+  /**
+   * Journal entries deleted per commit. etcd needs about 12 µs for each, and thousands become obsolete at
+   * once.
+   */
   journalTrimEntries: 32,
-  /** Checkpoint bytes that a commit may carry, or as many as its journal entry has if that is more. */
+  /** Checkpoint data that a commit may carry, or the size of its journal entry if that is larger. */
   checkpointShareBytes: 64 * KiB,
-  /** Records of the audit trail that one commit carries, beside the journal entry. */
+  /** Size of the audit records that a commit carries in addition to its journal entry. */
   trailEntryBytesMax: 512 * KiB,
-  /** Entries that may wait for their commits before ops have to wait: 8 MiB. Only the end of a huge session or batch makes so many. */
+  /**
+   * Uncommitted audit entries (8 MiB) at which ops start to queue. Only the end of a huge session or batch
+   * produces this many.
+   */
   trailEntriesMax: 16,
+  /** Size of one slot's state, which a takeover has to load. */
   slotBytesMax: 64 * MiB,
   /** Ended tokens that each slot remembers; the oldest are forgotten first. */
   endedTokensMax: 65_536,
 
   // ---- shard
+  /** TTL of a term's lease. It determines how long the slots of a dead process stay without an owner. */
   leaseTtlMs: 4_000,
-  /** How often a worker reads which terms live and which slot records name it. */
+  /** How often a worker reads which terms are alive and which slot records name it. */
   termPollMs: 200,
-  /** The same while there is no other process to take slots from or hand slots to. */
+  /** The poll interval while there is no other process to exchange slots with. */
   termPollAloneMs: 1_000,
   recordPollMs: 10_000,
-  /** How often a process reads the living terms of a shard that only other regions serve. */
+  /** How often a process reads the live terms of a shard that only other regions serve. */
   followMs: 2_000,
   /**
-   * How long a starting process waits for what a shard says about the cluster. It is longer than
-   * `callTimeoutMs`, whose errors say more, except over regions: there the process can begin without that shard.
+   * How long a starting process waits to read the cluster's state from a shard. It exceeds `callTimeoutMs`,
+   * whose errors are more specific. A multi-region shard has a longer call timeout, but the process can start
+   * without such a shard.
    */
   openingReadMs: 3_200,
-  /** How often a process that uses an etcd member in another region tries those in its own again. */
+  /** How often a process that uses an etcd member in another region retries the members in its own region. */
   nearCheckMs: 5_000,
-  /** How often one worker looks in which region the leader of a shard is: a call to each member. */
+  /** How often one worker checks which region a shard's leader is in. A check costs one call per member. */
   leaderCheckMs: 5_000,
-  /** How often it is remembered elsewhere how far a shard is: a small write to each other shard. */
+  /** How often a shard's position is recorded in the other shards. It costs one small write to each. */
   positionEveryMs: 1_000,
-  /** How often a worker reads what a shard knows of the longest TTLs, and one notes for how long that has been complete. */
+  /**
+   * How often a worker reads a shard's records of the longest TTLs, and how often one worker records for how
+   * long they have been complete.
+   */
   ttlRecordsEveryMs: 60_000,
-  /** How long a worker waits for those who remember it, before it serves a shard for the first time. */
+  /**
+   * How long a worker waits to read a shard's recorded position from the other shards, before it first serves
+   * that shard.
+   */
   positionReadMs: 1_000,
+  /** Timeouts of a commit and of any other call to a shard. Both are shorter than the lease. */
   commitTimeoutMs: 1_500,
   callTimeoutMs: 3_000,
-  /** A write without an answer for this long counts as lost if etcd has another leader now: one round trip between far regions. */
+  /**
+   * A write without a response for this long counts as lost if etcd's leader has changed. It is one round
+   * trip between distant regions.
+   */
   lostWriteMs: 150,
-  /** For how long a process that stops waits for a shard that does not answer. An election of etcd takes up to 2 s. */
+  /** How long a stopping process waits for an unresponsive shard. An etcd election takes up to 2 s. */
   stopSilenceMs: 3_000,
   /** etcd takes 0.1 s to check a password, or seconds with a high --bcrypt-cost, and does so for every thread that starts. */
   loginTimeoutMs: 20_000,
-  /** Compares, and operations, of one transaction: etcd's default limit. */
+  /** Comparisons, and operations, per transaction: etcd's default limit. */
   txnOpsMax: 128,
-  /** One page of a range read: replies over 4 MiB fail. */
+  /** Size of one page of a range read. Responses over 4 MiB fail. */
   pageBytesMax: 1 * MiB,
-  /** How often Holdfast looks whether to compact the history in etcd. So much of it is always kept. */
+  /**
+   * How often Holdfast checks whether to compact etcd's history. At least this much history is always kept.
+   */
   compactEveryMs: 1_500,
-  /** It compacts when the database has grown by this factor: then etcd reads three bytes for each that was written. */
+  /**
+   * Compact once the database has grown by this factor. At this setting etcd reads three bytes per byte
+   * written.
+   */
   compactAtGrowth: 1.5,
-  /** And after this time in any case: deletions make history, but no growth. */
+  /**
+   * Compact after this time even without growth, because deletions add history but don't grow the database.
+   */
   compactAfterMsMax: 30_000,
-  /** How long the end of a compaction is waited for: enough for a million keys. */
+  /** How long to wait for a compaction to finish: enough for a million keys. */
   compactionMsMax: 60_000,
-  /** Where Holdfast may not compact: it warns when the history is older than this. etcd's own compaction may run every five minutes. */
+  /**
+   * If Holdfast is not allowed to compact, it warns once the history is older than this. etcd's own
+   * compaction may run only every five minutes.
+   */
   historyMsMax: 15 * 60_000,
-  /** How often a worker asks how full the store is. */
+  /** How often a worker checks how full the store is. */
   statusEveryMs: 5_000,
   /** How often a worker deletes what ended terms left in the store. */
   sweepEveryMs: 30_000,
-  /** A background task is reported after this many failures in a row, over this time. An election of etcd is shorter. */
+  /**
+   * A background task is reported after this many consecutive failures spanning this time. An etcd election
+   * is over sooner.
+   */
   taskFailuresMin: 3,
   taskFailingMs: 5_000,
-  /** Addresses of one host name of etcd that are used: seven members, each with IPv4 and IPv6, fit. */
+  /** Addresses used per etcd host name: enough for seven members with both IPv4 and IPv6. */
   addressesPerNameMax: 16,
-  /** The embedded store stops writing when its disk has less free space: room for a few of the largest commits. */
+  /**
+   * The embedded store stops writing below this much free disk space, which fits a few of the largest
+   * commits.
+   */
   diskReserveBytes: 4 * MiB,
   /** After a failed write, how often the embedded store tests whether its disk accepts writes again. */
   diskProbeMs: 1_000,
 
   // ---- audit trail
-  /** How often a reader looks for new entries. */
+  /** How often a reader polls for new entries. */
   trailPollMs: 1_000,
-  /** Entries of one page. The store ends a page earlier when it has about 1 MB. */
+  /** Entries per page. The store ends a page early at about 1 MB. */
   trailPageEntries: 100,
-  /** Entries that a reader delivers at once: some 6,000 events. As objects they should end before the garbage collector has to move them. */
+  /**
+   * Size of the entries that a reader delivers at once: about 6,000 events. Their objects should die before
+   * the garbage collector has to move them.
+   */
   trailGroupBytes: 256 * KiB,
-  /** The audit log writes what it has taken when that is so old, or so much. A question doesn't wait for it. */
+  /** The audit log flushes its buffered events at this age or size. A query flushes them immediately. */
   auditGroupMs: 4_000,
   auditGroupBytes: 32 * MiB,
-  /** Positions that a reader remembers, so that it can delete what all readers have passed: one a second for a quarter of an hour, then fewer. */
+  /**
+   * Positions that a reader remembers in order to delete what all readers have passed: one per second for a
+   * quarter of an hour, then fewer.
+   */
   trailMarksMax: 1_024,
-  /** Nothing is kept for a reader that has not been heard of for this long. */
+  /** Entries are no longer kept for a reader that has not recorded its position for this long. */
   trailReaderMs: 24 * 3_600_000,
-  /** Up to this, a shard keeps entries without asking how full it is. */
+  /** Up to this size, entries are kept without checking how full the shard is. */
   trailBytesMin: 8 * MiB,
-  /** Entries that an embedded shard keeps for readers that don't follow. etcd: a quarter of its quota. */
+  /**
+   * Size of the entries that an embedded shard keeps for lagging readers. An etcd shard keeps a quarter of
+   * its quota.
+   */
   trailBytesMax: 256 * MiB,
 
-  /** How often rejections are published, and how many of each worker are told one by one. */
+  /** How often rejections are published, and how many per worker are included as samples. */
   rejectedEveryMs: 1_000,
   rejectedSamplesMax: 10,
-  /** The process that publishes to Kafka says three times in this time that it is there; after it another one takes over. */
+  /**
+   * Another process takes over publishing to Kafka after this long without a heartbeat. The publisher sends
+   * three heartbeats in this time.
+   */
   publisherMs: 6_000,
-  /** How often the heads of all chains are signed, and how long a sink has to bring the events before them. */
+  /**
+   * How often the heads of all chains are signed, and how long a sink has to store the events that precede
+   * them.
+   */
   headsSignMs: 60_000,
   headsSettleMs: 60_000,
-  /** Texts of events in one request to Kafka, whose brokers take 1 MB by default. */
+  /** Uncompressed size of the events in one request to Kafka. Brokers accept 1 MB by default. */
   kafkaBatchBytes: 700_000,
-  /** Time limit of a request to Kafka, and of sending events with its retries. */
+  /** Timeout of one request to Kafka, and of a whole send including its retries. */
   kafkaTimeoutMs: 5_000,
   kafkaSendMs: 15_000,
   /** A consumer that has neither joined its group nor fetched for this long is replaced. Empty fetches take 5 s. */
   kafkaStallMs: 30_000,
   /** How often a sink checks its topics for added partitions. */
   kafkaTopicCheckMs: 3_000,
-  /** `holdfast audit sink`: events of one insert, about 4 MB, and as many that may wait for the next one. */
+  /**
+   * Events per insert of `holdfast audit sink`, about 4 MB. As many again may be buffered for the next
+   * insert.
+   */
   sinkEventsMax: 10_000,
-  /** A sink that has not been heard of for this long has died, and others read its partitions. Brokers allow no less. */
+  /**
+   * Kafka reassigns the partitions of a sink that has been silent for this long. Brokers allow no shorter
+   * timeout by default.
+   */
   sinkSessionMs: 6_000,
-  /** Delay before a sink tries again what PostgreSQL, Kafka or S3 refused: at first, and at most. */
+  /** First and longest delay before a sink retries a failed call to PostgreSQL, Kafka or S3. */
   sinkRetryMsMin: 200,
   sinkRetryMsMax: 2_000,
-  /** How often a sink records how far it has got, and how far that may trail a query's time before `--at` cannot tell. */
+  /**
+   * How often a sink records its progress, and how far that may lag behind a query's time before `--at`
+   * reports that it cannot tell.
+   */
   sinkProgressMs: 2_000,
   sinkProgressSlackMs: 10_000,
   /** How long a stopping sink waits for work in progress. */
   sinkStopMs: 8_000,
+  /** Without a connect timeout, an unreachable server would block a sink silently. */
   postgresConnectMs: 10_000,
-  /** Time limit of a sink's transaction, and of one that counts the events of a whole day. */
+  /** Timeout of a sink's transactions, and of a transaction that counts a whole day's events. */
   postgresTransactionMs: 30_000,
   postgresWholeDayMs: 3_600_000,
-  /** How often a sink makes the tables of coming days, and archives old ones. */
+  /** How often a sink creates the tables for upcoming days and archives old days. */
   archiveEveryMs: 60_000,
-  /** How long PostgreSQL keeps events, and those that were brought back. */
+  /** How long PostgreSQL keeps events, including restored ones. */
   archiveDays: 7,
   /** How long dropping a day waits for readers. Inserts and queries wait behind it. */
   dropDayLockMs: 500,
@@ -343,11 +472,12 @@ export const LIMITS = {
   archiveRetryMs: 5_000,
   /** One sink archives at a time; another takes over when it has not renewed its lease for this long. */
   archiveLeaseMs: 15_000,
-  /** Text of a part of an archived day, before it is compressed: a part is built in memory. */
+  /** Uncompressed size of one part of an archived day. A part is built in memory. */
   archivePartCharacters: 64 * MiB,
+  /** Timeouts for connecting to S3, and for a whole request, which may upload a part. */
   s3ConnectMs: 5_000,
   s3RequestMs: 60_000,
-  /** Days whose tables exist before their first event. */
+  /** Days for which tables are created in advance. */
   daysAhead: 2,
   /** The audit log is not written while its disk has less free space than this. */
   auditFreeBytesMin: 256 * KiB,
@@ -355,58 +485,85 @@ export const LIMITS = {
   auditQueriesMax: 1_000,
   /** How long a stopping process waits for its audit thread. */
   auditStopMs: 4_000,
-  /** Delay before an audit thread that has died is started again. */
+  /** Delay before a crashed audit thread is restarted. */
   auditRestartMs: 5_000,
 
   // ---- several processes
-  /** How long a process that stops answers `draining` at least: twice the interval of the checks in deploy/haproxy. */
+  /**
+   * Minimum time for which a stopping process responds with `draining`: twice the health check interval in
+   * deploy/haproxy.
+   */
   balancerCheckMs: 1_000,
-  /** How long it waits for the others to see that its terms are over: one that was alone looks only once a second. */
+  /**
+   * How long a stopping process waits for its peers to see that its terms have ended. A process that was
+   * alone polls only once per second.
+   */
   peersLeaveMs: 1_500,
-  /** Claims of up to 63 slots that are under way at once over several regions. With all of them, some time out. */
+  /**
+   * Concurrent transactions, each claiming up to 63 slots, on a multi-region shard. If all were sent at once,
+   * some would time out.
+   */
   farClaimsAtOnce: 3,
-  /** Slots are rebalanced only after the living terms have stayed the same for this long. */
+  /** Slots are rebalanced only after the set of live terms has been stable for this long. */
   rebalanceDelayMs: 3_000,
-  /** Slots go back to their home region after the terms there have stayed the same for this long. */
+  /** Slots return to their home region after the terms there have been stable for this long. */
   homecomingMs: 60_000,
-  /** Slots that are being handed over at once. More would only wait in the new owner's queue. */
+  /** Concurrent slot handovers. More would only wait in the new owner's queue. */
   handoversOpenMax: 32,
-  /** The same for a process that is stopping. Twice as many would make each slot pause twice as long, and save little time. */
+  /**
+   * Concurrent handovers of a stopping process. Twice as many would double each slot's pause and save little
+   * time.
+   */
   handoversStoppingMax: 128,
-  /** Slots that a worker freezes at once to move them to another shard. Each stands still for one commit. */
+  /** Slots that a worker freezes at once to move them to another shard. Each pauses for one commit. */
   movesAtOnceMax: 8,
-  /** Slots from other shards that are served before they have records. Their checkpoints have to fit into the next commit, whatever else it carries. */
+  /**
+   * Total size of the slots that arrived from other shards and are served before they have records. Their
+   * checkpoints must fit in the next commit, whatever else it carries.
+   */
   arrivedBytesMax: 320 * KiB,
   /** How often a worker looks for slots to move to other shards after it found none. */
   homesCheckMs: 200,
-  /** Slots that all processes together move in a second, if the operator says nothing else, and at most. */
+  /** Default and maximum rate at which the whole cluster moves slots between shards. */
   movesPerSecondDefault: 200,
   movesPerSecondMax: 10_000,
-  /** For how long the load of slots is measured before weights are proposed. */
+  /** How long slot load is measured before weights are proposed. */
   loadMeasuredMs: 5_000,
-  /** How long an operator's command waits for workers that are to say what their slots hold. */
+  /** How long an admin command waits for the workers to report what their slots hold. */
   surveyMs: 2_000,
-  /** How long it waits for workers that are to give up a lost shard. A call to that shard may have to time out first. */
+  /**
+   * How long an admin command waits for the workers to give up a lost shard. A call to that shard may have to
+   * time out first.
+   */
   givenUpMs: 10_000,
-  /** How long it waits until it is known where all slots are: after a start they get their owners within 6 s. */
+  /**
+   * How long an admin command waits for the location of every slot to be known. After a start, slots get
+   * owners within 6 s.
+   */
   homesKnownMs: 8_000,
   /** Forwarded requests in flight to one peer. */
   peerRequestsMax: 131_072,
-  /** Bytes that may wait to be sent to a slow peer before requests for it are refused. */
+  /** Unsent bytes that a slow peer may accumulate before requests for it are rejected. */
   peerBacklogBytesMax: 16 * MiB,
-  /** How often a link to a peer is pinged, and after how long without any message it is closed. */
+  /** How often a peer link is pinged, and how long it may be silent before it is closed. */
   peerPingMs: 500,
   peerSilenceMs: 2_000,
   peerConnectMs: 250,
-  /** A process without a link in either direction for so long seems to have died. A broken link is tried again sooner. */
+  /**
+   * A process is suspected dead after this long without a link in either direction. A broken link is retried
+   * sooner.
+   */
   silentAfterMs: 300,
-  /** For how long the checkpoints of such a process stay in memory while its terms live: two leases and some. */
+  /**
+   * How long the prefetched checkpoints of a suspected process stay in memory while its terms are alive: a
+   * little over two leases.
+   */
   readAheadKeepMs: 10_000,
-  /** The pause after checkpoints were read ahead in vain, so that a link that often breaks costs little. */
+  /** Pause after an unnecessary prefetch, so that a flapping link costs little. */
   readAheadRestMs: 30_000,
   /** Delay before a retry after `not_owner` from the owner that the map names. The map or the owner is out of date by about this much. */
   notOwnerRetryMs: 20,
-  /** The delay doubles up to this while the map stays the same. */
+  /** The `not_owner` retry delay doubles up to this value while the map is unchanged. */
   notOwnerRetryMsMax: 500,
   /** An owner hands its slots over when fewer than half of the other processes have reached it for this long. Longer than a lease: otherwise it could give slots to a process that has just died. */
   isolatedAfterMs: 6_000,
@@ -414,86 +571,116 @@ export const LIMITS = {
   awaitOwnersMs: 6_000,
   /** A slot that has had no owner for this long is reported: a failover takes about a second once the lease has ended. */
   unownedAfterMs: 10_000,
-  /** How often a process looks for such slots. */
+  /** How often a process checks for slots without an owner. */
   unownedCheckMs: 500,
-  /** How long `holdfast shards apply` compares the cluster with what `holdfast shards plan` saw. */
+  /**
+   * How long the state that `holdfast shards plan` saw is kept for `holdfast shards apply` to compare with.
+   */
   planKeptMs: 30 * 86_400_000,
   /** While a shard can't be used, the log repeats the same message at most this often. */
   outageLogIntervalMs: 60_000,
 
   // ---- cached reads
-  /** How long ago the state in the answer to a cached read was true, at most. The rest of the second that is promised is for the way to the client. */
+  /**
+   * Maximum age of the state in the response to a cached read. The rest of the promised second is left for
+   * delivery to the client.
+   */
   cachedAgeMsMax: 900,
-  /** An owner tells the caches of other processes what it remembers, if that was the true state this long ago. A tenth of the time that they keep it. */
+  /**
+   * An owner fills the caches of other processes from memory if the state was confirmed at most this long
+   * ago. This is a tenth of the time that they keep it.
+   */
   cacheFillAgeMsMax: 90,
-  /** A state this old is asked for again when it is read. Half of its time is enough to get it, also from a slow owner. */
+  /**
+   * A read refreshes a cached state of this age. The remaining half of its lifetime is enough even for a slow
+   * owner.
+   */
   cacheRenewMs: 450,
-  /** For how long a process answers with what it was told of another process's lock. Short beside `cachedAgeMsMax`, and long enough for many reads of a busy lock. */
+  /**
+   * How long a process serves another process's lock state from its own memory. Short compared with
+   * `cachedAgeMsMax`, yet long enough for many reads of a busy lock.
+   */
   cacheRecentMs: 200,
-  /** How many states it remembers for that: some MB, and 64 MiB at most. */
+  /** Lock states kept in that in-memory cache: typically a few MB, at most 64 MiB. */
   cacheRecentNamesMax: 4_096,
   /** A call to Redis that takes longer counts as failed. Pauses of a busy machine are shorter. */
   cacheCallMsMax: 100,
-  /** Time between two calls that write: a call costs far more than a name in it, and wakes two processes. */
+  /**
+   * Interval between writes to Redis. A call costs far more than an extra name in it, and wakes two
+   * processes.
+   */
   cacheWriteMs: 20,
-  /** For how long the time that Redis told is counted on here. It costs as much as an entry, and clocks drift apart by less than 1 ms meanwhile. */
+  /**
+   * How long a reading of Redis's clock is extrapolated locally. A reading costs as much as an entry, and the
+   * clocks drift by less than 1 ms in this time.
+   */
   cacheClockMs: 200,
-  /** How often a Redis that failed is tried again. */
+  /** How often a failed Redis is probed. */
   cacheProbeMs: 250,
-  /** Calls in flight to one Redis. Beyond this, cached reads are answered by the owners. */
+  /** Calls in flight per Redis. Beyond this, cached reads go to the owners. */
   cacheCallsMax: 64,
-  /** Names in one call. Redis serves nobody else meanwhile: about 0.2 ms. */
+  /** Names per call. Redis serves no other client during a call, which takes about 0.2 ms. */
   cacheCallNamesMax: 256,
-  /** Larger states are not kept. */
+  /** Larger lock states are not cached. */
   cacheStateBytesMax: 16 * KiB,
-  /** Names of which a worker reports each change to the cache. The entries of further ones are only replaced when they are too old. */
+  /**
+   * Names for which a worker pushes every change to the cache. Entries for other names are replaced only when
+   * they get too old.
+   */
   cachedNamesMax: 65_536,
 
-  /** How often workers tell each other what principals have, for quotas; and how many of them, at most: 100 KiB. */
+  /** How often workers exchange quota usage, and the maximum number of entries in one exchange (100 KiB). */
   usageEveryMs: 500,
   usageEntriesMax: 2_000,
 
   // ---- the log
-  /** Parts of a line in the Elastic Common Schema. Together they stay below 256 KiB, where the shipper of deploy/elk cuts. */
+  /**
+   * Parts of a log line in the Elastic Common Schema. Together they stay below 256 KiB, at which the shipper
+   * in deploy/elk truncates.
+   */
   logFieldsMax: 16,
   logTextCharactersMax: 512,
   logMessageCharactersMax: 4_096,
   logStackCharactersMax: 8_192,
-  /** Failed requests that are logged one by one in this time. Of further ones the log has the number. */
+  /** Failed requests that are logged individually per interval. Further failures are only counted. */
   failuresLoggedMax: 10,
   failuresLoggedMs: 10_000,
 
   // ---- the busiest locks
-  /** Entries of an answer. */
+  /** Entries per response. */
   topLimitMax: 100,
   topLimitDefault: 20,
   topHistoryLimitDefault: 50,
-  /** For how long events count. */
+  /** Length of the window in which events are counted. */
   topWindowMs: 300_000,
   topHistoryMinutes: 60,
-  /** Locks whose events a worker counts, by contention and by rate: 0.5 MiB each. */
+  /** Locks that a worker tracks in each ranking, contention and rate: 0.5 MiB per ranking. */
   topNamesMax: 1_024,
-  /** Events that a worker counts in a tick before it counts only a sample: each takes about 0.1 µs. */
+  /** Events that a worker counts per tick before it switches to sampling. Each takes about 0.1 µs. */
   topCountedATick: 256,
-  /** Claims that a worker looks at for one question for the longest held locks. */
+  /** Claims that a worker scans for one query for the longest-held locks. */
   topClaimsMax: 50_000,
-  /** Prefixes for which a worker remembers the longest held locks: about 100 KiB each. */
+  /** Prefixes for which a worker caches the longest-held locks: about 100 KiB each. */
   topPrefixesMax: 16,
-  /** Holders of a lock in an answer, the oldest. */
+  /** Holders listed per lock, oldest first. */
   topHoldersMax: 10,
-  /** How long to wait for the answers of all workers and processes. */
+  /** How long to wait for the responses of all workers and processes. */
   topWaitMs: 1_000,
-  /** Answers that several viewers of the console may get: how old, how many, and how long, so at most 32 MiB. */
+  /**
+   * Maximum age, number and size of the responses that are shared between console viewers: at most 32 MiB.
+   */
   sharedResponseMs: 30_000,
   sharedResponsesMax: 64,
   sharedResponseCharactersMax: 256 * KiB,
 
   // ---- traces
-  /** Spans of requests without an answer, such as long waits: about 5 MiB. Further requests have none. */
+  /** Spans of requests in progress, such as long waits. Further requests are not traced. */
   spansOpenMax: 16_384,
-  /** Spans that wait for the collector: about 2 MiB. Further requests have none. */
+  /** Ended spans that wait for export, a few MiB. Further requests are not traced. */
   spansQueuedMax: 2_048,
-  /** Spans of one message to the collector, which takes a millisecond to write, and the time between two. */
+  /**
+   * Spans per export, which blocks the main thread briefly, and the delay between exports.
+   */
   spansBatchMax: 512,
   spansEveryMs: 250,
   /** How long a stopping process waits for the collector. */
@@ -506,11 +693,16 @@ export const LIMITS = {
   // ---- slots and shards
   /** Each worker has a term and counters for every shard. */
   shardsMax: 64,
+  /** Fixed for the life of a cluster, because a lock's slot is a hash of its name. */
   slots: 4_096,
-  /** Places, each with numbers for 4,096 slots: journals have room for 65,536. */
+  /** Each place reserves 4,096 slot numbers, and the journal format allows 65,536. */
   placesMax: 16,
-  /** Slots of a new place over several regions. The time of a takeover grows with them, and each claim crosses regions. */
+  /**
+   * Slots of a new multi-region place. Takeover time grows with the number of slots, because each claim
+   * crosses regions.
+   */
   slotsOverRegions: 512,
+  /** Each worker is a thread with its own heap and its own term on every shard. */
   workersMax: 64,
 } as const;
 

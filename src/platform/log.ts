@@ -14,7 +14,7 @@ export type Log = Logger;
 export type LogFormat = 'pretty' | 'json' | 'ecs';
 
 const OPTIONS = {
-  // Without pid and host name: log collectors add them.
+  // Log collectors add the pid and host name themselves.
   base: null,
   timestamp: () => `,"time":"${new Date().toISOString()}"`,
   formatters: { level: (label: string) => ({ level: label }) },
@@ -24,7 +24,10 @@ const hideSecrets = redactingReplacer(redact);
 /** Runs on the finished line, where errors and their causes are plain JSON already. */
 const HOOKS = { streamWrite: (line: string) => `${JSON.stringify(JSON.parse(line), hideSecrets)}\n` };
 
-/** Writes synchronously, so that no line is lost when the process exits. No op that goes well writes a line, so this costs little. */
+/**
+ * Writes synchronously, so that no line is lost when the process exits. This is cheap because successful ops
+ * are not logged.
+ */
 export function openLog(format: LogFormat): Log {
   if (format !== 'pretty') {
     return pino(
@@ -42,7 +45,10 @@ export function openLog(format: LogFormat): Log {
   return pino({ ...OPTIONS, formatters: {}, hooks: HOOKS }, lines);
 }
 
-/** If nobody reads `out` any more it drops what is written. PinoPretty would fail if it had `out` itself. */
+/**
+ * Wraps `out` so that output is dropped once its reader has gone. PinoPretty would fail if it wrote to `out`
+ * directly.
+ */
 function lastingStream(out: { write(text: string): void }): Writable {
   return new Writable({
     decodeStrings: false,
@@ -56,6 +62,6 @@ function lastingStream(out: { write(text: string): void }): Writable {
 /** Reports that the service is ready. Scripts wait for exactly this text. */
 export function announceListening(log: Log, format: LogFormat, url: string): void {
   if (format !== 'pretty') return log.info({ url }, 'listening');
-  // Not by process.stdout, which ends the process if nobody reads it any more.
+  // Avoids process.stdout, which ends the process if its reader has gone.
   pino.destination({ fd: 1, sync: true }).write(`holdfast listening on ${url}\n`);
 }

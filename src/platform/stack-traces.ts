@@ -1,20 +1,20 @@
 /**
- * Lets stack traces name the sources. The program runs as a bundle (tools/bundle.js), whose source maps
- * are read only when there is a trace to write: Node's own way would read all of them at each start.
+ * Maps stack traces to the source files. The program runs as a bundle (tools/bundle.js), whose source maps
+ * are read only when a trace is formatted. Node's built-in support would read them all at every start.
  */
 import { readFileSync } from 'node:fs';
 import { SourceMap } from 'node:module';
 import { fileURLToPath } from 'node:url';
 
-/** A place in a file of the bundle. */
-const PLACE = /(file:\S+\/bundle\/[\w-]+\.js):(\d+):(\d+)/;
+/** A location in a file of the bundle. */
+const LOCATION = /(file:\S+\/bundle\/[\w-]+\.js):(\d+):(\d+)/;
 
 const maps = new Map<string, SourceMap>();
 
 Error.prepareStackTrace = (error, frames) =>
-  [headOf(error), ...frames.map((frame) => `    at ${String(frame).replace(PLACE, sourceOf)}`)].join('\n');
+  [headOf(error), ...frames.map((frame) => `    at ${String(frame).replace(LOCATION, sourceOf)}`)].join('\n');
 
-/** Errors may have any `message`, even one that can't be text. */
+/** An error can have any `message`, even one that can't be converted to a string. */
 function headOf(error: Error): string {
   try {
     return String(error);
@@ -23,8 +23,8 @@ function headOf(error: Error): string {
   }
 }
 
-/** Returns the place as it is if it has no source. */
-function sourceOf(place: string, file: string, line: string, column: string): string {
+/** Returns the location unchanged if the source map has no entry for it. */
+function sourceOf(location: string, file: string, line: string, column: string): string {
   try {
     let map = maps.get(file);
     if (map === undefined) {
@@ -32,10 +32,10 @@ function sourceOf(place: string, file: string, line: string, column: string): st
       maps.set(file, map);
     }
     const entry = map.findEntry(Number(line) - 1, Number(column) - 1);
-    if (!('originalSource' in entry)) return place;
+    if (!('originalSource' in entry)) return location;
     const source = new URL(entry.originalSource, file);
     return `${fileURLToPath(source)}:${entry.originalLine + 1}:${entry.originalColumn + 1}`;
   } catch {
-    return place;
+    return location;
   }
 }

@@ -1,18 +1,21 @@
 /**
- * Writes texts as UTF-8, one after the other, into large buffers: so the tens of thousands of audit events
- * or JSON answers of a second leave hardly any garbage. Hashes, files and sockets need the bytes anyway.
+ * Appends strings as UTF-8 to large buffers, so that tens of thousands of audit events or JSON responses per
+ * second create almost no garbage. Hashes, files and sockets need the bytes anyway.
  */
 import { Buffer } from 'node:buffer';
 import { copyWords, viewOf } from './byte-ranges.ts';
 
-/** A UTF-16 code unit takes at most so many bytes of UTF-8. */
+/** Maximum UTF-8 bytes per UTF-16 code unit. */
 export const UTF8_BYTES_MAX = 3;
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 const ZERO = 0x30;
 const BILLION = 1e9;
 
-/** A text that is written again and again. Copying its bytes is several times faster than reading a string. */
+/**
+ * A pre-encoded string that is written often. Copying its bytes is several times faster than encoding it each
+ * time.
+ */
 export class Phrase {
   readonly view: DataView;
   readonly length: number;
@@ -25,7 +28,7 @@ export class Phrase {
 }
 
 export class TextWriter {
-  /** They are replaced by others when they are full. */
+  /** The current buffer, which is replaced when it is full. */
   bytes!: Buffer;
   view!: DataView;
   at = 0;
@@ -37,7 +40,7 @@ export class TextWriter {
     this.allocate(chunkBytes);
   }
 
-  /** To be called before a text: all of it stands in one buffer. */
+  /** Call before writing a message, so that all of it ends up in one buffer. */
   ensureCapacity(bytes: number): void {
     if (this.at + bytes > this.bytes.length) this.allocate(Math.max(bytes, this.chunkBytes));
   }
@@ -55,19 +58,19 @@ export class TextWriter {
     this.at = copyWords(from, at, length, this.view, this.at);
   }
 
-  /** @param character of ASCII */
+  /** @param character must be ASCII */
   character(character: string): void {
     this.bytes[this.at++] = character.charCodeAt(0);
   }
 
-  /** @param text of ASCII */
+  /** @param text must be ASCII */
   ascii(text: string): void {
     const { bytes, at } = this;
     for (let i = 0; i < text.length; i++) bytes[at + i] = text.charCodeAt(i);
     this.at = at + text.length;
   }
 
-  /** Writes any text. There must be room for UTF8_BYTES_MAX times its length. */
+  /** Writes any string. The caller must have reserved UTF8_BYTES_MAX times its length. */
   text(text: string): void {
     this.at += this.bytes.write(text, this.at);
   }
@@ -80,7 +83,7 @@ export class TextWriter {
     this.digits((value - billions * BILLION) | 0, 9);
   }
 
-  /** Writes a text of UTF-8 as JSON does. */
+  /** Writes UTF-8 bytes as a JSON string. */
   quoted(from: Uint8Array, fromAt: number, length: number): void {
     const { bytes, at } = this;
     bytes[at] = QUOTE;
@@ -101,7 +104,7 @@ export class TextWriter {
     this.at = 0;
   }
 
-  /** Writes at least `least` digits, with zeros before them. */
+  /** Writes at least `least` digits, padding with leading zeros. */
   private digits(value: number, least: number): void {
     const { bytes, at } = this;
     let count = 1;

@@ -17,7 +17,7 @@ function newChain(heads = new Map<number, Head>()): Chain {
 }
 
 describe('a chain of events', () => {
-  it('is whole for any history, and gives the holders of the slot', () => {
+  it('is intact for any history, and yields the holders of the slot', () => {
     fc.assert(
       fc.property(richHistory(true), (history) => {
         const entries = new Entries();
@@ -37,7 +37,7 @@ describe('a chain of events', () => {
     );
   });
 
-  it('shows when an event was removed, changed, or put elsewhere, and when the end was cut off', () => {
+  it('reveals removed, modified and reordered events, and a truncated end', () => {
     const entries = new Entries();
     const chain = newChain();
     const texts = ['uuid:1', 'uuid:2', 'uuid:3'].flatMap((token) =>
@@ -55,7 +55,7 @@ describe('a chain of events', () => {
     expect(verifySlot(texts.slice(0, -1), lastHash).problems).toHaveLength(1);
   });
 
-  it('has renewals that change nothing only if that is asked for', () => {
+  it('includes renewals that change nothing only if configured', () => {
     for (const hasAllRenewals of [false, true]) {
       const entries = new Entries(hasAllRenewals);
       const claim = { name: 'a', token: 'uuid:1', ttlMs: 9_000 };
@@ -68,7 +68,7 @@ describe('a chain of events', () => {
     }
   });
 
-  it('takes no entry twice', () => {
+  it('ignores an entry that it has already seen', () => {
     const entries = new Entries();
     const first = entries.run({ kind: 'acquire', name: 'a', token: 'uuid:1' });
     const chain = newChain();
@@ -76,7 +76,7 @@ describe('a chain of events', () => {
     expect(chain.add('s0', first)).toEqual([]);
   });
 
-  it('tells of what is missing, and what was before', () => {
+  it('reports missing records, and records from before the trail began', () => {
     const entries = new Entries();
     const make = (n: number): Uint8Array =>
       entries.run({ kind: 'acquire', name: `${n}`, token: `uuid:${n}` });
@@ -90,7 +90,7 @@ describe('a chain of events', () => {
     expect(missing).toMatchObject({ event: 'gap', from: 4, number: 5, why: 'missing' });
   });
 
-  it('goes on in another shard, and says so', () => {
+  it('continues in another shard with a moved event', () => {
     const entries = new Entries();
     const chain = newChain();
     const events = [
@@ -105,7 +105,7 @@ describe('a chain of events', () => {
     expect(verifySlot(events.map(textOf)).problems).toEqual([]);
   });
 
-  it('names sessions by a hash, and addresses as people write them', () => {
+  it('hashes session ids and formats IP addresses', () => {
     const entries = new Entries();
     const chain = newChain();
     const id = 'a session of 22 letters';

@@ -27,7 +27,7 @@ it('explains every event on that page', () => {
   for (const kind of EVENT_KINDS) expect(table).toContain(`\`${kind}\``);
 });
 
-it('reads an event, with members of later versions, and refuses others', () => {
+it('parses an event with members of later versions, and rejects invalid events', () => {
   expect(parseEvent(JSON.stringify({ ...EVENT, later: true }))).toEqual(EVENT);
   for (const wrong of [
     { version: 2 },
@@ -39,7 +39,7 @@ it('reads an event, with members of later versions, and refuses others', () => {
     expect(() => parseEvent(JSON.stringify({ ...EVENT, ...wrong }))).toThrow();
 });
 
-it('chains events by a hash of their text', () => {
+it('chains events by a hash of their JSON', () => {
   // printf abc | sha256sum: ba7816bf 8f01cfea 414140de 5dae2223 …
   expect(hashOfEvent('abc')).toBe(
     Buffer.from('ba7816bf8f01cfea414140de5dae2223', 'hex').toString('base64url'),

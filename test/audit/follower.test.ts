@@ -39,7 +39,7 @@ async function countEntries(store: ShardStore): Promise<number> {
 }
 
 describe('the entries of a shard', () => {
-  it('come in the order of their commits, whichever term wrote them', async () => {
+  it('are returned in commit order, whichever term wrote them', async () => {
     const [store] = stores;
     const order = ['b', 'a', 'a', 'c', 'b', 'a'];
     const outbox = new Outbox(store, 0);
@@ -50,12 +50,12 @@ describe('the entries of a shard', () => {
     }
     expect(read).toEqual([0, 1, 2, 3, 4, 5]);
     expect(await outbox.next()).toEqual([]);
-    // Another one goes on from a position.
+    // A second reader resumes from a position.
     const later = new Outbox(store, (await new Outbox(store, 0).next())[3].modRevision);
     expect((await later.next()).map(({ value }) => value[0])).toEqual([4, 5]);
   });
 
-  it('come from the start when another store is there, whose revisions are lower', async () => {
+  it('are read from the start when the store was replaced by one with lower revisions', async () => {
     const [store] = stores;
     const outbox = new Outbox(store, 1_000);
     await put(store, 'a', 1, Uint8Array.of(1));
@@ -83,7 +83,7 @@ describe('the entries of a shard', () => {
     expect(await countEntries(store)).toBe(0);
   });
 
-  it('are deleted when there are too many, oldest first, and when a reader was gone for long', async () => {
+  it('are deleted oldest first when there are too many, and when a reader has been gone for long', async () => {
     const [store] = stores;
     const outbox = new Outbox(store, 0);
     const size = 1024 * 1024;
@@ -92,11 +92,11 @@ describe('the entries of a shard', () => {
     for (let i = 0; i < count; i++) await put(store, 'a', i, new Uint8Array(size));
     while ((await outbox.next()).length > 0);
     const dropped = (await outbox.acknowledge('here', 0, 1_000)) / size;
-    // Whole pages.
+    // Entries are deleted in whole pages.
     expect(dropped).toBeGreaterThanOrEqual(8);
     expect(dropped).toBeLessThan(12);
     expect(await countEntries(store)).toBe(count - dropped);
-    // The other one has missed some, so the rest is not kept for it.
+    // The other reader has missed entries, so the rest is not kept for it.
     await outbox.acknowledge('here', outbox.position, 1_000);
     expect(await countEntries(store)).toBe(0);
     await new Outbox(store, 0).acknowledge('gone', 0, 1_000);
@@ -175,7 +175,7 @@ describe('a follower', () => {
     expect(verifySlot(delivered.map(textOf)).problems).toEqual([]);
   });
 
-  it('delivers everything in the end, in order, if that fails for a while', async () => {
+  it('eventually delivers everything in order after delivery has failed for a while', async () => {
     const entries = new Entries();
     const all: Uint8Array[] = [];
     for (let i = 1; i <= 20; i++) {
@@ -187,7 +187,7 @@ describe('a follower', () => {
     expect(delivered.map((one) => eventOf(one).number)).toEqual(all.flatMap(numbersIn));
     expect(positions['s0']).toBeGreaterThan(0);
     expect(logged).toEqual([
-      'warn: the audit trail can not be delivered; the shards keep it',
+      'warn: the audit trail cannot be delivered; the shards keep it',
       'info: the audit trail is delivered again',
     ]);
     expect(stuck).toEqual([false, true, true, true, false]);
@@ -210,7 +210,7 @@ describe('a follower', () => {
     }, 20_000);
   });
 
-  it('tells of a gap when a shard had to give up the oldest, and of nothing else', async () => {
+  it('reports a gap, and nothing else, when a shard had to drop its oldest entries', async () => {
     const [store] = stores;
     // A quarter of this quota is what a shard always keeps.
     const quotaBytes = 4 * LIMITS.trailBytesMin;

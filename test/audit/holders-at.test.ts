@@ -16,7 +16,7 @@ const steps = fc.array(
 );
 type Steps = typeof steps extends fc.Arbitrary<infer Value> ? Value : never;
 
-/** Event `n` has the number and the time `n`. `states[n]` are the holders after it. */
+/** Event `n` has number `n` and time `n`. `states[n]` are the holders after it. */
 function play(script: Steps): { events: ShownEvent[]; states: Claim[][] } {
   const states: Claim[][] = [[]];
   const events = script.map(({ action, pick, knowsStart }, i): ShownEvent => {

@@ -36,7 +36,7 @@ afterEach(async () => {
   rmSync(folder, { recursive: true });
 });
 
-/** Somebody takes the lock and releases it: two events in one group. */
+/** Acquires and releases the lock, which makes two events in one group. */
 async function hold(lock: string, principal: string, at = WALL): Promise<void> {
   const op = { name: lock, token: `uuid:${entries.rig.slot.counter}`, principal };
   const events = [entries.run({ kind: 'acquire', ...op }), entries.run({ kind: 'release', ...op })].flatMap(
@@ -70,7 +70,7 @@ describe('the audit log', () => {
     expect([...seen, ...numbers(found)]).toEqual([6, 5, 2, 1]);
   });
 
-  it('goes on after it was closed', async () => {
+  it('continues after it is reopened', async () => {
     await hold('a', 'ci');
     const { reader } = log;
     await log.close();
@@ -82,7 +82,7 @@ describe('the audit log', () => {
     expect(verifySlot(log.eventsOfSlot(SLOT), head.hash)).toMatchObject({ events: 4, problems: [] });
   });
 
-  it('reads what older versions wrote: the whole text of each event', async () => {
+  it('reads the complete events that older versions wrote', async () => {
     await hold('a', 'ci');
     const texts = [...log.eventsOfSlot(SLOT)];
     await log.close();
@@ -94,7 +94,7 @@ describe('the audit log', () => {
     expect([...log.eventsOfSlot(SLOT)]).toEqual(texts);
   });
 
-  it('drops what is too old, and the oldest when there is too much', async () => {
+  it('drops events that are too old, and the oldest events when it is too large', async () => {
     await hold('a', 'ci', WALL);
     await hold('a', 'ci', WALL + 20 * DAY_MS);
     await hold('a', 'ci', WALL + 31 * DAY_MS);
@@ -111,7 +111,7 @@ describe('the audit log', () => {
     expect(verifySlot(log.eventsOfSlot(SLOT), log.heads().get(SLOT)!.hash).problems).toEqual([]);
   });
 
-  it('loses nothing on a full disk, and goes on when there is space', async ({ skip }) => {
+  it('loses nothing on a full disk, and continues when there is space', async ({ skip }) => {
     const disk = join(folder, 'disk');
     mkdirSync(disk);
     if (spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=2m', 'tmpfs', disk]).status !== 0)
@@ -126,7 +126,7 @@ describe('the audit log', () => {
       const other = join(disk, 'other');
       expect(() => writeFileSync(other, new Uint8Array(4 * 1024 * 1024))).toThrow('ENOSPC');
       await expect(small.write(WALL)).rejects.toThrow(
-        'the audit log can not be written: No space left on device',
+        'the audit log cannot be written: No space left on device',
       );
       expect(small.positions).toEqual({});
       rmSync(other);
@@ -141,13 +141,13 @@ describe('the audit log', () => {
     }
   });
 
-  it('is closed to other users of the machine', async () => {
+  it('is not readable by other users of the machine', async () => {
     const own = join(folder, 'own');
     await AuditLog.open(own, 'c', PLENTY).close();
     expect(statSync(own).mode & 0o777).toBe(0o700);
   });
 
-  it('refuses the log of another cluster, and folders with something else', async () => {
+  it('rejects the log of another cluster, and folders with other data', async () => {
     await hold('a', 'ci');
     await log.close();
     expect(() => AuditLog.open(folder, 'other', PLENTY)).toThrow('the log of another cluster');

@@ -4,7 +4,7 @@ import { LIMITS } from '../../src/platform/limits.ts';
 import { Rejected } from '../../src/worker/channel/rejected.ts';
 import { opOf } from '../lock/op-words.ts';
 
-it('counts all rejections of a second, and tells a few of them', async () => {
+it('counts all rejections of a second, and includes a few samples', async () => {
   const rejected = new Rejected();
   const op = opOf({
     kind: 'acquire',
@@ -38,7 +38,7 @@ it('counts all rejections of a second, and tells a few of them', async () => {
   });
 });
 
-it('drops what can not be sent', async () => {
+it('drops what cannot be sent', async () => {
   let tries = 0;
   const rejections = new Rejections('p', async () => {
     tries++;

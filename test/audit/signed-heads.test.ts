@@ -3,7 +3,7 @@ import { readSignedHeads, signHeads } from '../../src/audit/signed-heads.ts';
 
 const HEAD = { number: 7, place: 0, unfinished: false, hash: 'a'.repeat(22) };
 
-it('shows when signed heads were changed, or signed by another cluster', () => {
+it('detects signed heads that were modified, or signed by another cluster', () => {
   const heads = new Map([[3, { ...HEAD, shard: 's0' }]]);
   const text = signHeads({ cluster: 'c', secret: 's' }, heads, 0);
   const { key, ...read } = readSignedHeads(text);

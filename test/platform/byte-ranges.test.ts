@@ -10,7 +10,7 @@ it('copies exactly the bytes of a range, and notices a difference in any of them
     offset,
     offset,
     (text, at, toAt) => {
-      // In the middle of their buffer.
+      // The ranges are in the middle of their buffers.
       const from = viewOf(Uint8Array.of(9, ...new Uint8Array(at), ...text).subarray(1));
       const bytes = new Uint8Array(toAt + text.length + 4).fill(7);
       const expected = bytes.slice();
@@ -28,8 +28,9 @@ it('copies exactly the bytes of a range, and notices a difference in any of them
   fc.assert(property, { seed: 1 });
 });
 
-it('skips to the word with the first such byte, or to the last bytes', () => {
-  // Neighbours of the byte, and those that borrow or differ in the top bit, are the likely false hits.
+it('skips to the first word that contains the byte, or to the trailing bytes', () => {
+  // The likely false positives are neighbouring values, bytes that cause a borrow, and bytes that differ in
+  // the top bit.
   const text = fc.array(fc.constantFrom(0x7b, 0x7a, 0x7c, 0xfb, 0, 0x80, 0xff, 0x61), { maxLength: 24 });
   const property = fc.property(text, offset, (bytes, at) => {
     const view = viewOf(Uint8Array.of(...new Uint8Array(at).fill(0x7b), ...bytes, 0x7b));

@@ -50,13 +50,13 @@ test('a line has the names of the schema, and everything else under holdfast', (
   });
 });
 
-test('an error is told with its type, stack and causes', () => {
-  const err = new TypeError('no lane', { cause: new Error('the thread has ended') });
+test('an error is logged with its type, stack and causes', () => {
+  const err = new TypeError('no worker', { cause: new Error('the thread has ended') });
   expect(lineOf({ err }, 'unexpected')).toMatchObject({
     'error.type': 'TypeError',
-    'error.message': 'no lane: the thread has ended',
+    'error.message': 'no worker: the thread has ended',
     'error.stack_trace': expect.stringMatching(
-      /^TypeError: no lane\n.*ecs\.test[^]*caused by: Error: the thread/,
+      /^TypeError: no worker\n.*ecs\.test[^]*caused by: Error: the thread/,
     ),
   });
   expect(lineOf({ err: 'a text' }, 'unexpected')).toMatchObject({ 'error.message': 'a text' });

@@ -1,7 +1,7 @@
 /**
- * Reads the topic in the batches in which Kafka keeps it: one message has the texts of a whole batch, and the offset
- * of the last one. For single messages the library makes a dozen objects each, which cost more than all else that a
- * sink does with them.
+ * Reads the topic one record batch at a time: each message carries the values of a whole batch and the offset
+ * of its last record. The library otherwise allocates a dozen objects per message, which costs more than
+ * everything else that the sink does with it.
  */
 import {
   type CallbackWithPromise,
@@ -11,21 +11,21 @@ import {
 } from '@platformatic/kafka';
 import type { MemberOptions } from './consumer.ts';
 
-export type Texts = readonly string[];
+export type BatchValues = readonly string[];
 
-type Fetch = Consumer<string, Texts, string, string>['fetch'];
+type Fetch = Consumer<string, BatchValues, string, string>['fetch'];
 type FetchOptions = Parameters<Fetch>[0];
 type FetchResponse = Awaited<ReturnType<Consumer['fetch']>>;
 type Batch = NonNullable<FetchResponse['responses'][number]['partitions'][number]['records']>[number];
 
-export class BatchConsumer extends Consumer<string, Texts, string, string> {
+export class BatchConsumer extends Consumer<string, BatchValues, string, string> {
   constructor(options: MemberOptions) {
-    // `joined` has made texts of them.
-    const value = (texts: unknown): Texts => texts as Texts;
+    // `joined` has already decoded the values.
+    const value = (texts: unknown): BatchValues => texts as BatchValues;
     super({ ...options, deserializers: { ...stringDeserializers, value } });
   }
 
-  /** The stream of messages calls this. */
+  /** Called by the library's message stream. */
   override fetch(options: FetchOptions): Promise<FetchResponse>;
   override fetch(options: FetchOptions, callback: CallbackWithPromise<FetchResponse>): void;
   override fetch(
@@ -40,21 +40,21 @@ export class BatchConsumer extends Consumer<string, Texts, string, string> {
 }
 
 function joinAll({ topics }: FetchOptions, response: FetchResponse): FetchResponse {
-  const asked = topics.flatMap(({ topicId, partitions }) =>
+  const requested = topics.flatMap(({ topicId, partitions }) =>
     partitions.map(({ partition, fetchOffset }) => [`${topicId} ${partition}`, fetchOffset] as const),
   );
-  const from = new Map(asked);
+  const from = new Map(requested);
   for (const { topicId, partitions } of response.responses)
     for (const { partitionIndex, records: batches = [] } of partitions)
       for (const batch of batches) batch.records = joined(batch, from.get(`${topicId} ${partitionIndex}`)!);
   return response;
 }
 
-/** @param from a batch may begin before the offset that was asked for */
+/** Merges a batch into one record, skipping records before the requested offset `from`. */
 function joined({ firstOffset, records }: Batch, from: bigint): KafkaRecord[] {
   const skipped = Number(from - firstOffset);
   const wanted = records.filter(({ offsetDelta }) => offsetDelta >= skipped);
   if (wanted.length === 0) return [];
-  const texts: Texts = wanted.map(({ value }) => value?.toString() ?? '');
+  const texts: BatchValues = wanted.map(({ value }) => value?.toString() ?? '');
   return [{ ...wanted.at(-1)!, value: texts as unknown as Buffer }];
 }

@@ -29,7 +29,7 @@ export interface Reading<Value> {
   readonly consumer: Member<Value>;
   readonly stream: MessagesStream<string, Value, string, string>;
   /** Call when messages have been stored and committed. */
-  readonly works: () => void;
+  readonly onProgress: () => void;
 }
 
 export interface TopicReader<Value> {
@@ -37,7 +37,7 @@ export interface TopicReader<Value> {
   readonly topic: string;
   readonly group: string;
   newConsumer(options: MemberOptions): Member<Value>;
-  /** Rejects with the error of the stream, or ends after the signal of the sink. */
+  /** Rejects with the stream's error, or resolves once the sink is stopping. */
   read(reading: Reading<Value>): Promise<void>;
 }
 
@@ -52,7 +52,7 @@ const OFFSET_OUT_OF_RANGE = 1;
 
 class TopicChanged extends Error {}
 
-/** Resolves after the signal. @throws AbortError: likewise */
+/** Runs until the sink stops, and then resolves or throws an AbortError. */
 export async function readTopic<Value>(
   kafka: KafkaSettings,
   reader: TopicReader<Value>,
@@ -60,7 +60,7 @@ export async function readTopic<Value>(
 ): Promise<void> {
   supportFramedSnappy();
   run.health.lost.set(reader.topic, 0);
-  await untilDone(reader.stage, run, async (works) => {
+  await untilDone(reader.stage, run, async (onProgress) => {
     while (!run.stop.aborted) {
       const consumer = reader.newConsumer({
         ...(await findBroker(kafka)),
@@ -71,7 +71,7 @@ export async function readTopic<Value>(
         retries: 1,
       });
       try {
-        await readAsMember(consumer, reader, run, works).catch((error: unknown) =>
+        await readAsMember(consumer, reader, run, onProgress).catch((error: unknown) =>
           recover(error, consumer, reader, run),
         );
       } catch (error) {
@@ -87,26 +87,26 @@ async function readAsMember<Value>(
   consumer: Member<Value>,
   reader: TopicReader<Value>,
   { stop }: SinkRun,
-  works: () => void,
+  onProgress: () => void,
 ): Promise<void> {
   const { topic } = reader;
-  // Before there is a stream, the call that joins the group fails too.
+  // Until the stream exists, errors also reject the call that joins the group.
   consumer.on('error', () => {});
   const join = async (): Promise<[string, Reading<Value>['stream']]> => [
-    // First, so that a change during the join is noticed.
+    // Read the layout first, so that a change during the join is noticed.
     await layoutOf(consumer, topic),
     await consumer.consume({
       topics: [topic],
       mode: MessagesStreamModes.COMMITTED,
       fallbackMode: MessagesStreamFallbackModes.EARLIEST,
       autocommit: false,
-      // While this one waits, none is asked for.
+      // Don't fetch more while a message is waiting for the reader.
       highWaterMark: 1,
     }),
   ];
   const late = `joining the consumer group ${reader.group} took more than ${LIMITS.kafkaStallMs} ms`;
   const [layout, stream] = await withDeadline(LIMITS.kafkaStallMs, late, join, stop);
-  const reading = { consumer, stream, works };
+  const reading = { consumer, stream, onProgress };
   const timer = watch(reading, topic, layout);
   try {
     await reader.read(reading);
@@ -117,7 +117,7 @@ async function readAsMember<Value>(
 
 /** Destroys the stream when the consumer has to be replaced. */
 function watch<Value>(
-  { consumer, stream, works }: Reading<Value>,
+  { consumer, stream, onProgress }: Reading<Value>,
   topic: string,
   layout: string,
 ): NodeJS.Timeout {
@@ -138,7 +138,7 @@ function watch<Value>(
     // With nothing to read there is no progress that could show a recovery.
     const lags = (await consumer.getLag({ topics: [topic] })).get(topic) ?? [];
     const knowsOffsets = stream.offsetsCommitted.size > 0 || !hasPartitions;
-    if (knowsOffsets && lags.every((lag) => lag <= 0n)) works();
+    if (knowsOffsets && lags.every((lag) => lag <= 0n)) onProgress();
   };
   return setInterval(() => void check().catch(fail), LIMITS.kafkaTopicCheckMs);
 }
@@ -170,15 +170,15 @@ async function recover<Value>(
   for (const { partition, offset } of offsets) {
     const before = committed.get(topic)![partition];
     const lost = before < 0n ? 0 : Number(offset - before);
-    const place = { topic, group, partition };
+    const fields = { topic, group, partition };
     if (lost > 0) {
       health.lost.set(topic, health.lost.get(topic)! + lost);
       report('error', 'Kafka deleted messages before the sink had read them', {
-        ...place,
+        ...fields,
         lost,
         why: 'they exceeded retention.ms or retention.bytes of the topic, or were deleted by hand',
       });
-    } else report('warn', 'the offset is not in the partition; reading it from the start', place);
+    } else report('warn', 'the offset is not in the partition; reading it from the start', fields);
   }
 }
 

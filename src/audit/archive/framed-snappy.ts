@@ -13,7 +13,7 @@ const LENGTH_BYTES = 4;
 const { snappy } = compressionsAlgorithms;
 const { decompressSync: decompressBlock } = snappy;
 
-/** The client has no option for codecs, so this replaces the one in its table. Calling it again changes nothing. */
+/** The client has no option for codecs, so this replaces the entry in its codec table. It is idempotent. */
 export function supportFramedSnappy(): void {
   Object.assign(snappy, { decompressSync: decompress });
 }

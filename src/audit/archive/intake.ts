@@ -1,36 +1,36 @@
 /**
- * Moves events from Kafka to PostgreSQL. Kafka is told how far that got only when
- * PostgreSQL has them, so a sink that dies leaves nothing out, and the next one repeats a
- * few events, which PostgreSQL knows already.
+ * Moves events from Kafka to PostgreSQL. Offsets are committed to Kafka only after PostgreSQL has stored the
+ * events, so a sink that dies loses nothing. Its successor rereads a few events, which PostgreSQL ignores as
+ * duplicates.
  *
- *   reading ──Kafka fails──► waiting a moment ──► reading, from what Kafka was told last
- *      └─ PostgreSQL fails: the same events again, until it has them
+ *   reading ──Kafka fails──► backoff ──► reading from the last committed offset
+ *      └─ PostgreSQL fails: retry the same events until they are stored
  */
 import type { GenericError, Message } from '@platformatic/kafka';
 import type { KafkaSettings } from '../../platform/config/kafka.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { AUDIT_TOPIC } from '../kafka/producer.ts';
-import { BatchConsumer, type Texts } from './batches.ts';
+import { BatchConsumer, type BatchValues } from './batches.ts';
 import { ANY_EPOCH, type Reading, readTopic } from './consumer.ts';
 import { type Database, isBadValue } from './postgres/database.ts';
 import { type ArchivedEvent, readArchived } from './postgres/rows.ts';
 import { reasonOf, type SinkRun, untilDone } from './retries.ts';
 
 /** The events of a batch, and the offset of the last one. */
-type Batch = Message<string, Texts, string, string>;
+type Batch = Message<string, BatchValues, string, string>;
 
 const GROUP = 'holdfast-audit-sink';
-const LEFT_OUT = 'a message in Kafka is no event of the audit trail, and is left out';
+const LEFT_OUT = 'a message in Kafka is not an audit event and was skipped';
 
 export class Intake {
   private readonly kafka: KafkaSettings;
   private readonly database: Database;
   private readonly run: SinkRun;
-  private reading: Reading<Texts> | undefined;
-  /** By partition: the time of the last event that this sink has stored. */
+  private reading: Reading<BatchValues> | undefined;
+  /** The time of the last event that this sink has stored, by partition. */
   private readonly lastTimes = new Map<number, string>();
   private wake = (): void => {};
-  /** Events that PostgreSQL got, with repeats. */
+  /** Events sent to PostgreSQL, including duplicates. */
   count = 0;
 
   constructor(kafka: KafkaSettings, database: Database, run: SinkRun) {
@@ -40,9 +40,9 @@ export class Intake {
     run.stop.addEventListener('abort', () => this.wake());
   }
 
-  /** Resolves after the signal. @throws AbortError: likewise */
+  /** Runs until the sink stops, and then resolves or throws an AbortError. */
   async start(): Promise<void> {
-    await readTopic<Texts>(
+    await readTopic<BatchValues>(
       this.kafka,
       {
         stage: 'Kafka',
@@ -55,8 +55,8 @@ export class Intake {
     );
   }
 
-  /** Ends with an error, or after the signal. */
-  private async read(reading: Reading<Texts>): Promise<void> {
+  /** Runs until an error occurs or the sink stops. */
+  private async read(reading: Reading<BatchValues>): Promise<void> {
     const { stream } = reading;
     const failures: Error[] = [];
     const fail = (error: Error): void => {
@@ -74,7 +74,7 @@ export class Intake {
         this.wake();
       });
       this.run.report('info', 'reading the audit trail', { topic: AUDIT_TOPIC, group: GROUP });
-      // Two inserts are under way: this process prepares one while PostgreSQL does the other.
+      // Two inserts are in flight, so that this process prepares one while PostgreSQL executes the other.
       let [older, newer] = [Promise.resolve(), Promise.resolve()];
       while (failures.length === 0 && !this.run.stop.aborted) {
         if (waiting.length === 0) await new Promise<void>((resolve) => (this.wake = resolve));
@@ -95,25 +95,26 @@ export class Intake {
   }
 
   /**
-   * How many events Kafka has that PostgreSQL doesn't, by partition; only those that this sink reads.
+   * Returns how many events in Kafka are not yet in PostgreSQL, for each partition that this sink reads.
    *
-   * @throws Error: Kafka doesn't answer
+   * @throws Error if Kafka doesn't respond
    */
   async lag(): Promise<Map<number, number>> {
     return ownOf(await this.allLags());
   }
 
   /**
-   * The number of partitions, and up to which time PostgreSQL has the events of those that this sink reads.
+   * Returns the number of partitions and, for each partition that this sink reads, the time up to which its
+   * events are stored.
    *
-   * @throws Error: Kafka doesn't answer
+   * @throws Error if Kafka doesn't respond
    */
   async progress(): Promise<{ partitions: number; storedUntil: Map<number, string> }> {
     const now = new Date().toISOString();
     const lags = await this.allLags();
     const times = [...ownOf(lags)].map(([partition, lag]) => {
       const last = this.lastTimes.get(partition) ?? '';
-      // Others may write to the topic, with any time.
+      // Other producers may write to the topic, with arbitrary times.
       return [partition, lag === 0 || last > now ? now : last > '1970' ? last : '-infinity'] as const;
     });
     return { partitions: lags.length, storedUntil: new Map(times) };
@@ -123,9 +124,12 @@ export class Intake {
     return (await this.reading?.consumer.getLag({ topics: [AUDIT_TOPIC] }))?.get(AUDIT_TOPIC) ?? [];
   }
 
-  /** @param before the batches before these: Kafka is told in their order, and nothing after one that failed */
+  /**
+   * @param before the store of the preceding batches. Offsets are committed in order, and never past a failed
+   *   batch
+   */
   private async store(
-    reading: Reading<Texts>,
+    reading: Reading<BatchValues>,
     batches: readonly Batch[],
     before: Promise<void>,
   ): Promise<void> {
@@ -139,7 +143,9 @@ export class Intake {
     await commit(reading, batches);
   }
 
-  /** Leaves out what PostgreSQL can never take, such as a text with a NUL. */
+  /**
+   * Inserts the events, bisecting to skip any that PostgreSQL can never store, such as a string with a NUL.
+   */
   private async insert(events: readonly ArchivedEvent[]): Promise<void> {
     try {
       await this.database.insert(events);
@@ -152,7 +158,7 @@ export class Intake {
     }
   }
 
-  /** Leaves out what is none of Holdfast's. */
+  /** Skips and reports messages that are not audit events. */
   private eventsIn({ value: texts, partition, offset }: Batch): ArchivedEvent[] {
     const events = texts.map(readArchived).filter((one) => one !== undefined);
     const count = texts.length - events.length;
@@ -162,15 +168,18 @@ export class Intake {
   }
 }
 
-/** The lags of partitions that other sinks read are negative. */
+/** Keeps this sink's partitions. The library reports a negative lag for the others. */
 function ownOf(lags: readonly bigint[]): Map<number, number> {
   return new Map(
     lags.map((lag, partition) => [partition, Number(lag)] as const).filter(([, lag]) => lag >= 0),
   );
 }
 
-/** Tells Kafka that everything up to the end of these batches is done. */
-async function commit({ consumer, stream, works }: Reading<Texts>, batches: readonly Batch[]): Promise<void> {
+/** Commits the offsets that follow these batches. */
+async function commit(
+  { consumer, stream, onProgress }: Reading<BatchValues>,
+  batches: readonly Batch[],
+): Promise<void> {
   const next = new Map(batches.map(({ partition, offset }) => [partition, offset + 1n]));
   const offsets = [...next].map(([partition, offset]) => ({
     topic: AUDIT_TOPIC,
@@ -180,15 +189,15 @@ async function commit({ consumer, stream, works }: Reading<Texts>, batches: read
   }));
   try {
     await consumer.commit({ offsets });
-    // `getLag` reads this, and the stream itself notes only what is committed through it.
+    // `getLag` reads this map, which the stream updates only for commits made through the stream.
     const { offsetsCommitted } = stream;
     for (const { topic, partition, offset } of offsets) {
-      const place = `${topic}:${partition}`;
-      if (offsetsCommitted.has(place)) offsetsCommitted.set(place, offset);
+      const key = `${topic}:${partition}`;
+      if (offsetsCommitted.has(key)) offsetsCommitted.set(key, offset);
     }
-    works();
+    onProgress();
   } catch (error) {
-    // The sinks are sharing the partitions anew. Whoever reads these next repeats some events.
+    // The group is rebalancing. The next reader of these partitions will reread some events.
     if (!(error as Partial<GenericError>).findBy?.('needsRejoin', true)) throw error;
   }
 }

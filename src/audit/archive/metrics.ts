@@ -9,9 +9,9 @@ import type { Intake } from './intake.ts';
 import { SINK_STAGES, type SinkHealth } from './retries.ts';
 
 /**
- * Answers `GET /metrics` until it is closed.
+ * Serves `GET /metrics` until it is closed.
  *
- * @throws Error: the address can't be had
+ * @throws Error if it can't listen on the address
  */
 export async function serveMetrics(
   { host, port }: HostAndPort,
@@ -43,7 +43,7 @@ function registryOf(intake: Intake, health: SinkHealth): Registry {
   const registers = [registry];
   const events = new Counter({
     name: 'holdfast_sink_events_total',
-    help: 'Events that PostgreSQL got from this sink, with repeats.',
+    help: 'Events that this sink sent to PostgreSQL, including duplicates.',
     registers,
     collect() {
       this.reset();
@@ -71,7 +71,7 @@ function addHealth(registry: Registry, health: SinkHealth): void {
   const registers = [registry];
   const lastError = new Gauge({
     name: 'holdfast_sink_last_error_timestamp_seconds',
-    help: 'When something failed last that the sink tries again, since it was started.',
+    help: 'Time of the last failure in each stage of the sink since it started.',
     labelNames: ['what'],
     registers,
     collect() {
@@ -112,7 +112,7 @@ function addHealth(registry: Registry, health: SinkHealth): void {
   void [lastError, stuck, lost, overdue];
 }
 
-/** Empty while Kafka can't tell: an old number would hide that. */
+/** Returns no values while Kafka doesn't respond, because a stale number would hide the outage. */
 async function lagOf(intake: Intake): Promise<ReadonlyMap<number, number>> {
   const unknown = new Map<number, number>();
   const late = pause(LIMITS.kafkaTimeoutMs, unknown, { ref: false });

@@ -1,4 +1,4 @@
-/** Servers come back: what failed is tried again until it succeeds, or until the program stops. */
+/** Retries failed work until it succeeds or the sink stops, because servers recover. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { ConfigError } from '../../platform/config/error.ts';
 import { LIMITS } from '../../platform/limits.ts';
@@ -9,13 +9,16 @@ export type SinkStage = (typeof SINK_STAGES)[number];
 
 /** What the metrics of a sink show. */
 export class SinkHealth {
-  /** When each stage failed last, in ms since 1970. */
+  /** When each stage last failed, in ms since the epoch. */
   readonly failedAt = new Map<SinkStage, number>();
-  /** Work that is being retried, and since when by `performance.now()`. A stage can have several. */
+  /**
+   * Work that is being retried, with the `performance.now()` time of its first failure. A stage can have
+   * several entries.
+   */
   readonly stuck = new Set<{ readonly stage: SinkStage; readonly since: number }>();
-  /** By topic: messages that Kafka deleted before the sink had read them. */
+  /** Messages that Kafka deleted before the sink had read them, by topic. */
   readonly lost = new Map<string, number>();
-  /** Days that PostgreSQL still has although their time is up. */
+  /** Days that are past their retention but still in PostgreSQL. */
   overdueDays = 0;
 }
 
@@ -27,19 +30,19 @@ export interface SinkRun {
 }
 
 /**
- * @param work if it runs until the sink stops, it calls `works` whenever it has made progress
- * @throws AbortError: the signal came first
- * @throws ConfigError of `work`: no retry can help
+ * @param work long-running work calls `onProgress` whenever it makes progress
+ * @throws AbortError if the sink stops first
+ * @throws ConfigError from `work`, which a retry can't fix
  */
 export async function untilDone<Result>(
   stage: SinkStage,
   { report, stop, health }: SinkRun,
-  work: (works: () => void) => Promise<Result>,
+  work: (onProgress: () => void) => Promise<Result>,
 ): Promise<Result> {
   let logged = '';
   let delayMs: number = LIMITS.sinkRetryMsMin;
   let stuck: { readonly stage: SinkStage; readonly since: number } | undefined;
-  const works = (): void => {
+  const onProgress = (): void => {
     if (stuck === undefined || stop.aborted) return;
     health.stuck.delete(stuck);
     [stuck, logged, delayMs] = [undefined, '', LIMITS.sinkRetryMsMin];
@@ -48,8 +51,8 @@ export async function untilDone<Result>(
   for (;;) {
     stop.throwIfAborted();
     try {
-      const result = await work(works);
-      works();
+      const result = await work(onProgress);
+      onProgress();
       return result;
     } catch (error) {
       stop.throwIfAborted();
@@ -57,7 +60,7 @@ export async function untilDone<Result>(
       health.failedAt.set(stage, Date.now());
       health.stuck.add((stuck ??= { stage, since: performance.now() }));
       const why = reasonOf(error);
-      if (why !== logged) report('warn', `${stage} failed, and is tried again until it works`, { why });
+      if (why !== logged) report('warn', `${stage} failed; retrying`, { why });
       logged = why;
     }
     await pause(delayMs, undefined, { signal: stop });
@@ -65,7 +68,7 @@ export async function untilDone<Result>(
   }
 }
 
-/** The error itself could have settings in it, with passwords. */
+/** Returns only the message, because the error object may contain settings with passwords. */
 export function reasonOf(error: unknown): string {
   const { message, code, errors } = error as AggregateError & { code?: string };
   return message || (errors?.[0] as Error | undefined)?.message || code || String(error);

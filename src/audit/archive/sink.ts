@@ -19,22 +19,22 @@ import { SinkHealth, type SinkRun, untilDone } from './retries.ts';
 export interface SinkSettings {
   readonly kafka: KafkaSettings;
   readonly postgres: string;
-  /** Where days go that PostgreSQL has kept long enough. undefined: they are deleted. */
+  /** Where old days are archived. If undefined, they are deleted. */
   readonly s3: S3Location | undefined;
-  /** Where Prometheus finds the metrics. undefined: nowhere. */
+  /** The address to serve metrics on, if any. */
   readonly metrics: HostAndPort | undefined;
 }
 
 /**
- * Resolves after the signal, when everything is closed.
+ * Runs until `signal` is aborted, and resolves when everything is closed.
  *
- * @throws Error: `metrics` can't be had
- * @throws ConfigError: the database cannot store every event
+ * @throws Error if it can't listen on `metrics`
+ * @throws ConfigError if the database cannot store every event
  */
 export async function runSink(settings: SinkSettings, report: Report, signal: AbortSignal): Promise<void> {
   const failed = new AbortController();
   const stop = AbortSignal.any([signal, failed.signal]);
-  // Each part, and each request to S3, listens to it.
+  // Every part and every S3 request adds a listener.
   setMaxListeners(0, stop);
   const run = { report, stop, health: new SinkHealth() };
   const database = new Database(settings.postgres);
@@ -43,7 +43,7 @@ export async function runSink(settings: SinkSettings, report: Report, signal: Ab
   const parts: Promise<unknown>[] = [];
   try {
     if (settings.metrics !== undefined) metrics = await serveMetrics(settings.metrics, intake, run.health);
-    // Its library takes long to load.
+    // The AWS SDK is slow to load.
     const objects = settings.s3 && new (await import('./s3/objects.ts')).Objects(settings.s3, run);
     parts.push(intake.start(), createComingDays(database, run), archiveOldDays(database, objects, run));
     parts.push(recordProgress(database, intake, run));

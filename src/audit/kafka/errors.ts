@@ -13,7 +13,7 @@ interface KafkaError extends Error {
   readonly response?: unknown;
 }
 
-/** What the client was doing. Without a group it was producing. */
+/** What the client was doing. `group` is absent for a producer. */
 export interface KafkaUse {
   readonly topic: string;
   readonly group?: string;
@@ -32,7 +32,7 @@ export function isTooLarge(error: unknown): boolean {
   );
 }
 
-/** Returns the messages of the innermost errors, without repetitions. */
+/** Returns the distinct messages of the innermost errors. */
 export function causesOf(error: unknown): string {
   const innermost = errorsIn(error).filter((one) => errorsIn(one).length === 1);
   const messages = innermost.map((one) => (one.serverErrorMessage || one.message).trim());

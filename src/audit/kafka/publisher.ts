@@ -1,12 +1,12 @@
 /**
- * Publishes the trail of all shards to Kafka. One process of the cluster does it:
+ * Publishes the audit trail of all shards to Kafka. Only one process of the cluster publishes at a time:
  *
  *   standby ──the last publisher is gone, or has stopped──► publishing ──another one took over──► standby
  *
- * How far it got stands in one of the shards, with the chain of each slot. It is noted after
- * Kafka has acknowledged the events, in a transaction that succeeds only while no other
- * process publishes. So the next publisher makes the same events again from there on: none
- * is missing, and some may come twice.
+ * The publisher's position and the head of each slot's chain are stored in one of the shards. They are
+ * recorded after Kafka has acknowledged the events, in a transaction that fails if another process has taken
+ * over. A successor regenerates identical events from the recorded position, so no event is lost, but some
+ * may be published twice.
  */
 import { type Clock, sleep } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
@@ -17,18 +17,21 @@ import { Follower, type Positions, type Sink, SinkClosed } from '../follower.ts'
 import { signHeads } from '../signed-heads.ts';
 import type { Stage } from '../stage.ts';
 
-/** How many slots share a key: few keys when all slots change, and small ones when few do. */
+/**
+ * Slots per stored key of heads. A compromise between few keys when all slots change and small values when
+ * few do.
+ */
 const SLOTS_A_KEY = 64;
 
 /** The value of PUBLISHER_KEY. */
 interface PublisherRecord {
-  /** Id of the process; '': it has stopped. */
+  /** Id of the publishing process, or '' after it has stopped. */
   readonly process: string;
   /** By shard: the revision up to which everything is in Kafka. */
   readonly positions: Positions;
 }
 
-/** A head with its slot. '' is no hash. */
+/** A head with its slot. `hash` is '' if the slot has no event yet. */
 type StoredHead = [
   slot: number,
   number: number,
@@ -40,7 +43,7 @@ type StoredHead = [
 
 export interface EventProducer {
   send(events: readonly ChainedEvent[]): Promise<void>;
-  /** @param text audit/signed-heads.ts */
+  /** @param text the signed heads, in the format of audit/signed-heads.ts */
   sendHeads(cluster: string, text: string): Promise<void>;
   close(): Promise<void>;
 }
@@ -53,7 +56,7 @@ interface PublisherStages {
 export class Publisher implements Sink {
   readonly reader = 'kafka';
   private stores: readonly ShardStore[];
-  /** Has the record: the first shard by name, until that is removed. */
+  /** The shard that stores the record: the first shard by name, until that shard is removed. */
   private home: ShardStore;
   private readonly identity: ChainIdentity;
   private readonly process: string;
@@ -66,17 +69,20 @@ export class Publisher implements Sink {
   private heads = new Map<number, Head>();
   private record: PublisherRecord = { process: '', positions: {} };
   private revision = 0;
-  /** Writes to the record follow one another. */
+  /** Serializes writes to the record. */
   private writing: Promise<unknown> = Promise.resolve();
   private isReplaced = false;
-  /** What Kafka has, and the keys of heads that don't say so yet. */
+  /**
+   * The positions that Kafka has acknowledged, and the keys of heads that have changed since they were
+   * recorded.
+   */
   private positions: Positions = {};
-  private readonly unnoted = new Set<number>();
-  /** Heads have changed since they were signed, as far as this process knows. */
+  private readonly unrecorded = new Set<number>();
+  /** Whether the heads may have changed since they were last signed. */
   private isUnsigned = false;
   private triedToSignAt = -Infinity;
 
-  /** @param process differs for each start of a process */
+  /** @param process an id that is unique to this start of the process */
   constructor(
     stores: readonly ShardStore[],
     identity: ChainIdentity,
@@ -103,7 +109,7 @@ export class Publisher implements Sink {
         const now = this.clock.now();
         if (this.revision !== seenRevision) seenAt = now;
         seenRevision = this.revision;
-        // Embedded shards have one process, so the last one is gone.
+        // Only one process can open embedded shards, so the previous publisher is gone.
         const isFree = this.record.process === '' || !this.home.engine.isShared;
         if (isFree || now - seenAt > LIMITS.publisherMs) await this.publish();
         this.stages.events.reset();
@@ -116,15 +122,15 @@ export class Publisher implements Sink {
     }
   }
 
-  /** Operators have added or removed shards. */
+  /** Called when shards are added or removed. */
   setStores(stores: readonly ShardStore[]): void {
     this.stores = stores;
     this.follower?.setStores(stores);
     if (this.follower === undefined || stores.includes(this.home)) return;
-    // The record goes to another shard, with everything in it.
+    // The record and all heads move to another shard.
     this.home = firstOf(stores);
     this.revision = 0;
-    for (const slot of this.heads.keys()) this.unnoted.add(Math.floor(slot / SLOTS_A_KEY));
+    for (const slot of this.heads.keys()) this.unrecorded.add(Math.floor(slot / SLOTS_A_KEY));
   }
 
   async stop(): Promise<void> {
@@ -136,8 +142,8 @@ export class Publisher implements Sink {
   /** Publishes until another process does, or until this one stops. */
   private async publish(): Promise<void> {
     this.isReplaced = false;
-    this.unnoted.clear();
-    // The last publisher may have died before it signed.
+    this.unrecorded.clear();
+    // The previous publisher may have died before it signed.
     this.isUnsigned = true;
     this.triedToSignAt = -Infinity;
     await this.write({ ...this.record, process: this.process }, []);
@@ -148,7 +154,7 @@ export class Publisher implements Sink {
     const start = { heads: new Map(heads), positions: record.positions };
     const follower = new Follower(this.stores, this.identity, start, this, this.clock, stage);
     this.follower = follower;
-    // Nobody else can publish the trail of embedded shards.
+    // No other process can publish the trail of embedded shards, so heartbeats are hardly needed.
     const beatMs = this.home.engine.isShared ? LIMITS.publisherMs / 3 : LIMITS.trailReaderMs;
     const beat = setInterval(() => void this.write(this.record, []).catch(() => undefined), beatMs);
     try {
@@ -166,12 +172,12 @@ export class Publisher implements Sink {
     heads: ReadonlyMap<number, Head>,
     positions: Positions,
   ): Promise<void> {
-    // What was there before the first events: so the first ones can't be removed either.
+    // Sign the heads before the first events too, so that removing those events can be detected.
     if (this.triedToSignAt === -Infinity) await this.sign();
     await this.producer.send(events);
     for (const [slot, head] of heads) {
       this.heads.set(slot, head);
-      this.unnoted.add(Math.floor(slot / SLOTS_A_KEY));
+      this.unrecorded.add(Math.floor(slot / SLOTS_A_KEY));
     }
     this.positions = positions;
     this.isUnsigned = true;
@@ -179,17 +185,17 @@ export class Publisher implements Sink {
 
   async settle(): Promise<Positions> {
     if (this.isReplaced) throw new SinkClosed();
-    if (this.unnoted.size > 0) {
-      const changes = [...this.unnoted].map((key) => this.headsChange(key));
+    if (this.unrecorded.size > 0) {
+      const changes = [...this.unrecorded].map((key) => this.headsChange(key));
       await this.write({ process: this.process, positions: this.positions }, changes);
-      this.unnoted.clear();
+      this.unrecorded.clear();
     }
     const isDue = this.stopped || this.clock.now() - this.triedToSignAt >= LIMITS.headsSignMs;
     if (this.isUnsigned && isDue) await this.sign();
     return this.record.positions;
   }
 
-  /** If Kafka can't be reached, the next minute's heads say the same. */
+  /** A failure loses nothing, because the next attempt signs heads that cover the same events. */
   private async sign(): Promise<void> {
     this.triedToSignAt = this.clock.now();
     try {
@@ -218,7 +224,7 @@ export class Publisher implements Sink {
   private async read(): Promise<void> {
     this.home = firstOf(this.stores);
     let entry: KeyValue | undefined;
-    // A shard whose name comes earlier may have been added since.
+    // A shard whose name sorts first may have been added since the record was written.
     for (const store of this.stores) {
       entry = await store.get(PUBLISHER_KEY);
       if (entry !== undefined) this.home = store;
@@ -234,7 +240,7 @@ export class Publisher implements Sink {
     });
   }
 
-  /** @throws SinkClosed: another process publishes */
+  /** @throws SinkClosed if another process has taken over */
   private write(record: PublisherRecord, changes: readonly Change[]): Promise<void> {
     const write = async (): Promise<void> => {
       const put: Change = { put: PUBLISHER_KEY, value: Buffer.from(JSON.stringify(record)), unwatched: true };
@@ -251,7 +257,7 @@ export class Publisher implements Sink {
           return;
         }
         const found = result.found.at(0);
-        // An earlier write of this process whose answer was lost.
+        // The mismatch may come from an earlier write of this process whose response was lost.
         const isOwn = found !== undefined && recordIn(found.value).process === this.process;
         if (!isOwn) {
           this.isReplaced = true;

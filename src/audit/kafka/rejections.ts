@@ -1,6 +1,6 @@
 /**
- * Publishes refused requests to a topic of their own. That topic is lossy: it has counts
- * of each second, and only a few of the requests. What can't be sent is dropped.
+ * Publishes rejected requests to a separate topic. The topic is lossy: it has per-second counts and a few
+ * sample requests, and messages that can't be sent are dropped.
  */
 import type { RejectedRequest, RejectedRequests } from '../../worker/channel/rejected.ts';
 
@@ -8,7 +8,7 @@ export const REJECTIONS_TOPIC = 'holdfast.refusals';
 
 export type RejectionCode = 'lock_held' | 'forbidden' | 'rate_limited';
 
-/** The value of a message, beside `version`, `lossy`, `time` and `process`. */
+/** The value of a message, apart from `version`, `lossy`, `time` and `process`. */
 interface Report {
   readonly counts: Record<RejectionCode, number>;
   readonly samples: object[];
@@ -20,7 +20,7 @@ export class Rejections {
   private report: Report = newReport();
   private isSending = false;
 
-  /** @param process its id, which is the key of the messages */
+  /** @param process the process id, used as the message key */
   constructor(process: string, send: (key: string, value: string) => Promise<void>) {
     this.process = process;
     this.send = send;
@@ -31,7 +31,7 @@ export class Rejections {
     this.report.samples.push(...samples.map((one) => sampleOf(code, one)));
   }
 
-  /** Sends what came since the last call, or drops it if the last message is still on its way. */
+  /** Sends the rejections since the last call, or drops them if the previous message is still in flight. */
   async publish(wallMs: number): Promise<void> {
     const { counts, samples } = this.report;
     if (Object.values(counts).every((count) => count === 0)) return;
@@ -43,7 +43,7 @@ export class Rejections {
     try {
       await this.send(this.process, JSON.stringify(value));
     } catch {
-      // Lossy.
+      // The topic is lossy, so the message is dropped.
     }
     this.isSending = false;
   }

@@ -12,7 +12,7 @@ interface CachedToken {
 const tokenResponse = z.object({ access_token: z.string().min(1), expires_in: z.coerce.number().catch(0) });
 const errorResponse = z.object({ error: z.string().regex(/^[a-z_]{1,40}$/) });
 
-/** Every connection logs in, and providers limit how many tokens they issue. */
+/** Tokens are cached because every connection logs in, and providers limit how many tokens they issue. */
 const cache = new WeakMap<TokenEndpoint, CachedToken>();
 
 /** Called for each login, also when a broker asks an open connection to log in again. */
@@ -38,7 +38,7 @@ export async function tokenOf(source: TokenSource): Promise<string> {
   return entry.token;
 }
 
-/** A broker has rejected the token. */
+/** Drops the cached token after a broker has rejected it. */
 export function forgetToken(source: TokenSource): void {
   if ('url' in source) cache.delete(source);
 }

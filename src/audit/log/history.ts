@@ -14,7 +14,7 @@ export class History {
   private readonly stage: Stage;
   private isStopping = false;
   private writtenAt = -Infinity;
-  /** Why the last write failed; undefined: it succeeded. */
+  /** Why the last write failed, or undefined if it succeeded. */
   private failure: AuditUnavailable | undefined;
   /** Rejects the queries that wait for the follower, which retries a failed write forever. */
   private readonly waiting = new Set<(error: Error) => void>();
@@ -24,13 +24,13 @@ export class History {
     this.stage = stage;
     const sink: Sink = {
       reader: log.reader,
-      // After a failure the same events come again, so nothing is taken before.
+      // Write before buffering, because after a failure the same events are delivered again.
       deliver: async (events, heads, positions) => {
         await this.writeIfDue();
         log.take(events, heads, positions);
       },
       settle: async () => {
-        // `write` has reported a failure, and the positions have not moved then.
+        // `write` has already reported the failure, and the positions stay unchanged.
         await this.writeIfDue().catch(() => undefined);
         return log.positions;
       },
@@ -41,7 +41,7 @@ export class History {
 
   /** The result has everything that was committed before the query. @throws AuditUnavailable */
   async find(query: Query): Promise<Found> {
-    // There may be space again.
+    // The disk may have space again.
     if (this.failure !== undefined) await this.write();
     await new Promise<void>((resolve, reject) => {
       this.waiting.add(reject);
@@ -59,11 +59,11 @@ export class History {
     await this.follower.stop();
   }
 
-  /** Few large groups cost less than many small ones. */
+  /** A few large groups are cheaper than many small ones. */
   private async writeIfDue(): Promise<void> {
     const isOld = systemClock.now() - this.writtenAt >= LIMITS.auditGroupMs;
     const isUrgent = this.isStopping || this.failure !== undefined;
-    if (isUrgent || isOld || this.log.takenBytes >= LIMITS.auditGroupBytes) await this.write();
+    if (isUrgent || isOld || this.log.pendingBytes >= LIMITS.auditGroupBytes) await this.write();
   }
 
   private async write(): Promise<void> {

@@ -1,12 +1,11 @@
 /**
- * The audit log of a small installation: events in one LMDB folder, with a bound in
- * days and bytes.
+ * The audit log of a small installation: events in one LMDB folder, limited by age and size.
  *
- * Events are written in groups, one every few seconds. The events that a group has of one
- * slot are one compressed value, so a lock's history is found by its slot, without an
- * index of names. Keys, with numbers in big-endian order:
+ * Events are written in groups, one every few seconds. A group's events for one slot form one compressed
+ * value, so a lock's history is found through its slot, without an index of names. The keys, with big-endian
+ * numbers:
  *
- *   'e' slot:u16 group:u48             events of a slot: see `textsIn`
+ *   'e' slot:u16 group:u48             events of a slot: see `decodeEvents`
  *   'g' group:u48                      JSON: time, bytes, slots, principals
  *   'p' principal 0 group:u48          slots:u16*, which have events of this principal
  *   'h' slot:u16                       JSON: where the chain of the slot ends
@@ -29,20 +28,23 @@ import type { Positions } from '../follower.ts';
 import { PendingEvents } from './pending-events.ts';
 import { type Found, matches, type Query } from '../query.ts';
 
-/** Names of locks, owners and addresses are nobody else's business. */
+/** Lock names, owners and addresses must not be readable by other users of the machine. */
 const PRIVATE = 0o700;
 const FORMAT = 'holdfast audit 1';
-const UNWRITABLE = 'the audit log can not be written';
+const UNWRITABLE = 'the audit log cannot be written';
 const GROUP_BYTES = 6;
 const BRACE = 0x7b;
-/** Greater than any number of a group. */
+/** Greater than any group number. */
 const LAST_GROUP = 2 ** 48 - 1;
 const MAP_BYTES = 1024 * 1024 * 1024;
 const DAY_MS = 86_400_000;
-/** Bytes of keys and records beside the events of a slot. */
+/** Estimated size of the keys and records that accompany a slot's events. */
 const OVERHEAD_BYTES = 64;
 
-/** Text that nearly every event has: it makes short values several times smaller. Part of the format: never change it. */
+/**
+ * Compression dictionary of common strings, which makes short values several times smaller. It is part of the
+ * stored format and must never change.
+ */
 const DICTIONARY = Buffer.from(
   '"why":"before","from":1"why":"cancelled""why":"timeout""why":"ended""why":"expired""why":"waited""why":"session"' +
     '"mode":"shared""mode":"semaphore","limit":"by":"session":""address":"127.0.0.1"' +
@@ -52,24 +54,27 @@ const DICTIONARY = Buffer.from(
     '"lock":"","fencingToken":1,"heldMs":0,"previous":""}',
 );
 
-/** A slot has few events in a group: the memory that zlib takes by default costs more than compressing them. */
+/**
+ * A slot has few events per group, so allocating zlib's default memory would cost more than the compression
+ * itself.
+ */
 const COMPRESSION = { level: 1, windowBits: 12, memLevel: 5, chunkSize: 4_096, dictionary: DICTIONARY };
 
-const PLACE = /"slot":(\d+),"number":(\d+),"place":(\d+)/;
+const POSITION = /"slot":(\d+),"number":(\d+),"place":(\d+)/;
 
 interface State {
   readonly format: string;
   readonly cluster: string;
-  /** Names this log among those that read the trail. */
+  /** Identifies this log among the readers of the trail. */
   readonly reader: string;
   readonly group: number;
   readonly bytes: number;
-  /** By name of the shard: the revision up to which it was read. */
+  /** The revision up to which each shard has been read, by shard name. */
   readonly positions: Positions;
 }
 
 interface Group {
-  /** When it was written, ms since 1970. */
+  /** When the group was written, in ms since the epoch. */
   readonly at: number;
   readonly bytes: number;
   readonly slots: readonly number[];
@@ -87,7 +92,7 @@ export class AuditLog {
   private state: State;
   private readonly retention: Retention;
   private pending = new PendingEvents();
-  /** Groups whose turn it is; more than one only after a failure. */
+  /** Groups queued for writing. There is more than one only after a failure. */
   private readonly unwritten: PendingEvents[] = [];
   private writing: Promise<void> = Promise.resolve();
 
@@ -98,7 +103,7 @@ export class AuditLog {
     this.retention = retention;
   }
 
-  /** @throws ConfigError: the folder has something else, or the log of another cluster */
+  /** @throws ConfigError if the folder contains other data, or the log of another cluster */
   static open(folder: string, cluster: string, retention: Retention): AuditLog {
     mkdirSync(folder, { recursive: true, mode: PRIVATE });
     const db = openFolder(folder, false);
@@ -115,7 +120,7 @@ export class AuditLog {
     throw new ConfigError(`the audit folder ${folder} has the log of another cluster`);
   }
 
-  /** Opens a log that a service may be writing. @throws ConfigError: there is none */
+  /** Opens a log read-only, even while a server is writing it. @throws ConfigError if there is no log */
   static openToRead(folder: string): AuditLog {
     if (!existsSync(join(folder, 'data.mdb'))) throw new ConfigError(`${folder} has no audit log`);
     const db = openFolder(folder, true);
@@ -133,7 +138,7 @@ export class AuditLog {
     return this.state.positions;
   }
 
-  /** Some of the oldest events were deleted, so slots may have none left. */
+  /** Whether retention has deleted old events, in which case a slot may have none left. */
   get isShortened(): boolean {
     const [oldest] = this.db.getKeys({ start: key('g'), end: key('h'), limit: 1 });
     return oldest !== undefined && oldest.readUIntBE(1, GROUP_BYTES) > 1;
@@ -147,17 +152,17 @@ export class AuditLog {
     return heads;
   }
 
-  /** Takes events, which `write` makes durable. */
+  /** Buffers events until `write` makes them durable. */
   take(events: readonly ChainedEvent[], heads: ReadonlyMap<number, Head>, positions: Positions): void {
     this.pending.add(events, heads, positions);
   }
 
-  /** Of the events that were taken since the last `write`. */
-  get takenBytes(): number {
+  /** Size of the events buffered since the last `write`. */
+  get pendingBytes(): number {
     return this.pending.bytes;
   }
 
-  /** Writes what was taken, and deletes what is too old or too much. Resolves when that is durable. */
+  /** Writes the buffered events and applies the retention limits. Resolves when the result is durable. */
   write(now: number): Promise<void> {
     const write = async (): Promise<void> => {
       if (this.pending.positions !== undefined) this.unwritten.push(this.pending);
@@ -172,7 +177,7 @@ export class AuditLog {
     { slots, principals, heads, positions }: PendingEvents,
     now: number,
   ): Promise<void> {
-    // LMDB prints each failed commit to standard error, past the log of the process.
+    // LMDB prints each failed commit to standard error, bypassing the process's log.
     if (isFull(this.folder)) throw new Error(`${UNWRITABLE}: No space left on device`);
     const number = this.state.group + 1;
     let bytes = 0;
@@ -198,7 +203,7 @@ export class AuditLog {
     });
   }
 
-  /** After a failure nothing has changed. */
+  /** Runs `change` in a transaction, so a failure changes nothing. */
   private async commit(change: () => State): Promise<State> {
     try {
       return await this.db.transaction(change);
@@ -225,7 +230,7 @@ export class AuditLog {
     return total;
   }
 
-  /** Answers a question, newest events first. */
+  /** Runs a query. Returns the newest events first. */
   find(query: Query): Found {
     const { about, cursor } = query;
     const group = cursor?.group ?? LAST_GROUP;
@@ -233,7 +238,7 @@ export class AuditLog {
       const range = { start: slotKey(about.slot, group), end: slotKey(about.slot, 0), reverse: true };
       const groups = this.db.getRange(range).map(({ key: at, value }) => ({
         group: at.readUIntBE(3, GROUP_BYTES),
-        texts: () => this.textsIn(value),
+        texts: () => this.decodeEvents(value),
       }));
       return collect(groups, query);
     }
@@ -241,29 +246,30 @@ export class AuditLog {
     const range = { start: principalKey(principal, group), end: principalKey(principal, 0), reverse: true };
     const groups = this.db.getRange(range).map(({ key: at, value }) => {
       const number = at.readUIntBE(at.length - GROUP_BYTES, GROUP_BYTES);
-      return { group: number, texts: () => this.textsOfGroup(number, slotsIn(value)) };
+      return { group: number, texts: () => this.eventsOfGroup(number, slotsIn(value)) };
     });
     return collect(groups, query);
   }
 
-  /** The events of some slots in one group, by time. */
-  private textsOfGroup(group: number, slots: readonly number[]): string[] {
-    const texts = slots.flatMap((slot) => this.textsIn(this.db.getBinary(slotKey(slot, group))!));
+  /** Returns the events of the given slots in one group, sorted by time. */
+  private eventsOfGroup(group: number, slots: readonly number[]): string[] {
+    const texts = slots.flatMap((slot) => this.decodeEvents(this.db.getBinary(slotKey(slot, group))!));
     const timed = texts.map((text) => ({ text, time: (JSON.parse(text) as AuditEvent).time }));
     return timed.sort((a, b) => (a.time < b.time ? -1 : Number(a.time > b.time))).map(({ text }) => text);
   }
 
   /**
-   * Returns the events in a value. It has the version of their schema, the hash of the event before them, and
-   * the members of each: all the rest of their texts follows from that. Older values have whole texts.
+   * Decodes a stored value into the JSON of its events. The value holds the schema version, the hash of the
+   * preceding event, and each event's members; the rest of each event is derived from these. Values written
+   * by older versions hold complete events.
    */
-  private textsIn(value: Buffer): string[] {
+  private decodeEvents(value: Buffer): string[] {
     const lines = inflateRawSync(value, { dictionary: DICTIONARY }).toString().split('\n');
     if (lines[0].startsWith('{')) return lines;
     const [version, hash] = lines[0].split(' ');
     let previous = hash === '' ? undefined : hash;
     return lines.slice(1).map((members) => {
-      const [, slot, number, place] = PLACE.exec(members)!.map(Number);
+      const [, slot, number, place] = POSITION.exec(members)!.map(Number);
       const of = { version: Number(version), cluster: this.state.cluster, slot, number, place, previous };
       const text = eventText(of, members);
       previous = hashOfEvent(text);
@@ -274,7 +280,7 @@ export class AuditLog {
   /** Returns all events of a slot, oldest first. */
   *eventsOfSlot(slot: number): IterableIterator<string> {
     for (const { value } of this.db.getRange({ start: slotKey(slot, 0), end: slotKey(slot, LAST_GROUP) }))
-      yield* this.textsIn(value);
+      yield* this.decodeEvents(value);
   }
 
   async close(): Promise<void> {
@@ -296,13 +302,13 @@ function openFolder(folder: string, readOnly: boolean): RootDatabase<Buffer, Buf
     maxDbs: 1,
     mapSize: MAP_BYTES,
     overlappingSync: false,
-    // With it, a second promise that nobody can catch rejects when a commit fails.
+    // With batching, a failed commit rejects a second promise that can't be caught.
     eventTurnBatching: false,
     readOnly,
   });
 }
 
-/** undefined: the folder is empty. @throws ConfigError: it has something else */
+/** Returns undefined for an empty database. @throws ConfigError if it contains other data */
 function stateIn(db: RootDatabase<Buffer, Buffer>, folder: string): State | undefined {
   const stored = db.getBinary(key('s'));
   if (stored === undefined && db.getKeysCount({ limit: 1 }) === 0) return undefined;
@@ -312,7 +318,7 @@ function stateIn(db: RootDatabase<Buffer, Buffer>, folder: string): State | unde
   throw new ConfigError(`the audit folder ${folder} has data of another program or version`);
 }
 
-/** Takes events from groups, newest first, until there are enough. */
+/** Collects matching events from the groups, newest first, up to the query's limit. */
 function collect(
   groups: Iterable<{ readonly group: number; readonly texts: () => string[] }>,
   query: Query,

@@ -1,6 +1,6 @@
 /**
- * What the audit log has taken but not written yet, by slot. Only the bytes of the events are kept: as objects they
- * would live for seconds, and so cost the garbage collector more than their compression.
+ * Events that the audit log has buffered but not yet written, by slot. Only their bytes are kept. As objects
+ * they would live for seconds, and garbage collection would cost more than compressing them.
  */
 import { Buffer } from 'node:buffer';
 import type { ChainedEvent, Head } from '../chain.ts';
@@ -32,9 +32,9 @@ class Lines {
 }
 
 export class PendingEvents {
-  /** Each has the version of the schema and the hash of the event before, and then the members of the events. */
+  /** Per slot: a line with the schema version and the preceding hash, then one line of members per event. */
   readonly slots = new Map<number, Lines>();
-  /** The slots that have events of a principal. */
+  /** For each principal, the slots that have its events. */
   readonly principals = new Map<string, Set<number>>();
   readonly heads = new Map<number, Head>();
   positions: Positions | undefined;

@@ -1,8 +1,7 @@
 /**
- * The certificate with which the service proves its name, and its private key.
- * People save these files in many ways, and the TLS library says nothing about
- * what it dislikes. So they are checked here, and handed on in the one form that
- * every TLS library reads:
+ * The service's TLS certificate and private key. These files come in many forms, and the TLS library does not
+ * say why it rejects one. So they are validated here and passed on in the order that every TLS library
+ * accepts:
  *
  *   certificate of the key, then the certificate that issued it, and so on
  */
@@ -23,13 +22,13 @@ export interface Certificate {
   readonly key: string;
   /** SHA-256 of the service's own certificate in DER. */
   readonly fingerprint: Uint8Array;
-  /** Ms since 1970. */
+  /** In ms since the epoch. */
   readonly expiresAt: number;
 }
 
 const CERTIFICATES = /-----BEGIN (?:X509 |TRUSTED )?CERTIFICATE-----[^-]+-----END [A-Z0-9 ]+-----/g;
 /** Keys of these kinds work in all builds of the TLS library. */
-const KEYS_ALLOWED = 'RSA from 2048 bits on, ECDSA with P-256, P-384 or P-521, or Ed25519';
+const KEYS_ALLOWED = 'RSA with at least 2048 bits, ECDSA with P-256, P-384 or P-521, or Ed25519';
 const CURVES: readonly unknown[] = ['prime256v1', 'secp384r1', 'secp521r1'];
 const RSA_BITS_MIN = 2_048;
 
@@ -99,7 +98,7 @@ function privateKeyIn(path: string): KeyObject {
     throw new ConfigError(`${path}: the private key is damaged`);
   }
   if (!isUsable(key)) {
-    throw new ConfigError(`${path}: the kind of the private key can't be used; allowed: ${KEYS_ALLOWED}`);
+    throw new ConfigError(`${path}: the type of the private key is not supported; allowed: ${KEYS_ALLOWED}`);
   }
   return key;
 }
@@ -109,7 +108,7 @@ function isUsable({ asymmetricKeyType: type, asymmetricKeyDetails: details }: Ke
   return type === 'ed25519' || (type === 'ec' && CURVES.includes(details?.namedCurve));
 }
 
-/** The certificates from `own` up to its authority, as far as the file has them, in PEM. */
+/** Returns the chain from `own` towards its root in PEM, as far as the file contains it. */
 function chainFrom(own: X509Certificate, certificates: readonly X509Certificate[]): string[] {
   const chain: string[] = [];
   const left = new Set(certificates);

@@ -41,13 +41,19 @@ export function shown(value: unknown): string {
   return text.length > SHOWN_CHARACTERS_MAX ? `${text.slice(0, SHOWN_CHARACTERS_MAX)}…` : text;
 }
 
-/** The same for the value of a setting. One that names a file with a secret may have got the secret itself. */
+/**
+ * Like `shown`, for the value of a setting. A setting that names a secret file may have been given the secret
+ * itself by mistake.
+ */
 export function shownSetting(setting: string, value: unknown): string {
   const isSafe = value === undefined || value === '' || !isSecretSetting(setting) || looksLikePath(value);
   return isSafe ? shown(value) : 'not shown, since it may be a secret';
 }
 
-/** The same for the content of a whole file. A single word or long number may be a file with a password. */
+/**
+ * Like `shown`, for the content of a whole file. A single word or a long number is hidden, because it may be
+ * a password.
+ */
 export function shownContent(content: unknown): string {
   const isScalar = typeof content === 'string' || (typeof content === 'number' && content > PORT_MAX);
   return isScalar ? `a ${typeof content}` : shown(content);

@@ -1,4 +1,4 @@
-/** How to reach Kafka: brokers, files with certificates and with the login, and the compression. */
+/** Kafka connection settings: brokers, certificates, login and compression. */
 import { dirname, resolve } from 'node:path';
 import { createSecureContext } from 'node:tls';
 import zlib from 'node:zlib';
@@ -12,12 +12,12 @@ import { readYaml } from './yaml.ts';
 export interface KafkaSettings {
   /** HOST:PORT */
   readonly brokers: readonly string[];
-  /** Certificates in PEM that those of the brokers are checked with. TLS is on with this or `client`. */
+  /** CA certificates in PEM for verifying the brokers. TLS is on if this or `client` is set. */
   readonly ca: string | undefined;
   readonly login: KafkaLogin | undefined;
   /** The client certificate and its key, in PEM. */
   readonly client?: { readonly cert: string; readonly key: string } | undefined;
-  /** undefined: `DEFAULT_COMPRESSION`. */
+  /** Defaults to `DEFAULT_COMPRESSION`. */
   readonly compression?: KafkaCompression | undefined;
 }
 
@@ -45,7 +45,7 @@ export interface TokenEndpoint {
   readonly scope: string | undefined;
 }
 
-export const BROKERS = 'one or more HOST:PORT, with commas between them';
+export const BROKERS = 'one or more HOST:PORT, separated by commas';
 export const COMPRESSIONS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const;
 export type KafkaCompression = (typeof COMPRESSIONS)[number];
 export const DEFAULT_COMPRESSION = 'lz4';
@@ -53,7 +53,7 @@ export const DEFAULT_COMPRESSION = 'lz4';
 const BROKERS_MAX = 64;
 const PASSWORD_MECHANISMS = ['plain', 'scram-sha-256', 'scram-sha-512'] as const;
 const MECHANISM = `one of ${PASSWORD_MECHANISMS.join(', ')}, oauthbearer`;
-const TEXT = 'a text of 1–1,024 characters, in quotes if it has digits only';
+const TEXT = 'a string of 1–1,024 characters, in quotes if it has digits only';
 const TOKEN = 'an access token, without spaces';
 const TOKEN_FORM = /^[!-~]+$/;
 const TOKEN_URL = 'an https:// URL without user and password (http:// only on this machine)';
@@ -79,7 +79,7 @@ const tokenLogin = strict({
     .optional(),
 });
 
-/** Returns undefined if the text is no list of brokers. */
+/** Returns undefined if the string is not a list of brokers. */
 export function parseBrokers(given: string): readonly string[] | undefined {
   const brokers = given.split(',').map((one) => one.trim());
   return brokers.length <= BROKERS_MAX && brokers.every((one) => parseAddress(one) !== undefined)
@@ -93,7 +93,7 @@ interface KafkaOptions {
   readonly compression?: KafkaCompression | undefined;
 }
 
-/** @throws ConfigError: a file can't be read, or has something else */
+/** @throws ConfigError if a file is unreadable or invalid */
 export function readKafka(
   brokers: readonly string[],
   caPath: string | undefined,
@@ -113,7 +113,7 @@ export function readKafka(
   };
 }
 
-/** @throws ConfigError that shows nothing of the content */
+/** @throws ConfigError, which never quotes the file's content */
 export function readTokenFile(path: string): string {
   const token = readText(path, 'the token file').trim();
   if (!TOKEN_FORM.test(token)) throw new ConfigError(`${path}: the token file is wrong; allowed: ${TOKEN}`);
@@ -138,7 +138,7 @@ function readClientCertificate(
     throw new ConfigError('kafka-key is missing; allowed: the key file of kafka-cert');
   const client = { cert: readCertificates(certPath), key: readPem(keyPath, 'the key file') };
   try {
-    // An empty key would be taken for none.
+    // Node would treat an empty key as no key.
     if (!client.key.includes('PRIVATE KEY-----')) throw new Error('no key in PEM');
     createSecureContext(client);
   } catch (error) {
@@ -178,7 +178,7 @@ function tokenSourceOf(login: z.infer<typeof tokenLogin>, path: string): TokenSo
     if (token !== undefined) return { token };
     if (file !== undefined) {
       const source = { file: resolve(dirname(path), file) };
-      // A wrong path should stop the start, not the first login.
+      // A wrong path should fail at startup, not at the first login.
       readTokenFile(source.file);
       return source;
     }

@@ -19,7 +19,7 @@ export function hasVariable(text: string): boolean {
  * a folder called `~`.
  *
  * @param folder what a relative path is relative to
- * @param setting where the path stands, for messages ("--data")
+ * @param setting the setting's name, for messages ("--data")
  * @throws ConfigError
  */
 export function absolutePath(path: string, folder: string, setting: string): string {
@@ -27,7 +27,7 @@ export function absolutePath(path: string, folder: string, setting: string): str
   const isForShell = path.startsWith('~') || hasVariable(path);
   if (isForShell && !existsSync(absolute)) {
     throw new ConfigError(
-      `${setting} is ${shownSetting(setting, path)}; allowed: a path written out, since ~ and variables are not expanded`,
+      `${setting} is ${shownSetting(setting, path)}; allowed: a literal path, since ~ and variables are not expanded`,
     );
   }
   // Later errors quote the path, which may be the secret that the file should hold. The files of a

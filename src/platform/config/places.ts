@@ -1,6 +1,6 @@
 /**
- * The places of a shards file. A lock's name says in which place it lives, and each place has
- * shards of its own, in one region or over several (docs/operating/regions.md).
+ * The places of a shards file. A lock's name determines its place, and each place has its own shards, in one
+ * region or across several (docs/operating/regions.md).
  */
 import * as z from 'zod';
 import { LIMITS } from '../limits.ts';
@@ -9,7 +9,10 @@ import { strict } from './schema.ts';
 
 export interface PlaceSettings {
   readonly name: string;
-  /** Where processes serve its locks. The first one that has any does: the first of all is its home. */
+  /**
+   * The regions that may serve the place's locks, home region first. The first region with a running process
+   * serves them.
+   */
   readonly regions: readonly string[];
 }
 
@@ -47,7 +50,7 @@ export function checkRegion(region: string | undefined, places: readonly PlaceSe
     throw new ConfigError(`region is ${shown(region)}; allowed: ${allowed}`);
   };
   if (places === undefined) {
-    if (region !== undefined) reject('nothing, as long as the shards file has no places');
+    if (region !== undefined) reject('nothing, because the shards file has no places');
     return;
   }
   const regions = [...new Set(places.flatMap((place) => place.regions))];

@@ -1,24 +1,27 @@
 /**
- * The one place that keeps secrets out of messages. Errors in settings, the output of failed
- * commands, every log line, and errors that quote a request pass through it.
+ * Keeps secrets out of messages. Configuration errors, the output of failed commands, every log line, and
+ * errors that quote a request all pass through this module.
  *
- * A secret is recognized by its form, also when it is cut off or mistyped, or by the name of the
- * setting or field that holds it.
+ * A secret is recognized by its form, even if truncated or mistyped, or by the name of the setting or field
+ * that holds it.
  */
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 
 const HIDDEN = '***';
 
-/** What help texts write in place of a login or a port. */
+/** Placeholders for a login or port in help texts, which must not be redacted. */
 const PLACEHOLDER = String.raw`(?:\[?user:password@|host\[?:port\b)`;
 const SCHEME = String.raw`\b(?!file:)[a-z][\w+.-]{1,30}(?::\/{1,3}|\/\/)`;
 const SECRET_WORD = String.raw`(?:password|passwd|pwd|secret|token|api[_-]?key|access[_-]?key|signature)`;
-/** A key that is cut off or has stray characters, or one with wrong separators. A name in lower case is none. */
+/**
+ * Also matches keys that are truncated or have stray characters or wrong separators. All-lowercase names
+ * don't match.
+ */
 const API_KEY =
   /(?:[hH][fF]_[a-zA-Z0-9]{1,40}_(?=[\w-]{8})[a-z_-]{0,43}[A-Z0-9]|\b[hH][fF][\w-]{48})[^\s"',;]*/g;
 
-/** In the order of use. Repetitions are bounded where a long string could make the search quadratic. */
+/** Applied in order. Repetitions are bounded where a long string could make the search quadratic. */
 const PATTERNS: readonly (readonly [RegExp, string])[] = [
   // A private key in PEM, and PEM in base64 as in a Kubernetes secret.
   [/-{0,5}BEGIN [A-Z ]{0,30}PRIVATE KEY[^]*?(?:END [A-Z ]{0,30}PRIVATE KEY-*|$)/g, HIDDEN],
@@ -27,7 +30,7 @@ const PATTERNS: readonly (readonly [RegExp, string])[] = [
   [API_KEY, `hf_${HIDDEN}`],
   [/\beyJ[\w-]{8,}(?:\.[\w-]*){0,4}/g, HIDDEN],
   [/\b(bearer|basic)([ .]+)(?=[\w.~+/=-]{16})(?![a-z.-]+(?![\w~+/=]))[\w.~+/=-]+/gi, `$1$2${HIDDEN}`],
-  // The login in a URL, the same without a scheme, and a login whose @ is missing.
+  // Credentials in a URL, in an address without a scheme, and in a URL whose @ is missing.
   [new RegExp(String.raw`(${SCHEME})(?![/*]|${PLACEHOLDER})\S{1,1024}@`, 'gi'), `$1${HIDDEN}@`],
   [
     new RegExp(
@@ -48,7 +51,7 @@ const PATTERNS: readonly (readonly [RegExp, string])[] = [
   [new RegExp(String.raw`(${SECRET_WORD}": ?")(?:[^"\\]|\\.)+`, 'gi'), `$1${HIDDEN}`],
 ];
 
-/** Fields whose value is a secret in any form. Clients of Redis attach the `args` of AUTH to their errors. */
+/** Fields whose value is always secret. Redis clients attach the `args` of AUTH to their errors. */
 const SECRET_FIELD =
   /^(?:args|auth|authorization|cookie|pass|sessionId)$|(?:password|passwd|secret|(?:api|access|private|cluster)_?key|(?<!fencing)token)$/i;
 /** Settings that name a file with a secret, and may have been given the secret itself. */
@@ -62,7 +65,7 @@ export function redact(text: string): string {
   return PATTERNS.reduce((rest, [pattern, replacement]) => rest.replace(pattern, replacement), text);
 }
 
-/** The same for a string that is one value. Its secret may then contain spaces and quotes. */
+/** Like `redact`, for a string that is a single value, in which a secret may contain spaces and quotes. */
 export function redactValue(value: string): string {
   if (value.search(API_KEY) >= 0) return `hf_${HIDDEN}`;
   return RANDOM.test(value.trim()) ? HIDDEN : redact(withoutPassword(value));
@@ -94,7 +97,7 @@ export function isSecretSetting(setting: string): boolean {
   return SECRET_SETTING.test(setting);
 }
 
-/** Tells a path from a password by its extension, or by the folder that it begins with. */
+/** Distinguishes a path from a password by its extension or its leading folder. */
 export function looksLikePath(value: unknown): boolean {
   if (typeof value !== 'string') return false;
   const folder = /^\/[^/]+(?=\/)/.exec(value)?.[0] ?? value;

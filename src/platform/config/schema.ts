@@ -12,14 +12,16 @@ export function strict<T extends z.ZodRawShape>(shape: T) {
   });
 }
 
-/** Accepts a number from 0 to 1, also as text. */
+/** Accepts a number from 0 to 1, also as a string. */
 export function share(allowed: string): z.ZodType<number> {
   const number = (value: unknown): unknown =>
     typeof value === 'string' && /^\d(\.\d{1,15})?$/.test(value) ? Number(value) : value;
   return z.preprocess(number, z.number(allowed).min(0, allowed).max(1, allowed));
 }
 
-/** Accepts a number or a text of digits: flags are always text, and people quote numbers in YAML. */
+/**
+ * Accepts a number or a string of digits, because flags are always strings and people quote numbers in YAML.
+ */
 export function integer(min: number, max: number, allowed = `an integer ${min}–${max}`): z.ZodType<number> {
   const digits = (value: unknown): unknown =>
     typeof value === 'string' && /^\d{1,15}$/.test(value) ? Number(value) : value;

@@ -30,7 +30,7 @@ export function readSecret(path: string, setting: string, bytes: { min: number; 
     throw new ConfigError(`${setting} is ${shown(path)}, which cannot be read: ${code}; allowed: ${allowed}`);
   }
   if (wrong === '' && (secret.length < bytes.min || secret.length > bytes.max)) {
-    wrong = `has ${secret.length} bytes beside white space`;
+    wrong = `has ${secret.length} bytes excluding white space`;
   }
   if (wrong !== '')
     throw new ConfigError(`${setting} is ${shown(path)}, which ${wrong}; allowed: ${allowed}`);
@@ -38,9 +38,8 @@ export function readSecret(path: string, setting: string, bytes: { min: number; 
 }
 
 /**
- * Tells whether a secret is text that begins with a byte-order mark, in UTF-8 or
- * UTF-16. In UTF-16 the first character must be ASCII: two random bytes of a
- * binary secret can look like a mark.
+ * Whether a secret is text that begins with a UTF-8 or UTF-16 byte-order mark. In UTF-16 the first character
+ * must also be ASCII, because two random bytes of a binary secret can look like a mark.
  */
 export function hasByteOrderMark(secret: Uint8Array): boolean {
   const [a, b, c, d] = secret;

@@ -41,45 +41,45 @@ import { COLLECTOR, findTraces, type FoundTraces, parseCollector } from './trace
 import { readYaml } from './yaml.ts';
 
 export interface Settings extends FoundTraces {
-  /** 0 = any free one. */
+  /** 0 picks any free port. */
   readonly port: number;
   readonly host: string;
   /** The HTTP and WebSocket server. auto: uWebSockets.js where it loads, otherwise Node's own. */
   readonly front: 'auto' | 'uws' | 'node';
-  /** Absolute path of the shards file; undefined: embedded shards under `data`. */
+  /** Absolute path of the shards file. Without one, embedded shards under `data` are used. */
   readonly shards: string | undefined;
   /** Where this process runs, if the shards file has places. */
   readonly region: string | undefined;
   /** Absolute path. */
   readonly data: string;
-  /** Absolute path of the keys file. undefined: no keys, every client has all rights. */
+  /** Absolute path of the keys file. Without one, every client has all rights. */
   readonly keys: string | undefined;
-  /** Workers, each a worker thread. */
+  /** Number of worker threads. */
   readonly workers: number;
   /** Normalised origins whose web pages may call the API. */
   readonly allowOrigin: readonly string[];
-  /** Further names that requests may have in their Host header while there are no keys. */
+  /** Additional names accepted in the Host header when there is no keys file. */
   readonly allowHost: readonly string[];
   readonly log: 'pretty' | 'json' | 'ecs';
   readonly requestTimeoutMs: number;
-  /** HOST:PORT at which other processes reach this one; undefined: where it listens. */
+  /** HOST:PORT at which other processes reach this one. Defaults to the listening address. */
   readonly advertise: string | undefined;
-  /** The secret shared by the processes of a cluster. undefined: they trust loopback addresses. */
+  /** The secret shared by the processes of a cluster. Without one, they trust loopback addresses. */
   readonly clusterKey: Uint8Array | undefined;
-  /** undefined: no TLS. */
+  /** TLS is off if this is undefined. */
   readonly tls: TlsFiles | undefined;
-  /** Where cached reads are kept. undefined: nowhere, they are answered as strong ones. */
+  /** The Redis for cached reads. Without one, they are served as strong reads. */
   readonly redis: RedisAddress | undefined;
-  /** The share of cached reads that are compared with the owner's answer, 0–1. */
+  /** The fraction of cached reads that are compared with the owner's response, 0–1. */
   readonly cacheCheck: number;
   readonly rates: UsualRates;
-  /** Absolute path of the folder of the audit log; undefined: there is none. */
+  /** Absolute path of the audit log's folder, if there is an audit log. */
   readonly audit: string | undefined;
   readonly auditDays: number;
   readonly auditMib: number;
-  /** Whether the audit trail has all renewals; else those that change something. */
+  /** Whether the audit trail records all renewals, or only renewals that change something. */
   readonly auditRenewals: boolean;
-  /** Where the audit trail is published; undefined: nowhere. */
+  /** The Kafka cluster that the audit trail is published to, if any. */
   readonly kafka: KafkaSettings | undefined;
 }
 
@@ -110,7 +110,7 @@ interface Setting extends SettingRow {
 const WORKERS_DEFAULT_MAX = 8;
 const ORIGINS_MAX = 64;
 
-const ORIGINS = `at most ${ORIGINS_MAX} origins such as https://app.example, with commas between them`;
+const ORIGINS = `at most ${ORIGINS_MAX} origins such as https://app.example, separated by commas`;
 const HOSTS = 'a loopback address (127.0.0.0/8, ::1, localhost), or with keys any address or host name';
 
 /** Rejects control characters, because the value appears in log lines. */
@@ -131,7 +131,7 @@ const origins = z.preprocess(
     .max(ORIGINS_MAX, ORIGINS),
 );
 
-const HOST_NAMES = `at most ${ORIGINS_MAX} host names such as locks.example, without ports, with commas between them`;
+const HOST_NAMES = `at most ${ORIGINS_MAX} host names such as locks.example, without ports, separated by commas`;
 
 const hostNames = z.preprocess(
   (value) => [value].flat().flatMap((one) => (typeof one === 'string' ? one.trim().split(/\s*,\s*/) : one)),
@@ -144,7 +144,7 @@ function isOrigin(value: string): boolean {
   return (protocol === 'http:' || protocol === 'https:') && pathname === '/' && host !== '';
 }
 
-/** @param parse returns undefined for what is not allowed */
+/** @param parse returns undefined for an invalid value */
 function parsed<Value>(allowed: string, parse: (value: string) => Value | undefined) {
   return text(allowed).transform((value, context) => {
     const result = parse(value);
@@ -156,9 +156,9 @@ function parsed<Value>(allowed: string, parse: (value: string) => Value | undefi
 const REGION_NAME = 'a name of 1–32 characters a–z, 0–9 and -';
 const ADVERTISE = 'HOST:PORT with a port 1–65535, an IPv6 address in brackets';
 const ADVERTISE_NEEDED =
-  'HOST:PORT at which other processes reach this one, which is unknown if host means all addresses';
+  'HOST:PORT at which other processes reach this one, required when host is a wildcard address';
 const ADVERTISE_LOOPBACK =
-  'a loopback address (127.0.0.0/8, ::1, localhost) and a port, or any with cluster-key';
+  'a loopback address (127.0.0.0/8, ::1, localhost) and a port, or any address if cluster-key is set';
 
 function setting(
   name: string,
@@ -190,26 +190,26 @@ const DATA = './data';
 const CLUSTER_KEY_BYTES = { min: 16, max: 1024 } as const;
 
 const TABLE: readonly Setting[] = [
-  setting('port', '<port>', integer(0, 65_535), 'port to listen on, 0 for any free one', String(PORT)),
+  setting('port', '<port>', integer(0, 65_535), 'port to listen on; 0 picks a free port', String(PORT)),
   setting(
     'host',
     '<address>',
     text(HOSTS).refine(isHost, HOSTS),
-    'address to listen on; without keys only a loopback address',
+    'address to listen on; must be a loopback address unless --keys is set',
     HOST,
   ),
   setting(
     'front',
     '<kind>',
     z.enum(['auto', 'uws', 'node'], 'auto, uws or node'),
-    'HTTP and WebSocket server: uws (uWebSockets.js, faster), node (runs everywhere), or auto: uws where it loads',
+    'HTTP and WebSocket server: uws (uWebSockets.js, faster), node (runs everywhere), or auto (uws if available)',
     'auto',
   ),
   setting(
     'shards',
     '<file>',
     text('the path of a shards file'),
-    'shards file (YAML): the stores of the locks',
+    'shards file (YAML) that lists where locks are stored',
     'embedded shards under data',
     { isPath: true },
   ),
@@ -228,13 +228,13 @@ const TABLE: readonly Setting[] = [
     '<count>',
     integer(1, LIMITS.workersMax),
     'worker threads that process locks',
-    `processors − 1, 1–${WORKERS_DEFAULT_MAX}`,
+    `cores − 1, 1–${WORKERS_DEFAULT_MAX}`,
   ),
   setting(
     'keys',
     '<file>',
     text('the path of a keys file'),
-    'keys file (YAML) with the rights of each API key; read again on SIGHUP',
+    'keys file (YAML) with the rights of each API key; reloaded on SIGHUP',
     'none: every client has all rights',
     { isPath: true },
   ),
@@ -245,7 +245,7 @@ const TABLE: readonly Setting[] = [
     'allow-host',
     '<name>',
     hostNames,
-    'without keys: a further name that requests may have in their Host header',
+    'additional name to accept in the Host header when --keys is not set',
     'IP addresses and localhost',
     { repeatable: true },
   ),
@@ -260,7 +260,7 @@ const TABLE: readonly Setting[] = [
     'request-timeout-ms',
     '<ms>',
     integer(LIMITS.requestTimeoutMsMin, LIMITS.requestTimeoutMsMax),
-    'time limit for answering a request',
+    'request timeout',
     String(LIMITS.requestTimeoutMsDefault),
   ),
   setting(
@@ -268,7 +268,7 @@ const TABLE: readonly Setting[] = [
     '<host:port>',
     text(ADVERTISE).refine((value) => parseAddress(value) !== undefined, ADVERTISE),
     'address at which other processes reach this one',
-    'where it listens',
+    'the listening address',
   ),
   setting(
     'cluster-key',
@@ -282,7 +282,7 @@ const TABLE: readonly Setting[] = [
     'tls-cert',
     '<file>',
     text('the path of a certificate in PEM'),
-    'certificate for TLS (PEM), with its chain; read again on SIGHUP',
+    'certificate for TLS (PEM), with its chain; reloaded on SIGHUP',
     'none: no TLS',
     { isPath: true },
   ),
@@ -290,45 +290,45 @@ const TABLE: readonly Setting[] = [
     'tls-key',
     '<file>',
     text('the path of a private key in PEM'),
-    'private key of the certificate (PEM, without a passphrase); read again on SIGHUP',
+    'private key of the certificate (PEM, without a passphrase); reloaded on SIGHUP',
     'none',
     { isPath: true },
   ),
-  setting(
-    'redis',
-    '<url>',
-    parsed(REDIS_URLS, parseRedisUrl),
-    'Redis that keeps the answers to cached reads',
-    'none',
-  ),
+  setting('redis', '<url>', parsed(REDIS_URLS, parseRedisUrl), 'Redis server for cached reads', 'none'),
   setting(
     'cache-check',
     '<share>',
     share('a number from 0 to 1, such as 0.001'),
-    'share of cached reads that are compared with the answer of the owner, 0–1',
+    'fraction of cached reads to verify against the owner of the lock, 0–1',
     '0',
   ),
   setting(
     'rate-limit',
     '<requests>',
     requests,
-    'requests a second of each principal; the keys file can give others',
+    'requests per second per principal; the keys file can override it',
     'unlimited',
   ),
-  setting('rate-burst', '<requests>', requests, 'requests that may come at once', 'as many as in a second'),
+  setting('rate-burst', '<requests>', requests, 'burst size for --rate-limit', 'the requests of one second'),
   setting(
     'address-rate-limit',
     '<requests>',
     requests,
-    'requests a second of each address without a valid key',
+    'requests per second per IP address, for callers without a valid key',
     'unlimited',
   ),
-  setting('address-rate-burst', '<requests>', requests, 'the same at once', 'as many as in a second'),
+  setting(
+    'address-rate-burst',
+    '<requests>',
+    requests,
+    'burst size for --address-rate-limit',
+    'the requests of one second',
+  ),
   setting(
     'audit',
     '<folder>',
     text('the path of a folder'),
-    'folder for the log of who held a lock when',
+    'folder for the audit log, which records who held each lock and when',
     'none: nothing is recorded',
     { isPath: true },
   ),
@@ -336,29 +336,35 @@ const TABLE: readonly Setting[] = [
     'audit-days',
     '<days>',
     integer(1, AUDIT_DAYS_MAX),
-    'how many days of that log are kept',
+    'retention of the audit log in days',
     String(AUDIT_DAYS),
   ),
-  setting('audit-mib', '<MiB>', integer(1, AUDIT_MIB_MAX), 'how much of it is kept', String(AUDIT_MIB)),
+  setting(
+    'audit-mib',
+    '<MiB>',
+    integer(1, AUDIT_MIB_MAX),
+    'maximum size of the audit log',
+    String(AUDIT_MIB),
+  ),
   setting(
     'audit-renewals',
     '<which>',
     z.enum(['changes', 'all'], 'changes or all'),
-    'which renewals the audit trail has: those that change TTL or metadata, or all',
+    'renewals to audit: changes (only if TTL or metadata change) or all',
     'changes',
   ),
   setting(
     'kafka',
     '<brokers>',
     parsed(BROKERS, parseBrokers),
-    'brokers of the Kafka that the audit trail is published to, such as kafka-1:9092',
+    'Kafka brokers to publish the audit trail to, such as kafka-1:9092',
     'none',
   ),
   setting(
     'kafka-ca',
     '<file>',
     text('the path of a file with certificates in PEM'),
-    'TLS to Kafka: the certificates that those of the brokers are checked with (PEM)',
+    'CA certificates for verifying the Kafka brokers (PEM); turns TLS on',
     'none: no TLS',
     { isPath: true },
   ),
@@ -382,7 +388,7 @@ const TABLE: readonly Setting[] = [
     'kafka-key',
     '<file>',
     text('the path of a file with a key in PEM'),
-    'key of the client certificate for Kafka (PEM)',
+    'private key of the client certificate for Kafka (PEM)',
     'none',
     { isPath: true },
   ),
@@ -390,21 +396,21 @@ const TABLE: readonly Setting[] = [
     'kafka-compression',
     '<codec>',
     z.enum(COMPRESSIONS, `one of ${COMPRESSIONS.join(', ')}`),
-    `compression of the messages to Kafka: ${COMPRESSIONS.join(', ')}`,
+    `compression of Kafka messages: ${COMPRESSIONS.join(', ')}`,
     DEFAULT_COMPRESSION,
   ),
   setting(
     'traces',
     '<url>',
     parsed(COLLECTOR, (value) => parseCollector(value)),
-    'OpenTelemetry collector that gets traces of requests, such as http://127.0.0.1:4318',
+    'OpenTelemetry collector to send request traces to, such as http://127.0.0.1:4318',
     'OTEL_EXPORTER_OTLP_ENDPOINT, or no traces',
   ),
   setting(
     'traces-share',
     '<share>',
     share('a number from 0 to 1, such as 0.01'),
-    'share of requests that are traced although their client has no trace, 0–1',
+    'fraction of requests to trace when the client sends no trace context, 0–1',
     'OTEL_TRACES_SAMPLER_ARG, or 1',
   ),
 ];
@@ -479,8 +485,8 @@ export function readSettings(flags: Flags, environment: Environment = process.en
 }
 
 /**
- * Checks combinations of settings: without keys or a cluster key, only loopback addresses are
- * trusted, a certificate needs its key, and a burst its rate.
+ * Checks combinations of settings. Without keys or a cluster key only loopback addresses are trusted, a
+ * certificate needs its private key, and a burst needs a rate.
  */
 function checkTogether(values: ReadonlyMap<string, unknown>, sources: ReadonlyMap<string, string>): void {
   const reject = (name: string, allowed: string): never => {
@@ -496,7 +502,7 @@ function checkTogether(values: ReadonlyMap<string, unknown>, sources: ReadonlyMa
     reject('advertise', ADVERTISE_LOOPBACK);
   for (const limit of ['rate-limit', 'address-rate-limit']) {
     const burst = limit.replace('limit', 'burst');
-    if (values.has(burst) && !values.has(limit)) reject(limit, `requests a second, beside ${burst}`);
+    if (values.has(burst) && !values.has(limit)) reject(limit, `requests per second, required with ${burst}`);
   }
   if ([...values.keys()].some((name) => name.startsWith('kafka-')) && !values.has('kafka'))
     reject('kafka', BROKERS);
@@ -515,7 +521,7 @@ function kafkaFrom(values: ReadonlyMap<string, unknown>): KafkaSettings | undefi
   });
 }
 
-/** Leaves one processor for the front and the store. More than 8 workers only help with many clients. */
+/** Leaves one core for the front and the store. More than 8 workers only help with many clients. */
 export function workersDefault(processors: number): number {
   return Math.min(WORKERS_DEFAULT_MAX, Math.max(1, processors - 1));
 }

@@ -17,28 +17,28 @@ import { checkReadable, configErrorOf, readYaml } from './yaml.ts';
 export interface ShardSettings {
   readonly name: string;
   readonly engine: 'etcd' | 'embedded';
-  /** Origins such as `http://127.0.0.1:2379`, those of the own region first; empty for embedded shards. */
+  /** Origins such as `http://127.0.0.1:2379`, with this process's region first. Empty for embedded shards. */
   readonly endpoints: readonly string[];
-  /** Share of the slots, relative to the other shards. 0: no slots. */
+  /** Share of the slots, relative to the other shards. A shard with weight 0 gets no slots. */
   readonly weight: number;
   /** Absolute paths of PEM files. */
   readonly tls?: { readonly ca?: string; readonly cert?: string; readonly key?: string };
   /** `passwordFile` is an absolute path. */
   readonly auth?: { readonly username: string; readonly passwordFile: string };
-  /** Bytes at which etcd refuses writes. Needed for versions that do not report it. */
+  /** The size at which etcd rejects writes. Needed for etcd versions that do not report it. */
   readonly quotaBytes?: number;
-  /** The place that it belongs to; undefined: the file has no places. */
+  /** The shard's place, if the file defines places. */
   readonly place?: PlaceSettings;
-  /** `endpoints` by region, if the place has several. */
+  /** `endpoints` grouped by region, for a multi-region place. */
   readonly byRegion?: Readonly<Record<string, readonly string[]>>;
-  /** How many of `endpoints`, the first ones, are of the own region, if the place has several. */
+  /** For a multi-region place: how many leading `endpoints` are in this process's region. */
   readonly near?: number;
 }
 
 export interface ShardsFile {
   readonly slots: number;
   readonly shards: readonly ShardSettings[];
-  /** undefined: there is only one place, without a name. */
+  /** If undefined, there is a single unnamed place. */
   readonly places?: readonly PlaceSettings[] | undefined;
 }
 
@@ -54,24 +54,27 @@ function text(allowed: string) {
 const NAME = 'a name of 1–32 characters a–z, 0–9 and -';
 const ENGINE = 'etcd or embedded';
 const ENDPOINTS = `1–${ENDPOINTS_MAX} addresses such as http://127.0.0.1:2379`;
-const NO_PLACES = 'nothing, as long as the file has no places';
+const NO_PLACES = 'nothing, because the file has no places';
 const PLACE = 'the name of one of the places';
 const BY_REGION = 'addresses for each region of the place, such as {us-east: [http://10.0.0.1:2379]}';
 const QUOTA = "a number of bytes: etcd's --quota-backend-bytes";
 const SHARDS = `a list of 1–${LIMITS.shardsMax} shards`;
 /**
- * Records, keys and tables are laid out for this number of slots. The setting
- * exists so that a different number is refused.
+ * Records, keys and tables are laid out for this number of slots. The setting exists only so that a different
+ * number is rejected.
  */
-const SLOTS = `${LIMITS.slots}, the only number this version has`;
+const SLOTS = `${LIMITS.slots}, the only number this version supports`;
 
-/** A list, or one text with commas, as etcdctl takes it. */
+/** A list, or a comma-separated string as etcdctl accepts it. */
 const endpoints = z.preprocess(
   (value) => (typeof value === 'string' ? splitEndpoints(value) : value),
   z.array(text(ENDPOINTS), ENDPOINTS).min(1, ENDPOINTS).max(ENDPOINTS_MAX, ENDPOINTS),
 );
 
-/** A text with a password stays whole, so that no error shows the part of a password before a comma. */
+/**
+ * A string that contains a password is not split, or an error could show the part of the password before a
+ * comma.
+ */
 function splitEndpoints(text: string): string[] {
   if (withoutPassword(text) !== text) return [text];
   return text.split(/[\s,]+/).filter((one) => one !== '');
@@ -161,7 +164,7 @@ function checkContent(content: unknown, path: string, reader: ShardReader, regio
   return { slots: parsed.data.slots, shards };
 }
 
-/** The same for a file with places. */
+/** Like `checkContent`, for a file with places. */
 function checkPlacedShards(
   content: object,
   path: string,
@@ -185,14 +188,14 @@ function checkPlacedShards(
   return { slots, shards, places };
 }
 
-/** Puts the addresses of a region first, if the shard has members in several. */
+/** Puts the given region's addresses first, if the shard spans several regions. */
 export function nearFirst(shard: ShardSettings, region: string | undefined): ShardSettings {
   if (shard.byRegion === undefined) return shard;
   const near = new Set(shard.byRegion[region ?? '']);
   return { ...shard, endpoints: [...new Set([...near, ...shard.endpoints])], near: near.size };
 }
 
-/** Names the settings that differ and that a process reads only when it opens the shard. */
+/** Lists the changed settings that a process reads only when it opens the shard. */
 export function changedConnection(before: ShardSettings, after: ShardSettings): string[] {
   const comparable = ({ endpoints, byRegion = {}, tls, auth, quotaBytes }: ShardSettings) => ({
     endpoints: [
@@ -281,10 +284,10 @@ class ShardReader {
     return { name: input.name, engine: 'embedded', endpoints: [], weight: input.weight };
   }
 
-  /** Refuses an address that two shards have: both would store their keys in one etcd. */
+  /** Rejects an address that two shards share, because both would store their keys in the same etcd. */
   private endpoint(address: string, at: string, shard: string): string {
     if (hasVariable(withoutPassword(address))) {
-      this.reject(at, address, 'an address written out, since variables are not expanded');
+      this.reject(at, address, 'a literal address, since variables are not expanded');
     }
     const url = URL.canParse(address) ? new URL(address) : undefined;
     if (url === undefined || (url.protocol !== 'http:' && url.protocol !== 'https:')) {
@@ -339,11 +342,9 @@ class ShardReader {
  * Returns the shards of a process without a shards file: two embedded ones in
  * its data folder.
  *
- * Two shards, although a single worker is a little faster on one (measured at
- * 67,000 ops/s: P50 0.55 ms on one, 0.79 ms on two). The number is fixed for the
- * life of the cluster, and the folder may move to a larger machine. LMDB allows
- * one writer at a time, so there all workers would wait for each other on a single
- * shard.
+ * A single worker is slightly faster on one shard (P50 at 67,000 ops/s: 0.55 ms on one, 0.79 ms on two). But
+ * the number is fixed for the life of the cluster, and the folder may move to a larger machine. LMDB allows
+ * one writer at a time, so with a single shard all workers there would wait for each other.
  */
 export function defaultShards(): ShardsFile {
   const shard = (name: string): ShardSettings => ({ name, engine: 'embedded', endpoints: [], weight: 1 });

@@ -1,10 +1,9 @@
 /**
- * Reads text files that people wrote, so that no other code has to handle
- * encodings:
+ * Reads hand-written text files, so that no other code has to handle encodings:
  *
  *   UTF-8, with or without a byte-order mark ─► text
  *   UTF-16 with one (Windows' "Unicode")     ─► text
- *   anything else (Windows-1252, …)          ─► refused: guessing would turn one name into another
+ *   anything else (Windows-1252, …)          ─► rejected: guessing would turn one name into another
  *
  * The returned text uses `\n` as line end, whatever the file uses.
  */
@@ -81,13 +80,13 @@ function encodingOf([first, second]: Uint8Array): Encoding {
   return 'UTF-8';
 }
 
-/** Also removes byte-order marks at the start of later lines, which joined files have. */
+/** Also removes byte-order marks at the start of later lines, which concatenated files contain. */
 function decode(bytes: Uint8Array, encoding: Encoding, fatal: boolean): string {
   const text = new TextDecoder(encoding, { fatal }).decode(bytes);
   return text.replaceAll(/\r\n?/g, '\n').replaceAll(/^\ufeff+/gm, '');
 }
 
-/** Refuses zero bytes: text has none, but UTF-16 without a byte-order mark, UTF-32 and binary files do. */
+/** Rejects zero bytes, which indicate UTF-16 without a byte-order mark, UTF-32, or a binary file. */
 function withoutNul(text: string, path: string, what: string): string {
   if (!text.includes('\0')) return text;
   const line = lineOf(text, '\0');

@@ -1,6 +1,6 @@
 /**
- * Where traces go. Beside the settings `traces` and `traces-share`, which come first, the
- * environment variables count that OpenTelemetry has for all programs.
+ * Tracing settings. They come from `traces` and `traces-share`, or else from the standard OpenTelemetry
+ * environment variables.
  */
 import { ConfigError, shown } from './error.ts';
 
@@ -9,18 +9,20 @@ export interface TraceSettings {
   readonly url: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly timeoutMs: number;
-  /** `service.name` and whatever else tells the sender. */
+  /** `service.name` and other attributes that identify this process. */
   readonly resource: Readonly<Record<string, string>>;
-  /** The share of requests without a trace of their own that get one, 0–1. */
+  /** The fraction of requests without a trace context that are traced, 0–1. */
   readonly ratio: number;
-  /** Whether the client decides about requests that belong to a trace. Otherwise `ratio` counts for them too. */
+  /**
+   * Whether the sampled flag of a request's trace context is obeyed. If not, `ratio` applies to all requests.
+   */
   readonly followsClient: boolean;
 }
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
 export const COLLECTOR =
-  'a URL such as http://127.0.0.1:4318, without a password: keys belong into OTEL_EXPORTER_OTLP_HEADERS';
+  'a URL such as http://127.0.0.1:4318, without a password: put credentials in OTEL_EXPORTER_OTLP_HEADERS';
 
 const PATH = '/v1/traces';
 const ENDPOINT = 'OTEL_EXPORTER_OTLP_ENDPOINT';
@@ -31,21 +33,21 @@ const SAMPLERS: Readonly<Record<string, number | undefined>> = {
   always_off: 0,
   traceidratio: undefined,
 };
-/** Collectors take both forms at the same address. */
+/** Collectors accept both encodings at the same address. */
 const PROTOCOLS = ['http/json', 'http/protobuf'];
 const PROTOCOL = `${PROTOCOLS.join(', ')} with the port for HTTP, usually 4318; OTEL_TRACES_EXPORTER=none turns traces off`;
 const TIMEOUT_MS = 10_000;
 
 export interface FoundTraces {
-  /** undefined: there are none. */
+  /** Undefined if tracing is off. */
   readonly traces?: TraceSettings | undefined;
-  /** Why there are none, although the environment asks for them. */
+  /** Why tracing is off although the environment enables it. */
   readonly tracesProblem?: string;
 }
 
 /**
- * As `readTraces`, but a problem of the environment alone is only told: its variables may be
- * meant for other programs.
+ * Like `readTraces`, but returns the problem instead of throwing if only the environment enables tracing,
+ * because its variables may be meant for other programs.
  *
  * @throws ConfigError if `collector` is given
  */
@@ -59,7 +61,7 @@ export function findTraces(environment: Environment, collector?: string, share?:
 }
 
 /**
- * Returns undefined if there are no traces.
+ * Returns undefined if tracing is off.
  *
  * @param collector the setting `traces`, as `parseCollector` returns it
  * @param share the setting `traces-share`
@@ -89,9 +91,9 @@ export function readTraces(
 }
 
 /**
- * Returns the URL that spans are posted to; undefined: `address` is none of a collector.
+ * Returns the URL that spans are posted to, or undefined if `address` is not a valid collector address.
  *
- * @param path is appended if the address does not end with it; '': the address stays as it is
+ * @param path appended unless the address already ends with it; '' leaves the address unchanged
  */
 export function parseCollector(address: string, path = PATH): string | undefined {
   const url = URL.canParse(address) ? new URL(address) : undefined;
@@ -115,7 +117,7 @@ function endpointOf(environment: Environment): string | undefined {
   return parseCollector(value, name === ENDPOINT ? PATH : '') ?? reject(name, value, COLLECTOR);
 }
 
-/** The variable for traces comes before the one for everything. */
+/** The trace-specific variable takes precedence over the general one. */
 function given(environment: Environment, what: string): [name: string, value: string | undefined] {
   const name = `OTEL_EXPORTER_OTLP_TRACES_${what}`;
   if (environment[name]) return [name, environment[name]];
@@ -130,7 +132,7 @@ function samplerOf(
   const name = environment[SAMPLER] || 'parentbased_traceidratio';
   const own = name.replace(/^parentbased_/, '');
   if (!Object.hasOwn(SAMPLERS, own)) {
-    reject(SAMPLER, name, `${Object.keys(SAMPLERS).join(', ')}, or one of them after parentbased_`);
+    reject(SAMPLER, name, `${Object.keys(SAMPLERS).join(', ')}, optionally prefixed with parentbased_`);
   }
   const share = environment['OTEL_TRACES_SAMPLER_ARG'] || '1';
   const ratio = ownShare ?? SAMPLERS[own] ?? Number(share);
@@ -160,7 +162,7 @@ function pairsOf(variable: string, text = ''): Record<string, string> {
         return [name.trim(), decoded];
       } catch {
         // The value may be a secret.
-        throw new ConfigError(`${variable} is not usable; allowed: name=value, with commas between them`);
+        throw new ConfigError(`${variable} is not usable; allowed: name=value, separated by commas`);
       }
     }),
   );

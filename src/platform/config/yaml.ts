@@ -29,7 +29,7 @@ export function parseYaml(text: string, path: string, what: string): Document.Pa
   });
   const mistake = document.errors[0];
   if (mistake !== undefined) {
-    // The first line has the error and its place; the other lines draw it.
+    // The first line has the error and its position. The other lines quote the source.
     const [line] = mistake.message.split('\n');
     if (mistake.code === 'MULTIPLE_DOCS') {
       throw new ConfigError(
@@ -93,7 +93,7 @@ export function configErrorOf(error: ZodError, where: string, value: unknown): C
   }
   let wrong = value;
   for (const step of issue.path) {
-    // Show the whole text if a list was written as one text: a further step would give one character.
+    // If a list was written as one string, show the whole string. Indexing it would give a single character.
     if (typeof wrong !== 'string') wrong = (wrong as Record<PropertyKey, unknown> | undefined)?.[step];
   }
   const setting = at === '' ? `the content is ${shownContent(wrong)}` : `${at} is ${shownSetting(at, wrong)}`;
@@ -101,8 +101,7 @@ export function configErrorOf(error: ZodError, where: string, value: unknown): C
 }
 
 /**
- * YAML reads `12345` as a number and `"12345"` as text, so the message says when
- * quotes are the problem.
+ * YAML reads `12345` as a number and `"12345"` as a string, so the message says when quoting is the problem.
  */
 function quotes(issue: ZodError['issues'][number], value: unknown): string {
   if (issue.code !== 'invalid_type') return '';

@@ -1,23 +1,23 @@
 /**
- * What a process has done since its start, in the few numbers that a page shows live. They
- * are cheap to read, unlike the whole page of metrics, and whoever asks twice has the rates.
+ * A few totals since the start of the process, for the console's live view. They are much cheaper to read
+ * than the full metrics page, and two readings give the rates.
  */
 import { CODES } from '../errors.ts';
 import { KIND_NAMES } from '../op.ts';
 import { DURATION_BOUNDS_MS, histogramSize, type WorkerCounters } from './counters.ts';
 
 const ERRORS = Object.entries(CODES);
-/** Steps of an op that clients don't see: from here on, ops are sent by fronts only. */
+/** Op kinds from this index on are internal steps that only fronts send. Clients never see them. */
 const INNER_KINDS_FROM = KIND_NAMES.indexOf('session.join');
 
 export interface Activity {
-  /** Answers without an error, by op. */
+  /** Successful responses, by op. */
   readonly ops: Readonly<Record<string, number>>;
-  /** Answers with an error, by code. */
+  /** Error responses, by code. */
   readonly errors: Readonly<Record<string, number>>;
-  /** How many answers took at most as long as each bound, but longer than the one before; the last took longer than all. */
+  /** Non-cumulative histogram of response times. The last count is for responses slower than every bound. */
   readonly durations: { readonly boundsMs: readonly number[]; readonly counts: readonly number[] };
-  /** Claims and waiters now, in the slots that the process owns. */
+  /** Current claims and waiters in the slots that this process owns. */
   readonly held: number;
   readonly waiters: number;
 }
@@ -43,7 +43,7 @@ export function activityOf(workers: readonly WorkerCounters[]): Activity {
   return { ops, errors, durations: { boundsMs: DURATION_BOUNDS_MS, counts }, held, waiters };
 }
 
-/** Leaves out what never happened. */
+/** Omits zero counts. */
 function add(counts: Record<string, number>, name: string, count: number): void {
   if (count > 0) counts[name] = (counts[name] ?? 0) + count;
 }

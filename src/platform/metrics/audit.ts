@@ -1,4 +1,4 @@
-/** The metrics of the audit trail in a process of the service. */
+/** Audit trail metrics of a server process. */
 import { Counter, Gauge, type Registry } from 'prom-client';
 
 export interface AuditStage {

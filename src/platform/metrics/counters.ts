@@ -12,9 +12,9 @@
  *   histogram := one count per bound, the count above the last bound, the sum
  */
 
-/** Kinds of op.ts, with room to grow. */
+/** Op kinds from op.ts, with spare capacity. */
 const KINDS = 32;
-/** Wire codes of errors.ts, 0 = no error, with room to grow. */
+/** Wire codes from errors.ts (0 is success), with spare capacity. */
 const CODES = 64;
 const GAUGES = 6;
 
@@ -32,7 +32,7 @@ export const COMMIT_OPS_BOUNDS: readonly number[] = [
   1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000,
 ];
 
-/** What a worker does for a shard in the background. The names are values of a label, so they do not change. */
+/** Background tasks that a worker runs for a shard. The names are metric label values and must not change. */
 export const BACKGROUND_TASKS = [
   'compaction',
   'cleanup',
@@ -45,7 +45,7 @@ export const BACKGROUND_TASKS = [
 ] as const;
 export type BackgroundTask = (typeof BACKGROUND_TASKS)[number];
 
-/** Array elements of a histogram: its buckets, the one above the last bound, and the sum. */
+/** Number of array elements in a histogram: its buckets, the overflow bucket, and the sum. */
 export function histogramSize(bounds: readonly number[]): number {
   return bounds.length + 2;
 }
@@ -101,17 +101,17 @@ export class WorkerCounters {
 
   // ---- written by the worker
 
-  /** Counts `n` answers to ops of `kind` with `wireCode` of errors.ts; 0 = no error. */
+  /** Counts `n` responses to ops of `kind`. `wireCode` is from errors.ts, or 0 for success. */
   countOp(kind: number, wireCode: number, n = 1): void {
     this.cells[kind * CODES + wireCode] += n;
   }
 
-  /** Records the time from reading an op of `kind` to writing its answer. */
+  /** Records the time from reading an op of `kind` to writing its response. */
   recordDuration(kind: number, ms: number): void {
     this.record(DURATIONS_AT + kind * DURATION_SIZE, DURATION_BOUNDS_MS, ms);
   }
 
-  /** Records that a claim was granted after waiting for `ms`. Tries without a wait are not recorded. */
+  /** Records that a claim was granted after waiting for `ms`. Acquires that did not wait are not recorded. */
   recordWait(ms: number): void {
     this.record(WAIT_AT, SPAN_BOUNDS_MS, ms);
   }
@@ -121,12 +121,12 @@ export class WorkerCounters {
     this.record(HOLD_AT, SPAN_BOUNDS_MS, ms);
   }
 
-  /** Counts a cached read that was answered without a round trip. */
+  /** Counts a cached read that was served without a round trip. */
   countMemoryRead(): void {
     this.cells[MEMORY_READS_AT] += 1;
   }
 
-  /** Records that a slot stood still for `ms` while it moved to another shard. */
+  /** Records that a slot was paused for `ms` while it moved to another shard. */
   recordMove(ms: number): void {
     this.record(MOVE_AT, DURATION_BOUNDS_MS, ms);
   }
@@ -141,7 +141,9 @@ export class WorkerCounters {
     this.record(LOOP_DELAY_AT, DURATION_BOUNDS_MS, ms);
   }
 
-  /** How many of the ops that the worker was sent wait no more. The front reads it all the time. */
+  /**
+   * Publishes how many of the ops sent to the worker have left its queue. The front reads this continuously.
+   */
   setDecided(ops: number): void {
     this.cells[DECIDED_AT] = ops;
   }
@@ -171,8 +173,8 @@ export class WorkerCounters {
   }
 
   /**
-   * @param region of the shard's leader, as its number in the place from 1 on; 0: this worker doesn't know it
-   * @param isAway whether the owners of the slots are in another one
+   * @param region the leader's region, as a 1-based index into the place's regions; 0 if unknown
+   * @param isAway whether the slots' owners are in a different region than the leader
    */
   setLeader(shard: number, region: number, isAway: boolean): void {
     this.cells[this.shardAt(shard) + LEADER_AT] = region;

@@ -1,13 +1,13 @@
 /**
- * Measures how late the event loop of this thread is: how long whatever arrives waits for what
- * runs already. prom-client measures the main thread only, and includes its own interval.
+ * Measures this thread's event loop delay, which is how long new work waits for running work. prom-client
+ * measures only the main thread, and includes its own sampling interval.
  */
 import { WorkerCounters } from './counters.ts';
 
-/** Ten wake-ups a second cost an idle thread nothing that can be measured. */
+/** Ten wakeups per second have no measurable cost on an idle thread. */
 const EVERY_MS = 100;
 
-/** @param counters undefined: new ones, without shards. Returns them */
+/** Records into `counters` and returns them. By default it creates counters without shards. */
 export function measureEventLoop(
   counters = new WorkerCounters(new SharedArrayBuffer(WorkerCounters.bytes(0)), []),
 ): WorkerCounters {

@@ -1,4 +1,4 @@
-/** The audit trail on its way from Kafka to PostgreSQL and S3, while the parts on that way are killed. */
+/** The audit trail's path from Kafka to PostgreSQL and S3, while the components on that path are killed. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
@@ -129,7 +129,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('the archive of the audit trail
   const arrives = (least: number): Promise<void> =>
     vi.waitFor(async () => expect(await count()).toBeGreaterThanOrEqual(least), WAIT);
 
-  it('has each event once, though sink and PostgreSQL are killed', async () => {
+  it('stores each event once, although the sink and PostgreSQL are killed', async () => {
     const now = Date.now();
     const events = Array.from({ length: 50_000 }, (_, i) =>
       eventAt(now + i, i + 1, { lock: `lock-${i % 100}`, fencingToken: i + 1 }),
@@ -143,14 +143,14 @@ describe.skipIf(kafkaMissing || postgresMissing)('the archive of the audit trail
     await sending;
     await arrives(10_001);
     await postgres.kill();
-    // Others may write to the topic too.
+    // Other producers may write to the topic too.
     const strange = ['{', '{"id":"a/b"}', textOf(eventAt(now, 99_999, { lock: 'a\0b' }))];
     await producer.send(strange.map((text) => chained(eventOf(events[0]), text)));
     await send(40_000, 49_999);
     await vi.waitFor(() => expect(sink.output).toContain('PostgreSQL failed'), WAIT);
     await postgres.start();
     await arrives(49_999);
-    // Another process that publishes repeats some.
+    // A new publisher resends some events.
     await send(49_000, 50_000);
     await arrives(50_000);
     const rows = await query<{ event: string }>('SELECT event FROM holdfast_audit.events ORDER BY number');
@@ -160,7 +160,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('the archive of the audit trail
     expect(parseEvent(rows[0].event)).toEqual(eventOf(events[0]));
   });
 
-  it('answers who held a lock, and what a principal did', async () => {
+  it('reports who held a lock, and what a principal did', async () => {
     const at = Date.now() - 3_600_000;
     const lock = 'deploy';
     const claim = { lock, fencingToken: 9, principal: 'billing' };
@@ -228,7 +228,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('the archive of the audit trail
       [`UPDATE ${table} SET lock = 'hidden' ${where} = 2`, 'the columns of signed/'],
       [`DELETE FROM ${table} ${where} = 1`, 'were changed or removed'],
       [`DELETE FROM ${table} ${where} = 3`, '/4/0 does not follow'],
-      [`UPDATE ${table} SET number = 5 - number ${where} IN (2, 3)`, 'stands behind'],
+      [`UPDATE ${table} SET number = 5 - number ${where} IN (2, 3)`, 'is out of order after'],
       [`DELETE FROM ${table} ${where} > 0`, 'all events are missing'],
       [`DELETE FROM ${table} ${where} = 4`, 'events after it are missing'],
     ]) {
@@ -242,7 +242,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('the archive of the audit trail
     expect(await verify()).toMatchObject({ code: 1 });
   });
 
-  it('moves old days to S3, after it had failed, and brings them back', async () => {
+  it('moves old days to S3 after a failure, and restores them', async () => {
     const old = Date.now() - 9 * 86_400_000;
     const day = new Date(old).toISOString().slice(0, 10);
     const midnight = Date.parse(day);
@@ -283,7 +283,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('the archive of the audit trail
     expect(rows.map(({ event }) => event)).toEqual(events.map(textOf));
   });
 
-  it('ends in good order, and no log has the password', async () => {
+  it('shuts down cleanly, and no log contains the password', async () => {
     expect(await sink.end('SIGTERM')).toBe(0);
     expect(outputs.join('')).toContain('reading the audit trail');
     for (const secret of [PASSWORD, s3.client.credentials.secretAccessKey])

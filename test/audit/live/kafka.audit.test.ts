@@ -42,10 +42,10 @@ function newConsumer(address: string): Consumer<string, string, string, string> 
   });
 }
 
-/** What consumers see: the first time that each event arrives. */
+/** Collects events as a consumer would, keeping the first copy of each. */
 class Reader {
   readonly events: Received[] = [];
-  repeats = 0;
+  duplicates = 0;
   private readonly ids = new Set<string>();
   private readonly consumer: Consumer<string, string, string, string>;
 
@@ -58,7 +58,7 @@ class Reader {
     stream.on('data', ({ key, value }) => {
       const event = parseEvent(value);
       expect(key).toBe(event.lock ?? `slot ${event.slot}`);
-      if (this.ids.has(event.id)) this.repeats++;
+      if (this.ids.has(event.id)) this.duplicates++;
       else this.events.push({ event, text: value });
       this.ids.add(event.id);
     });
@@ -138,7 +138,7 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
     await vi.waitFor(() => expect(granted).toBeGreaterThan(100), WAIT);
   }
 
-  /** Of the processes together: only one of them publishes. */
+  /** Summed over all processes, because only one of them publishes. */
   async function stuckSeconds(): Promise<number> {
     const pages = await Promise.all(
       processes.places.map(async ({ url }) => (await fetch(`${url}/metrics`)).text()),
@@ -201,7 +201,7 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
       await eventually(() => send(settings));
     });
 
-    it('gets its token from a provider, and keeps it', async ({ onTestFinished }) => {
+    it('gets its token from a provider, and caches it', async ({ onTestFinished }) => {
       let issued = 0;
       const provider = createServer(async (request, response) => {
         const isKnown =
@@ -240,7 +240,7 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
       await rejects({ ...settings, client: undefined }, 'kafka-cert');
     });
 
-    it('goes past a first broker that is hung', async ({ onTestFinished }) => {
+    it('skips a first broker that is hung', async ({ onTestFinished }) => {
       const hung = createTcpServer((socket) => socket.resume().on('error', () => {})).listen(0, '127.0.0.1');
       onTestFinished(() => void hung.close());
       await once(hung, 'listening');
@@ -274,10 +274,10 @@ describe.skipIf(etcdMissing || kafkaMissing)('the audit trail in Kafka', () => {
     expect(samples).toEqual([{ code: 'lock_held', lock: 'busy', owner: 'second' }]);
   });
 
-  it('has no gap, and nothing invented, though processes and the broker are killed under load', async () => {
+  it('has no gaps and no invented events, although processes and the broker are killed under load', async () => {
     const [first] = processes.places;
     await startLoad();
-    // The first signature precedes the first event only if Kafka is there for it.
+    // The first signature precedes the first event only if Kafka is up at that time.
     await firstOf(HEADS_TOPIC, 1);
     await kafka.kill();
     await vi.waitFor(async () => expect(await stuckSeconds()).toBeGreaterThan(0), WAIT);

@@ -15,7 +15,7 @@ beforeAll(async () => {
 });
 afterAll(() => folder.remove());
 
-/** Takes locks and releases most. Kills the server in the midst of it. */
+/** Acquires locks and releases most of them. Kills the server partway through. */
 async function killUnderLoad(server: HoldfastServer): Promise<void> {
   let granted = 0;
   const one = async (i: number): Promise<void> => {
@@ -40,7 +40,7 @@ describe('one process with embedded shards', () => {
   let server: HoldfastServer;
   afterAll(() => server?.stop());
 
-  it('answers who held a lock when, also after kill -9 under load', async () => {
+  it('reports who held a lock when, even after kill -9 under load', async () => {
     server = await startHoldfast({ folder: folder.path, args: ARGS });
     const { port, url } = server;
     const http = new HttpClient(url);
@@ -66,7 +66,7 @@ describe('one process with embedded shards', () => {
     expect(verified.stdout).toMatch(/^\d{3,} events of \d+ slots: nothing is missing/);
   });
 
-  it('says what is wrong with a question', async () => {
+  it('explains what is wrong with a query', async () => {
     const http = new HttpClient(server.url);
     for (const query of ['from=yesterday', 'limit=0', 'cursor=x', 'at=1']) {
       const { status, body } = await http.call('GET', `/v1/locks/deploy/history?${query}`);
@@ -85,7 +85,9 @@ describe.concurrent('a process with an audit log', () => {
     return path;
   }
 
-  it('knows holders whose grants it has deleted, and loads nothing of Kafka', async ({ onTestFinished }) => {
+  it('knows holders whose grants it has deleted, and does not load the Kafka client', async ({
+    onTestFinished,
+  }) => {
     const own = subfolder('old');
     const args = [...ARGS, '--audit-days', '7', '--workers', '1'];
     writeFileSync(join(own, 'past.cjs'), 'const { now } = Date; Date.now = () => now() - 9 * 86_400_000;');

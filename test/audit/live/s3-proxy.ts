@@ -1,4 +1,4 @@
-/** Stands between a program and an S3 server: it can fail, put objects into Glacier, and tells what was asked. */
+/** A proxy in front of an S3 server. It can inject failures, simulate Glacier, and record requests. */
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, request, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -8,9 +8,9 @@ const IN_GLACIER = '<Error><Code>InvalidObjectState</Code><Message>It is in Glac
 export class S3Proxy {
   isDown = false;
   hasGlacier = false;
-  /** Storage classes of what was stored. */
+  /** Storage classes of the uploaded objects. */
   readonly classes = new Map<string, string>();
-  /** Objects that were asked back from Glacier. */
+  /** Objects whose restore from Glacier was requested. */
   readonly requested = new Set<string>();
   rejections = 0;
   /** Sees each request first. If it returns true, the request is not passed on. */
@@ -37,7 +37,7 @@ export class S3Proxy {
       }
       const isFrozen = this.hasGlacier && this.classes.get(path) === 'GLACIER';
       if (method === 'GET' && isFrozen) return reject(403, IN_GLACIER);
-      // The signature covers the header Host, which stays as it is.
+      // The signature covers the Host header, so it is forwarded unchanged.
       const onward = request(target, { method, headers, path: url }, (response) => {
         to.writeHead(response.statusCode!, response.headers);
         response.pipe(to);

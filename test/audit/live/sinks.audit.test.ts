@@ -99,7 +99,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('several sinks', () => {
     return [...lines].map(([, partition, events]) => [partition, Number(events)]);
   }
 
-  /** Resolves once each of `some` reads partitions, and all of them together every one. */
+  /** Resolves once every sink in `some` reads a partition, and together they read all partitions. */
   const expectShared = (some: typeof sinks): Promise<void> =>
     vi.waitFor(async () => {
       const partitions = (await Promise.all(some.map(lagsOf))).map((lags) => lags.map(([name]) => name));
@@ -123,7 +123,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('several sinks', () => {
     await startSink();
     await expectShared(sinks);
     second.process.kill('SIGKILL');
-    // Until the others take its partitions, commits fail.
+    // Commits fail until the other sinks take over the dead sink's partitions.
     const left = sinks.filter((sink) => sink !== second);
     await expectShared(left);
     isOver = true;
@@ -195,7 +195,7 @@ describe.skipIf(kafkaMissing || postgresMissing)('several sinks', () => {
       await arrived();
     });
 
-    it('records how far it has got, also while nothing happens', async () => {
+    it('records its progress, even while idle', async () => {
       const query = 'SELECT FROM holdfast_audit.progress WHERE until > $1';
       const now = new Date();
       await vi.waitFor(

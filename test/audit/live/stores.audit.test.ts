@@ -1,4 +1,7 @@
-/** The archive on PostgreSQL and S3 servers that are set up, or fail, as real ones do. It needs no Kafka. */
+/**
+ * The archive against PostgreSQL and S3 servers with realistic configurations and failures. It needs no
+ * Kafka.
+ */
 import type { ServerResponse } from 'node:http';
 import { Client } from 'pg';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
@@ -115,7 +118,7 @@ describe.skipIf(postgresMissing)('the archive', () => {
   }
 
   async function archive(oldDays: OldDays): Promise<void> {
-    // On a busy machine the lock for the drop can time out, and a sink tries again too.
+    // On a busy machine the lock for the drop can time out. A sink retries too.
     await vi.waitUntil(() => oldDays.archive(), WAIT);
   }
 
@@ -219,7 +222,7 @@ describe.skipIf(postgresMissing)('the archive', () => {
     await database.prepare();
   });
 
-  it('tells an event that can never be stored from a server that stores nothing', async () => {
+  it('distinguishes an event that can never be stored from a server that stores nothing', async () => {
     const lock = Buffer.from(crypto.getRandomValues(new Uint8Array(4_000))).toString('hex');
     expect(await database.insert([eventAt(0, 1, { lock })]).catch(isBadValue)).toBe(true);
     const wraparound = `DO $$ BEGIN RAISE 'database is not accepting commands' USING ERRCODE = '54000'; END $$`;
@@ -272,7 +275,7 @@ describe.skipIf(postgresMissing)('the archive', () => {
     expect(await numbersIn(database)).toEqual([]);
   });
 
-  it('uses the storage class of the setting, and without one what the server has', async () => {
+  it('uses the configured storage class, or else one that the server supports', async () => {
     const classes: unknown[] = [];
     proxy.intercept = ({ method, headers }, response) => {
       if (method !== 'PUT') return false;

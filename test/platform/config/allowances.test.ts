@@ -41,14 +41,14 @@ describe('limits in the keys file', () => {
     ],
     [
       [{ principal: 'a', burst: 5 }],
-      'limits[0].requestsPerSecond is missing; allowed: an integer 1–10000000, beside',
+      'limits[0].requestsPerSecond is missing; allowed: an integer 1–10000000, required with',
     ],
     [
       [{ namespace: 'a', requestsPerSecond: 5 }],
       'allowed: a rate for a single principal; for all use rate-limit',
     ],
     [[{ principal: 'a', locks: -1 }], 'limits[0].locks is -1; allowed: an integer 0–100000000'],
-  ])('%j are refused', (limits, message) => {
+  ])('%j are rejected', (limits, message) => {
     expect(() => allowances(...limits)).toThrow(message);
   });
 });

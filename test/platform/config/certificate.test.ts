@@ -54,7 +54,7 @@ const subjects = (chain: string): string[] =>
   chain.match(/-----BEGIN[^]+?-----END CERTIFICATE-----/g)!.map((one) => new X509Certificate(one).subject);
 
 describe('readCertificate', () => {
-  test('takes the files as editors and tools save them', () => {
+  test('accepts the files as editors and tools save them', () => {
     const plain = read(cert, key);
     expect(plain.expiresAt).toBe(Date.parse(new X509Certificate(cert).validTo));
     expect(Buffer.from(plain.fingerprint).toString('hex')).toBe(
@@ -78,13 +78,13 @@ describe('readCertificate', () => {
     expect(read(authority + cert, key).fingerprint).toEqual(read(cert, key).fingerprint);
   });
 
-  test('takes a key in the older form', () => {
+  test('accepts a key in the older format', () => {
     const sec1 = createPrivateKey(key).export({ type: 'sec1', format: 'pem' }) as string;
     expect(sec1).toContain('BEGIN EC PRIVATE KEY');
     expect(read(cert, sec1)).toEqual(read(cert, key));
   });
 
-  test('refuses files that do not fit, and says why in one line', () => {
+  test('rejects unusable files, and says why in one line', () => {
     const encrypted = generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey.export({
       type: 'pkcs8',
       format: 'pem',
@@ -107,8 +107,12 @@ describe('readCertificate', () => {
         `-----BEGIN RSA PRIVATE KEY-----\r\nProc-Type: 4,ENCRYPTED\r\n`,
         'key.pem: the private key has a',
       ],
-      [cert, small, "key.pem: the kind of the private key can't be used; allowed: RSA from 2048 bits on"],
-      [cert, rare, "key.pem: the kind of the private key can't be used"],
+      [
+        cert,
+        small,
+        'key.pem: the type of the private key is not supported; allowed: RSA with at least 2048 bits',
+      ],
+      [cert, rare, 'key.pem: the type of the private key is not supported'],
       [cert, key.replace(/\n.{9}/, '\n'), 'key.pem: the private key is damaged'],
       [cert.replace(/\n.{9}/, '\n'), key, 'cert.pem: certificate 1 of 1 is damaged'],
       ['', key, 'cert.pem: there is no certificate in PEM here'],

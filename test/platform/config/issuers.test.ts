@@ -48,7 +48,7 @@ function rejection(...issuers: readonly object[]): string {
 }
 
 describe('issuers in the keys file', () => {
-  test('need little', () => {
+  test('need only a few settings', () => {
     const [issuer] = read(GOOD);
     expect(issuer).toMatchObject({
       audience: ['holdfast'],
@@ -88,13 +88,13 @@ describe('issuers in the keys file', () => {
       'issuers[0].rules[0].rights[0] is "all"; allowed: a list of one or more of',
     ],
     [{ rules: [{ rights: ['lock'], claims: { a: [1] } }] }, 'issuers[0].rules[0].claims.a is [1]'],
-    [{ audience: [] }, 'issuers[0].audience is []; allowed: the claim aud of the tokens'],
+    [{ audience: [] }, 'issuers[0].audience is []; allowed: the aud claim of the tokens'],
     [{ leewayMs: 300_001 }, 'issuers[0].leewayMs is 300001; allowed: an integer 0–300000'],
-  ])('%j is refused', (change, message) => {
+  ])('%j is rejected', (change, message) => {
     expect(rejection({ ...GOOD, ...change })).toContain(message);
   });
 
-  test('are listed once', () => {
+  test('must not be listed twice', () => {
     expect(rejection(GOOD, GOOD)).toContain(
       'issuers[1].issuer is "https://id.example.com"; allowed: an issuer that',
     );

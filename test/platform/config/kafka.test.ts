@@ -35,7 +35,7 @@ describe('the login file', () => {
 
   it.each([
     ['mechanism: md5\nusername: a\npassword: b', '"mechanism"', 'one of plain'],
-    ['mechanism: plain\nusername: a', '"password"', 'a text of 1'],
+    ['mechanism: plain\nusername: a', '"password"', 'a string of 1'],
     ['mechanism: plain\nusername: a\npassword: hidden\nmore: 1', 'the login file', 'mechanism, username'],
     ['mechanism: oauthbearer', 'the source of the token', 'exactly one of token'],
     [
@@ -61,7 +61,7 @@ describe('the login file', () => {
   });
 });
 
-it('refuses a file without certificates', () => {
+it('rejects a file without certificates', () => {
   expect(() => readKafka(['a:1'], file('ca.pem', 'nothing'), undefined)).toThrow('has no certificate in PEM');
 });
 
@@ -79,7 +79,7 @@ it('reads a token file beside the login file, at the start', () => {
   });
 });
 
-it('takes a client certificate only with its key', async () => {
+it('accepts a client certificate only with its key', async () => {
   const authority = await createAuthority(Date.now());
   const [own, other] = [await authority.issue(), await authority.issue()];
   const certPath = file('cert.pem', own.cert);
@@ -93,13 +93,13 @@ it('takes a client certificate only with its key', async () => {
   );
 });
 
-it('takes zstd only where Node.js has it', () => {
+it('accepts zstd only if Node.js supports it', () => {
   const read = (): unknown => readKafka(['a:1'], undefined, undefined, { compression: 'zstd' });
   if ('zstdCompressSync' in zlib) expect(read()).toMatchObject({ compression: 'zstd' });
   else expect(read).toThrow('needs Node.js 22.15');
 });
 
-it('takes its settings from flags, and only beside brokers', () => {
+it('reads its settings from flags, and requires brokers with them', () => {
   const kafka = 'a:1';
   expect(readSettings({ kafka, 'kafka-compression': 'gzip' }).kafka).toMatchObject({ compression: 'gzip' });
   expect(() => readSettings({ kafka, 'kafka-compression': 'zip' })).toThrow('allowed: one of none, gzip');

@@ -74,7 +74,7 @@ describe('a key', () => {
 });
 
 describe('readKeysFile', () => {
-  it('takes the least there may be', () => {
+  it('accepts a minimal entry', () => {
     expect(read()).toEqual([]);
     expect(read(GOOD)).toEqual([
       {
@@ -92,7 +92,7 @@ describe('readKeysFile', () => {
     ]);
   });
 
-  it('takes all there may be, as people write it', () => {
+  it('accepts every setting, as people write it', () => {
     const text = `# who may do what
 keys:
   - id: abcd
@@ -154,10 +154,10 @@ keys:
       'keys[0].expires is "2027-01-31T12:00:00"; allowed: a time',
     ],
     ['created', { created: 5 }, 'keys[0].created is 5; allowed: a time such as'],
-    ['comment', { comment: [] }, 'keys[0].comment is []; allowed: a text'],
+    ['comment', { comment: [] }, 'keys[0].comment is []; allowed: a string'],
     ['more', { scopes: ['a'] }, 'keys[0].scopes is not a setting; allowed: id, hash, principal, namespace'],
     ['more', { key: SECRET }, 'keys[0].key is not a setting; allowed: id, hash, principal, namespace'],
-  ])('refuses a wrong %s: %j', (_, change, message) => {
+  ])('rejects a wrong %s: %j', (_, change, message) => {
     const told = rejection(() => read({ ...GOOD, ...change }));
     expect(told).toContain(`${file}: `);
     expect(told).toContain(message);
@@ -180,7 +180,7 @@ keys:
     );
   });
 
-  it('names the entry that is wrong, and an id that is there twice', () => {
+  it('names the invalid entry, and a duplicate id', () => {
     expect(rejection(() => read(GOOD, { ...GOOD, id: 'efgh', rights: [] }))).toContain('keys[1].rights');
     expect(rejection(() => read(GOOD, { ...GOOD, principal: 'q' }))).toBe(
       `${file}: keys[1].id is "abcd"; allowed: an id that no other key has`,
@@ -196,7 +196,7 @@ keys:
     ['keys: []\nmore: 1', 'more is not a setting; allowed: keys'],
     ['keys: [', 'the keys file is not valid YAML'],
     ['keys: []\nkeys: []', 'the keys file is not valid YAML: Map keys must be unique'],
-  ])('refuses %j', (text, message) => {
+  ])('rejects %j', (text, message) => {
     expect(rejection(() => readText(text))).toContain(`${file}: ${message}`);
   });
 
@@ -223,7 +223,7 @@ keys:
     expect(rejection(() => readKeysFile(folder))).toContain('is a folder');
   });
 
-  it('takes as many keys as there may be, and not one more', () => {
+  it('accepts the maximum number of keys, and no more', () => {
     const keys = (count: number) =>
       Array.from({ length: count }, (_, i) => ({ ...GOOD, id: `id${String(i).padStart(6, '0')}` }));
     expect(read(...keys(LIMITS.keysMax))).toHaveLength(LIMITS.keysMax);

@@ -38,7 +38,7 @@ const E0 = '{name: e0, place: eu, engine: etcd, endpoints: {eu: ["http://eu:3"]}
 const yaml = (places: string, shards: string): string => `{places: [${places}], shards: [${shards}]}`;
 
 describe('a shards file with places', () => {
-  it('gives each shard its place, with the addresses of the own region first', () => {
+  it('gives each shard its place, with the addresses of the local region first', () => {
     const { places, shards } = read(yaml(`${GLOBAL}, ${EU}`, `${G0}, ${E0}`), 'eu');
     const [global, eu] = places!;
     expect([global, eu]).toEqual([
@@ -103,9 +103,9 @@ describe('a shards file with places', () => {
     [`{shards: [${E0}]}`, 'shards[0].'],
     [
       '{shards: [{name: e0, place: eu, engine: etcd, endpoints: ["http://a:1"]}]}',
-      'shards[0].place is "eu"; allowed: nothing, as long as the file has no places',
+      'shards[0].place is "eu"; allowed: nothing, because the file has no places',
     ],
-  ])('refuses %s', (content, message) => expect(rejection(() => read(content))).toContain(message));
+  ])('rejects %s', (content, message) => expect(rejection(() => read(content))).toContain(message));
 });
 
 describe('the region of a process', () => {
@@ -114,13 +114,13 @@ describe('the region of a process', () => {
     { name: 'ap', regions: ['ap'] },
   ];
 
-  it('is one of those in the shards file, or none where that has no places', () => {
+  it('must be a region in the shards file, or unset if the file has no places', () => {
     for (const region of ['us', 'eu', 'ap']) expect(() => checkRegion(region, places)).not.toThrow();
     expect(() => checkRegion(undefined, undefined)).not.toThrow();
     expect(rejection(() => checkRegion('mars', places))).toBe(
       'region is "mars"; allowed: one of the regions in the shards file: us, eu, ap',
     );
     expect(rejection(() => checkRegion(undefined, places))).toContain('region is missing; allowed: one of');
-    expect(rejection(() => checkRegion('eu', undefined))).toContain('"eu"; allowed: nothing, as long as');
+    expect(rejection(() => checkRegion('eu', undefined))).toContain('"eu"; allowed: nothing, because');
   });
 });

@@ -47,7 +47,7 @@ function fileWith(content: string): string {
   return path;
 }
 
-/** '': it was accepted. */
+/** Returns '' if the input was accepted. */
 function errorOf(read: () => unknown): string {
   try {
     read();
@@ -65,7 +65,7 @@ describe('redact', () => {
     expect(redacted).toMatch(/^cannot use .*\*\*\*/);
   });
 
-  test('hides a key, whatever stands next to it', () => {
+  test('hides a key, whatever surrounds it', () => {
     const property = fc.property(fc.string(), fc.string(), (before, after) => {
       const { key } = makeKey();
       expect(redact(`${before}${key}${after}`)).not.toContain(key.slice(-20));

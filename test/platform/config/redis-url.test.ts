@@ -68,11 +68,11 @@ test.each([
   'redis+sentinel://a',
   'redis+sentinel://a/',
   'redis+cluster://a,,b',
-])('refuses %j', (url) => {
+])('rejects %j', (url) => {
   expect(parseRedisUrl(url)).toBe(undefined);
 });
 
-test('any user and password come through', () => {
+test('preserves any user name and password', () => {
   const text = fc.string({ unit: 'binary', maxLength: 20 });
   fc.assert(
     fc.property(text, text, (username, password) => {

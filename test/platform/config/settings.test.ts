@@ -92,7 +92,7 @@ const GOOD: readonly [
 const KEY = 'a secret that several processes share';
 
 describe('readSettings', () => {
-  it('has defaults for all', () => {
+  it('has a default for every setting', () => {
     const { workers, ...rest } = readSettings({}, {});
     expect(rest).toEqual({
       port: 7420,
@@ -158,12 +158,12 @@ describe('readSettings', () => {
     },
   );
 
-  it('names the variables plainly', () => {
+  it('derives variable names from setting names', () => {
     expect(environmentName('request-timeout-ms')).toBe('HOLDFAST_REQUEST_TIMEOUT_MS');
     expect(environmentName('config')).toBe('HOLDFAST_CONFIG');
   });
 
-  it('takes the file from the environment too, the flag first', () => {
+  it('reads the path of the file from the environment too, but prefers the flag', () => {
     writeFileSync(file, 'port: 1234');
     expect(readSettings({}, { HOLDFAST_CONFIG: file }).port).toBe(1234);
     expect(
@@ -171,7 +171,7 @@ describe('readSettings', () => {
     ).toContain('none: the configuration file cannot be read: ENOENT');
   });
 
-  it('takes numbers and lists as YAML has them, and an empty file', () => {
+  it('accepts YAML numbers and lists, and an empty file', () => {
     const settings = withFile(
       'port: 0x10\nworkers: 2\nallow-origin: [http://a, "https://b:8443"]\nlog: json',
     );
@@ -184,7 +184,7 @@ describe('readSettings', () => {
     ]);
   });
 
-  it('relates paths of the file to the file, others to the working directory', () => {
+  it('resolves paths in the file against the file, and others against the working directory', () => {
     expect(withFile('data: ./d\nshards: shards.yaml\nkeys: keys.yaml')).toMatchObject({
       data: join(folder, 'd'),
       keys: join(folder, 'keys.yaml'),
@@ -196,9 +196,9 @@ describe('readSettings', () => {
     });
   });
 
-  it('takes no path that a shell should have expanded, unless there is something of that name', () => {
+  it('rejects a path that a shell should have expanded, unless it exists literally', () => {
     for (const path of ['~', '~/locks', '~ops/locks', '$HOME/locks', '/srv/${NAME}', '$(NAME)/locks']) {
-      const end = ` is ${JSON.stringify(path)}; allowed: a path written out, since ~ and variables are not expanded`;
+      const end = ` is ${JSON.stringify(path)}; allowed: a literal path, since ~ and variables are not expanded`;
       for (const name of ['data', 'shards', 'keys', 'cluster-key', 'config']) {
         expect(rejection(() => readSettings({ [name]: path }, {}))).toBe(`--${name}${end}`);
         const variable = environmentName(name);
@@ -212,7 +212,7 @@ describe('readSettings', () => {
     expect(withFile('data: locks~').data).toBe(join(folder, 'locks~'));
   });
 
-  it('leaves out variables that are empty, and those of other programs', () => {
+  it('ignores empty variables, and variables of other programs', () => {
     const environment = {
       HOLDFAST_PORT: '',
       HOLDFAST_CONFIG: '',
@@ -260,13 +260,13 @@ describe('readSettings', () => {
     },
   );
 
-  it('has to be told where other processes reach it when it listens everywhere, with a cluster key', () => {
+  it('requires advertise when it listens on all addresses with a cluster key', () => {
     const path = join(folder, 'key');
     writeFileSync(path, KEY);
     const flags = { 'cluster-key': path, keys: 'k' };
     for (const host of ['0.0.0.0', '::', '0:0::0'])
       expect(rejection(() => readSettings({ ...flags, host }, {}))).toBe(
-        'advertise is missing; allowed: HOST:PORT at which other processes reach this one, which is unknown if host means all addresses',
+        'advertise is missing; allowed: HOST:PORT at which other processes reach this one, required when host is a wildcard address',
       );
     const given = { ...flags, host: '0.0.0.0', advertise: '10.0.0.1:7420' };
     expect(readSettings(given, {}).advertise).toBe('10.0.0.1:7420');
@@ -290,7 +290,7 @@ describe('readSettings', () => {
     ['request-timeout-ms', '8s', 'an integer 100–60000'],
     ['data', '/a\0b', 'the path of a folder'],
     ['shards', '/a\nb', 'the path of a shards file'],
-    ['allow-origin', '*', 'at most 64 origins such as https://app.example, with commas between them'],
+    ['allow-origin', '*', 'at most 64 origins such as https://app.example, separated by commas'],
     ['allow-origin', 'null', 'at most 64 origins'],
     ['allow-origin', 'https://a/path', 'at most 64 origins'],
     ['allow-origin', 'https://a?b', 'at most 64 origins'],
@@ -318,11 +318,11 @@ describe('readSettings', () => {
     [
       'advertise',
       '10.0.0.1:7420',
-      'a loopback address (127.0.0.0/8, ::1, localhost) and a port, or any with',
+      'a loopback address (127.0.0.0/8, ::1, localhost) and a port, or any address if',
     ],
     ['advertise', 'holdfast-0.holdfast:7420', 'a loopback address'],
     ['advertise', '[fe80::1]:7420', 'a loopback address'],
-  ])('refuses %s %j, from every source', (name, value, allowed) => {
+  ])('rejects %s %j, from every source', (name, value, allowed) => {
     const end = ` is ${JSON.stringify(value).replace('u:p@', '***@')}; allowed: ${allowed}`;
     expect(rejection(() => readSettings({ [name]: value }, {}))).toContain(`--${name}${end}`);
     const variable = environmentName(name);
@@ -347,13 +347,13 @@ describe('readSettings', () => {
       expect(withKey('k'.repeat(1_024)).clusterKey).toHaveLength(1_024);
     });
 
-    it('is made of the same bytes as ever, a byte-order mark and other encodings included', () => {
+    it('keeps its exact bytes, including a byte-order mark and other encodings', () => {
       for (const bytes of [Buffer.from(`\ufeff${KEY}`), Buffer.from(`\ufeff${KEY}`, 'utf16le')]) {
         expect(Buffer.from(withKey(bytes).clusterKey!).equals(bytes)).toBe(true);
       }
     });
 
-    it('is known to begin with a byte-order mark, in UTF-8 and UTF-16', () => {
+    it('is checked for a UTF-8 or UTF-16 byte-order mark', () => {
       const marked = Buffer.from(`\ufeff${KEY}`, 'utf16le');
       for (const bytes of [Buffer.from(`\ufeff${KEY}`), marked, Buffer.from(marked).swap16()]) {
         expect(hasByteOrderMark(withKey(bytes).clusterKey!)).toBe(true);
@@ -374,18 +374,18 @@ describe('readSettings', () => {
     });
 
     it.each([
-      ['', 'has 0 bytes beside white space'],
-      ['fifteen bytes..\n\n\n', 'has 15 bytes beside white space'],
-      ['k'.repeat(1_025), 'has 1025 bytes beside white space'],
+      ['', 'has 0 bytes excluding white space'],
+      ['fifteen bytes..\n\n\n', 'has 15 bytes excluding white space'],
+      ['k'.repeat(1_025), 'has 1025 bytes excluding white space'],
       [' '.repeat(20_000) + KEY, 'has 20037 bytes'],
-    ])('is refused when it is too short or too long (%#)', (content, wrong) => {
+    ])('is rejected when it is too short or too long (%#)', (content, wrong) => {
       const path = join(folder, 'key');
       expect(rejection(() => withKey(content))).toBe(
         `--cluster-key is ${JSON.stringify(path)}, which ${wrong}; allowed: a readable file with a secret of 16–1024 bytes`,
       );
     });
 
-    it('is refused when it is no readable file, and never shown', () => {
+    it('is rejected when it is no readable file, and never shown', () => {
       const path = join(folder, 'none');
       expect(rejection(() => readSettings({ 'cluster-key': path }, {}))).toContain(
         `--cluster-key is ${JSON.stringify(path)}, which cannot be read: ENOENT; allowed: a readable file`,
@@ -400,21 +400,21 @@ describe('readSettings', () => {
     );
   });
 
-  it('takes rates, with a burst of one second unless there is another', () => {
+  it('accepts rates, with a default burst of one second', () => {
     const environment = { HOLDFAST_ADDRESS_RATE_LIMIT: '5', HOLDFAST_ADDRESS_RATE_BURST: '20' };
     expect(withFile('rate-limit: 100', {}, environment).rates).toEqual({
       principal: { perSecond: 100, burst: 100 },
       address: { perSecond: 5, burst: 20 },
     });
     expect(rejection(() => readSettings({ 'rate-burst': '5' }, {}))).toBe(
-      'rate-limit is missing; allowed: requests a second, beside rate-burst',
+      'rate-limit is missing; allowed: requests per second, required with rate-burst',
     );
     expect(rejection(() => readSettings({ 'rate-limit': '0' }, {}))).toContain(
       '--rate-limit is "0"; allowed: an integer 1–',
     );
   });
 
-  it('takes a certificate and its key together, from any source', () => {
+  it('accepts a certificate and its key only together, from any source', () => {
     const tls = { cert: '/cert.pem', key: join(folder, 'key.pem') };
     expect(withFile('tls-key: key.pem', {}, { HOLDFAST_TLS_CERT: '/cert.pem' }).tls).toEqual(tls);
     expect(withFile('tls-key: key.pem', { 'tls-cert': '/cert.pem' }).tls).toEqual(tls);
@@ -441,15 +441,15 @@ describe('readSettings', () => {
     ['allow-origin: {a: b}', 'allow-origin is {"a":"b"}; allowed: at most 64 origins'],
     ['port: 1\nport: 2', 'the configuration file is not valid YAML: Map keys must be unique'],
     ['port: "1', 'the configuration file is not valid YAML'],
-  ])('refuses a file with %j', (yaml, message) =>
+  ])('rejects a file with %j', (yaml, message) =>
     expect(rejection(() => withFile(yaml))).toContain(`${file}: ${message}`),
   );
 
-  it('checks only the source that counts', () => {
+  it('validates only the source that takes precedence', () => {
     expect(withFile('port: wrong', { port: '1' }).port).toBe(1);
   });
 
-  it('gives settings or one line, whatever it is given', () => {
+  it('returns settings or a one-line error for any input', () => {
     const value = fc.oneof(fc.string(), fc.string({ unit: 'binary' }), fc.integer().map(String));
     const names = SETTINGS.map((row) => row.name);
     fc.assert(
@@ -473,5 +473,5 @@ describe('workersDefault', () => {
     [3, 2],
     [9, 8],
     [128, 8],
-  ])('of %i processors is %i', (processors, workers) => expect(workersDefault(processors)).toBe(workers));
+  ])('of %i cores is %i', (processors, workers) => expect(workersDefault(processors)).toBe(workers));
 });

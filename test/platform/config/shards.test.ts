@@ -93,7 +93,7 @@ shards:
     });
   });
 
-  it('takes digits in quotes, endpoints in one text, and merge keys', () => {
+  it('accepts quoted numbers, endpoints in one string, and merge keys', () => {
     const yaml = `slots: "4096"
 shards:
   - &first { name: s0, engine: etcd, weight: "2", endpoints: 'http://a:2379' }
@@ -116,7 +116,7 @@ shards:
     ['slots: 4096', 'shards is missing; allowed: a list of 1–64 shards'],
     ['shards: []', 'shards is []; allowed: a list of 1–64 shards'],
     [`shards: [${'{name: a, engine: embedded}, '.repeat(65)}]`, 'a list of 1–64 shards'],
-    [`{slots: 1024, ${shard(S0)}}`, 'slots is 1024; allowed: 4096, the only number this version has'],
+    [`{slots: 1024, ${shard(S0)}}`, 'slots is 1024; allowed: 4096, the only number this version supports'],
     [`{slots: "4095", ${shard(S0)}}`, 'slots is "4095"; allowed: 4096'],
     [`{slot: 4096, ${shard(S0)}}`, 'slot is not a setting; allowed: slots, shards'],
     [
@@ -151,17 +151,17 @@ shards:
     [shard('{name: s0, engine: etcd, endpoints: " ,"}'), 'shards[0].endpoints is " ,"; allowed: 1–16'],
     [
       shard('{name: s0, engine: etcd, endpoints: ["http://${ETCD}:2379"]}'),
-      'shards[0].endpoints[0] is "http://${ETCD}:2379"; allowed: an address written out, since variables are',
+      'shards[0].endpoints[0] is "http://${ETCD}:2379"; allowed: a literal address, since variables are',
     ],
     [
       shard('{name: s0, engine: etcd, endpoints: "$(ETCD)"}'),
-      'shards[0].endpoints[0] is "$(ETCD)"; allowed: an address written out, since variables are',
+      'shards[0].endpoints[0] is "$(ETCD)"; allowed: a literal address, since variables are',
     ],
     [
       shard(
         '{name: s0, engine: etcd, endpoints: "https://a", auth: {username: a, passwordFile: ~/password}}',
       ),
-      'shards[0].auth.passwordFile is "~/password"; allowed: a path written out, since ~ and variables are',
+      'shards[0].auth.passwordFile is "~/password"; allowed: a literal path, since ~ and variables are',
     ],
     [shard('{name: 10, engine: embedded}'), 'allowed: a name of 1–32 characters a–z, 0–9 and -, in quotes'],
     [
@@ -223,9 +223,9 @@ shards:
     ['shards:\n\u00a0\u00a0- name: a\n    weight: 1', '(line 2 has a no-break space)'],
     ['shards: 1\nshards: 2', 'the shards file is not valid YAML: Map keys must be unique at line 2'],
     ['a: &a [x]\nb: *b', 'the shards file is not valid YAML: Unresolved alias'],
-  ])('refuses %j', (yaml, message) => expect(rejection(yaml)).toContain(message));
+  ])('rejects %j', (yaml, message) => expect(rejection(yaml)).toContain(message));
 
-  it('does not repeat a password that was put into an address', () => {
+  it('does not echo a password that was put into an address', () => {
     const message = rejection(shard('{name: s0, engine: etcd, endpoints: ["http://root:hunter2@a:1"]}'));
     expect(message).toContain(
       'shards[0].endpoints[0] is "http://***@a:1"; allowed: an address without a user',
@@ -250,18 +250,18 @@ shards:
     expect(message).not.toMatch(/root|hunter/);
   });
 
-  it('refuses what is not a file, is missing or far too large', () => {
+  it('rejects what is not a file, is missing or far too large', () => {
     expect(() => readShardsFile(folder)).toThrow(/: the shards file is a folder; allowed: a file$/);
     expect(() => readShardsFile(join(folder, 'none.yaml'))).toThrow(/the shards file cannot be read: ENOENT/);
     expect(rejection(`# ${'x'.repeat(1024 * 1024)}`)).toContain('allowed: at most 1048576');
   });
 
-  it('refuses an alias bomb quickly', () => {
+  it('rejects an alias bomb quickly', () => {
     const levels = Array.from({ length: 12 }, (_, i) => `l${i + 1}: &l${i + 1} [${`*l${i}, `.repeat(12)}]`);
     expect(rejection(`l0: &l0 x\n${levels.join('\n')}`)).toContain('not valid YAML');
   });
 
-  it('answers anything at all with a file or one line', () => {
+  it('returns a file or a one-line error for any input', () => {
     const value = fc.jsonValue({ maxDepth: 4 });
     const near = fc.record(
       {

@@ -41,7 +41,7 @@ const SAVED: Readonly<Record<string, (text: string) => Buffer>> = {
 const LINE_ENDS = ['\n', '\r\n', '\r'];
 
 describe('readText', () => {
-  it('gives the same text however it was saved', () => {
+  it('returns the same text however it was saved', () => {
     const line = fc.string({ unit: 'grapheme' }).map((text) => text.replaceAll(/[\0\r\n\ufeff]/g, ''));
     fc.assert(
       fc.property(
@@ -55,7 +55,7 @@ describe('readText', () => {
     );
   });
 
-  it('gives the text or one line that names the file, whatever the bytes are', () => {
+  it('returns the text or a one-line error that names the file, for any bytes', () => {
     fc.assert(
       fc.property(fc.uint8Array(), (bytes) => {
         try {
@@ -78,18 +78,18 @@ describe('readText', () => {
       'has a zero byte in line 1, as UTF-16',
     ],
     ['UTF-32', Buffer.from([0xff, 0xfe, 0, 0, 97, 0, 0, 0]), 'has a zero byte in line 1, as UTF-16'],
-  ])('refuses %s', (_, content, message) => {
+  ])('rejects %s', (_, content, message) => {
     const told = rejection(() => read(content));
     expect(told).toContain(`${file}: the text ${message}`);
     expect(told).toMatch(/; save it as UTF-8$/);
     expect(told).not.toContain('ller');
   });
 
-  it('leaves byte-order marks of joined files out', () => {
+  it('removes the byte-order marks of concatenated files', () => {
     expect(read('\ufeffa\n\ufeffb\n')).toBe('a\nb\n');
   });
 
-  it('reads no more than it may', () => {
+  it('reads no more than the size limit', () => {
     const most = LIMITS.settingsFileBytesMax;
     expect(read('x'.repeat(most))).toHaveLength(most);
     expect(rejection(() => read('x'.repeat(most + 1)))).toBe(
@@ -123,7 +123,7 @@ describe('readPem', () => {
     expect(readPem(file, 'tls.ca')).toContain(`\n${BLOCK}`);
   });
 
-  it('refuses a binary certificate', () => {
+  it('rejects a binary certificate', () => {
     writeFileSync(file, Buffer.from([0x30, 0x82, 0x01, 0x00, 0x02]));
     expect(rejection(() => readPem(file, 'tls.ca'))).toContain(`${file}: tls.ca is not in PEM`);
   });

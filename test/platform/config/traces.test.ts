@@ -3,7 +3,7 @@ import { findTraces, parseCollector, readTraces } from '../../../src/platform/co
 
 const ENDPOINT = { OTEL_EXPORTER_OTLP_ENDPOINT: 'http://collector:4318' };
 
-test('there are traces only with an endpoint', () => {
+test('tracing is on only with an endpoint', () => {
   expect(readTraces({})).toBeUndefined();
   expect(readTraces({ OTEL_EXPORTER_OTLP_ENDPOINT: '', OTEL_TRACES_SAMPLER: 'nonsense' })).toBeUndefined();
   expect(readTraces({ ...ENDPOINT, OTEL_SDK_DISABLED: 'true' })).toBeUndefined();
@@ -18,7 +18,7 @@ test('there are traces only with an endpoint', () => {
   });
 });
 
-test('variables for traces come before common ones', () => {
+test('trace-specific variables take precedence over general ones', () => {
   const settings = readTraces({
     OTEL_EXPORTER_OTLP_ENDPOINT: 'http://collector:4318/all/',
     OTEL_EXPORTER_OTLP_TIMEOUT: '5',
@@ -42,7 +42,7 @@ test('variables for traces come before common ones', () => {
   expect(readTraces(own)?.url).toBe('https://traces.example/in');
 });
 
-test('the settings of Holdfast come before the variables', () => {
+test("Holdfast's settings take precedence over the variables", () => {
   const environment = {
     ...ENDPOINT,
     OTEL_SDK_DISABLED: 'true',
@@ -59,7 +59,7 @@ test('the settings of Holdfast come before the variables', () => {
 
 test.each([
   ['OTEL_EXPORTER_OTLP_ENDPOINT', 'collector:4318', 'is "collector:4318"; allowed: a URL'],
-  ['OTEL_EXPORTER_OTLP_ENDPOINT', 'http://me:secret@collector', 'keys belong into'],
+  ['OTEL_EXPORTER_OTLP_ENDPOINT', 'http://me:secret@collector', 'put credentials in'],
   ['OTEL_EXPORTER_OTLP_PROTOCOL', 'grpc', 'is "grpc"; allowed: http/json'],
   ['OTEL_EXPORTER_OTLP_HEADERS', 'a=secret%E2%82%AC', 'is not usable; allowed: names'],
   ['OTEL_EXPORTER_OTLP_TIMEOUT', '1s', 'is "1s"; allowed: milliseconds'],
@@ -67,14 +67,14 @@ test.each([
   ['OTEL_EXPORTER_OTLP_HEADERS', 'a=secret%0d%0ab', 'is not usable; allowed: name=value'],
   ['OTEL_TRACES_SAMPLER', 'jaeger_remote', 'is "jaeger_remote"; allowed: always_on'],
   ['OTEL_TRACES_SAMPLER_ARG', '2', 'is "2"; allowed: a number from 0 to 1'],
-])('refuses %s=%s', (name, value, message) => {
+])('rejects %s=%s', (name, value, message) => {
   const reject = (): unknown => readTraces({ ...ENDPOINT, [name]: value });
   expect(reject).toThrow(name);
   expect(reject).toThrow(message);
   if (value.includes('secret')) expect(reject).not.toThrow('secret');
 });
 
-test('variables that Holdfast cannot use turn traces off, its own settings are refused', () => {
+test('unusable variables turn tracing off, but unusable settings are rejected', () => {
   const environment = { ...ENDPOINT, OTEL_EXPORTER_OTLP_PROTOCOL: 'grpc' };
   expect(findTraces(environment)).toEqual({
     tracesProblem: expect.stringMatching(/^OTEL_EXPORTER_OTLP_PROTOCOL is "grpc"; allowed: http/),

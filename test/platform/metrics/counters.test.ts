@@ -13,7 +13,7 @@ function counters(...shards: string[]): WorkerCounters {
   return new WorkerCounters(new SharedArrayBuffer(WorkerCounters.bytes(shards.length)), shards);
 }
 
-describe('LaneCounters', () => {
+describe('WorkerCounters', () => {
   it('counts ops by kind and wire code', () => {
     const worker = counters('s0');
     worker.countOp(Kind.acquire, 0);
@@ -26,7 +26,7 @@ describe('LaneCounters', () => {
     expect(worker.ops(Kind.release, 0)).toBe(0);
   });
 
-  it('has a cell of its own for every kind and code there is', () => {
+  it('has a separate cell for every kind and code', () => {
     const worker = counters();
     const wires = [0, ...Object.values(CODES).map((facts) => facts.wire)];
     let n = 0;
@@ -95,7 +95,7 @@ describe('LaneCounters', () => {
     expect(reader.ops(Kind.get, 0)).toBe(3);
   });
 
-  it('refuses memory that is too small', () => {
+  it('rejects memory that is too small', () => {
     expect(() => new WorkerCounters(new SharedArrayBuffer(64), ['s0'])).toThrow(/bytes/);
   });
 });

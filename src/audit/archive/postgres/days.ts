@@ -1,4 +1,4 @@
-/** The events of each day (UTC) are a table of their own, which can go as a whole. */
+/** Each day (UTC) has its own partition of the events table, so that a day can be dropped as a whole. */
 import type { ClientBase } from 'pg';
 import { LIMITS } from '../../../platform/limits.ts';
 import { EVENTS, hasTable, lockSchema, SCHEMA } from './schema.ts';
@@ -10,7 +10,7 @@ export function dayOf(ms: number): string {
   return new Date(ms).toISOString().slice(0, 10);
 }
 
-/** The first day that PostgreSQL keeps. Older days are on their way to S3, or were restored on their own. */
+/** The oldest day that PostgreSQL keeps. Any older day is being archived or has been restored. */
 export function oldestDay(now: number): string {
   return dayOf(now - LIMITS.archiveDays * DAY_MS);
 }
@@ -19,7 +19,7 @@ export function tableOf(day: string): string {
   return `events_${day.replaceAll('-', '')}`;
 }
 
-/** Makes the table of a day if there is none. Several programs may do it at once. Needs a transaction. */
+/** Creates a day's table if it is missing. Safe to run concurrently. Must be called in a transaction. */
 export async function createDay(client: ClientBase, day: string): Promise<void> {
   await lockSchema(client);
   if (await hasTable(client, tableOf(day))) return;

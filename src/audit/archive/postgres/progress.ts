@@ -16,14 +16,14 @@ const RECORD = `
 export async function recordProgress(database: Database, intake: Intake, run: SinkRun): Promise<void> {
   for (;;) {
     await pause(LIMITS.sinkProgressMs, undefined, { signal: run.stop });
-    // The intake reports when Kafka fails. No progress is the right record then.
+    // The intake reports Kafka failures itself. No progress is recorded meanwhile.
     const { partitions, storedUntil } = await intake.progress().catch(() => NO_PROGRESS);
     if (storedUntil.size === 0) continue;
     await untilDone('PostgreSQL', run, async () => {
       await database.prepare();
       await database.transaction(async (client) => {
         await client.query(RECORD, [[...storedUntil.keys()], [...storedUntil.values()]]);
-        // A topic that was re-created can have fewer.
+        // A re-created topic can have fewer partitions.
         await client.query(`DELETE FROM ${SCHEMA}.progress WHERE partition >= $1`, [partitions]);
       });
     });

@@ -1,4 +1,4 @@
-/** Questions to the archive in PostgreSQL. The answers are the texts of events, newest first. */
+/** Queries to the archive in PostgreSQL. They return events as JSON, newest first. */
 import { LIMITS } from '../../../platform/limits.ts';
 import type { AuditEvent } from '../../event.ts';
 import { begin, type Database, withPermissions } from './database.ts';
@@ -6,9 +6,9 @@ import { DAY_MS, dayOf, oldestDay, tableOf } from './days.ts';
 import { EVENTS, SCHEMA } from './schema.ts';
 
 export interface Range {
-  /** undefined: `default`. */
+  /** Undefined means `default`. */
   readonly namespace: string | undefined;
-  /** Times as events have them, both inclusive. */
+  /** Inclusive bounds, in the time format of events. */
   readonly from: string | undefined;
   readonly to: string | undefined;
 }
@@ -34,8 +34,8 @@ const OF_PRINCIPAL = `
   ORDER BY time DESC, number DESC, place DESC`;
 
 export async function* eventsOfLock(database: Database, lock: string, range: Range): AsyncGenerator<string> {
-  const place = await placeOf(database, lock, range.namespace);
-  if (place !== undefined) yield* read(database, OF_LOCK, range, [lock, place.slot, place.cluster]);
+  const location = await locate(database, lock, range.namespace);
+  if (location !== undefined) yield* read(database, OF_LOCK, range, [lock, location.slot, location.cluster]);
 }
 
 export function eventsOfPrincipal(
@@ -46,10 +46,10 @@ export function eventsOfPrincipal(
   return read(database, OF_PRINCIPAL, range, [principal]);
 }
 
-/** An event, and the columns that questions find it by. */
+/** An event and the columns that queries select it by. */
 export interface StoredEvent {
   readonly slot: number;
-  /** Numbers of 64 bits come as text. */
+  /** `pg` returns 64-bit integers as strings. */
   readonly number: string;
   readonly place: number;
   readonly time: Date;
@@ -61,7 +61,7 @@ export interface StoredEvent {
   readonly event: string;
 }
 
-/** All events of a cluster since a day, slot by slot in their order. */
+/** All events of a cluster from `day` on, ordered by slot and then by position in the chain. */
 export function eventsOfCluster(
   database: Database,
   cluster: string,
@@ -74,8 +74,8 @@ export function eventsOfCluster(
 }
 
 /**
- * Returns the first of the consecutive days up to `day` that PostgreSQL has in full. undefined: it does not have
- * `day` in full.
+ * Returns the first of the consecutive complete days in PostgreSQL that end with `day`, or undefined if `day`
+ * itself is incomplete.
  */
 export async function firstCompleteDay(
   database: Database,
@@ -111,23 +111,23 @@ async function tablesOf(database: Database): Promise<Set<string>> {
   return new Set((await allRows<{ name: string }>(database, query, [])).map(({ name }) => name));
 }
 
-/** Whether the first event that the slot of the lock ever had is there, on `day` or later. It reads all events. */
+/** Whether the very first event of the lock's slot is stored, on `day` or later. This scans all events. */
 export async function beginsSince(
   database: Database,
   lock: string,
   namespace: string | undefined,
   day: string,
 ): Promise<boolean> {
-  const place = await placeOf(database, lock, namespace);
-  if (place === undefined) return false;
+  const location = await locate(database, lock, namespace);
+  if (location === undefined) return false;
   const query = `SELECT event FROM ${EVENTS} WHERE slot = $1 AND cluster = $2 AND time >= $3::timestamptz
     ORDER BY number, place LIMIT 1`;
-  const rows = await allRows<{ event: string }>(database, query, [place.slot, place.cluster, day]);
+  const rows = await allRows<{ event: string }>(database, query, [location.slot, location.cluster, day]);
   return rows.length === 1 && (JSON.parse(rows[0].event) as AuditEvent).previous === undefined;
 }
 
-/** A lock has the same slot for ever. */
-async function placeOf(
+/** Finds a lock's slot and cluster from any of its events. A lock never changes its slot. */
+async function locate(
   database: Database,
   lock: string,
   namespace: string | undefined,
@@ -156,7 +156,7 @@ async function* read(
   for await (const { event } of rowsOf<{ event: string }>(database, query, values)) yield event;
 }
 
-/** Reads as many pages as the caller takes rows of. */
+/** Fetches pages lazily, as the caller consumes rows. */
 async function* rowsOf<Row extends object>(
   database: Database,
   query: string,
@@ -164,7 +164,7 @@ async function* rowsOf<Row extends object>(
 ): AsyncGenerator<Row> {
   const client = await database.borrow();
   try {
-    // A person waits for these queries, and can interrupt them.
+    // No timeout, because a user is waiting for the query and can interrupt it.
     await client.query(begin('READ ONLY', 0));
     await client.query(`DECLARE found NO SCROLL CURSOR FOR ${query}`, [...values]);
     for (;;) {
@@ -175,7 +175,7 @@ async function* rowsOf<Row extends object>(
   } catch (error) {
     throw withPermissions(error);
   } finally {
-    // A pooler would close its connection to the server if this one ended within a transaction.
+    // A pooler would close its server connection if this connection ended inside a transaction.
     const failure = await client.query('ROLLBACK').then(
       () => false,
       () => true,

@@ -8,7 +8,7 @@ import { Buffer } from 'node:buffer';
 import type { AuditEvent } from '../../event.ts';
 import { EVENTS } from './schema.ts';
 
-/** An event with what finds it. */
+/** An event and the columns that it is indexed by. */
 export interface ArchivedEvent {
   readonly time: string;
   readonly cluster: string;
@@ -24,17 +24,17 @@ export interface ArchivedEvent {
   readonly text: string;
 }
 
-/** What `rowsOf` writes, in its order. */
+/** The columns that `rowsOf` writes, in order. */
 export const COLUMNS =
   'time, cluster, slot, number, place, kind, namespace, lock, principal, forced_by, event';
 export const COPY = `COPY ${EVENTS} (${COLUMNS}) FROM STDIN (FORMAT binary)`;
 
-/** Returns undefined if the text is no event, as far as the archive needs to know. */
+/** Returns undefined if the string is not an event. Only the members that the archive needs are validated. */
 export function readArchived(text: string): ArchivedEvent | undefined {
   try {
     const { id, time, slot, number, place, event: kind, ...more } = JSON.parse(text) as AuditEvent;
     const { namespace, lock, principal, by } = more;
-    // Throws if it is none.
+    // Throws if the time is invalid.
     msOf(time);
     const isEvent =
       [slot, place].every((one) => Number.isInteger(one) && Math.abs(one) <= INTEGER_MAX) &&
@@ -42,41 +42,41 @@ export function readArchived(text: string): ArchivedEvent | undefined {
       /^[^/\n]+\//.test(id) &&
       typeof kind === 'string' &&
       [namespace, lock, principal, by].every((one) => one === undefined || typeof one === 'string') &&
-      // Those of Holdfast have no control characters.
+      // Holdfast's own events contain no control characters.
       ![text, kind, namespace, lock, principal, by].some((one) => one?.includes('\n'));
     const cluster = id.slice(0, id.indexOf('/'));
     return isEvent
       ? { time, cluster, slot, number, place, kind, namespace, lock, principal, by, text }
       : undefined;
   } catch {
-    // Not even JSON, or no time.
+    // Not JSON, or an invalid time.
     return undefined;
   }
 }
 
-/** Of PostgreSQL's type `integer`. */
+/** The largest value of PostgreSQL's `integer`. */
 const INTEGER_MAX = 2 ** 31 - 1;
 /** PostgreSQL counts microseconds from the year 2000. */
 const YEAR_2000_MS = Date.UTC(2000, 0);
 const SIGNATURE = Buffer.from('PGCOPY\n\xff\r\n\0\0\0\0\0\0\0\0\0', 'latin1');
 const COLUMN_COUNT = COLUMNS.split(',').length;
-/** Lengths and numbers of a row. */
+/** Size of a row's length prefixes and numeric columns. */
 const ROW_BYTES = 2 + COLUMN_COUNT * 4 + 24;
-/** UTF-8 has at most three bytes for a character of a string. */
+/** Maximum UTF-8 bytes per UTF-16 code unit. */
 const BYTES_A_CHARACTER_MAX = 3;
 
-/** Up to this many characters, a loop is quicker than a call of Node. */
+/** Up to this length, a loop is faster than calling `Buffer.write`. */
 const SHORT = 32;
 
-/** The events of one commit have the same time. */
+/** Caches the last parsed time, because all events of a commit share it. */
 let lastTime = '';
 let lastMs = 0;
 
-/** @throws RangeError: events have no such time */
+/** @throws RangeError if the string is not in the time format of events */
 function msOf(time: string): number {
   if (time === lastTime) return lastMs;
   const date = new Date(time);
-  if (date.toISOString() !== time) throw new RangeError(`${time} is no time of an event`);
+  if (date.toISOString() !== time) throw new RangeError(`${time} is not a valid event time`);
   lastTime = time;
   lastMs = date.getTime();
   return lastMs;
@@ -104,7 +104,7 @@ class RowWriter {
     by,
     text,
   }: ArchivedEvent): void {
-    // All other columns are parts of the text.
+    // The other string columns are substrings of the event's JSON, so twice its length is enough.
     this.ensureCapacity(ROW_BYTES + 2 * BYTES_A_CHARACTER_MAX * text.length);
     this.at = this.bytes.writeInt16BE(COLUMN_COUNT, this.at);
     this.bigint((msOf(time) - YEAR_2000_MS) * 1_000);
@@ -142,7 +142,7 @@ class RowWriter {
     this.at = from + Math.max(0, length);
   }
 
-  /** Returns how many bytes that took. */
+  /** Returns the number of bytes written. */
   private write(value: string, from: number): number {
     const { bytes } = this;
     if (value.length > SHORT) return bytes.write(value, from);
@@ -163,7 +163,7 @@ class RowWriter {
 }
 
 export function rowsOf(events: readonly ArchivedEvent[]): Buffer {
-  // Enough for the usual ones.
+  // Enough for typical events. The buffer grows if needed.
   const characters = events.reduce((sum, { text }) => sum + text.length, 0);
   const out = new RowWriter(SIGNATURE.length + 2 * characters + events.length * ROW_BYTES);
   for (const event of events) out.row(event);

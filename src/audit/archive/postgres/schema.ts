@@ -9,8 +9,8 @@ export const SCHEMA = 'holdfast_audit';
 export const EVENTS = `${SCHEMA}.events`;
 
 /**
- * The order of the primary key answers who held a lock when. Its first columns find a lock, or the events
- * without one of a slot; `time` is there because the days are told apart by it.
+ * The primary key is ordered for querying a lock's history. Its leading columns select a lock, or a slot's
+ * events that have no lock. `time` is included because it is the partition key.
  */
 const CREATE_EVENTS = `
   CREATE TABLE ${EVENTS} (
@@ -52,10 +52,10 @@ const CREATE_MIGRATIONS = `
   CREATE TABLE ${SCHEMA}.migrations (id serial PRIMARY KEY, name varchar(255) NOT NULL, run_on timestamp NOT NULL)`;
 
 /**
- * Brings the tables up to date. Several programs may do it at once. Needs a transaction. Migration libraries
- * hold a lock for the session instead, which a pooler in transaction mode never releases.
+ * Brings the tables up to date. Safe to run concurrently. Must be called in a transaction. Migration
+ * libraries hold a session lock instead, which a pooler in transaction mode never releases.
  *
- * @throws ConfigError: the database cannot store every event
+ * @throws ConfigError if the database cannot store every event
  */
 export async function migrate(client: ClientBase): Promise<void> {
   const { rows } = await client.query<{ encoding: string }>(
@@ -82,7 +82,7 @@ export async function migrate(client: ClientBase): Promise<void> {
   }
 }
 
-/** Until the end of the transaction, no other program creates tables. */
+/** Blocks other processes from creating tables until the transaction ends. */
 export async function lockSchema(client: ClientBase): Promise<void> {
   await client.query(`SELECT pg_advisory_xact_lock(hashtext('${SCHEMA}'))`);
 }

@@ -1,6 +1,6 @@
 /**
- * Signed heads in S3: a sink brings them there from Kafka, and `holdfast audit verify` compares
- * the events in PostgreSQL with them.
+ * Signed heads in S3. A sink copies them there from Kafka, and `holdfast audit verify` checks the events in
+ * PostgreSQL against them.
  */
 import { addAbortSignal } from 'node:stream';
 import { Consumer, stringDeserializers } from '@platformatic/kafka';
@@ -19,7 +19,7 @@ import type { SinkRun } from '../retries.ts';
 
 const GROUP = 'holdfast-audit-heads';
 
-/** Resolves after the signal. @throws AbortError: likewise */
+/** Runs until the sink stops, and then resolves or throws an AbortError. */
 export async function archiveHeads(kafka: KafkaSettings, objects: Objects, run: SinkRun): Promise<void> {
   await readTopic<string>(
     kafka,
@@ -28,11 +28,11 @@ export async function archiveHeads(kafka: KafkaSettings, objects: Objects, run: 
       topic: HEADS_TOPIC,
       group: GROUP,
       newConsumer: (options) => new Consumer({ ...options, deserializers: stringDeserializers }),
-      read: async ({ stream, works }) => {
+      read: async ({ stream, onProgress }) => {
         for await (const message of addAbortSignal(run.stop, stream)) {
           await archive(objects, message.value, run.report);
           await message.commit();
-          works();
+          onProgress();
         }
       },
     },
@@ -45,7 +45,9 @@ async function archive(objects: Objects, text: string, report: Report): Promise<
   try {
     read = readSignedHeads(text);
   } catch (error) {
-    return report('error', 'a message in Kafka has no signed heads, and is left out', { err: error });
+    return report('error', 'a message in Kafka contains no valid signed heads and was skipped', {
+      err: error,
+    });
   }
   await objects.put(nameOf(read), Buffer.from(text));
 }
@@ -55,19 +57,20 @@ function nameOf({ cluster, time }: SignedHeads): string {
   return `heads/${time.slice(0, 10)}/${time}-${encodeURIComponent(cluster)}.json`;
 }
 
-/** What was signed of one cluster first and last in the days that PostgreSQL keeps. */
+/** A cluster's first and last signed heads within the days that PostgreSQL keeps. */
 export interface SignedSpan {
   readonly first: SignedHeads;
   readonly last: SignedHeads;
 }
 
 /**
- * Returns the span of each cluster. It ends when the sink has had time to bring the events.
+ * Returns the span of each cluster. Heads so recent that the sink may not have stored their events yet are
+ * ignored.
  *
- * @throws Error: signed heads were changed, or stand under another time
+ * @throws Error if signed heads were modified, or are stored under the wrong name
  */
 export async function signedSpans(objects: Objects, now: number): Promise<SignedSpan[]> {
-  // Clocks differ: events that follow may have a time before this.
+  // Allow for clock skew: events that follow a head may carry an earlier time.
   const oldest = new Date(Date.parse(oldestDay(now)) + LIMITS.headsSettleMs).toISOString();
   const newest = new Date(now - LIMITS.headsSettleMs).toISOString();
   const names = new Map<string, { first: string; last: string }>();
@@ -82,7 +85,7 @@ export async function signedSpans(objects: Objects, now: number): Promise<Signed
   }
   const read = async (name: string): Promise<SignedHeads> => {
     const signed = readSignedHeads(Buffer.from(await objects.get(name)).toString());
-    if (name !== nameOf(signed)) throw new Error(`${name} has what was signed at ${signed.time}`);
+    if (name !== nameOf(signed)) throw new Error(`${name} contains heads signed at ${signed.time}`);
     return signed;
   };
   return Promise.all(
@@ -93,7 +96,7 @@ export async function signedSpans(objects: Objects, now: number): Promise<Signed
   );
 }
 
-/** Checks all events between the two ends of a span. Returns what is wrong, one line each. */
+/** Verifies all events between the two ends of a span. Returns one line per problem. */
 export async function verifySpan(
   database: Database,
   { first, last }: SignedSpan,
@@ -119,7 +122,7 @@ export async function verifySpan(
       current = { slot, verifier: begin(slot) };
     }
     const event = current.verifier.add(row.event);
-    if (event !== undefined && !isFiledRight(row, event))
+    if (event !== undefined && !columnsMatch(row, event))
       problems.push(`slot ${slot}: the columns of ${event.id} differ from the event`);
   }
   if (current !== undefined) end(current.slot, current.verifier);
@@ -132,8 +135,8 @@ function isAfter(row: StoredEvent, head: SignedHead): boolean {
   return number > head.number || (number === head.number && row.place > head.place);
 }
 
-/** Questions go by the columns: an event that they hide is as good as removed. */
-function isFiledRight(row: StoredEvent, event: AuditEvent): boolean {
+/** Queries select by the columns, so an event with wrong columns is effectively removed. */
+function columnsMatch(row: StoredEvent, event: AuditEvent): boolean {
   return (
     row.slot === event.slot &&
     Number(row.number) === event.number &&

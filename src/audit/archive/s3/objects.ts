@@ -1,4 +1,6 @@
-/** Objects in S3 that are known to have arrived whole. Credentials come from where AWS programs look for them. */
+/**
+ * Reads and writes S3 objects, and verifies each upload. Credentials come from the AWS SDK's default sources.
+ */
 import { createHash } from 'node:crypto';
 import {
   GetObjectCommand,
@@ -15,7 +17,7 @@ import { withDeadline } from '../../deadline.ts';
 import type { Report } from '../../stage.ts';
 import { reasonOf } from '../retries.ts';
 
-/** The object is in Glacier, where it can't be read at once. */
+/** The object is in Glacier and must be restored before it can be read. */
 export class InGlacier extends Error {}
 
 interface ObjectsOptions {
@@ -27,7 +29,7 @@ interface ObjectsOptions {
 
 const PERMISSIONS = {
   PutObject: 's3:PutObject',
-  // Without the second one, S3 responds with 403 instead of 404 for an object that does not exist yet.
+  // Without s3:ListBucket, S3 responds with 403 instead of 404 for an object that does not exist yet.
   HeadObject: 's3:GetObject and s3:ListBucket',
   GetObject: 's3:GetObject',
   ListObjectsV2: 's3:ListBucket',
@@ -36,21 +38,21 @@ const PERMISSIONS = {
 type Operation = keyof typeof PERMISSIONS;
 
 export class Objects {
-  private readonly place: S3Location;
+  private readonly location: S3Location;
   private readonly options: ObjectsOptions;
   private readonly client: S3Client;
   private coldClass: StorageClass;
 
-  constructor(place: S3Location, options: ObjectsOptions = {}) {
-    this.place = place;
+  constructor(location: S3Location, options: ObjectsOptions = {}) {
+    this.location = location;
     this.options = options;
-    this.coldClass = place.storageClass ?? 'GLACIER';
-    const { endpoint } = place;
+    this.coldClass = location.storageClass ?? 'GLACIER';
+    const { endpoint } = location;
     // On Node 20 the SDK would print a notice about its own future versions, between the lines of a JSON log.
     process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true';
     this.client = new S3Client({
       requestHandler: { connectionTimeout: LIMITS.s3ConnectMs },
-      // Other servers have one region, and no DNS name for each bucket.
+      // S3-compatible servers have one region and no per-bucket DNS names.
       ...(endpoint !== undefined && {
         endpoint,
         forcePathStyle: true,
@@ -64,7 +66,7 @@ export class Objects {
     try {
       await this.put(name, body, this.coldClass);
     } catch (error) {
-      if (codeOf(error) !== 'InvalidStorageClass' || this.place.storageClass !== undefined) throw error;
+      if (codeOf(error) !== 'InvalidStorageClass' || this.location.storageClass !== undefined) throw error;
       this.options.report?.('warn', 'the S3 server has no storage class GLACIER; using STANDARD', {
         setting: '--s3-storage-class',
       });
@@ -76,12 +78,12 @@ export class Objects {
   /** Resolves when S3 has confirmed that it has exactly these bytes. */
   async put(name: string, body: Uint8Array, storageClass: StorageClass = 'STANDARD'): Promise<void> {
     const hash = hashOf(body);
-    // An export that was interrupted has left the same object.
+    // An interrupted export may already have uploaded the same object.
     if (await this.has(name, body.length, hash)) return;
     const input = { ...this.at(name), Body: body, ChecksumSHA256: hash, StorageClass: storageClass };
     await this.call('PutObject', name, (options) => this.client.send(new PutObjectCommand(input), options));
     if (await this.has(name, body.length, hash)) return;
-    throw new Error(`S3 does not confirm the checksum of ${this.place.prefix}${name}`);
+    throw new Error(`S3 does not confirm the checksum of ${this.location.prefix}${name}`);
   }
 
   private async has(name: string, bytes: number, hash: string): Promise<boolean> {
@@ -109,22 +111,22 @@ export class Objects {
     }
   }
 
-  /** Asks for an object in Glacier. It can be read some hours later. */
+  /** Requests the restore of an object from Glacier. It becomes readable some hours later. */
   async request(name: string): Promise<void> {
     const how = { Days: LIMITS.archiveDays, GlacierJobParameters: { Tier: 'Standard' } } as const;
     const command = new RestoreObjectCommand({ ...this.at(name), RestoreRequest: how });
     try {
       await this.call('RestoreObject', name, (options) => this.client.send(command, options));
     } catch (error) {
-      // The second code: this part of the day is in a storage class that needs no restoring.
+      // InvalidObjectState means that the object's storage class needs no restore.
       if (!['RestoreAlreadyInProgress', 'InvalidObjectState'].includes(codeOf(error))) throw error;
     }
   }
 
-  /** The names that begin so. */
+  /** Lists the object names that begin with `start`. */
   async list(start: string): Promise<string[]> {
     const names: string[] = [];
-    const { bucket: Bucket, prefix } = this.place;
+    const { bucket: Bucket, prefix } = this.location;
     let token: string | undefined;
     do {
       const from = token === undefined ? {} : { ContinuationToken: token };
@@ -147,14 +149,14 @@ export class Objects {
       const late = `timed out after ${requestMs} ms`;
       return await withDeadline(requestMs, late, (abortSignal) => send({ abortSignal }), stop);
     } catch (error) {
-      const { bucket, prefix } = this.place;
+      const { bucket, prefix } = this.location;
       const why = `${reasonOf(error)}${adviceFor(error as Partial<S3ServiceException>, operation)}`;
       throw new Error(`${operation} of s3://${bucket}/${prefix}${name} failed: ${why}`, { cause: error });
     }
   }
 
   private at(name: string): { Bucket: string; Key: string } {
-    return { Bucket: this.place.bucket, Key: `${this.place.prefix}${name}` };
+    return { Bucket: this.location.bucket, Key: `${this.location.prefix}${name}` };
   }
 }
 

@@ -5,8 +5,8 @@
  *       ▲                                                     └─ one did ─┐
  *       └─────────────────────────────────────────────────────────────────┘
  *
- * In S3 a day is a folder with parts and a manifest, which is written last. An event that
- * comes after the drop makes the day's table again, and in time another manifest.
+ * In S3 a day is a folder of parts plus a manifest, which is written last. An event that arrives after the
+ * drop re-creates the day's table, which is later exported with another manifest.
  */
 import { createHash } from 'node:crypto';
 import { promisify } from 'node:util';
@@ -41,7 +41,7 @@ export function parseManifest(text: string): Manifest {
 }
 
 interface OldTable {
-  /** Tells a table from a later one with the same name. */
+  /** Distinguishes a table from a later one with the same name. */
   readonly oid: number;
   readonly name: string;
   readonly day: string;
@@ -51,11 +51,11 @@ export class OldDays {
   private readonly database: Database;
   private readonly objects: Objects | undefined;
   private readonly run: SinkRun;
-  /** By oid: how many events S3 has of tables that could not be dropped yet. */
+  /** For tables that are exported but not yet dropped: the number of exported events, by oid. */
   private readonly exported = new Map<number, number>();
   private isBlocked = false;
 
-  /** @param objects undefined: the days are dropped without a copy */
+  /** @param objects if undefined, old days are dropped without a copy */
   constructor(database: Database, objects: Objects | undefined, run: SinkRun) {
     this.database = database;
     this.objects = objects;
@@ -69,7 +69,7 @@ export class OldDays {
     run.health.overdueDays = tables.length;
     if (tables.length === 0) return true;
     await withArchiverLease(database, async () => {
-      // Another sink may have finished some just now.
+      // Another sink may have just archived some of the tables.
       const left = await database.transaction(oldTables);
       run.health.overdueDays = left.length;
       for (const table of left) {
@@ -88,7 +88,7 @@ export class OldDays {
     const events = exported.get(oid);
     let isDropped: boolean;
     try {
-      // Counting a day takes long, so first see whether the lock for the drop can be had.
+      // Counting a day's events is slow, so first check that the lock for the drop is available.
       await database.transaction(lockEvents);
       isDropped = await database.transaction(
         (client) => drop(client, table, events),
@@ -126,7 +126,7 @@ async function oldTables(client: ClientBase): Promise<OldTable[]> {
   return tables.filter(({ day }) => day < oldest && !kept.has(day));
 }
 
-/** Inserts and queries queue behind this lock, so it does not wait long. */
+/** Inserts and queries queue behind this lock, so the wait for it is kept short. */
 async function lockEvents(client: ClientBase): Promise<void> {
   await client.query(
     `SET LOCAL lock_timeout = ${LIMITS.dropDayLockMs}; LOCK TABLE ONLY ${EVENTS} IN ACCESS EXCLUSIVE MODE`,
@@ -134,9 +134,9 @@ async function lockEvents(client: ClientBase): Promise<void> {
 }
 
 /**
- * Returns false, and leaves the table, if it has changed since it was exported or its day was restored.
+ * Returns false, and keeps the table, if it has changed since its export or its day has been restored.
  *
- * @param exported how many events S3 has; undefined: there is no S3
+ * @param exported the number of events in S3, or undefined if S3 is not configured
  */
 async function drop(
   client: ClientBase,
@@ -162,7 +162,7 @@ async function drop(
   return true;
 }
 
-/** Returns the number of events once S3 has all of them. The same events always make the same objects. */
+/** Uploads a table and returns its number of events. The same events always produce the same objects. */
 async function exportTable(
   database: Database,
   { name: table, day }: OldTable,
@@ -190,7 +190,7 @@ async function exportTable(
   const events = parts.reduce((sum, part) => sum + part.events, 0);
   const manifest: Manifest = { format: 'holdfast audit archive 1', day, events, parts };
   const text = Buffer.from(`${JSON.stringify(manifest, null, 2)}\n`);
-  // Readable at once, also when the parts aren't.
+  // The manifest uses the standard storage class, so it is readable while the parts are in Glacier.
   if (events > 0) await objects.put(`${manifestsOf(day)}${hashOf(text).slice(0, 16)}.json`, text);
   return events;
 }

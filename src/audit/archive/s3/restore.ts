@@ -1,4 +1,4 @@
-/** Brings a day back from S3 to PostgreSQL, where questions find it again. */
+/** Restores a day from S3 to PostgreSQL, so that it can be queried again. */
 import { promisify } from 'node:util';
 import { gunzip } from 'node:zlib';
 import { LIMITS } from '../../../platform/limits.ts';
@@ -11,18 +11,22 @@ import { SCHEMA } from '../postgres/schema.ts';
 
 const decompress = promisify(gunzip);
 
-/** Returns how many events of the day PostgreSQL has then. @throws InGlacier: they were asked for, and come later */
+/**
+ * Returns the number of the day's events in PostgreSQL afterwards.
+ *
+ * @throws InGlacier after requesting the parts from Glacier; try again later
+ */
 export async function restoreDay(database: Database, objects: Objects, day: string): Promise<number> {
   const names = await objects.list(manifestsOf(day));
   const manifests = await Promise.all(
     names.map(async (name) => parseManifest(Buffer.from(await objects.get(name)).toString())),
   );
-  // A day that got an event during its export was exported again, so manifests can overlap.
+  // A day that received an event during its export was exported again, so manifests can overlap.
   const byName = new Map(manifests.flatMap(({ parts }) => parts.map((part) => [part.name, part] as const)));
   const parts = [...byName.values()];
   if (parts.length === 0) return 0;
   await database.prepare();
-  // First, so that no sink takes the day away meanwhile.
+  // Mark the day as restored first, so that no sink drops it meanwhile.
   await database.transaction((client) =>
     client.query(
       `INSERT INTO ${SCHEMA}.restored VALUES ($1, now() + interval '${LIMITS.archiveDays} days')

@@ -1,22 +1,22 @@
 /**
- * The part `limits:` of the keys file: what principals and namespaces may use. Settings give
- * the rate of principals that are not listed.
+ * The `limits:` section of the keys file: rate limits and quotas of principals and namespaces. Principals
+ * that are not listed get the rate from the settings.
  */
 import * as z from 'zod';
 import { LIMITS } from '../../limits.ts';
 import { ConfigError, shown } from '../error.ts';
 import { integer, strict } from '../schema.ts';
 
-/** Requests a second, and how many may come at once after a pause. */
+/** Requests per second, and the burst that is allowed after an idle period. */
 export interface Rate {
   readonly perSecond: number;
   readonly burst: number;
 }
 
-/** The rates of callers that the keys file does not list; undefined: unlimited. */
+/** Default rates for callers that the keys file does not list. Undefined means unlimited. */
 export interface UsualRates {
   readonly principal: Rate | undefined;
-  /** Of each address, for callers without a valid key. */
+  /** Applies per IP address to callers without a valid key. */
   readonly address: Rate | undefined;
 }
 
@@ -25,12 +25,12 @@ export interface Allowance {
   readonly rate: Rate;
 }
 
-/** How much of each a principal or namespace may have at once; undefined: as much as it likes. */
+/** What a principal or namespace may hold at one time. Undefined means unlimited. */
 export interface Quota {
   readonly scope: 'principals' | 'namespaces';
-  /** `*`: each one that is not listed. */
+  /** `*` matches every name that is not listed. */
   readonly name: string;
-  /** Held, or waited for. */
+  /** Counts both held and awaited locks. */
   readonly locks: number | undefined;
   readonly waiters: number | undefined;
   readonly sessions: number | undefined;
@@ -43,10 +43,10 @@ export interface Allowances {
 }
 
 const ALLOWED = `an integer 1–${LIMITS.requestsPerSecondMax}`;
-const NAME = 'the name of a principal or namespace, or * for each that is not listed';
+const NAME = 'the name of a principal or namespace, or * for all that are not listed';
 const EITHER = 'either principal or namespace';
 
-/** Requests a second, or a burst of requests. */
+/** Requests per second, or a burst size. */
 export const requests = integer(1, LIMITS.requestsPerSecondMax, ALLOWED);
 const quota = integer(0, LIMITS.quotaMax).optional();
 
@@ -61,7 +61,7 @@ export const allowanceSchema = strict({
   sockets: quota,
 });
 
-/** Without a burst, one second's worth may come at once. */
+/** The burst defaults to one second's worth of requests. */
 export function rateOf(perSecond: number | undefined, burst: number | undefined): Rate | undefined {
   return perSecond === undefined ? undefined : { perSecond, burst: burst ?? perSecond };
 }
@@ -91,7 +91,7 @@ export function allowancesOf(parsed: readonly z.output<typeof allowanceSchema>[]
       );
     }
     if (burst !== undefined && requestsPerSecond === undefined) {
-      reject('.requestsPerSecond', undefined, `${ALLOWED}, beside burst`);
+      reject('.requestsPerSecond', undefined, `${ALLOWED}, required with burst`);
     }
     const rate = rateOf(requestsPerSecond, burst);
     if (rate !== undefined) rates.push({ principal: name, rate });

@@ -1,6 +1,6 @@
 /**
- * The part `issuers:` of the keys file: identity providers whose access tokens (JWT) are
- * accepted beside API keys, and the rules that turn claims into rights.
+ * The `issuers:` section of the keys file: identity providers whose access tokens (JWT) are accepted in
+ * addition to API keys, and the rules that map claims to rights.
  */
 import { createPublicKey, type JsonWebKey } from 'node:crypto';
 import { dirname } from 'node:path';
@@ -13,7 +13,7 @@ import { type Right, rights } from './rights.ts';
 import { integer, strict } from '../schema.ts';
 import { readText } from '../text-file.ts';
 
-/** Signatures with public keys only. `none` and the HMAC algorithms can't be allowed. */
+/** Public-key signatures only. `none` and the HMAC algorithms can never be enabled. */
 const ALGORITHMS = [
   'RS256',
   'RS384',
@@ -33,7 +33,7 @@ export interface PublicKeys {
   readonly keys: readonly Readonly<Record<string, unknown>>[];
 }
 
-/** Applies to tokens that have all of `claims`. Texts may contain `${claim}`. */
+/** Applies to tokens that match all of `claims`. Strings may contain `${claim}`. */
 export interface TokenRule {
   readonly claims: Readonly<Record<string, string | number | boolean>>;
   readonly namespace: string;
@@ -42,28 +42,28 @@ export interface TokenRule {
 }
 
 export interface Issuer {
-  /** The claim `iss` of its tokens. */
+  /** The `iss` claim of the issuer's tokens. */
   readonly issuer: string;
-  /** The claim `aud` must have one of these. */
+  /** The `aud` claim must contain one of these values. */
   readonly audience: readonly string[];
-  /** Where its public keys are, or the keys themselves. */
+  /** The URL of the issuer's public keys, or the keys themselves. */
   readonly jwks: URL | PublicKeys;
   readonly algorithms: readonly string[];
-  /** How much the clocks of issuer and service may differ. */
+  /** Tolerated clock skew between the issuer and the service. */
   readonly leewayMs: number;
   /** May contain `${claim}`. */
   readonly principal: string;
-  /** The first one that fits a token counts. */
+  /** The first rule that matches a token applies. */
   readonly rules: readonly TokenRule[];
 }
 
-const ISSUER = 'the claim iss of the tokens, such as https://id.example.com';
-const AUDIENCE = 'the claim aud of the tokens, or a list of some';
+const ISSUER = 'the iss claim of the tokens, such as https://id.example.com';
+const AUDIENCE = 'the aud claim of the tokens, or a list of accepted values';
 const JWKS = 'an https:// address of a JWKS, or the path of a JWKS file';
 const ALLOWED = `a list of one or more of ${ALGORITHMS.join(', ')}`;
-const CLAIMS = `up to ${LIMITS.ruleClaimsMax} claims, each with a text, a number, true or false`;
+const CLAIMS = `up to ${LIMITS.ruleClaimsMax} claims, each with a string, a number, true or false`;
 const PREFIXES = `a list of 1–${LIMITS.keyPrefixesMax} prefixes, or none for all names`;
-const TEMPLATE = 'a text, in which ${claim} stands for the value of a claim';
+const TEMPLATE = 'a string in which ${claim} stands for the value of a claim';
 const RULES = `a list of 1–${LIMITS.issuerRulesMax} rules`;
 
 const text = (allowed: string): z.ZodString => z.string(allowed).regex(/^[^\p{Cc}\p{Cs}]{1,1024}$/u, allowed);
@@ -127,7 +127,7 @@ function keysOf(jwks: string, path: string, setting: string): URL | PublicKeys {
   const url = URL.canParse(jwks) ? new URL(jwks) : undefined;
   const isPrivate = url?.protocol === 'https:' || (url?.protocol === 'http:' && isLoopback(url.hostname));
   if (url === undefined || !isPrivate || url.username !== '' || url.password !== '') {
-    // Whoever can change the keys on their way can sign tokens.
+    // Anyone who can replace the keys in transit can forge tokens.
     throw new ConfigError(
       `${setting} is ${shown(jwks)}; allowed: ${JWKS}; http:// only for loopback addresses`,
     );
@@ -135,7 +135,9 @@ function keysOf(jwks: string, path: string, setting: string): URL | PublicKeys {
   return url;
 }
 
-/** Checks a set of public keys, from a file or from an issuer. Returns what is wrong, or the keys. */
+/**
+ * Parses a set of public keys from a file or an issuer. Returns the keys, or a description of the problem.
+ */
 export function parsePublicKeys(content: string): PublicKeys | string {
   let value: unknown;
   try {
@@ -149,7 +151,7 @@ export function parsePublicKeys(content: string): PublicKeys | string {
   }
   const all = keys as Record<string, unknown>[];
   if (all.some((key) => 'd' in key || key['kty'] === 'oct')) return 'has secret keys; allowed: public keys';
-  // Sets may have keys of kinds that are not known here; those are left out.
+  // Keys of unsupported types are skipped.
   const usable = all.filter(isPublicKey);
   return usable.length === 0 ? 'has no public key that can be used' : { keys: usable };
 }

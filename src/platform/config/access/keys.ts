@@ -30,15 +30,15 @@ export interface KeyEntry {
   readonly rights: readonly Right[];
   readonly created: string | undefined;
   /**
-   * `expires` is the text in the file, `expiresAt` the same time in ms since the
-   * epoch. The key is invalid from then on.
+   * `expires` is the string from the file, and `expiresAt` is that time in ms since the epoch. The key is
+   * invalid from then on.
    */
   readonly expires: string | undefined;
   readonly expiresAt: number;
   readonly comment: string | undefined;
 }
 
-/** An entry as it stands in the file. */
+/** An entry as written in the file. */
 export type KeyInput = z.input<typeof keySchema>;
 
 const WHAT = 'the keys file';
@@ -56,7 +56,7 @@ const KEYS = `a list of at most ${LIMITS.keysMax} keys`;
 const ALLOWANCES = `a list of at most ${LIMITS.keysMax} principals and namespaces with their limits`;
 const ISSUERS = `a list of at most ${LIMITS.issuersMax} issuers`;
 
-/** A text without control characters and lone surrogates, so that it can be part of a lock key. */
+/** A string without control characters or lone surrogates, so that it can be part of a lock key. */
 function words(what: string, bytesMax: number): z.ZodString {
   const allowed = `${what} of 1–${bytesMax} bytes without control characters`;
   return z
@@ -80,7 +80,7 @@ const keyShape = {
   rights,
   created: time.optional(),
   expires: time.optional(),
-  comment: z.string('a text').max(1_024, 'a text of at most 1024 characters').optional(),
+  comment: z.string('a string').max(1_024, 'a string of at most 1024 characters').optional(),
 };
 
 export const keySchema = strict(keyShape);
@@ -100,7 +100,7 @@ export interface Callers {
 /**
  * Reads and checks a keys file.
  *
- * @throws ConfigError with one line: file, place, value, what is allowed
+ * @throws ConfigError with one line: file, setting, value, what is allowed
  */
 export function readKeysFile(path: string): Callers {
   return checkKeysFile(readYaml(path, WHAT), path);
@@ -154,7 +154,7 @@ function withoutHashes(content: unknown): unknown {
   return { ...(content as object), keys: hidden };
 }
 
-/** Returns the id in a key, or undefined if the text is not a key. */
+/** Returns the id part of a key, or undefined if the string is not a key. */
 export function idOfKey(key: string): string | undefined {
   return KEY.exec(key)?.[1];
 }

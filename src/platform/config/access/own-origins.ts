@@ -1,6 +1,6 @@
 /**
- * The origins of the console when somebody opens it on this machine, or through a tunnel to
- * it. They are never taken from the Host header: a strange page can give itself that name.
+ * The console's origins when it is opened on this machine or through a tunnel. They are never derived from
+ * the Host header, which a hostile page can control through DNS rebinding.
  */
 export function ownOrigins(port: number, isTls: boolean): string[] {
   const scheme = isTls ? 'https' : 'http';

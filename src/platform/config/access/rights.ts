@@ -1,10 +1,10 @@
 /**
- * The rights of callers. To protect something new, add a row to ABILITIES, and where
- * needed a right to RIGHTS; docs/operating/access.md has the same table for people.
+ * The rights of callers. To protect something new, add a row to ABILITIES and, if needed, a right to RIGHTS.
+ * Keep the table in docs/operating/access.md in step.
  */
 import * as z from 'zod';
 
-/** What keys and tokens can be given, as written in the keys file. */
+/** The rights that keys and tokens can be granted, as written in the keys file. */
 export const RIGHTS = ['lock', 'read', 'admin', 'operate'] as const;
 export type Right = (typeof RIGHTS)[number];
 
@@ -26,7 +26,7 @@ const ABILITIES = {
   force: [],
   /** See the state of the cluster and its metrics. */
   inspect: ['read', 'operate'],
-  /** See what a principal did. */
+  /** Query a principal's audit events. */
   audit: [],
   /** Change the shards of the cluster, which all namespaces share. */
   operate: ['operate'],
@@ -35,11 +35,11 @@ export type Ability = keyof typeof ABILITIES;
 
 const NAMES = Object.keys(ABILITIES) as Ability[];
 
-/** By ability: its bit. Ops are checked with one `&`. */
+/** The bit of each ability, so that an op is authorized with a single `&`. */
 export const Bit = Object.fromEntries(NAMES.map((name, i) => [name, 1 << i])) as Readonly<
   Record<Ability, number>
 >;
-/** What `admin` allows: the rest is not about the locks of one namespace. */
+/** `admin` has every ability except `operate`, which affects all namespaces. */
 export const ADMIN_BITS = (2 ** NAMES.length - 1) & ~Bit.operate;
 
 /** The abilities that these rights allow. */
@@ -48,7 +48,7 @@ export function bitsOf(given: readonly Right[]): number {
   return allowed.reduce((bits, name) => bits | Bit[name], given.includes('admin') ? ADMIN_BITS : 0);
 }
 
-/** The rights that allow this, the least one first. */
+/** The rights that grant an ability, weakest first. */
 export function rightsFor(ability: Ability): readonly Right[] {
   return ability === 'operate' ? ABILITIES[ability] : [...ABILITIES[ability], 'admin'];
 }

@@ -16,7 +16,7 @@ export function withoutBrackets(host: string): string {
   return host.replace(/^\[(.*)\]$/, '$1');
 }
 
-/** Tells whether the host is a loopback address or `localhost`. */
+/** Whether the host is a loopback address or `localhost`. */
 export function isLoopback(host: string): boolean {
   const address = withoutBrackets(host);
   const version = isIP(address);
@@ -24,12 +24,12 @@ export function isLoopback(host: string): boolean {
   return LOOPBACK.check(address, version === 4 ? 'ipv4' : 'ipv6');
 }
 
-/** Tells whether the text is an IP address, with or without brackets, or a host name. */
+/** Whether the string is an IP address, with or without brackets, or a host name. */
 export function isHost(host: string): boolean {
   return isIP(withoutBrackets(host)) !== 0 || (host.length <= 253 && isHostName(host));
 }
 
-/** Tells whether the address means all interfaces of the machine. */
+/** Whether the address means all interfaces of the machine. */
 export function isWildcard(host: string): boolean {
   return /^(?:0\.0\.0\.0|[0:]+)$/.test(withoutBrackets(host));
 }
@@ -47,7 +47,7 @@ export function parseAddress(address: string): HostAndPort | undefined {
   return isIP(host) === 4 || isHostName(host) ? { host, port } : undefined;
 }
 
-/** Tells whether the text is HOST:PORT with a loopback address. */
+/** Whether the string is HOST:PORT with a loopback address. */
 export function isLoopbackAddress(address: string): boolean {
   const parsed = parseAddress(address);
   return parsed !== undefined && isLoopback(parsed.host);
@@ -77,6 +77,6 @@ const ETCD_PORT = 2379;
 export function parseEndpoint(text: string): Endpoint {
   const { protocol, hostname, port } = new URL(text);
   const written = port === '' ? /^\w+:\/\/[^/]*:0*(\d+)\/?$/.exec(text.trim())?.[1] : port;
-  const place = { host: withoutBrackets(hostname), port: Number(written ?? ETCD_PORT) };
-  return { url: `${protocol}//${hostname}:${place.port}`, ...place };
+  const address = { host: withoutBrackets(hostname), port: Number(written ?? ETCD_PORT) };
+  return { url: `${protocol}//${hostname}:${address.port}`, ...address };
 }

@@ -1,12 +1,12 @@
 /**
- * The address of the Redis that keeps cached reads, as one URL:
+ * The URL of the Redis server for cached reads:
  *
  *   redis://[user:password@]host[:port][/database]
  *   redis+cluster://[user:password@]host:port[,host:port…]
  *   redis+sentinel://[user:password@]host:port[,host:port…]/master-name[/database]
  *
- * `rediss` in the place of `redis` means TLS. A character of the user or password that
- * has a meaning in URLs is percent-encoded.
+ * `rediss` instead of `redis` turns TLS on. Reserved characters in the user name or password must be
+ * percent-encoded.
  */
 import { parseAddress } from './address.ts';
 
@@ -14,12 +14,12 @@ export interface RedisAddress {
   readonly kind: 'server' | 'cluster' | 'sentinel';
   readonly hosts: readonly { readonly host: string; readonly port: number }[];
   readonly tls: boolean;
-  /** '': the default user. */
+  /** Empty for the default user. */
   readonly username: string;
-  /** '': none. */
+  /** Empty if there is no password. */
   readonly password: string;
   readonly database: number;
-  /** The name that the sentinels know the master by. */
+  /** The master's name in the sentinels' configuration. */
   readonly master: string;
 }
 
@@ -37,9 +37,9 @@ const DEFAULT_PORT = { server: 6_379, cluster: 6_379, sentinel: 26_379 } as cons
 export function parseRedisUrl(text: string): RedisAddress | undefined {
   const match = FORM.exec(text);
   if (match === null) return undefined;
-  const [, scheme, form, user = '', secret = '', places, path] = match;
+  const [, scheme, form, user = '', secret = '', addresses, path] = match;
   const kind = (form ?? 'server') as RedisAddress['kind'];
-  const hosts = places.split(',').map((place) => hostAndPort(place, DEFAULT_PORT[kind]));
+  const hosts = addresses.split(',').map((address) => hostAndPort(address, DEFAULT_PORT[kind]));
   const username = decoded(user);
   const password = decoded(secret);
   const parts = path.split('/').slice(1);
@@ -54,9 +54,9 @@ export function parseRedisUrl(text: string): RedisAddress | undefined {
   return { kind, hosts: known, tls: scheme === 'rediss', username, password, database, master };
 }
 
-function hostAndPort(place: string, port: number): { host: string; port: number } | undefined {
-  const hasPort = /:\d+$/.test(place) && !/^\[[^\]]*$/.test(place);
-  return parseAddress(hasPort ? place : `${place}:${port}`);
+function hostAndPort(address: string, port: number): { host: string; port: number } | undefined {
+  const hasPort = /:\d+$/.test(address) && !/^\[[^\]]*$/.test(address);
+  return parseAddress(hasPort ? address : `${address}:${port}`);
 }
 
 function decoded(text: string): string | undefined {

@@ -1,13 +1,15 @@
-/** A place in S3: `s3://bucket/folder`, and the server if it isn't Amazon's. */
+/** A location in S3: `s3://bucket/folder`, plus the server if it isn't Amazon's. */
 import { ConfigError, shown } from '../error.ts';
 
 export interface S3Location {
   readonly bucket: string;
-  /** Begins the name of every object: '' or `folder/`. */
+  /** The prefix of every object name: '' or `folder/`. */
   readonly prefix: string;
-  /** undefined: Amazon's, or what AWS_ENDPOINT_URL_S3 says. */
+  /** Defaults to AWS_ENDPOINT_URL_S3, or else to Amazon's endpoint. */
   readonly endpoint: string | undefined;
-  /** Of archived events. undefined: GLACIER, or STANDARD on a server without it. */
+  /**
+   * The storage class of archived events. Defaults to GLACIER, or to STANDARD on a server without GLACIER.
+   */
   readonly storageClass?: StorageClass | undefined;
 }
 

@@ -4,12 +4,12 @@ import { ConfigError } from '../../../src/platform/config/error.ts';
 import { checkPostgresUrl } from '../../../src/platform/config/urls/postgres-url.ts';
 import { parseS3Location } from '../../../src/platform/config/urls/s3-url.ts';
 
-it('takes the address of a PostgreSQL as it is', () => {
+it('accepts a PostgreSQL URL unchanged', () => {
   for (const url of ['postgres://u:p@db:5432/audit', 'postgresql://db/audit?sslmode=require'])
     expect(checkPostgresUrl(url, '--postgres')).toBe(url);
 });
 
-it('refuses other addresses, and never shows a password', () => {
+it('rejects other addresses, and never shows a password', () => {
   const scheme = fc.constantFrom('mysql', 'postgres', 'postgres ', 'http', '');
   const password = fc.stringMatching(/^[\w/@:?#%-]{0,20}$/).map((text) => `secret${text}secret`);
   fc.assert(
@@ -24,7 +24,7 @@ it('refuses other addresses, and never shows a password', () => {
   );
 });
 
-it('reads places in S3', () => {
+it('parses S3 locations', () => {
   expect(parseS3Location('s3://bucket', undefined)).toEqual({
     bucket: 'bucket',
     prefix: '',
