@@ -59,7 +59,7 @@ import { parseHashKey } from './storage/slots/hash.ts';
 import { Places, slotsInUse } from './storage/slots/places.ts';
 import type { ClusterRecord } from './storage/slots/records.ts';
 import { startKeeper } from './storage/keeper/start.ts';
-import { Traces } from './platform/traces/traces.ts';
+import type { Traces } from './platform/traces/traces.ts';
 import { VERSION } from './platform/version.ts';
 
 export interface Server {
@@ -185,7 +185,9 @@ async function startParts(
     onLog: (report) => log[report.level](report.fields, report.message),
     onFailure: failed,
   });
-  const traces = settings.traces && new Traces(settings.traces, VERSION, systemClock, log);
+  const traces =
+    settings.traces &&
+    new (await import('./platform/traces/traces.ts')).Traces(settings.traces, VERSION, systemClock, log);
   const writers = [measureEventLoop(), ...counters.map((buffer) => new WorkerCounters(buffer, names))];
   const reports = { writers, ...createReports(settings, list, cluster, writers, auth, () => parts), traces };
   const parts: Parts = {
@@ -251,6 +253,7 @@ function createReports(
     rejections: () => auth.rejections.entries(),
     cache: settings.redis && (() => parts().cache!),
     audit: (settings.audit ?? settings.kafka) === undefined ? undefined : () => parts().audit!.stages(),
+    spansDropped: settings.traces && (() => parts().traces!.dropped),
   });
   return {
     metrics: () => metrics.metricsText(),

@@ -7,6 +7,7 @@
  * threads begin are replaced, by a line that loads their part of the bundle.
  */
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { join, posix, relative, sep } from 'node:path';
 import { licensesOf } from './licenses.js';
 
@@ -105,6 +106,8 @@ export async function bundleProgram(root, dist) {
       platform: 'node',
       target: 'node20',
       external: [...Object.keys(packages).filter((one) => !BUNDLED.includes(one)), ...OPTIONAL],
+      // Its ES modules would be initialized lazily and shared with the tracing chunk, which inFunction rejects.
+      alias: { '@opentelemetry/api': createRequire(import.meta.url).resolve('@opentelemetry/api') },
       // It comes first in each thread.
       inject: [join(dist, 'platform', 'stack-traces.js')],
       // Less to read at each start. Names stay, for stack traces.

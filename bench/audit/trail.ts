@@ -6,9 +6,10 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { createRecordsBatch } from '@platformatic/kafka';
 import { Chain, type ChainedEvent } from '../../src/audit/chain.ts';
 import { AuditLog } from '../../src/audit/log/log.ts';
-import { RecordBatch } from '../../src/audit/kafka/record-batch.ts';
+import { messageOf } from '../../src/audit/kafka/message.ts';
 import { ByteWriter } from '../../src/lock/journal/codec.ts';
 import { TRAIL_VERSION, TrailKind, TrailMore } from '../../src/lock/journal/trail.ts';
 
@@ -99,9 +100,7 @@ await rm(folder, { recursive: true });
 const ofKafka = await measure(
   (events, chain) => {
     chain.takeChanged();
-    const batch = new RecordBatch(2 ** 20);
-    for (const event of events) batch.add(event);
-    batch.end(Date.now(), { producerId: 1n, producerEpoch: 0, sequence: 0 });
+    void createRecordsBatch(events.map(messageOf), { compression: 'lz4' }).buffer;
   },
   async () => {},
 );

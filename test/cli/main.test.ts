@@ -12,7 +12,7 @@ describe('holdfast', () => {
     const { code, stdout } = await holdfast(['serve', '--help'], tmpdir());
     expect(code).toBe(0);
     const text = stdout.replaceAll(/\s+/g, ' ');
-    expect(text).toContain('--request-timeout-ms <ms> time limit for answering a request');
+    expect(text).toContain('--request-timeout-ms <ms> request timeout');
     expect(text).toContain('(HOLDFAST_REQUEST_TIMEOUT_MS; default: 8000)');
   });
 
