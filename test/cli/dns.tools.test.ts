@@ -6,9 +6,9 @@ import { createServer, type Server } from 'node:http';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import type { Child } from '../../src/cli/dev/servers/children.ts';
+import type { Supervisor } from '../../src/cli/dev/servers/supervisor.ts';
 import { freePorts } from '../../src/cli/dev/servers/etcd.ts';
-import { dig, provideDns, startGdnsd, stopGdnsd, type DnsPrograms } from '../servers/programs/gdnsd.ts';
+import { dig, provideDns, startGdnsd, type DnsPrograms } from '../servers/programs/gdnsd.ts';
 import { ROOT, temporaryFolder } from '../servers/holdfast.ts';
 import { providePython } from '../servers/programs/python.ts';
 import { holdfast } from './command.ts';
@@ -23,7 +23,7 @@ const NETWORKS = ['192.0.2.7/32', '198.51.100.0/25', '203.0.113.128/25'];
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 let programs: DnsPrograms;
 let regions: Server[] = [];
-const servers: Child[] = [];
+const servers: Supervisor[] = [];
 let ports: number[];
 
 beforeAll(async () => {
@@ -54,7 +54,7 @@ beforeAll(async () => {
 });
 
 afterAll(async () => {
-  await Promise.all(servers.map(stopGdnsd));
+  await Promise.all(servers.map((server) => server.stop()));
   for (const region of regions) region.close();
   await folder.remove();
 });
@@ -74,7 +74,7 @@ test('a lost region leaves the answers, and one server is enough', async () => {
   await expect
     .poll(async () => (await dig(programs, ports[1], NAME, [NETWORKS[2]]))[0])
     .not.toBe(ADDRESSES[2]);
-  await stopGdnsd(servers[0]);
+  await servers[0].stop();
   const resolver = new Resolver({ timeout: 500 });
   resolver.setServers(ports.map((port) => `127.0.0.1:${port}`));
   const responses = await Promise.all(Array.from({ length: 50 }, () => resolver.resolve4(NAME)));

@@ -10,7 +10,7 @@ import {
   ResourceTypes,
 } from '@platformatic/kafka';
 import { freePorts } from '../../src/cli/dev/servers/etcd.ts';
-import { provideKafka } from '../../src/cli/dev/programs/kafka-binary.ts';
+import { provideProgram } from '../../src/cli/dev/programs/table.ts';
 import { KafkaServer } from '../../src/cli/dev/servers/kafka.ts';
 
 export interface KafkaOptions {
@@ -55,7 +55,7 @@ export class TestKafka {
   }
 
   static async start({ secure, lines = [] }: KafkaOptions = {}): Promise<TestKafka> {
-    const { path } = await provideKafka();
+    const { path } = await provideProgram('kafka');
     const folder = await mkdtemp(join(tmpdir(), 'holdfast-test-kafka-'));
     const [broker, controller, secured, mutual] = await freePorts(4);
     const mutualAddress = `${HAS_IPV6 ? '[::1]' : '127.0.0.1'}:${mutual}`;

@@ -2,7 +2,7 @@
 import { chmod } from 'node:fs/promises';
 import { join } from 'node:path';
 import { freePorts } from '../../src/cli/dev/servers/etcd.ts';
-import { providePostgres } from '../../src/cli/dev/programs/postgres-binary.ts';
+import { provideProgram } from '../../src/cli/dev/programs/table.ts';
 import { PostgresServer } from '../../src/cli/dev/servers/postgres.ts';
 
 /** @param folder directly in the system's temporary folder: PostgreSQL runs as another user than root */
@@ -10,7 +10,7 @@ export async function startPostgres(
   folder: string,
   settings: readonly string[] = [],
 ): Promise<PostgresServer> {
-  const binary = await providePostgres();
+  const binary = await provideProgram('postgres');
   const [port] = await freePorts(1);
   await chmod(folder, 0o711);
   const server = new PostgresServer(binary, join(folder, 'postgres'), port, settings);

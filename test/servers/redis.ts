@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { freePorts } from '../../src/cli/dev/servers/etcd.ts';
-import { provideRedis } from '../../src/cli/dev/programs/redis-binary.ts';
+import { provideProgram } from '../../src/cli/dev/programs/table.ts';
 import { RedisServer } from '../../src/cli/dev/servers/redis.ts';
 import { pause } from './holdfast.ts';
 
@@ -37,7 +37,7 @@ async function startOn(
   folder: string,
   settingsOf: (index: number) => readonly string[],
 ): Promise<RedisServer[]> {
-  const binary = await provideRedis();
+  const binary = await provideProgram('redis');
   const servers = ports.map(
     (port, i) => new RedisServer(binary, join(folder, `redis-${port}`), port, settingsOf(i)),
   );

@@ -7,35 +7,26 @@
  * dependencies.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
-import { mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
-import { cacheFolder, command, oneAtATime, sayOnStderr } from '../../src/cli/dev/programs/provide.ts';
+import { join } from 'node:path';
+import { cacheFolder, mustRun, type Say } from '../../src/cli/dev/programs/provide.ts';
+import { provide, type Binary } from '../../src/cli/dev/programs/provisioner.ts';
+import { cached } from '../../src/cli/dev/programs/sources.ts';
 import { ROOT } from './holdfast.ts';
 
 /** The released commits, oldest first. */
 export const RELEASES = ['97bb1a7', '97d1ec6'];
-/** The one that benchmarks compare with. */
+/** The release that benchmarks compare with. */
 export const [RELEASE] = RELEASES;
 
 const ARCHIVE_BYTES_MAX = 256 * 1024 * 1024;
 
-/**
- * Finds the release, or builds it, which takes less than a minute, once. `path`
- * is the folder with its dist/.
- */
-export async function provideRelease(release = RELEASE): Promise<{ path: string; version: string }> {
-  const path = cacheFolder(`release-${release}`);
-  const found = { path, version: release };
-  if (existsSync(path)) return found;
-  await mkdir(dirname(path), { recursive: true });
-  return oneAtATime(`${path}.lock`, `building release ${release}`, sayOnStderr, async () => {
-    if (!existsSync(path)) await build(release, path);
-    return found;
-  });
+/** Finds the release, or builds it. `path` is the folder with its dist/. */
+export function provideRelease(release = RELEASE): Promise<Binary> {
+  const source = cached(`release-${release}`, 'building it', (work, say) => build(release, work, say));
+  return provide({ title: `release ${release}`, sources: [{ ...source, version: release }] });
 }
 
-async function build(release: string, path: string): Promise<void> {
+async function build(release: string, folder: string, say: Say): Promise<string> {
   const commit = spawnSync('git', ['cat-file', '-e', `${release}^{commit}`], { cwd: ROOT, encoding: 'utf8' });
   if (commit.status !== 0) {
     const why = commit.error?.message ?? commit.stderr.trim();
@@ -44,20 +35,16 @@ async function build(release: string, path: string): Promise<void> {
         `In a shallow clone: git fetch --unshallow (${why})`,
     );
   }
-  sayOnStderr(`building release ${release}: less than a minute, once; it is kept in ${path}`);
-  const folder = await mkdtemp(`${path}.`);
-  try {
-    const archive = execFileSync('git', ['archive', release], { cwd: ROOT, maxBuffer: ARCHIVE_BYTES_MAX });
-    execFileSync('tar', ['-x', '-C', folder], { input: archive });
-    const install = ['ci', '--omit=dev', '--ignore-scripts', '--no-audit', '--no-fund', '--prefer-offline'];
-    // Skip the type check, which ran before the release, so that no development dependencies are needed.
-    const compiler = join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc');
-    const compile = [compiler, '-p', 'tsconfig.build.json', '--noCheck', '--outDir', 'dist'];
-    const failed =
-      (await command('npm', install, folder)) ?? (await command(process.execPath, compile, folder));
-    if (failed !== undefined) throw new Error(`release ${release} could not be built: ${failed}`);
-    await rename(folder, path);
-  } finally {
-    await rm(folder, { recursive: true, force: true });
-  }
+  say(
+    `building release ${release}, once (under a minute); it is kept in ${cacheFolder(`release-${release}`)}`,
+  );
+  const archive = execFileSync('git', ['archive', release], { cwd: ROOT, maxBuffer: ARCHIVE_BYTES_MAX });
+  execFileSync('tar', ['-x', '-C', folder], { input: archive });
+  const install = ['ci', '--omit=dev', '--ignore-scripts', '--no-audit', '--no-fund', '--prefer-offline'];
+  // Skip the type check, which ran before the release, so that no development dependencies are needed.
+  const compiler = join(ROOT, 'node_modules', 'typescript', 'bin', 'tsc');
+  const compile = [compiler, '-p', 'tsconfig.build.json', '--noCheck', '--outDir', 'dist'];
+  await mustRun('npm', install, folder);
+  await mustRun(process.execPath, compile, folder);
+  return folder;
 }

@@ -1,6 +1,7 @@
 /** A real S3 server for tests, on a free port. */
 import { freePorts } from '../../src/cli/dev/servers/etcd.ts';
-import { provideS3, type S3Access, S3Server as Server } from '../../src/cli/dev/servers/s3.ts';
+import { provideProgram } from '../../src/cli/dev/programs/table.ts';
+import { type S3Access, S3Server as Server } from '../../src/cli/dev/servers/s3.ts';
 
 const CREDENTIALS = { accessKeyId: 'holdfast', secretAccessKey: 'holdfast-tests' };
 
@@ -14,7 +15,8 @@ export interface S3Server {
 /** @param folder for the objects; kept when the server ends */
 export async function startS3(folder: string): Promise<S3Server> {
   const [port] = await freePorts(1);
-  const server = await Server.start(await provideS3(), folder, port, CREDENTIALS);
+  const server = new Server((await provideProgram('s3')).path, folder, port, CREDENTIALS);
+  await server.start();
   return {
     client: server.access,
     createBucket: (name) => server.createBucket(name),

@@ -5,29 +5,22 @@
  */
 import { spawnSync } from 'node:child_process';
 import type { TestProject } from 'vitest/node';
-import { provideEtcd } from '../../src/cli/dev/programs/etcd-binary.ts';
-import { provideHaproxy } from '../../src/cli/dev/programs/haproxy-binary.ts';
-import { provideKafka } from '../../src/cli/dev/programs/kafka-binary.ts';
-import { provideProgram } from '../../src/cli/dev/observe/programs.ts';
-import { providePostgres } from '../../src/cli/dev/programs/postgres-binary.ts';
-import { provideRedis } from '../../src/cli/dev/programs/redis-binary.ts';
-import { provideS3 } from '../../src/cli/dev/servers/s3.ts';
-import { provideAlertmanager } from './programs/alertmanager.ts';
+import type { Binary } from '../../src/cli/dev/programs/provisioner.ts';
+import { provideProgram } from '../../src/cli/dev/programs/table.ts';
+import { provideTool } from './programs/table.ts';
 import { ROOT } from './holdfast.ts';
 import { provideRelease, RELEASES } from './release.ts';
 
-type Provided = { path: string; version: string };
-
 const PROGRAMS = {
-  ETCD: provideEtcd,
-  HAPROXY: provideHaproxy,
-  KAFKA_SERVER: provideKafka,
-  POSTGRES_SERVER: providePostgres,
-  REDIS_SERVER: provideRedis,
+  ETCD: () => provideProgram('etcd'),
+  HAPROXY: () => provideProgram('haproxy'),
+  KAFKA_SERVER: () => provideProgram('kafka'),
+  POSTGRES_SERVER: () => provideProgram('postgres'),
+  REDIS_SERVER: () => provideProgram('redis'),
   PROMETHEUS: () => provideProgram('prometheus'),
-  ALERTMANAGER: provideAlertmanager,
+  ALERTMANAGER: () => provideTool('alertmanager'),
   RELEASE: async () => (await Promise.all(RELEASES.map((release) => provideRelease(release))))[0],
-} satisfies Record<string, () => Promise<Provided>>;
+} satisfies Record<string, () => Promise<Binary>>;
 
 type Program = keyof typeof PROGRAMS;
 
@@ -46,7 +39,7 @@ export default async function setup({ name: group }: TestProject): Promise<void>
     build('build/', 'node_modules/typescript/bin/tsc', '-p', 'tsconfig.bench.json');
   for (const name of needs) if (isFirstTime(name)) await provide(name);
   // Building it takes longer than a test may wait. If it fails here, the tests that need it say why.
-  if (needs.includes('POSTGRES_SERVER')) await provideS3().catch(() => undefined);
+  if (needs.includes('POSTGRES_SERVER')) await provideProgram('s3').catch(() => undefined);
 }
 
 /** Each group loads this file anew, so the environment records what is done. */

@@ -12,14 +12,13 @@ import { join } from 'node:path';
 import { reasonOf } from '../../audit/archive/retries.ts';
 import { Child, endedBySignals, reportExit } from './servers/children.ts';
 import { freePorts } from './servers/etcd.ts';
-import { provideKafka } from './programs/kafka-binary.ts';
+import { provideProgram } from './programs/table.ts';
 import { KafkaServer } from './servers/kafka.ts';
-import { isFree } from './local-shards.ts';
-import { providePostgres } from './programs/postgres-binary.ts';
+import { portOrAnyFree } from './local-shards.ts';
 import { PostgresServer } from './servers/postgres.ts';
 import { MAIN } from './processes.ts';
 import type { Say } from './programs/provide.ts';
-import { provideS3, S3Server } from './servers/s3.ts';
+import { S3Server } from './servers/s3.ts';
 
 const USUAL_PORTS = { kafka: 9_092, postgres: 5_432, s3: 7_070, metrics: 9_420 } as const;
 const BUCKET = 'audit';
@@ -43,10 +42,10 @@ export interface LocalArchive {
 export async function startLocalArchive(folder: string, say: Say): Promise<LocalArchive | undefined> {
   const orSay = async <Part>(name: string, part: Promise<Part>): Promise<Part | undefined> =>
     part.catch((error: unknown) => void say(`no ${name}: ${reasonOf(error)}`));
-  const kafka = await orSay('Kafka', provideKafka(say));
-  const postgres = await orSay('PostgreSQL', providePostgres(say));
+  const kafka = await orSay('Kafka', provideProgram('kafka', say));
+  const postgres = await orSay('PostgreSQL', provideProgram('postgres', say));
   if (kafka === undefined || postgres === undefined) return undefined;
-  const s3 = await orSay('S3 server', provideS3(say));
+  const s3 = await orSay('S3 server', provideProgram('s3', say));
   ignoreOwnServers();
   return endedBySignals(async () => {
     const stops: (() => Promise<void>)[] = [];
@@ -57,9 +56,13 @@ export async function startLocalArchive(folder: string, say: Say): Promise<Local
     };
     try {
       const [controller] = await freePorts(1);
-      const ports = { broker: await portOf('kafka'), controller };
+      const ports = { broker: await portOrAnyFree(USUAL_PORTS.kafka), controller };
       const broker = new KafkaServer(kafka.path, join(folder, 'kafka'), ports);
-      const database = new PostgresServer(postgres, postgresFolder(folder), await portOf('postgres'));
+      const database = new PostgresServer(
+        postgres,
+        postgresFolder(folder),
+        await portOrAnyFree(USUAL_PORTS.postgres),
+      );
       stops.push(
         () => broker.stop(),
         () => database.stop(),
@@ -70,9 +73,9 @@ export async function startLocalArchive(folder: string, say: Say): Promise<Local
       const waiting = 'the audit trail waits until holdfast up is restarted';
       reportExit(broker.pid, 'Kafka', `${waiting}. Its log is in ${join(folder, 'kafka')}`, say);
       reportExit(database.pid, 'PostgreSQL', `${waiting}. Its log is in ${postgresFolder(folder)}`, say);
-      const archive = s3 === undefined ? undefined : await startS3(s3, folder, say);
+      const archive = s3 === undefined ? undefined : await startS3(s3.path, folder, say);
       if (archive !== undefined) stops.push(() => archive.server.stop());
-      const metrics = `127.0.0.1:${await portOf('metrics')}`;
+      const metrics = `127.0.0.1:${await portOrAnyFree(USUAL_PORTS.metrics)}`;
       const settings = {
         HOLDFAST_KAFKA: broker.address,
         HOLDFAST_POSTGRES: database.url,
@@ -100,10 +103,6 @@ function ignoreOwnServers(): void {
   });
 }
 
-async function portOf(name: keyof typeof USUAL_PORTS): Promise<number> {
-  return (await isFree(USUAL_PORTS[name])) ? USUAL_PORTS[name] : (await freePorts(1))[0];
-}
-
 export function postgresFolder(folder: string): string {
   if (process.getuid?.() !== 0) return join(folder, 'postgres');
   return join(DATA_FOR_ROOT, `up-${createHash('sha256').update(folder).digest('hex').slice(0, 12)}`);
@@ -115,7 +114,8 @@ async function startS3(
   say: Say,
 ): Promise<{ server: S3Server; settings: Record<string, string> }> {
   const credentials = { accessKeyId: 'holdfast', secretAccessKey: randomBytes(16).toString('hex') };
-  const server = await S3Server.start(program, join(folder, 's3'), await portOf('s3'), credentials);
+  const server = new S3Server(program, join(folder, 's3'), await portOrAnyFree(USUAL_PORTS.s3), credentials);
+  await server.start();
   await server.createBucket(BUCKET);
   reportExit(server.pid, 'the S3 server', 'nothing is archived until holdfast up is restarted', say);
   const { endpoint, region } = server.access;

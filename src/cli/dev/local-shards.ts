@@ -18,7 +18,7 @@ import { ConfigError } from '../../platform/config/error.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { reportExit } from './servers/children.ts';
 import { freePorts, startEtcd, type EtcdCluster, type EtcdOptions } from './servers/etcd.ts';
-import { provideEtcd } from './programs/etcd-binary.ts';
+import { provideProgram } from './programs/table.ts';
 import { CommandError, Exit } from '../exit.ts';
 import type { Say } from './programs/provide.ts';
 
@@ -60,7 +60,7 @@ export async function startLocalShards(
   // etcd stores the tokens of the locks here.
   mkdirSync(root, { recursive: true, mode: 0o700 });
   const plan = await planOf(root, count);
-  const binary = await provideEtcd(say).catch((error: Error) => {
+  const binary = await provideProgram('etcd', say).catch((error: Error) => {
     throw new CommandError(Exit.unavailable, error.message, { cause: error });
   });
   say(`etcd ${binary.version} (${binary.path}), data in ${root}`);
@@ -186,6 +186,10 @@ export async function processPlaces(
   for (const { name, port } of plan.processes.slice(0, count)) await mustBeFree(name, [port], planPath(root));
   if (processes.length > plan.processes.length) writePlan(root, { ...plan, processes });
   return processes.slice(0, count);
+}
+
+export async function portOrAnyFree(port: number): Promise<number> {
+  return (await isFree(port)) ? port : (await freePorts(1))[0];
 }
 
 export function isFree(port: number): Promise<boolean> {

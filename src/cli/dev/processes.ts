@@ -19,7 +19,7 @@ import { announceListening, openLog, type LogFormat } from '../../platform/log.t
 import { Child } from './servers/children.ts';
 import { CommandError, Exit } from '../exit.ts';
 import { Haproxy, isReady, type Backend } from './servers/haproxy.ts';
-import type { HaproxyBinary } from './programs/haproxy-binary.ts';
+import type { Binary } from './programs/provisioner.ts';
 import type { LocalTls } from './local-authority.ts';
 import type { Say } from './programs/provide.ts';
 
@@ -40,7 +40,7 @@ export interface ProcessesOptions {
   /** The port of HAProxy. */
   readonly port: number;
   readonly backends: readonly Backend[];
-  readonly haproxy: HaproxyBinary;
+  readonly haproxy: Binary;
   readonly log: LogFormat;
   readonly say: Say;
   /** undefined: no TLS. */
@@ -89,8 +89,12 @@ class Processes {
     const others = backends.slice(1).map((backend) => [backend, this.spawn(backend)] as const);
     for (const [backend, child] of others) await this.ready(backend, child);
     this.haproxy = await Haproxy.start({ binary: haproxy, folder, port, backends, tls });
-    const { commandLine, child } = this.haproxy;
-    this.watch('HAProxy', child, commandLine, 'the processes can only be reached at their own ports');
+    this.watch(
+      'HAProxy',
+      this.haproxy,
+      this.haproxy.commandLine,
+      'the processes can only be reached at their own ports',
+    );
   }
 
   announce(): void {
@@ -149,10 +153,15 @@ class Processes {
     return child;
   }
 
-  private watch(what: string, child: Child, commandLine: readonly string[], then: string): void {
-    void child.ended.then((how) => {
+  private watch(
+    what: string,
+    { pid, ended }: Child | Haproxy,
+    commandLine: readonly string[],
+    then: string,
+  ): void {
+    void ended.then((how) => {
       if (this.isStopping) return;
-      this.options.say(`\n${what} (pid ${child.pid}) ended: ${how}; ${then}. To start it again:`);
+      this.options.say(`\n${what} (pid ${pid}) ended: ${how}; ${then}. To start it again:`);
       this.options.say(`  ${shellLine(commandLine)}\n`);
     });
   }

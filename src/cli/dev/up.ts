@@ -7,7 +7,8 @@ import { mkdirSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { readSettings, type Flags } from '../../platform/config/settings.ts';
 import { CommandError, Exit } from '../exit.ts';
-import { provideHaproxy, type HaproxyBinary } from './programs/haproxy-binary.ts';
+import type { Binary } from './programs/provisioner.ts';
+import { provideProgram } from './programs/table.ts';
 import { startLocalArchive } from './local-archive.ts';
 import { localTls, type LocalTls } from './local-authority.ts';
 import { startLocalRedis } from './local-redis.ts';
@@ -193,8 +194,8 @@ function flagsOf({ settings }: LocalServers): string[] {
   return Object.entries(settings).flatMap(([name, value]) => [`--${name}`, value]);
 }
 
-async function findHaproxy(): Promise<HaproxyBinary> {
-  return provideHaproxy(say).catch((error: Error) => {
+async function findHaproxy(): Promise<Binary> {
+  return provideProgram('haproxy', say).catch((error: Error) => {
     throw new CommandError(Exit.unavailable, error.message, { cause: error });
   });
 }

@@ -1,18 +1,12 @@
-/**
- * Real DNS servers for tests of `holdfast dns`, and `dig` to ask them. Debian's packages are
- * unpacked once into the cache, not installed: that would start a server on port 53.
- */
+/** Real DNS servers for tests of `holdfast dns`, and `dig` to query them. */
 import { execFile } from 'node:child_process';
-import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { Child } from '../../../src/cli/dev/servers/children.ts';
-import { unpackPackage } from '../../../src/cli/dev/programs/debian-package.ts';
-import { cacheFolder, sayOnStderr } from '../../../src/cli/dev/programs/provide.ts';
+import { startServer, type Supervisor } from '../../../src/cli/dev/servers/supervisor.ts';
+import { provideTool } from './table.ts';
 
 const run = promisify(execFile);
-const STOP_MS = 5_000;
 
 export interface DnsPrograms {
   readonly gdnsd: string;
@@ -20,38 +14,24 @@ export interface DnsPrograms {
 }
 
 export async function provideDns(): Promise<DnsPrograms> {
-  const provide = async (name: string, program: string): Promise<string> => {
-    const target = join(cacheFolder(name), program.split('/').at(-1)!);
-    if (!existsSync(target)) await unpackPackage({ name, program, target }, sayOnStderr);
-    return target;
-  };
-  return {
-    gdnsd: await provide('gdnsd', 'usr/sbin/gdnsd'),
-    dig: await provide('bind9-dnsutils', 'usr/bin/dig'),
-  };
+  return { gdnsd: (await provideTool('gdnsd')).path, dig: (await provideTool('dig')).path };
 }
 
-/** Starts gdnsd on 127.0.0.1 with the files in `folder`, which get the port. */
-export async function startGdnsd({ gdnsd }: DnsPrograms, folder: string, port: number): Promise<Child> {
+/** Starts gdnsd on 127.0.0.1 with the files in `folder`, after adding the port to its configuration. */
+export async function startGdnsd({ gdnsd }: DnsPrograms, folder: string, port: number): Promise<Supervisor> {
   const config = join(folder, 'config');
   const own = `options => { listen => 127.0.0.1, dns_port => ${port}, run_dir => ${folder}, state_dir => ${folder} }\n`;
   await writeFile(config, own + (await readFile(config, 'utf8')));
-  const args = ['-c', folder, 'start'];
-  const child = new Child({ command: gdnsd, args, stdio: ['ignore', 'ignore', 'pipe'] });
-  let said = '';
-  await new Promise<void>((resolve, reject) => {
-    child.process.stderr!.setEncoding('utf8').on('data', (text: string) => {
-      said += text;
-      if (said.includes('DNS listeners started')) resolve();
-    });
-    void child.ended.then((how) => reject(new Error(`gdnsd ended with ${how}: ${said}`)));
+  const log = join(folder, 'gdnsd.log');
+  return startServer({
+    name: 'gdnsd',
+    log,
+    prepare: () => ({ command: gdnsd, args: ['-c', folder, 'start'] }),
+    isReady: async () => (await readFile(log, 'utf8')).includes('DNS listeners started'),
   });
-  return child;
 }
 
-export const stopGdnsd = (child: Child): Promise<void> => child.stop(STOP_MS);
-
-/** Asks once for each of these client networks. Returns the addresses of each answer, sorted. */
+/** Sends one query for each client network. Returns the addresses in the responses, in the order of the queries. */
 export async function dig(
   { dig }: DnsPrograms,
   port: number,

@@ -1,22 +1,16 @@
-/** A real PgBouncer in transaction mode. Debian's package is unpacked if the machine has none. */
-import { existsSync } from 'node:fs';
-import { writeFile } from 'node:fs/promises';
+/** A real PgBouncer in transaction mode. */
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Child } from '../../../src/cli/dev/servers/children.ts';
-import { unpackPackage } from '../../../src/cli/dev/programs/debian-package.ts';
 import { freePorts } from '../../../src/cli/dev/servers/etcd.ts';
-import { cacheFolder, sayOnStderr, works } from '../../../src/cli/dev/programs/provide.ts';
+import { startServer } from '../../../src/cli/dev/servers/supervisor.ts';
+import { provideTool } from './table.ts';
 
-/** Returns the program. @throws Error: this machine can't have it */
+/** Returns the path of the program. @throws Error: it is not available on this machine */
 export async function providePgbouncer(): Promise<string> {
-  for (const path of ['pgbouncer', '/usr/sbin/pgbouncer']) if (await works(path, ['--version'])) return path;
-  const target = join(cacheFolder('pgbouncer'), 'pgbouncer');
-  if (!existsSync(target))
-    await unpackPackage({ name: 'pgbouncer', program: 'usr/sbin/pgbouncer', target }, sayOnStderr);
-  return target;
+  return (await provideTool('pgbouncer')).path;
 }
 
-/** Resolves when it listens. It has a single connection to each database, which all its clients share. */
+/** Resolves once PgBouncer listens. All its clients share a single connection to each database. */
 export async function startPgbouncer(
   program: string,
   folder: string,
@@ -33,19 +27,18 @@ export async function startPgbouncer(
     'auth_type = any',
     'pool_mode = transaction',
     'default_pool_size = 1',
-    // It does not run as root.
+    // PgBouncer does not run as root.
     ...(process.getuid?.() === 0 ? ['user = nobody'] : []),
   ];
   const settings = join(folder, 'pgbouncer.ini');
   await writeFile(settings, `${lines.join('\n')}\n`);
-  const child = new Child({ command: program, args: [settings], stdio: ['ignore', 'ignore', 'pipe'] });
-  let log = '';
-  await new Promise<void>((resolve, reject) => {
-    child.process.stderr!.on(
-      'data',
-      (text: Buffer) => (log += String(text)).includes('process up') && resolve(),
-    );
-    void child.ended.then((how) => reject(new Error(`PgBouncer ended (${how}): ${log}`)));
+  const log = join(folder, 'pgbouncer.log');
+  const server = await startServer({
+    name: 'PgBouncer',
+    log,
+    truncatesLog: true,
+    prepare: () => ({ command: program, args: [settings] }),
+    isReady: async () => (await readFile(log, 'utf8')).includes('process up'),
   });
-  return { port, stop: () => child.stop(0) };
+  return { port, stop: () => server.kill() };
 }

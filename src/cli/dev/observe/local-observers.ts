@@ -7,15 +7,14 @@
 import { existsSync, mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { readShardsFile } from '../../../platform/config/shards.ts';
-import { endedBySignals, reportExit, type Child } from '../servers/children.ts';
-import { freePorts } from '../servers/etcd.ts';
+import { endedBySignals, reportExit } from '../servers/children.ts';
+import { poll, startServer, type Supervisor } from '../servers/supervisor.ts';
 import type { LocalTls } from '../local-authority.ts';
-import { isFree } from '../local-shards.ts';
+import { portOrAnyFree } from '../local-shards.ts';
 import type { Say } from '../programs/provide.ts';
 import { writeAlertmanagerFile, writeGrafanaFiles, writePrometheusFiles, type Job } from './files.ts';
-import { provideGrafana, startGrafana } from './grafana.ts';
-import { provideProgram } from './programs.ts';
-import { startServer, stopServer } from './server.ts';
+import { startGrafana } from './grafana.ts';
+import { provideProgram } from '../programs/table.ts';
 
 const USUAL_PORTS = {
   prometheus: 9_090,
@@ -66,7 +65,7 @@ export async function startLocalObservers(
 class Observers implements LocalObservers {
   private readonly folder: string;
   private readonly say: Say;
-  private readonly children: Child[] = [];
+  private readonly servers: Supervisor[] = [];
 
   constructor(folder: string, say: Say) {
     this.folder = folder;
@@ -81,7 +80,7 @@ class Observers implements LocalObservers {
   }
 
   async stop(): Promise<void> {
-    await Promise.all(this.children.map(stopServer));
+    await Promise.all(this.servers.map((server) => server.stop()));
   }
 
   private startAlertmanager(): Promise<string | undefined> {
@@ -128,11 +127,12 @@ class Observers implements LocalObservers {
   }
 
   private async startGrafana({ processes, tls }: Observed, prometheus: string): Promise<void> {
-    const home = await provideGrafana(this.say).catch((error: Error) => {
+    const grafana = await provideProgram('grafana', this.say).catch((error: Error) => {
       this.say(`no Grafana: ${error.message}. Its dashboards are in deploy/grafana`);
     });
-    if (home === undefined) return;
-    const port = await portOf('grafana');
+    if (grafana === undefined) return;
+    const home = grafana.path;
+    const port = await portOrAnyFree(USUAL_PORTS.grafana);
     const service = `${tls === undefined ? 'http' : 'https'}://127.0.0.1:${processes[0]}`;
     const urls = { Prometheus: `http://${prometheus}`, Holdfast: service };
     const provisioning = writeGrafanaFiles(this.folder, urls);
@@ -158,18 +158,22 @@ class Observers implements LocalObservers {
     argsFor: (address: string, program: string) => string[],
   ): Promise<string> {
     const { path: program, version } = await provideProgram(name, this.say);
-    const address = `127.0.0.1:${await portOf(name)}`;
-    const readyUrl = `http://${address}${readyPath}`;
-    const args = argsFor(address, program);
-    const child = await startServer({ name, folder: this.folder, program, args, readyUrl });
-    this.add(name, child);
-    this.say(`${name} ${version}: http://${address}, pid ${child.pid}`);
+    const address = `127.0.0.1:${await portOrAnyFree(USUAL_PORTS[name])}`;
+    const server = await startServer({
+      name,
+      log: join(this.folder, `${name}.log`),
+      truncatesLog: true,
+      prepare: () => ({ command: program, args: argsFor(address, program) }),
+      isReady: async () => (await poll(`http://${address}${readyPath}`)).ok,
+    });
+    this.add(name, server);
+    this.say(`${name} ${version}: http://${address}, pid ${server.pid}`);
     return address;
   }
 
-  private add(name: string, child: Child): void {
-    this.children.push(child);
-    reportExit(child.pid, name, `its log is in ${this.folder}`, this.say);
+  private add(name: string, server: Supervisor): void {
+    this.servers.push(server);
+    reportExit(server.pid, name, `its log is in ${this.folder}`, this.say);
   }
 }
 
@@ -193,8 +197,4 @@ function jobsOf({ processes, tls, shardsFile, sink }: Observed): Record<string, 
     },
     ...(sink !== undefined && { sink: { static_configs: [{ targets: [sink] }] } }),
   };
-}
-
-async function portOf(name: keyof typeof USUAL_PORTS): Promise<number> {
-  return (await isFree(USUAL_PORTS[name])) ? USUAL_PORTS[name] : (await freePorts(1))[0];
 }

@@ -4,15 +4,15 @@
  * missing dependencies are unpacked into their own folder.
  */
 import { execFile } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { chmod, mkdir, mkdtemp, readdir, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import { command, oneAtATime, works, type Say } from './provide.ts';
+import { mustRun, oneAtATime, works, type Say } from './provide.ts';
 
 const run = promisify(execFile);
 
-export interface Wanted {
+export interface PackageRequest {
   readonly name: string;
   /** Path in the package, without the first slash. */
   readonly program: string;
@@ -20,22 +20,22 @@ export interface Wanted {
   readonly target: string;
 }
 
-/** Creates `target`. Concurrent callers share one result. Throws an Error that says what went wrong. */
-export async function unpackPackage({ name, program, target }: Wanted, say: Say): Promise<void> {
+/** Creates `target`. Concurrent callers share one result. Throws an Error with the cause. */
+export async function unpackPackage({ name, program, target }: PackageRequest, say: Say): Promise<void> {
   if (!(await works('apt-get', ['--version']))) throw new Error('no apt-get');
   const folder = dirname(target);
   await mkdir(folder, { recursive: true });
   await oneAtATime(`${target}.lock`, `unpacking the package ${name}`, say, async () => {
     if (existsSync(target)) return;
     // A new machine has no package lists, and only root can fetch them.
-    if (process.getuid?.() === 0) await mustDo('apt-get', ['update']);
+    if (process.getuid?.() === 0) await mustRun('apt-get', ['update']);
     const packages = await missingPackages(name);
     say(`unpacking the packages ${packages.join(', ')} into ${folder}: nothing is installed`);
     const work = await mkdtemp(join(folder, 'unpack-'));
     try {
-      await mustDo('apt-get', ['download', ...packages], work);
+      await mustRun('apt-get', ['download', ...packages], work);
       for (const file of await readdir(work)) {
-        if (file.endsWith('.deb')) await mustDo('dpkg', ['-x', file, 'root'], work);
+        if (file.endsWith('.deb')) await mustRun('dpkg', ['-x', file, 'root'], work);
       }
       await linkInstalledScripts(join(work, 'root'));
       const root = join(folder, 'root');
@@ -48,7 +48,7 @@ export async function unpackPackage({ name, program, target }: Wanted, say: Say)
   });
 }
 
-/** Returns the package and its missing dependencies: those that an installation would install. */
+/** Returns what `apt-get install` would install: the package and its missing dependencies. */
 async function missingPackages(name: string): Promise<string[]> {
   const { stdout } = await run('apt-get', ['install', '--simulate', '-y', '--no-install-recommends', name], {
     env: { ...process.env, LC_ALL: 'C' },
@@ -58,7 +58,7 @@ async function missingPackages(name: string): Promise<string[]> {
   return packages;
 }
 
-/** Pages find the scripts of other packages beside their own. Those of installed packages were not unpacked. */
+/** Web pages in a package use JavaScript from other packages. Installed packages were not unpacked, so link them. */
 async function linkInstalledScripts(root: string): Promise<void> {
   const scripts = join('usr', 'share', 'javascript');
   if (!existsSync(join(root, scripts))) return;
@@ -68,13 +68,15 @@ async function linkInstalledScripts(root: string): Promise<void> {
   }
 }
 
+/** Returns the folders with the shared libraries that were unpacked under `root`. */
+export function libraryFolders(root: string): string[] {
+  const parents = [join(root, 'usr', 'lib'), join(root, 'lib')].filter((parent) => existsSync(parent));
+  return parents.flatMap((parent) => readdirSync(parent).map((name) => join(parent, name)));
+}
+
 /** Writes a script that starts the unpacked program with the unpacked libraries. */
 async function writeStarter(target: string, root: string, program: string): Promise<void> {
-  const folders: string[] = [];
-  for (const above of ['usr/lib', 'lib']) {
-    for (const name of await readdir(join(root, above)).catch(() => []))
-      folders.push(join(root, above, name));
-  }
+  const folders = libraryFolders(root);
   const quoted = (path: string): string => `'${path.replaceAll("'", `'\\''`)}'`;
   const lines = [
     '#!/bin/sh',
@@ -82,9 +84,4 @@ async function writeStarter(target: string, root: string, program: string): Prom
   ];
   await writeFile(target, `${lines.join('\n')}\n`);
   await chmod(target, 0o755);
-}
-
-async function mustDo(name: string, parameters: string[], cwd?: string): Promise<void> {
-  const failed = await command(name, parameters, cwd);
-  if (failed !== undefined) throw new Error(failed);
 }

@@ -12,9 +12,9 @@ import { promisify } from 'node:util';
 const run = promisify(execFile);
 
 const LOCK_WAIT_MS = 15 * 60_000;
-const LOOK_AGAIN_MS = 500;
+const POLL_MS = 500;
 
-/** Prints one line about the progress. */
+/** Prints a progress message. */
 export type Say = (line: string) => void;
 
 export const sayOnStderr: Say = (line) => process.stderr.write(`${line}\n`);
@@ -24,6 +24,7 @@ export function cacheFolder(name: string): string {
   return join(process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'holdfast', name);
 }
 
+/** Returns whether the command runs and exits with 0. */
 export async function works(name: string, parameters: string[]): Promise<boolean> {
   try {
     await run(name, parameters, { timeout: 30_000 });
@@ -35,7 +36,7 @@ export async function works(name: string, parameters: string[]): Promise<boolean
 
 /**
  * Runs a command with its output on stderr. Returns undefined if it succeeded,
- * otherwise what went wrong.
+ * otherwise the cause of the failure.
  */
 export function command(name: string, parameters: string[], cwd?: string): Promise<string | undefined> {
   return new Promise((resolve) => {
@@ -51,6 +52,12 @@ export function command(name: string, parameters: string[], cwd?: string): Promi
   });
 }
 
+/** Like `command`, but throws if the command fails. */
+export async function mustRun(name: string, parameters: string[], cwd?: string): Promise<void> {
+  const failure = await command(name, parameters, cwd);
+  if (failure !== undefined) throw new Error(failure);
+}
+
 /** Runs `make` while holding the lock file `lock`. Other processes wait for it. */
 export async function oneAtATime<T>(
   lock: string,
@@ -59,11 +66,11 @@ export async function oneAtATime<T>(
   make: () => Promise<T>,
 ): Promise<T> {
   const until = Date.now() + LOCK_WAIT_MS;
-  for (let told = false; !(await takeLock(lock)); told = true) {
-    if (!told) say(`waiting for another process that is ${what}`);
+  for (let hasReported = false; !(await takeLock(lock)); hasReported = true) {
+    if (!hasReported) say(`waiting for another process that is ${what}`);
     if (Date.now() > until)
       throw new Error(`${lock} has been held for more than ${LOCK_WAIT_MS / 60_000} minutes`);
-    await new Promise((resolve) => setTimeout(resolve, LOOK_AGAIN_MS));
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
   try {
     return await make();

@@ -23,7 +23,7 @@ export function killAtExit(child: ChildProcess): void {
 }
 
 /**
- * Reports the end of a child of `killAtExit`, unless this process has sent it a signal.
+ * Prints a message when a child registered with `killAtExit` exits, unless this process sent it a signal.
  *
  * @param consequence what no longer works, and where to look
  */
@@ -42,8 +42,8 @@ export function reportExit(
 }
 
 /**
- * Runs `start`. A signal meanwhile ends this process, and with it its children, which the
- * default action of a signal would leave running.
+ * Runs `start`. If SIGINT or SIGTERM arrives in the meantime, calls `process.exit`, which kills the
+ * children. The default action of these signals would leave them running.
  */
 export async function endedBySignals<Result>(start: () => Promise<Result>): Promise<Result> {
   const abort = (): never => process.exit(130);
@@ -63,23 +63,25 @@ export interface ChildOptions {
   readonly stdio: StdioOptions;
   readonly cwd?: string;
   readonly env?: NodeJS.ProcessEnv;
-  /** Only root can choose them. */
+  /** Only root can set the user and group. */
   readonly uid?: number;
   readonly gid?: number;
+  /** Set to false to keep the child in the parent's process group. */
+  readonly detached?: boolean;
 }
 
 export class Child {
   readonly process: ChildProcess;
   /** Resolves with how the process ended: "exit 1", "SIGKILL". */
   readonly ended: Promise<string>;
-  private isRunningNow = true;
+  private hasEnded = false;
 
   constructor({ command, args, ...options }: ChildOptions) {
-    this.process = spawn(command, args, { ...options, detached: true });
+    this.process = spawn(command, args, { detached: true, ...options });
     killAtExit(this.process);
     this.ended = new Promise((resolve) => {
       const done = (how: string): void => {
-        this.isRunningNow = false;
+        this.hasEnded = true;
         resolve(how);
       };
       this.process.once('error', (error) => done(error.message));
@@ -92,12 +94,12 @@ export class Child {
   }
 
   get isRunning(): boolean {
-    return this.isRunningNow;
+    return !this.hasEnded;
   }
 
-  /** Sends SIGTERM, or what else ends it in good order, and SIGKILL if the process still runs after `ms`. */
+  /** Sends `signal`, and then SIGKILL if the process still runs after `ms`. */
   async stop(ms: number, signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
-    if (!this.isRunningNow) return;
+    if (this.hasEnded) return;
     this.process.kill(signal);
     this.process.kill('SIGCONT');
     const timer = setTimeout(() => this.process.kill('SIGKILL'), ms);

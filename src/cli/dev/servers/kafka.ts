@@ -1,23 +1,14 @@
-/**
- * A real Kafka broker (KRaft: broker and controller in one process) as a child process on
- * 127.0.0.1, for `holdfast up --full` and the tests.
- *
- *   stopped ─ start ─► running ─ stop (SIGTERM), kill (SIGKILL) ─► stopped
- *                         └─ pause (SIGSTOP) ─► paused ─ resume ─► running
- */
+/** A Kafka on 127.0.0.1 (KRaft: broker and controller in one process), for `holdfast up --full` and the tests. */
 import { execFile } from 'node:child_process';
-import { closeSync, existsSync, mkdirSync, openSync, writeFileSync } from 'node:fs';
-import { readFile } from 'node:fs/promises';
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Admin } from '@platformatic/kafka';
-import { Child } from './children.ts';
+import { Supervisor, type Launch } from './supervisor.ts';
 
-const READY_MS = 60_000;
-const STOP_MS = 10_000;
-/** Less compiling makes the start quicker, and others have processors. */
+/** Less JIT compilation and one GC thread shorten the start, and leave CPU time to the other servers. */
 const QUICK_START = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC'];
-/** 22 characters of base64url, as Kafka wants them. */
+/** Kafka requires 22 characters of base64url. */
 const CLUSTER_ID = 'aG9sZGZhc3QtdGVzdC0wMA';
 
 export interface KafkaPorts {
@@ -25,92 +16,44 @@ export interface KafkaPorts {
   readonly controller: number;
 }
 
-export class KafkaServer {
+export class KafkaServer extends Supervisor {
   /** HOST:PORT */
   readonly address: string;
-  private readonly folder: string;
-  private readonly libraries: string;
-  private readonly lines: readonly string[];
-  private child: Child | undefined;
 
   /**
    * @param libraries the folder with Kafka's Java libraries
-   * @param folder for its data and log
-   * @param lines of its settings, which replace the usual ones
+   * @param folder for the data and the log
+   * @param lines for server.properties; they override the defaults
    */
   constructor(libraries: string, folder: string, ports: KafkaPorts, lines: readonly string[] = []) {
-    this.libraries = libraries;
-    this.folder = folder;
-    this.lines = [...defaults(folder, ports), ...lines];
-    this.address = `127.0.0.1:${ports.broker}`;
-  }
-
-  get pid(): number | undefined {
-    return this.child?.pid;
-  }
-
-  /** Resolves once it answers. */
-  async start(): Promise<void> {
-    mkdirSync(this.folder, { recursive: true, mode: 0o700 });
-    const settings = join(this.folder, 'server.properties');
-    writeFileSync(settings, `${this.lines.join('\n')}\n`);
-    const java = [...QUICK_START, '-cp', join(this.libraries, '*')];
-    if (!existsSync(join(this.folder, 'data', 'meta.properties'))) {
-      const format = ['kafka.tools.StorageTool', 'format', '-t', CLUSTER_ID, '-c', settings];
-      await promisify(execFile)('java', [...java, ...format]);
-    }
-    const log = openSync(this.log, 'a');
-    const args = ['-Xmx512m', ...java, 'kafka.Kafka', settings];
-    const child = new Child({ command: 'java', args, stdio: ['ignore', log, log], cwd: this.folder });
-    closeSync(log);
-    this.child = child;
-    for (const until = Date.now() + READY_MS; Date.now() < until && child.isRunning;) {
-      if (await this.responses()) return;
-      await new Promise((resolve) => setTimeout(resolve, 100));
-    }
-    await this.stop();
-    const text = await readFile(this.log, 'utf8');
-    throw new Error(`Kafka at ${this.address} is not ready. Its log ends with: ${text.trim().slice(-500)}`);
-  }
-
-  async stop(): Promise<void> {
-    await this.child?.stop(STOP_MS);
-  }
-
-  /** As in a crash. The data stays. */
-  async kill(): Promise<void> {
-    await this.child?.stop(0);
-  }
-
-  /** Freezes the broker: connections to it stay open, and nothing answers. */
-  pause(): void {
-    this.child?.process.kill('SIGSTOP');
-  }
-
-  resume(): void {
-    this.child?.process.kill('SIGCONT');
-  }
-
-  private get log(): string {
-    return join(this.folder, 'kafka.log');
-  }
-
-  private async responses(): Promise<boolean> {
-    const admin = new Admin({
-      clientId: 'holdfast',
-      bootstrapBrokers: [this.address],
-      retries: 0,
-      timeout: 2_000,
+    const address = `127.0.0.1:${ports.broker}`;
+    super({
+      name: `Kafka at ${address}`,
+      log: join(folder, 'kafka.log'),
+      prepare: () => prepare(libraries, folder, [...defaults(folder, ports), ...lines]),
+      isReady: () => listsTopics(address),
     });
-    try {
-      await admin.listTopics({});
-      return true;
-    } catch {
-      return false;
-    } finally {
-      await admin.close();
-    }
+    this.address = address;
   }
+}
+
+/** Writes the settings, and formats the storage at the first start. */
+async function prepare(libraries: string, folder: string, lines: readonly string[]): Promise<Launch> {
+  mkdirSync(folder, { recursive: true, mode: 0o700 });
+  const settings = join(folder, 'server.properties');
+  writeFileSync(settings, `${lines.join('\n')}\n`);
+  const java = [...QUICK_START, '-cp', join(libraries, '*')];
+  if (!existsSync(join(folder, 'data', 'meta.properties'))) {
+    const format = ['kafka.tools.StorageTool', 'format', '-t', CLUSTER_ID, '-c', settings];
+    await promisify(execFile)('java', [...java, ...format]);
+  }
+  return { command: 'java', args: ['-Xmx512m', ...java, 'kafka.Kafka', settings], cwd: folder };
+}
+
+async function listsTopics(address: string): Promise<boolean> {
+  const admin = new Admin({ clientId: 'holdfast', bootstrapBrokers: [address], retries: 0, timeout: 2_000 });
+  await admin.listTopics({}).finally(() => admin.close());
+  return true;
 }
 
 function defaults(folder: string, { broker, controller }: KafkaPorts): string[] {

@@ -1,8 +1,6 @@
 /** Reads the answers of Holdfast as Grafana's data source Infinity does for the panels of deploy/grafana. */
 import { execFileSync } from 'node:child_process';
-import { join } from 'node:path';
-import { unpackPackage } from '../../../../src/cli/dev/programs/debian-package.ts';
-import { cacheFolder, sayOnStderr, works } from '../../../../src/cli/dev/programs/provide.ts';
+import { provideTool } from '../../../servers/programs/table.ts';
 
 export interface InfinityTarget {
   readonly url: string;
@@ -26,7 +24,10 @@ export async function askInfinity(service: string, target: InfinityTarget): Prom
   const root =
     target.parser === 'jq-backend'
       ? JSON.parse(
-          execFileSync(await provideJq(), ['-c', target.root_selector], { input: text, encoding: 'utf8' }),
+          execFileSync((await provideTool('jq')).path, ['-c', target.root_selector], {
+            input: text,
+            encoding: 'utf8',
+          }),
         )
       : at(JSON.parse(text), target.root_selector);
   return (root as unknown[]).map((row) =>
@@ -37,11 +38,4 @@ export async function askInfinity(service: string, target: InfinityTarget): Prom
 /** @param path such as `holders.0.owner` */
 function at(value: unknown, path: string): unknown {
   return path.split('.').reduce<any>((inner, key) => inner?.[key], value);
-}
-
-async function provideJq(): Promise<string> {
-  if (await works('jq', ['--version'])) return 'jq';
-  const target = join(cacheFolder('jq'), 'jq');
-  await unpackPackage({ name: 'jq', program: 'usr/bin/jq', target }, sayOnStderr);
-  return target;
 }

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { provideProgram, type ProgramName } from '../../../../src/cli/dev/observe/programs.ts';
+import { provideProgram, type ProgramName } from '../../../../src/cli/dev/programs/table.ts';
 import { ROOT } from '../../../servers/holdfast.ts';
 import { prometheusMissing } from '../../../servers/missing/prometheus.ts';
 

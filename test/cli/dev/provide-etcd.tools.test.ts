@@ -3,7 +3,7 @@ import { chmodSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { provideEtcd } from '../../../src/cli/dev/programs/etcd-binary.ts';
+import { provideProgram } from '../../../src/cli/dev/programs/table.ts';
 
 let folder: string;
 let said: string[];
@@ -33,7 +33,7 @@ function script(name: string, ...lines: string[]): string {
 }
 
 const etcd = (version: string) => `echo "etcd Version: ${version}"`;
-const provide = () => provideEtcd((line) => said.push(line));
+const provide = () => provideProgram('etcd', (line) => said.push(line));
 
 /** A fake go. Its `build -o FILE` creates an etcd of this version and counts the calls. */
 function scriptGo(): void {
@@ -87,7 +87,7 @@ describe('etcd is taken', () => {
     script('etcd', etcd('3.4.23'));
     script('go', '[ "$1" = version ] && exit 0', 'echo "no network" >&2', 'exit 1');
     expect((await provide()).version).toBe('3.4.23');
-    expect(said.join()).toMatch(/could not be built: go mod: no network/);
+    expect(said.join()).toMatch(/building it with Go failed: go mod: no network/);
   });
 
   it('from the system’s package, which is unpacked and not installed', async () => {

@@ -5,7 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { provideHaproxy } from '../../../src/cli/dev/programs/haproxy-binary.ts';
+import { provide as provideRow } from '../../../src/cli/dev/programs/provisioner.ts';
+import { installed } from '../../../src/cli/dev/programs/sources.ts';
+import { PROGRAMS } from '../../../src/cli/dev/programs/table.ts';
 
 let folder: string;
 let said: string[];
@@ -38,7 +40,8 @@ function script(name: string, ...lines: string[]): string {
 
 const haproxy = (version: string) => `echo "HAProxy version ${version} 2026/01/01 - https://haproxy.org/"`;
 /** Searches only PATH, because this machine may have a real HAProxy elsewhere. */
-const provide = () => provideHaproxy((line) => said.push(line), ['haproxy']);
+const sources = PROGRAMS.haproxy.sources.with(0, installed('haproxy'));
+const provide = () => provideRow({ ...PROGRAMS.haproxy, sources }, (line) => said.push(line));
 
 function runAs(user: 'root' | 'somebody'): void {
   process.getuid = () => (user === 'root' ? 0 : 1_000);

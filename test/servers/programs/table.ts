@@ -1,0 +1,106 @@
+/** The external programs that only tests and benchmarks need, one row each. */
+import { existsSync, readdirSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import {
+  printsVersion,
+  provide,
+  type Binary,
+  type Program,
+  type Source,
+} from '../../../src/cli/dev/programs/provisioner.ts';
+import { aptInstall, condaForge, debian, goBuild, installed } from '../../../src/cli/dev/programs/sources.ts';
+import { PROGRAMS } from '../../../src/cli/dev/programs/table.ts';
+
+/** For programs whose version does not matter, as long as `--version` succeeds. */
+const runs = printsVersion(/(\d+\.\d+[\d.]*)|$/);
+const CHROMIUM = ['chromium', 'chromium-browser', 'google-chrome'];
+const RSYSLOGD = '/usr/sbin/rsyslogd';
+const [installedAlertmanager, builtAlertmanager] = PROGRAMS.alertmanager.sources;
+
+const TOOLS = {
+  alertmanager: {
+    ...PROGRAMS.alertmanager,
+    sources: [
+      installedAlertmanager,
+      // Installing Debian's package takes seconds, and a build takes a minute.
+      ...(process.env['CI'] === 'true' ? [systemPackage('prometheus-alertmanager')] : []),
+      builtAlertmanager,
+    ],
+  },
+  bun: {
+    title: 'Bun',
+    variable: 'HOLDFAST_BUN',
+    probe: printsVersion(/^(\d+\.\d+\.\d+)/),
+    sources: [installed('bun'), condaForge('bun', '1.3.11')],
+  },
+  chromium: {
+    title: 'Chromium',
+    variable: 'HOLDFAST_CHROMIUM',
+    probe: runs,
+    sources: [installed(...CHROMIUM), systemPackage('chromium')],
+  },
+  deno: {
+    title: 'Deno',
+    variable: 'HOLDFAST_DENO',
+    probe: printsVersion(/^deno (\d+\.\d+\.\d+)/),
+    sources: [installed('deno'), condaForge('deno', '2.8.0')],
+  },
+  dig: { title: 'dig', sources: [debian('bind9-dnsutils', 'usr/bin/dig')] },
+  gdnsd: { title: 'gdnsd', sources: [debian('gdnsd', 'usr/sbin/gdnsd')] },
+  jq: { title: 'jq', probe: runs, sources: [installed('jq'), debian('jq', 'usr/bin/jq')] },
+  'kube-apiserver': {
+    title: 'kube-apiserver',
+    variable: 'HOLDFAST_KUBE_APISERVER',
+    probe: printsVersion(/Kubernetes v(\d+\.\d+\.\d+)/),
+    sources: [installed('kube-apiserver'), condaForge('kubernetes-server', '1.34.3', 'kube-apiserver')],
+  },
+  kustomize: {
+    title: 'kustomize',
+    sources: [goBuild('kustomize', '5.8.2', 'sigs.k8s.io/kustomize/kustomize/v5')],
+  },
+  nats: {
+    title: 'nats-server',
+    variable: 'HOLDFAST_NATS',
+    probe: printsVersion(/v(\d+\.\d+\.\d+)/),
+    // The first version with sync_interval "always".
+    minVersion: '2.10',
+    sources: [
+      installed('nats-server'),
+      goBuild('nats-server', '2.14.9', 'github.com/nats-io/nats-server/v2'),
+    ],
+  },
+  pgbouncer: {
+    title: 'PgBouncer',
+    probe: runs,
+    sources: [installed('pgbouncer', '/usr/sbin/pgbouncer'), debian('pgbouncer', 'usr/sbin/pgbouncer')],
+  },
+  rsyslog: {
+    title: 'rsyslog with its Elasticsearch module',
+    probe: async (path) => (existsSync(path) && rsyslogModules(path) !== undefined ? '' : undefined),
+    sources: [
+      installed(RSYSLOGD),
+      debian('rsyslog-elasticsearch', 'usr/sbin/rsyslogd', { folder: 'rsyslog' }),
+    ],
+  },
+} satisfies Record<string, Program>;
+
+/** Finds the program, or installs it. @throws Error: the message lists what was tried */
+export function provideTool(name: keyof typeof TOOLS): Promise<Binary> {
+  return provide(TOOLS[name]);
+}
+
+/** A Debian package that works only when it is installed on the system. Its program has the same name. */
+function systemPackage(name: string): Source {
+  const run = async (): Promise<void> => {
+    if (process.getuid?.() !== 0) throw new Error('only root can install packages');
+    await aptInstall(name);
+  };
+  return { ...installed(name), installer: { action: `installing the package ${name}`, run } };
+}
+
+/** Returns the module folder of this rsyslogd, `/usr/lib/<architecture>/rsyslog`, if it has the Elasticsearch output. */
+export function rsyslogModules(path: string): string | undefined {
+  const lib = path === RSYSLOGD ? '/usr/lib' : join(dirname(path), 'root/usr/lib');
+  const folders = readdirSync(lib).map((name) => join(lib, name, 'rsyslog'));
+  return folders.find((folder) => existsSync(join(folder, 'omelasticsearch.so')));
+}
