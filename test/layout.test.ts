@@ -1,4 +1,4 @@
-/** A test of the tree itself: layout/rules.ts says what must hold, and where to change it. */
+/** Tests the structure of the source tree. The rules are in layout/rules.ts. */
 import { basename, dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import {
@@ -22,7 +22,7 @@ const SOURCES = new Map(
     parseSource(path, textOf(path)),
   ]),
 );
-/** What people read. */
+/** The Markdown pages. */
 const PAGES = FILES.filter((path) => path.endsWith('.md'));
 const OURS = [...SOURCES.values()].filter((source) => source.path.startsWith('src/'));
 const PROGRAMS = [...SOURCES.values()].filter((source) => /^(bench|loadtest)\//.test(source.path));
@@ -51,7 +51,7 @@ function wrongImports(sources: readonly Source[]): string[] {
   });
 }
 
-/** The same for bench/ and loadtest/, where whole folders are told apart. */
+/** Like `wrongImports`, for bench/ and loadtest/, whose rules name whole folders. */
 function wrongProgramImports(sources: readonly Source[]): string[] {
   return sources.flatMap(({ path, imports }) => {
     const [folder] = path.split('/');
@@ -62,12 +62,12 @@ function wrongProgramImports(sources: readonly Source[]): string[] {
   });
 }
 
-/** Programs that a text gives a command for, without the ends of their names. */
+/** Returns the programs that commands in `text` start, without file extensions. */
 function programsIn(text: string): string[] {
   return [...text.matchAll(PROGRAM_COMMAND)].map(([, program]) => program);
 }
 
-/** Files among `programs` that no command and no test leads to. */
+/** Returns the files among `programs` that no command and no test reaches. */
 function deadPrograms(
   sources: ReadonlyMap<string, Source>,
   programs: readonly Source[],
@@ -82,7 +82,7 @@ function deadPrograms(
   return programs.map(({ path }) => path).filter((path) => !isUsed(path));
 }
 
-/** One round trip along imports, or undefined. */
+/** Returns one import cycle, or undefined if there is none. */
 function findCycle(sources: ReadonlyMap<string, Source>): string[] | undefined {
   const done = new Set<string>();
   const visit = (path: string, trail: readonly string[]): string[] | undefined => {
@@ -123,7 +123,7 @@ function forbiddenText(path: string, text: string): string[] {
     const match = pattern.exec(text);
     if (match === null) return [];
     const line = text.slice(0, match.index).split('\n').length;
-    return [`${path}:${line} «${match[0]}»: ${why}`];
+    return [`${path}:${line} "${match[0]}": ${why}`];
   });
 }
 
@@ -135,7 +135,7 @@ function anchorOf(heading: string): string {
     .replaceAll(' ', '-');
 }
 
-/** Links of a page to other files of the tree, or to headings, that are not there. */
+/** Returns the links of a page to files or headings that don't exist. */
 function deadLinks(
   path: string,
   text: string,
@@ -153,12 +153,15 @@ function deadLinks(
   });
 }
 
-/** `worker/term.ts` and the like, named in a text from the root of the tree, from src/ or from the file's own folder. */
+/**
+ * Returns paths such as `worker/term.ts` in `text` that don't exist relative to the root, to src/ or to the
+ * file's folder.
+ */
 function missingFiles(path: string, text: string, files: readonly string[]): string[] {
   const named = [...text.matchAll(/(?<![\w./-])((?:[a-z][\w-]*\/)+[\w-]+\.ts)\b/g)].map(([, name]) => name);
-  const places = ['', 'src', dirname(path)];
+  const bases = ['', 'src', dirname(path)];
   return named
-    .filter((name) => !places.some((place) => files.includes(join(place, name))))
+    .filter((name) => !bases.some((base) => files.includes(join(base, name))))
     .map((name) => `${path} names ${name}`);
 }
 
@@ -177,11 +180,11 @@ describe('the tree', () => {
     expect(wrongImports(OURS)).toEqual([]);
   });
 
-  it('lets benchmarks import the load driver, and never the other way', () => {
+  it('lets benchmarks import the load driver, and never the reverse', () => {
     expect(wrongProgramImports(PROGRAMS)).toEqual([]);
   });
 
-  it('has no program or part of one that no npm script, command of the docs or test leads to', () => {
+  it('has no benchmark file that is unreachable from npm scripts, documented commands and tests', () => {
     const texts = FILES.filter((path) => /^(package\.json|README\.md|docs\/.*\.md)$/.test(path)).map(textOf);
     expect(deadPrograms(SOURCES, PROGRAMS, texts.flatMap(programsIn))).toEqual([]);
   });
@@ -207,7 +210,7 @@ describe('the tree', () => {
     expect(taken.filter(([, name]) => !PURE_MODULES.includes(name))).toEqual([]);
   });
 
-  it('has no file that nothing leads to', () => {
+  it('has no unreachable source file', () => {
     const reached = reachable(SOURCES, ENTRIES);
     expect(OURS.map((source) => source.path).filter((path) => !reached.has(path))).toEqual([]);
   });
@@ -216,7 +219,7 @@ describe('the tree', () => {
     expect([...SOURCES.values()].flatMap(tooLong)).toEqual([]);
   });
 
-  it('has no text that does not belong into it', () => {
+  it('contains no forbidden text', () => {
     expect(FILES.flatMap((path) => forbiddenText(path, textOf(path)))).toEqual([]);
   });
 
@@ -231,7 +234,7 @@ describe('the tree', () => {
     expect(texts.flatMap(([path, text]) => missingFiles(path, text, FILES))).toEqual([]);
   });
 
-  it('has no folder whose name says nothing, and no barrel', () => {
+  it('has no folder with a meaningless name, and no barrel', () => {
     const folders = new Set(FILES.flatMap((path) => dirname(path).split('/')));
     expect(FORBIDDEN_FOLDERS.filter((name) => folders.has(name))).toEqual([]);
     const barrels = [...SOURCES.keys()].filter((path) => basename(path, '.ts') === 'index');
@@ -270,7 +273,7 @@ describe('its rules can fail', () => {
     expect(cycle).toEqual(['src/worker/a.ts', 'src/worker/b.ts', 'src/worker/c.ts', 'src/worker/a.ts']);
   });
 
-  it('dead links, and files that are named and not there', () => {
+  it('dead links, and references to missing files', () => {
     const read = (): string => '## Etcd, and more\n';
     const page =
       '[a](b.md#etcd-and-more) [c](b.md#gone) [d](d.md) [e](https://example.org/d.md) [f](../src/)';
@@ -284,7 +287,7 @@ describe('its rules can fail', () => {
     ]);
   });
 
-  it('dead files, with threads alive', () => {
+  it('dead files; the entry points of threads count as used', () => {
     const sources = [
       source(
         'src/main.ts',
@@ -310,7 +313,7 @@ describe('its rules can fail', () => {
     expect(wrongProgramImports(wrong)).toEqual(['loadtest/a.ts → bench/b.ts', 'bench/b.ts → test/lock/d.ts']);
   });
 
-  it('dead programs, with those that another one starts alive', () => {
+  it('dead programs; a program that another one starts counts as used', () => {
     const sources = [
       source('bench/run.ts', "new URL('../loadtest/main.js', import.meta.url); import 'used';"),
       source('loadtest/main.ts', ''),
@@ -330,7 +333,7 @@ describe('its rules can fail', () => {
     ]);
   });
 
-  it('lengths, with suites of tests left out', () => {
+  it('function lengths; test suites are exempt', () => {
     const body = '\n'.repeat(FUNCTION_LINES_MAX);
     expect(tooLong(source('a.ts', `export function long() {${body}}\n`))).toHaveLength(1);
     expect(tooLong(source('a.ts', `class A { long() {${body}} }\n`))).toHaveLength(1);

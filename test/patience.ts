@@ -6,12 +6,12 @@ import { vi } from 'vitest';
 
 const PATIENCE_MS = 30_000;
 
-/** Resolves as soon as `done` returns true. */
-export async function until(done: () => boolean): Promise<void> {
-  await vi.waitUntil(done, { interval: 2 });
+/** Resolves as soon as `done` returns true. Pass a longer interval if each check sends a request. */
+export async function until(done: () => boolean | Promise<boolean>, intervalMs = 2): Promise<void> {
+  await vi.waitUntil(done, { interval: intervalMs });
 }
 
-// Vitest has no setting for the time limit of these two, and its default is one second.
+// Vitest has no setting for the timeout of `waitFor` and `waitUntil`, and their default is one second.
 for (const name of ['waitFor', 'waitUntil'] as const) {
   const wait = vi[name];
   const patiently = (check: () => never, options = {}) =>

@@ -63,7 +63,7 @@ async function buildConsole(source, target) {
   writeFileSync(join(target, 'LICENSES.txt'), licensesOf(root, 'main.js', BUNDLED));
 }
 
-/** By content, because the times of files say nothing after a checkout or a copy. */
+/** Hashes the contents, because modification times are meaningless after a checkout or a copy. */
 function hashOfSources() {
   const sources = readdirSync(join(root, 'src'), { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
@@ -80,7 +80,7 @@ function hashOfSources() {
 
 const fresh = join(root, `dist.${process.pid}`);
 const dist = join(root, 'dist');
-/** Says what dist/ was built from. It lies outside, because dist/ is published. */
+/** Records which sources dist/ was built from. The file is outside dist/, because dist/ is published. */
 const builtFrom = join(root, 'build', 'dist.sha256');
 const sources = hashOfSources();
 if (process.argv.includes('--if-changed') && existsSync(dist) && existsSync(builtFrom)) {

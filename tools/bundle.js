@@ -1,17 +1,19 @@
 /**
- * Bundles the program for a quick start: loading hundreds of modules takes each thread
- * longer than all that they do at first. The bundle has Holdfast's own modules and the
- * packages that every start needs; other packages are loaded from node_modules/.
+ * Bundles the program for a quick start: each thread would spend more time loading hundreds of modules than
+ * on the rest of its startup. The bundle contains Holdfast's own modules and the packages that every start
+ * needs; other packages are loaded from node_modules/.
  *
- * The compiled modules stay where they are, for those who import them. Only the files where
- * threads begin are replaced, by a line that loads their part of the bundle.
+ * The compiled modules are kept, for programs that import them. Only the entry points of threads are
+ * replaced, each by a line that loads its part of the bundle.
  */
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join, posix, relative, sep } from 'node:path';
 import { licensesOf } from './licenses.js';
 
-/** The shell runs these lines and replaces itself with Node, to which each is a string and a comment. */
+/**
+ * The shell runs these lines and then executes Node. To Node, each line is a string followed by a comment.
+ */
 const LAUNCHER = readFileSync(new URL('../src/cli/launcher.sh', import.meta.url), 'utf8')
   .replaceAll(/^ *#.*\n/gm, '')
   .replaceAll(/^(?=.)/gm, "':' //; ");
@@ -19,7 +21,7 @@ const LAUNCHER = readFileSync(new URL('../src/cli/launcher.sh', import.meta.url)
 /** npm's command shim on Windows runs the program that the first line names, and there is no sh. */
 const FIRST_LINES = process.platform === 'win32' ? '#!/usr/bin/env node\n' : `#!/bin/sh\n${LAUNCHER}`;
 
-/** Where threads begin, and what stands there instead. */
+/** The entry points of threads, and the code that replaces each one. */
 const ENTRIES = {
   'cli/main.js': (bundled) => `${FIRST_LINES}import '${bundled}';\n`,
   'worker/thread.js': (bundled) => `export { default } from '${bundled}';\n`,
@@ -27,7 +29,7 @@ const ENTRIES = {
   'audit/thread.js': (bundled) => `import '${bundled}';\n`,
 };
 
-/** They bring no native code, and no files that they look for beside themselves. */
+/** These packages have no native code, and load no files relative to their own location. */
 const BUNDLED = [
   '@opentelemetry/api',
   'commander',
@@ -40,17 +42,17 @@ const BUNDLED = [
   'zod',
 ];
 
-/** What bundled packages load if it is there. */
+/** Packages that bundled packages load if they are installed. */
 const OPTIONAL = ['bufferutil', 'utf-8-validate'];
 
-/** CommonJS modules in the bundle call it for Node's own ones. */
+/** CommonJS modules in the bundle need `require` for Node's built-in modules. */
 const REQUIRE = `import { createRequire as requireFrom } from 'node:module'; const require = requireFrom(import.meta.url);`;
 
-/** It awaits at its top, and only starts a command. */
+/** This file is not wrapped in a function: it uses top-level await, and only starts a command. */
 const FIRST_FILE = 'cli-main.js';
 
 /**
- * Modules find files by their own address, so each keeps the one that it has without the bundle.
+ * Modules locate files with `import.meta.url`, so each module keeps the URL that it has outside the bundle.
  *
  * @param {string} dist
  * @returns {import('esbuild').Plugin}
@@ -69,7 +71,7 @@ function ownAddresses(dist) {
   };
 }
 
-/** @param {string} folder with the bundle */
+/** @param {string} folder contains the bundle */
 async function putInFunctions(folder) {
   const { inFunction } = await import('./in-function.js');
   for (const name of readdirSync(folder)) {
@@ -91,13 +93,14 @@ export async function bundleProgram(root, dist) {
     ...manifest.peerDependencies,
   };
   const names = new Set();
-  // Threads share no modules, and a bundle for each is in fewer files than one for all.
+  // Threads share no modules at run time, and one bundle per thread needs fewer files than a common one.
   for (const [file, contents] of Object.entries(ENTRIES)) {
     const name = file.slice(0, -'.js'.length).replaceAll('/', '-');
     const { metafile } = await build({
       entryPoints: [{ in: join(dist, file), out: name }],
       outdir: join(dist, 'bundle'),
-      // File names are hashes that include the paths from here, so no other folder counts.
+      // File names contain hashes of paths relative to this folder, so they don't depend on where the build
+      // runs.
       absWorkingDir: dist,
       bundle: true,
       format: 'esm',
@@ -108,12 +111,12 @@ export async function bundleProgram(root, dist) {
       external: [...Object.keys(packages).filter((one) => !BUNDLED.includes(one)), ...OPTIONAL],
       // Its ES modules would be initialized lazily and shared with the tracing chunk, which inFunction rejects.
       alias: { '@opentelemetry/api': createRequire(import.meta.url).resolve('@opentelemetry/api') },
-      // It comes first in each thread.
+      // Runs first in each thread.
       inject: [join(dist, 'platform', 'stack-traces.js')],
-      // Less to read at each start. Names stay, for stack traces.
+      // Leaves less code to read at startup. Names are kept for stack traces.
       minifyWhitespace: true,
       minifySyntax: true,
-      // Node prints the line where an error ended the process.
+      // Node prints the whole source line of an uncaught error, so keep lines short.
       lineLimit: 160,
       sourcemap: true,
       sourcesContent: false,

@@ -1,7 +1,7 @@
 /**
  * Adds optional packages to package-lock.json that `npm install` left out
  * because its registry does not have them, mostly native builds for other
- * systems. `npm ci` refuses a lockfile without them, on every system. They have
+ * systems. `npm ci` rejects a lockfile without them, on every system. They have
  * no integrity hash, because they were never downloaded. npm only downloads
  * those for the system that it runs on.
  *
@@ -53,11 +53,13 @@ const path = 'package-lock.json';
 const lock = JSON.parse(readFileSync(path, 'utf8'));
 const packages = lock.packages;
 let added = 0;
-for (const [place, facts] of Object.entries(packages)) {
+for (const [location, facts] of Object.entries(packages)) {
   for (const [name, version] of Object.entries(facts.optionalDependencies ?? {})) {
-    if (packages[`${place}/node_modules/${name}`] ?? packages[`node_modules/${name}`]) continue;
+    if (packages[`${location}/node_modules/${name}`] ?? packages[`node_modules/${name}`]) continue;
     if (!/^\d+\.\d+\.\d+[-.\w]*$/.test(version)) {
-      console.error(`${place}: ${name}@${version} is missing, and skipped because its version is not exact`);
+      console.error(
+        `${location}: ${name}@${version} is missing, and skipped because its version is not exact`,
+      );
       continue;
     }
     packages[`node_modules/${name}`] = {

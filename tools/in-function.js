@@ -1,7 +1,7 @@
 /**
  * Moves the code of a bundled module into one function. V8 assumes that the variables and functions
  * at the top of a module may change, and so do its imports: it loads and checks them at each use. In a
- * function it knows which are constant. That saves a worker 9 % of its CPU time, and the front 12 %.
+ * function it can prove which are constant. That saves a worker 9 % of its CPU time, and the front 12 %.
  *
  *   import { a } from 'x'; …; export { b };
  *   const [b] = (function (a) { …; return [b]; })(a); import { a } from 'x'; export { b };
@@ -12,8 +12,8 @@ import { parseSync, Visitor } from 'oxc-parser';
 
 /**
  * @param {string} file its name, for errors
- * @param {string} code as esbuild wrote it, after a first line without code of the sources. It must not
- *   await at its top, or be part of a cycle of imports.
+ * @param {string} code esbuild's output, whose first line has no code from the sources. It must not use
+ * top-level await or be part of an import cycle.
  */
 export function inFunction(file, code) {
   const { program, errors } = parseSync(file, code, { sourceType: 'module' });
@@ -36,7 +36,7 @@ export function inFunction(file, code) {
 }
 
 /**
- * Importers get the value that an export has at the end of the function, and no later one.
+ * Importers get the value that an export has when the function returns, and would miss later assignments.
  *
  * @param {string} file
  * @param {import('oxc-parser').Program} program

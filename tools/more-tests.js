@@ -1,4 +1,4 @@
-/** Printed after `npm test`: what it left out, and how to run that. */
+/** Printed after `npm test`: the groups of tests that it left out, and how to run them. */
 console.log(`npm test needs only Node. npm run test:all adds these groups, and fetches or builds their servers once:
   npm run test:long    more simulation seeds, fuzzing and longer faults; these need only Node, too
   npm run test:etcd    etcd shards, several processes, failover, HAProxy, upgrades from earlier releases

@@ -8,7 +8,7 @@ export const Exit = {
   unavailable: 69,
   software: 70,
   /** The lock was not acquired. A retry may succeed. */
-  notGot: 75,
+  notAcquired: 75,
   /** The lock was acquired and then lost. This code is not in sysexits. */
   lost: 76,
   forbidden: 77,

@@ -11,7 +11,7 @@ export function integer(min: number, max: number): (text: string) => number {
 
 const UNITS: Readonly<Record<string, number>> = { '': 1, k: 1e3, m: 1e6, g: 1e9 };
 
-/** Like `integer`, also in thousands, millions and billions: 66.7k, 10M, 1G. */
+/** Like `integer`, but also accepts suffixes for thousands, millions and billions: 66.7k, 10M, 1G. */
 export function quantity(min: number, max: number): (text: string) => number {
   return (text) => {
     const [, digits, unit = ''] = /^(\d{1,15}(?:\.\d{1,9})?)([kmg])?$/i.exec(text) ?? [];

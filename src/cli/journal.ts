@@ -30,7 +30,7 @@ import {
 import { CommandError, Exit } from './exit.ts';
 
 export interface DumpOptions {
-  /** A shards file. undefined: the embedded shards in `data`. */
+  /** The path of a shards file. Without it, the embedded shards in `data` are read. */
   readonly shards?: string;
   readonly data: string;
   /** Print only this shard. */
@@ -44,7 +44,7 @@ const PAGE_KEYS = 256;
 
 type Write = (line: string) => void;
 
-interface Place {
+interface Location {
   readonly shard: string;
   readonly key: string;
   readonly revision: number;
@@ -52,22 +52,22 @@ interface Place {
 
 /**
  * Returns the exit code. 65 means that some data was not a valid journal; the
- * output names the places.
+ * output names the affected keys.
  *
  * @throws CommandError, ConfigError
  */
 export async function dumpJournal(options: DumpOptions, write: Write): Promise<number> {
   const shards = chosenShards(options);
   const lock = lockEmbedded(shards, options.data);
-  let isSound = true;
+  let isValid = true;
   try {
     for (const shard of shards) {
       const store = openStore(shard, options.data);
       try {
-        isSound = (await dumpStore(store, options, write)) && isSound;
+        isValid = (await dumpStore(store, options, write)) && isValid;
       } catch (error) {
         if (!(error instanceof ShardError)) throw error;
-        throw new CommandError(Exit.unavailable, `shard ${shard.name} does not answer: ${error.message}`, {
+        throw new CommandError(Exit.unavailable, `shard ${shard.name} does not respond: ${error.message}`, {
           cause: error,
         });
       } finally {
@@ -77,7 +77,7 @@ export async function dumpJournal(options: DumpOptions, write: Write): Promise<n
   } finally {
     lock?.release();
   }
-  return isSound ? 0 : Exit.dataError;
+  return isValid ? 0 : Exit.dataError;
 }
 
 function chosenShards({ shards: file, data, shard: name }: DumpOptions): readonly ShardSettings[] {
@@ -109,19 +109,19 @@ function lockEmbedded(shards: readonly ShardSettings[], data: string): { release
 }
 
 async function dumpStore(store: ShardStore, options: DumpOptions, write: Write): Promise<boolean> {
-  let isSound = true;
-  const show = (place: Place, describe: () => [string, object, readonly object[]]): void => {
+  let isValid = true;
+  const show = (location: Location, describe: () => [string, object, readonly object[]]): void => {
     try {
       const [kind, where, items] = describe();
       if (items.length > 0)
-        write(options.json ? jsonLine(place, kind, where, items) : textLines(place, items));
+        write(options.json ? jsonLine(location, kind, where, items) : textLines(location, items));
     } catch (error) {
       if (!(error instanceof JournalError)) throw error;
-      isSound = false;
-      const { shard, key } = place;
+      isValid = false;
+      const { shard, key } = location;
       write(
         options.json
-          ? JSON.stringify({ ...place, error: error.message })
+          ? JSON.stringify({ ...location, error: error.message })
           : `${shard} ${key} UNREADABLE: ${error.message}`,
       );
     }
@@ -143,7 +143,7 @@ async function dumpStore(store: ShardStore, options: DumpOptions, write: Write):
       return ['entry', { term, seq: seqOfJournalKey(key) }, wanted];
     });
   }
-  return isSound;
+  return isValid;
 }
 
 async function* keysOf(store: ShardStore, prefix: string): AsyncGenerator<KeyValue> {
@@ -171,13 +171,13 @@ async function* checkpointsOf(store: ShardStore, prefix: string): AsyncGenerator
   if (chunks.length > 0) yield chunks;
 }
 
-function jsonLine(place: Place, kind: string, where: object, items: readonly object[]): string {
+function jsonLine(location: Location, kind: string, where: object, items: readonly object[]): string {
   const name = kind === 'entry' ? 'effects' : 'records';
-  return JSON.stringify({ ...place, kind, ...where, [name]: items });
+  return JSON.stringify({ ...location, kind, ...where, [name]: items });
 }
 
 /** Formats a heading and one line for each item, with its fields in their order. */
-function textLines({ shard, key, revision }: Place, items: readonly object[]): string {
+function textLines({ shard, key, revision }: Location, items: readonly object[]): string {
   const lines = items.map((item) => {
     const words = Object.entries(item).map(([name, value]) => {
       return name === 'effect' || name === 'record' ? String(value) : `${name}=${JSON.stringify(value)}`;

@@ -16,7 +16,7 @@ async function build(word: string | undefined): Promise<Command> {
   const program = new Command('holdfast')
     .description('a lock service: exclusive locks with fencing tokens over HTTP and WebSocket')
     .version(VERSION)
-    .showHelpAfterError('(holdfast help shows what is allowed)')
+    .showHelpAfterError('(run holdfast help for usage)')
     .configureOutput({ writeErr: (message) => void process.stderr.write(redact(message)) })
     .exitOverride();
   addClientCommands(program);

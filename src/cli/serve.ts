@@ -22,7 +22,7 @@ const EXIT_FAILED = 1;
 
 const BYTE_ORDER_MARK =
   'the cluster key file begins with a byte-order mark, which counts as part of the key: ' +
-  'a process whose copy of the file has no mark has another key and is refused. ' +
+  'a process whose copy of the file has no mark has a different key and is rejected. ' +
   'Save the file as UTF-8 without a byte-order mark on every host, then restart all processes together';
 
 /**
@@ -56,7 +56,7 @@ export async function runService(
     if (stopping) return process.exit(EXIT_FAILED);
     stopping = true;
     if (server === undefined) return void end(128 + constants.signals[signal]);
-    log.info(`${signal}: answering open requests, then stopping`);
+    log.info(`${signal}: finishing open requests, then stopping`);
     server.stop().then(() => end(0), failed);
   };
   process.on('SIGTERM', onSignal);
@@ -77,7 +77,7 @@ export async function runService(
   if (isReloadDue) server.reload();
 }
 
-/** Returns a function that ends the process. Only its first call counts and sets the exit code. */
+/** Returns a function that exits the process. Calls after the first one are ignored. */
 function ending(cleanUp: () => Promise<void>): (code: number) => Promise<void> {
   let isEnding = false;
   return async (code) => {

@@ -17,7 +17,7 @@ import type { UpOptions } from './dev/up.ts';
 
 const UP_DATA = './data/up';
 const PROCESSES_MAX = 9;
-/** Far beyond what the model was compared with. */
+/** Far beyond the loads at which the capacity model was validated. */
 const OPS_MAX = 1e9;
 const LOCKS_MAX = 1e11;
 const REGIONS_MAX = 50;
@@ -35,19 +35,19 @@ export function addServiceCommands(program: Command): void {
 function addDns(program: Command): void {
   program
     .command('dns')
-    .description('print what DNS servers need to send clients to the nearest region')
+    .description('print DNS configuration that sends clients to the nearest region')
     .addOption(
-      new Option('--format <format>', 'for these servers')
+      new Option('--format <format>', 'type of DNS server')
         .choices(['gdnsd', 'route53'])
         .makeOptionMandatory(),
     )
     .option('--shards <file>', 'shards file with places', 'shards.yaml')
     .option(
       '--regions <file>',
-      'addresses of the regions: see deploy/dns/regions.yaml of the package',
+      'file with the addresses of the regions; see deploy/dns/regions.yaml in the package',
       'regions.yaml',
     )
-    .option('--out <folder>', 'write the files of gdnsd there, such as /etc/gdnsd')
+    .option('--out <folder>', 'write the gdnsd files to this folder, such as /etc/gdnsd')
     .allowExcessArguments(false)
     .action(async (options: DnsOptions) => {
       const { runDns } = await import('./dns/dns.ts');
@@ -58,16 +58,20 @@ function addDns(program: Command): void {
 function addCapacity(program: Command): void {
   program
     .command('capacity')
-    .description('say how many machines a load needs, and what they cost a month')
-    .requiredOption('--ops <n>', 'acquires and releases a second, such as 66667 or 10M', quantity(1, OPS_MAX))
+    .description('estimate the machines that a load needs, and their monthly cost')
+    .requiredOption(
+      '--ops <n>',
+      'acquires and releases per second, such as 66667 or 10M',
+      quantity(1, OPS_MAX),
+    )
     .option(
       '--locks <n>',
-      'locks that are held at the same time, such as 10M',
+      'number of locks held at the same time, such as 10M',
       quantity(0, LOCKS_MAX),
       100_000,
     )
-    .option('--regions <n>', 'regions with a deployment of their own', integer(1, REGIONS_MAX), 1)
-    .option('--prices <file>', 'other prices, in YAML or JSON (default: deploy/prices.yaml of the package)')
+    .option('--regions <n>', 'number of regions, each with its own deployment', integer(1, REGIONS_MAX), 1)
+    .option('--prices <file>', 'price list in YAML or JSON (default: deploy/prices.yaml in the package)')
     .option('--json', 'print JSON')
     .allowExcessArguments(false)
     .action(async (options: CapacityOptions) => {
@@ -118,13 +122,18 @@ function addUp(program: Command): void {
       'number of processes behind HAProxy (default: one process without HAProxy)',
       integer(1, PROCESSES_MAX),
     )
-    .option('--redis', 'start a Redis as well, for cached reads')
-    .option('--full', 'start all there is: Redis, and Kafka, PostgreSQL and S3 for the audit trail')
-    .option('--observe', 'watch it with Prometheus and Alertmanager, and Grafana where it can be installed')
+    .option('--redis', 'also start Redis, for cached reads')
+    .option('--full', 'also start Redis, plus Kafka, PostgreSQL and S3 for the audit trail')
+    .option('--observe', 'also start Prometheus and Alertmanager, and Grafana if it is available')
     .option('--port <port>', 'port of the service')
-    .option('--data <folder>', 'folder of the shards', (path) => absolutePath(path, '.', '--data'), UP_DATA)
+    .option(
+      '--data <folder>',
+      'data folder of the shards',
+      (path) => absolutePath(path, '.', '--data'),
+      UP_DATA,
+    )
     .option('--log <form>', 'log format: pretty, json or ecs')
-    .option('--tls', 'use TLS, with a certificate authority made for this folder')
+    .option('--tls', 'use TLS, with a certificate authority created in the data folder')
     .allowExcessArguments(false)
     .action(async (options: UpOptions) => {
       const { runUp } = await import('./dev/up.ts');
@@ -137,8 +146,8 @@ function addJournal(program: Command): void {
     .command('journal')
     .description('inspect the data in the shards')
     .command('dump')
-    .description('print all checkpoints and journal entries, or those of one shard or slot; reads only')
-    .option('--shards <file>', 'shards file; without it the embedded shards in --data')
+    .description('print all checkpoints and journal entries, or those of one shard or slot; read-only')
+    .option('--shards <file>', 'shards file; without it, read the embedded shards in --data')
     .option('--data <folder>', 'folder of the embedded shards', './data')
     .option('--shard <name>', 'only this shard')
     .option('--slot <number>', 'only this slot', integer(0, LIMITS.placesMax * LIMITS.slots - 1))

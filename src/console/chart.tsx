@@ -1,4 +1,4 @@
-/** A small live chart. Its legend has the newest values as text, so nobody needs the picture. */
+/** A small live chart. Its legend shows the newest values as text, for readers who can't see the chart. */
 import { useEffect, useRef } from 'preact/hooks';
 import uPlot from 'uplot';
 
@@ -6,7 +6,7 @@ export interface Line {
   readonly label: string;
   /** The name of a colour in main.css. */
   readonly color: string;
-  /** null: there is none for that moment. */
+  /** null where a sample has no value. */
   readonly values: readonly (number | null)[];
 }
 
@@ -18,10 +18,10 @@ interface ChartProps {
   readonly show: (value: number) => string;
 }
 
-/** What a chart shows. */
+/** The time span of a chart. */
 export const CHART_SECONDS = 120;
 
-/** A quiet service is a line near the bottom, and the axis has whole numbers. */
+/** With this minimum range, an idle service is a line near the bottom, and the axis has whole numbers. */
 const SCALE_MIN = 4;
 const HEIGHT = 150;
 const AXIS_WIDTH = 58;

@@ -1,4 +1,4 @@
-/** Numbers and times as people read them. */
+/** Formats numbers and times for display. */
 
 const SECOND = 1_000;
 const MINUTE = 60 * SECOND;
@@ -36,7 +36,7 @@ export function counted(value: number, one: string, many = `${one}s`): string {
   return `${count(value)} ${value === 1 ? one : many}`;
 }
 
-/** The time of day here, and the date if it is not today. */
+/** The local time of day, with the date if it is not today. */
 export function moment(time: string | number): string {
   const date = new Date(time);
   const clock = date.toLocaleTimeString('en-GB');

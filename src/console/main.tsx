@@ -1,4 +1,4 @@
-/** The lock console: a page that asks the service as any other client does (docs/guides/console.md). */
+/** The lock console: a page that calls the service like any other client (docs/guides/console.md). */
 import { render } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { AccessPage } from './pages/access.tsx';
@@ -9,7 +9,7 @@ import { LockPage } from './pages/lock.tsx';
 import { LocksPage } from './pages/locks.tsx';
 import { OverviewPage } from './pages/overview.tsx';
 import { type Route, useRoute } from './route.ts';
-import { ask, useKey } from './state/service.ts';
+import { request, useKey } from './state/service.ts';
 import { SignIn } from './pages/sign-in.tsx';
 
 const CALLER_EVERY_MS = 60_000;
@@ -22,14 +22,18 @@ const PAGES = [
 
 function App() {
   const [signIns, setSignIns] = useState(0);
-  const { value: caller, rejection } = useLive(`${signIns}`, () => ask<Caller>('caller'), CALLER_EVERY_MS);
+  const { value: caller, rejection } = useLive(
+    `${signIns}`,
+    () => request<Caller>('caller'),
+    CALLER_EVERY_MS,
+  );
   const route = useRoute();
   useEffect(() => {
     addEventListener('keydown', searchOnSlash);
     return () => removeEventListener('keydown', searchOnSlash);
   }, []);
   if (rejection?.status === 401) return <SignIn onDone={() => setSignIns(signIns + 1)} />;
-  if (caller === undefined) return <main class="alone">{rejection?.message ?? 'Asking the service…'}</main>;
+  if (caller === undefined) return <main class="alone">{rejection?.message ?? 'Loading…'}</main>;
   const signOut = (): void => {
     useKey('');
     setSignIns(signIns + 1);
@@ -78,16 +82,16 @@ function Header({ caller, page, onSignOut }: HeaderProps) {
 
 function Main({ route, caller }: { readonly route: Route; readonly caller: Caller }) {
   const main = useRef<HTMLElement>(null);
-  const place = `${route.page}/${route.name}`;
+  const path = `${route.page}/${route.name}`;
   const isFirst = useRef(true);
   useEffect(() => {
     document.title = `${route.name || titleOf(route.page)} · Holdfast`;
-    // Whoever follows a link by keyboard or screen reader goes on at the new page.
+    // Move the focus to the new page, for users of a keyboard or screen reader.
     if (!isFirst.current) main.current?.focus();
     isFirst.current = false;
-  }, [place]);
+  }, [path]);
   return (
-    <main ref={main} tabIndex={-1} key={place}>
+    <main ref={main} tabIndex={-1} key={path}>
       <Page route={route} caller={caller} />
     </main>
   );

@@ -1,10 +1,10 @@
-/** Small things that several pages show. */
+/** Small components that several pages use. */
 import type { ComponentChildren } from 'preact';
 import type { Holder } from './state/responses.ts';
 import type { Rejection } from './state/service.ts';
 import { counted, duration } from './format.ts';
 
-/** Says that what is shown is old, or why there is nothing. */
+/** Shows the error that explains why the page's data is stale or missing. */
 export function Rejected({ rejection }: { readonly rejection: Rejection | undefined }) {
   return rejection === undefined ? null : (
     <p role="alert" class="bad">
@@ -15,14 +15,14 @@ export function Rejected({ rejection }: { readonly rejection: Rejection | undefi
 
 interface TableProps {
   readonly caption: string;
-  /** Those that begin with `#` have numbers below them. */
+  /** A leading `#` marks a numeric column. */
   readonly columns: readonly string[];
   readonly children: ComponentChildren;
 }
 
 export function Table({ caption, columns, children }: TableProps) {
   return (
-    // It can be wider than a phone: then it is scrolled, also by keyboard.
+    // A table can be wider than a phone's screen. It then scrolls, and the keyboard can scroll it, too.
     <div class="wide" role="region" aria-label={caption} tabIndex={0}>
       <table>
         <caption>{caption}</caption>
@@ -41,7 +41,7 @@ export function Table({ caption, columns, children }: TableProps) {
   );
 }
 
-/** The owner of the oldest claim, and how many there are beside it. */
+/** The owner of the oldest claim, and the number of other holders. */
 export function Holders({ holders }: { readonly holders: readonly Holder[] }) {
   if (holders.length === 0) return <span class="quiet">nobody</span>;
   return (

@@ -1,6 +1,6 @@
 /**
- * Which page is shown, in the fragment of the address. So browsers never send the name of a
- * lock with it, and the service has one page.
+ * The current page is stored in the URL fragment. So browsers never send a lock's name with a page request,
+ * and the service has to serve only one page.
  *
  *   #/  #/locks?prefix=order-  #/lock/order-1  #/contention  #/access
  */

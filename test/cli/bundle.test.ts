@@ -1,4 +1,4 @@
-/** The program as it is built: in few files, because each one makes the start slower. */
+/** Tests the bundled program. It must have few files, because each file slows the start. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readdirSync, readFileSync } from 'node:fs';
@@ -41,7 +41,7 @@ it('names the sources in stack traces of a thread', async () => {
   let output = '';
   child.stderr.setEncoding('utf8').on('data', (text: string) => (output += text));
   await once(child, 'close');
-  expect(output).toMatch(/at start \(.*src\/lane\/worker\.ts:\d+/);
+  expect(output).toMatch(/at start \(.*src\/worker\/thread\.ts:\d+/);
 });
 
 it('has the licences of the packages in the bundle', () => {

@@ -1,4 +1,4 @@
-/** Runs the command line from dist/, like users. */
+/** Runs the command line from dist/, as users do. */
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { ROOT } from '../servers/holdfast.ts';

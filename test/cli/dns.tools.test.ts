@@ -1,4 +1,4 @@
-/** What `holdfast dns` prints, on real DNS servers and a model of Route 53. */
+/** Tests the output of `holdfast dns` on real DNS servers and on a simulated Route 53. */
 import { execFile } from 'node:child_process';
 import { Resolver } from 'node:dns/promises';
 import { readFile, writeFile } from 'node:fs/promises';
@@ -16,7 +16,7 @@ import { holdfast } from './command.ts';
 const EXAMPLE = join(ROOT, 'deploy/dns');
 const SHARDS = join(EXAMPLE, 'shards.yaml');
 const NAME = 'locks.example.org';
-/** In the order of the example's regions. Only this machine has them. */
+/** In the order of the example's regions. All are loopback addresses. */
 const ADDRESSES = ['127.0.0.11', '127.0.0.12', '127.0.0.13'];
 const NETWORKS = ['192.0.2.7/32', '198.51.100.0/25', '203.0.113.128/25'];
 
@@ -59,7 +59,7 @@ afterAll(async () => {
   await folder.remove();
 });
 
-test('known networks get the nearest region, all others one by its share', async () => {
+test('known networks get the nearest region, and other clients are spread by share', async () => {
   expect(await dig(programs, ports[0], NAME, NETWORKS)).toEqual(ADDRESSES);
   const others = Array.from({ length: 2_000 }, (_, i) => `10.${i >> 8}.${i & 255}.0/24`);
   const responses = await dig(programs, ports[0], NAME, others);
@@ -68,7 +68,7 @@ test('known networks get the nearest region, all others one by its share', async
   for (const [i, share] of [40, 30, 30].entries()) expect(Math.abs(shares[i] - share)).toBeLessThan(5);
 });
 
-test('a lost region leaves the answers, and one server is enough', async () => {
+test('a failed region is removed from the responses, and one DNS server is enough', async () => {
   regions[2].close();
   regions[2].closeAllConnections();
   await expect
@@ -81,7 +81,7 @@ test('a lost region leaves the answers, and one server is enough', async () => {
   expect(new Set(responses.flat())).toEqual(new Set(ADDRESSES.slice(0, 2)));
 });
 
-/** `moto` stands between the client of AWS and the network: nothing is sent. */
+/** `moto` intercepts the requests of the AWS client, so nothing is sent. */
 const POST = `
 import json, sys, boto3, moto
 with moto.mock_aws():
@@ -90,7 +90,7 @@ with moto.mock_aws():
     client.change_resource_record_sets(HostedZoneId=zone, ChangeBatch=json.loads(sys.argv[1]))
     print(json.dumps(client.list_resource_record_sets(HostedZoneId=zone)['ResourceRecordSets']))`;
 
-test('Route 53 takes the latency records', async ({ skip }) => {
+test('Route 53 accepts the latency records', async ({ skip }) => {
   const env = await providePython('moto==5.2.7');
   if (env === undefined) return skip('no pip');
   const args = ['dns', '--format', 'route53', '--shards', SHARDS, '--regions', join(EXAMPLE, 'regions.yaml')];
@@ -113,7 +113,7 @@ test.each([
   ['share: 40', 'share: -1', /regions\.us-east\.share is -1; allowed: an integer 0–1000/],
   ['192.0.2.0/24', '192.0.2.0/33', /networks.* is "192\.0\.2\.0\/33"; allowed: an IPv4 network/],
   ['[192.0.2.10]', '["::1"]', /addresses.* is "::1"; allowed: an IPv4 address/],
-])('a list with %s as %s is refused', async (text, wrong, message) => {
+])('a list with %s as %s is rejected', async (text, wrong, message) => {
   const list = join(folder.path, 'wrong.yaml');
   const example = (await readFile(join(EXAMPLE, 'regions.yaml'), 'utf8')).replace('eu-west:', 'eu-west: #');
   await writeFile(list, example.replace(text, wrong));

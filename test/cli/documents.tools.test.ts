@@ -46,11 +46,11 @@ it('does what the first ten minutes and docs/guides/locks.md say', async () => {
   const readme = readFileSync(join(ROOT, 'README.md'), 'utf8');
   const locks = readFileSync(join(ROOT, 'docs/guides/locks.md'), 'utf8');
   const commands = commandsOf(section(readme, 'The first ten minutes')) + commandsOf(locks);
-  const said = commands.match(/^# \d{3}.*$/gm)!;
-  expect(said).toHaveLength(commands.match(/^curl /gm)!.length);
+  const printed = commands.match(/^# \d{3}.*$/gm)!;
+  expect(printed).toHaveLength(commands.match(/^curl /gm)!.length);
   const script = `curl() { command curl -s "$@"; printf '\\0'; }\n${commands.replaceAll(USUAL_URL, server.url)}`;
   const { stdout } = await promisify(execFile)('bash', ['-c', script], { cwd: folder.path });
   const responses = stdout.split('\0').slice(0, -1);
-  expect(responses).toHaveLength(said.length);
-  for (const [i, line] of said.entries()) expect(responses[i]).toMatch(expression(line));
+  expect(responses).toHaveLength(printed.length);
+  for (const [i, line] of printed.entries()) expect(responses[i]).toMatch(expression(line));
 });

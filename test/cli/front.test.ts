@@ -1,4 +1,4 @@
-/** Which HTTP and WebSocket server `holdfast serve` chooses, and what it says about that. */
+/** Tests which HTTP and WebSocket server `holdfast serve` chooses, and what it logs about the choice. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';

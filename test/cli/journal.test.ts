@@ -55,7 +55,7 @@ describe('holdfast journal dump', () => {
 
   const dump = (...args: string[]) => holdfast(['journal', 'dump', '--data', 'data', ...args], folder.path);
 
-  it('refuses while a server runs on the folder, and says which', async () => {
+  it('fails while a server uses the folder, and names its process', async () => {
     const ran = await dump();
     expect([ran.code, ran.stdout]).toEqual([69, '']);
     expect(ran.stderr).toMatch(new RegExp(`in use by process ${server!.pid}.*stop that process to read`));
@@ -79,7 +79,7 @@ describe('holdfast journal dump', () => {
     expect(new Set(lines.map((line) => line.shard))).toEqual(new Set(['s0', 's1']));
   });
 
-  it('prints them for people, of one shard or slot', async () => {
+  it('prints readable text, filtered by shard or slot', async () => {
     const all = await dump();
     expect(all.stdout).toMatch(
       /^s[01] holdfast\/journal\/[0-9a-f]{16}\/\d{12} \(revision \d+\)\n {2}slot=\d+ number=1 granted /m,
@@ -94,7 +94,7 @@ describe('holdfast journal dump', () => {
     );
   });
 
-  it('ends with 65 and goes on behind an entry or a checkpoint that cannot be read', async () => {
+  it('continues after an unreadable entry or checkpoint, and exits with 65', async () => {
     const store = openEmbeddedStore({ name: 's0', folder: join(folder.path, 'data', 's0') });
     const broken = Uint8Array.of(1, 0xff, 0xff);
     const term = '0'.repeat(16);

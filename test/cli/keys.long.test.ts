@@ -60,7 +60,7 @@ describe('holdfast keys create', () => {
     expect(existsSync(`${file}.new`)).toBe(false);
   });
 
-  it('takes everything that an entry may have', async () => {
+  it('accepts every field of an entry', async () => {
     const { id } = await create(
       ...[
         '--file',
@@ -127,7 +127,7 @@ describe('holdfast keys create', () => {
     expect(readKeysFile(real).keys).toHaveLength(1);
   });
 
-  it('finds the file by HOLDFAST_KEYS, and answers as JSON', async () => {
+  it('finds the file by HOLDFAST_KEYS, and prints JSON', async () => {
     const path = join(folder.path, 'env.yaml');
     const env = { HOLDFAST_KEYS: path };
     const { stdout } = await holdfast(['keys', 'create', '--principal', 'p', '--json'], folder.path, env);
@@ -148,13 +148,13 @@ describe('holdfast keys create', () => {
     ],
     [['--principal', 'p', '--expires', '0d'], /^holdfast: --expires is "0d"; allowed: 1d–36500d/],
     [['--principal', 'p', 'more'], /too many arguments/],
-  ])('refuses %j (64)', async (args, words) => {
+  ])('rejects %j (64)', async (args, words) => {
     const { code, stdout, stderr } = await keys('create', ...args);
     expect(stderr).toMatch(words);
     expect([code, stdout, existsSync(file)]).toEqual([64, '', false]);
   });
 
-  it('touches no file that it does not understand (78), nor one that is being changed (69)', async () => {
+  it('leaves a file unchanged if it is invalid (78) or being changed (69)', async () => {
     for (const text of ['keys: [', 'keys: {}', 'keys: []\nmore: 1', 'keys: [{id: abcd}]', '']) {
       writeFileSync(file, text);
       const { code, stdout, stderr } = await keys('create', '--principal', 'p');
@@ -178,7 +178,7 @@ describe('holdfast keys create', () => {
 });
 
 describe('holdfast keys list', () => {
-  it('shows what there is, without secrets or their hashes', async () => {
+  it('shows the keys, without secrets or their hashes', async () => {
     const one = await create('--principal', 'one', '--prefix', 'a/', '--comment', 'two\nlines');
     const two = await create(
       '--principal',
@@ -208,7 +208,7 @@ describe('holdfast keys list', () => {
     }
   });
 
-  it('says when there is no file (78)', async () => {
+  it('reports a missing file (78)', async () => {
     const { code, stderr } = await keys('list');
     expect([code, stderr]).toEqual([
       78,
@@ -218,7 +218,7 @@ describe('holdfast keys list', () => {
 });
 
 describe('holdfast keys revoke', () => {
-  it('takes one out and leaves the rest', async () => {
+  it('removes one key and keeps the others', async () => {
     const [one, two, three] = [
       await create('--principal', 'one'),
       await create('--principal', 'two'),
@@ -267,7 +267,7 @@ describe('holdfast keys revoke', () => {
     expect(text).not.toContain(hash('a'));
   });
 
-  it('says when there is no such key (64), or no file (78)', async () => {
+  it('reports an unknown key (64) or a missing file (78)', async () => {
     await create('--principal', 'one');
     const before = readFileSync(file, 'utf8');
     const { code, stderr } = await keys('revoke', 'zzzz');
@@ -279,7 +279,7 @@ describe('holdfast keys revoke', () => {
   });
 });
 
-it('holdfast serve does not start with a wrong keys file (78)', async () => {
+it('holdfast serve does not start with an invalid keys file (78)', async () => {
   const key = `hf_abcd_${'s'.repeat(43)}`;
   writeFileSync(file, `keys: [{id: abcd, hash: ${key}, principal: p, rights: [lock]}]`);
   const { code, stdout, stderr } = await holdfast(

@@ -4,7 +4,7 @@ import { VERSION } from '../../src/platform/version.ts';
 import { holdfast } from './command.ts';
 
 describe('holdfast', () => {
-  it('says its version', async () => {
+  it('prints its version', async () => {
     expect(await holdfast(['--version'], tmpdir())).toEqual({ code: 0, stdout: `${VERSION}\n`, stderr: '' });
   });
 

@@ -1,6 +1,6 @@
 /**
- * The package, installed from a Git URL in an empty folder and used there. npm packs it on
- * the way, so a tarball of `npm pack` has the same files.
+ * Installs the package from a Git URL in an empty folder, and uses it there. npm packs it during the
+ * installation, so a tarball from `npm pack` has the same files.
  */
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';

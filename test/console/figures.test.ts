@@ -1,4 +1,4 @@
-/** What the console calculates from the answers of the service. */
+/** Tests what the console computes from the service's responses. */
 import { expect, test } from 'vitest';
 import type { Activity, Cluster } from '../../src/console/state/responses.ts';
 import { groupsOf, levelOf } from '../../src/console/state/heat.ts';
@@ -25,14 +25,14 @@ const NOW: Activity = {
 
 const LAST = new Map([['p1', BEFORE]]);
 
-test('rates are differences by time, and faults are told from rejections', () => {
+test('rates are differences over time, and faults are counted separately from rejections', () => {
   const rates = ratesBetween(LAST, [NOW]);
   expect(rates).toMatchObject({ requests: 50, rejected: 2, failures: 3, failure: 'shard_unavailable' });
   expect([rates?.p50, rates?.p95]).toEqual([1, 1.9]);
   expect(ratesBetween(LAST, [{ ...NOW, process: 'p2' }])).toBeUndefined();
 });
 
-test('the cluster is the sum of its processes, each by its own clock', () => {
+test('the cluster is the sum of its processes, each measured by its own clock', () => {
   const other = { ...NOW, process: 'p2', atMs: 9_000, errors: {}, ops: { get: 8 } };
   const before = new Map([...LAST, ['p2', { ...other, atMs: 5_000, ops: {} }]]);
   const rates = ratesBetween(before, [NOW, other, { ...NOW, process: 'new' }]);
@@ -45,7 +45,7 @@ test('percentiles', () => {
   expect(percentile([1, 2], [0, 0, 9], 0.5)).toBe(2);
 });
 
-test('what is wrong is said in words, the worst first', () => {
+test('problems are described in sentences, most serious first', () => {
   const process = { id: 'p1', address: 'a:1', workers: 1, version: '1', self: true };
   const up = { name: 's0', engine: 'etcd', weight: 1, state: 'up', slots: 10, owners: [] } as const;
   const cluster: Cluster = { process, processes: [process], slots: 10, shards: [up] };
@@ -60,13 +60,13 @@ test('what is wrong is said in words, the worst first', () => {
   expect(found.map(({ text }) => text.split(/[.:]/)[0])).toEqual([
     "Shard s0 can't be used",
     '1 slot of 10 has no owner',
-    'This process does not reach the one at a',
-    '3 requests a second fail, most of them with shard_unavailable',
+    'This process cannot reach the process at a',
+    '3 requests per second fail, most of them with shard_unavailable',
     'The process at a',
   ]);
 });
 
-test('the heat map groups names by their beginning', () => {
+test('the heat map groups names by prefix', () => {
   const locks = ['order-1', 'order-2', '{a}/x', '{a}/y', 'deploy', '42'].map((name) => ({
     name,
     counts: [1, 2],
@@ -81,7 +81,7 @@ test('the heat map groups names by their beginning', () => {
   expect([levelOf(0, 9), levelOf(1, 1_000), levelOf(9, 9)]).toEqual([0, 1, 5]);
 });
 
-test('times as people read them', () => {
+test('durations and latencies are formatted for display', () => {
   expect([59_999, 61_000, 3_600_000, 90_000_000].map(duration)).toEqual([
     '59 s',
     '1 min 1 s',

@@ -1,9 +1,9 @@
 /**
- * The rules of the tree that test/layout.test.ts checks. To break one is a
- * decision: change it here, and say why in docs/internals/decisions.md.
+ * The rules that test/layout.test.ts checks. To make an exception, change the
+ * rule here and give the reason in docs/internals/decisions.md.
  */
 
-/** They do no I/O and read no clock, so that pure code may import them. */
+/** These modules do no I/O and read no clock, so pure code may import them. */
 const PURE_PLATFORM = ['platform/byte-ranges', 'platform/errors', 'platform/limits', 'platform/op'];
 
 /**
@@ -28,7 +28,7 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'storage/slots': ['cluster/longest-ttl/records', 'platform', 'storage/store'],
   storage: ['platform', 'storage/slots/positions', 'storage/store', 'worker/channel/messages'],
 
-  // A worker knows storage only by its interface. The thread's entry point opens the engines.
+  // A worker uses storage only through its interface. The thread's entry point opens the engines.
   'worker/thread': ['platform', 'storage', 'worker'],
   worker: [
     'cluster/longest-ttl',
@@ -40,7 +40,7 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'storage/store',
     'worker/channel',
   ],
-  // What crosses between threads, and the main thread's side of it.
+  // The messages between threads, and the main thread's end of the channel.
   'worker/channel': ['platform', 'protocol', 'storage/outage', 'storage/slots'],
   'worker/pool': ['platform', 'worker/channel'],
 
@@ -79,14 +79,14 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'storage/slots',
     'worker/channel',
   ],
-  // The cache knows the owners of locks only through what open.ts passes to it.
+  // The cache reaches the owners of locks only through what open.ts passes to it.
   'api/cache': ['cluster/peers/response-groups', 'platform', 'protocol', 'worker/channel/op-record'],
   'api/cache/open': ['api', 'cluster/peers/response-groups', 'cluster/routing', 'platform', 'storage/slots'],
 
   // Reads what was committed, and never delays a grant.
   audit: ['lock/journal/codec', 'lock/journal/trail', 'platform', 'storage', 'worker/channel/rejected'],
 
-  // What users import must not bring the server's code along.
+  // The modules that users import must not load the server's code.
   client: [],
   'client/fence': [],
   'client/redlock': ['client'],
@@ -112,19 +112,19 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-/** More than this, and a folder needs subfolders. Data files are not counted. */
+/** A folder with more source files needs subfolders. Data files are not counted. */
 export const FOLDER_FILES_MAX = 18;
 
 /**
  * What the folders of measuring programs may import, besides their own files
- * and src/. Benchmarks run the load driver, so the driver knows none of them.
+ * and src/. Benchmarks run the load driver, so the driver must not import them.
  */
 export const PROGRAMS_MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   loadtest: ['test/servers'],
   bench: ['loadtest', 'test/servers', 'test/chaos'],
 };
 
-/** What pure modules may take from Node: functions of their arguments alone. */
+/** The Node modules that pure code may import. Their functions have no side effects. */
 export const PURE_MODULES: readonly string[] = ['node:buffer', 'node:zlib'];
 
 /**
@@ -139,19 +139,19 @@ export const ENTRIES: readonly string[] = [
   'src/client/fence/index.ts',
   'src/client/redlock/redlock.ts',
   'src/console/main.tsx',
-  // tools/bundle.js puts it before each of the program's own.
+  // tools/bundle.js injects this file into each entry point of the bundle.
   'src/platform/stack-traces.ts',
 ];
 
 /** How npm scripts, the README and docs/ start a program of bench/ or loadtest/. */
 export const PROGRAM_COMMAND = /\b(?:node|k6 run) (?:build\/)?((?:bench|loadtest)\/[\w/-]+)\.js\b/g;
 
-/** The only files that just hand on: what `import 'holdfast/client'` and `'holdfast/fence'` give. */
+/** The only files that may just re-export: the entry points `holdfast/client` and `holdfast/fence`. */
 export const PUBLIC_ENTRIES: readonly string[] = ['src/client/index.ts', 'src/client/fence/index.ts'];
 
 export const FUNCTION_LINES_MAX = 70;
 
-/** Folder names that say nothing about what is in them. */
+/** Folder names that don't describe their contents. */
 export const FORBIDDEN_FOLDERS: readonly string[] = [
   'utils',
   'util',
@@ -162,12 +162,12 @@ export const FORBIDDEN_FOLDERS: readonly string[] = [
   'lib',
 ];
 
-/** Spelled apart so that this file does not contain what it forbids. */
+/** Joins the parts of a pattern, so that this file does not contain what it forbids. */
 const word = (...parts: string[]): string => parts.join('');
 
 /** What no file of the tree may contain, and why. */
 export const FORBIDDEN_TEXT: readonly (readonly [RegExp, string])[] = [
-  [new RegExp(word('\\bTO', 'DO\\b|\\bFIX', 'ME\\b|\\bXX', 'X\\b')), 'unfinished work belongs into an issue'],
+  [new RegExp(word('\\bTO', 'DO\\b|\\bFIX', 'ME\\b|\\bXX', 'X\\b')), 'unfinished work belongs in an issue'],
   [new RegExp(word('(?<![\\w.])/(tmp|root|home|work|Users)', '/[\\w.-]')), 'a path of one machine'],
   [
     new RegExp(

@@ -1,11 +1,13 @@
-/** The tree as its own test sees it: files, what they import, how long their functions are. */
+/**
+ * Reads the source tree for the layout test: its files, their imports, and the lengths of their functions.
+ */
 import { readFileSync, readdirSync, statSync } from 'node:fs';
 import { dirname, join, posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseSync } from 'oxc-parser';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
-/** Not part of the tree (.gitignore), or not ours to write (LICENSE). */
+/** Ignored files (.gitignore), and text that the project did not write (LICENSE). */
 const LEFT_OUT =
   /^(\.git|node_modules|dist|dist\..*|build|data|coverage|reports|LICENSE|.*\.(log|tsbuildinfo|cpuprofile))$/;
 const BINARY = /\.(png|ico|gz|bin)$/;
@@ -20,7 +22,7 @@ export function filesOf(folder = ''): string[] {
     });
 }
 
-/** Pictures have none. */
+/** Returns '' for binary files. */
 export function textOf(path: string): string {
   return BINARY.test(path) ? '' : readFileSync(join(ROOT, path), 'utf8');
 }
@@ -98,7 +100,7 @@ function isFunction(node: Node): boolean {
   );
 }
 
-/** A function that is a list of tests is a chapter, not something to be read at once. */
+/** A function that only lists tests is not read as one unit, so its length is not limited. */
 function isSuite(node: Node): boolean {
   const statements = (node['body'] as Node | null)?.['body'];
   return Array.isArray(statements) && (statements as Node[]).some(isTest);

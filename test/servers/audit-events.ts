@@ -1,4 +1,4 @@
-/** Events as the audit thread passes them on, made from JSON and read as JSON. */
+/** Converts between JSON events and the form in which the audit thread passes them on. */
 import type { ChainedEvent } from '../../src/audit/chain.ts';
 import type { AuditEvent } from '../../src/audit/event.ts';
 
@@ -9,8 +9,8 @@ export function chained(event: AuditEvent, text = JSON.stringify(event)): Chaine
     lock === undefined ? '' : namespace === undefined ? lock : `${namespace}\0${lock}`,
   );
   const [membersFrom, membersTo] = [text.indexOf('"time"'), bytes.length - 1];
-  const place = { slot, bytes, from: 0, to: bytes.length, membersFrom, membersTo, previous };
-  return { ...place, entry, keyAt: 0, keyLength: entry.length, principal, by };
+  const position = { slot, bytes, from: 0, to: bytes.length, membersFrom, membersTo, previous };
+  return { ...position, entry, keyAt: 0, keyLength: entry.length, principal, by };
 }
 
 export function textOf({ bytes, from, to }: ChainedEvent): string {

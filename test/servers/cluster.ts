@@ -1,7 +1,7 @@
 /**
- * How benchmarks start servers: etcd shards with fsync, and Holdfast on them,
- * with all data in one temporary folder. Whether the work ends, fails or is
- * interrupted, no server is left running, and the folder is removed.
+ * Starts the servers of a benchmark: etcd shards with fsync, and Holdfast on them, with all data in one
+ * temporary folder. Whether the work ends, fails or is interrupted, no server is left running, and the folder
+ * is removed.
  *
  *   runWithCluster ─► work: startShards, startHoldfast … ─► servers stopped, folder removed
  *                       └─ Ctrl-C, SIGTERM ─► servers killed, folder removed, exit
@@ -16,7 +16,7 @@ import { Processes, type ProcessesOptions } from './processes.ts';
 
 export interface Stoppable {
   stop(): Promise<unknown>;
-  /** Quicker, where nothing needs to be kept. */
+  /** A faster alternative to `stop`, for when no data needs to be kept. */
   kill?(): Promise<unknown>;
 }
 
@@ -28,12 +28,15 @@ export class Cluster implements Stoppable {
   readonly shards: EtcdCluster[] = [];
   private readonly started: Stoppable[] = [];
 
-  /** @param folder is removed with all that is in it when this is stopped */
+  /** @param folder is removed with all its contents when the cluster is stopped */
   constructor(folder: string) {
     this.folder = folder;
   }
 
-  /** In a new temporary folder `holdfast-NAME-…`, which is removed at the latest when this process exits. */
+  /**
+   * Creates a cluster in a new temporary folder `holdfast-NAME-…`, which is removed at the latest when this
+   * process exits.
+   */
   static async inTemporaryFolder(name: string): Promise<Cluster> {
     const folder = await mkdtemp(join(tmpdir(), `holdfast-${name}-`));
     process.on('exit', () => rmSync(folder, REMOVE));
@@ -53,7 +56,7 @@ export class Cluster implements Stoppable {
     }
   }
 
-  /** Of a shard; each member has a folder in it. */
+  /** Returns the folder of a shard. Each member has a subfolder. */
   dataFolder(shard: number): string {
     return join(this.folder, `etcd-s${shard}`);
   }
@@ -68,7 +71,7 @@ export class Cluster implements Stoppable {
     return this.shards.map((shard, i) => [`etcd s${i}`, shard.members[0].pid!]);
   }
 
-  /** Starts one process on the shards, or on the embedded store where there are none. */
+  /** Starts one process on the shards, or on the embedded store if there are no shards. */
   async startHoldfast(options: Omit<ServerOptions, 'folder'> = {}): Promise<HoldfastServer> {
     const etcd = this.shards.length === 0 ? {} : { etcd: this.endpoints };
     return this.stopLater(await startHoldfast({ ...etcd, ...options, folder: this.folder }));
@@ -83,14 +86,16 @@ export class Cluster implements Stoppable {
     return this.stopLater(await Processes.start({ etcd: endpoints, ...options, count, folder }));
   }
 
-  /** Another cluster, in a folder of this one. It may be stopped earlier, and is stopped with this one. */
+  /**
+   * Creates a second cluster in a subfolder. It is stopped with this cluster, unless it was stopped earlier.
+   */
   async startAnother(name: string): Promise<Cluster> {
     const folder = join(this.folder, name);
     await mkdir(folder, { recursive: true });
     return this.stopLater(new Cluster(folder));
   }
 
-  /** Stops `server` with the others: those that were started last are stopped first. */
+  /** Registers `server` to be stopped with the cluster. Servers are stopped in reverse order. */
   stopLater<T extends Stoppable>(server: T): T {
     this.started.push(server);
     return server;
@@ -107,7 +112,10 @@ export class Cluster implements Stoppable {
   }
 }
 
-/** Gives `work` a cluster to start servers in, and ends them after it. A signal ends them and this process. */
+/**
+ * Runs `work` with a new cluster, and then stops its servers. A signal kills the servers and exits this
+ * process.
+ */
 export async function runWithCluster<T>(name: string, work: (cluster: Cluster) => Promise<T>): Promise<T> {
   const interrupted = interruption();
   const cluster = await Cluster.inTemporaryFolder(name);
@@ -125,10 +133,13 @@ export async function runWithCluster<T>(name: string, work: (cluster: Cluster) =
   }
 }
 
-/** npm passes Ctrl-C on to a program that has it from the terminal already. */
+/** One Ctrl-C arrives twice within this time: from the terminal, and forwarded by npm. */
 const SAME_CTRL_C_MS = 500;
 
-/** Is aborted by the first signal, with the signal's name as its reason. A second one ends this process at once. */
+/**
+ * Returns an AbortSignal that the first OS signal aborts, with that signal's name as the reason. A second
+ * signal exits immediately.
+ */
 export function interruption(): AbortSignal {
   const controller = new AbortController();
   let firstAt = 0;
@@ -146,7 +157,7 @@ export function interruption(): AbortSignal {
   return controller.signal;
 }
 
-/** What shells give for a program that a signal ended. */
+/** Returns the exit code that shells report for a program killed by the signal. */
 export function exitCodeOf(interrupted: AbortSignal): number {
   return 128 + constants.signals[interrupted.reason as NodeJS.Signals];
 }

@@ -1,6 +1,6 @@
 /**
  * Runs the real server as a child process, for tests and benchmarks. It is
- * started from dist/, like by users, on a free port.
+ * started from dist/, as users start it, on a free port.
  */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -22,18 +22,18 @@ function rootAbove(folder: string): string {
 }
 
 export interface ServerOptions {
-  /** The endpoints of each shard. undefined: embedded shards in `folder`. */
+  /** The endpoints of each shard. Without them, the server uses embedded shards in `folder`. */
   readonly etcd?: readonly (readonly string[])[];
   /** Folder for data and shards.yaml. It is kept when the server ends. */
   readonly folder: string;
   readonly port?: number;
-  /** The folder with the dist/ to run, for another version than the current one. */
+  /** The folder that contains the dist/ to run, for a version other than the current one. */
   readonly program?: string;
   readonly args?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
   /** Node's own flags, such as --cpu-prof. */
   readonly nodeArgs?: readonly string[];
-  /** An API key for checking that it serves, if `args` configure a keys file. */
+  /** An API key for the readiness check, needed if `args` configure a keys file. */
   readonly apiKey?: string;
 }
 
@@ -47,25 +47,25 @@ export class HoldfastServer {
   readonly port: number;
   readonly ended: Promise<Ended>;
   private readonly child: ChildProcess;
-  private currentOutput = '';
-  private isRunningNow = true;
+  private recentOutput = '';
+  private isAlive = true;
 
   constructor(child: ChildProcess, port: number) {
     this.child = child;
     this.port = port;
     this.url = `http://127.0.0.1:${port}`;
     const keep = (text: string) =>
-      (this.currentOutput = (this.currentOutput + text).slice(-OUTPUT_CHARACTERS_MAX));
+      (this.recentOutput = (this.recentOutput + text).slice(-OUTPUT_CHARACTERS_MAX));
     child.stdout!.setEncoding('utf8').on('data', keep);
     child.stderr!.setEncoding('utf8').on('data', keep);
     this.ended = new Promise((resolve) => {
       child.once('error', (error) => {
         keep(String(error));
-        this.isRunningNow = false;
+        this.isAlive = false;
         resolve({ code: null, signal: null });
       });
       child.once('close', (code, signal) => {
-        this.isRunningNow = false;
+        this.isAlive = false;
         resolve({ code, signal });
       });
     });
@@ -76,7 +76,7 @@ export class HoldfastServer {
   }
 
   get isRunning(): boolean {
-    return this.isRunningNow;
+    return this.isAlive;
   }
 
   get wsUrl(): string {
@@ -85,7 +85,7 @@ export class HoldfastServer {
 
   /** The text of standard output and standard error. */
   get output(): string {
-    return this.currentOutput;
+    return this.recentOutput;
   }
 
   signal(name: NodeJS.Signals): void {
@@ -111,9 +111,9 @@ export class HoldfastServer {
   /** Resolves once the server has printed that it listens. */
   async listening(): Promise<void> {
     const until = Date.now() + READY_MS;
-    while (!this.currentOutput.includes('listening')) {
-      if (!this.isRunningNow) throw new Error(`holdfast ended while starting: ${this.currentOutput}`);
-      if (Date.now() > until) throw new Error(`holdfast did not start: ${this.currentOutput}`);
+    while (!this.recentOutput.includes('listening')) {
+      if (!this.isAlive) throw new Error(`holdfast ended while starting: ${this.recentOutput}`);
+      if (Date.now() > until) throw new Error(`holdfast did not start: ${this.recentOutput}`);
       await pause(10);
     }
   }
@@ -129,7 +129,7 @@ export class HoldfastServer {
       if (response?.status === 200 && i >= 64) return;
       if (response?.status !== 200) await pause(20);
     }
-    throw new Error(`holdfast does not serve: ${this.currentOutput}`);
+    throw new Error(`holdfast does not serve: ${this.recentOutput}`);
   }
 }
 

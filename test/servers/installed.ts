@@ -1,6 +1,6 @@
 /**
- * Servers that are packages of the system. Only CI installs what is missing; on
- * a user's machine the tests that need it are skipped, and say so.
+ * Starts a server that needs a system package. Only CI installs missing packages. On a user's machine, the
+ * tests that need the server are skipped with a warning.
  */
 export async function startIfInstalled<Server>(
   name: string,

@@ -24,11 +24,11 @@ export interface KafkaOptions {
     /** The one client certificate that is trusted, in PEM. */
     readonly clientCert: string;
   };
-  /** More lines of its settings. */
+  /** Additional lines for server.properties. */
   readonly lines?: readonly string[];
 }
 
-/** Makes the broker check ACLs. What has none is open to everybody. */
+/** Makes the broker check ACLs. A resource without ACLs is open to everybody. */
 export const WITH_ACLS = [
   'authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer',
   'allow.everyone.if.no.acl.found=true',
@@ -86,7 +86,7 @@ export class TestKafka {
     return this.server.pid;
   }
 
-  /** Does what an operator does. */
+  /** Runs `work` with an admin client. */
   async administer<Result>(work: (admin: Admin) => Promise<Result>): Promise<Result> {
     const admin = new Admin({ clientId: 'operator', bootstrapBrokers: [this.address] });
     return work(admin).finally(() => admin.close());
@@ -112,17 +112,17 @@ export class TestKafka {
     return () => this.administer((admin) => admin.deleteAcls({ filters: acls }));
   }
 
-  /** Starts the broker again, with the same data and ports, and waits until it answers. */
+  /** Starts the broker again, with the same data and ports, and waits until it responds. */
   restart(): Promise<void> {
     return this.server.start();
   }
 
-  /** As in a crash. The data stays. */
+  /** Simulates a crash. The data stays on disk. */
   kill(): Promise<void> {
     return this.server.kill();
   }
 
-  /** Freezes the broker: connections to it stay open, and nothing answers. */
+  /** Freezes the broker: connections stay open, but requests get no response. */
   pause(): void {
     this.server.pause();
   }
@@ -138,7 +138,7 @@ export class TestKafka {
   }
 }
 
-/** Lines that replace those of the defaults, and add to them. */
+/** Returns the settings for the secure listeners. Some of them override the defaults. */
 function securely(
   folder: string,
   { broker, controller, secured }: Record<'broker' | 'controller' | 'secured', number>,

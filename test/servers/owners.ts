@@ -16,7 +16,7 @@ import { eachEntry, type ShardStore } from '../../src/storage/store.ts';
 
 export class Owners {
   private readonly hashKey: HashKey;
-  /** HOST:PORT of the owner of each slot; '' = no owner now. */
+  /** HOST:PORT of each slot's owner, or '' if the slot has none. */
   private readonly addresses: readonly string[];
 
   private constructor(hashKey: HashKey, addresses: readonly string[]) {

@@ -5,7 +5,10 @@ import { freePorts } from '../../src/cli/dev/servers/etcd.ts';
 import { provideProgram } from '../../src/cli/dev/programs/table.ts';
 import { PostgresServer } from '../../src/cli/dev/servers/postgres.ts';
 
-/** @param folder directly in the system's temporary folder: PostgreSQL runs as another user than root */
+/**
+ * @param folder must be directly in the system's temporary folder, because PostgreSQL runs as an unprivileged
+ * user
+ */
 export async function startPostgres(
   folder: string,
   settings: readonly string[] = [],

@@ -2,8 +2,8 @@
  * Runs several real processes on the same shards. Each has its own port and
  * folder, which it keeps when it is started again.
  *
- *   place: down ─ start ─► up ─ kill (SIGKILL), stop (SIGTERM) ─► down
- *                            └─ freeze (SIGSTOP) ─► frozen ─ wake (SIGCONT) ─► up
+ *   down ─ start ─► up ─ kill (SIGKILL), stop (SIGTERM) ─► down
+ *                     └─ freeze (SIGSTOP) ─► frozen ─ wake (SIGCONT) ─► up
  */
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -12,7 +12,7 @@ import { LIMITS } from '../../src/platform/limits.ts';
 import { pause, spawnHoldfast, type Ended, type HoldfastServer, type ServerOptions } from './holdfast.ts';
 
 const ALL_OWN_MS = 90_000;
-const LOOK_AGAIN_MS = 300;
+const POLL_MS = 300;
 
 export interface ProcessesOptions extends Pick<ServerOptions, 'args' | 'env' | 'nodeArgs' | 'program'> {
   readonly count: number;
@@ -29,7 +29,7 @@ export class Place {
   readonly name: string;
   readonly port: number;
   private readonly options: ServerOptions;
-  /** The folder with the dist/ for the next start. undefined: the current version. */
+  /** The folder that contains the dist/ for the next start. undefined means the current version. */
   program: string | undefined;
   /** The last started process. */
   server!: HoldfastServer;
@@ -83,7 +83,7 @@ export class Place {
     this.server.signal('SIGCONT');
   }
 
-  /** Returns the number of slots in its own metrics, or 0 if it does not answer. */
+  /** Returns the number of slots that the process reports in its metrics, or 0 if it does not respond. */
   async slotsOwned(): Promise<number> {
     const response = await fetch(`${this.url}/metrics`, { signal: AbortSignal.timeout(2_000) }).catch(
       () => {},
@@ -134,7 +134,7 @@ export class Processes {
     const until = performance.now() + ALL_OWN_MS;
     let owned: number[] = [];
     for (let before = ''; performance.now() < until; before = owned.join()) {
-      await pause(LOOK_AGAIN_MS);
+      await pause(POLL_MS);
       owned = await Promise.all(this.places.map((place) => place.slotsOwned()));
       const all = owned.reduce((sum, count) => sum + count, 0);
       if (all === slots && Math.min(...owned) >= least && owned.join() === before) return;

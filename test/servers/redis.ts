@@ -7,7 +7,7 @@ import { provideProgram } from '../../src/cli/dev/programs/table.ts';
 import { RedisServer } from '../../src/cli/dev/servers/redis.ts';
 import { pause } from './holdfast.ts';
 
-/** @param settings such as `--maxmemory 2mb`, one word each */
+/** @param settings arguments such as `--maxmemory`, `2mb` */
 export async function startRedis(folder: string, settings: readonly string[] = []): Promise<RedisServer> {
   const [server] = await startRedises(1, folder, settings);
   return server;
@@ -21,7 +21,10 @@ export async function startRedises(
   return startOn(await freePorts(count), folder, () => settings);
 }
 
-/** Servers for `joinRedisCluster`. Each gets a free port for the cluster's bus: Redis's own choice may be taken. */
+/**
+ * Starts servers for `joinRedisCluster`. Each gets a free port for the cluster bus, because the default may
+ * be in use.
+ */
 export async function startClusterNodes(
   count: number,
   folder: string,
@@ -60,7 +63,7 @@ export async function onRedis<Result>(
   }
 }
 
-/** A sentinel that knows the master as `main`, and replaces it soon after its end. */
+/** Starts a sentinel that monitors the master under the name `main`, and fails over quickly. */
 export async function startSentinel(folder: string, masterPort: number): Promise<RedisServer> {
   const config = join(folder, `sentinel-${masterPort}.conf`);
   const lines = [
@@ -81,7 +84,7 @@ interface ClusterNode {
   call(...words: (string | number)[]): Promise<unknown>;
 }
 
-/** Joins empty servers to a Redis cluster. `reshard` moves every slot that has keys to another server. */
+/** Joins empty servers into a Redis cluster. `reshard` moves every slot that has keys to another server. */
 export async function joinRedisCluster(
   servers: readonly RedisServer[],
 ): Promise<{ reshard(): Promise<void>; close(): void }> {

@@ -6,7 +6,7 @@ import { type S3Access, S3Server as Server } from '../../src/cli/dev/servers/s3.
 const CREDENTIALS = { accessKeyId: 'holdfast', secretAccessKey: 'holdfast-tests' };
 
 export interface S3Server {
-  /** What `new S3(…)` of `@aws-sdk/client-s3` needs to reach this server. */
+  /** The options that `new S3(…)` of `@aws-sdk/client-s3` needs to reach this server. */
   readonly client: S3Access;
   createBucket(name: string): Promise<void>;
   stop(): Promise<void>;

@@ -38,11 +38,12 @@ export default async function setup({ name: group }: TestProject): Promise<void>
   if (needs.length > 0 && isFirstTime('BENCH'))
     build('build/', 'node_modules/typescript/bin/tsc', '-p', 'tsconfig.bench.json');
   for (const name of needs) if (isFirstTime(name)) await provide(name);
-  // Building it takes longer than a test may wait. If it fails here, the tests that need it say why.
+  // Building the S3 server takes longer than a test may wait. If the build fails, the tests that need it
+  // report why.
   if (needs.includes('POSTGRES_SERVER')) await provideProgram('s3').catch(() => undefined);
 }
 
-/** Each group loads this file anew, so the environment records what is done. */
+/** Each group loads this file again, so completed steps are recorded in the environment. */
 function isFirstTime(step: string): boolean {
   const variable = `HOLDFAST_TESTS_${step}_READY`;
   const isFirst = process.env[variable] === undefined;

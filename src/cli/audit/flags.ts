@@ -17,7 +17,7 @@ const EVENTS = 100;
 const EVENTS_MAX = 1_000_000;
 
 export function addAudit(program: Command): void {
-  const audit = program.command('audit').description('who held a lock when, and how it ended');
+  const audit = program.command('audit').description('query, verify and archive the audit trail');
   withRange(
     clientCommand(
       audit,
@@ -26,7 +26,7 @@ export function addAudit(program: Command): void {
       `
 holdfast audit history deploy
 holdfast audit history deploy --at 2026-12-18T03:12:00Z    # who held it then, and how that ended`,
-    ).option('--at <time>', 'who held it at this time'),
+    ).option('--at <time>', 'show who held the lock at this time'),
   ).action((name: string, flags: AtFlags & ArchiveFlags) =>
     respond(flags, async () => {
       const postgres = archiveOf(flags);
@@ -38,7 +38,7 @@ holdfast audit history deploy --at 2026-12-18T03:12:00Z    # who held it then, a
     clientCommand(
       audit,
       'who <principal>',
-      'show what a principal did: the name of an API key',
+      'show what a principal (the identity behind an API key) did',
       'holdfast audit who billing --from 2026-12-18',
     ),
   ).action((principal: string, flags: HistoryFlags & ArchiveFlags) =>
@@ -65,23 +65,26 @@ function addVerify(audit: Command): void {
   clientCommand(
     audit,
     'verify',
-    'check that no event is missing or changed, and that the service has the holders of the log',
+    'check that no event is missing or changed, and that the log and the service agree on the holders',
     `
 holdfast audit verify --audit data/audit
 holdfast audit verify --audit data/audit --offline
-holdfast audit verify --postgres postgres://db/audit --s3 s3://bucket/folder    # what the sink keeps`,
+holdfast audit verify --postgres postgres://db/audit --s3 s3://bucket/folder    # the sink's archive`,
   )
     .option(
       '--audit <folder>',
-      `the log, on this machine (${environmentName('audit')})`,
+      `folder of the audit log on this machine (${environmentName('audit')})`,
       (path) => absolutePath(path, '.', '--audit'),
       variable('audit'),
     )
-    .option('--offline', 'do not ask the service')
-    .option('--postgres <url>', 'instead: check the events there against the signed heads in S3')
-    .option('--s3 <place>', `with --postgres: ${S3_URL} (${environmentName('s3')})`, variable('s3'))
-    .option('--s3-endpoint <url>', "with --postgres: server, if not Amazon's", variable('s3-endpoint'))
-    .option('--key <key>', 'with --postgres: the key that must have signed')
+    .option('--offline', 'do not compare the log with the service')
+    .option(
+      '--postgres <url>',
+      'instead of a local log, check the events in this database against the signed heads in S3',
+    )
+    .option('--s3 <url>', `with --postgres: ${S3_URL} (${environmentName('s3')})`, variable('s3'))
+    .option('--s3-endpoint <url>', 'with --postgres: S3 server, if not AWS', variable('s3-endpoint'))
+    .option('--key <key>', 'with --postgres: public key that must have signed the heads')
     .action((flags: Partial<VerifyFlags> & StoreOptions & { readonly key?: string }) =>
       respond(flags, async () => {
         const { audit: folder } = flags;
@@ -122,24 +125,28 @@ function addSink(audit: Command): void {
   withStores(
     audit
       .command('sink')
-      .description('move the audit trail from Kafka to PostgreSQL and S3, until it is stopped')
+      .description('continuously copy the audit trail from Kafka to PostgreSQL and S3')
       .option('--kafka <brokers>', `${BROKERS} (${environmentName('kafka')})`, variable('kafka'))
-      .option('--kafka-ca <file>', 'TLS to Kafka, as for holdfast serve', variable('kafka-ca'))
+      .option(
+        '--kafka-ca <file>',
+        'CA certificates for TLS to Kafka, as for holdfast serve',
+        variable('kafka-ca'),
+      )
       .option('--kafka-login <file>', 'login for Kafka, as for holdfast serve', variable('kafka-login'))
       .option(
         '--kafka-cert <file>',
         'client certificate for Kafka, as for holdfast serve',
         variable('kafka-cert'),
       )
-      .option('--kafka-key <file>', 'key of that certificate', variable('kafka-key'))
+      .option('--kafka-key <file>', 'private key of the client certificate', variable('kafka-key'))
       .option(
         '--s3-storage-class <class>',
-        `of archived days (${environmentName('s3-storage-class')}); default: GLACIER, or STANDARD on a server without it`,
+        `storage class of archived days (${environmentName('s3-storage-class')}); default: GLACIER, or STANDARD if the server does not support GLACIER`,
         variable('s3-storage-class'),
       )
       .option(
         '--metrics <address>',
-        `HOST:PORT where Prometheus finds metrics (${environmentName('metrics')})`,
+        `HOST:PORT on which to serve Prometheus metrics (${environmentName('metrics')})`,
         variable('metrics'),
       )
       .addOption(
@@ -158,7 +165,7 @@ function addSink(audit: Command): void {
 
 function addRestore(audit: Command): void {
   withStores(
-    audit.command('restore <day>').description('bring a day back from S3 to PostgreSQL, such as 2026-12-18'),
+    audit.command('restore <day>').description('restore one day, such as 2026-12-18, from S3 to PostgreSQL'),
   ).action(async (day: string, options: StoreOptions) => {
     const isDay = /^\d{4}-\d\d-\d\d$/.test(day) && !Number.isNaN(Date.parse(day));
     if (!isDay) throw new ConfigError(`the day is ${shown(day)}; allowed: a day such as 2026-12-18`);
@@ -170,11 +177,14 @@ function addRestore(audit: Command): void {
 
 function withStores(command: Command): Command {
   return command
-    .option('--postgres <url>', `${POSTGRES_URL}; better in ${environmentName('postgres')}: others see flags`)
-    .option('--s3 <place>', `archive: ${S3_URL} (${environmentName('s3')})`, variable('s3'))
+    .option(
+      '--postgres <url>',
+      `${POSTGRES_URL}; prefer ${environmentName('postgres')}, because other users can see flags`,
+    )
+    .option('--s3 <url>', `archive: ${S3_URL} (${environmentName('s3')})`, variable('s3'))
     .option(
       '--s3-endpoint <url>',
-      `server of the archive, if not Amazon's (${environmentName('s3-endpoint')})`,
+      `S3 server of the archive, if not AWS (${environmentName('s3-endpoint')})`,
       variable('s3-endpoint'),
     )
     .allowExcessArguments(false);
@@ -196,9 +206,9 @@ function variable(name: string): string | undefined {
 
 function withRange(command: Command): Command {
   return command
-    .option('--postgres <url>', `ask the archive of holdfast audit sink instead of the service`)
+    .option('--postgres <url>', 'query the database of holdfast audit sink instead of the service')
     .option('--namespace <name>', 'with --postgres: the namespace of the lock or the principal')
-    .option('--from <time>', 'only from then on: 2026-12-18 or 2026-12-18T03:12:00Z')
-    .option('--to <time>', 'only until then')
-    .option('--limit <count>', 'how many events, the last ones', integer(1, EVENTS_MAX), EVENTS);
+    .option('--from <time>', 'only events from this time on, such as 2026-12-18 or 2026-12-18T03:12:00Z')
+    .option('--to <time>', 'only events up to this time')
+    .option('--limit <count>', 'number of most recent events to show', integer(1, EVENTS_MAX), EVENTS);
 }

@@ -1,4 +1,4 @@
-/** `holdfast audit history` and `who` with `--postgres`: answers from the archive, without the service. */
+/** `holdfast audit history` and `who` with `--postgres`: queries the archive, without the service. */
 import { Database } from '../../audit/archive/postgres/database.ts';
 import {
   beginsSince,
@@ -24,7 +24,7 @@ interface ArchiveFlags {
 export async function archivedHistory(name: string, flags: AtFlags & ArchiveFlags): Promise<void> {
   const range = rangeOf(flags);
   const at = flags.at === undefined ? undefined : timeOf(flags.at, '--at');
-  await ask(flags.postgres, async (database) => {
+  await withDatabase(flags.postgres, async (database) => {
     if (at === undefined) await history(name, flags, parsed(eventsOfLock(database, name, range)));
     else await showHolders(await trailAround(at, database, name, range), at, name, flags);
   });
@@ -44,7 +44,7 @@ async function trailAround(
       `cannot tell who held the lock at ${at}: PostgreSQL does not have that day; if S3 has it, run holdfast audit restore ${day}`,
     );
   return {
-    // A range would hide grants and releases.
+    // `--from` and `--to` could hide grants and releases that decide the result.
     events: parsed(eventsOfLock(database, name, { namespace, from: undefined, to: undefined })),
     completeSince: first,
     ...((await isBehind(database, at)) && { holdersNow: 'unknown' }),
@@ -54,13 +54,13 @@ async function trailAround(
 
 export async function archivedWho(principal: string, flags: HistoryFlags & ArchiveFlags): Promise<void> {
   const range = rangeOf(flags);
-  await ask(flags.postgres, (database) =>
+  await withDatabase(flags.postgres, (database) =>
     who(principal, flags, parsed(eventsOfPrincipal(database, principal, range))),
   );
 }
 
-async function* parsed(texts: AsyncIterable<string>): AsyncIterable<ShownEvent> {
-  for await (const text of texts) yield JSON.parse(text) as ShownEvent;
+async function* parsed(rows: AsyncIterable<string>): AsyncIterable<ShownEvent> {
+  for await (const text of rows) yield JSON.parse(text) as ShownEvent;
 }
 
 function rangeOf({ namespace, from, to }: HistoryFlags & ArchiveFlags): Range {
@@ -71,7 +71,7 @@ function rangeOf({ namespace, from, to }: HistoryFlags & ArchiveFlags): Range {
   };
 }
 
-async function ask(url: string, work: (database: Database) => Promise<void>): Promise<void> {
+async function withDatabase(url: string, work: (database: Database) => Promise<void>): Promise<void> {
   const database = new Database(url);
   try {
     await work(database);
@@ -79,7 +79,7 @@ async function ask(url: string, work: (database: Database) => Promise<void>): Pr
     if (error instanceof CommandError) throw error;
     const { code } = error as { code?: string };
     const why = code === NO_TABLE ? 'it has no audit trail yet: run holdfast audit sink' : reasonOf(error);
-    throw new CommandError(Exit.unavailable, `PostgreSQL can't answer: ${why}`, { cause: error });
+    throw new CommandError(Exit.unavailable, `the PostgreSQL query failed: ${why}`, { cause: error });
   } finally {
     await database.close();
   }

@@ -1,4 +1,4 @@
-/** `holdfast audit sink`, which runs until a signal ends it, `restore`, and `verify` of what they keep. */
+/** `holdfast audit sink`, which runs until it gets a signal, and `restore` and `verify` for its archive. */
 import { Database } from '../../audit/archive/postgres/database.ts';
 import { signedSpans, verifySpan } from '../../audit/archive/s3/heads.ts';
 import { InGlacier, Objects } from '../../audit/archive/s3/objects.ts';
@@ -54,13 +54,15 @@ export async function restore(day: string, postgres: string, s3: S3Location): Pr
   const database = new Database(postgres);
   try {
     const events = await restoreDay(database, new Objects(s3), day);
-    if (events === 0) throw new CommandError(Exit.noInput, `S3 has no events of ${day}`);
-    process.stdout.write(`${events} events of ${day} are in PostgreSQL for ${LIMITS.archiveDays} days\n`);
+    if (events === 0) throw new CommandError(Exit.noInput, `S3 has no events for ${day}`);
+    process.stdout.write(
+      `${events} events of ${day} are restored and stay in PostgreSQL for ${LIMITS.archiveDays} days\n`,
+    );
   } catch (error) {
     if (error instanceof CommandError || error instanceof ConfigError) throw error;
     const why =
       error instanceof InGlacier
-        ? `${day} is in Glacier and was requested: run this command again in 3 to 5 hours (DEEP_ARCHIVE: 12)`
+        ? `${day} is in Glacier and its retrieval was requested: run this command again in 3 to 5 hours (DEEP_ARCHIVE: 12)`
         : `${day} could not be restored: ${reasonOf(error)}`;
     throw new CommandError(Exit.unavailable, why, { cause: error });
   } finally {
@@ -69,13 +71,13 @@ export async function restore(day: string, postgres: string, s3: S3Location): Pr
 }
 
 export interface VerifyStoredFlags {
-  /** The public key of the cluster; undefined: any. */
+  /** The public key of the cluster. Without it, any key is accepted. */
   readonly key?: string;
   readonly json?: boolean;
 }
 
 /**
- * Checks the events in PostgreSQL against the signed heads in S3. Returns whether nothing is wrong.
+ * Checks the events in PostgreSQL against the signed heads in S3. Returns true if it finds no problem.
  *
  * @throws CommandError
  */
@@ -93,9 +95,9 @@ export async function verifyStored(
     if (spans.length === 0)
       throw new CommandError(
         Exit.noInput,
-        `S3 has no heads that ${key ?? 'a cluster'} signed in the last days, at least a minute ago`,
+        `S3 has no heads that ${key ?? 'a cluster'} signed in the last few days and more than a minute ago`,
       );
-    let isWhole = true;
+    let isIntact = true;
     for (const span of spans) {
       const { events, problems } = await verifySpan(database, span, now);
       const { cluster, key: signedWith, time: to } = span.last;
@@ -107,9 +109,9 @@ export async function verifyStored(
       ];
       const object = { cluster, key: signedWith, from, to, events, problems };
       process.stdout.write(`${json ? JSON.stringify(object) : lines.join('\n')}\n`);
-      isWhole &&= problems.length === 0;
+      isIntact &&= problems.length === 0;
     }
-    return isWhole;
+    return isIntact;
   } catch (error) {
     if (error instanceof CommandError) throw error;
     throw new CommandError(Exit.unavailable, `the archive can't be checked: ${reasonOf(error)}`, {

@@ -11,27 +11,30 @@ export interface VerifyFlags extends ServiceFlags {
   readonly offline?: boolean;
 }
 
-/** What the log says. */
+/** The result of checking the log. */
 interface Checked {
   events: number;
   slots: number;
   readonly problems: string[];
-  /** By name and fencing token. */
+  /** Keyed by lock name and fencing token. */
   readonly holders: Map<string, Holder>;
-  /** By slot: grants up to this fencing token may have been deleted as too old. */
+  /** For each slot, the fencing token up to which grants may have been deleted because of their age. */
   readonly deletedUpTo: Map<number, number>;
 }
 
 const TIMEOUT_MS = 10_000;
 const PAGE = 1_000;
-/** A claim that was granted so long before the first look is in all of it, whatever the clocks say. */
+/**
+ * A claim granted at least this long before the check began must be in the service's first list, despite
+ * clock skew.
+ */
 const SETTLED_MS = 5_000;
 
-/** Returns whether nothing is wrong. */
+/** Returns true if it finds no problem. */
 export async function verify(flags: VerifyFlags): Promise<boolean> {
   const startedAt = Date.now();
   const before = flags.offline ? undefined : await readHeld(flags);
-  // The answer comes when the log has all that was committed before the question.
+  // The service responds to a history query only once the log has everything that was committed before it.
   if (before !== undefined) await historyOf('-', flags);
   const checked = await checkLog(flags.audit);
   const after = flags.offline ? undefined : await readHeld(flags);
@@ -79,7 +82,7 @@ async function checkLog(folder: string): Promise<Checked> {
   return checked;
 }
 
-/** The claims that the service has: name and fencing token → name. */
+/** Reads the service's claims, as a map from name and fencing token to name. */
 async function readHeld(flags: ServiceFlags): Promise<Map<string, string>> {
   const held = new Map<string, string>();
   for await (const { name, holders } of openClient(flags).list({ limit: PAGE }))
@@ -87,10 +90,10 @@ async function readHeld(flags: ServiceFlags): Promise<Map<string, string>> {
   return held;
 }
 
-/** Up to which fencing token the log can know nothing of the lock with this history. */
+/** Returns the fencing token up to which the log may lack the grants of the lock with this history. */
 function unknownUpTo(history: readonly AuditEvent[], { deletedUpTo }: Checked): number {
   const gaps = history.filter(({ event }) => event === 'gap').map(({ number }) => number);
-  // Without an event the slot of the lock is not known here.
+  // Without an event, the lock's slot is unknown, so the deletions of all slots count.
   const deleted = history.length === 0 ? deletedUpTo.values() : [deletedUpTo.get(history[0].slot) ?? 0];
   return Math.max(0, ...gaps, ...deleted);
 }

@@ -4,28 +4,28 @@ import { DEFAULT_LIMITS, planFor, type Plan } from './plan.ts';
 import type { MachinePrice, Prices } from './prices.ts';
 
 export interface Load {
-  /** Acquires and releases of all regions together. */
+  /** Acquires and releases, summed over all regions. */
   readonly opsPerSecond: number;
-  /** Held at the same time. */
+  /** The number of locks held at the same time. */
   readonly locks: number;
-  /** Each has a deployment of its own, with an equal part of the load. */
+  /** Each region has its own deployment and an equal share of the load. */
   readonly regions: number;
 }
 
 export interface BillLine {
   readonly what: string;
   readonly count: number;
-  /** The machine, or GiB. */
+  /** The machine type, or GiB. */
   readonly unit: string;
   readonly eachMonthly: number;
   readonly monthly: number;
-  /** Where count and unit come from. */
+  /** How `count` and `unit` were derived. */
   readonly why: string;
 }
 
 export interface Bill {
   readonly load: Load;
-  /** Of one region. */
+  /** The plan for one region. */
   readonly plan: Plan;
   readonly lines: readonly BillLine[];
   readonly monthly: number;
@@ -36,18 +36,23 @@ export class NoMachine extends Error {
   override readonly name = 'NoMachine';
 }
 
-/** What the published design was to cost a month: for 66,667 ops/s, the same optimised, and for 10,000,000. */
+/**
+ * Reference estimates of the monthly cost: for 66,667 ops/s, for that load after optimisation, and for
+ * 10,000,000 ops/s.
+ */
 export const PUBLISHED = { monthly: 10_500, optimisedMonthly: 6_200, tenMillionMonthly: 400_000 } as const;
 
-const HOURS_A_MONTH = 730;
+const HOURS_PER_MONTH = 730;
 const GIB = 1024 ** 3;
-/** Of a machine's memory that may be in use. */
+/** The share of a machine's memory that may be used. */
 const MEMORY_SHARE = 0.7;
-/** Threads of a process beside its workers that need a processor: the front, and all others together. */
+/**
+ * Cores that a process needs in addition to its workers: one for the front, and one for all other threads.
+ */
 const OTHER_THREADS = 2;
-/** Of each event, on as many brokers. */
+/** Kafka's replication factor. */
 const COPIES = 3;
-/** More were never tried. */
+/** The most locks per shard that have been tested. */
 const LOCKS_OF_SHARD_MAX = 10_000_000;
 
 export function billFor(load: Load, prices: Prices): Bill {
@@ -57,12 +62,12 @@ export function billFor(load: Load, prices: Prices): Bill {
   const count = lines.reduce((sum, line) => sum + line.count, 0);
   const eventsGib = (load.opsPerSecond * 3_600 * prices.kafkaHours * EVENT_BYTES * COPIES) / GIB;
   lines.push(
-    disks('disks', count * prices.diskGib, prices, `price list: ${prices.diskGib} GiB a machine`),
+    disks('disks', count * prices.diskGib, prices, `price list: ${prices.diskGib} GiB per machine`),
     disks(
       'disks for events',
       eventsGib,
       prices,
-      `price list: ${prices.kafkaHours} h in Kafka; measured: ${EVENT_BYTES} bytes an event; ${COPIES} copies`,
+      `price list: ${prices.kafkaHours} h in Kafka; measured: ${EVENT_BYTES} bytes per event; ${COPIES} copies`,
     ),
   );
   return { load, plan, lines, monthly: lines.reduce((sum, { monthly }) => sum + monthly, 0) };
@@ -70,7 +75,7 @@ export function billFor(load: Load, prices: Prices): Bill {
 
 function* machines({ opsPerSecond, locks, regions }: Load, plan: Plan, prices: Prices): Generator<BillLine> {
   const line = (what: string, ofRegion: number, { name, hourly }: MachinePrice, why: string): BillLine => {
-    const [count, eachMonthly] = [ofRegion * regions, hourly * HOURS_A_MONTH];
+    const [count, eachMonthly] = [ofRegion * regions, hourly * HOURS_PER_MONTH];
     return { what, count, unit: name, eachMonthly, monthly: count * eachMonthly, why };
   };
   const { processes, lanes: workers, shards } = plan;
@@ -78,12 +83,12 @@ function* machines({ opsPerSecond, locks, regions }: Load, plan: Plan, prices: P
   const locksOfCluster = locks / regions / clusters;
   // One process may be down.
   const processBytes = memoryFor(locksOfCluster / Math.max(1, processes - 1), 'process');
-  const inClusters = `in ${counted(clusters, 'cluster')} a region`;
+  const inClusters = `in ${counted(clusters, 'cluster')} per region`;
   yield line(
     'Holdfast',
     clusters * processes,
     machineFor(prices, workers + OTHER_THREADS, processBytes),
-    `model: ${processes} processes with ${counted(workers, 'lane')} ${inClusters}; measured: ${gib(processBytes)} GiB`,
+    `model: ${processes} processes with ${counted(workers, 'worker')} ${inClusters}; measured: ${gib(processBytes)} GiB`,
   );
   const { membersPerShard, memberCores } = DEFAULT_LIMITS;
   const etcdBytes = memoryFor(locksOfCluster / shards, 'etcd');
@@ -93,10 +98,10 @@ function* machines({ opsPerSecond, locks, regions }: Load, plan: Plan, prices: P
     machineFor(prices, memberCores, etcdBytes),
     `model: ${counted(shards, 'shard')} of ${membersPerShard} ${inClusters}; measured: ${gib(etcdBytes)} GiB`,
   );
-  yield line('Redis', 1, machineFor(prices, 1, 0), 'cached reads; while it is away the owners answer');
+  yield line('Redis', 1, machineFor(prices, 1, 0), 'cached reads; while it is down, the owners serve them');
   const written = (opsPerSecond / regions) * EVENT_BYTES * COPIES;
   const brokers = Math.max(COPIES, Math.ceil(written / 1e6 / prices.kafkaMegabytesPerSecond));
-  const why = `audit trail: ${COPIES} copies; price list: ${prices.kafkaMegabytesPerSecond} MB/s a broker`;
+  const why = `audit trail: ${COPIES} copies; price list: ${prices.kafkaMegabytesPerSecond} MB/s per broker`;
   yield line('Kafka brokers', brokers, machineFor(prices, 1, 0), why);
 }
 
@@ -114,7 +119,7 @@ function memoryFor(locks: number, of: 'process' | 'etcd'): number {
   return MEMORY[`${of}Bytes`] + more * MEMORY[`${of}BytesPerLock`];
 }
 
-/** The cheapest that has enough. @throws NoMachine */
+/** Returns the cheapest machine that is large enough. @throws NoMachine */
 function machineFor({ machines }: Prices, processors: number, bytes: number): MachinePrice {
   const enough = machines.filter(
     (one) => one.processors >= processors && one.memoryGib * GIB * MEMORY_SHARE >= bytes,

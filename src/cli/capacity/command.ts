@@ -14,7 +14,7 @@ export interface CapacityOptions {
   readonly json?: boolean;
 }
 
-/** Columns of the bill. */
+/** The columns of the bill that contain numbers. */
 const NUMBERS = [1, 3, 4];
 const PRICES = fileURLToPath(new URL('../../../deploy/prices.yaml', import.meta.url));
 
@@ -38,25 +38,25 @@ export function runCapacity({ ops, locks, regions, prices: path = PRICES, json }
 
 function textOf({ load, plan, lines, monthly }: Bill, { currency, date }: Prices): string {
   const rows = [
-    ['', 'COUNT', 'OF', `${currency} EACH`, `${currency} A MONTH`, 'FROM'],
+    ['', 'COUNT', 'UNIT', `${currency} EACH`, `${currency} PER MONTH`, 'BASIS'],
     ...lines.map(({ what, count, unit, eachMonthly, monthly: all, why }) => [
       ...[what, whole(count), unit, eachMonthly.toFixed(2), whole(all), why],
     ]),
-    ['together', '', '', '', whole(monthly), ''],
+    ['total', '', '', '', whole(monthly), ''],
   ];
   const { regions, opsPerSecond, locks } = load;
   const { p50Ms, p95Ms } = plan.prediction;
   return [
-    `${whole(opsPerSecond)} acquires and releases a second, ${whole(locks)} locks held, ${counted(regions, 'region')}${regions > 1 ? ' with an equal part each' : ''}`,
+    `${whole(opsPerSecond)} acquires and releases per second, ${whole(locks)} locks held, ${counted(regions, 'region')}${regions > 1 ? ' with an equal share each' : ''}`,
     '',
     ...aligned(
       rows.map((row) => row.map(printable)),
       NUMBERS,
     ),
     '',
-    `The published design: ${whole(PUBLISHED.monthly)} USD a month for 66,667 ops/s, ${whole(PUBLISHED.optimisedMonthly)} optimised, ${whole(PUBLISHED.tenMillionMonthly)} for 10,000,000.`,
-    `Expected latency: P50 ${p50Ms.toFixed(1)} ms, P95 ${p95Ms.toFixed(1)} ms. The model extrapolates what one machine with 2 cores did on ${MEASURED_AT} (docs/reference/performance.md).`,
-    `Prices of ${date}. Traffic between zones and regions, load balancers and backups are not in it.`,
+    `Reference estimate: ${whole(PUBLISHED.monthly)} USD per month for 66,667 ops/s, ${whole(PUBLISHED.optimisedMonthly)} optimised, ${whole(PUBLISHED.tenMillionMonthly)} for 10,000,000.`,
+    `Expected latency: P50 ${p50Ms.toFixed(1)} ms, P95 ${p95Ms.toFixed(1)} ms. The model extrapolates from measurements on one 2-core machine on ${MEASURED_AT} (docs/reference/performance.md).`,
+    `Prices as of ${date}. Traffic between zones and regions, load balancers and backups are not included.`,
     '',
   ].join('\n');
 }

@@ -1,11 +1,11 @@
 /**
- * What was measured on one machine, and what `holdfast capacity` concludes from. A test
- * compares the costs with the points in bench/scale/reference.json, which they are fitted
- * to, and the size of an event with the audit trail.
+ * The measurements from one machine on which `holdfast capacity` is based. One test compares the costs with
+ * the points in bench/scale/reference.json, to which they are fitted. Another compares the event size with
+ * real audit events.
  */
 import type { Coefficients } from './model.ts';
 
-/** Of the points that the costs are fitted to. */
+/** The date of the measurements to which the costs are fitted. */
 export const MEASURED_AT = '2026-11-26';
 
 export const COSTS: Coefficients = {
@@ -18,7 +18,7 @@ export const COSTS: Coefficients = {
   answering: { overheadMs: 0.1802, queueMs: 0.1124, hopMs: 1.754, p95OfP50: 2.88 },
 };
 
-/** Memory with 100,000 held locks, and for each further one, with names of 21 bytes. */
+/** Memory use with 100,000 held locks and per additional lock, for names of 21 bytes. */
 export const MEMORY = {
   locks: 100_000,
   processBytes: 343e6,
@@ -27,5 +27,5 @@ export const MEMORY = {
   etcdBytesPerLock: 122,
 } as const;
 
-/** An event of the audit trail in Kafka, with names of 21 bytes. Each acquire and each release is one. */
+/** The size of an audit event in Kafka, for names of 21 bytes. Each acquire and each release is one event. */
 export const EVENT_BYTES = 245;

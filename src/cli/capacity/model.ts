@@ -1,61 +1,66 @@
 /**
- * What a load costs, and how long its answers take, as formulas. Pure.
+ * Formulas for the CPU cost and the latency of a load. Pure.
  *
- * A chain is one worker's commits on one shard: processes × workers × shards of
- * them, each with at most one commit in flight. With R, the round trip of a
- * commit, and v, how often new ops reach a chain (frames that carry several
- * ops for it count once):
+ * A chain is the sequence of one worker's commits on one shard. There are processes × workers × shards
+ * chains, each with at most one commit in flight. R is the round trip time of a commit, and v is the rate at
+ * which new ops reach a chain (a frame with several ops for one chain counts once).
  *
- *   commits of a chain a second   C = 1 / (R + e^(−v·R) / v)
- *       it commits again at once when something came meanwhile (1 − e^(−v·R)),
- *       else it waits for the next arrival, 1 / v on average
- *   ops of a commit               k = ops of the chain a second / C
+ *   commits/s of a chain          C = 1 / (R + e^(−v·R) / v)
+ *       A chain commits again immediately if an op arrived during R (1 − e^(−v·R)),
+ *       and otherwise waits for the next arrival, 1 / v on average.
+ *   ops per commit                k = ops/s of the chain / C
  *   round trip                    R = base + perOp · k · shards + perNeighbour · (chains of the shard − 1)
  *                                     + queue · u / (1 − u) + distance
- *       k · shards is what the worker decides meanwhile, for all its shards: its answer waits for that;
- *       u is the part in use of the busiest thread, or of the processors when that is more: what is ready to run waits
+ *       The commit's response waits while the worker processes k · shards ops for all its shards.
+ *       u is the utilization of the busiest thread, or of the cores if that is higher.
  *   latency, P50                  = overhead + overheadQueue · u / (1 − u) + hop · forwarded + R · (1 + wait · R·C)
- *       an op waits for what is left of the commit that is under way, if one is (R·C of the time), and then
- *       for its own: half of it for ops that come at any time; all of it for those that follow the answers of
- *       the commit before, because the next commit leaves before those answers do
- *   CPU time a second       = Σ cost × how often, of each part
+ *       An op waits for the rest of the commit in flight, if there is one (R·C of the time), and then for
+ *       its own. The rest is half a commit for ops that arrive at random, and a whole one for ops sent in
+ *       reaction to the previous commit's responses, because the next commit starts before those are sent.
+ *   CPU time per second           = Σ cost × rate, for each component
  *
- * R needs k and u, both need C, and C needs R: they are solved by iteration.
+ * R depends on k and u, both depend on C, and C depends on R, so they are solved by iteration.
  */
 
-/** What is asked of the system, and how it is built. */
+/** The load, and the deployment that serves it. */
 export interface Setting {
   readonly opsPerSecond: number;
   readonly opsPerFrame: number;
   readonly processes: number;
-  /** Of one process. */
+  /** Workers per process. */
   readonly lanes: number;
   readonly shards: number;
-  /** Part of the ops that reach a process which does not own their slot, 0–1. */
+  /** The share of ops, 0–1, that reach a process that does not own their slot. */
   readonly forwarded: number;
-  /** A frame's names all belong to the process that gets it. */
+  /** True if all names in a frame belong to the process that receives it. */
   readonly isLocal: boolean;
-  /** Round trip on the wire to etcd that is added to what the model was fitted with, ms. */
+  /** Network round trip time to etcd, in addition to that of the measurements. */
   readonly distanceMs: number;
-  /** Moments a second at which clients send; the load driver's timer bundles what is due. Infinity: at any time. */
+  /**
+   * How many times per second clients send, since the load driver batches the ops that are due. Infinity
+   * means continuously.
+   */
   readonly sendTicks: number;
-  /** Part of a commit under way that the median op waits for: ½, or 1 when ops follow the answers of others. */
+  /**
+   * The share of a commit in flight that the median op waits for: ½, or 1 if ops are sent in reaction to
+   * responses.
+   */
   readonly wait: number;
-  /** Processors that everything shares, the load too; undefined: each part has a machine of its own. */
+  /** Cores shared by all components and the load driver. undefined if each component has its own machine. */
   readonly sharedCores: number | undefined;
-  /** Cores that something else uses of the shared ones. */
+  /** How many of the shared cores other programs use. */
   readonly extraCores: number;
 }
 
-/** CPU time, in µs, for each … */
+/** CPU time in µs per op, per frame, and so on. */
 export interface FrontCosts {
   readonly op: number;
   readonly frame: number;
-  /** Answers of a round that reach the front. */
+  /** Per round whose responses reach the front. */
   readonly round: number;
-  /** Both processes' fronts together, beyond an op that is not forwarded. */
+  /** The extra cost of forwarding an op, summed over the fronts of both processes. */
   readonly forward: number;
-  /** A second of one process, whatever it does. */
+  /** The fixed cost per process and second. */
   readonly second: number;
 }
 
@@ -90,7 +95,7 @@ export interface RoundTrip {
   readonly queueMs: number;
 }
 
-export interface Answering {
+export interface ResponseLatency {
   readonly overheadMs: number;
   readonly queueMs: number;
   readonly hopMs: number;
@@ -105,10 +110,10 @@ export interface Coefficients {
   readonly etcd: EtcdCosts;
   readonly load: LoadCosts;
   readonly roundTrip: RoundTrip;
-  readonly answering: Answering;
+  readonly answering: ResponseLatency;
 }
 
-/** Cores by part, all processes, workers and shards together. */
+/** Cores used by each component, summed over all processes, workers and shards. */
 export interface Cores {
   readonly front: number;
   readonly lanes: number;
@@ -126,16 +131,16 @@ export interface Prediction {
   readonly cores: Cores;
   /** See `utilizationOf`. */
   readonly utilization: number;
-  /** More is asked than the processors have. */
+  /** True if the load needs more CPU time than is available. */
   readonly isSaturated: boolean;
 }
 
-/** Above it a queue's length says nothing any more. */
+/** Above this utilization, the queueing formula is meaningless. */
 const UTILIZATION_MAX = 0.97;
 const ITERATIONS = 400;
-/** How far one iteration goes towards its result: undamped, it swings. */
+/** The share of each correction that is applied. Without damping, the iteration oscillates. */
 const DAMPING = 0.2;
-/** A step that is smaller changes nothing that is told. */
+/** Smaller steps don't change any printed figure. */
 const CLOSE_MS = 1e-7;
 const MICRO = 1e-6;
 
@@ -143,7 +148,7 @@ export function chainsOf({ processes, lanes: workers, shards }: Setting): number
   return processes * workers * shards;
 }
 
-/** How often a second something new reaches one chain. */
+/** Returns how many times per second new ops reach one chain. */
 export function arrivalsOfChain(setting: Setting): number {
   const { opsPerSecond, opsPerFrame, processes, isLocal, sendTicks } = setting;
   const chains = chainsOf(setting);
@@ -153,7 +158,7 @@ export function arrivalsOfChain(setting: Setting): number {
   return sendTicks === Infinity ? frames : sendTicks * -Math.expm1(-frames / sendTicks);
 }
 
-/** @param commitSeconds R; @returns commits a second of one chain, at most 1 / R */
+/** Returns the commits per second of one chain, at most 1 / R. `commitSeconds` is R. */
 export function commitsOfChain(commitSeconds: number, arrivals: number): number {
   if (arrivals <= 0) return 0;
   return 1 / (commitSeconds + Math.exp(-arrivals * commitSeconds) / arrivals);
@@ -164,12 +169,12 @@ export function queueing(utilization: number): number {
   return u / (1 - u);
 }
 
-/** Latency without overhead: what is left of a commit that is under way, and one's own. */
+/** Returns the latency without overhead: the rest of the commit in flight, plus the op's own commit. */
 export function commitLatencyMs(commitMs: number, commitsOfOneChain: number, wait: number): number {
   return commitMs * (1 + wait * Math.min(1, (commitMs / 1000) * commitsOfOneChain));
 }
 
-/** @param commits of all chains together, a second */
+/** @param commits per second, summed over all chains */
 export function coresOf(costs: Coefficients, setting: Setting, commits: number): Cores {
   const { opsPerSecond: ops, opsPerFrame, processes, lanes: workers, shards, forwarded } = setting;
   const frames = ops / opsPerFrame;
@@ -186,9 +191,9 @@ export function coresOf(costs: Coefficients, setting: Setting, commits: number):
 }
 
 /**
- * Of the busiest front or worker, and of the processors that are shared, or else of an etcd member: the largest.
+ * Returns the highest utilization among the fronts, the workers, and the shared cores or else an etcd member.
  *
- * @param memberCores of one etcd member, where nothing is shared
+ * @param memberCores the cores of one etcd member, if no cores are shared
  */
 export function utilizationOf(setting: Setting, cores: Cores, memberCores: number): number {
   const { sharedCores, extraCores, processes, lanes: workers, shards } = setting;
@@ -197,7 +202,7 @@ export function utilizationOf(setting: Setting, cores: Cores, memberCores: numbe
   return Math.max(machine, cores.front / processes, cores.lanes / (processes * workers));
 }
 
-/** @param memberCores processors of one etcd member, for a setting without shared ones */
+/** @param memberCores the cores of one etcd member, if no cores are shared */
 export function predict(costs: Coefficients, setting: Setting, memberCores = 1): Prediction {
   const chains = chainsOf(setting);
   const arrivals = arrivalsOfChain(setting);

@@ -1,46 +1,46 @@
 /**
- * How many shards, processes and cores so many ops a second need, by the model.
- * Pure.
+ * Computes from the model how many shards, processes and cores a given rate of ops needs. Pure.
  *
- * Processes that share shards are a cell: a Holdfast cluster of its own, and
- * its names are known by something that clients can compute. Every worker of a
- * cell commits to every shard of it, so commits a shard grow with workers ×
- * processes, and one cell for everything would spend its etcd on small commits.
+ * A cell is a set of processes that share shards: a separate Holdfast cluster, which clients choose by a
+ * function of the lock name. Every worker of a cell commits to each of its shards, so the commits per shard
+ * grow with workers × processes. A single cell for a huge load would use up its etcd on small commits.
  */
 import { predict, type Coefficients, type Prediction, type Setting } from './model.ts';
 
 export interface PlanLimits {
-  /** Part of a front's or a worker's core that may be in use. */
+  /** The share of a front's or a worker's core that may be used. */
   readonly threadUtilization: number;
-  /** Processors of each etcd member, and the part of them that may be in use. */
+  /** The cores of each etcd member, and the share of them that may be used. */
   readonly memberCores: number;
   readonly memberUtilization: number;
   readonly membersPerShard: number;
-  /** Journal bytes of an op (names of 21 bytes), and what a member's disk may be asked to write and sync, bytes/s. */
+  /**
+   * Journal bytes per op (for names of 21 bytes), and the rate at which a member's disk can write and sync.
+   */
   readonly bytesPerOp: number;
   readonly diskBytesPerSecond: number;
-  /** An entry's bytes have a bound (limits.ts). */
+  /** The maximum size of a journal entry (limits.ts). */
   readonly entryBytes: number;
   readonly p50Ms: number;
   readonly opsPerFrame: number;
   readonly distanceMs: number;
-  /** At least so many in a cell, so that one may die. */
+  /** The minimum number of processes per cell, so that one can fail. */
   readonly processesMin: number;
 }
 
 export interface Plan {
   readonly opsPerSecond: number;
   readonly cells: number;
-  /** Of one cell. */
+  /** Shards, processes and workers are per cell. */
   readonly shards: number;
   readonly processes: number;
   readonly lanes: number;
   readonly cellOpsPerSecond: number;
   readonly prediction: Prediction;
-  /** Of all cells. */
+  /** Cores are summed over all cells. */
   readonly holdfastCores: number;
   readonly etcdCores: number;
-  /** What the plan would break first with more load. */
+  /** The limit that more load would exceed first. */
   readonly limit: string;
 }
 
@@ -69,18 +69,21 @@ interface Shape {
   readonly lanes: number;
 }
 
-/** The cheapest by cores. Throws when even the smallest load breaks a limit. */
+/** Returns the plan with the fewest cores. Throws if even the smallest load exceeds a limit. */
 export function planFor(costs: Coefficients, opsPerSecond: number, limits = DEFAULT_LIMITS): Plan {
   let best: Plan | undefined;
   for (const shape of shapes(limits)) {
     const plan = planOf(costs, opsPerSecond, shape, limits);
     if (plan !== undefined && (best === undefined || coresOf(plan) < coresOf(best))) best = plan;
   }
-  if (best === undefined) throw new Error('no cell keeps the limits, however little it is asked');
+  if (best === undefined) throw new Error('no cell stays within the limits, even at the smallest load');
   return best;
 }
 
-/** All in one cell of so many shards: the fewest processes that keep the limits, or undefined. */
+/**
+ * Plans a single cell with `shards` shards and the fewest processes that stay within the limits, if there is
+ * such a plan.
+ */
 export function planOneCell(
   costs: Coefficients,
   opsPerSecond: number,
@@ -122,9 +125,12 @@ function planOf(
   return complete(costs, opsPerSecond, cells, shape, limits, limit);
 }
 
-/** The most, up to `most`, that breaks nothing, and what breaks beyond it. */
+/**
+ * Returns the highest rate up to `most` that stays within the limits, and the limit that is exceeded above
+ * it.
+ */
 function capacityOf(broken: (ops: number) => string, most: number): { capacity: number; limit: string } {
-  if (broken(most) === '') return { capacity: most, limit: 'none: it does more' };
+  if (broken(most) === '') return { capacity: most, limit: 'none: it has spare capacity' };
   let [low, high] = [0, most];
   for (let i = 0; i < STEPS; i++) {
     const middle = (low + high) / 2;
@@ -152,7 +158,7 @@ function complete(
   };
 }
 
-/** Everything has machines of its own, and clients send when they like. */
+/** Assumes that each component has its own machines, and that clients send at random times. */
 function predictFor(costs: Coefficients, opsPerSecond: number, shape: Shape, limits: PlanLimits): Prediction {
   const { opsPerFrame, distanceMs, memberCores } = limits;
   const setting: Setting = {
@@ -163,7 +169,7 @@ function predictFor(costs: Coefficients, opsPerSecond: number, shape: Shape, lim
   return predict(costs, setting, memberCores);
 }
 
-/** '' = none. */
+/** Returns the limit that is exceeded, or '' if none is. */
 function brokenLimit(
   { cores, opsPerCommit, p50Ms }: Prediction,
   opsPerSecond: number,
@@ -171,7 +177,7 @@ function brokenLimit(
   limits: PlanLimits,
 ): string {
   if (cores.front / processes > limits.threadUtilization) return 'the fronts';
-  if (cores.lanes / (processes * workers) > limits.threadUtilization) return 'the lanes';
+  if (cores.lanes / (processes * workers) > limits.threadUtilization) return 'the workers';
   if (cores.etcd / shards > limits.memberCores * limits.memberUtilization) return "etcd's processors";
   if ((opsPerSecond * limits.bytesPerOp) / shards > limits.diskBytesPerSecond) return "etcd's disk";
   if (opsPerCommit * limits.bytesPerOp > limits.entryBytes) return "an entry's size";

@@ -13,7 +13,7 @@ export interface MachinePrice {
 }
 
 export interface Prices {
-  /** When they held, as YYYY-MM-DD. */
+  /** The date of the prices, as YYYY-MM-DD. */
   readonly date: string;
   readonly currency: string;
   readonly machines: readonly MachinePrice[];
@@ -33,7 +33,7 @@ const NAME = 'a name of at most 64 characters';
 const CURRENCY = 'three letters such as USD';
 const MACHINES = `a list of 1–${MACHINES_MAX} machines`;
 
-/** Also as text: people quote numbers, in JSON above all. */
+/** Also accepts strings, because people often quote numbers, especially in JSON. */
 const price = z.preprocess(
   (value) => (typeof value === 'string' && /^\d{1,7}(\.\d{1,9})?$/.test(value) ? Number(value) : value),
   z.number(PRICE).min(0, PRICE).max(PRICE_MAX, PRICE),
@@ -73,7 +73,7 @@ export function readPrices(path: string): Prices {
   return result.data;
 }
 
-/** In a list in braces, YAML would take `hourly: 0,0816` for the price 0 and something else. */
+/** Inside braces, YAML would read `hourly: 0,0816` as the price 0 followed by another key. */
 function rejectCommas(text: string, path: string): void {
   const found = /:[ \t]*["']?(\d+,\d+)/.exec(text);
   if (found === null) return;
@@ -81,7 +81,9 @@ function rejectCommas(text: string, path: string): void {
   throw new ConfigError(`${path}: ${WHAT} has ${found[1]} in line ${line}; allowed: ${PRICE}`);
 }
 
-/** YAML includes JSON, but not the comments that people write into JSON. Texts may have the same characters. */
+/**
+ * YAML can parse JSON, but not the comments that people add to JSON. Comment markers inside strings are kept.
+ */
 function withoutComments(json: string): string {
   return json.replaceAll(
     /("(?:[^"\\\n]|\\.)*")|\/\/.*|\/\*[^]*?\*\//g,

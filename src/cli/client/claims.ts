@@ -1,11 +1,11 @@
 /** `holdfast acquire`, `renew`, `release`: for scripts that hold a lock over several commands. */
 import { CommandError, Exit } from '../exit.ts';
-import { sayToPeople, writeJson } from './output.ts';
+import { printHint, writeJson } from './output.ts';
 import { defaultOwner, modeOf, openClient, type ServiceFlags } from './service.ts';
 import { quoted, showDuration } from './text.ts';
 
 export interface AcquireFlags extends ServiceFlags {
-  /** In milliseconds, as all durations here. */
+  /** In milliseconds, like all durations in these flags. */
   readonly ttl: number;
   readonly wait: number;
   readonly shared?: boolean;
@@ -17,10 +17,10 @@ export interface RenewFlags extends ServiceFlags {
   readonly ttl?: number;
 }
 
-/** Many times the longest lock token. */
+/** Far longer than any lock token. */
 const INPUT_CHARACTERS_MAX = 4_096;
 
-/** Leaves the lock held when it ends. */
+/** The lock stays held after the command exits. */
 export async function acquire(name: string, flags: AcquireFlags): Promise<void> {
   const owner = flags.owner ?? defaultOwner();
   const mode = modeOf(flags);
@@ -39,31 +39,29 @@ export async function acquire(name: string, flags: AcquireFlags): Promise<void> 
     return writeJson({ name, lockToken, fencingToken, mode, ...limit, owner, ttlMs: flags.ttl, expiresInMs });
   }
   process.stdout.write(`${lockToken}\n`);
-  sayToPeople(
-    `${quoted(name)} is yours for ${showDuration(expiresInMs)}, with fencing token ${fencingToken}.`,
-  );
-  sayToPeople('The line above is the lock token: renew and release take it from HOLDFAST_LOCK_TOKEN.');
+  printHint(`${quoted(name)} is yours for ${showDuration(expiresInMs)}, with fencing token ${fencingToken}.`);
+  printHint('The line above is the lock token: renew and release read it from HOLDFAST_LOCK_TOKEN.');
 }
 
 export async function renew(name: string, flags: RenewFlags): Promise<void> {
   const renewed = await openClient(flags).renew(name, await lockToken(), { ttlMs: flags.ttl });
   if (flags.json) return writeJson({ name, ...renewed });
-  sayToPeople(`${quoted(name)} is yours for ${showDuration(renewed.expiresInMs)} more.`);
+  printHint(`${quoted(name)} is yours for ${showDuration(renewed.expiresInMs)} more.`);
 }
 
 export async function release(name: string, flags: ServiceFlags): Promise<void> {
   await openClient(flags).release(name, await lockToken());
   if (flags.json) return writeJson({ name, released: true });
-  sayToPeople(`${quoted(name)} is released.`);
+  printHint(`${quoted(name)} is released.`);
 }
 
-/** It is a secret: flags could be seen by others. */
+/** The token is a secret, so it has no flag: other users can read command lines. */
 async function lockToken(): Promise<string> {
   const token = process.env['HOLDFAST_LOCK_TOKEN']?.trim() || (await readInput());
   if (token !== '') return token;
   throw new CommandError(
     Exit.usage,
-    'there is no lock token: set HOLDFAST_LOCK_TOKEN, or write it to standard input',
+    'no lock token given: set HOLDFAST_LOCK_TOKEN, or write it to standard input',
   );
 }
 
@@ -73,7 +71,7 @@ async function readInput(): Promise<string> {
   for await (const chunk of process.stdin.setEncoding('utf8')) {
     text += chunk as string;
     if (text.length > INPUT_CHARACTERS_MAX)
-      throw new CommandError(Exit.usage, 'standard input is no lock token');
+      throw new CommandError(Exit.usage, 'standard input is too long for a lock token');
   }
   return text.trim();
 }

@@ -1,4 +1,4 @@
-/** `holdfast completion bash|zsh|fish`: scripts that complete commands and their flags, made from the commands themselves. */
+/** `holdfast completion bash|zsh|fish`: generates completion scripts from the definitions of the commands. */
 import type { Command } from 'commander';
 
 export const SHELLS = ['bash', 'zsh', 'fish'] as const;
@@ -30,7 +30,10 @@ function levelsOf(command: Command, path: string): Level[] {
   return [{ path, commands, flags }, ...below];
 }
 
-/** Finds the command among the words before the cursor; after `--` the words are the user's command. */
+/**
+ * Shell code that finds the subcommand in the words before the cursor. Words after `--` belong to the user's
+ * command.
+ */
 function pathLoop(levels: readonly Level[], words: string, first: number, cursor: string): string {
   const paths = levels.filter(({ path }) => path !== '').map(({ path }) => `'${path}'`);
   return `  local path='' i
@@ -100,7 +103,7 @@ function fish(levels: readonly Level[]): string {
   return `# holdfast completion fish: holdfast completion fish | source\n${lines.join('\n')}\n`;
 }
 
-/** Good in all three: the quote ends, an escaped one stands alone, the next begins. */
+/** Works in all three shells: a quote character closes the string, is escaped, and reopens the string. */
 function singleQuoted(text: string): string {
   return `'${text.replaceAll("'", `'\\''`)}'`;
 }

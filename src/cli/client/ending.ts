@@ -1,4 +1,4 @@
-/** How commands end, with the exit codes that shells give. */
+/** How a command ended, with the exit codes that shells use. */
 import { constants } from 'node:os';
 
 const NOT_EXECUTABLE = 126;
@@ -7,9 +7,9 @@ const SIGNALLED = 128;
 
 export interface Ending {
   readonly exitCode: number;
-  /** The number of the signal that killed it. */
+  /** The number of the signal that killed the command. */
   readonly signal?: number;
-  /** Why it could not be started. */
+  /** Why the command could not be started. */
   readonly problem?: string;
 }
 

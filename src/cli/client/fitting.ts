@@ -1,6 +1,6 @@
 /** Fits text and tables into the width of a terminal. */
 
-/** How a table gives way when it is too wide. Columns are named by their headers. */
+/** How to shrink a table that is too wide. Columns are named by their headers. */
 export interface Layout {
   /** Columns with users' text. Their cells may be shortened. */
   readonly text: readonly string[];
@@ -16,10 +16,13 @@ const READABLE_WIDTH = 14;
 /** East Asian scripts and emoji. A narrow character that is counted here only makes its line shorter. */
 const WIDE =
   /[\u1100-\u115f\u2329\u232a\u2e80-\ua4cf\ua960-\ua97f\uac00-\ud7a3\uf900-\ufaff\ufe10-\ufe6f\uff00-\uff60\uffe0-\uffe6\u{16fe0}-\u{1b2ff}\u{1f200}-\u{1f2ff}\u{20000}-\u{3ffff}\p{Emoji_Presentation}]/u;
-/** Without the selector that turns a narrow symbol into a wide emoji, and the soft hyphen, which terminals show. */
+/**
+ * Excludes the selector that turns a narrow symbol into a wide emoji, and the soft hyphen, which terminals
+ * show.
+ */
 const ZERO_WIDTH = /(?![\ufe0f\u00ad])[\p{Mn}\p{Me}\p{Cf}]/u;
 
-/** Returns how many cells of a terminal printable text takes. */
+/** Returns the width of printable text in terminal cells. */
 export function widthOf(text: string): number {
   if (/^[ -~]*$/.test(text)) return text.length;
   let width = 0;

@@ -1,9 +1,9 @@
-/** `holdfast audit history` and `who`: questions to the audit log of a service. */
+/** `holdfast audit history` and `who`: queries of a service's audit log. */
 import type { LockState } from '../../client/protocol/response.ts';
 import { queryOf, readJson } from '../../client/transport/reading.ts';
 import { CommandError, Exit } from '../exit.ts';
 import { type HeldClaim, holdersAt, type ShownEvent, type Trail } from './holders-at.ts';
-import { isForPeople, type Row, writeJson, writeTable } from './output.ts';
+import { isTerminal, type Row, writeJson, writeTable } from './output.ts';
 import { serversOf, type ServiceFlags } from './service.ts';
 import { quoted, showDuration } from './text.ts';
 
@@ -38,7 +38,7 @@ const HEADER: Row = [
 /** A time this far ahead of the clock of this machine still counts as the present. */
 const CLOCK_SKEW_MS = 60_000;
 
-/** @param events of this lock, newest first; without them the service is asked */
+/** @param events the events of this lock, newest first; by default they are read from the service */
 export async function history(
   name: string,
   flags: AtFlags,
@@ -51,7 +51,7 @@ export async function history(
   const holdersNow = state?.holders.map(({ fencingToken, mode, owner }) => {
     return { fencingToken, mode: mode === 'exclusive' ? undefined : mode, limit: state.limit, owner };
   });
-  // A range would hide grants and releases.
+  // `--from` and `--to` could hide grants and releases that decide the result.
   const { from: _from, to: _to, ...unbounded } = flags;
   await showHolders(
     { events: eventsOf(`${path}/history`, unbounded), holdersNow: holdersNow ?? 'unknown' },
@@ -61,7 +61,7 @@ export async function history(
   );
 }
 
-/** @param events of this principal, newest first; without them the service is asked */
+/** @param events the events of this principal, newest first; by default they are read from the service */
 export async function who(
   principal: string,
   flags: HistoryFlags,
@@ -70,7 +70,7 @@ export async function who(
   await show(events ?? eventsOf('/v1/audit', flags, principal), flags);
 }
 
-/** Newest first, page by page. */
+/** Yields the events newest first, fetching one page at a time. */
 async function* eventsOf(path: string, flags: HistoryFlags, principal?: string): AsyncIterable<ShownEvent> {
   const servers = serversOf(flags);
   const { from, to } = flags;
@@ -83,7 +83,7 @@ async function* eventsOf(path: string, flags: HistoryFlags, principal?: string):
   } while (cursor !== undefined);
 }
 
-/** The last events, the newest at the end, where people look first. */
+/** Prints the most recent events. The newest comes last, next to the prompt. */
 async function show(events: AsyncIterable<ShownEvent>, { limit, json }: HistoryFlags): Promise<void> {
   const last: ShownEvent[] = [];
   for await (const event of events) {
@@ -92,7 +92,7 @@ async function show(events: AsyncIterable<ShownEvent>, { limit, json }: HistoryF
   }
   last.reverse();
   if (json) writeJson({ events: last });
-  else if (last.length === 0 && isForPeople()) process.stdout.write('There are no events.\n');
+  else if (last.length === 0 && isTerminal()) process.stdout.write('There are no events.\n');
   else writeTable({ header: HEADER, rows: last.map(rowOf) });
 }
 
@@ -111,7 +111,11 @@ function rowOf(event: ShownEvent): Row {
   ];
 }
 
-/** Shows who held the lock at a time, and how that ended. @throws CommandError: the trail cannot tell */
+/**
+ * Shows who held the lock at a given time, and how each claim ended.
+ *
+ * @throws CommandError: the audit trail is not complete enough to decide
+ */
 export async function showHolders(trail: Trail, at: string, name: string, flags: AtFlags): Promise<void> {
   if (Date.parse(at) > Date.now() + CLOCK_SKEW_MS)
     throw new CommandError(
@@ -122,14 +126,14 @@ export async function showHolders(trail: Trail, at: string, name: string, flags:
   const rows = [...holders.flatMap((holder) => rowsOf(holder, name)), ...gaps.map(rowOf)];
   if (rows.length > 0 || complete) {
     if (flags.json) writeJson({ name, at, holders, gaps, complete });
-    else if (rows.length > 0 || !isForPeople()) writeTable({ header: HEADER, rows });
+    else if (rows.length > 0 || !isTerminal()) writeTable({ header: HEADER, rows });
     else process.stdout.write(`Nobody held ${quoted(name)} at ${at}.\n`);
   }
   if (complete) return;
   const who = holders.length > 0 ? 'who else' : 'who';
   throw new CommandError(
     Exit.unavailable,
-    `cannot tell ${who} held ${quoted(name)} at ${at}: the log has nothing about it before then, or events are missing or not stored yet`,
+    `cannot tell ${who} held ${quoted(name)} at ${at}: the log has no earlier event for this lock, or events are missing or not stored yet`,
   );
 }
 
@@ -138,7 +142,7 @@ function rowsOf({ claim, granted, ended }: HeldClaim, lock: string): Row[] {
   return [granted ?? held, ...(ended ? [ended] : [])].map(rowOf);
 }
 
-/** @throws CommandError: it is no time */
+/** @throws CommandError: `text` is not a valid time */
 export function timeOf(text: string, flag: string): string {
   const time = Date.parse(text);
   if (!Number.isNaN(time)) return new Date(time).toISOString();

@@ -4,19 +4,19 @@
  *
  *   looking back      the events lead, without a gap, to an exclusive claim or to the start of the trail
  *   looking forward   the events lead, without a gap, to the present, and the present holders are known
- *   no room           the holders that were found leave no room for another one
+ *   at capacity       the holders found so far exclude any further holder
  */
 
 export interface Claim {
   readonly fencingToken?: number;
-  /** undefined: exclusive. */
+  /** Absent for an exclusive claim. */
   readonly mode?: string | undefined;
   readonly limit?: number | undefined;
   readonly owner?: string | undefined;
   readonly principal?: string | undefined;
 }
 
-/** The members of an event that are used (docs/operating/audit.md). */
+/** The fields of an audit event that the commands use (docs/operating/audit.md). */
 export interface ShownEvent extends Claim {
   readonly time: string;
   readonly event: string;
@@ -29,37 +29,41 @@ export interface ShownEvent extends Claim {
 }
 
 export interface Trail {
-  /** Of one lock, with the gaps of its slot, newest first. */
+  /** The events of one lock and the gaps of its slot, newest first. */
   readonly events: AsyncIterable<ShownEvent>;
   /**
-   * The holders just before the events were read. `unknown`: they could not be read or the trail is behind, so the
-   * newest events may be missing. undefined: this kind of trail has no access to them.
+   * The holders just before the events were read. It is `unknown` if they could not be read or the trail
+   * lags, so that the newest events may be missing. It is undefined if this kind of trail has no access to
+   * the holders.
    */
   readonly holdersNow?: readonly Claim[] | 'unknown';
   /** Events before this time may be missing without a `gap`. */
   readonly completeSince?: string;
-  /** Whether the trail reaches back to the first event of the slot. Called only if nothing else decides. */
+  /**
+   * Returns whether the trail reaches back to the slot's first event. Called only if the events leave the
+   * result open.
+   */
   hasBeginning?(): Promise<boolean>;
 }
 
 export interface HeldClaim {
   readonly claim: Claim;
-  /** undefined: the trail begins later. */
+  /** undefined if the trail begins after the grant. */
   granted: ShownEvent | undefined;
   readonly ended: ShownEvent | undefined;
 }
 
 export interface HoldersAt {
-  /** Each of these held the lock. Newest first. */
+  /** Claims that certainly held the lock, newest first. */
   readonly holders: readonly HeldClaim[];
-  /** Nobody else held it. */
+  /** True if there was no other holder. */
   readonly complete: boolean;
   readonly gaps: readonly ShownEvent[];
 }
 
 const ENDS: ReadonlySet<string> = new Set(['released', 'expired', 'forced']);
 
-/** @param at a time as events have it */
+/** @param at a time in the ISO format of the events */
 export async function holdersAt(trail: Trail, at: string): Promise<HoldersAt> {
   const search = new Search(trail, at);
   for await (const event of trail.events) if (search.add(event)) break;
@@ -69,12 +73,12 @@ export async function holdersAt(trail: Trail, at: string): Promise<HoldersAt> {
 }
 
 class Search {
-  /** By fencing token. */
+  /** Keyed by fencing token. */
   readonly holders = new Map<number, HeldClaim>();
   readonly gaps: ShownEvent[] = [];
   private readonly trail: Trail;
   private readonly at: string;
-  /** Claims that existed after `at` and whose grant has not turned up after `at`. */
+  /** Claims that existed after `at`, and for which no grant after `at` has been seen. */
   private readonly later = new Map<number, HeldClaim>();
   private readonly endedBefore = new Set<number>();
   private hasPassed = false;
@@ -94,7 +98,7 @@ class Search {
       this.later.set(claim.fencingToken!, { claim, granted: undefined, ended: undefined });
   }
 
-  /** Takes the next older event. Returns true if still older ones cannot add anything. */
+  /** Adds the next older event. Returns true if events older than this one cannot change the result. */
   add(event: ShownEvent): boolean {
     const isGap = event.event === 'gap';
     if (isGap && event.why !== 'before') this.gaps.push(event);
@@ -139,12 +143,13 @@ class Search {
     };
     if (held.ended === undefined && (this.later.has(token) || this.holders.has(token))) return;
     this.later.delete(token);
-    // `heldMs` is by another clock, so an event of the grant overrides this.
+    // `heldMs` was measured by a different clock, so the grant event, if one turns up, overrides this
+    // estimate.
     const wasHeld = heldMs !== undefined && Date.parse(event.time) - heldMs <= Date.parse(this.at);
     (wasHeld ? this.holders : this.later).set(token, held);
   }
 
-  /** @param event the last one at or before `at` */
+  /** Called with the last event at or before `at`. */
   private pass({ number }: ShownEvent): void {
     this.hasPassed = true;
     for (const [token, held] of this.later) {
@@ -158,7 +163,7 @@ class Search {
   private addEarlier(event: ShownEvent, token: number): void {
     if (ENDS.has(event.event)) this.endedBefore.add(token);
     else if (this.isUnbroken && !this.endedBefore.has(token) && !this.holders.has(token)) {
-      // The trail has no end of a claim that is gone: a gap follows, which has no event yet.
+      // The claim is gone, but the trail has no end for it. So a gap follows that has not been recorded yet.
       if (this.reachesPresent) this.reachesPresent = this.isUnbroken = false;
       else this.holders.set(token, { claim: claimOf(event), granted: undefined, ended: undefined });
     }

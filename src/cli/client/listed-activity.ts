@@ -1,12 +1,12 @@
 /**
- * The busiest locks of a service without `/v1/top`, as version 0.1.0. It lists how locks
- * stand; what changed is the difference between two lists.
+ * Finds the busiest locks of a service that has no `/v1/top`, such as version 0.1.0. It lists the locks
+ * repeatedly and compares each list with the previous one.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Holdfast, LockState } from '../../client/index.ts';
 import { openClient, type ServiceFlags } from './service.ts';
 
-/** Of one list: beyond it a table of the busiest says little, and costs the service much. */
+/** The most locks to read per list. Reading more would load the service and add little to the table. */
 const LOCKS_MAX = 10_000;
 const PAGE = 1_000;
 const KEYS = { waiters: 'queueLength', held: 'heldMs', rate: 'changesPerSecond' } as const;
@@ -21,7 +21,7 @@ export interface FollowFlags extends ServiceFlags {
 export interface Activity {
   readonly name: string;
   readonly queueLength: number;
-  /** At least: since its oldest holder was first seen. */
+  /** A lower bound: the time since the oldest holder was first seen. */
   readonly heldMs: number;
   readonly changesPerSecond: number;
   readonly state: LockState;
@@ -37,7 +37,7 @@ export class Activities {
   private seen = new Map<string, Seen>();
   private seenAt: number | undefined;
 
-  /** `now`: milliseconds on any clock. Sorted, the busiest first. */
+  /** Returns the locks, busiest first. `now` is in milliseconds on any clock. */
   update(locks: readonly LockState[], now: number, order: FollowFlags['sort']): Activity[] {
     const seconds = this.seenAt === undefined ? Infinity : (now - this.seenAt) / 1_000;
     const seen = new Map<string, Seen>();
@@ -64,10 +64,10 @@ export async function followLists(flags: FollowFlags, show: (all: Activity[]) =>
   const client = openClient(flags);
   const activities = new Activities();
   activities.update(await listOf(client, flags), performance.now(), flags.sort);
-  let goesOn = true;
-  while (goesOn) {
+  let continues = true;
+  while (continues) {
     await pause(flags.interval);
-    goesOn = show(activities.update(await listOf(client, flags), performance.now(), flags.sort));
+    continues = show(activities.update(await listOf(client, flags), performance.now(), flags.sort));
   }
 }
 

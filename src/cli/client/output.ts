@@ -1,6 +1,6 @@
 /**
- * Answers for people and for programs: a table with colours in a terminal, else
- * the same cells with tabs between them, or JSON.
+ * Output for people and for programs: a table with colours in a terminal, tab-separated cells otherwise, or
+ * JSON.
  */
 import { styleText } from 'node:util';
 import { fitted, type Layout } from './fitting.ts';
@@ -11,11 +11,11 @@ export type Row = readonly string[];
 export interface Table {
   readonly header: Row;
   readonly rows: readonly Row[];
-  /** Without one, cells are never shortened, and a terminal wraps long lines. */
+  /** Without a layout, cells are never shortened, and the terminal wraps long lines. */
   readonly layout?: Layout;
 }
 
-export function isForPeople(): boolean {
+export function isTerminal(): boolean {
   return process.stdout.isTTY;
 }
 
@@ -28,8 +28,8 @@ export function writeJson(value: unknown): void {
   process.stdout.write(`${JSON.stringify(value)}\n`);
 }
 
-/** What a person wants to hear and a script does not. */
-export function sayToPeople(message: string): void {
+/** Prints a message only in a terminal, so that scripts don't see it. */
+export function printHint(message: string): void {
   if (process.stderr.isTTY) process.stderr.write(`${message}\n`);
 }
 
@@ -38,10 +38,10 @@ export function writeTable(table: Table): void {
 }
 
 export function textOf({ header, rows, layout }: Table): string {
-  if (!isForPeople()) return rows.map((row) => `${row.map(printable).join('\t')}\n`).join('');
+  if (!isTerminal()) return rows.map((row) => `${row.map(printable).join('\t')}\n`).join('');
   const cells = [header, ...rows].map((row) => row.map(printable));
   const lines = layout === undefined ? aligned(cells) : fitted(cells, layout, terminalWidth());
-  // It knows NO_COLOR, and what the terminal can do.
+  // `hasColors` respects NO_COLOR and the terminal's capabilities.
   const hasColors = process.stdout.hasColors();
   return lines.map((line, i) => `${i === 0 && hasColors ? styleText('bold', line) : line}\n`).join('');
 }

@@ -1,7 +1,6 @@
 /**
- * The commands for those who use the service: their flags and help. What a
- * command needs is loaded when it runs, and nothing of the service ever is:
- * scripts start these often.
+ * The flags and help of the client commands. Scripts start these commands often, so each one loads its code
+ * only when it runs, and none loads the server's code.
  */
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { CommandError, Exit } from '../exit.ts';
@@ -18,10 +17,10 @@ const TTL_MS_MIN = 1_000;
 const TTL_MS_MAX = 86_400_000;
 const LIMIT_MAX = 10_000;
 
-/** What the light start of the other commands leaves out: it tells of all commands. */
+/** This command lists all the others, so it needs the server commands to be loaded, too. */
 export const COMPLETION = 'completion';
 
-const TTL_TEXT = 'how long the lock outlives its holder';
+const TTL_TEXT = 'time after which the lock expires unless it is renewed';
 
 export function addClientCommands(program: Command): void {
   addRun(program);
@@ -35,7 +34,7 @@ export function addClientCommands(program: Command): void {
   addCompletion(program);
 }
 
-/** With what all of them have. */
+/** Adds a command with the flags and error output that all client commands share. */
 export function clientCommand(
   program: Command,
   usage: string,
@@ -47,9 +46,9 @@ export function clientCommand(
   return program
     .command(usage)
     .description(description)
-    .option('--url <url>', 'where the service is (HOLDFAST_URL; default: http://127.0.0.1:7420)')
-    .option('--api-key <key>', 'better in HOLDFAST_API_KEY: others see the flags of processes')
-    .option('--json', 'answers and errors as JSON')
+    .option('--url <url>', 'address of the service (HOLDFAST_URL; default: http://127.0.0.1:7420)')
+    .option('--api-key <key>', 'API key; prefer HOLDFAST_API_KEY, because other users can see flags')
+    .option('--json', 'print results and errors as JSON')
     .allowExcessArguments(false)
     .showHelpAfterError(false)
     .configureOutput({
@@ -69,7 +68,7 @@ function oneLine(text: string): string {
   );
 }
 
-/** Runs it to its end, whatever connections are open, and tells programs as JSON what went wrong. */
+/** Runs `work`, then exits even if connections are open. With `--json`, errors are printed as JSON. */
 export async function respond(flags: ServiceFlags, work: () => Promise<number | void>): Promise<void> {
   const { explained } = await import('./service.ts');
   const { exitWith } = await import('./output.ts');
@@ -94,7 +93,7 @@ function addAcquire(program: Command): void {
   const command = clientCommand(
     program,
     'acquire <lock>',
-    'take a lock and leave it held; prints the lock token, which renews and releases it',
+    'acquire a lock and leave it held; print the lock token that renew and release need',
     `
 HOLDFAST_LOCK_TOKEN=$(holdfast acquire deploy --ttl 10m --wait 1m) || exit
 export HOLDFAST_LOCK_TOKEN
@@ -103,9 +102,9 @@ holdfast release deploy`,
   )
     .addOption(ttlOption(TTL_TEXT))
     .addOption(
-      new Option('--wait <duration>', 'wait at most so long')
+      new Option('--wait <duration>', 'maximum time to wait for the lock')
         .argParser(duration(0))
-        .default(0, '0: only try'),
+        .default(0, '0, do not wait'),
     );
   withMode(command).action((name: string, flags: AcquireFlags) =>
     respond(flags, async () => (await import('./claims.ts')).acquire(name, flags)),
@@ -113,21 +112,25 @@ holdfast release deploy`,
 }
 
 function addRenewAndRelease(program: Command): void {
-  const token = 'with its lock token from HOLDFAST_LOCK_TOKEN or standard input';
+  const token = 'reading its lock token from HOLDFAST_LOCK_TOKEN or standard input';
   clientCommand(
     program,
     'renew <lock>',
-    `begin the TTL of a lock anew, ${token}`,
+    `restart the TTL of a lock, ${token}`,
     'holdfast renew deploy --ttl 5m || exit',
   )
-    .option('--ttl <duration>', 'from now on (default: as before)', duration(TTL_MS_MIN, TTL_MS_MAX))
+    .option(
+      '--ttl <duration>',
+      'new TTL, counted from now (default: the current TTL)',
+      duration(TTL_MS_MIN, TTL_MS_MAX),
+    )
     .action((name: string, flags: RenewFlags) =>
       respond(flags, async () => (await import('./claims.ts')).renew(name, flags)),
     );
   clientCommand(
     program,
     'release <lock>',
-    `give a lock back, ${token}`,
+    `release a lock, ${token}`,
     `
 holdfast release deploy
 holdfast release deploy < token-file`,
@@ -150,12 +153,12 @@ holdfast get --json deploy | jq .held`,
   clientCommand(
     program,
     'ls [prefix]',
-    'list the locks that are held or waited for',
+    'list the locks that are held or have waiters',
     `
 holdfast ls order-
 holdfast ls --owner root@web-1 | cut -f 1`,
   )
-    .option('--owner <label>', 'only what this owner holds')
+    .option('--owner <label>', 'only locks held by this owner')
     .action((prefix: string | undefined, flags: ListFlags) =>
       respond(flags, async () => (await import('./states.ts')).ls(prefix, flags)),
     );
@@ -165,7 +168,7 @@ function addWatchAndVerify(program: Command): void {
   clientCommand(
     program,
     'watch <lock>',
-    'show a lock now and after each change',
+    'print the state of a lock now and after each change',
     'holdfast watch deploy',
   ).action((name: string, flags: ServiceFlags) =>
     respond(flags, async () => (await import('./states.ts')).watch(name, flags)),
@@ -173,13 +176,13 @@ function addWatchAndVerify(program: Command): void {
   clientCommand(
     program,
     'verify [lock]',
-    'exit with 0 if the token still holds the lock, else with 1',
+    'exit with 0 if the token still holds the lock, otherwise with 1',
     `
 holdfast verify || exit           # in a command of holdfast run
 holdfast verify deploy || exit    # the token is HOLDFAST_LOCK_TOKEN
 holdfast verify deploy --fencing-token 7 || exit`,
   )
-    .option('--fencing-token <n>', 'this one', integer(1, Number.MAX_SAFE_INTEGER))
+    .option('--fencing-token <n>', 'fencing token to verify', integer(1, Number.MAX_SAFE_INTEGER))
     .action((name: string | undefined, flags: VerifyFlags) =>
       respond(flags, async () => ((await (await import('./states.ts')).verify(name, flags)) ? 0 : 1)),
     );
@@ -194,8 +197,10 @@ function addTop(program: Command): void {
 holdfast top --sort held
 holdfast top --json --prefix order-      # once`,
   )
-    .addOption(new Option('--sort <by>', 'the order').choices(['waiters', 'held', 'rate']).default('waiters'))
-    .option('--prefix <prefix>', 'only names that begin so')
+    .addOption(
+      new Option('--sort <by>', 'sort order').choices(['waiters', 'held', 'rate']).default('waiters'),
+    )
+    .option('--prefix <prefix>', 'only locks whose names start with this prefix')
     .addOption(
       new Option('--interval <duration>', 'refresh interval').argParser(duration(100)).default(2_000, '2s'),
     )
@@ -206,11 +211,15 @@ function addForceRelease(program: Command): void {
   clientCommand(
     program,
     'force-release <lock>',
-    'end what others hold; for admins. Who held it may still be at work: make sure of that first',
+    'release a lock that others hold (admin only). This does not stop the holders: check first that they have stopped',
     'holdfast force-release deploy --reason "web-1 is gone"',
   )
-    .requiredOption('--reason <text>', 'is kept with the lock’s history')
-    .option('--fencing-token <n>', 'only the holder with this one', integer(1, Number.MAX_SAFE_INTEGER))
+    .requiredOption('--reason <text>', 'reason to record in the history of the lock')
+    .option(
+      '--fencing-token <n>',
+      'release only the holder with this fencing token',
+      integer(1, Number.MAX_SAFE_INTEGER),
+    )
     .action((name: string, flags: ForceFlags) =>
       respond(flags, async () => (await import('./states.ts')).forceRelease(name, flags)),
     );
@@ -219,7 +228,7 @@ function addForceRelease(program: Command): void {
 function addCompletion(program: Command): void {
   program
     .command(`${COMPLETION} <shell>`)
-    .description('print a script that completes commands and flags: bash, zsh or fish')
+    .description('print a completion script for bash, zsh or fish')
     .allowExcessArguments(false)
     .addHelpText(
       'after',
@@ -239,12 +248,16 @@ function addCompletion(program: Command): void {
 }
 
 const detach = '--detach';
-const detached = 'return at once; the slots move anyway';
+const detached = 'return immediately; the slots keep moving';
 
 function addShards(program: Command): void {
   const group = program.command('shards').description('show the shards, and move slots between them');
   const rate = (command: Command): Command =>
-    command.option('--rate <n>', 'slots a second that may move (default: 200)', integer(1, 10_000));
+    command.option(
+      '--rate <n>',
+      'maximum number of slots to move per second (default: 200)',
+      integer(1, 10_000),
+    );
   const withFile = (command: Command): Command =>
     rate(command).option('--shards <file>', 'the shards file (HOLDFAST_SHARDS; default: shards.yaml)');
   const load = () => import('./shards.ts');
@@ -255,7 +268,7 @@ function addShards(program: Command): void {
     clientCommand(
       group,
       'status',
-      'show which shards there are and what they hold',
+      'show the shards with their slots, locks and size',
       'holdfast shards status',
     ),
     async (flags) => (await load()).status(flags),
@@ -268,10 +281,7 @@ function addShards(program: Command): void {
         'show what would move if the shards file were applied',
         'holdfast shards plan\nholdfast shards plan --balance',
       ),
-    ).option(
-      '--balance',
-      'measure the load for some seconds, and propose weights for the shards that there are',
-    ),
+    ).option('--balance', 'measure the load for a few seconds, and propose weights for the current shards'),
     async (flags) => (await load()).plan(flags),
   );
   run(
@@ -279,34 +289,34 @@ function addShards(program: Command): void {
       clientCommand(
         group,
         'apply',
-        'tell all processes the new shards file, and move slots while they are used',
+        'apply the shards file to all processes, and move slots while they stay in service',
         'holdfast shards apply --rate 50\nholdfast shards apply --lost s1 --longest-ttl 10m',
       ),
     )
       .option(detach, detached)
       .addOption(ifVersion())
-      .option('--lost <shard>', 'instead: make its slots anew, since it has lost all its members and data')
-      .option('--yes <shard>', 'its name once more, where nobody can type it')
+      .option(
+        '--lost <shard>',
+        'instead of applying the file, recreate the slots of a shard that has lost all its members and data',
+      )
+      .option('--yes <shard>', 'confirm --lost without a prompt, by naming the shard again')
       .addOption(longestTtl()),
     async (flags) => (await load()).apply(flags),
   );
-  run(
-    clientCommand(group, 'pause', 'leave the slots where they are now', 'holdfast shards pause'),
-    async (flags) => (await load()).halt(flags),
+  run(clientCommand(group, 'pause', 'pause slot moves', 'holdfast shards pause'), async (flags) =>
+    (await load()).pauseMoves(flags),
   );
   run(
-    rate(clientCommand(group, 'resume', 'let paused moves go on', 'holdfast shards resume --rate 50')).option(
-      detach,
-      detached,
-    ),
-    async (flags) => (await load()).goOn('resume', flags),
+    rate(
+      clientCommand(group, 'resume', 'resume paused slot moves', 'holdfast shards resume --rate 50'),
+    ).option(detach, detached),
+    async (flags) => (await load()).startMoves('resume', flags),
   );
   run(
-    rate(clientCommand(group, 'undo', 'move back what the last change moved', 'holdfast shards undo')).option(
-      detach,
-      detached,
-    ),
-    async (flags) => (await load()).goOn('undo', flags),
+    rate(
+      clientCommand(group, 'undo', 'undo the slot moves of the last change', 'holdfast shards undo'),
+    ).option(detach, detached),
+    async (flags) => (await load()).startMoves('undo', flags),
   );
   addRestored(group);
 }
@@ -321,7 +331,7 @@ function ifVersion(): Option {
 function longestTtl(): Option {
   return new Option(
     '--longest-ttl <duration>',
-    'no client takes locks for longer: wait only so long (default: what the other shards know)',
+    'longest TTL that any client uses, which is how long to wait (default: the longest that the other shards have recorded)',
   ).argParser(duration(TTL_MS_MIN, TTL_MS_MAX));
 }
 
@@ -329,15 +339,15 @@ function addRestored(group: Command): void {
   clientCommand(
     group,
     'restored <shard>',
-    'serve a shard again that was restored from a backup and therefore halted',
+    'resume serving a shard that was halted because it was restored from a backup',
     'holdfast shards restored s0 --longest-ttl 10m',
   )
     .addOption(longestTtl())
     .option(
       '--accept-two-holders',
-      "don't wait: locks that clients still hold may be given to others at the same time",
+      'do not wait; a lock that a client still holds may then be granted to a second client',
     )
-    .option('--unnoticed', 'the shard is not halted, but was restored all the same')
+    .option('--unnoticed', 'the shard was restored but is not halted, because the restore was not detected')
     .action((shard: string, flags: RestoredFlags) =>
       respond(flags, async () => (await import('./shards.ts')).restored(shard, flags)),
     );
@@ -347,42 +357,42 @@ function addRun(program: Command): void {
   const command = clientCommand(
     program,
     'run <lock> [command...]',
-    'run a command while holding a lock; wait for the lock if somebody else has it',
+    'run a command while holding a lock; wait if the lock is already held',
     `
 holdfast run deploy -- ./deploy.sh
 holdfast run --wait 0 reindex -- node reindex.js    # exit code 75 if the lock is held
-holdfast run nightly --keep 10m -- ./backup.sh      # once, also when the clocks of machines differ
+holdfast run nightly --keep 10m -- ./backup.sh      # runs once, even if the machines' clocks differ
 holdfast run mail-api --limit 3 -- ./send-mails.sh  # at most three at a time`,
   )
     .addOption(ttlOption(TTL_TEXT))
     .option(
       '--wait <duration>',
-      'wait at most so long; 0: only try (default: for ever, with --keep 0)',
+      'maximum time to wait for the lock; 0 to try only once (default: no limit, or 0 with --keep)',
       duration(0),
     )
     .addOption(
       new Option(
         '--grace <duration>',
-        'when the lock is about to be lost: from SIGTERM to SIGKILL; at most a third of the TTL',
+        'time between SIGTERM and SIGKILL when the lock is about to be lost; at most a third of the TTL',
       )
         .argParser(duration(0))
         .default(5_000, '5s'),
     )
     .option(
       '--keep <duration>',
-      'after success leave the lock held for so long',
+      'if the command succeeds, keep the lock for this long',
       duration(TTL_MS_MIN, TTL_MS_MAX),
     )
     .option(
       '-E, --conflict-exit-code <code>',
       'exit code if the lock was not acquired',
       integer(0, 255),
-      Exit.notGot,
+      Exit.notAcquired,
     )
     .option('--lost-exit-code <code>', 'exit code if the lock was lost', integer(0, 255), Exit.lost);
   withMode(command).action((name: string, words: string[], flags: RunFlags) =>
     respond(flags, async () => {
-      // Behind a first -- that makes a name of "-x", the second one is still there.
+      // If a first `--` protects a lock name such as "-x", commander leaves the second `--` in the arguments.
       const own = words[0] === '--' ? words.slice(1) : words;
       if (own.length === 0) {
         throw new CommandError(Exit.usage, 'there is no command to run: holdfast run <lock> -- <command…>');
@@ -400,9 +410,9 @@ function ttlOption(description: string): Option {
 
 function withMode(command: Command): Command {
   return command
-    .addOption(new Option('--shared', 'hold it together with others that ask for it so').conflicts('limit'))
-    .option('--limit <n>', 'a semaphore: so many may hold it', integer(1, LIMIT_MAX))
-    .option('--owner <label>', 'for people who look at the lock (default: user@host)');
+    .addOption(new Option('--shared', 'acquire the lock in shared mode').conflicts('limit'))
+    .option('--limit <n>', 'use the lock as a semaphore with this many permits', integer(1, LIMIT_MAX))
+    .option('--owner <label>', 'label that others see as the holder (default: user@host)');
 }
 
 function duration(min: number, max = Infinity): (text: string) => number {

@@ -12,7 +12,7 @@ import { LIMITS } from '../../platform/limits.ts';
 /** The shards of the cluster at one moment. */
 export interface ShardsSeen {
   readonly version: number;
-  /** Equal for equal weights. */
+  /** A string that is equal whenever the weights are equal. */
   readonly weights: string;
 }
 
@@ -24,14 +24,15 @@ interface PlanRecord extends ShardsSeen {
 export class SeenPlan {
   private readonly name: string;
 
-  /** @param shardsFile its path */
+  /** @param shardsFile the path of the file */
   constructor(cluster: string, shardsFile: string) {
     this.name = hashOf([cluster, resolve(shardsFile)]);
   }
 
   /**
-   * Returns the version that the cluster must have for `content` to be applied. If the file was
-   * edited after the plan, the plan no longer says what will move, and only other weights conflict.
+   * Returns the version that the cluster must have for `content` to be applied. If the file was edited after
+   * the plan, the plan no longer describes the moves, so only a change of the cluster's weights counts as a
+   * conflict.
    */
   expectedVersion(content: object, now: ShardsSeen): number {
     const seen = this.read();

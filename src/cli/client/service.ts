@@ -1,4 +1,4 @@
-/** Where the service is, and what its rejections mean for an exit code. */
+/** Finds the service's address and API key, and maps its errors to exit codes. */
 import { userInfo, hostname } from 'node:os';
 import { Holdfast, HoldfastError, LockHeldError, type LockMode } from '../../client/index.ts';
 import { urlsOf } from '../../client/holdfast.ts';
@@ -19,7 +19,7 @@ export interface Service {
 
 const URL_DEFAULT = 'http://127.0.0.1:7420';
 
-/** The first address, for calls that the client does not have. @throws ConfigError */
+/** Returns the first address, for requests that the client library does not offer. @throws ConfigError */
 export function serviceOf(flags: ServiceFlags): Service {
   return serversOf(flags)[0];
 }
@@ -30,7 +30,10 @@ export function openClient(flags: ServiceFlags): Holdfast {
   return new Holdfast({ url: servers.map(({ url }) => url), apiKey: servers[0].apiKey });
 }
 
-/** For what only HTTP offers. @throws ConfigError: the address or the API key can't be used */
+/**
+ * Returns all addresses, for plain HTTP requests. @throws ConfigError: an address or the API key can't be
+ * used
+ */
 export function serversOf(flags: ServiceFlags): Service[] {
   const apiKey = apiKeyOf(flags);
   return addressesOf(flags).map((url) => ({ url, apiKey }));
@@ -48,7 +51,7 @@ function addressesOf(flags: ServiceFlags): string[] {
   } catch {
     const shown = text.includes('hf_') ? 'an API key' : quoted(text);
     throw new ConfigError(
-      `${setting} is ${shown}; allowed: an address such as ${URL_DEFAULT}, or several with commas between`,
+      `${setting} is ${shown}; allowed: an address such as ${URL_DEFAULT}, or several separated by commas`,
     );
   }
 }
@@ -74,12 +77,12 @@ export function modeOf({ shared, limit }: { shared?: boolean; limit?: number }):
   return shared ? 'shared' : 'exclusive';
 }
 
-/** Who holds a lock, for people that look at it. */
+/** The default owner label, `user@host`. */
 export function defaultOwner(): string {
   try {
     return `${userInfo().username}@${hostname()}`;
   } catch {
-    // Containers run as users that nobody named.
+    // A container may run under a uid that has no user name.
     return hostname();
   }
 }
@@ -89,12 +92,12 @@ const EXITS: Readonly<Record<string, number>> = {
   too_large: Exit.usage,
   session_bound: Exit.usage,
   idempotency_mismatch: Exit.usage,
-  lock_held: Exit.notGot,
-  wait_timeout: Exit.notGot,
-  mode_conflict: Exit.notGot,
-  queue_full: Exit.notGot,
-  quota_exceeded: Exit.notGot,
-  rate_limited: Exit.notGot,
+  lock_held: Exit.notAcquired,
+  wait_timeout: Exit.notAcquired,
+  mode_conflict: Exit.notAcquired,
+  queue_full: Exit.notAcquired,
+  quota_exceeded: Exit.notAcquired,
+  rate_limited: Exit.notAcquired,
   not_held: Exit.lost,
   session_ended: Exit.lost,
   lock_lost: Exit.lost,
@@ -102,23 +105,29 @@ const EXITS: Readonly<Record<string, number>> = {
   forbidden: Exit.forbidden,
   internal: Exit.software,
   shards_refused: Exit.usage,
-  shards_changed: Exit.notGot,
+  shards_changed: Exit.notAcquired,
 };
 
 export function exitCodeFor(code: string): number {
   return EXITS[code] ?? Exit.unavailable;
 }
 
-/** What went wrong in one line, with its exit code. Defects stay as they are. */
-export function explained(error: unknown, notGot: number = Exit.notGot): unknown {
+/**
+ * Turns an error of the client into a one-line message with an exit code. Other errors are returned
+ * unchanged.
+ */
+export function explained(error: unknown, notAcquired: number = Exit.notAcquired): unknown {
   if (!(error instanceof HoldfastError)) return error;
   const exitCode = exitCodeFor(error.code);
-  return new CommandError(exitCode === Exit.notGot ? notGot : exitCode, messageOf(error), { cause: error });
+  return new CommandError(exitCode === Exit.notAcquired ? notAcquired : exitCode, messageOf(error), {
+    cause: error,
+  });
 }
 
 function messageOf(error: HoldfastError): string {
   if (!(error instanceof LockHeldError)) {
-    if (error.code === 'not_held') return 'this lock token does not hold the lock (any more)';
+    if (error.code === 'not_held')
+      return 'this lock token does not hold the lock; it may have expired or been released';
     const { cause } = error;
     const why = cause instanceof Error && !error.message.includes(cause.message) ? ` (${cause.message})` : '';
     return printable(error.message + why);

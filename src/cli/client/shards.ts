@@ -1,12 +1,12 @@
 /**
- * `holdfast shards …`: where slots are, and how they move when the shards file has changed.
- * Every command asks one process of the cluster; which one makes no difference.
+ * `holdfast shards …`: shows which shard has which slots, and moves slots when the shards file has changed.
+ * Each command sends its requests to one process of the cluster; any process will do.
  */
 import { createInterface } from 'node:readline/promises';
 import { setTimeout as pause } from 'node:timers/promises';
 import { readShardsRequest } from '../../platform/config/shards.ts';
 import { CommandError, Exit } from '../exit.ts';
-import { isForPeople, type Row, sayToPeople, writeJson, writeTable } from './output.ts';
+import { isTerminal, type Row, printHint, writeJson, writeTable } from './output.ts';
 import { SeenPlan } from './seen-plans.ts';
 import { exitCodeFor, type ServiceFlags, serviceOf } from './service.ts';
 import { printable, showDuration } from './text.ts';
@@ -21,7 +21,7 @@ export interface ShardsFlags extends ServiceFlags {
   readonly ifVersion?: number;
   /** Propose weights. */
   readonly balance?: boolean;
-  /** A shard that has lost everything, and what was typed to confirm it. */
+  /** The name of a shard that has lost all its data. `yes` must have the same value, as a confirmation. */
   readonly lost?: string;
   readonly yes?: string;
   readonly longestTtl?: number;
@@ -84,7 +84,7 @@ interface Unowned {
   readonly detail: string;
 }
 
-/** A shard that will be served again. */
+/** The response to declaring a shard lost or restored. */
 interface Accepted {
   readonly slots: number;
   readonly waitMs: number;
@@ -95,13 +95,13 @@ const FILE_DEFAULT = 'shards.yaml';
 const CHANGED_ADVICE = 'look at holdfast shards status, and run holdfast shards plan before the next apply';
 const POLL_MS = 500;
 const BAR_CHARACTERS = 30;
-/** Reasons to wait that are gone sooner are not told: processes need a second or two to reach a new shard. */
+/** Obstacles that clear sooner are not printed: processes need a second or two to reach a new shard. */
 const PATIENCE_MS = 4_000;
-/** How often reasons that stay are told again. */
+/** The interval at which lasting obstacles are printed again. */
 const REMIND_MS = 10_000;
 
 export async function status(flags: ShardsFlags): Promise<void> {
-  const now = await ask<Status>(flags, 'GET', '');
+  const now = await request<Status>(flags, 'GET', '');
   if (flags.json) return writeJson(now);
   writeTable({
     header: ['SHARD', 'ENGINE', 'WEIGHT', 'SLOTS', 'LOCKS', 'WAITING', 'SIZE', 'CHANGES/S', 'STATE'],
@@ -113,7 +113,7 @@ export async function status(flags: ShardsFlags): Promise<void> {
     }),
   });
   for (const group of now.unowned ?? []) warn(unownedText(group));
-  sayToPeople(`\n${sentenceOf(now)}`);
+  printHint(`\n${sentenceOf(now)}`);
 }
 
 function stateOf(name: string, { unowned = [] }: Status): string {
@@ -125,15 +125,15 @@ function unownedText({ slots, forMs, detail }: Unowned): string {
   return `${slots} slots have had no owner for ${showDuration(forMs)}: ${detail}`;
 }
 
-/** For people and for the logs of scripts. */
+/** Prints a warning, even if standard error is not a terminal. */
 function warn(message: string): void {
   process.stderr.write(`holdfast: ${printable(message)}\n`);
 }
 
 export async function plan(flags: ShardsFlags): Promise<void> {
   const content = flags.balance ? { balance: true } : readShardsRequest(fileOf(flags));
-  const before = await ask<Status>(flags, 'GET', '?brief=true');
-  const planned = await ask<Planned>(flags, 'POST', '/plan', { ...content, movesPerSecond: flags.rate });
+  const before = await request<Status>(flags, 'GET', '?brief=true');
+  const planned = await request<Planned>(flags, 'POST', '/plan', { ...content, movesPerSecond: flags.rate });
   try {
     seenPlanOf(flags, before).write(content, { version: planned.version, weights: weightsText(before) });
   } catch (error) {
@@ -147,24 +147,24 @@ export async function plan(flags: ShardsFlags): Promise<void> {
   const weights = Object.entries(planned.weights ?? {});
   for (const [name, weight] of weights) process.stdout.write(`${name}: weight ${weight}\n`);
   if (weights.length > 0)
-    sayToPeople('\nWrite these weights into the shards file and apply it. It would move:\n');
-  tell(planned);
+    printHint('\nWrite these weights into the shards file and apply it. It would move:\n');
+  printPlan(planned);
 }
 
-/** Applies the file, and waits until all slots are where they should be. */
+/** Applies the file, and waits until all slots have moved. */
 export async function apply(flags: ShardsFlags): Promise<void> {
   if (flags.lost !== undefined) return declareLost(flags.lost, flags);
   if (flags.yes !== undefined || flags.longestTtl !== undefined)
-    throw new CommandError(Exit.usage, '--yes and --longest-ttl belong to --lost');
+    throw new CommandError(Exit.usage, '--yes and --longest-ttl can only be used with --lost');
   const content = readShardsRequest(fileOf(flags));
-  const before = await ask<Status>(flags, 'GET', '?brief=true');
+  const before = await request<Status>(flags, 'GET', '?brief=true');
   const seen = seenPlanOf(flags, before);
   const now = { version: before.version, weights: weightsText(before) };
   const version = flags.ifVersion ?? seen.expectedVersion(content, now);
   const wanted = { ...content, movesPerSecond: flags.rate, version };
-  const planned = await ask<Planned>(flags, 'POST', '/plan', wanted);
-  if (!flags.json) tell(planned);
-  const applied = await ask<Status>(flags, 'POST', '/apply', wanted);
+  const planned = await request<Planned>(flags, 'POST', '/plan', wanted);
+  if (!flags.json) printPlan(planned);
+  const applied = await request<Status>(flags, 'POST', '/apply', wanted);
   try {
     seen.delete();
   } catch (error) {
@@ -177,59 +177,59 @@ export async function apply(flags: ShardsFlags): Promise<void> {
   report(flags, { ...(await follow(flags, applied, planned.slotsToMove)), ...(flags.json && { notes }) });
 }
 
-export async function halt(flags: ShardsFlags): Promise<void> {
-  report(flags, await ask<Status>(flags, 'POST', '/pause', {}));
+export async function pauseMoves(flags: ShardsFlags): Promise<void> {
+  report(flags, await request<Status>(flags, 'POST', '/pause', {}));
 }
 
-export async function goOn(call: 'resume' | 'undo', flags: ShardsFlags): Promise<void> {
+export async function startMoves(call: 'resume' | 'undo', flags: ShardsFlags): Promise<void> {
   const rate = flags.rate === undefined ? {} : { movesPerSecond: flags.rate };
-  const begun = await ask<Status>(flags, 'POST', `/${call}`, rate);
+  const begun = await request<Status>(flags, 'POST', `/${call}`, rate);
   report(flags, await follow(flags, begun, begun.slotsToMove));
 }
 
-/** Lets a shard that went back in time be served again with the data that it has. */
+/** Resumes serving a shard that was restored from a backup, with the data that it has now. */
 export async function restored(name: string, flags: RestoredFlags): Promise<void> {
   const { longestTtl: longestTtlMs, acceptTwoHolders, unnoticed } = flags;
   const body = { shard: name, longestTtlMs, acceptTwoHolders, unnoticed };
-  const done = await ask<Accepted>(flags, 'POST', '/restored', body);
+  const done = await request<Accepted>(flags, 'POST', '/restored', body);
   if (flags.json) return writeJson(done);
   const when =
     done.waitMs === 0
-      ? 'at once'
-      : `${showDuration(done.waitMs)} after it was halted, when no lock from before can still be held`;
+      ? 'immediately'
+      : `${showDuration(done.waitMs)} after it was halted, when no lock granted before the restore can still be held`;
   process.stdout.write(
-    `Shard ${name} is accepted with ${done.slots} slots. It is served again ${when}.${reasonOf(done)}\n`,
+    `Shard ${name} is accepted with ${done.slots} slots. It will be served again ${when}.${reasonOf(done)}\n`,
   );
 }
 
-/** Makes the slots of a shard anew that has lost everything. */
+/** Recreates the slots of a shard that has lost all its data. */
 async function declareLost(name: string, flags: ShardsFlags): Promise<void> {
-  const typed = flags.yes ?? (await askToType(name));
+  const typed = flags.yes ?? (await promptForName(name));
   if (typed !== name)
     throw new CommandError(
       Exit.usage,
       `nothing was done: type the name of the shard, or confirm with --yes ${name}`,
     );
   const body = { shard: name, longestTtlMs: flags.longestTtl };
-  const done = await ask<Accepted>(flags, 'POST', '/lost', body);
+  const done = await request<Accepted>(flags, 'POST', '/lost', body);
   if (flags.json) return writeJson(done);
   process.stdout.write(
-    `Shard ${name} has ${done.slots} slots again, without locks. They are served in ${showDuration(done.waitMs)}, when no lost lock can still be held.${reasonOf(done)}\n`,
+    `Shard ${name} has ${done.slots} slots again, without locks. They will be served in ${showDuration(done.waitMs)}, when no lost lock can still be held.${reasonOf(done)}\n`,
   );
 }
 
-/** Says where the time comes from for which the shard is not served. */
+/** Explains the length of the wait before the shard is served. */
 function reasonOf({ waitFrom }: Accepted): string {
-  if (waitFrom === 'noted') return ' The other shards know of no longer TTL.';
+  if (waitFrom === 'noted') return ' No other shard has recorded a longer TTL.';
   if (waitFrom !== 'unnoted') return '';
-  return ' It is so long because not all TTLs of the last day are known. If you know the longest one, run this again with --longest-ttl.';
+  return ' The wait is this long because some TTLs of the last day were not recorded. If you know the longest one, run this again with --longest-ttl.';
 }
 
-/** Returns '' where nobody can type. */
-async function askToType(name: string): Promise<string> {
+/** Returns '' if there is no terminal. */
+async function promptForName(name: string): Promise<string> {
   if (!process.stdin.isTTY || !process.stderr.isTTY) return '';
   const terminal = createInterface({ input: process.stdin, output: process.stderr });
-  const query = `All locks of shard ${name} will be forgotten. Make sure that none of its old members can come back.\nType its name to go on: `;
+  const query = `All locks of shard ${name} will be discarded. Make sure that none of its old members can come back.\nType its name to continue: `;
   try {
     return (await terminal.question(query)).trim();
   } finally {
@@ -245,8 +245,8 @@ function seenPlanOf(flags: ShardsFlags, { cluster }: Status): SeenPlan {
   return new SeenPlan(cluster ?? serviceOf(flags).url, fileOf(flags));
 }
 
-function tell({ moves, slotsToMove, expectedMs, obstacles }: Planned): void {
-  if (slotsToMove === 0) return sayToPeople('All slots are where they should be.');
+function printPlan({ moves, slotsToMove, expectedMs, obstacles }: Planned): void {
+  if (slotsToMove === 0) return printHint('All slots are where they should be.');
   writeTable({
     header: ['FROM', 'TO', 'SLOTS', 'LOCKS', 'SIZE'],
     rows: moves.map(({ from, to, slots, locks, bytes }) => [
@@ -257,30 +257,31 @@ function tell({ moves, slotsToMove, expectedMs, obstacles }: Planned): void {
       showBytes(bytes),
     ]),
   });
-  sayToPeople(`\n${slotsToMove} slots, about ${showDuration(expectedMs)}`);
-  for (const obstacle of obstacles) sayToPeople(`  waits: ${obstacle}`);
+  printHint(`\n${slotsToMove} slots, about ${showDuration(expectedMs)}`);
+  for (const obstacle of obstacles) printHint(`  waiting: ${obstacle}`);
 }
 
 /**
- * Shows progress until no slot has to move any more. Interrupting it does not stop the moves.
+ * Shows progress until all slots have moved. Interrupting the command does not stop the moves.
+ *
  * @param begun the state right after this command's change
- * @param all how many slots had to move then
+ * @param all the number of slots that had to move in that state
  */
 async function follow(flags: ShardsFlags, begun: Status, all: number): Promise<Status> {
   if (flags.detach) return begun;
-  let tellAt = performance.now() + PATIENCE_MS;
+  let reportAt = performance.now() + PATIENCE_MS;
   for (;;) {
-    const now = await ask<Status>(flags, 'GET', '?brief=true');
+    const now = await request<Status>(flags, 'GET', '?brief=true');
     const left = now.slotsToMove;
     if (now.version > begun.version && weightsText(now) !== weightsText(begun)) throw replaced(now);
     // Behind a load balancer, another process may respond that has not learned of the change yet.
     if (now.version >= begun.version && (left === 0 || now.paused)) return now;
-    if (isForPeople() && !flags.json) process.stdout.write(`\r${barOf(all - left, all)}\u001b[K`);
+    if (isTerminal() && !flags.json) process.stdout.write(`\r${barOf(all - left, all)}\u001b[K`);
     const reasons = [...now.obstacles, ...(now.unowned ?? []).map(unownedText)].join('; ');
-    if (reasons === '') tellAt = performance.now() + PATIENCE_MS;
-    if (performance.now() >= tellAt) {
-      process.stderr.write(`${isForPeople() ? '\n' : ''}holdfast: slots wait: ${reasons}\n`);
-      tellAt = performance.now() + REMIND_MS;
+    if (reasons === '') reportAt = performance.now() + PATIENCE_MS;
+    if (performance.now() >= reportAt) {
+      process.stderr.write(`${isTerminal() ? '\n' : ''}holdfast: slots are waiting: ${reasons}\n`);
+      reportAt = performance.now() + REMIND_MS;
     }
     await pause(POLL_MS);
   }
@@ -296,7 +297,7 @@ function weightsText({ shards }: Status): string {
 
 function replaced({ by, version, at }: Status): CommandError {
   const message = `${by === '' ? 'somebody' : by} has changed the weights while slots were moving (version ${version}, ${at})`;
-  return new CommandError(Exit.notGot, message, { cause: { code: 'shards_changed' } });
+  return new CommandError(Exit.notAcquired, message, { cause: { code: 'shards_changed' } });
 }
 
 function barOf(done: number, all: number): string {
@@ -307,22 +308,22 @@ function barOf(done: number, all: number): string {
 
 function report(flags: ShardsFlags, now: Status): void {
   if (flags.json) writeJson(now);
-  else process.stdout.write(`${isForPeople() ? '\r\u001b[K' : ''}${sentenceOf(now)}\n`);
+  else process.stdout.write(`${isTerminal() ? '\r\u001b[K' : ''}${sentenceOf(now)}\n`);
 }
 
 function sentenceOf({ version, slotsToMove, paused, movesPerSecond, obstacles }: Status): string {
-  if (version === 0) return 'The shards are those of the birth of the cluster.';
+  if (version === 0) return 'The shards have not changed since the cluster was created.';
   if (slotsToMove === 0) return 'All slots are where they should be.';
   if (paused) return `${slotsToMove} slots have yet to move; paused (holdfast shards resume).`;
-  const waits = obstacles.map((obstacle) => `\n  waits: ${obstacle}`).join('');
-  return `${slotsToMove} slots have yet to move, at most ${movesPerSecond} a second.${waits}`;
+  const waits = obstacles.map((obstacle) => `\n  waiting: ${obstacle}`).join('');
+  return `${slotsToMove} slots have yet to move, at most ${movesPerSecond} per second.${waits}`;
 }
 
 function showBytes(bytes: number): string {
   return bytes < 1024 * 1024 ? `${Math.ceil(bytes / 1024)} KiB` : `${(bytes / 1024 / 1024).toFixed(1)} MiB`;
 }
 
-async function ask<T>(flags: ServiceFlags, method: string, path: string, body?: object): Promise<T> {
+async function request<T>(flags: ServiceFlags, method: string, path: string, body?: object): Promise<T> {
   const { url, apiKey } = serviceOf(flags);
   let response: Response;
   try {
@@ -337,7 +338,7 @@ async function ask<T>(flags: ServiceFlags, method: string, path: string, body?: 
   } catch (error) {
     const { cause, message } = error as Error;
     const why = cause instanceof Error ? cause.message : message;
-    throw new CommandError(Exit.unavailable, `${url} does not answer: ${why}`);
+    throw new CommandError(Exit.unavailable, `${url} does not respond: ${why}`);
   }
   const text = await response.text();
   if (response.ok) return JSON.parse(text) as T;
@@ -345,7 +346,7 @@ async function ask<T>(flags: ServiceFlags, method: string, path: string, body?: 
   try {
     problem = JSON.parse(text) as typeof problem;
   } catch {
-    // Not from the service, but from something in between.
+    // The response came from a proxy, not from the service.
   }
   const { code = `http_${response.status}`, detail = text.slice(0, 200) } = problem;
   const advice =

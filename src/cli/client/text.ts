@@ -1,12 +1,12 @@
 /**
- * What people wrote, as it may stand in a terminal: names and owners could
- * carry escape sequences that move the cursor, or turn the reading direction.
+ * Formats text and durations for a terminal. Names and owners come from users, and may contain escape
+ * sequences that move the cursor or reverse the reading direction.
  */
 
 /** Control characters, line separators, and marks that change the direction of what follows. */
 const UNPRINTABLE = /[\p{Cc}\p{Cs}\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]/gu;
 
-/** On one line, with what a terminal would act on written out: `\u001b`. */
+/** Returns one line in which these characters are escaped, such as `\u001b`. */
 export function printable(text: string): string {
   return text.replaceAll(UNPRINTABLE, (character) => {
     return `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`;
@@ -14,7 +14,7 @@ export function printable(text: string): string {
 }
 
 /**
- * Lines of a table whose cells can be printed.
+ * Returns the lines of a table. The cells must already be printable.
  *
  * @param numbers the columns that are aligned to the right
  */
@@ -28,7 +28,7 @@ export function aligned(rows: readonly (readonly string[])[], numbers: readonly 
   );
 }
 
-/** In quotes, as it stands in a message. */
+/** Quotes and escapes user text for a message. */
 export function quoted(text: string): string {
   return printable(JSON.stringify(text));
 }
@@ -43,7 +43,7 @@ const UNITS: readonly (readonly [unit: string, ms: number])[] = [
 
 /**
  * `30s`, `1m30s`, `500ms`, `1.5h`; a bare number is seconds, as with sleep(1).
- * Returns milliseconds, or undefined when it is no duration.
+ * Returns milliseconds, or undefined if `text` is not a duration.
  */
 export function parseDuration(text: string): number | undefined {
   if (/^\d{1,9}(\.\d{1,3})?$/.test(text)) return Math.round(Number(text) * 1_000);

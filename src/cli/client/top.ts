@@ -1,10 +1,10 @@
-/** `holdfast top`: the locks that are most waited for, held longest, or taken most. */
+/** `holdfast top`: the locks that are most contended, held longest, or acquired most often. */
 import { setTimeout as pause } from 'node:timers/promises';
 import type { HoldfastError, Holder } from '../../client/index.ts';
 import { queryOf, readJson } from '../../client/transport/reading.ts';
 import { clipped, type Layout } from './fitting.ts';
 import { type Activity, type FollowFlags, followLists } from './listed-activity.ts';
-import { isForPeople, type Row, terminalWidth, textOf, writeJson, writeTable } from './output.ts';
+import { isTerminal, type Row, terminalWidth, textOf, writeJson, writeTable } from './output.ts';
 import { serversOf } from './service.ts';
 import { showDuration } from './text.ts';
 
@@ -13,7 +13,7 @@ export type TopFlags = FollowFlags;
 /** A lock of `/v1/top`. */
 interface BusyLock {
   readonly name: string;
-  /** In the last `windowMs`. */
+  /** `waited` and `taken` count the last `windowMs`. */
   readonly waited: number;
   readonly taken: number;
   readonly heldMs: number;
@@ -24,11 +24,11 @@ interface BusyLock {
 interface Busiest {
   readonly windowMs: number;
   readonly locks: readonly BusyLock[];
-  /** Processes that did not answer. */
+  /** Processes that did not respond. */
   readonly missing: readonly string[];
 }
 
-/** What both ways of asking tell of a lock. */
+/** A row of the table, from either `/v1/top` or the lock list. */
 type Shown = Pick<Activity, 'name' | 'queueLength' | 'heldMs' | 'changesPerSecond'> &
   Partial<Pick<BusyLock, 'waited' | 'taken'>> & {
     readonly mode?: string | undefined;
@@ -50,48 +50,48 @@ const HEADER: Row = [
   'WAITED 5M',
   'TAKEN 5M',
 ];
-/** The least important first. The column that the locks are sorted by always stays. */
+/** The least important column first. The sort column is never dropped. */
 const OPTIONAL = ['TAKEN 5M', 'HOLDERS', 'MODE', 'CHANGES/S', 'WAITED 5M', 'OWNER', 'HELD FOR', 'WAITING'];
 const SORTED_BY = { waiters: 'WAITING', held: 'HELD FOR', rate: 'CHANGES/S' } as const;
 const TO_TOP = '\u001b[H';
 const CLEAR_BELOW = '\u001b[J';
 const CLEAR = '\u001b[2J';
 
-/** In a terminal until it is interrupted; else once. */
+/** Refreshes until it is interrupted in a terminal; otherwise prints once. */
 export async function top(flags: TopFlags): Promise<void> {
-  const isLive = isForPeople() && !flags.json;
+  const isLive = isTerminal() && !flags.json;
   const first = await busiest(flags).catch((error: HoldfastError) => {
     if (error.code === 'not_found') return undefined;
     throw error;
   });
   if (isLive) process.stdout.write(CLEAR);
-  const show = (all: readonly Shown[], note = ''): boolean => {
-    if (isLive) process.stdout.write(screenOf(all, note, flags));
+  const show = (all: readonly Shown[], warning = ''): boolean => {
+    if (isLive) process.stdout.write(screenOf(all, warning, flags));
     else if (flags.json) writeJson({ locks: all.slice(0, ROWS) });
     else writeTable({ header: HEADER, rows: all.slice(0, ROWS).map(rowOf) });
     return isLive;
   };
   if (first === undefined)
     return followLists(flags, (all) => show(all.map(({ state, ...rest }) => ({ ...state, ...rest }))));
-  for (let found = first; show(found.locks, found.note); found = await busiest(flags))
+  for (let found = first; show(found.locks, found.warning); found = await busiest(flags))
     await pause(flags.interval);
 }
 
-/** The busiest locks, and behind them those that are only held. */
-async function busiest(flags: TopFlags): Promise<{ locks: Shown[]; note: string }> {
+/** Returns the busiest locks, followed by locks that are merely held. */
+async function busiest(flags: TopFlags): Promise<{ locks: Shown[]; warning: string }> {
   const servers = serversOf(flags);
-  const ask = (by: string): Promise<Busiest> =>
+  const query = (by: string): Promise<Busiest> =>
     readJson(servers, `/v1/top?${queryOf({ by, limit: LIMIT, prefix: flags.prefix })}`, TIMEOUT_MS);
   const responses = await Promise.all(
-    flags.sort === 'held' ? [ask('held')] : [ask(BY[flags.sort]), ask('held')],
+    flags.sort === 'held' ? [query('held')] : [query(BY[flags.sort]), query('held')],
   );
   const locks = new Map<string, Shown>();
   for (const { locks: some, windowMs } of responses) {
     for (const lock of some) if (!locks.has(lock.name)) locks.set(lock.name, shownOf(lock, windowMs));
   }
   const missing = new Set(responses.flatMap((response) => response.missing));
-  const note = missing.size === 0 ? '' : `without ${missing.size} processes that did not respond`;
-  return { locks: [...locks.values()], note };
+  const warning = missing.size === 0 ? '' : `excludes ${missing.size} processes that did not respond`;
+  return { locks: [...locks.values()], warning };
 }
 
 /** Each grant and each end of a claim is a change. */
@@ -100,16 +100,16 @@ function shownOf(lock: BusyLock, windowMs: number): Shown {
   return { ...lock, mode: lock.holders[0]?.mode, changesPerSecond };
 }
 
-function screenOf(all: readonly Shown[], note: string, { sort }: TopFlags): string {
+function screenOf(all: readonly Shown[], warning: string, { sort }: TopFlags): string {
   const { rows } = process.stdout;
   const waiting = all.reduce((sum, { queueLength }) => sum + queueLength, 0);
-  const title = `${all.length} locks, ${waiting} waiting; by ${sort} (--sort ${Object.keys(BY).join('|')}); Ctrl-C ends it`;
+  const title = `${all.length} locks, ${waiting} waiting; by ${sort} (--sort ${Object.keys(BY).join('|')}); Ctrl-C to quit`;
   const shown = all.slice(0, Math.max(1, (rows || 24) - 4)).map(rowOf);
   const layout: Layout = {
     text: ['NAME', 'OWNER'],
     optional: OPTIONAL.filter((name) => name !== SORTED_BY[sort]),
   };
-  const heading = [title, note].map((line) => `${clipped(line, terminalWidth())}\n`).join('');
+  const heading = [title, warning].map((line) => `${clipped(line, terminalWidth())}\n`).join('');
   return `${TO_TOP}${CLEAR_BELOW}${heading}${textOf({ header: HEADER, rows: shown, layout })}`;
 }
 

@@ -1,6 +1,6 @@
 /**
- * The way of the audit trail in `holdfast up --full`: Kafka, PostgreSQL, an S3 server, and
- * the sink between them. In the folder:
+ * The audit pipeline of `holdfast up --full`: Kafka, PostgreSQL, an S3 server, and the sink that connects
+ * them. The data folder contains:
  *
  *   kafka/ s3/ sink.log    data and logs
  *   audit.env              addresses and keys, for `holdfast audit restore`
@@ -23,10 +23,13 @@ import { S3Server } from './servers/s3.ts';
 const USUAL_PORTS = { kafka: 9_092, postgres: 5_432, s3: 7_070, metrics: 9_420 } as const;
 const BUCKET = 'audit';
 const STOP_MS = 10_000;
-/** PostgreSQL doesn't run as root, and other users don't reach root's folders. */
+/** PostgreSQL doesn't run as root, and other users can't access root's folders. */
 const DATA_FOR_ROOT = '/var/lib/holdfast';
 
-/** Variables that describe the user's own Kafka, PostgreSQL or S3. Those that name a server program are not among them. */
+/**
+ * Variables that configure the user's own Kafka, PostgreSQL or S3. Variables that name a server program don't
+ * match.
+ */
 const FOREIGN = /^(?:AWS_|PG[A-Z]|VGW_|HOLDFAST_(?:S3|KAFKA_(?:CA|LOGIN|CERT|KEY)$))/;
 
 export interface LocalArchive {
@@ -38,18 +41,18 @@ export interface LocalArchive {
   stop(): Promise<void>;
 }
 
-/** Returns undefined if this machine can't have Kafka or PostgreSQL, after it has said so. */
+/** If Kafka or PostgreSQL is not available, prints why and returns undefined. */
 export async function startLocalArchive(folder: string, say: Say): Promise<LocalArchive | undefined> {
-  const orSay = async <Part>(name: string, part: Promise<Part>): Promise<Part | undefined> =>
+  const ifAvailable = async <Part>(name: string, part: Promise<Part>): Promise<Part | undefined> =>
     part.catch((error: unknown) => void say(`no ${name}: ${reasonOf(error)}`));
-  const kafka = await orSay('Kafka', provideProgram('kafka', say));
-  const postgres = await orSay('PostgreSQL', provideProgram('postgres', say));
+  const kafka = await ifAvailable('Kafka', provideProgram('kafka', say));
+  const postgres = await ifAvailable('PostgreSQL', provideProgram('postgres', say));
   if (kafka === undefined || postgres === undefined) return undefined;
-  const s3 = await orSay('S3 server', provideProgram('s3', say));
+  const s3 = await ifAvailable('S3 server', provideProgram('s3', say));
   ignoreOwnServers();
   return endedBySignals(async () => {
     const stops: (() => Promise<void>)[] = [];
-    /** The sink first, then what it needs. */
+    /** Stops the sink first, then the servers that it uses. */
     const stop = async (): Promise<void> => {
       await stops.pop()?.();
       await Promise.all(stops.map((end) => end()));

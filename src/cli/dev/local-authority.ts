@@ -1,12 +1,11 @@
 /**
- * Certificates for trying TLS on this machine (`holdfast up --tls`): an authority that
- * only this folder's clients trust, and a certificate of it for localhost.
+ * Certificates for trying TLS on this machine (`holdfast up --tls`): a certificate authority that only this
+ * folder's clients trust, and a certificate for localhost that it has signed.
  *
  *   ca.pem     for clients: curl --cacert, NODE_EXTRA_CA_CERTS
  *   cert.pem   for the service, with its key in cert.pem.key, where HAProxy looks for it
  *
- * The key of the authority is not kept. So nobody can issue another certificate that
- * these clients would trust.
+ * The authority's key is discarded, so nobody can issue another certificate that these clients would trust.
  */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,14 +15,14 @@ import { ConfigError } from '../../platform/config/error.ts';
 
 const DAY_MS = 86_400_000;
 const VALID_MS = 365 * DAY_MS;
-/** An older certificate is replaced at the next start. */
+/** A certificate with less time left is replaced at the next start. */
 const LEFT_MS_MIN = 30 * DAY_MS;
-/** Clients whose clock is a little late accept the certificate at once. */
+/** Certificates are backdated, so that clients whose clock is slightly behind accept them immediately. */
 const EARLIER_MS = 3_600_000;
 const EC = { keyType: 'ec', curve: 'P-256', algorithm: 'sha256' } as const;
 
 export interface Authority {
-  /** Its certificate, in PEM. */
+  /** The authority's certificate, in PEM. */
   readonly cert: string;
   issue(from?: number, until?: number): Promise<{ cert: string; key: string }>;
 }

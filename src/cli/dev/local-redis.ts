@@ -1,4 +1,6 @@
-/** The Redis of `holdfast up --redis`. It keeps nothing: what was in it is read again from the shards. */
+/**
+ * The Redis of `holdfast up --redis`. It saves nothing to disk: lost entries are read again from the shards.
+ */
 import { join } from 'node:path';
 import { endedBySignals, reportExit } from './servers/children.ts';
 import { portOrAnyFree } from './local-shards.ts';
@@ -13,7 +15,7 @@ export interface LocalRedis {
   stop(): Promise<void>;
 }
 
-/** @param folder its log is in a subfolder */
+/** @param folder the log is written to a subfolder of it */
 export async function startLocalRedis(folder: string, say: Say): Promise<LocalRedis> {
   return endedBySignals(async () => {
     const binary = await provideProgram('redis', say);

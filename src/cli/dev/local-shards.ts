@@ -1,6 +1,5 @@
 /**
- * Runs real etcd shards on this machine, with fsync, each with one member, and
- * remembers them:
+ * Runs single-member etcd shards on this machine, with fsync, and records their ports for the next start:
  *
  *   data/up/            --data
  *     up.json           ports of the shards and processes, reused at the next start
@@ -43,7 +42,7 @@ export interface LocalShards {
 /**
  * Starts the shards in `folder`. The first time, creates `count` of them.
  *
- * @param count undefined: as many as the folder has, 2 in a new one
+ * @param count by default the number that the folder already has, or 2 for a new folder
  * @throws ConfigError, CommandError
  */
 export async function startLocalShards(
@@ -96,7 +95,7 @@ export async function startLocalShards(
   return { shardsFile: writeShardsFile(root, plan), stop };
 }
 
-/** A shard or process keeps its ports, so that others find it at the same address. */
+/** A shard or process must keep its ports, so that others find it at the same address. */
 async function mustBeFree(name: string, ports: readonly number[], path: string): Promise<void> {
   for (const port of ports) {
     if (await isFree(port)) continue;
@@ -169,7 +168,7 @@ async function portsOf(shard: number): Promise<number[]> {
  * Returns name and port of `count` processes behind a balancer on `frontPort`.
  * Reuses those of the last start, and adds new ones as needed.
  */
-export async function processPlaces(
+export async function processPorts(
   folder: string,
   count: number,
   frontPort: number,

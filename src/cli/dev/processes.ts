@@ -24,8 +24,8 @@ import type { LocalTls } from './local-authority.ts';
 import type { Say } from './programs/provide.ts';
 
 const READY_MS = 60_000;
-const LOOK_AGAIN_MS = 100;
-/** Longer than a process needs to answer its open requests. */
+const POLL_MS = 100;
+/** Longer than a process needs to finish its open requests. */
 const STOP_MS = 15_000;
 const EXIT_FAILED = 1;
 /** The path of this program: dist/cli/main.js. */
@@ -33,7 +33,7 @@ export const MAIN = fileURLToPath(new URL(`../main${extname(import.meta.url)}`, 
 
 export interface ProcessesOptions {
   readonly shardsFile: string;
-  /** More flags for each process. */
+  /** Additional flags for each process. */
   readonly flags: readonly string[];
   /** Contains a folder for each process, and the files of HAProxy. */
   readonly folder: string;
@@ -43,7 +43,7 @@ export interface ProcessesOptions {
   readonly haproxy: Binary;
   readonly log: LogFormat;
   readonly say: Say;
-  /** undefined: no TLS. */
+  /** Without it, the processes use plain HTTP. */
   readonly tls: LocalTls | undefined;
   /** Called after the processes and HAProxy have ended. */
   readonly stopShards: () => Promise<void>;
@@ -171,7 +171,7 @@ class Processes {
     while (!(await isReady(this.urlOf(backend), this.options.tls))) {
       if (!child.isRunning) throw new Error(`process ${backend.name} ended while starting`);
       if (Date.now() > until) throw new Error(`process ${backend.name} is not ready`);
-      await pause(LOOK_AGAIN_MS);
+      await pause(POLL_MS);
     }
   }
 }

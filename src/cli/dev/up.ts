@@ -12,22 +12,22 @@ import { provideProgram } from './programs/table.ts';
 import { startLocalArchive } from './local-archive.ts';
 import { localTls, type LocalTls } from './local-authority.ts';
 import { startLocalRedis } from './local-redis.ts';
-import { isFree, processPlaces, startLocalShards, type LocalShards } from './local-shards.ts';
+import { isFree, processPorts, startLocalShards, type LocalShards } from './local-shards.ts';
 import { MAIN, runProcesses, shellLine, tlsFlags } from './processes.ts';
 import { startLocalObservers } from './observe/local-observers.ts';
 import type { Say } from './programs/provide.ts';
 import { runService } from '../serve.ts';
 
 export interface UpOptions {
-  /** undefined: as many as the folder has, or 2 in a new one. */
+  /** By default the number that the folder already has, or 2 for a new folder. */
   readonly shards?: number;
-  /** undefined: the service runs in this process. */
+  /** Without it, the service runs in this process. */
   readonly processes?: number;
-  /** Start a Redis as well, for cached reads. */
+  /** Also start Redis, for cached reads. */
   readonly redis?: boolean;
-  /** Start Redis, and the whole way of the audit trail. */
+  /** Also start Redis and the whole audit pipeline. */
   readonly full?: boolean;
-  /** Start Prometheus and Alertmanager as well, and Grafana where there is one. */
+  /** Also start Prometheus and Alertmanager, and Grafana if it is available. */
   readonly observe?: boolean;
   readonly data: string;
   readonly port?: string;
@@ -54,11 +54,11 @@ export async function runUp(options: UpOptions): Promise<void> {
   const { port } = readSettings(own);
   const local = await observed(options, await startServers(options), [port], tls);
   const certificate = tls === undefined ? {} : { 'tls-cert': tls.cert, 'tls-key': tls.key };
-  const place = ['--shards', local.shardsFile, '--port', String(port + 1)];
-  const second = [process.execPath, MAIN, 'serve', ...place, ...tlsFlags(tls), ...flagsOf(local)];
+  const ownFlags = ['--shards', local.shardsFile, '--port', String(port + 1)];
+  const second = [process.execPath, MAIN, 'serve', ...ownFlags, ...tlsFlags(tls), ...flagsOf(local)];
   say(`to start a second process, run in another terminal:\n  ${shellLine(second)}`);
-  sayHowToTrust(tls);
-  sayHowToAsk(local, port, tls);
+  printTrustHint(tls);
+  printAuditExample(local, port, tls);
   const settings = {
     ...own,
     ...certificate,
@@ -70,7 +70,7 @@ export async function runUp(options: UpOptions): Promise<void> {
   await runService(readSettings(settings), local.stop);
 }
 
-/** Checks everything that can be wrong before it starts anything. */
+/** Checks the settings, the port and HAProxy before it starts any server. */
 async function runUpWithProcesses(
   options: UpOptions,
   count: number,
@@ -84,13 +84,13 @@ async function runUpWithProcesses(
   const haproxy = await findHaproxy();
   let local = await startServers(options);
   try {
-    const backends = await processPlaces(options.data, count, port);
+    const backends = await processPorts(options.data, count, port);
     const ports = backends.map((backend) => backend.port);
     local = await observed(options, local, ports, tls);
     const folder = resolve(options.data);
     const { shardsFile, stop } = local;
-    sayHowToTrust(tls);
-    sayHowToAsk(local, port, tls);
+    printTrustHint(tls);
+    printAuditExample(local, port, tls);
     const flags = flagsOf(local);
     await runProcesses({
       shardsFile,
@@ -110,39 +110,42 @@ async function runUpWithProcesses(
   }
 }
 
-function sayHowToTrust(tls: LocalTls | undefined): void {
+function printTrustHint(tls: LocalTls | undefined): void {
   if (tls === undefined) return;
   const ca = shellLine([tls.ca]);
   say(`clients trust this service with curl --cacert ${ca}, or with NODE_EXTRA_CA_CERTS=${ca}`);
 }
 
-/** A lock, and the first question about it. */
-function sayHowToAsk({ ask }: LocalServers, port: number, tls: LocalTls | undefined): void {
-  if (ask === undefined) return;
+/** Prints example commands that acquire a lock and query its history. */
+function printAuditExample({ auditFlags }: LocalServers, port: number, tls: LocalTls | undefined): void {
+  if (auditFlags === undefined) return;
   const url = `${tls === undefined ? 'http' : 'https'}://127.0.0.1:${port}`;
   const command = (...words: string[]): string => shellLine([process.execPath, MAIN, ...words]);
-  say('take a lock in another terminal, and ask who held it:');
+  say('to take a lock and then see who held it, run in another terminal:');
   say(`  ${command('run', '--url', url, 'deploy', '--', 'sleep', '1')}`);
-  say(`  ${command('audit', 'history', 'deploy', ...(ask.length > 0 ? ask : ['--url', url]))}`);
+  say(`  ${command('audit', 'history', 'deploy', ...(auditFlags.length > 0 ? auditFlags : ['--url', url]))}`);
 }
 
 interface LocalServers extends LocalShards {
-  /** Of the service, for what else was started. */
+  /** Settings that connect the service to the other servers that were started. */
   readonly settings: Readonly<Record<string, string>>;
-  /** Flags of questions about locks; none: the service answers. undefined: there is no audit trail. */
-  readonly ask: readonly string[] | undefined;
-  /** HOST:PORT of the metrics of the audit trail's sink. undefined: there is none. */
+  /**
+   * Flags for audit queries. Empty if the service itself responds to them, and undefined if there is no audit
+   * trail.
+   */
+  readonly auditFlags: readonly string[] | undefined;
+  /** HOST:PORT of the audit sink's metrics, if there is a sink. */
   readonly sink: string | undefined;
 }
 
 async function startServers({ data, shards, redis, full }: UpOptions): Promise<LocalServers> {
   const folder = resolve(data);
-  // Whoever starts first makes it, and etcd stores the tokens of the locks here.
+  // Create the folder before any server does, and make it private: etcd stores the lock tokens in it.
   mkdirSync(folder, { recursive: true, mode: 0o700 });
   const stops: (() => Promise<void>)[] = [];
   const stop = async (): Promise<void> => void (await Promise.all(stops.map((end) => end())));
   const settings: Record<string, string> = {};
-  let ask: string[] | undefined;
+  let auditFlags: string[] | undefined;
   let sink: string | undefined;
   try {
     if (redis || full) {
@@ -160,18 +163,18 @@ async function startServers({ data, shards, redis, full }: UpOptions): Promise<L
       if (archive === undefined) settings['audit'] = 'audit';
       else settings['kafka'] = archive.kafka;
       sink = archive?.metrics;
-      ask = archive === undefined ? [] : ['--postgres', archive.postgresUrl];
+      auditFlags = archive === undefined ? [] : ['--postgres', archive.postgresUrl];
     }
     const local = await startLocalShards(data, shards, say);
     stops.push(local.stop);
-    return { shardsFile: local.shardsFile, stop, settings, ask, sink };
+    return { shardsFile: local.shardsFile, stop, settings, auditFlags, sink };
   } catch (error) {
     await stop();
     throw error;
   }
 }
 
-/** With `--observe`, starts what watches the servers, and ends it with them. */
+/** With `--observe`, starts the monitoring servers, which are then stopped together with the others. */
 async function observed(
   { data, observe }: UpOptions,
   local: LocalServers,

@@ -1,4 +1,4 @@
-/** `holdfast dns`: what DNS servers need to send clients to the nearest region. */
+/** `holdfast dns`: prints DNS configuration that sends clients to the nearest region. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { ConfigError } from '../../platform/config/error.ts';
@@ -24,7 +24,7 @@ export function runDns({ format, shards, regions: path, out }: DnsOptions): void
   }
   if (Object.keys(regions.servers).length < 2) {
     throw new ConfigError(
-      `${path}: servers are fewer than two; allowed: {ns1: 192.0.2.53, ns2: 198.51.100.53}`,
+      `${path}: servers has fewer than two entries; allowed: {ns1: 192.0.2.53, ns2: 198.51.100.53}`,
     );
   }
   const files = { config: gdnsdConfig(regions), [`zones/${regions.name}`]: gdnsdZone(regions) };

@@ -1,17 +1,17 @@
 /**
- * The configuration and zone of gdnsd 3. Known networks get the nearest region, and all
- * others one by its share. A region whose `/readyz` fails leaves the answers.
+ * The configuration and zone for gdnsd 3. Known networks get the nearest region. Other clients are spread
+ * over the regions by share. A region whose `/readyz` fails is removed from the responses.
  */
 import type { RegionAddresses, RegionsFile } from './regions-file.ts';
 
 /** The resource for clients that are near no region. No region can have this name. */
 const ANYWHERE = 'any_region';
 
-/** Seconds. So a region leaves the answers within 6 s. */
+/** In seconds. A failed region is removed from the responses within 6 s. */
 const CHECK = 'interval => 2, timeout => 1, down_thresh => 2, ok_thresh => 2, up_thresh => 2';
 
 export function gdnsdConfig({ name, port, tls, regions }: RegionsFile): string {
-  // gdnsd can't check a page over TLS, only that something listens.
+  // gdnsd can't check an HTTPS URL, only that the port accepts connections.
   const check = tls
     ? `plugin => tcp_connect, port => ${port}`
     : `plugin => http_status, port => ${port}, url_path => /readyz, vhost => ${name}`;
@@ -24,7 +24,7 @@ export function gdnsdConfig({ name, port, tls, regions }: RegionsFile): string {
 plugins => {
   weighted => {
     service_types => holdfast
-    # Answers with what is left, however little that is.
+    # Keep using the healthy addresses, however few are left.
     up_thresh => 0.001
     ${ANYWHERE} => {
 ${regions
@@ -57,14 +57,14 @@ ${regions.map((region) => `          ${region.name} => [${region.addresses.join(
 `;
 }
 
-/** A group gets the sum of its weights, so each address has its part of the region's share. */
+/** A group's weight is the sum of its addresses' weights, so the region's share is divided among them. */
 function weightsOf({ name, addresses, share }: RegionAddresses): string {
   const weight = Math.ceil((share * 1_000) / addresses.length);
   const all = addresses.map((address, i) => `a${i} => [${address}, ${weight}]`);
   return `      ${name} => { ${all.join(', ')} }`;
 }
 
-/** `<region>.<name>` is always that region. */
+/** `<region>.<name>` always resolves to that region. */
 export function gdnsdZone({ ttl, servers, regions }: RegionsFile): string {
   const names = Object.keys(servers);
   return [

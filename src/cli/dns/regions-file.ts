@@ -10,23 +10,23 @@ import type { ShardsFile } from '../../platform/config/shards.ts';
 import { configErrorOf, readYaml } from '../../platform/config/yaml.ts';
 
 export interface RegionAddresses {
-  /** Of the first place that names it in the shards file; clients use it as `--region` has it. */
+  /** The region's name in `places` of the shards file, and in `--region`. */
   readonly name: string;
   readonly addresses: readonly string[];
-  /** Of the clients that are near no region, relative to the others. */
+  /** The region's relative share of the clients that are not near any region. */
   readonly share: number;
   /** Clients in these networks are sent here: `203.0.113.0/24`. */
   readonly networks: readonly string[];
-  /** Its name at AWS, and the id of its health check at Route 53. */
+  /** The AWS region, and the id of its Route 53 health check. */
   readonly aws?: { readonly region: string; readonly healthCheck: string };
 }
 
 export interface RegionsFile {
-  /** What clients ask for, without a point at the end. */
+  /** The DNS name that clients look up, without a trailing dot. */
   readonly name: string;
   readonly port: number;
   readonly tls: boolean;
-  /** Seconds for which clients may use an answer. */
+  /** How many seconds clients may cache a response. */
   readonly ttl: number;
   /** The DNS servers of the zone, with their addresses. */
   readonly servers: Readonly<Record<string, string>>;
@@ -92,7 +92,7 @@ export function readRegionsFile(path: string, { places }: ShardsFile): RegionsFi
   };
   const { regions, ...rest } = parsed.data;
   const served = [...new Set(places?.flatMap((place) => place.regions))];
-  if (served.length === 0) throw new ConfigError('the shards file has no places, so no regions');
+  if (served.length === 0) throw new ConfigError('the shards file has no places, so it defines no regions');
   for (const name of Object.keys(regions)) {
     if (!served.includes(name)) reject('regions', name, `those of the shards file: ${served.join(', ')}`);
   }

@@ -1,6 +1,6 @@
 /**
  * A change batch for Route 53: latency records, so that clients get the region that AWS
- * measures as the nearest. A region whose health check fails leaves the answers.
+ * measures as the nearest. A region whose health check fails is removed from the responses.
  */
 import { ConfigError } from '../../platform/config/error.ts';
 import type { RegionsFile } from './regions-file.ts';

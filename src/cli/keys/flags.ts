@@ -33,7 +33,7 @@ export function addKeys(program: Command): void {
     .option('--prefix <prefix>', 'prefix that lock names must have (repeatable; default: all names)', append)
     .option('--right <right>', `one of ${RIGHTS.join(', ')} (repeatable; default: lock)`, append)
     .option('--expires <time>', 'a time such as 2027-01-31 or 2027-01-31T12:00:00Z, or days such as 90d')
-    .option('--comment <text>', 'a note for people who read the file')
+    .option('--comment <text>', 'comment to store with the key')
     .action((options: CreateOptions) => createKey(options, output, Date.now()));
   withFile(keys.command('list').description('list the keys, without secrets')).action(
     (options: FileOptions) => listKeys(options, output, Date.now()),

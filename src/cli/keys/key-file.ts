@@ -56,7 +56,7 @@ export function removeEntry(path: string, id: string): boolean {
   });
 }
 
-/** Tells whether an alias in `keys` has the name of an anchor in `entry`. */
+/** Returns whether an alias in `keys` has the name of an anchor in `entry`. */
 function isReferenced(keys: YAMLSeq, entry: Node): boolean {
   const anchors = new Set<string>();
   visit(entry, { Value: (_, { anchor }) => void (anchor !== undefined && anchors.add(anchor)) });
@@ -66,8 +66,8 @@ function isReferenced(keys: YAMLSeq, entry: Node): boolean {
 }
 
 /**
- * Writes into each entry the fields that it takes from others (`*a`, `<<: *a`),
- * so that none of them needs the entry that is removed.
+ * Copies into each entry the fields that it inherits from other entries (`*a`, `<<: *a`), so that no entry
+ * depends on the one being removed.
  */
 function expandAliases(keys: YAMLSeq, values: readonly KeyInput[], document: Document): void {
   keys.items.forEach((entry, i) => {

@@ -1,9 +1,9 @@
-/** Who the caller is, what they may do and use; the keys of their namespace for admins; and a session by its id. */
+/** The caller's identity, rights and quotas, a session lookup, and for admins the keys of their namespace. */
 import { useState } from 'preact/hooks';
 import type { Caller, Key, Quota, Session } from '../state/responses.ts';
 import { Owner, Table } from '../parts.tsx';
 import { linkToLocks } from '../route.ts';
-import { ask } from '../state/service.ts';
+import { request } from '../state/service.ts';
 import { count, duration, moment } from '../format.ts';
 
 export function AccessPage({ caller }: { readonly caller: Caller }) {
@@ -13,7 +13,7 @@ export function AccessPage({ caller }: { readonly caller: Caller }) {
       {caller.needsKey ? (
         <You caller={caller} />
       ) : (
-        <p>This service runs without keys: everybody who reaches it may do everything.</p>
+        <p>This service runs without keys: anyone who can reach it has full access.</p>
       )}
       <Limits caller={caller} />
       <SessionSearch />
@@ -32,11 +32,11 @@ function You({ caller }: { readonly caller: Caller }) {
       <dd>{rights.join(', ')}</dd>
       <dt>Locks</dt>
       <dd>
-        {prefixes === undefined ? 'all' : `those that begin with ${prefixes.join(', ')}`} in the namespace{' '}
+        {prefixes === undefined ? 'all' : `names starting with ${prefixes.join(', ')}`} in the namespace{' '}
         {namespace}
       </dd>
       <dt>Valid until</dt>
-      <dd>{expires === undefined ? 'somebody removes it' : moment(expires)}</dd>
+      <dd>{expires === undefined ? 'revoked' : moment(expires)}</dd>
     </dl>
   );
 }
@@ -53,11 +53,14 @@ function Limits({ caller: { requestsPerSecond, burst = 0, quotas } }: { readonly
     <>
       {requestsPerSecond !== undefined && (
         <p>
-          You may send {count(requestsPerSecond)} requests a second, {count(burst)} at once.
+          You may send {count(requestsPerSecond)} requests per second, in bursts of up to {count(burst)}.
         </p>
       )}
       {quotas.length > 0 && (
-        <Table caption="Quotas: at most, at the same time" columns={['Of', ...QUOTAS.map((of) => `#${of}`)]}>
+        <Table
+          caption="Quotas (maximum at any one time)"
+          columns={['Scope', ...QUOTAS.map((of) => `#${of}`)]}
+        >
           {quotas.map((quota) => (
             <tr key={quota.of}>
               <th scope="row">your {quota.of}</th>
@@ -74,20 +77,22 @@ function Limits({ caller: { requestsPerSecond, burst = 0, quotas } }: { readonly
   );
 }
 
-/** Ids of sessions are secrets, so there is no list of them. */
+/** Session ids are secrets, so sessions can't be listed. */
 function SessionSearch() {
   const [id, setId] = useState('');
   const [found, setFound] = useState<Session | string>('');
   const search = async (event: Event): Promise<void> => {
     event.preventDefault();
     setFound(
-      await ask<Session>(`sessions/${encodeURIComponent(id.trim())}`).catch((error: Error) => error.message),
+      await request<Session>(`sessions/${encodeURIComponent(id.trim())}`).catch(
+        (error: Error) => error.message,
+      ),
     );
   };
   return (
     <form class="search" onSubmit={search}>
       <label>
-        Look at a session by its id
+        Look up a session by its id
         <input
           id="session"
           required
@@ -97,14 +102,15 @@ function SessionSearch() {
           onInput={(event) => setId(event.currentTarget.value)}
         />
       </label>
-      <button type="submit">Look</button>
+      <button type="submit">Look up</button>
       <p role="status">
         {typeof found === 'string' ? (
           found
         ) : (
           <>
-            <Owner owner={found.owner ?? ''} />: it ends in {duration(found.expiresInMs)} unless it is kept
-            alive. {found.owner && <a href={linkToLocks({ owner: found.owner })}>Locks of this owner</a>}
+            <Owner owner={found.owner ?? ''} />: the session ends in {duration(found.expiresInMs)} unless it
+            is kept alive.{' '}
+            {found.owner && <a href={linkToLocks({ owner: found.owner })}>Locks of this owner</a>}
           </>
         )}
       </p>

@@ -6,7 +6,7 @@ import { type Group, groupsOf, levelOf } from '../state/heat.ts';
 import { useLive } from '../state/live.ts';
 import { LockLink } from './locks.tsx';
 import { Rejected, Table } from '../parts.tsx';
-import { look } from '../state/service.ts';
+import { requestShared } from '../state/service.ts';
 import { count } from '../format.ts';
 
 const EVERY_MS = 30_000;
@@ -22,13 +22,17 @@ interface Cell {
 
 export function ContentionPage() {
   const [by, setBy] = useState<Kind>('contention');
-  const history = useLive(by, (age) => look<TopHistory>(`top/history?by=${by}&limit=50`, age), EVERY_MS);
+  const history = useLive(
+    by,
+    (age) => requestShared<TopHistory>(`top/history?by=${by}&limit=50`, age),
+    EVERY_MS,
+  );
   const [cell, setCell] = useState<Cell>();
   return (
     <>
       <h1>Contention</h1>
       <fieldset>
-        <legend>How many clients in each minute</legend>
+        <legend>Clients per minute that</legend>
         {Object.entries(KINDS).map(([kind, label]) => (
           <label key={kind}>
             <input type="radio" name="by" checked={kind === by} onChange={() => setBy(kind as Kind)} />{' '}
@@ -90,7 +94,7 @@ function HeatMap({ history, by, cell, onCell }: HeatMapProps) {
   );
 }
 
-/** The hour is wider than a phone. It is scrolled to its end, once. */
+/** The hour is wider than a phone's screen, so scroll to the newest minute once. */
 function NewestInView({ children }: { readonly children: ComponentChildren }) {
   const box = useRef<HTMLDivElement>(null);
   useEffect(() => box.current!.scrollTo({ left: box.current!.scrollWidth }), []);

@@ -1,17 +1,17 @@
-/** Asks an admin for the reason of a forced release, and shows whom it hits. */
+/** Asks an admin for the reason for a forced release, and shows which holders it affects. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Holder } from '../state/responses.ts';
 import { Owner } from '../parts.tsx';
-import { ask, lockPath, type Rejection } from '../state/service.ts';
+import { request, lockPath, type Rejection } from '../state/service.ts';
 import { count, counted } from '../format.ts';
 
 interface ForceDialogProps {
   readonly name: string;
   readonly holders: readonly Holder[];
-  /** These are all who hold the lock. */
+  /** True if `holders` are all the holders of the lock. */
   readonly isAll: boolean;
   readonly queueLength: number;
-  /** `done` '': nothing was released. */
+  /** Receives a success message, or '' if nothing was released. */
   readonly onEnd: (done: string) => void;
 }
 
@@ -40,7 +40,7 @@ export function ForceDialog({ name, holders, isAll, queueLength, onEnd }: ForceD
         <h2 id="force-title">
           Release <bdi>{name}</bdi> by force?
         </h2>
-        <p>{isAll ? 'It is taken away from' : 'One of several claims is taken away, that of'}</p>
+        <p>{isAll ? 'The lock will be taken from' : 'One of several claims will be released, held by'}</p>
         <ul>
           {holders.slice(0, SHOWN_MAX).map(({ owner, fencingToken }) => (
             <li key={fencingToken}>
@@ -50,10 +50,10 @@ export function ForceDialog({ name, holders, isAll, queueLength, onEnd }: ForceD
           {holders.length > SHOWN_MAX && <li>and {counted(holders.length - SHOWN_MAX, 'other')}</li>}
         </ul>
         <p>
-          They are not stopped: they may still be working on what the lock protects.{' '}
-          {queueLength > 0 && `${count(queueLength)} waiting: the next one gets it at once.`}
+          This does not stop the holders: they may still be working on what the lock protects.{' '}
+          {queueLength > 0 && `${count(queueLength)} waiting: the next waiter gets the lock immediately.`}
         </p>
-        <label for="reason">Reason, for the record</label>
+        <label for="reason">Reason, for the audit log</label>
         <input
           id="reason"
           required
@@ -78,10 +78,13 @@ export function ForceDialog({ name, holders, isAll, queueLength, onEnd }: ForceD
   );
 }
 
-/** A single claim is named by its fencing token, so that nobody else is hit who got the lock meanwhile. */
+/**
+ * A single claim is identified by its fencing token, so that a client that got the lock in the meantime is
+ * not affected.
+ */
 async function forceRelease(name: string, holders: readonly Holder[], reason: string): Promise<number> {
   const query = new URLSearchParams({ force: 'true', reason });
   if (holders.length === 1) query.set('fencingToken', String(holders[0].fencingToken));
-  const { released } = await ask<{ released: number }>(`${lockPath(name)}?${query}`, 'DELETE');
+  const { released } = await request<{ released: number }>(`${lockPath(name)}?${query}`, 'DELETE');
   return released;
 }

@@ -4,7 +4,7 @@ import type { Holder, LockEvent, LockState } from '../state/responses.ts';
 import { ForceDialog } from './force.tsx';
 import { useLive, useNow } from '../state/live.ts';
 import { Owner, Rejected, Table, TimeLeft } from '../parts.tsx';
-import { ask, lockPath } from '../state/service.ts';
+import { request, lockPath } from '../state/service.ts';
 import { count, counted, duration, moment } from '../format.ts';
 
 const STATE_EVERY_MS = 1_000;
@@ -17,7 +17,7 @@ interface LockPageProps {
 
 export function LockPage({ name, mayForce }: LockPageProps) {
   const path = lockPath(name);
-  const state = useLive(path, () => ask<LockState>(`${path}?waiters=true`), STATE_EVERY_MS);
+  const state = useLive(path, () => request<LockState>(`${path}?waiters=true`), STATE_EVERY_MS);
   const age = Math.max(0, useNow() - state.at);
   const [forced, setForced] = useState<readonly Holder[]>();
   const [done, setDone] = useState('');
@@ -40,7 +40,7 @@ export function LockPage({ name, mayForce }: LockPageProps) {
         />
       )}
       {lock && lock.queueLength > 0 && <Queue lock={lock} ageMs={age} />}
-      {/* Who held it changes the history. */}
+      {/* Reload the history whenever the holders change. */}
       <History path={path} version={lock?.holders.map(({ fencingToken }) => fencingToken).join() ?? ''} />
       {forced && (
         <ForceDialog
@@ -60,17 +60,22 @@ export function LockPage({ name, mayForce }: LockPageProps) {
 
 function Summary({ lock, ageMs }: { readonly lock: LockState; readonly ageMs: number }) {
   const { held, heldMs, mode, limit, holders, queueLength, delayEndsInMs } = lock;
-  const places = limit === undefined ? '' : ` of ${count(limit)}`;
+  const permits = limit === undefined ? '' : ` of ${count(limit)}`;
   const since = heldMs === undefined ? '' : ` for ${duration(heldMs + ageMs)}`;
   const who = held
-    ? `Held${since}, ${mode}${holders.length > 1 || limit ? `, by ${count(holders.length)}${places}` : ''}`
+    ? `Held${since}, ${mode}${holders.length > 1 || limit ? `, by ${count(holders.length)}${permits}` : ''}`
     : 'Nobody holds it';
-  const delay = delayEndsInMs === undefined ? '' : `. Nobody gets it for another ${duration(delayEndsInMs)}`;
+  const delay =
+    delayEndsInMs === undefined ? '' : `. It will not be granted for another ${duration(delayEndsInMs)}`;
   return (
     <p class="figures">
       {who}
       {delay}.{' '}
-      {queueLength === 0 ? 'Nobody waits.' : <b class="warn">{counted(queueLength, 'client')} waiting.</b>}
+      {queueLength === 0 ? (
+        'Nobody is waiting.'
+      ) : (
+        <b class="warn">{counted(queueLength, 'client')} waiting.</b>
+      )}
     </p>
   );
 }
@@ -78,7 +83,7 @@ function Summary({ lock, ageMs }: { readonly lock: LockState; readonly ageMs: nu
 interface HolderTableProps {
   readonly lock: LockState;
   readonly ageMs: number;
-  /** undefined: the caller may not release claims by force. */
+  /** undefined if the caller may not release claims by force. */
   readonly onForce: ((holders: readonly Holder[]) => void) | undefined;
 }
 
@@ -129,9 +134,9 @@ function Queue({ lock, ageMs }: { readonly lock: LockState; readonly ageMs: numb
   const more = queueLength - waiters.length;
   return (
     <>
-      <Table caption="Queue, the next one first" columns={['#Place', 'Owner', 'Mode', '#Waiting for']}>
+      <Table caption="Queue, next waiter first" columns={['#Position', 'Owner', 'Mode', '#Waiting for']}>
         {waiters.map((waiter, i) => (
-          // Places stay, and whoever waits moves up.
+          // Rows are keyed by position, and waiters move up through them.
           <tr key={i}>
             <td class="number">{i + 1}</td>
             <th scope="row">
@@ -139,7 +144,7 @@ function Queue({ lock, ageMs }: { readonly lock: LockState; readonly ageMs: numb
             </th>
             <td>{waiter.mode}</td>
             <td class="number">
-              {waiter.waitedMs === undefined ? 'away' : duration(waiter.waitedMs + ageMs)}
+              {waiter.waitedMs === undefined ? 'reconnecting' : duration(waiter.waitedMs + ageMs)}
             </td>
           </tr>
         ))}
@@ -152,7 +157,7 @@ function Queue({ lock, ageMs }: { readonly lock: LockState; readonly ageMs: numb
 function History({ path, version }: { readonly path: string; readonly version: string }) {
   const history = useLive(
     `${path} ${version}`,
-    () => ask<{ events: readonly LockEvent[] }>(`${path}/history?limit=50`),
+    () => request<{ events: readonly LockEvent[] }>(`${path}/history?limit=50`),
     HISTORY_EVERY_MS,
   );
   if (history.rejection?.status === 404) {
@@ -160,11 +165,11 @@ function History({ path, version }: { readonly path: string; readonly version: s
   }
   const events = history.value?.events;
   if (events === undefined) return <Rejected rejection={history.rejection} />;
-  if (events.length === 0) return <p class="quiet">The audit log has nothing about it.</p>;
+  if (events.length === 0) return <p class="quiet">The audit log has no events for this lock.</p>;
   return (
     <Table
-      caption="History, the newest first"
-      columns={['Time', 'What', 'Owner', '#Held for', '#Fencing token', 'Why']}
+      caption="History, newest first"
+      columns={['Time', 'Event', 'Owner', '#Held for', '#Fencing token', 'Reason']}
     >
       {events.map((event) => (
         <tr key={event.id}>

@@ -1,18 +1,23 @@
-/** Finds locks by prefix and owner, and keeps those that are shown up to date. */
+/** Finds locks by prefix and owner, and keeps the listed locks up to date. */
 import { useEffect, useState } from 'preact/hooks';
 import type { BusyLock, LockList, LockState, Top } from '../state/responses.ts';
 import { useLive, useNow } from '../state/live.ts';
 import { Holders, Rejected, Table, TimeLeft } from '../parts.tsx';
 import { linkToLock, linkToLocks } from '../route.ts';
-import { ask, look } from '../state/service.ts';
+import { request, requestShared } from '../state/service.ts';
 import { count, counted, duration } from '../format.ts';
 
-/** A search looks at every lock, and so does the list of those held longest. The states of found locks cost little. */
+/**
+ * A search scans every lock, and so does the list of the longest held. Reading the states of the results is
+ * cheap.
+ */
 const SEARCH_EVERY_MS = 30_000;
 const STATES_PACE = { everyMs: 3_000, calmMs: 12_000 } as const;
 const TOP_EVERY_MS = { contention: 10_000, held: 60_000 } as const;
 const SHOWN_MAX = 50;
-/** A page may end with fewer locks than were asked for: the service looks at a part of them at once. */
+/**
+ * A page may have fewer locks than requested, because the service scans only a part of the locks per request.
+ */
 const PAGES_MAX = 20;
 const TYPING_MS = 250;
 
@@ -40,7 +45,7 @@ function Search({ prefix, owner, onAgain }: FormProps) {
   const [typed, setTyped] = useState({ prefix, owner });
   useEffect(() => {
     const timer = setTimeout(() => {
-      // Typing leaves no trail of pages to go back through.
+      // `replace` keeps typing out of the browser's history.
       if (typed.prefix !== prefix || typed.owner !== owner) location.replace(linkToLocks(typed));
     }, TYPING_MS);
     return () => clearTimeout(timer);
@@ -81,12 +86,12 @@ function Busiest() {
       <Rejected rejection={contended.rejection ?? held.rejection} />
       {missing > 0 && (
         <p class="warn">
-          Without the locks of {counted(missing, 'process', 'processes')} that did not answer.
+          Excludes the locks of {counted(missing, 'process', 'processes')} that did not respond.
         </p>
       )}
       {contended.value && (
         <BusyTable
-          caption="Most contended in the last minutes"
+          caption="Most contended in the last few minutes"
           column="#Had to wait"
           locks={contended.value.locks}
           show={({ waited }) => count(waited)}
@@ -105,7 +110,12 @@ function Busiest() {
 }
 
 function useTop(by: keyof typeof TOP_EVERY_MS) {
-  return useLive(`top ${by}`, (age) => look<Top>(`top?by=${by}&limit=10`, age), TOP_EVERY_MS[by], 'costly');
+  return useLive(
+    `top ${by}`,
+    (age) => requestShared<Top>(`top?by=${by}&limit=10`, age),
+    TOP_EVERY_MS[by],
+    'costly',
+  );
 }
 
 interface BusyTableProps {
@@ -154,10 +164,13 @@ function Found(wanted: Wanted) {
   const shown = (states.value ?? found).filter(({ held, queueLength }) => held || queueLength > 0);
   const ageMs = now - (states.value === undefined ? list.at : states.at);
   if (shown.length === 0) {
-    const where = list.value.nextCursor === undefined ? '' : ' among the first: search for a prefix, too';
-    return <p class="quiet">No lock is held that fits{where}.</p>;
+    const where =
+      list.value.nextCursor === undefined
+        ? ''
+        : ' among those searched so far; add a prefix to narrow the search';
+    return <p class="quiet">No held lock matches{where}.</p>;
   }
-  const more = list.value.nextCursor === undefined ? '' : ', there are more: search for a longer prefix';
+  const more = list.value.nextCursor === undefined ? '' : ' shown; use a longer prefix to see others';
   return (
     <>
       <Rejected rejection={list.rejection ?? states.rejection} />
@@ -172,14 +185,14 @@ function Found(wanted: Wanted) {
 
 const COLUMNS = ['Lock', 'Holder', '#Held for', '#Time left', '#Waiting'];
 
-/** The first locks that fit. */
+/** Returns the first matching locks. */
 async function find({ prefix, owner }: Wanted, maxAgeS: number): Promise<LockList> {
   const locks: LockState[] = [];
   let nextCursor: string | undefined;
   for (let page = 0; page < PAGES_MAX && locks.length < SHOWN_MAX; page++) {
     const query = new URLSearchParams({ prefix, owner, limit: String(SHOWN_MAX - locks.length) });
     if (nextCursor !== undefined) query.set('cursor', nextCursor);
-    const list = await look<LockList>(`locks?${query}`, maxAgeS);
+    const list = await requestShared<LockList>(`locks?${query}`, maxAgeS);
     locks.push(...list.locks);
     nextCursor = list.nextCursor;
     if (nextCursor === undefined) break;
@@ -187,12 +200,16 @@ async function find({ prefix, owner }: Wanted, maxAgeS: number): Promise<LockLis
   return { locks, nextCursor };
 }
 
-/** The states of the locks, in the order of their names. Those that can't be read now are left out. */
+/** Returns the states in the order of `names`. Locks that can't be read at the moment are left out. */
 async function readStates(names: readonly string[]): Promise<readonly LockState[]> {
   const ops = names.map((name) => ({ op: 'get', name, waiters: true }));
-  const { results } = await ask<{ results: readonly (LockState & { status: number })[] }>('batch', 'POST', {
-    ops,
-  });
+  const { results } = await request<{ results: readonly (LockState & { status: number })[] }>(
+    'batch',
+    'POST',
+    {
+      ops,
+    },
+  );
   return results.filter(({ status }) => status === 200);
 }
 

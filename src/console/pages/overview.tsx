@@ -1,4 +1,4 @@
-/** What is wrong, in words; then how busy the cluster is, live; then shards and processes. */
+/** The overview: current problems, live activity, shards and processes. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Activity, Cluster, ClusterActivity, Process, Shard } from '../state/responses.ts';
 import { Chart, CHART_SECONDS } from '../chart.tsx';
@@ -6,7 +6,7 @@ import { useLive } from '../state/live.ts';
 import { Rejected, Table } from '../parts.tsx';
 import { problemsOf } from '../state/problems.ts';
 import { type Rates, ratesBetween } from '../state/rates.ts';
-import { ask, look } from '../state/service.ts';
+import { request, requestShared } from '../state/service.ts';
 import { count, counted, latency } from '../format.ts';
 
 const ACTIVITY_PACE = { everyMs: 1_000, calmMs: 4_000 } as const;
@@ -20,10 +20,10 @@ interface Sample {
 export function OverviewPage() {
   const activity = useLive(
     'activity',
-    (age) => look<ClusterActivity>('activity?scope=cluster', age),
+    (age) => requestShared<ClusterActivity>('activity?scope=cluster', age),
     ACTIVITY_PACE,
   );
-  const cluster = useLive('cluster', () => ask<Cluster>('cluster'), CLUSTER_PACE);
+  const cluster = useLive('cluster', () => request<Cluster>('cluster'), CLUSTER_PACE);
   const samples = useSamples(activity.value);
   const rates = samples[samples.length - 1]?.rates;
   return (
@@ -39,14 +39,14 @@ export function OverviewPage() {
   );
 }
 
-/** Claims and waiters now, and whose figures these and the charts are. */
+/** The current numbers of claims and waiters, and which processes these figures and the charts cover. */
 function Figures({ processes, missing }: ClusterActivity) {
   const sumOf = (read: (activity: Activity) => number): string =>
     count(processes.reduce((sum, activity) => sum + read(activity), 0));
   const all = processes.length + missing.length;
   const whose =
     missing.length > 0
-      ? `in ${processes.length} of ${all} processes: the others do not tell`
+      ? `in ${processes.length} of ${all} processes: the others did not respond`
       : all === 1
         ? 'in the only process'
         : `in all ${all} processes together`;
@@ -63,7 +63,7 @@ function Figures({ processes, missing }: ClusterActivity) {
   );
 }
 
-/** The rates between each two answers. */
+/** The rates between consecutive responses. */
 function useSamples(activity: ClusterActivity | undefined): readonly Sample[] {
   const before = useRef(new Map<string, Activity>());
   const [samples, setSamples] = useState<readonly Sample[]>([]);
@@ -82,7 +82,7 @@ function Problems({ cluster, rates }: { readonly cluster: Cluster; readonly rate
   if (problems.length === 0) {
     return (
       <p class="state good">
-        All is well: {counted(shards.length, 'shard')} {shards.length === 1 ? 'answers' : 'answer'}, and all{' '}
+        All is well: {counted(shards.length, 'shard')} {shards.length === 1 ? 'is up' : 'are up'}, and all{' '}
         {count(slots)} slots have an owner.
       </p>
     );
@@ -108,7 +108,7 @@ function Charts({ samples }: { readonly samples: readonly Sample[] }) {
   return (
     <div class="charts">
       <Chart
-        title="Requests a second"
+        title="Requests per second"
         times={times}
         show={count}
         lines={[
@@ -133,7 +133,7 @@ function Charts({ samples }: { readonly samples: readonly Sample[] }) {
 
 function Shards({ cluster }: { readonly cluster: Cluster }) {
   return (
-    <Table caption="Shards" columns={['Shard', 'State', '#Slots', '#Weight', 'Owners of its slots']}>
+    <Table caption="Shards" columns={['Shard', 'State', '#Slots', '#Weight', 'Slot owners']}>
       {cluster.shards.map((shard) => (
         <tr key={shard.name}>
           <th scope="row">{shard.name}</th>
@@ -166,7 +166,7 @@ function Processes({ cluster }: { readonly cluster: Cluster }) {
       {cluster.processes.map((process) => (
         <tr key={process.id}>
           <th scope="row">{process.address}</th>
-          <td>{process.self ? 'answers this page' : <State state={process.link ?? 'none'} />}</td>
+          <td>{process.self ? 'serves this page' : <State state={process.link ?? 'none'} />}</td>
           <td class="number">{count(slotsOf(process))}</td>
           <td>{process.version}</td>
         </tr>

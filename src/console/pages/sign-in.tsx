@@ -1,6 +1,6 @@
 /** Asks for the API key or access token, which stays in the memory of this page. */
 import { useState } from 'preact/hooks';
-import { ask, Rejection, useKey } from '../state/service.ts';
+import { request, Rejection, useKey } from '../state/service.ts';
 
 export function SignIn({ onDone }: { readonly onDone: () => void }) {
   const [typed, setTyped] = useState('');
@@ -9,7 +9,7 @@ export function SignIn({ onDone }: { readonly onDone: () => void }) {
     event.preventDefault();
     useKey(typed.trim());
     try {
-      await ask('caller');
+      await request('caller');
       onDone();
     } catch (error) {
       useKey('');
@@ -34,7 +34,7 @@ export function SignIn({ onDone }: { readonly onDone: () => void }) {
         />
         <button type="submit">Sign in</button>
         <p id="key-note" class="quiet">
-          It is kept in the memory of this page only, and forgotten when you close or reload it.
+          The key is kept only in this page's memory, and is discarded when you close or reload the page.
         </p>
         <p role="alert" class="bad">
           {rejected}

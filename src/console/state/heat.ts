@@ -4,7 +4,7 @@ import type { TopHistory } from './responses.ts';
 type LockCounts = TopHistory['locks'][number];
 
 export interface Group {
-  /** What the names have in common; the whole name for a single lock. */
+  /** The common prefix of the names, or the whole name for a single lock. */
   readonly prefix: string;
   readonly locks: readonly LockCounts[];
   readonly counts: readonly number[];
@@ -36,7 +36,7 @@ function total(counts: readonly number[]): number {
 
 export const LEVELS = 5;
 
-/** How dark a cell is, 0–LEVELS. By the root, so that one busy lock doesn't make all others pale. */
+/** Returns a cell's darkness, 0–LEVELS. The square root keeps one busy lock from making all others pale. */
 export function levelOf(count: number, max: number): number {
   return count === 0 ? 0 : Math.max(1, Math.round(LEVELS * Math.sqrt(count / max)));
 }

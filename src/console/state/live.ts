@@ -1,37 +1,37 @@
-/** Keeps what a page shows up to date, as long as somebody looks at it. */
+/** Keeps a page's data up to date while the page is visible. */
 import { useEffect, useState } from 'preact/hooks';
 import { Rejection } from './service.ts';
 
 export interface Live<T> {
-  /** The last answer; undefined: none yet. */
+  /** The last response, or undefined before the first one. */
   readonly value: T | undefined;
-  /** When it came, in ms of performance.now(). */
+  /** When the response arrived, as `performance.now()`. */
   readonly at: number;
   /** Why the last request failed. */
   readonly rejection: Rejection | undefined;
 }
 
 /**
- * How long to rest for each ms that an answer took. `costly` is for questions that make the
- * service look at every lock: each viewer takes at most half a thousandth of a core with them.
+ * How many ms to wait for each ms that a response took. `costly` is for queries that make the service scan
+ * every lock: with these, each viewer uses at most 0.05% of a core.
  */
 const REST_PER_MS = { cheap: 20, costly: 2_000 } as const;
 /** The rights of a caller seldom change. */
 const FORBIDDEN_REST_MS = 60_000;
 
-/** How often to ask, in ms. While the answers are the same it is asked less often, down to `calmMs`. */
+/** The polling interval in ms. While responses don't change, it grows from `everyMs` up to `calmMs`. */
 export interface Pace {
   readonly everyMs: number;
   readonly calmMs: number;
 }
 
 /**
- * Asks at once, and then again and again: at the `pace` after the last answer, or later if that
- * was slow. It stops while the page is hidden. `question` undefined: nothing is asked.
+ * Runs `query` immediately and then repeatedly, at `pace` after the last response, or later if that response
+ * was slow. Polling stops while the page is hidden, and while `query` is undefined.
  *
- * @param id what is asked; when it changes, the old answer is dropped
- * @param question gets how old an answer may be that somebody else was shown, in seconds: at first it is
- * nearly new, later as old as one's own would be by then
+ * @param id identifies the query; when it changes, the old response is dropped
+ * @param query receives the maximum age in seconds of a response shared with other viewers: 1 at first, and
+ * then the polling interval
  */
 export function useLive<T>(
   id: string,
@@ -80,7 +80,7 @@ export function useLive<T>(
 
 const NOTHING = { value: undefined, at: 0, rejection: undefined } as const;
 
-/** Without times, which pass by themselves. */
+/** Leaves out durations, which change in every response. */
 function contentOf(response: unknown): string {
   return JSON.stringify(response, (name, value: unknown) => (name.endsWith('Ms') ? undefined : value)) ?? '';
 }
@@ -94,7 +94,7 @@ async function settle<T>(query: () => Promise<T>): Promise<Partial<Live<T>>> {
   }
 }
 
-/** The time in ms of performance.now(), renewed each second, for what counts down. */
+/** Returns `performance.now()`, updated every second, for countdowns. */
 export function useNow(): number {
   const [now, setNow] = useState(() => performance.now());
   useEffect(() => {

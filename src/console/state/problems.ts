@@ -1,4 +1,4 @@
-/** Says in words what is wrong with the cluster, the worst first. */
+/** Describes the cluster's problems in sentences, most serious first. */
 import type { Cluster, Process, Shard } from './responses.ts';
 import type { Rates } from './rates.ts';
 import { count, counted, duration } from '../format.ts';
@@ -23,10 +23,12 @@ function ofShard({ name, state, detail }: Shard): Problem[] {
   const why = detail === undefined ? '' : `: ${detail}`;
   if (state === 'down')
     return [
-      bad(`Shard ${name} can't be used${why}. Its locks stay, but nobody can take, renew or release one.`),
+      bad(
+        `Shard ${name} can't be used${why}. Its locks are kept, but cannot be acquired, renewed or released.`,
+      ),
     ];
-  if (state === 'degraded') return [bad(`A part of this process does not reach shard ${name}${why}.`)];
-  return state === 'unknown' ? [note(`Shard ${name} has not answered yet.`)] : [];
+  if (state === 'degraded') return [bad(`Part of this process cannot reach shard ${name}${why}.`)];
+  return state === 'unknown' ? [notice(`Shard ${name} has not responded yet.`)] : [];
 }
 
 function ofSlots({ slots, shards, unowned = [] }: Cluster): Problem[] {
@@ -46,7 +48,7 @@ function ofSlots({ slots, shards, unowned = [] }: Cluster): Problem[] {
 function ofProcess({ address, self, link = 'up', linkDetail }: Process): Problem[] {
   if (self || link === 'up') return [];
   const why = linkDetail === undefined ? '' : `: ${linkDetail}`;
-  return [bad(`This process does not reach the one at ${address}${why}.`)];
+  return [bad(`This process cannot reach the process at ${address}${why}.`)];
 }
 
 function ofOwners({ shards }: Cluster): Problem[] {
@@ -55,8 +57,8 @@ function ofOwners({ shards }: Cluster): Problem[] {
   );
   return [...states].flatMap(([address, state]) => {
     if (state === 'leaving')
-      return [note(`The process at ${address} is stopping, and hands its slots over.`)];
-    if (state === 'isolated') return [bad(`Other processes do not reach the one at ${address}.`)];
+      return [notice(`The process at ${address} is stopping and handing over its slots.`)];
+    if (state === 'isolated') return [bad(`Other processes cannot reach the process at ${address}.`)];
     return [];
   });
 }
@@ -64,7 +66,7 @@ function ofOwners({ shards }: Cluster): Problem[] {
 function ofRates(rates: Rates | undefined): Problem[] {
   if (rates === undefined || rates.failures === 0) return [];
   const each =
-    rates.failures < 1 ? 'Some requests fail' : `${counted(rates.failures, 'request')} a second fail`;
+    rates.failures < 1 ? 'Some requests fail' : `${counted(rates.failures, 'request')} per second fail`;
   return [bad(`${each}, most of them with ${rates.failure}.`)];
 }
 
@@ -72,6 +74,6 @@ function bad(text: string): Problem {
   return { isBad: true, text };
 }
 
-function note(text: string): Problem {
+function notice(text: string): Problem {
   return { isBad: false, text };
 }

@@ -1,16 +1,16 @@
-/** Turns the counts of two moments into what happened in between. */
+/** Computes rates from two samples of the counters. */
 import type { Activity } from './responses.ts';
 
 export interface Rates {
-  /** All answers a second. */
+  /** All responses per second. */
   readonly requests: number;
-  /** Errors a second that are faults of the service, and no rejections. */
+  /** Errors per second that are faults of the service, as opposed to rejections. */
   readonly failures: number;
-  /** The most frequent code among them. */
+  /** The most frequent code among these faults. */
   readonly failure: string | undefined;
-  /** Rejections a second, because somebody else holds the lock. */
+  /** Rejections per second because another client holds the lock. */
   readonly rejected: number;
-  /** Latencies in ms; undefined: there was no request. */
+  /** Latencies in ms, or undefined if there was no request. */
   readonly p50: number | undefined;
   readonly p95: number | undefined;
   readonly p99: number | undefined;
@@ -27,10 +27,10 @@ const FAULTS: readonly string[] = [
 const HELD: readonly string[] = ['lock_held', 'wait_timeout', 'mode_conflict', 'queue_full'];
 
 /**
- * The sums over processes, of what each did between its two answers.
+ * Computes each process's rates between its last two samples, and sums them.
  *
- * @param before the last answers, by process
- * @returns undefined if no process has answered at two moments
+ * @param before the previous sample of each process
+ * @returns undefined if no process has two samples
  */
 export function ratesBetween(
   before: ReadonlyMap<string, Activity>,
@@ -71,7 +71,10 @@ function sum(counts: Readonly<Record<string, number>>): number {
   return Object.values(counts).reduce((all, one) => all + one, 0);
 }
 
-/** Assumes that values are spread evenly within their bucket. Above the last bound it is that bound. */
+/**
+ * Assumes that values are spread evenly within their bucket. A percentile above the last bound is reported as
+ * that bound.
+ */
 export function percentile(
   bounds: readonly number[],
   counts: readonly number[],

@@ -1,4 +1,4 @@
-/** What the service answers, as far as the console shows it (docs/reference/api.md). */
+/** The parts of the service's responses that the console shows (docs/reference/api.md). */
 
 export interface Holder {
   readonly owner: string;
@@ -11,7 +11,7 @@ export interface Holder {
 export interface Waiter {
   readonly owner: string;
   readonly mode: string;
-  /** Absent while its client is connecting again. */
+  /** Absent while the waiter's client is reconnecting. */
   readonly waitedMs?: number;
 }
 
@@ -22,9 +22,9 @@ export interface LockState {
   readonly limit?: number;
   readonly holders: readonly Holder[];
   readonly queueLength: number;
-  /** Of the oldest claim. */
+  /** How long the oldest claim has been held. */
   readonly heldMs?: number;
-  /** The first of the queue. */
+  /** The first waiters in the queue. */
   readonly waiters?: readonly Waiter[];
   readonly delayEndsInMs?: number;
 }
@@ -59,7 +59,7 @@ export interface Activity {
 
 export interface ClusterActivity {
   readonly processes: readonly Activity[];
-  /** Ids of those that did not answer. */
+  /** The ids of the processes that did not respond. */
   readonly missing: readonly string[];
 }
 
@@ -125,7 +125,7 @@ export interface Caller {
   readonly requestsPerSecond?: number;
   readonly burst?: number;
   readonly quotas: readonly Quota[];
-  /** False: the service runs without keys, and everybody may do everything. */
+  /** False if the service runs without keys, so that every caller has full access. */
   readonly needsKey: boolean;
   readonly keys?: readonly Key[];
 }
@@ -139,7 +139,7 @@ export interface Session {
 
 export interface BusyLock {
   readonly name: string;
-  /** How many had to wait or were refused, and how many got it, in the last `windowMs`. */
+  /** How many acquires had to wait or were rejected, and how many were granted, in the last `windowMs`. */
   readonly waited: number;
   readonly taken: number;
   readonly heldMs: number;

@@ -1,20 +1,20 @@
 /**
- * Asks the service that the page came from. The key is kept in this module only, so it is
- * forgotten with the page.
+ * Sends requests to the service that served the page. The key is kept only in this module, so it is discarded
+ * with the page.
  */
 
-/** The page is /console, perhaps behind a path of a proxy. */
+/** The page is at /console, possibly under a proxy's path prefix. */
 const API = new URL('v1/', location.href);
 const TIMEOUT_MS = 15_000;
 
 let key = '';
 
-/** `key` '': none. */
+/** Pass '' to send no key. */
 export function useKey(next: string): void {
   key = next;
 }
 
-/** The service refused the request, or did not answer (status 0). */
+/** The service rejected the request, or did not respond (status 0). */
 export class Rejection extends Error {
   readonly status: number;
   readonly code: string;
@@ -27,17 +27,17 @@ export class Rejection extends Error {
 }
 
 /**
- * What a person looks at may be what another one was shown up to `maxAgeS` seconds ago: the service then
- * answers all of them at once.
+ * Sends a GET that accepts a response up to `maxAgeS` seconds old. The service can then compute one response
+ * for all viewers.
  *
  * @throws Rejection
  */
-export function look<T>(path: string, maxAgeS: number): Promise<T> {
-  return ask(path, 'GET', undefined, { 'Cache-Control': `max-age=${maxAgeS}` });
+export function requestShared<T>(path: string, maxAgeS: number): Promise<T> {
+  return request(path, 'GET', undefined, { 'Cache-Control': `max-age=${maxAgeS}` });
 }
 
 /** @param path after `/v1/` @throws Rejection */
-export async function ask<T>(
+export async function request<T>(
   path: string,
   method = 'GET',
   body?: object,
@@ -59,7 +59,7 @@ export async function ask<T>(
     });
     text = await response.text();
   } catch {
-    throw new Rejection(0, 'no_answer', 'The service does not answer.');
+    throw new Rejection(0, 'no_response', 'The service does not respond.');
   }
   let reply: unknown;
   try {
@@ -67,12 +67,12 @@ export async function ask<T>(
   } catch {
     throw new Rejection(
       response.status,
-      'no_answer',
-      `Something else than Holdfast answers: ${response.status}.`,
+      'no_response',
+      `The response (status ${response.status}) did not come from Holdfast.`,
     );
   }
   if (response.ok) return reply as T;
-  const { code = 'no_answer', detail = `Status ${response.status}` } = (reply ?? {}) as Record<
+  const { code = 'no_response', detail = `Status ${response.status}` } = (reply ?? {}) as Record<
     string,
     string
   >;

@@ -21,8 +21,8 @@ let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 beforeAll(async () => void (folder = await temporaryFolder()));
 afterAll(() => folder.remove());
 
-describe('what was measured', () => {
-  it('has the costs that the points of the benchmark give', () => {
+describe('the measurements', () => {
+  it('have the costs that are fitted to the benchmark points', () => {
     const measured = JSON.parse(readFileSync('bench/scale/reference.json', 'utf8')) as Measured;
     expect(measured.at.slice(0, 10)).toBe(MEASURED_AT);
     const costs = fit(modelPoints(medians(measured.samples), measured.cores));
@@ -37,7 +37,7 @@ describe('what was measured', () => {
       expect(known.cores[part] / fitted.cores[part]).toBeCloseTo(1, 2);
   });
 
-  it('has the size of an event of the audit trail', () => {
+  it('have the size of a real audit event', () => {
     const entries = new Entries();
     const chain = new Chain({ cluster: '6e1f0c7e-7a0e-4c29-9f3d-0c5b5a1e8a11', secret: '00ff' }, new Map());
     const name = 'load/0000000000012345';
@@ -99,15 +99,15 @@ describe('a price list', () => {
     [yaml.replace('date: 2026-06-17', 'date: 17.6.2026'), /date is .*; allowed: a date such as/],
     [yaml.replace('currency', 'curency'), /currency|curency is not a setting/],
     ['', /allowed: settings date, currency/],
-  ])('is refused with the cause', (text, cause) => expect(() => read(text)).toThrow(cause));
+  ])('is rejected with the cause', (text, cause) => expect(() => read(text)).toThrow(cause));
 });
 
 describe('holdfast capacity', () => {
   it('prints a table or JSON', async () => {
     const args = ['capacity', '--ops', '66667', '--locks', '10M', '--regions', '3'];
     const { stdout } = await holdfast(args, folder.path);
-    expect(stdout).toMatch(/^together +[\d,]+$/m);
-    expect(stdout).toContain('10,500 USD a month');
+    expect(stdout).toMatch(/^total +[\d,]+$/m);
+    expect(stdout).toContain('10,500 USD per month');
     const { monthly } = billFor(LOAD, readPrices(PRICES));
     const response = JSON.parse((await holdfast([...args, '--json'], folder.path)).stdout) as object;
     expect(response).toMatchObject({ load: LOAD, monthly, currency: 'USD', published: { monthly: 10_500 } });
@@ -119,7 +119,7 @@ describe('holdfast capacity', () => {
     [[], /required option '--ops/],
     [['--ops', '1', '--regions', '0'], /allowed: an integer 1–50/],
     [['--ops', '1', '--prices', 'none.yaml'], /the price list cannot be read/],
-  ])('refuses %j', async (args, cause) => {
+  ])('rejects %j', async (args, cause) => {
     const { code, stderr } = await holdfast(['capacity', ...args], folder.path);
     expect(code).toBeGreaterThan(0);
     expect(stderr).toMatch(cause);

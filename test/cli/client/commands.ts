@@ -44,7 +44,7 @@ describe('a script that holds a lock', () => {
     });
   });
 
-  it('is told as JSON what it got, or why not', async () => {
+  it('gets the grant or the rejection as JSON', async () => {
     expect(await json('acquire', 'pool', '--limit', '1')).toMatchObject({
       name: 'pool',
       lockToken: expect.any(String),
@@ -59,8 +59,8 @@ describe('a script that holds a lock', () => {
   });
 });
 
-describe('who looks at locks', () => {
-  it('gets them as cells for scripts, and as JSON', async () => {
+describe('inspecting locks', () => {
+  it('prints tab-separated cells for scripts, or JSON', async () => {
     await using one = await live.client({ owner: 'a' }).acquire('see/1');
     await using _ = await live.client({ owner: 'b' }).acquire('see/2', { mode: 'semaphore', limit: 3 });
     const { stdout } = await call(['get', 'see/1']);
@@ -80,17 +80,17 @@ describe('who looks at locks', () => {
     });
   });
 
-  it('sees a lock change', async () => {
+  it('watch prints each change of a lock', async () => {
     const watching = new Started(live.server.url, ['watch', 'seen', '--json']);
-    await watching.said(/"held":false/);
+    await watching.waitForOutput(/"held":false/);
     const lock = await live.client().acquire('seen');
-    await watching.said(/"held":true/);
+    await watching.waitForOutput(/"held":true/);
     await lock.release();
     watching.signal('SIGINT');
     await watching.exited;
   });
 
-  it('ends what others hold, and must say why', async () => {
+  it('force-release needs a reason, and releases the claims of others', async () => {
     await live.client().acquire('stuck');
     expect(await call(['force-release', 'stuck'])).toMatchObject({ code: 64 });
     expect(await json('force-release', 'stuck', '--reason', 'its holder is gone')).toEqual({ released: 1 });
@@ -149,15 +149,15 @@ it('loads nothing of the service for a client command, nor for --version', async
   await call(['get', 'light'], settings);
   expect(coverage()).toContain('src/cli/client/states.ts');
   expect(coverage()).not.toMatch(
-    /node_modules\/(zod|yaml|lmdb|pino|etcd3)\/|src\/(config\/settings|main)\.ts/,
+    /node_modules\/(zod|yaml|lmdb|pino|etcd3)\/|src\/(platform\/config\/settings|main)\.ts/,
   );
   await call(['serve', '--help'], settings);
-  expect(coverage()).toMatch(/src\/config\/settings\.ts/);
+  expect(coverage()).toMatch(/src\/platform\/config\/settings\.ts/);
   await folder.remove();
 });
 
 describe('completion', () => {
-  it('has a script for each shell, and says which', async () => {
+  it('prints a script for each supported shell, and rejects others', async () => {
     expect((await call(['completion', 'zsh'])).stdout).toMatch(/^#compdef holdfast\n/);
     expect((await call(['completion', 'fish'])).stdout).toContain('complete -c holdfast');
     expect(await call(['completion', 'tcsh'])).toMatchObject({ code: 64 });

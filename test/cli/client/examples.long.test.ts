@@ -10,7 +10,8 @@ import { addClientCommands } from '../../../src/cli/client/program.ts';
 import { useServer } from '../../client/live/server.ts';
 import { ROOT } from '../../servers/holdfast.ts';
 import type { Started } from './started.ts';
-import { until, useWorkspaces, type Workspace } from './workspace.ts';
+import { until } from '../../patience.ts';
+import { useWorkspaces, type Workspace } from './workspace.ts';
 
 const live = useServer();
 const newWorkspace = useWorkspaces(live);
@@ -42,7 +43,7 @@ function pageBlocks(page: string): string[] {
   return [...text.matchAll(/^```sh\n(.*?)^```$/gms)].map(([, block]) => block);
 }
 
-/** A block with `acquire` is one script. In the others each line is an example. */
+/** A block with `acquire` is one script. In other blocks, each line is an example. */
 const EXAMPLES = [
   ...new Set(
     [...pageBlocks('commands.md'), ...pageBlocks('recipes.md'), ...helpBlocks()]
@@ -54,12 +55,12 @@ const matching = (pattern: RegExp): string[] => EXAMPLES.filter((example) => pat
 const LOCKING = matching(/holdfast (run|acquire) /);
 const WITH_TOKEN = matching(/^holdfast (renew|release|verify)\b/);
 const READING = matching(/^holdfast (get|ls|top|watch|force-release)\b/);
-/** They take no lock. The tests of shards and of completion run them for real. */
+/** These examples acquire no lock. The tests of shards and completion run them against a server. */
 const OTHERS = matching(/holdfast (shards|completion) /);
 
 let count = 0;
 
-/** In its workspace each program of the examples records that it ran. */
+/** Creates a workspace in which each program that the examples call records that it ran. */
 function prepare(): { workspace: Workspace; name: string } {
   const workspace = newWorkspace();
   for (const script of WORK) workspace.script(script, 'echo ran >>log');
@@ -88,7 +89,7 @@ describe('the shell examples', () => {
     const held = await Promise.all(Array.from({ length: limit || 1 }, () => client.acquire(name, options)));
     let shell = start(workspace, name, example);
     const waits = !/--wait|--keep/.test(example);
-    if (waits) await until(async () => (await client.get(name)).queueLength > 0);
+    if (waits) await until(async () => (await client.get(name)).queueLength > 0, 20);
     else expect(await shell.exited).toMatchObject({ code: 75 });
     expect(workspace.read('log')).toBe('');
 
@@ -129,9 +130,9 @@ describe('the shell examples', () => {
     const { workspace, name } = prepare();
     if (example.includes('watch')) {
       const watching = start(workspace, name, `exec ${example}`);
-      await watching.said(/free/);
+      await watching.waitForOutput(/free/);
       await live.client().acquire(name);
-      await watching.said(/exclusive/);
+      await watching.waitForOutput(/exclusive/);
       return watching.signal('SIGTERM');
     }
     for (const isHeld of [false, true]) {

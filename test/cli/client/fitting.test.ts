@@ -14,7 +14,7 @@ it.each([
   ['e\u0301', 1],
   ['😀', 2],
   ['❤\ufe0f', 2],
-])('%s takes %i cells', (text, width) => expect(widthOf(text)).toBe(width));
+])('%s is %i cells wide', (text, width) => expect(widthOf(text)).toBe(width));
 
 it('shortens text first, and then leaves out optional columns', () => {
   expect(fitted(ROWS, LAYOUT, 80)[1]).toBe('customers/eu-west/4711  exclusive  web-1  3');

@@ -1,4 +1,4 @@
-/** Runs what docs/guides/recipes.md shows, as it stands there. */
+/** Runs the code of docs/guides/recipes.md exactly as it is printed there. */
 import { execFile } from 'node:child_process';
 import { chmodSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,7 +7,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { useServer } from '../../client/live/server.ts';
 import { ROOT, temporaryFolder } from '../../servers/holdfast.ts';
 import { MAIN, Started } from './started.ts';
-import { until } from './workspace.ts';
+import { until } from '../../patience.ts';
 
 const LINES_MAX = 10;
 const live = useServer();
@@ -17,14 +17,14 @@ let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 const file = (name: string): string => join(folder.path, name);
 const linesOf = (name: string): string[] => readFileSync(file(name), 'utf8').trimEnd().split('\n');
 
-/** The program under a heading. */
+/** Returns the program under a heading. */
 function recipe(heading: string): string {
   const [, code] = /```\w+\n(.*?)```/s.exec(page.split(`## ${heading}\n`)[1])!;
   expect(code.trimEnd().split('\n').length).toBeLessThanOrEqual(LINES_MAX);
   return code.replaceAll('http://127.0.0.1:7420', live.server.url);
 }
 
-/** What the programs import: each writes down what it does. */
+/** The modules that the recipes import. Each one logs what it does. */
 const OWN = {
   'log.ts': `import { appendFileSync } from 'node:fs';
 import { setTimeout } from 'node:timers/promises';
@@ -115,7 +115,7 @@ it('a queue worker', async () => {
   expect(linesOf('log').sort()).toEqual(jobs.map((job) => `begin ${job}`).sort());
 });
 
-it('a queue worker that loses a lock goes on with the next job', async () => {
+it('a queue worker that loses a lock continues with the next job', async () => {
   writeFileSync(file('log'), '');
   for (const job of ['slow', 'then']) writeFileSync(file(`jobs/${job}`), '');
   const worker = program('worker.js');
@@ -136,7 +136,7 @@ it('leader election', async () => {
   candidates.find(({ process }) => process.pid === first)!.signal('SIGKILL');
   const [, second] = await leaders(2);
   expect(second).toBe(candidates.find(({ process }) => process.pid !== first)!.process.pid);
-  // A leader that loses its term stands again.
+  // A leader that loses the lock becomes a candidate again.
   await live.client().forceRelease('scheduler', { reason: 'test' });
   expect((await leaders(3))[2]).toBe(second);
   for (const candidate of candidates) candidate.signal('SIGKILL');

@@ -8,7 +8,8 @@ import { pause, temporaryFolder } from '../../servers/holdfast.ts';
 import { holdfast, type Ran } from '../command.ts';
 import { testScenarios } from './scenarios.ts';
 import { Started } from './started.ts';
-import { until, useWorkspaces } from './workspace.ts';
+import { until } from '../../patience.ts';
+import { useWorkspaces } from './workspace.ts';
 
 const live = useServer();
 const newWorkspace = useWorkspaces(live);
@@ -17,7 +18,7 @@ const run = (...args: string[]): Promise<Ran> =>
   holdfast(['run', ...args], tmpdir(), { HOLDFAST_URL: live.server.url });
 const start = (...args: string[]): Started => new Started(live.server.url, ['run', ...args]);
 
-/** Writes the time to the file named by its argument, a hundred times a second, whatever SIGTERM says. */
+/** Appends the time to the file named by its argument every 10 ms, and ignores SIGTERM. */
 const BEAT = `const { appendFileSync } = require('node:fs');
 process.on('SIGTERM', () => {});
 setInterval(() => appendFileSync(process.argv[1], Date.now() + '\\n'), 10);`;
@@ -28,14 +29,14 @@ beforeAll(async () => {
 });
 afterAll(() => folder.remove());
 
-/** A command that can be seen to live. */
+/** Starts a command whose heartbeat shows whether it is still running. */
 async function beating(name: string, ...flags: string[]): Promise<Started> {
   const started = start(name, ...flags, '--', process.execPath, '-e', BEAT, join(folder.path, name));
   await until(() => existsSync(join(folder.path, name)));
   return started;
 }
 
-/** Takes the lock and lets go of it; the command must have come to rest before that. */
+/** Acquires and releases the lock, and checks that the command's last heartbeat came before the grant. */
 async function expectGoneBeforeNextGrant(name: string): Promise<void> {
   const lock = await live.client().acquire(name, { waitMs: 60_000 });
   const grantedAt = Date.now();
@@ -59,7 +60,7 @@ async function withDaemon(flags: string[]): Promise<[Started, number]> {
   const workspace = newWorkspace();
   workspace.script('job', `${DAEMON}; echo ready; read -r line`);
   const started = workspace.start('holdfast', ['run', ...flags, '--', './job']);
-  await started.said(/ready/);
+  await started.waitForOutput(/ready/);
   return [started, Number(workspace.read('daemon'))];
 }
 
@@ -93,7 +94,7 @@ describe('holdfast run', () => {
     expect(ran.stderr).toMatch(/^(holdfast: \P{Cc}*\n)?$/u);
   });
 
-  it('hands standard input to the command, and waits for its turn', async () => {
+  it('passes standard input to the command, and waits for its turn', async () => {
     const lock = await live.client().acquire('turn');
     const waiting = start('turn', '--', 'cat');
     waiting.process.stdin!.end('from the pipe');
@@ -104,7 +105,7 @@ describe('holdfast run', () => {
     expect(waiting.stdout).toBe('from the pipe');
   });
 
-  it('leaves it with 75, or -E, when the lock is not got', async () => {
+  it('exits with 75, or the code in -E, when the lock is not acquired', async () => {
     await using _ = await live.client({ owner: 'some\u202ebody' }).acquire('taken');
     const tried = await run('taken', '--wait', '0', '--', 'echo', 'never');
     expect(tried).toMatchObject({ code: 75, stdout: '' });
@@ -113,7 +114,7 @@ describe('holdfast run', () => {
     expect(await run('taken', '--shared', '--wait', '0', '--', 'echo')).toMatchObject({ code: 75 });
   });
 
-  it('lets several run with --shared and --limit', async () => {
+  it('lets several commands run at once with --shared and --limit', async () => {
     await using _ = await live.client().acquire('readers', { mode: 'shared' });
     await using __ = await live.client().acquire('places', { mode: 'semaphore', limit: 2 });
     expect(await run('readers', '--shared', '--wait', '0', '--', 'true')).toMatchObject({ code: 0 });
@@ -132,9 +133,9 @@ describe('holdfast run', () => {
     expect(holder.expiresInMs).toBeLessThanOrEqual(3_600_000);
   });
 
-  it('passes signals on, and withdraws its wait on one', async () => {
+  it('forwards signals to the command, and cancels its wait on a signal', async () => {
     const running = start('signals', '--', 'sh', '-c', 'trap "exit 5" HUP; echo ready; sleep 60 & wait');
-    await running.said(/ready/);
+    await running.waitForOutput(/ready/);
     const waiting = start('signals', '--', 'echo', 'never');
     while ((await live.client().get('signals')).queueLength === 0) await pause(20);
     waiting.signal('SIGINT');
@@ -144,7 +145,7 @@ describe('holdfast run', () => {
     expect(await running.exited).toEqual({ code: 5, signal: null });
   });
 
-  it('ends what the command left behind before it gives the lock back', async () => {
+  it('ends what the command left behind before it releases the lock', async () => {
     const script = `"$@" & while ! [ -e "$4" ]; do sleep 0.05; done`;
     const started = start(
       'left',
@@ -160,7 +161,7 @@ describe('holdfast run', () => {
       BEAT,
       join(folder.path, 'left'),
     );
-    await started.said(/^holdfast: .*processes that it left/m);
+    await started.waitForOutput(/^holdfast: .*processes that it left/m);
     await expectGoneBeforeNextGrant('left');
     expect(await started.exited).toEqual({ code: 0, signal: null });
   });
@@ -175,7 +176,7 @@ describe('holdfast run', () => {
 
   it('dies of the SIGTERM that has killed its command, after it has released the lock', async () => {
     const started = start('terminated', '--', 'sh', '-c', 'echo ready; exec cat');
-    await started.said(/ready/);
+    await started.waitForOutput(/ready/);
     started.signal('SIGTERM');
     expect(await started.exited).toEqual({ code: null, signal: 'SIGTERM' });
     expect(await live.client().get('terminated')).toMatchObject({ held: false });
@@ -196,7 +197,7 @@ describe('holdfast run', () => {
       '-c',
       script,
     ]);
-    await started.said(/processes that it left/);
+    await started.waitForOutput(/processes that it left/);
     process.kill(-started.process.pid!, 'SIGINT');
     workspace.script('left', 'stop');
     expect(await started.exited).toEqual({ code: null, signal: 'SIGINT' });
@@ -243,7 +244,7 @@ describe.skipIf(!HAS_PROC)('when the lock of a command with a daemon is lost', (
     },
   );
 
-  it.concurrent('kills it though the whole process group of holdfast run was killed', async ({ expect }) => {
+  it.concurrent('kills it even if the whole process group of holdfast run was killed', async ({ expect }) => {
     const [started, daemon] = await withDaemon(['group-killed', '--ttl', '3s']);
     process.kill(-started.process.pid!, 'SIGKILL');
     await using _ = await live.client().acquire('group-killed', { waitMs: 60_000 });
@@ -252,7 +253,7 @@ describe.skipIf(!HAS_PROC)('when the lock of a command with a daemon is lost', (
 });
 
 describe('when the lock is lost', () => {
-  it.concurrent('ends the command in time though it is stopped itself', async () => {
+  it.concurrent('ends the command in time even if holdfast run is stopped', async () => {
     const started = await beating('stopped', '--ttl', '3s');
     started.signal('SIGSTOP');
     await expectGoneBeforeNextGrant('stopped');
@@ -261,7 +262,7 @@ describe('when the lock is lost', () => {
     expect(started.stderr).toMatch(/^holdfast: .*"stopped".*; the command was ended\n$/);
   });
 
-  it.concurrent('ends the command in time though it is killed itself', async () => {
+  it.concurrent('ends the command in time even if holdfast run is killed', async () => {
     const started = await beating('killed', '--ttl', '3s');
     started.signal('SIGKILL');
     await expectGoneBeforeNextGrant('killed');
@@ -276,10 +277,10 @@ describe('when the lock is lost', () => {
   });
 });
 
-describe('when the server is silent', () => {
+describe('when the server does not respond', () => {
   it('exits without waiting for the release of a lock that it could not renew', async () => {
     const started = start('silent', '--ttl', '3s', '--', 'sh', '-c', 'echo ready; exec cat');
-    await started.said(/ready/);
+    await started.waitForOutput(/ready/);
     live.server.signal('SIGSTOP');
     const exited = await started.exited;
     live.server.signal('SIGCONT');
@@ -289,7 +290,7 @@ describe('when the server is silent', () => {
 });
 
 describe('when the server is killed', () => {
-  it('goes on if the server comes back in time, else the command gets SIGTERM first', async () => {
+  it('continues if the server returns in time; otherwise the command gets SIGTERM first', async () => {
     const long = start('long', '--ttl', '60s', '--', 'sh', '-c', 'echo ready; read line; echo $line');
     const short = start(
       'short',
@@ -301,14 +302,14 @@ describe('when the server is killed', () => {
       'trap "echo told" TERM; echo ready; sleep 9 & wait; wait',
     );
     const stubborn = await beating('stubborn', '--ttl', '3s');
-    await Promise.all([long.said(/ready/), short.said(/ready/)]);
-    // This one has to do without its guard.
+    await Promise.all([long.waitForOutput(/ready/), short.waitForOutput(/ready/)]);
+    // Kill the guard of this run, so that it has to enforce the deadline itself.
     const guards = listProcesses().filter(
       ({ pid, parent, group }) => parent === stubborn.process.pid && group === pid,
     );
     process.kill(guards[0].pid, 'SIGKILL');
     await live.server.kill();
-    await short.said(/told/);
+    await short.waitForOutput(/told/);
     expect(await short.exited).toEqual({ code: 76, signal: null });
     await live.startAgain();
     await expectGoneBeforeNextGrant('stubborn');

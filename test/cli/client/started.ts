@@ -1,4 +1,4 @@
-/** Client commands that are looked at while they run. */
+/** Starts a client command, and lets a test watch its output while it runs. */
 import { type ChildProcess, spawn, type SpawnOptions } from 'node:child_process';
 import { join } from 'node:path';
 import { ROOT } from '../../servers/holdfast.ts';
@@ -20,7 +20,7 @@ export class Started {
   readonly exited: Promise<Exited>;
   stdout = '';
   stderr = '';
-  private heard: () => void = () => {};
+  private onOutput: () => void = () => {};
 
   constructor(url: string, args: readonly string[], program = process.execPath, options: SpawnOptions = {}) {
     const own = Object.entries(process.env).filter(([name]) => !name.startsWith('HOLDFAST_'));
@@ -30,11 +30,11 @@ export class Started {
     this.process.stdin!.on('error', () => {});
     this.process.stdout!.setEncoding('utf8').on('data', (text: string) => {
       this.stdout += text;
-      this.heard();
+      this.onOutput();
     });
     this.process.stderr!.setEncoding('utf8').on('data', (text: string) => {
       this.stderr += text;
-      this.heard();
+      this.onOutput();
     });
     this.exited = new Promise((resolve) => {
       this.process.once('exit', (code, signal) => resolve({ code, signal }));
@@ -47,12 +47,12 @@ export class Started {
     this.process.kill(name);
   }
 
-  /** Resolves with the match once standard output and error have what is looked for. */
-  async said(words: RegExp): Promise<RegExpExecArray> {
+  /** Resolves with the match once standard output or standard error matches the pattern. */
+  async waitForOutput(words: RegExp): Promise<RegExpExecArray> {
     for (;;) {
       const match = words.exec(`${this.stdout}\n${this.stderr}`);
       if (match !== null) return match;
-      await new Promise<void>((resolve) => (this.heard = resolve));
+      await new Promise<void>((resolve) => (this.onOutput = resolve));
     }
   }
 }

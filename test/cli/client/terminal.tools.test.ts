@@ -6,7 +6,8 @@ import { useServer } from '../../client/live/server.ts';
 import { startIfInstalled } from '../../servers/installed.ts';
 import { testScenarios } from './scenarios.ts';
 import type { Started } from './started.ts';
-import { until, useWorkspaces, type Workspace } from './workspace.ts';
+import { until } from '../../patience.ts';
+import { useWorkspaces, type Workspace } from './workspace.ts';
 
 const live = useServer();
 const newWorkspace = useWorkspaces(live);
@@ -23,7 +24,7 @@ function inTerminal(workspace: Workspace, command: string, variables: Record<str
   });
 }
 
-/** An interactive shell, as people use it. Its prompt has a number and the last exit code. */
+/** An interactive shell. Its prompt shows a counter and the last exit code. */
 class Terminal {
   readonly workspace = newWorkspace();
   readonly shell: Started;
@@ -40,7 +41,7 @@ class Terminal {
 
   /** Waits for the next prompt, and returns its exit code. */
   async prompt(): Promise<number> {
-    return Number((await this.shell.said(new RegExp(`<${++this.prompts}:(\\d+)>`)))[1]);
+    return Number((await this.shell.waitForOutput(new RegExp(`<${++this.prompts}:(\\d+)>`)))[1]);
   }
 
   /** Waits until a file has this text. */
@@ -65,7 +66,7 @@ const SESSIONS: readonly (readonly [string, (terminal: Terminal) => Promise<unkn
     [130, '1\n'],
   ],
   [
-    'a script goes on after a step that handles Ctrl-C',
+    'a script continues after a step that handles Ctrl-C',
     async (terminal) => {
       terminal.workspace.script(
         'steps',
@@ -158,7 +159,7 @@ describe.skipIf(!hasTools)('in a terminal', () => {
     await terminal.prompt();
     terminal.workspace.script('steps', '$RUN true; echo on >log');
     terminal.type('bash steps\n');
-    await terminal.shell.said(/waiting for "busy"/);
+    await terminal.shell.waitForOutput(/waiting for "busy"/);
     terminal.type(CTRL_C);
     expect([await terminal.prompt(), terminal.workspace.read('log')]).toEqual([130, '']);
     terminal.type('exit\n');
@@ -171,9 +172,9 @@ describe.skipIf(!hasTools)('in a terminal', () => {
       workspace,
       `holdfast run timed -- sh -c '${step}' | { cat; echo "end of input"; }`,
     );
-    await shell.said(/up/);
+    await shell.waitForOutput(/up/);
     await live.client().forceRelease('timed', { reason: 'test' });
-    await shell.said(/end of input/);
+    await shell.waitForOutput(/end of input/);
     expect(await shell.exited).toMatchObject({ code: 0 });
   });
 
@@ -186,7 +187,7 @@ describe.skipIf(!hasTools)('in a terminal', () => {
       const shell = inTerminal(newWorkspace(), `stty cols ${columns} rows 24; exec holdfast ${view}`, {
         LOCK,
       });
-      await shell.said(/WAITING[^]*…[^]*\n\n$/);
+      await shell.waitForOutput(/WAITING[^]*…[^]*\n\n$/);
       shell.process.stdin!.write(CTRL_C);
       await shell.exited;
       // oxlint-disable-next-line no-control-regex
@@ -198,14 +199,14 @@ describe.skipIf(!hasTools)('in a terminal', () => {
 
   it('completes commands and flags in bash', async ({ expect }) => {
     const workspace = newWorkspace();
-    const ask = async (...words: string[]): Promise<string[]> => {
+    const complete = async (...words: string[]): Promise<string[]> => {
       const line = `COMP_WORDS=(${words.map((word) => `'${word}'`).join(' ')}); COMP_CWORD=${words.length - 1}`;
       const script = `source <(holdfast completion bash); ${line}; _holdfast; echo "\${COMPREPLY[*]}."`;
-      return (await workspace.start('bash', ['-c', script]).said(/^(.*)\.$/m))[1].split(' ');
+      return (await workspace.start('bash', ['-c', script]).waitForOutput(/^(.*)\.$/m))[1].split(' ');
     };
-    expect(await ask('holdfast', 're')).toEqual(['renew', 'release']);
-    expect(await ask('holdfast', 'run', 'x', '--lost')).toEqual(['--lost-exit-code']);
-    expect(await ask('holdfast', 'keys', 'cr')).toEqual(['create']);
-    expect(await ask('holdfast', 'run', 'x', '--', '--lost')).toEqual(['']);
+    expect(await complete('holdfast', 're')).toEqual(['renew', 'release']);
+    expect(await complete('holdfast', 'run', 'x', '--lost')).toEqual(['--lost-exit-code']);
+    expect(await complete('holdfast', 'keys', 'cr')).toEqual(['create']);
+    expect(await complete('holdfast', 'run', 'x', '--', '--lost')).toEqual(['']);
   });
 });

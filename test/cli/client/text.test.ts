@@ -16,11 +16,11 @@ describe('durations', () => {
   ])('%s', (text, ms) => expect(parseDuration(text)).toBe(ms));
 
   it.each(['', 's', '-1', '1 m', '1x', '1m30', 'm1', '1e3', '0x10', '1..5s', '٣s', '1s '])(
-    'refuses %j',
+    'rejects %j',
     (text) => expect(parseDuration(text)).toBeUndefined(),
   );
 
-  it('reads what it shows, to its two largest units', () => {
+  it('parses its own output, to the precision of the two largest units', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1_000, max: 10 ** 9 }), (ms) => {
         const shown = parseDuration(showDuration(ms))!;
@@ -31,8 +31,8 @@ describe('durations', () => {
   });
 });
 
-describe('what people wrote', () => {
-  it('reaches no terminal raw, and stays readable', () => {
+describe('user text', () => {
+  it('is escaped for terminals, and stays readable', () => {
     expect(printable('größe 😀\u001b[2J\n')).toBe('größe 😀\\u001b[2J\\u000a');
     expect(quoted('a"\u202e')).toBe('"a\\"\\u202e"');
     fc.assert(
@@ -53,7 +53,7 @@ describe('the busiest locks', () => {
     holders: [{ owner: '', fencingToken, mode: 'exclusive', expiresInMs: 1 }],
   });
 
-  it('are told from two lists', () => {
+  it('are computed from two lists', () => {
     const activities = new Activities();
     activities.update([lock('old', 1, 0, 1), lock('busy', 10, 0, 5)], 0, 'rate');
     const second = [lock('old', 1, 0, 1), lock('busy', 30, 0, 15), lock('wanted', 99, 7, 1)];

@@ -1,4 +1,4 @@
-/** The commands for clients, at one server. Its last tests kill it. */
+/** Tests the client commands against one shared server. The last tests kill that server. */
 await import('./commands.ts');
 await import('./recipes.ts');
 await import('./run.ts');

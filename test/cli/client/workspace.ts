@@ -4,19 +4,8 @@ import { dirname, join } from 'node:path';
 import { afterAll, beforeAll } from 'vitest';
 import { sendSignal } from '../../../src/cli/client/run/process-table.ts';
 import type { LiveServer } from '../../client/live/server.ts';
-import { pause, temporaryFolder } from '../../servers/holdfast.ts';
+import { temporaryFolder } from '../../servers/holdfast.ts';
 import { MAIN, Started } from './started.ts';
-
-const WAIT_MS = 100_000;
-
-/** Waits until the condition holds. */
-export async function until(condition: () => unknown): Promise<void> {
-  const giveUpAt = Date.now() + WAIT_MS;
-  while (!(await condition())) {
-    if (Date.now() > giveUpAt) throw new Error(`never true: ${condition}`);
-    await pause(20);
-  }
-}
 
 export class Workspace {
   readonly path: string;
@@ -28,7 +17,7 @@ export class Workspace {
     this.url = url;
     mkdirSync(join(this.path, 'bin'));
     symlinkSync(MAIN, join(this.path, 'bin/holdfast'));
-    // Waits until a file has a line with this text. It gives up when the folder is removed.
+    // `await FILE TEXT` waits until the file contains the text. It gives up when the workspace is removed.
     this.script('bin/await', 'until grep -qs "$2" "$1"; do [ -d bin ] || exit; sleep 0.02; done');
   }
 
@@ -36,13 +25,13 @@ export class Workspace {
     writeFileSync(join(this.path, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
   }
 
-  /** Returns the bytes of a file as Latin-1, or nothing if it is not there. */
+  /** Returns the bytes of a file as Latin-1, or '' if the file does not exist. */
   read(name: string): string {
     const path = join(this.path, name);
     return existsSync(path) ? readFileSync(path, 'latin1') : '';
   }
 
-  /** Starts a program in a session of its own, so that its signals to its process group stay there. */
+  /** Starts a program in its own session, so that signals to its process group don't reach the test. */
   start(program: string, args: readonly string[], variables: Record<string, string> = {}): Started {
     const PATH = [join(this.path, 'bin'), dirname(process.execPath), process.env['PATH']].join(':');
     const started = new Started(this.url, args, program, {
@@ -62,7 +51,7 @@ export class Workspace {
   }
 }
 
-/** Returns a function that makes workspaces. They are removed after the tests. */
+/** Returns a function that creates workspaces. They are removed after the tests. */
 export function useWorkspaces(live: LiveServer): () => Workspace {
   let folder: Awaited<ReturnType<typeof temporaryFolder>>;
   beforeAll(async () => {

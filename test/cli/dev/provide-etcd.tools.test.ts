@@ -6,13 +6,13 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { provideProgram } from '../../../src/cli/dev/programs/table.ts';
 
 let folder: string;
-let said: string[];
+let printed: string[];
 const before = { ...process.env };
 
 beforeEach(() => {
   folder = mkdtempSync(join(tmpdir(), 'holdfast-test-provide-'));
   mkdirSync(join(folder, 'bin'));
-  said = [];
+  printed = [];
   process.env['PATH'] = `${join(folder, 'bin')}:/usr/bin:/bin`;
   process.env['XDG_CACHE_HOME'] = join(folder, 'cache');
   delete process.env['HOLDFAST_ETCD'];
@@ -33,7 +33,7 @@ function script(name: string, ...lines: string[]): string {
 }
 
 const etcd = (version: string) => `echo "etcd Version: ${version}"`;
-const provide = () => provideProgram('etcd', (line) => said.push(line));
+const provide = () => provideProgram('etcd', (line) => printed.push(line));
 
 /** A fake go. Its `build -o FILE` creates an etcd of this version and counts the calls. */
 function scriptGo(): void {
@@ -48,7 +48,7 @@ function scriptGo(): void {
   );
 }
 
-describe('etcd is taken', () => {
+describe('etcd is provided', () => {
   it('from HOLDFAST_ETCD before anything else', async () => {
     script('etcd', etcd('3.5.30'));
     process.env['HOLDFAST_ETCD'] = script('other', etcd('3.4.23'));
@@ -61,33 +61,33 @@ describe('etcd is taken', () => {
     script('etcd', etcd('3.5.30'));
     scriptGo();
     expect(await provide()).toEqual({ path: 'etcd', version: '3.5.30' });
-    expect(said).toEqual([]);
+    expect(printed).toEqual([]);
   });
 
-  it('from a build, made once for any number that want it, then from the cache', async () => {
+  it('from a build, made once for concurrent callers, then from the cache', async () => {
     script('etcd', etcd('3.4.23'));
     scriptGo();
     const path = join(folder, 'cache/holdfast/etcd-3.6.16/etcd');
     const all = await Promise.all([provide(), provide(), provide()]);
     expect(all).toEqual([1, 2, 3].map(() => ({ path, version: '3.6.16' })));
-    expect(said.filter((line) => line.includes('building etcd 3.6.16'))).toHaveLength(1);
-    said = [];
+    expect(printed.filter((line) => line.includes('building etcd 3.6.16'))).toHaveLength(1);
+    printed = [];
     expect(await provide()).toEqual({ path, version: '3.6.16' });
-    expect(said).toEqual([]);
+    expect(printed).toEqual([]);
   });
 
-  it('from a build although a builder died with the lock in its hands', async () => {
+  it('from a build even if an earlier builder died while holding the lock', async () => {
     scriptGo();
     mkdirSync(join(folder, 'cache/holdfast/etcd-3.6.16'), { recursive: true });
     writeFileSync(join(folder, 'cache/holdfast/etcd-3.6.16/etcd.lock'), '999999999');
     expect((await provide()).version).toBe('3.6.16');
   });
 
-  it('from PATH, old as it is, when none can be built', async () => {
+  it('from PATH despite its old version, when the build fails', async () => {
     script('etcd', etcd('3.4.23'));
     script('go', '[ "$1" = version ] && exit 0', 'echo "no network" >&2', 'exit 1');
     expect((await provide()).version).toBe('3.4.23');
-    expect(said.join()).toMatch(/building it with Go failed: go mod: no network/);
+    expect(printed.join()).toMatch(/building it with Go failed: go mod: no network/);
   });
 
   it('from the system’s package, which is unpacked and not installed', async () => {
@@ -107,7 +107,7 @@ describe('etcd is taken', () => {
     expect(await provide()).toEqual({ path, version: '3.4.23' });
   });
 
-  it('from nowhere: the error says what was tried', async () => {
+  it('by no source: the error lists what was tried', async () => {
     script('go', 'exit 1');
     script('apt-get', '[ "$1" = install ] && exit 100', 'exit 0');
     await expect(provide()).rejects.toThrow(

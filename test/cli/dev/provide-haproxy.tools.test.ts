@@ -10,14 +10,14 @@ import { installed } from '../../../src/cli/dev/programs/sources.ts';
 import { PROGRAMS } from '../../../src/cli/dev/programs/table.ts';
 
 let folder: string;
-let said: string[];
+let printed: string[];
 const before = { ...process.env };
 const realGetuid = process.getuid!;
 
 beforeEach(() => {
   folder = mkdtempSync(join(tmpdir(), 'holdfast-test-provide-'));
   mkdirSync(join(folder, 'bin'));
-  said = [];
+  printed = [];
   process.env['PATH'] = `${join(folder, 'bin')}:/usr/bin:/bin`;
   process.env['XDG_CACHE_HOME'] = join(folder, 'cache');
   delete process.env['HOLDFAST_HAPROXY'];
@@ -41,7 +41,7 @@ function script(name: string, ...lines: string[]): string {
 const haproxy = (version: string) => `echo "HAProxy version ${version} 2026/01/01 - https://haproxy.org/"`;
 /** Searches only PATH, because this machine may have a real HAProxy elsewhere. */
 const sources = PROGRAMS.haproxy.sources.with(0, installed('haproxy'));
-const provide = () => provideRow({ ...PROGRAMS.haproxy, sources }, (line) => said.push(line));
+const provide = () => provideRow({ ...PROGRAMS.haproxy, sources }, (line) => printed.push(line));
 
 function runAs(user: 'root' | 'somebody'): void {
   process.getuid = () => (user === 'root' ? 0 : 1_000);
@@ -69,7 +69,7 @@ function scriptPackages(): void {
   );
 }
 
-describe('HAProxy is taken', () => {
+describe('HAProxy is provided', () => {
   it('from HOLDFAST_HAPROXY before anything else', async () => {
     script('haproxy', haproxy('2.9.1'));
     process.env['HOLDFAST_HAPROXY'] = script('other', haproxy('2.4.0'));
@@ -83,7 +83,7 @@ describe('HAProxy is taken', () => {
   it('from PATH when it is new enough', async () => {
     script('haproxy', haproxy('3.0.5-1ppa1'));
     expect(await provide()).toEqual({ path: 'haproxy', version: '3.0.5' });
-    expect(said).toEqual([]);
+    expect(printed).toEqual([]);
   });
 
   it.each(['root', 'somebody'] as const)(
@@ -94,21 +94,21 @@ describe('HAProxy is taken', () => {
       const cache = join(folder, 'cache/holdfast/haproxy');
       const all = await Promise.all([provide(), provide()]);
       expect(all).toEqual([1, 2].map(() => ({ path: join(cache, 'haproxy'), version: '2.6.12' })));
-      expect(said.filter((line) => line.startsWith('unpacking the packages libone0, haproxy'))).toHaveLength(
-        1,
-      );
+      expect(
+        printed.filter((line) => line.startsWith('unpacking the packages libone0, haproxy')),
+      ).toHaveLength(1);
       const { stdout } = await promisify(execFile)(all[0].path, ['-v']);
       expect(stdout).toContain(join(cache, 'root/usr/lib/anywhere'));
       const calls = readFileSync(join(folder, 'calls'), 'utf8');
       expect(calls).not.toMatch(/^install (?!--simulate)/m);
       expect(calls.includes('update')).toBe(user === 'root');
-      said = [];
+      printed = [];
       expect((await provide()).path).toBe(join(cache, 'haproxy'));
-      expect(said).toEqual([]);
+      expect(printed).toEqual([]);
     },
   );
 
-  it('from nowhere: the error says what was tried', async () => {
+  it('by no source: the error lists what was tried', async () => {
     script('apt-get', '[ "$1" = --version ] || exit 100');
     for (const user of ['root', 'somebody'] as const) {
       runAs(user);

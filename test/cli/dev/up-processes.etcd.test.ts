@@ -44,7 +44,7 @@ describe('the configuration of HAProxy', () => {
     ]);
   });
 
-  it('sends again only what cannot have been done', () => {
+  it('retries only requests that cannot have been executed', () => {
     expect(template.match(/^ +retry-on .*$/m)?.[0].trim()).toBe('retry-on conn-failure 503');
   });
 
@@ -79,7 +79,7 @@ describe.skipIf(etcdMissing || haproxyMissing)('holdfast up --processes', () => 
     await up.says(`holdfast listening on ${http.url}\n`);
   }
 
-  const places = () =>
+  const processes = () =>
     [...up!.output.matchAll(/^process (p\d): (\S+), pid (\d+)$/gm)].map(([, name, url, pid]) => {
       return { name, url, pid: Number(pid) };
     });
@@ -87,7 +87,7 @@ describe.skipIf(etcdMissing || haproxyMissing)('holdfast up --processes', () => 
   /** Returns the number of slots that each process reports as its own. */
   const slotsOwned = () =>
     Promise.all(
-      places().map(async ({ url }) => {
+      processes().map(async ({ url }) => {
         const text: string = (await new HttpClient(url).call('GET', '/metrics')).body;
         const counts = [...text.matchAll(/^holdfast_slots_owned\{.*\} (\d+)$/gm)];
         return counts.reduce((sum, [, count]) => sum + Number(count), 0);
@@ -105,7 +105,7 @@ describe.skipIf(etcdMissing || haproxyMissing)('holdfast up --processes', () => 
       { timeout: 100_000, interval: 200 },
     );
 
-  /** As clients do, asks again while a killed process may have had the request. */
+  /** Retries as a client would, since the killed process may have received the request. */
   async function acquireOnce(name: string): Promise<HttpResponse> {
     const request = { body: { ttlMs: 300_000 }, headers: { 'idempotency-key': `"${name}"` } };
     for (;;) {
@@ -116,7 +116,7 @@ describe.skipIf(etcdMissing || haproxyMissing)('holdfast up --processes', () => 
   }
 
   it('starts them, and all of them serve', async () => {
-    expect(places().map(({ name }) => name)).toEqual(['p0', 'p1']);
+    expect(processes().map(({ name }) => name)).toEqual(['p0', 'p1']);
     await allServe();
   });
 
@@ -141,8 +141,8 @@ describe.skipIf(etcdMissing || haproxyMissing)('holdfast up --processes', () => 
     binary.close();
   });
 
-  it('shows no HTTP client that a process is stopped orderly', async () => {
-    const [, second] = places();
+  it('hides the graceful stop of a process from HTTP clients', async () => {
+    const [, second] = processes();
     let stopped = false;
     const statuses = new Map<number, number>();
     const client = async (number: number): Promise<void> => {
@@ -178,30 +178,30 @@ describe.skipIf(etcdMissing || haproxyMissing)('holdfast up --processes', () => 
     }
   });
 
-  it('ends them all, and finds locks and ports again', async () => {
-    const before = places();
+  it('stops all processes, and has the same locks and ports after a restart', async () => {
+    const before = processes();
     kept = (await http.acquire('kept', { ttlMs: 300_000 })).body.lockToken;
     expect(await up!.stop()).toBe(0);
     for (const { pid } of before) expect(() => process.kill(pid, 0)).toThrow();
     await start();
-    expect(places().map(({ url }) => url)).toEqual(before.map(({ url }) => url));
+    expect(processes().map(({ url }) => url)).toEqual(before.map(({ url }) => url));
     expect((await http.acquire('kept')).status).toBe(409);
   });
 
-  it('goes on serving after kill -9 of one process, and says how to start it again', async () => {
+  it('keeps serving after kill -9 of one process, and prints how to start it again', async () => {
     await allServe();
-    const [first] = places();
+    const [first] = processes();
     process.kill(first.pid, 'SIGKILL');
     const names = Array.from({ length: 100 }, (_, i) => `after/${i}`);
     const responses = await Promise.all(names.map(acquireOnce));
-    // 200: the killed process had carried it out.
+    // 200 means that the killed process had already executed the request.
     for (const { status } of responses) expect([200, 201]).toContain(status);
     expect((await http.renew('kept', kept)).status).toBe(200);
     await up!.says('process p0 (pid');
     expect(up!.output).toMatch(/^process p0 \(pid \d+\) ended: SIGKILL; .*\n {2}\S.* serve --port \d+ /m);
   });
 
-  it('refuses a port that is in use, before anything is started', async () => {
+  it('rejects a port that is in use, before anything is started', async () => {
     const ran = await holdfast(
       ['up', '--processes', '2', '--port', String(port), '--data', 'x'],
       folder.path,

@@ -37,7 +37,7 @@ describe.skipIf(etcdMissing)('holdfast up', () => {
   const acquire = (name: string) =>
     fetch(`${url}/v1/locks/${name}`, { method: 'POST', headers, body: JSON.stringify({ ttlMs: 600_000 }) });
 
-  it('starts two etcd shards and the service, says so, and ends them all', async () => {
+  it('starts two etcd shards and the service, prints their addresses, and stops them all', async () => {
     const first = await start();
     expect(first.output).toMatch(/etcd \d+\.\d+\.\d+ .*\nshard s0: etcd on (\S+)\nshard s1: etcd on (\S+)\n/);
     expect((await acquire('kept')).status).toBe(201);
@@ -49,7 +49,7 @@ describe.skipIf(etcdMissing)('holdfast up', () => {
     for (const endpoint of endpoints) expect(shards).toContain(endpoint);
   });
 
-  it('finds its shards and locks again, and starts a Redis for cached reads too, which it ends', async () => {
+  it('keeps its shards and locks over a restart, and starts and stops a Redis for cached reads', async () => {
     const run = await start(redisMissing ? [] : ['--redis']);
     expect((await acquire('kept')).status).toBe(409);
     if (redisMissing) return void expect(await run.stop()).toBe(0);
@@ -73,7 +73,7 @@ describe.skipIf(etcdMissing)('holdfast up', () => {
     ]);
   });
 
-  it('names a port that is taken by now, and where it is written', async () => {
+  it('names a recorded port that is now in use, and the file that records it', async () => {
     const plan = JSON.parse(readFileSync(join(folder.path, 'up', 'up.json'), 'utf8')) as {
       shards: { client: number }[];
     };
@@ -86,7 +86,7 @@ describe.skipIf(etcdMissing)('holdfast up', () => {
     expect(ran.stderr).toMatch(new RegExp(`\\nholdfast: port ${taken}, which s1 used .* in .*up\\.json\\n$`));
   });
 
-  it('says in one line that its folder can’t be written', async () => {
+  it('reports in one line that its folder can’t be written', async () => {
     writeFileSync(join(folder.path, 'file'), '');
     const ran = await holdfast(['up', '--data', 'file/up'], folder.path);
     expect([ran.code, ran.stderr]).toEqual([
@@ -95,14 +95,14 @@ describe.skipIf(etcdMissing)('holdfast up', () => {
     ]);
   });
 
-  it('refuses another number of shards on the same folder', async () => {
+  it('rejects a different number of shards on the same folder', async () => {
     const ran = await holdfast(['up', '--shards', '3', '--data', 'up'], folder.path);
     expect(ran.code).toBe(78);
     expect(ran.stderr).toMatch(/^holdfast: --shards is 3; allowed: 2,.*\n$/);
     expect(existsSync(join(folder.path, 'up', 's2'))).toBe(false);
   });
 
-  it('starts new shards without its folder, and ends all when its terminal is closed', async () => {
+  it('creates new shards if its folder is gone, and stops everything when its terminal is closed', async () => {
     rmSync(join(folder.path, 'up'), { recursive: true });
     const third = await start();
     const endpoints = [...third.output.matchAll(/etcd on (\S+)/g)].map((match) => match[1]);

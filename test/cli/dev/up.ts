@@ -1,4 +1,4 @@
-/** Runs `holdfast up` as a child process, like users. */
+/** Runs `holdfast up` as a child process, as users do. */
 import { execFile, spawn, type ChildProcess } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -6,13 +6,12 @@ import { promisify } from 'node:util';
 import { isFree } from '../../../src/cli/dev/local-shards.ts';
 import { ROOT } from '../../servers/holdfast.ts';
 
-/** Below the ports that the system gives to connections. */
+/** These ports are below the ephemeral range. */
 const [FIRST_PORT, BLOCK, BLOCKS] = [20_000, 10, 1_200];
 
 /**
- * Returns a free port for `holdfast up` in `folder`, and plans ports beside it for
- * two shards. Without this, a test that runs beside this one, and starts etcd on
- * its usual ports too, takes them while nothing listens between two runs.
+ * Returns a free port for `holdfast up` in `folder`, and records neighbouring ports for its two shards. With
+ * etcd's default ports, a concurrent test could take them between two runs.
  */
 export async function planPorts(folder: string): Promise<number> {
   for (let block = process.pid % BLOCKS; ; block = (block + 1) % BLOCKS) {
@@ -29,7 +28,10 @@ export async function planPorts(folder: string): Promise<number> {
   }
 }
 
-/** What a user's shell exports for other servers. `--full` must not apply it to its own. */
+/**
+ * Variables that a user's shell may export for other servers. `--full` must not apply them to its own
+ * servers.
+ */
 const OWN_SERVERS = {
   AWS_REGION: 'eu-central-1',
   AWS_EC2_METADATA_DISABLED: 'true',
@@ -44,7 +46,7 @@ export class Up {
 
   constructor(folder: string, port: number, more: readonly string[] = []) {
     const main = join(ROOT, 'dist', 'cli', 'main.js');
-    // Passes only the etcd and HAProxy that the setup found from this environment.
+    // The environment names the etcd and HAProxy that the setup found.
     const args = [main, 'up', '--port', String(port), '--data', 'up', ...more];
     const env = { ...process.env, ...OWN_SERVERS };
     this.child = spawn(process.execPath, args, { cwd: folder, env, stdio: ['ignore', 'pipe', 'pipe'] });
@@ -58,7 +60,7 @@ export class Up {
     const until = Date.now() + 100_000;
     while (!this.output.includes(words)) {
       if (this.child.exitCode !== null || Date.now() > until)
-        throw new Error(`no «${words}» in: ${this.output}`);
+        throw new Error(`no "${words}" in: ${this.output}`);
       await new Promise((resolve) => setTimeout(resolve, 50));
     }
   }

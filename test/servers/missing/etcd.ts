@@ -1,2 +1,2 @@
-/** For `describe.skipIf(etcdMissing)`: true if test/servers/setup.ts found no etcd and could not make one. */
+/** For `describe.skipIf(etcdMissing)`: true if test/servers/setup.ts found no etcd and could not build one. */
 export const etcdMissing = (process.env['HOLDFAST_ETCD_MISSING'] ?? '') !== '';

@@ -4,15 +4,15 @@ import { closeSync, openSync } from 'node:fs';
 import { stdioWith } from './inheritance.ts';
 
 export interface AssistantOptions {
-  /** In a session of its own, out of reach of Ctrl-C. */
+  /** Starts the process in its own session, where Ctrl-C does not reach it. */
   readonly detached: boolean;
-  /** The caller's file descriptors. It must not keep them open. */
+  /** The caller's file descriptors, which the process must not keep open. */
   readonly descriptors: readonly number[];
 }
 
 export class Assistant {
   private readonly child: ChildProcess;
-  /** Also resolves if it could not be started. */
+  /** Also resolves if the process could not be started. */
   readonly exited: Promise<void>;
 
   constructor(file: string, args: readonly string[], { detached, descriptors }: AssistantOptions) {
@@ -21,7 +21,7 @@ export class Assistant {
     // The caller's NODE_OPTIONS and working directory are meant for the command.
     this.child = spawn(file, args, { detached, stdio, cwd: '/', env: {} });
     closeSync(nothing);
-    // A write fails only if it has exited, which `exited` reports.
+    // A write fails only if the process has exited, which `exited` reports.
     this.child.stdin?.on('error', () => {});
     this.exited = new Promise((resolve) => {
       this.child.once('error', () => resolve());

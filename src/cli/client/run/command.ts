@@ -33,7 +33,7 @@ export class Command {
   /** Resolves when `start` can be called. */
   readonly ready: Promise<void>;
 
-  /** Does the slow preparations, so that they don't count against the lock. */
+  /** Does the slow preparation up front, so that it does not use up time under the lock. */
   constructor(inheritance: Inheritance) {
     this.inheritance = inheritance;
     this.ready = this.startThread();
@@ -60,7 +60,7 @@ export class Command {
 
   /**
    * @param variables are added to the environment
-   * @param follow is told how to recognize the command's processes, before the start and after it
+   * @param follow receives what identifies the command's processes, once before the start and once after it
    */
   async start(
     variables: Record<string, string>,
@@ -116,7 +116,10 @@ function withVariables(environment: readonly Buffer[], variables: Record<string,
   return [...kept, ...Object.entries(variables).map(([name, value]) => Buffer.from(`${name}=${value}`))];
 }
 
-/** Returns the error code that executing the program would give. env(1) would report it under its own name. */
+/**
+ * Returns the error code that executing the program would give. Otherwise env(1) would report the error under
+ * its own name.
+ */
 function whyNotExecutable(program: Buffer, path: string): string | undefined {
   if (program.length === 0) return 'ENOENT';
   // Node could not decode this PATH, so only env can search it.

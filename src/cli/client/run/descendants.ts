@@ -6,7 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { markOf } from './mark.ts';
 import { listProcesses, type ProcessInfo, sendSignal } from './process-table.ts';
 
-/** What identifies the processes of a command. Their children belong to it, too. */
+/** Identifies the processes of a command. The children of these processes belong to the command, too. */
 export interface Lineage {
   /** The command itself. Undefined until it has started. */
   readonly root?: Pick<ProcessInfo, 'pid' | 'startTime'> | undefined;
@@ -19,16 +19,16 @@ export type Selection = (process: ProcessInfo) => boolean;
 
 const ALL: Selection = () => true;
 const POLL_MS = 20;
-/** Killed processes are gone within milliseconds, unless the kernel holds them in a call to a device. */
+/** Killed processes are gone within milliseconds, unless they are blocked in device I/O. */
 const KILLED_MS = 2_000;
-/** Processes of another user can't be stopped, and may fork for ever. */
+/** Processes of another user can't be stopped, and may keep forking forever. */
 const STOP_PASSES_MAX = 10;
 
 export class Descendants {
   /** Start times by pid. A process that was seen once stays known when its parent exits. */
   private known = new Map<number, string>();
   private readonly marks = new Set<string>();
-  /** The mark of an enclosing `holdfast run`. Processes that are not ours have it, too. */
+  /** The mark of an enclosing `holdfast run`. Unrelated processes have this mark, too. */
   private readonly outerMark = markOf(process.pid);
   private group: number | undefined;
 
@@ -38,7 +38,7 @@ export class Descendants {
     this.group = group;
   }
 
-  /** Returns those that have not exited. */
+  /** Returns the command's processes that have not exited. */
   list(selection = ALL): ProcessInfo[] {
     const all = listProcesses().filter(({ state }) => state !== 'exited');
     const marks = new Map(this.marks.size === 0 ? [] : all.map(({ pid }) => [pid, markOf(pid)]));
@@ -66,12 +66,12 @@ export class Descendants {
   terminate(selection = ALL): boolean {
     const processes = this.list(selection);
     for (const { pid } of processes) sendSignal(pid, 'SIGTERM');
-    // A stopped process could not handle it.
+    // A stopped process can't handle SIGTERM until it continues.
     for (const { pid } of processes) sendSignal(pid, 'SIGCONT');
     return processes.length > 0;
   }
 
-  /** Stops all of them before it sends SIGKILL, so that none forks a child that is missed. */
+  /** Stops all processes before it sends SIGKILL, so that none of them forks a child that would be missed. */
   kill(selection = ALL): void {
     const stopped = new Set<number>();
     for (let pass = 0; pass < STOP_PASSES_MAX; pass++) {
@@ -85,7 +85,7 @@ export class Descendants {
     for (const pid of stopped) sendSignal(pid, 'SIGKILL');
   }
 
-  /** Kills them until none is left. Returns the pids of those that can't be killed. */
+  /** Kills the processes until none is left. Returns the pids of any that can't be killed. */
   async killAndWait(selection = ALL): Promise<number[]> {
     const giveUpAt = performance.now() + KILLED_MS;
     while (this.list(selection).length > 0) {

@@ -1,7 +1,8 @@
 /**
- * A process beside `holdfast run` that ends the command in time when `holdfast run` can't, because it was
- * killed, is stopped, or gets no CPU time. It reads orders from its standard input, one JSON object per line.
- * The last order counts, also after the input has ended. It exits when the input and the command have ended.
+ * A separate process that ends the command in time when `holdfast run` can't, because `holdfast run` was
+ * killed, is stopped, or gets no CPU time. The guard reads orders from its standard input, one JSON object
+ * per line. The last order stays in force after the input has ended. The guard exits when both the input and
+ * the command have ended.
  */
 import { constants, setPriority } from 'node:os';
 import { createInterface } from 'node:readline';
@@ -17,7 +18,7 @@ let isMarked = false;
 let isAlone = false;
 
 try {
-  // On a busy machine it must not be late.
+  // The guard must meet its deadlines on a busy machine, too.
   setPriority(constants.priority.PRIORITY_HIGH);
 } catch {
   // Only privileged users may raise a priority.

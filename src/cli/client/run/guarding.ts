@@ -1,4 +1,4 @@
-/** The side of `holdfast run` that tells its guard (guard.ts) until when the command may run. */
+/** Starts the guard (guard.ts), and sends it the command's new deadline after each renewal of the lock. */
 import { extname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Lock } from '../../../client/locks/lock.ts';
@@ -20,13 +20,13 @@ export interface GuardTerms {
 }
 
 const GUARD = fileURLToPath(new URL(`./guard${extname(import.meta.url)}`, import.meta.url));
-/** How often it checks whether the lock was renewed: this often per TTL, and at least every second. */
+/** The lock is checked for a renewal this many times per TTL, and at least once per second. */
 const CHECKS_PER_TTL = 20;
 const CHECK_MS_MAX = 1_000;
-/** The time that a killed command may need until it is gone: this part of the TTL, up to a maximum. */
+/** The time that a killed command may need to exit: this fraction of the TTL, up to the maximum below. */
 const KILL_EARLY = 0.05;
 const KILL_EARLY_MS_MAX = 500;
-/** This shortly before `termAt`, a new limit may reach the guard too late. */
+/** With less than this time left until `termAt`, a new limit may reach the guard too late. */
 const TOO_LATE_MS = 30;
 
 export class Guarding {
@@ -36,11 +36,11 @@ export class Guarding {
   private readonly killEarlyMs: number;
   private readonly guard: Assistant;
   private readonly timer: NodeJS.Timeout;
-  /** Does the work of a guard that has died. */
+  /** Enforces the limit in this process if the guard has died. */
   private own: TimeLimit | undefined;
   private lineage: Lineage = {};
   private limit: Limit;
-  private isOverNow = false;
+  private hasTimedOut = false;
   private isStopped = false;
 
   constructor(lock: Lock, { ttlMs, graceMs, descriptors }: GuardTerms) {
@@ -62,8 +62,8 @@ export class Guarding {
 
   /** Whether the command got SIGTERM because its lock could not be renewed. */
   get isOver(): boolean {
-    this.isOverNow ||= msUntil(this.limit.termAt) <= 0;
-    return this.isOverNow;
+    this.hasTimedOut ||= msUntil(this.limit.termAt) <= 0;
+    return this.hasTimedOut;
   }
 
   /** Whether the time for SIGKILL has come. */
@@ -87,9 +87,9 @@ export class Guarding {
   }
 
   private check(): void {
-    if (this.isOverNow) return;
+    if (this.hasTimedOut) return;
     if (msUntil(this.limit.termAt) < TOO_LATE_MS) {
-      this.isOverNow = true;
+      this.hasTimedOut = true;
       return;
     }
     const next = this.next();

@@ -1,7 +1,7 @@
 /**
- * What the caller gave to `holdfast run`, and the command must get unchanged. Node alters most of it at its
- * start: it decodes arguments and environment as UTF-8, closes file descriptors on exec, resets ignored
- * signals and raises the limit of open files. /proc and cli/launcher.sh still have the originals.
+ * What the caller passed to `holdfast run`, all of which the command must receive unchanged. Node alters most
+ * of it at startup: it decodes arguments and environment as UTF-8, closes file descriptors on exec, resets
+ * ignored signals and raises the limit of open files. /proc and cli/launcher.sh still have the originals.
  */
 import type { IOType } from 'node:child_process';
 import { closeSync, constants, fstatSync, openSync, readdirSync, readlinkSync } from 'node:fs';
@@ -14,14 +14,14 @@ export interface Inheritance {
   readonly environment: readonly Buffer[];
   /** Open file descriptors above 2. */
   readonly descriptors: readonly number[];
-  /** By number. */
+  /** Signal numbers. */
   readonly ignoredSignals: readonly number[];
   /** The soft limit, if it is known. */
   readonly openFilesMax: number | undefined;
 }
 
 const LAUNCHER_PREFIX = 'HOLDFAST_CALLER_';
-/** The C library keeps the two signals after these for itself. */
+/** The C library reserves the two signals that follow the standard ones. */
 const STANDARD_SIGNALS = 31;
 const SIGNALS = 64;
 const O_ACCMODE = 0o3;
@@ -47,7 +47,7 @@ function entriesOf(text: string): Buffer[] {
   return entries.map((entry) => Buffer.from(entry, 'latin1'));
 }
 
-/** The words are at the end of the command line, but flags of `holdfast run` may stand between them. */
+/** The words are at the end of the command line, but flags of `holdfast run` may be mixed in with them. */
 function originalWords(words: readonly string[]): Buffer[] {
   const given = entriesOf(readProcFile(process.pid, 'cmdline') ?? '');
   const originalOf = (word: string): Buffer => {
@@ -126,7 +126,7 @@ function isFileOrPipe(fd: number): boolean {
   return fd > 2 && stats !== undefined && (stats.isFile() || stats.isFIFO());
 }
 
-/** A descriptor in a listing may be closed by now, as that of the listing itself is. */
+/** A listed descriptor may have been closed since; the descriptor of the listing itself always is. */
 function attempt<T>(read: () => T): T | undefined {
   try {
     return read();
@@ -155,7 +155,7 @@ export function stdioWith(
 export function closePipes(descriptors: readonly number[]): void {
   for (const fd of [0, 1]) {
     closeSync(fd);
-    // Takes the number that has become free, so that no connection gets it.
+    // Occupies the freed number, so that no connection gets it.
     openSync('/dev/null', constants.O_RDWR);
   }
   // Without /proc the list includes Node's own pipes.

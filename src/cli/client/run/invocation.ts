@@ -3,7 +3,8 @@
  * On Linux a shell does that, and replaces itself with env(1), which restores the exact environment and replaces
  * itself with the command. So the command is still a direct child of `holdfast run`.
  *
- * Where that is not possible (no /proc, or an env without -S, as in BusyBox), the command is spawned as it is.
+ * Where that is not possible (no /proc, or an env without -S, as in BusyBox), the command is spawned
+ * directly.
  */
 import { isUtf8 } from 'node:buffer';
 import { spawnSync } from 'node:child_process';
@@ -25,7 +26,7 @@ const SHELL = '/bin/sh';
 const ENV = '/usr/bin/env';
 
 export function canUseShell([program]: readonly Buffer[]): boolean {
-  // env would take such a name for a variable.
+  // env would mistake such a name for a variable assignment.
   if (!HAS_PROC || program.includes('=')) return false;
   const probe = `${markCommand(newMark())} && exec ${ENV} -S '-i -- \${E0}'`;
   return spawnSync(SHELL, ['-c', probe], { env: { E0: 'a=b' }, stdio: 'ignore' }).status === 0;

@@ -8,15 +8,15 @@ export interface ProcessInfo {
   readonly group: number;
   /** ps has no portable column for the session, so it reports the group instead. */
   readonly session: number;
-  /** `exited`: a zombie. In containers nobody may ever reap it. */
+  /** `exited` is a zombie. In a container it may never be reaped. */
   readonly state: 'running' | 'stopped' | 'exited';
-  /** Tells this process apart from a later one with the same pid. */
+  /** Distinguishes this process from a later one with the same pid. */
   readonly startTime: string;
   /** The signal that killed a zombie. 0 if there was none, or if it is unknown. */
   readonly killedBy: number;
 }
 
-/** False also where /proc belongs to another pid namespace. */
+/** Also false if /proc belongs to another pid namespace. */
 export const HAS_PROC = hasProc();
 
 function hasProc(): boolean {
@@ -93,11 +93,12 @@ function stateOf(letter: string): ProcessInfo['state'] {
   return letter === 'T' ? 'stopped' : 'running';
 }
 
-/** @param pid negative: a process group */
+/** @param pid negative for a process group */
 export function sendSignal(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(pid, signal);
   } catch {
-    // It has exited, or belongs to another user. Callers that care check whether it still runs.
+    // The process has exited, or belongs to another user. Callers check whether it still runs if they need
+    // to.
   }
 }

@@ -21,7 +21,7 @@ import { Signals } from './signals.ts';
 import { printable, quoted, showDuration } from '../text.ts';
 
 export interface RunFlags extends ServiceFlags {
-  /** In milliseconds, as all durations here. */
+  /** In milliseconds, like all durations in these flags. */
   readonly ttl: number;
   readonly wait?: number;
   readonly shared?: boolean;
@@ -33,11 +33,14 @@ export interface RunFlags extends ServiceFlags {
   readonly lostExitCode: number;
 }
 
-/** After a loss nobody gets the lock for this long: the command may have to be killed first. */
+/** After the lock is lost, it is not granted again for this long, which leaves time to kill the command. */
 const LOCK_DELAY_MS = 500;
 /** A lock that can't be released in this time is left to expire. */
 const RELEASE_MS = 5_000;
-/** The same for a lock that could not be renewed. The service is probably away, and the lock expires soon. */
+/**
+ * The release timeout for a lock that could not be renewed. The service is probably down, and the lock
+ * expires soon.
+ */
 const RELEASE_AFTER_LOSS_MS = 100;
 
 type Say = (message: string) => void;
@@ -50,7 +53,7 @@ interface Job {
   readonly session: number | undefined;
 }
 
-/** Ends the process itself, unless it throws. */
+/** Exits the process, unless it throws. */
 export async function run(name: string, words: readonly string[], flags: RunFlags): Promise<never> {
   const inheritance = readInheritance(words);
   const session = findProcess(process.pid)?.session;
@@ -78,8 +81,8 @@ export async function run(name: string, words: readonly string[], flags: RunFlag
   }
   await signals.stop();
   signals.raise(ending);
-  // At its exit Node would reset the terminal and the pipes to the modes that they had at its start,
-  // and so undo what the command, or a pager behind it, has set.
+  // At exit, Node would reset the terminal and the pipes to the modes that they had at startup. That would
+  // undo what the command, or a pager later in the pipeline, has set.
   for (const fd of [0, 1, 2]) closeSync(fd);
   process.exit(ending.exitCode);
 }
@@ -104,7 +107,8 @@ async function obtain(
   const waitMs = flags.wait ?? (flags.keep === undefined ? Infinity : 0);
   const unreachable = new AbortController();
   if (waitMs > 0) {
-    // A wait outlives restarts of the service; but one that was never there is worth an error.
+    // The wait survives restarts of the service, but a service that is unreachable from the start is an
+    // error.
     client.get(name).then(
       ({ held, holders }) => {
         const owner = holders[0]?.owner;
@@ -148,7 +152,7 @@ class Holding {
     return this.lock.signal.aborted || this.guarding.isOver;
   }
 
-  /** Resolves once the command and what it started have ended, and the lock is released or kept. */
+  /** Resolves once the command and its descendants have ended, and the lock is released or kept. */
   async run(): Promise<Ending> {
     const { signals, inheritance } = this.job;
     const { keep, lostExitCode } = this.flags;
@@ -175,7 +179,7 @@ class Holding {
     return `the lock ${quoted(name)} could not be renewed`;
   }
 
-  /** There is no ending if the lock was lost before the start. */
+  /** `ending` is absent if the lock was lost before the command started. */
   private async runCommand(): Promise<{ ending?: Ending; survivors: number[] }> {
     if (this.isLost) return { survivors: [] };
     const { command, signals } = this.job;
@@ -201,7 +205,7 @@ class Holding {
       // A daemon has started a session of its own in order to outlive the command.
       const isLeftover: Selection = ({ session }) => session === this.job.session || session === command;
       if (!descendants.terminate(isLeftover)) return [];
-      this.say('the command has ended; ending the processes that it left');
+      this.say('the command has ended; ending the processes that it left running');
       const killAt = performance.now() + this.graceMs;
       await descendants.wait(() => performance.now() >= killAt, isLeftover);
       survivors = await descendants.killAndWait(isLeftover);
@@ -211,7 +215,7 @@ class Holding {
     return descendants.killAndWait();
   }
 
-  /** Makes the last call for the lock. Returns false if the lock turns out to have been lost. */
+  /** Releases or extends the lock. Returns false if the lock turns out to have been lost. */
   private async finish(call: () => Promise<void>, what: string): Promise<boolean> {
     const leftMs = this.lock.remainingMs();
     const waitMs = Math.min(RELEASE_MS, leftMs);

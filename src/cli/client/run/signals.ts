@@ -1,9 +1,9 @@
 /**
- * What signals do to `holdfast run`.
+ * How `holdfast run` handles signals in each phase:
  *
- *   waiting     those that end a program withdraw the wait for the lock
- *   starting    they are kept for the command
- *   running     the command gets each one once, and decides
+ *   waiting     a terminating signal cancels the wait for the lock
+ *   starting    signals are queued for the command
+ *   running     the command receives each signal exactly once
  */
 import { constants } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -21,23 +21,26 @@ const OTHERS: readonly NodeJS.Signals[] = [
   'SIGVTALRM',
   'SIGURG',
 ];
-/** `holdfast run` can die of these without a core dump. */
-const REPEATABLE: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP'];
-/** After Ctrl-Z a command may first restore the terminal. One that has not stopped by then ignores the signal. */
+/** `holdfast run` can raise these signals on itself without causing a core dump. */
+const RAISABLE: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGHUP'];
+/**
+ * After Ctrl-Z, a command may restore the terminal before it stops. If it still runs after this time, it is
+ * taken to ignore the signal.
+ */
 const STOP_MS = 5_000;
 const STOP_POLL_MS = 20;
 
 export class Signals {
-  private readonly currentWithdrawal = new AbortController();
+  private readonly waitController = new AbortController();
   private readonly witness: Witness;
   private readonly ignored: readonly number[];
   private readonly received = new Set<NodeJS.Signals>();
   /** Defined while the command is starting. */
   private kept: NodeJS.Signals[] | undefined;
   private command: number | undefined;
-  /** Counts SIGTSTP and SIGCONT. Each one overrides those before it. */
+  /** Counts SIGTSTP and SIGCONT. Each of these signals overrides the earlier ones. */
   private jobChanges = 0;
-  /** How this process is to end if a signal has arrived while there was no command. */
+  /** How this process must exit, if a signal arrived while no command was running. */
   withdrawal: Promise<Ending> | undefined;
 
   constructor({ descriptors, ignoredSignals }: Inheritance) {
@@ -47,9 +50,9 @@ export class Signals {
     this.witness = new Witness([...ENDING, ...OTHERS, 'SIGTSTP'], descriptors);
   }
 
-  /** Aborts when the wait for the lock is to end. */
+  /** Aborts when a signal cancels the wait for the lock. */
   get withdrawn(): AbortSignal {
-    return this.currentWithdrawal.signal;
+    return this.waitController.signal;
   }
 
   /** Resolves when signals to the process group can be recognized. */
@@ -72,11 +75,11 @@ export class Signals {
   }
 
   /**
-   * Returns the ending with its signal only if this process is to die of that signal, too. A shell stops a
-   * script after Ctrl-C only if its child dies of SIGINT, and service managers expect the signal that they sent.
+   * Keeps the signal in the ending only if this process must die of that signal, too. A shell stops a script
+   * after Ctrl-C only if its child dies of SIGINT, and service managers expect the signal that they sent.
    */
   endingAfter({ exitCode, signal }: Ending): Ending {
-    const name = REPEATABLE.find((one) => constants.signals[one] === signal);
+    const name = RAISABLE.find((one) => constants.signals[one] === signal);
     return name !== undefined && (name === 'SIGINT' || this.received.has(name))
       ? killedBy(name)
       : { exitCode };
@@ -89,7 +92,7 @@ export class Signals {
   /** Ends this process by the signal, if the ending has one. */
   raise({ signal }: Ending): void {
     if (signal === undefined) return;
-    for (const name of REPEATABLE) process.removeAllListeners(name);
+    for (const name of RAISABLE) process.removeAllListeners(name);
     process.kill(process.pid, signal);
   }
 
@@ -103,7 +106,7 @@ export class Signals {
       this.withdrawal ??= wasForGroup.then((was) =>
         was ? this.endingAfter(ending) : { exitCode: ending.exitCode },
       );
-      this.currentWithdrawal.abort();
+      this.waitController.abort();
     }
   };
 
@@ -115,7 +118,10 @@ export class Signals {
     else if (findProcess(command)?.group === command) sendSignal(-command, signal);
   }
 
-  /** Ctrl-Z. This process stops when the command does: until then the lock must be renewed. */
+  /**
+   * Handles Ctrl-Z. This process stops only after the command has, because until then the lock must be
+   * renewed.
+   */
   private readonly suspend = async (): Promise<void> => {
     const change = ++this.jobChanges;
     this.forward('SIGTSTP', await this.witness.hasReceived('SIGTSTP'));

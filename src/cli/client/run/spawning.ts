@@ -1,4 +1,4 @@
-/** Spawns the command, and reports what becomes of it in messages that can cross threads. */
+/** Spawns the command, and reports its start and exit in messages that can cross threads. */
 import { type IOType, spawn } from 'node:child_process';
 import type { Invocation } from './invocation.ts';
 

@@ -1,12 +1,16 @@
 /**
- * Tells whether a signal was sent to the whole process group (Ctrl-C, a hangup, `kill %1`) or to `holdfast run`
- * alone. The command has received the first kind already, and must not get it twice. Node does not say who sent
- * a signal, so a shell waits in the same group and reports the signals that reach it.
+ * Detects whether a signal was sent to the whole process group (Ctrl-C, a hangup, `kill %1`) or only to
+ * `holdfast run`. The command has already received a signal to the group, and must not get it twice. Node
+ * does not report a signal's sender, so a shell waits in the same group and reports the signals that reach
+ * it.
  */
 import { createInterface } from 'node:readline';
 import { Assistant } from './assistant.ts';
 
-/** Two equal signals may merge in one process and not in the other. A report without a partner expires. */
+/**
+ * Two equal signals may be merged in one process and not in the other, so an unmatched report expires after
+ * this time.
+ */
 const REPORT_MS = 1_000;
 
 /** Prints the name of each signal, and an empty line for each line that it reads. A signal interrupts `read`. */
@@ -20,7 +24,7 @@ done`;
 export class Witness {
   private readonly shell: Assistant;
   private reports: { readonly signal: string; readonly at: number }[] = [];
-  /** One for each line that the shell has not echoed yet. */
+  /** One callback for each line that the shell has not echoed yet. */
   private readonly waiting: (() => void)[] = [];
 
   constructor(signals: readonly NodeJS.Signals[], descriptors: readonly number[]) {

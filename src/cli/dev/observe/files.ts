@@ -1,4 +1,4 @@
-/** The files of deploy/ with the addresses of what runs on this machine. */
+/** Copies the files of deploy/, with the addresses of the servers on this machine. */
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -24,9 +24,9 @@ interface PrometheusFile {
 }
 
 /**
- * Writes prometheus.yml and its rules. Returns the path of the first.
+ * Writes prometheus.yml and its rule files. Returns the path of prometheus.yml.
  *
- * @param jobs by name; those that are missing here are left out
+ * @param jobs keyed by name; a job of the template that is not listed here is left out
  */
 export function writePrometheusFiles(
   folder: string,
@@ -46,7 +46,7 @@ export function writePrometheusFiles(
   });
 }
 
-/** The routes and inhibitions, with receivers that tell nobody. */
+/** Keeps the routes and inhibitions, but with receivers that send no notifications. */
 export function writeAlertmanagerFile(folder: string): string {
   const file = readYaml<{ receivers: readonly { readonly name: string }[] }>('alertmanager/alertmanager.yml');
   const receivers = file.receivers.map(({ name }) => ({ name }));
@@ -81,7 +81,7 @@ function readYaml<Content>(name: string): Content {
   return parse(readFileSync(join(DEPLOY, name), 'utf8')) as Content;
 }
 
-/** Under the name that the file has in deploy/. */
+/** Writes the file under the same base name that it has in deploy/. */
 function writeYaml(folder: string, name: string, content: object): string {
   const path = join(folder, name.slice(name.lastIndexOf('/') + 1));
   writeFileSync(path, `# Written by holdfast up, from deploy/${name}.\n${stringify(content)}`);

@@ -1,8 +1,8 @@
 /**
- * What `holdfast up --observe` starts beside the service. In the folder, below `observe/`:
+ * Starts the monitoring servers of `holdfast up --observe`. Their files are in `observe/` in the data folder:
  *
  *   prometheus.yml, recording.yml, alerts.yml, alertmanager.yml    from deploy/
- *   *.log                                                          of each server
+ *   *.log                                                          one per server
  */
 import { existsSync, mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -24,7 +24,7 @@ const USUAL_PORTS = {
   grafana: 3_000,
 } as const;
 type ServerName = Exclude<keyof typeof USUAL_PORTS, 'grafana'>;
-/** Of the metrics on disk. */
+/** The limit for the metrics that Prometheus keeps on disk. */
 const HISTORY_SIZE = '512MB';
 
 export interface Observed {
@@ -32,9 +32,9 @@ export interface Observed {
   readonly processes: readonly number[];
   readonly tls: LocalTls | undefined;
   readonly shardsFile: string;
-  /** The URL of the Redis for cached reads. undefined: there is none. */
+  /** The URL of the Redis for cached reads, if there is one. */
   readonly redis: string | undefined;
-  /** HOST:PORT of the metrics of the audit trail's sink. undefined: there is none. */
+  /** HOST:PORT of the audit sink's metrics, if there is a sink. */
   readonly sink: string | undefined;
 }
 
@@ -42,7 +42,7 @@ export interface LocalObservers {
   stop(): Promise<void>;
 }
 
-/** Rejects if this machine can't have Prometheus. What else it can't have is said and left out. */
+/** Rejects if Prometheus is not available. Any other server that is not available is reported and skipped. */
 export async function startLocalObservers(
   folder: string,
   observed: Observed,
@@ -89,7 +89,7 @@ class Observers implements LocalObservers {
       `--config.file=${config}`,
       `--storage.path=${join(this.folder, 'alertmanager')}`,
       `--web.listen-address=${address}`,
-      // Without an address it has no port for other Alertmanagers, which would be open to all networks.
+      // An empty address disables the port for other Alertmanagers, which would listen on all interfaces.
       '--cluster.listen-address=',
     ]);
   }
@@ -108,7 +108,7 @@ class Observers implements LocalObservers {
     ]);
   }
 
-  /** What they tell of the machine and of Redis is in no other metrics. */
+  /** The exporters are the only source of metrics about the machine and Redis. */
   private async startExporters({ redis }: Observed): Promise<Record<string, Job>> {
     const node = await this.runIfPossible('node_exporter', '/metrics', (address) => [
       `--web.listen-address=${address}`,
@@ -151,7 +151,7 @@ class Observers implements LocalObservers {
     }
   }
 
-  /** Returns its HOST:PORT. */
+  /** Returns the server's HOST:PORT. */
   private async run(
     name: ServerName,
     readyPath: string,
@@ -177,7 +177,7 @@ class Observers implements LocalObservers {
   }
 }
 
-/** Debian's Prometheus looks for its pages where an installation puts them, also when it is only unpacked. */
+/** Debian's Prometheus looks for its web pages in the installed location, even when it is only unpacked. */
 function pagesOf(program: string): string[] {
   const folder = join(dirname(program), '..', 'share', 'prometheus', 'web');
   return existsSync(join(folder, 'templates')) ? [`--web.local-assets=${folder}`] : [];

@@ -41,7 +41,7 @@ tests:
       - { series: 'node_filesystem_size_bytes{job="node", mountpoint="/", fstype="ext4"}', values: '100x60' }
       - { series: 'node_memory_MemAvailable_bytes{job="node"}', values: '16x60' }
       - { series: 'node_memory_MemTotal_bytes{job="node"}', values: '100x60' }
-      # Two sinks share the partitions. One had to try something again, once.
+      # Two sinks share the partitions. One of them had to retry once.
       - { series: 'up{job="sink", instance="a0"}', values: '1x60' }
       - {
           series: 'holdfast_sink_lag{job="sink", instance="a0", partition="0"}',
@@ -72,7 +72,7 @@ tests:
     promql_expr_test:
       - { expr: ALERTS, eval_time: 6m, exp_samples: [] }
 
-  - name: a shard without etcd is told within a minute, and clears
+  - name: a shard without etcd is reported within a minute, and clears
     interval: 10s
     input_series:
       - { series: 'up{job="etcd", instance="m0", shard="s0"}', values: '1x5 0x20 1x60' }
@@ -90,7 +90,7 @@ tests:
               labels: '{alertname="EtcdMemberDown", severity="critical", shard="s0", instance="m0"}',
               value: 1,
             }
-      # It stands for the errors of the last minutes a while longer.
+      # The alert keeps firing while the recent errors are still in its window.
       - expr: group by (alertname) (ALERTS)
         eval_time: 5m
         exp_samples: [{ labels: '{alertname="HoldfastShardDown"}', value: 1 }]
@@ -238,7 +238,7 @@ tests:
               description: Clients get internal, shard_unavailable, overloaded, moving or outcome_unknown.
               runbook: docs/operating/alerts.md#holdfasterrors
 
-  - name: what can wait for the morning
+  - name: warnings that can wait until morning
     interval: 10s
     input_series:
       - { series: 'holdfast_ops_total{job="holdfast", op="renew", code="outcome_unknown"}', values: '0+1x60' }

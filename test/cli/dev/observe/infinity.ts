@@ -1,10 +1,10 @@
-/** Reads the answers of Holdfast as Grafana's data source Infinity does for the panels of deploy/grafana. */
+/** Reads Holdfast's responses as Grafana's Infinity data source does for the panels in deploy/grafana. */
 import { execFileSync } from 'node:child_process';
 import { provideTool } from '../../../servers/programs/table.ts';
 
 export interface InfinityTarget {
   readonly url: string;
-  /** `backend`: the root is a path. `jq-backend`: it is a program of jq. */
+  /** With `backend`, `root_selector` is a path. With `jq-backend`, it is a jq program. */
   readonly parser: 'backend' | 'jq-backend';
   readonly root_selector: string;
   readonly columns: readonly {
@@ -16,8 +16,8 @@ export interface InfinityTarget {
 
 export type Row = Readonly<Record<string, unknown>>;
 
-/** The rows that a panel shows, by the names of its columns. */
-export async function askInfinity(service: string, target: InfinityTarget): Promise<Row[]> {
+/** Returns the rows that a panel shows, keyed by column name. */
+export async function queryInfinity(service: string, target: InfinityTarget): Promise<Row[]> {
   const response = await fetch(`${service}${target.url}`);
   const text = await response.text();
   if (!response.ok) throw new Error(`${target.url}: ${text}`);

@@ -1,4 +1,7 @@
-/** `holdfast up --full --observe` as users start it: what its Prometheus knows, and what it alerts about. */
+/**
+ * Tests `holdfast up --full --observe`: the metrics that its Prometheus collects, and the alerts that it
+ * raises.
+ */
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -13,7 +16,7 @@ import { postgresMissing } from '../../../servers/missing/postgres.ts';
 import { prometheusMissing } from '../../../servers/missing/prometheus.ts';
 import { redisMissing } from '../../../servers/missing/redis.ts';
 import { holdfast } from '../../command.ts';
-import { askInfinity, type InfinityTarget } from './infinity.ts';
+import { queryInfinity, type InfinityTarget } from './infinity.ts';
 import { planPorts } from '../up.ts';
 import { Watched } from './watched.ts';
 
@@ -67,7 +70,7 @@ describe.skipIf(isMissing)('holdfast up --full --observe', () => {
     await response.text();
   };
 
-  /** Everyday use of many locks, in both shards, and of one that everybody wants. */
+  /** Generates ordinary load on many locks in both shards, and contention on one lock. */
   async function useLocks(): Promise<void> {
     for (let i = 0; !isOver; i++) {
       const lockToken = crypto.randomUUID();
@@ -85,19 +88,19 @@ describe.skipIf(isMissing)('holdfast up --full --observe', () => {
     }
   }
 
-  it('answers the first question that it prints', async () => {
+  it('prints example commands that work', async () => {
     expect(statSync(join(folder.path, 'up')).mode & 0o077).toBe(0);
     const { output } = watched.up;
     const commands = [...output.matchAll(/^  \S*node \S+main\.js (.*)$/gm)].map(([, words]) => words);
-    const [take, ask] = commands.slice(-2).map((words) => words.split(' '));
+    const [take, query] = commands.slice(-2).map((words) => words.split(' '));
     expect(await holdfast(take, folder.path)).toMatchObject({ code: 0 });
     await vi.waitFor(async () => {
-      const { stdout } = await holdfast(ask, folder.path);
+      const { stdout } = await holdfast(query, folder.path);
       expect(stdout).toMatch(/\tgranted\tdeploy\t[^]*\treleased\tdeploy\t/);
     }, TIMEOUT);
   });
 
-  it('has pages to look at', async () => {
+  it('serves the web pages of Prometheus', async () => {
     const page = await fetch(watched.addressOf('prometheus'));
     expect([page.status, await page.text()]).toEqual([200, expect.stringContaining('<title>Prometheus')]);
   });
@@ -105,15 +108,15 @@ describe.skipIf(isMissing)('holdfast up --full --observe', () => {
   it('has data for each query of the dashboards', async () => {
     expect(queries.length).toBeGreaterThan(25);
     for (const query of queries)
-      await vi.waitFor(async () => expect(await watched.ask(query), query).not.toEqual([]), TIMEOUT);
+      await vi.waitFor(async () => expect(await watched.query(query), query).not.toEqual([]), TIMEOUT);
   });
 
-  it('answers what the panels about locks ask, with all their columns', async () => {
+  it('responds to the queries of the lock panels, with all their columns', async () => {
     const queries = targets.filter((target) => 'url' in target);
     expect(queries).toHaveLength(4);
     for (const query of queries) {
       await vi.waitFor(async () => {
-        const rows = await askInfinity(watched.url, query);
+        const rows = await queryInfinity(watched.url, query);
         for (const { text, type } of query.columns) {
           const value =
             type === 'string' ? expect.stringMatching(/^(hot|order-\d+|me)$/) : expect.any(Number);
@@ -122,7 +125,7 @@ describe.skipIf(isMissing)('holdfast up --full --observe', () => {
             `${query.url} ${text}`,
           ).toContainEqual(value);
         }
-        // Infinity makes series only of sorted times.
+        // Infinity builds a series only from sorted times.
         const times = rows.flatMap((row) => (row['time'] as number | undefined) ?? []);
         expect(times).toEqual(times.toSorted((a, b) => a - b));
         expect(times).toHaveLength(query.parser === 'jq-backend' ? rows.length : 0);
@@ -130,7 +133,7 @@ describe.skipIf(isMissing)('holdfast up --full --observe', () => {
     }
   });
 
-  it('is drawn for pages without Grafana', async () => {
+  it('has panels that can be drawn without Grafana', async () => {
     const to = Date.now() / 1_000;
     const span = { prometheus: watched.addressOf('prometheus'), from: to - 10, to, window: '3s' };
     const pictures = await Promise.all(
@@ -171,14 +174,14 @@ describe.skipIf(isMissing)('holdfast up --full --observe', () => {
     restart();
     await vi.waitFor(async () => expect(await watched.firing()).toEqual([]), TIMEOUT);
     await vi.waitFor(() => expect(watched.pages.at(-1)?.event_action).toBe('resolve'), TIMEOUT);
-    const told = watched.pages.map(({ payload }) => payload.summary);
-    expect([...new Set(told)]).toEqual([expect.stringMatching(/cannot reach shard s1$/)]);
+    const summaries = watched.pages.map(({ payload }) => payload.summary);
+    expect([...new Set(summaries)]).toEqual([expect.stringMatching(/cannot reach shard s1$/)]);
     expect(watched.pages[0].payload.custom_details['runbook']).toBe(
       'docs/operating/alerts.md#holdfastsharddown',
     );
   });
 
-  it('ends all that it started', async () => {
+  it('stops every server that it started', async () => {
     isOver = true;
     await load;
     await watched.stop();

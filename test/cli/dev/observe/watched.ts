@@ -1,4 +1,4 @@
-/** `holdfast up --observe` with times that suit a test, and a PagerDuty and a Slack of its own. */
+/** Runs `holdfast up --observe` with shortened alert timings, and with a fake PagerDuty and Slack. */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
@@ -8,7 +8,7 @@ import { parse, stringify } from 'yaml';
 import { ROOT } from '../../../servers/holdfast.ts';
 import { Up } from '../up.ts';
 
-/** What PagerDuty gets. */
+/** An event that PagerDuty receives. */
 export interface Page {
   readonly event_action: 'trigger' | 'resolve';
   readonly dedup_key: string;
@@ -53,7 +53,7 @@ export class Watched {
     this.receiver.close();
   }
 
-  /** `kill -9` for the only etcd of the shard. Returns what starts it again. */
+  /** Kills the shard's only etcd with SIGKILL. Returns a function that starts it again. */
   killEtcd(shard: string): () => void {
     const [, url] = new RegExp(`shard ${shard}: etcd on (\\S+)`).exec(this.up.output)!;
     const pid = readdirSync('/proc').find(
@@ -64,17 +64,17 @@ export class Watched {
     return () => (this.etcd = spawn(program, args, { stdio: 'ignore' }));
   }
 
-  /** The result of a query, at this moment. */
-  async ask(query: string): Promise<{ metric: Record<string, string>; value: [number, string] }[]> {
+  /** Returns the current result of a Prometheus query. */
+  async query(query: string): Promise<{ metric: Record<string, string>; value: [number, string] }[]> {
     const url = `${this.addressOf('prometheus')}/api/v1/query?query=${encodeURIComponent(query)}`;
     const response = (await (await fetch(url)).json()) as { error?: string; data?: { result: [] } };
     if (response.data === undefined) throw new Error(`${query}: ${response.error}`);
     return response.data.result;
   }
 
-  /** The names of the alerts that fire, in Prometheus' eyes. */
+  /** Returns the names of the alerts that Prometheus reports as firing. */
   async firing(): Promise<string[]> {
-    const alerts = await this.ask('group by (alertname) (ALERTS{alertstate="firing"})');
+    const alerts = await this.query('group by (alertname) (ALERTS{alertstate="firing"})');
     return alerts.map(({ metric }) => metric['alertname']).toSorted();
   }
 
@@ -91,7 +91,7 @@ export class Watched {
     writeFileSync(path, change(readFileSync(path, 'utf8')));
   }
 
-  /** Those of deploy/, which reach only the server of this test. */
+  /** Adds the receivers of deploy/, redirected to this test's server. */
   private withReceivers(text: string): string {
     const { port } = this.receiver.address() as AddressInfo;
     const own = `http://127.0.0.1:${port}`;
@@ -116,7 +116,7 @@ export class Watched {
   }
 }
 
-/** Fifteen times as fast, so that what comes first still does, and what looks back even faster. */
+/** Runs all timings 15 times faster, which keeps their order, and shortens the lookback windows even more. */
 function shorter(text: string): string {
   return text
     .replaceAll(/\[\dm\]/g, '[3s]')
@@ -131,7 +131,7 @@ function shorter(text: string): string {
     .replaceAll(/(scrape|evaluation)_interval: \w+$/gm, '$1_interval: 500ms');
 }
 
-/** The command line of a process; empty if it has ended meanwhile. */
+/** Returns the command line of a process, or nothing if the process has ended. */
 function wordsOf(pid: string): string[] {
   try {
     return readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0').slice(0, -1);
