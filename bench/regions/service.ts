@@ -9,7 +9,8 @@ import { closeSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'nod
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Child } from '../../src/cli/dev/servers/children.ts';
-import { provideEtcd, type EtcdBinary } from '../../src/cli/dev/programs/etcd-binary.ts';
+import type { Binary } from '../../src/cli/dev/programs/provisioner.ts';
+import { provideProgram } from '../../src/cli/dev/programs/table.ts';
 import { Holdfast, type HoldfastOptions } from '../../src/client/index.ts';
 import { pause, ROOT } from '../../test/servers/holdfast.ts';
 import { addressOf, Network, REGIONS, type Region } from './network.ts';
@@ -37,11 +38,11 @@ export class RegionalService {
   readonly network: Network;
   readonly apiKey: string;
   private readonly folder: string;
-  private readonly etcd: EtcdBinary;
+  private readonly etcd: Binary;
   /** By "us-east holdfast". */
   private readonly children = new Map<string, Child>();
 
-  private constructor(folder: string, network: Network, etcd: EtcdBinary) {
+  private constructor(folder: string, network: Network, etcd: Binary) {
     this.folder = folder;
     this.network = network;
     this.etcd = etcd;
@@ -52,7 +53,7 @@ export class RegionalService {
   }
 
   static async start(folder: string): Promise<RegionalService> {
-    const service = new RegionalService(folder, await Network.make(folder), await provideEtcd());
+    const service = new RegionalService(folder, await Network.make(folder), await provideProgram('etcd'));
     for (const region of REGIONS) service.startEtcds(region);
     // The first process at home creates the cluster.
     for (const region of REGIONS) {

@@ -72,7 +72,7 @@ describe.skipIf(etcdMissing)('the locks of a lost shard', () => {
   it('are waited for as briefly as the operator says, also if he says it later', async () => {
     const declared = await declare('--longest-ttl', '1s');
     expect(declared, declared.stderr).toMatchObject({ code: 0 });
-    expect(declared.stdout).toContain('They are served in 1');
+    expect(declared.stdout).toContain('They will be served in 1');
     await takeAll(10_000);
   });
 

@@ -95,7 +95,7 @@ describe.skipIf(etcdMissing)('an etcd that went back in time', () => {
       HOLDFAST_URL: place.url,
     });
     expect(accepted, accepted.stderr).toMatchObject({ code: 0 });
-    expect(accepted.stdout).toContain('served again at once');
+    expect(accepted.stdout).toContain('served again immediately');
     // An idle worker looks at its term once a second. If the command was faster, this commit tells it of the end.
     const first = await client.acquire('held-1');
     const after = first.body.code === 'shard_unavailable' ? await client.acquire('held-1') : first;

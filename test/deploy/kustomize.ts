@@ -3,12 +3,11 @@ import { execFile } from 'node:child_process';
 import { resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { parseAllDocuments } from 'yaml';
-import { provideGoProgram } from '../../src/cli/dev/programs/go-program.ts';
 import { works } from '../../src/cli/dev/programs/provide.ts';
 import { ROOT } from '../servers/holdfast.ts';
+import { provideTool } from '../servers/programs/table.ts';
 
 const run = promisify(execFile);
-const KUSTOMIZE = { name: 'kustomize', source: 'sigs.k8s.io/kustomize/kustomize/v5', version: '5.8.2' };
 
 export type Kustomize = (folder: string) => Promise<any[]>;
 
@@ -16,7 +15,7 @@ export type Kustomize = (folder: string) => Promise<any[]>;
 export async function provideKustomize(): Promise<Kustomize> {
   const command = (await works('kubectl', ['kustomize', '--help']))
     ? ['kubectl', 'kustomize']
-    : [await provideGoProgram(KUSTOMIZE), 'build'];
+    : [(await provideTool('kustomize')).path, 'build'];
   return async (folder) => {
     const { stdout } = await run(command[0], [...command.slice(1), resolve(ROOT, folder)]);
     return parseAllDocuments(stdout).map((document) => document.toJS());

@@ -8,9 +8,9 @@ import { join } from 'node:path';
 import { Kvm } from '@nats-io/kv';
 import { connect as connectTo } from '@nats-io/transport-node';
 import { freePorts } from '../../../src/cli/dev/servers/etcd.ts';
-import type { LockClient, Peer, Shape, RunningPeer } from '../alternative.ts';
+import { provideTool } from '../../../test/servers/programs/table.ts';
+import { Unavailable, type LockClient, type Peer, type Shape, type RunningPeer } from '../alternative.ts';
 import { startProgram } from '../program.ts';
-import { provideNats } from './nats-binary.ts';
 
 const TTL_MS = 60_000;
 
@@ -41,7 +41,9 @@ function nats(sync: SyncInterval): Peer {
 export const NATS: readonly Peer[] = [nats('always'), nats('2m')];
 
 async function start(folder: string, sync: SyncInterval): Promise<RunningPeer> {
-  const command = await provideNats();
+  const { path: command } = await provideTool('nats').catch((error: Error) => {
+    throw new Unavailable(error.message, error);
+  });
   const [port] = await freePorts(1);
   const configuration = join(folder, 'nats.conf');
   const store = JSON.stringify(join(folder, 'store'));

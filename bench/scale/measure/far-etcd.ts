@@ -9,7 +9,8 @@ import { mkdirSync, openSync, closeSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Child, killAtExit } from '../../../src/cli/dev/servers/children.ts';
-import { provideEtcd, type EtcdBinary } from '../../../src/cli/dev/programs/etcd-binary.ts';
+import type { Binary } from '../../../src/cli/dev/programs/provisioner.ts';
+import { provideProgram } from '../../../src/cli/dev/programs/table.ts';
 import { freePorts } from '../../../src/cli/dev/servers/etcd.ts';
 import type { Cluster } from '../../../test/servers/cluster.ts';
 import { Namespace, hasNetem } from './namespace.ts';
@@ -59,7 +60,7 @@ async function behindRelay(cluster: Cluster, i: number, distanceMs: number): Pro
 }
 
 async function behindNetem(cluster: Cluster, i: number, distanceMs: number): Promise<ShardServer> {
-  const binary = await provideEtcd();
+  const binary = await provideProgram('etcd');
   const namespace = Namespace.make();
   cluster.stopLater({ stop: async () => namespace.remove() });
   const endpoint = `http://${namespace.address}:${CLIENT_PORT}`;
@@ -78,11 +79,7 @@ async function behindNetem(cluster: Cluster, i: number, distanceMs: number): Pro
 }
 
 /** `ip netns exec` becomes the program itself, so its pid is etcd's. */
-async function launchInside(
-  namespace: Namespace,
-  { path, version }: EtcdBinary,
-  folder: string,
-): Promise<Child> {
+async function launchInside(namespace: Namespace, { path, version }: Binary, folder: string): Promise<Child> {
   const [peerPort] = await freePorts(1);
   const client = `http://${namespace.address}:${CLIENT_PORT}`;
   const peer = `http://127.0.0.1:${peerPort}`;

@@ -189,7 +189,7 @@ describe('a plan', () => {
 
   test.each([
     ['the fronts', { ...COSTS, front: { ...COSTS.front, op: 30 } }, {}],
-    ['the lanes', { ...COSTS, lanes: { ...COSTS.lanes, op: 30 } }, {}],
+    ['the workers', { ...COSTS, lanes: { ...COSTS.lanes, op: 30 } }, {}],
     ["etcd's processors", { ...COSTS, etcd: { ...COSTS.etcd, op: 60 } }, {}],
     ["etcd's disk", COSTS, { diskBytesPerSecond: 1e6 }],
     ["an entry's size", COSTS, { entryBytes: 1_000 }],
@@ -210,7 +210,7 @@ describe('a plan', () => {
 
   test('is refused when a single op breaks a limit', () => {
     expect(() => planFor(COSTS, 1_000, { ...DEFAULT_LIMITS, p50Ms: 0.1 })).toThrow(
-      'no cell keeps the limits',
+      'no cell stays within the limits',
     );
   });
 

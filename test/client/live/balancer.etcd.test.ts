@@ -1,6 +1,6 @@
 /** Two programs contend for one lock through a load balancer while its servers restart. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { provideHaproxy } from '../../../src/cli/dev/programs/haproxy-binary.ts';
+import { provideProgram } from '../../../src/cli/dev/programs/table.ts';
 import { Haproxy } from '../../../src/cli/dev/servers/haproxy.ts';
 import { freePorts } from '../../../src/cli/dev/servers/etcd.ts';
 import { etcdMissing } from '../../servers/missing/etcd.ts';
@@ -21,7 +21,7 @@ describe.skipIf(etcdMissing || haproxyMissing)('behind a load balancer', () => {
     etcd = await startTestEtcd();
     processes = await Processes.start({ count: 2, etcd: [etcd.endpoints], folder: folder.path });
     const [port] = await freePorts(1);
-    const binary = await provideHaproxy();
+    const binary = await provideProgram('haproxy');
     haproxy = await Haproxy.start({ binary, folder: folder.path, port, backends: processes.places });
   }, PROVISION_MS);
 
