@@ -1,13 +1,14 @@
 /**
  * Routes HTTP requests to their handlers (docs/reference/api.md).
  *
- * It looks up the path first and then the method. So a known path with another method is
- * answered 405 with `Allow`, and an unknown path 404.
+ * The path is looked up first and then the method. So a known path with an unsupported method gets
+ * 405 with `Allow`, and an unknown path gets 404.
  */
 import type { AuditResponses } from '../../audit/query.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind } from '../../platform/op.ts';
 import { openApiText } from '../../protocol/openapi/document.ts';
+import { type Route, type RouteId, ROUTES } from '../../protocol/openapi/routes.ts';
 import { type Restriction, MAYBE_STALE } from '../admission/admission.ts';
 import type { ClusterView } from '../health/cluster.ts';
 import type { HostCheck } from '../auth/host-check.ts';
@@ -22,11 +23,11 @@ import { OneRequest, readFields, submitOne } from './handlers/ops.ts';
 import { serveAudit, serveHistory } from './handlers/history.ts';
 import { submitListing } from './handlers/listing.ts';
 import { submitTop, type TopContext } from './handlers/top.ts';
+import { type BoundRoute, type Endpoint, LOCKS, Router, SESSIONS } from './router.ts';
 import { SharedResponses } from './shared-responses.ts';
 import { ALIVE } from '../health/starting.ts';
 import { isLiteral, percentDecode, readQuery, routeOf } from './request-target.ts';
 import {
-  SHARD_CALLS,
   type ShardCall,
   type ShardOperations,
   submitShardCall,
@@ -37,32 +38,32 @@ export interface HttpSettings extends TopContext, ActivityContext, ExchangeConte
   readonly cluster: ClusterView;
   readonly version: string;
   readonly metrics: () => Promise<string>;
-  /** undefined: this process keeps no audit log. */
+  /** undefined if this process keeps no audit log. */
   readonly audit: AuditResponses | undefined;
   readonly shardOperations: ShardOperations;
-  /** Set after SIGTERM: which requests are refused. */
-  restriction(now?: number): Restriction | undefined;
+  /** Returns the restriction in force during shutdown or overload. The arguments go to `Overload`. */
+  restriction(now?: number, requests?: number): Restriction | undefined;
   originAllowed(origin: string): boolean;
-  /** undefined: the Host header is not checked. */
+  /** If undefined, the Host header is not checked. */
   readonly hosts: HostCheck | undefined;
   logError(error: unknown, requestId: string): void;
 }
 
-/** The headers of a request. uWS forgets them when its handler returns. */
+/** The headers of a request. uWS invalidates them when its handler returns. */
 interface RequestHeaders {
   /** `name` is in lower case. Returns '' for a header that was not sent. */
   getHeader(name: string): string;
 }
 type Handler = (exchange: Exchange, request: RequestHeaders) => void;
-type Methods = Readonly<Record<string, Handler>>;
 
-const LOCKS = '/v1/locks/';
-const SESSIONS = '/v1/sessions/';
-const BATCH = '/v1/batch';
-const VERIFY = '/verify';
-const HISTORY = '/history';
-/** Health checks need no key, nor do the files of the console. */
-const OPEN_PATHS: ReadonlySet<string> = new Set(['/healthz', '/readyz', '/', ...CONSOLE_PATHS]);
+const BATCH = ROUTES.runBatch.path;
+/** The console's pages are not part of the API, so the OpenAPI document leaves them out. */
+const CONSOLE_ROUTES: readonly BoundRoute<Handler>[] = ['/', ...CONSOLE_PATHS].map((path) => ({
+  method: 'GET',
+  path,
+  isOpen: true,
+  handler: path === '/' ? home : consoleFile,
+}));
 const METRICS_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
 const TOKEN_HEADER = 'holdfast-lock-token';
 const IDEMPOTENCY_HEADER = 'idempotency-key';
@@ -70,68 +71,68 @@ const FORCE_PARAMETERS = ['force', 'reason', 'fencingToken'];
 const UNKNOWN_PATH = 'There is no such path. /openapi.json lists all paths.';
 const NAME_WITH_SLASH =
   'There is no such path. If the lock has a / in its name, write it as %2F: /v1/locks/a%2Fb is the lock a/b. ' +
-  'If you did, a proxy between you and the service has decoded it.';
+  'If you already did, a proxy between you and the service decoded it.';
 
 export class Http {
   private readonly settings: HttpSettings;
   private readonly sharedResponses: SharedResponses;
-  private readonly paths: ReadonlyMap<string, Methods>;
-  private readonly lock: Methods;
-  private readonly verify: Methods;
-  private readonly history: Methods;
-  private readonly session: Methods;
+  private readonly router: Router<Handler>;
 
   constructor(settings: HttpSettings) {
     this.settings = settings;
     this.sharedResponses = new SharedResponses(settings.clock);
-    this.paths = new Map<string, Methods>([
-      ['/v1/locks', { GET: this.shared((exchange) => this.list(exchange)) }],
-      ['/v1/sessions', { POST: (exchange) => this.one(exchange, new OneRequest(Kind.sessionOpen)) }],
-      [BATCH, { POST: (exchange) => this.batch(exchange) }],
-      ['/v1/top', { GET: this.shared((exchange) => this.top(exchange, false)) }],
-      ['/v1/top/history', { GET: this.shared((exchange) => this.top(exchange, true)) }],
-      ['/v1/audit', { GET: (exchange) => serveAudit(this.settings, exchange) }],
-      ['/v1/activity', { GET: this.shared((exchange) => this.activity(exchange)) }],
-      ['/v1/caller', { GET: plain((exchange) => exchange.json(200, reportCaller(settings.auth, exchange))) }],
-      ['/v1/cluster', { GET: plain((exchange) => this.cluster(exchange)) }],
-      ['/v1/shards', { GET: (exchange) => this.shards(exchange) }],
-      ...SHARD_CALLS.map((call): [string, Methods] => [
-        `/v1/shards/${call}`,
-        { POST: (exchange) => this.changeShards(exchange, call) },
-      ]),
-      ['/v1/ws', { GET: plain((exchange) => noUpgrade(exchange)) }],
-      ['/healthz', { GET: plain((exchange) => exchange.json(200, ALIVE)) }],
-      ['/readyz', { GET: plain((exchange) => this.ready(exchange)) }],
-      ['/metrics', { GET: plain((exchange) => this.metrics(exchange)) }],
-      ['/openapi.json', { GET: plain((exchange) => exchange.json(200, openApiText(settings.version))) }],
-      ['/', { GET: home }],
-      ...CONSOLE_PATHS.map((path): [string, Methods] => [path, { GET: consoleFile }]),
-    ]);
-    this.lock = {
-      GET: (exchange) => this.get(exchange),
-      POST: (exchange, request) => this.acquire(exchange, request),
-      PUT: (exchange, request) => this.ofClaim(exchange, request, Kind.renew),
-      DELETE: (exchange, request) => this.release(exchange, request),
-    };
-    this.verify = { POST: (exchange) => this.ofLock(exchange, new OneRequest(Kind.verify)) };
-    this.history = { GET: (exchange) => this.historyOf(exchange) };
-    this.session = {
-      GET: (exchange) => this.ofSession(exchange, Kind.sessionGet),
-      PUT: (exchange) => this.ofSession(exchange, Kind.sessionRenew),
-      DELETE: (exchange) => this.ofSession(exchange, Kind.sessionEnd),
+    const handlers = this.handlers();
+    const api = Object.entries<Route>(ROUTES).map(([id, route]) => ({
+      ...route,
+      handler: handlers[id as RouteId],
+    }));
+    this.router = new Router([...api, ...CONSOLE_ROUTES]);
+  }
+
+  /** The handler for each route in protocol/openapi/routes.ts. */
+  private handlers(): Record<RouteId, Handler> {
+    const { settings } = this;
+    return {
+      acquireLock: (exchange, request) => this.acquire(exchange, request),
+      renewLock: (exchange, request) => this.ofClaim(exchange, request, Kind.renew),
+      releaseLock: (exchange, request) => this.release(exchange, request),
+      getLock: (exchange) => this.get(exchange),
+      verifyLock: (exchange) => this.ofLock(exchange, new OneRequest(Kind.verify)),
+      getLockHistory: (exchange) => this.historyOf(exchange),
+      listLocks: this.shared((exchange) => this.list(exchange)),
+      getTopLocks: this.shared((exchange) => this.top(exchange, false)),
+      getTopLocksHistory: this.shared((exchange) => this.top(exchange, true)),
+      runBatch: (exchange) => this.batch(exchange),
+
+      openSession: (exchange) => this.one(exchange, new OneRequest(Kind.sessionOpen)),
+      keepSessionAlive: (exchange) => this.ofSession(exchange, Kind.sessionRenew),
+      endSession: (exchange) => this.ofSession(exchange, Kind.sessionEnd),
+      getSession: (exchange) => this.ofSession(exchange, Kind.sessionGet),
+
+      getShards: (exchange) => this.shards(exchange),
+      planShards: (exchange) => this.changeShards(exchange, 'plan'),
+      applyShards: (exchange) => this.changeShards(exchange, 'apply'),
+      pauseShardMoves: (exchange) => this.changeShards(exchange, 'pause'),
+      resumeShardMoves: (exchange) => this.changeShards(exchange, 'resume'),
+      undoShards: (exchange) => this.changeShards(exchange, 'undo'),
+      acceptRestoredShard: (exchange) => this.changeShards(exchange, 'restored'),
+      replaceLostShard: (exchange) => this.changeShards(exchange, 'lost'),
+
+      getAuditEvents: (exchange) => serveAudit(settings, exchange),
+      getActivity: this.shared((exchange) => this.activity(exchange)),
+      getCaller: plain((exchange) => exchange.json(200, reportCaller(settings.auth, exchange))),
+      getCluster: plain((exchange) => this.cluster(exchange)),
+      openWebSocket: plain(noUpgrade),
+      getHealth: plain((exchange) => exchange.json(200, ALIVE)),
+      getReadiness: plain((exchange) => this.ready(exchange)),
+      getMetrics: plain((exchange) => this.metrics(exchange)),
+      getOpenApi: plain((exchange) => exchange.json(200, openApiText(settings.version))),
     };
   }
 
   /** Every method and path that has a handler, such as `PUT /v1/locks/{name}`. */
-  get routes(): string[] {
-    const all: [string, Methods][] = [
-      ...this.paths,
-      [`${LOCKS}{name}`, this.lock],
-      [`${LOCKS}{name}${VERIFY}`, this.verify],
-      [`${LOCKS}{name}${HISTORY}`, this.history],
-      [`${SESSIONS}{id}`, this.session],
-    ];
-    return all.flatMap(([path, methods]) => Object.keys(methods).map((method) => `${method} ${path}`));
+  get routes(): readonly string[] {
+    return this.router.routes;
   }
 
   handle(res: HttpResponse, request: HttpRequest): void {
@@ -153,14 +154,14 @@ export class Http {
       }
       exchange.allow(origin);
     }
-    const methods = this.methodsOf(path);
+    const endpoint = this.router.find(path);
     // Browsers send preflight requests without a key.
-    if (method === 'OPTIONS' && origin !== '' && methods !== undefined) return preflight(exchange, methods);
-    if (OPEN_PATHS.has(path)) return this.respond(exchange, request, methods);
+    if (method === 'OPTIONS' && origin !== '' && endpoint !== undefined) return preflight(exchange, endpoint);
+    if (endpoint?.isOpen) return this.respond(exchange, request, endpoint);
     let headers: RequestHeaders = request;
     const respond = (): void => {
-      if (!this.countsTowardRate(exchange, methods) || this.isWithinRate(exchange))
-        this.respond(exchange, headers, methods);
+      if (!this.countsTowardRate(exchange, endpoint) || this.isWithinRate(exchange))
+        this.respond(exchange, headers, endpoint);
     };
     if (!authenticate(this.settings, exchange, request.getHeader('authorization'), respond)) return;
     headers = copyOf(request);
@@ -168,10 +169,13 @@ export class Http {
   }
 
   /** Renewals and releases don't count (identity.ts), and a batch counts its own items. */
-  private countsTowardRate({ method, path, query }: Exchange, methods: Methods | undefined): boolean {
+  private countsTowardRate(
+    { method, path, query }: Exchange,
+    endpoint: Endpoint<Handler> | undefined,
+  ): boolean {
     if (method === 'POST') return path !== BATCH;
     if ((method !== 'PUT' && method !== 'DELETE') || query !== '') return true;
-    return methods !== this.lock && methods !== this.session;
+    return endpoint !== this.router.lock && endpoint !== this.router.session;
   }
 
   private isWithinRate(exchange: Exchange): boolean {
@@ -181,26 +185,20 @@ export class Http {
     return false;
   }
 
-  private respond(exchange: Exchange, request: RequestHeaders, methods: Methods | undefined): void {
+  private respond(
+    exchange: Exchange,
+    request: RequestHeaders,
+    endpoint: Endpoint<Handler> | undefined,
+  ): void {
     const { path, method } = exchange;
-    if (methods === undefined) return exchange.fault('not_found', unknownPathDetail(path));
-    const handler = Object.hasOwn(methods, method) ? methods[method] : undefined;
+    if (endpoint === undefined) return exchange.fault('not_found', unknownPathDetail(path));
+    const handler = endpoint.handlers.get(method);
     if (handler !== undefined) return handler(exchange, request);
-    const allow = allowedMethods(methods);
+    const { allow } = endpoint;
     exchange.fault('method_not_allowed', `${routeOf(path).route} allows ${allow}.`, { Allow: allow });
   }
 
-  private methodsOf(path: string): Methods | undefined {
-    if (path.startsWith(SESSIONS)) return path.includes('/', SESSIONS.length) ? undefined : this.session;
-    if (!path.startsWith(LOCKS)) return this.paths.get(path);
-    const slash = path.indexOf('/', LOCKS.length);
-    if (slash < 0) return this.lock;
-    const rest = path.slice(slash);
-    if (rest === HISTORY) return this.history;
-    return rest === VERIFY ? this.verify : undefined;
-  }
-
-  /** Gives viewers of the console, who say that an older answer will do, the one of another viewer. */
+  /** Lets console viewers that accept a slightly older response share one (shared-responses.ts). */
   private shared(handler: (exchange: Exchange) => void): Handler {
     return (exchange, request) =>
       this.sharedResponses.respond(exchange, request.getHeader('cache-control'), () =>
@@ -214,7 +212,7 @@ export class Http {
     this.ofLock(exchange, request);
   }
 
-  /** An op for which the claim's token is in a header. */
+  /** Handles an op whose lock token is in a header. */
   private ofClaim(exchange: Exchange, headers: RequestHeaders, kind: number): void {
     const request = new OneRequest(kind);
     request.lockToken = headers.getHeader(TOKEN_HEADER);
@@ -298,7 +296,7 @@ export class Http {
     });
   }
 
-  /** Refuses a request that may have waited for too long in the buffer of its socket. */
+  /** Rejects a request that may have waited too long in its socket's buffer. */
   private isFresh(exchange: Exchange, kind: number): boolean {
     const { stalls, clock } = this.settings;
     if (!stalls.mayHaveWaited(clock.now()) || MAYBE_STALE.allows(kind)) return true;
@@ -350,13 +348,6 @@ function copyOf(request: HttpRequest): RequestHeaders {
   return { getHeader: (name) => headers.get(name) ?? '' };
 }
 
-/** The methods for `Allow`. HEAD is allowed wherever GET is. */
-function allowedMethods(methods: Methods = {}): string {
-  return Object.keys(methods)
-    .map((method) => (method === 'GET' ? 'GET, HEAD' : method))
-    .join(', ');
-}
-
 function unknownPathDetail(path: string): string {
   return path.startsWith(LOCKS) ? NAME_WITH_SLASH : UNKNOWN_PATH;
 }
@@ -371,8 +362,8 @@ function plain(handler: (exchange: Exchange) => void): Handler {
 }
 
 /**
- * The lock name in the path: as text if it is printable ASCII that means itself, else its
- * bytes. undefined: it was not percent-encoded text, and the error has been sent.
+ * Returns the lock name in the path: a string if it is printable ASCII without escapes, otherwise bytes.
+ * If the percent-encoding is invalid, sends the error and returns undefined.
  */
 function nameOf(exchange: Exchange): Buffer | string | undefined {
   const { path } = exchange;
@@ -397,9 +388,9 @@ function consoleFile(exchange: Exchange, request: RequestHeaders): void {
   });
 }
 
-function preflight(exchange: Exchange, methods: Methods): void {
+function preflight(exchange: Exchange, endpoint: Endpoint<Handler>): void {
   exchange.empty(204, {
-    'Access-Control-Allow-Methods': allowedMethods(methods),
+    'Access-Control-Allow-Methods': endpoint.allow,
     'Access-Control-Allow-Headers':
       'Authorization, Content-Type, Holdfast-Lock-Token, Idempotency-Key, X-Request-Id, Traceparent',
     'Access-Control-Max-Age': '600',

@@ -1,4 +1,4 @@
-/** The calls by which operators look at the shards and change them (docs/reference/api.md, "Shards"). */
+/** The operator calls that inspect and change the shards (docs/reference/api.md, "Shards"). */
 import { ConfigError } from '../../../platform/config/error.ts';
 import { checkShards } from '../../../platform/config/shards.ts';
 import type { ErrorCode } from '../../../platform/errors.ts';
@@ -13,7 +13,7 @@ interface WantedShards {
   readonly version: number | undefined;
 }
 
-/** What changes the shards; main.ts connects it. */
+/** The operations behind these calls, wired up in main.ts. */
 export interface ShardOperations {
   status(isBrief: boolean): Promise<object>;
   plan(wanted: WantedShards): Promise<object>;
@@ -32,14 +32,13 @@ interface Restored {
   readonly unnoticed: boolean;
 }
 
-/** A rejection that says its code and why. */
+/** An error that carries an API error code, with the reason as its message. */
 interface Rejection extends Error {
   readonly code: ErrorCode;
 }
 
-export const SHARD_CALLS = ['plan', 'apply', 'pause', 'resume', 'undo', 'restored', 'lost'] as const;
-export type ShardCall = (typeof SHARD_CALLS)[number];
-/** The calls that are about the plan of all shards. */
+export type ShardCall = 'plan' | 'apply' | 'pause' | 'resume' | 'undo' | 'restored' | 'lost';
+/** The calls that concern the plan for all shards, rather than one shard. */
 type PlanCall = Exclude<ShardCall, 'restored' | 'lost'>;
 
 type LogError = (error: unknown, requestId: string) => void;
@@ -76,7 +75,7 @@ export function submitShardCall(
   });
 }
 
-/** What the body of a call can have. */
+/** The body fields that each call accepts. */
 const FIELDS: Readonly<Record<PlanCall, readonly string[]>> = {
   plan: ['shards', 'slots', 'places', 'version', 'movesPerSecond', 'balance'],
   apply: ['shards', 'slots', 'places', 'version', 'movesPerSecond'],
@@ -86,7 +85,7 @@ const FIELDS: Readonly<Record<PlanCall, readonly string[]>> = {
 };
 
 interface Asked {
-  /** undefined: `plan` is to propose weights, or the call takes none. */
+  /** undefined if `plan` should propose weights, or if the call takes no shards. */
   readonly file: WantedShards['file'] | undefined;
   readonly movesPerSecond: number | undefined;
   readonly version: number | undefined;
@@ -98,10 +97,7 @@ function readFields(exchange: Exchange, call: PlanCall, fields: Fields): Asked {
   const { balance = false } = fields;
   if (typeof balance !== 'boolean') exchange.problem('balance', 'must be true or false');
   else if (balance && fields['shards'] !== undefined)
-    exchange.problem(
-      'shards',
-      'must be absent with balance: weights are proposed for the shards that there are',
-    );
+    exchange.problem('shards', 'must be absent with balance: weights are proposed for the existing shards');
   return {
     movesPerSecond: readNumber(exchange, fields, 'movesPerSecond', 1, LIMITS.movesPerSecondMax),
     version: readNumber(exchange, fields, 'version', 0, Number.MAX_SAFE_INTEGER),
@@ -145,7 +141,7 @@ function submitRestored(
   if (typeof unnoticed !== 'boolean') exchange.problem('unnoticed', 'must be true or false');
   const longestTtlMs = readNumber(exchange, fields, 'longestTtlMs', LIMITS.ttlMsMin, LIMITS.ttlMsMax);
   if (longestTtlMs !== undefined && acceptTwoHolders === true)
-    exchange.problem('longestTtlMs', 'must be absent with acceptTwoHolders: nothing is waited for');
+    exchange.problem('longestTtlMs', 'must be absent with acceptTwoHolders: there is no waiting period');
   if (exchange.problems.length > 0) return exchange.malformed();
   const asked = { shard, longestTtlMs, acceptTwoHolders, unnoticed } as Restored;
   settle(exchange, operations.restored(asked), logError);
@@ -163,7 +159,7 @@ function submitLost(
   settle(exchange, operations.lost(shard, longestTtlMs), logError);
 }
 
-/** @param others the fields that may be there beside the name of the shard */
+/** @param others the fields that are allowed in addition to `shard` */
 function readShard(exchange: Exchange, fields: Fields, others: readonly string[]): string {
   for (const name of Object.keys(fields))
     if (name !== 'shard' && !others.includes(name)) exchange.problem(name, 'is unknown');

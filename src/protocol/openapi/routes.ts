@@ -1,0 +1,400 @@
+/**
+ * Every HTTP route of the API, keyed by its operationId. Both the router (api/http/router.ts) and the
+ * OpenAPI document (document.ts) are built from this table.
+ *
+ * To add a route, declare it here and add its handler in api/http/http.ts. The type checker reports a
+ * route that has no handler.
+ */
+import type { ErrorCode } from '../../platform/errors.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { TOP_ORDERS } from '../binary/top.ts';
+import { type Component, jsonSchema } from './components.ts';
+import * as schemas from './schemas.ts';
+
+/** In the order in which the `Allow` header lists them. HEAD is served wherever GET is. */
+export const METHODS = ['GET', 'POST', 'PUT', 'DELETE'] as const;
+
+export interface Route {
+  readonly method: (typeof METHODS)[number];
+  /** A fixed path, or one that begins with `/v1/locks/{name}` or `/v1/sessions/{id}`. */
+  readonly path: string;
+  readonly summary: string;
+  readonly description?: string;
+  /** Whether the route is served without an API key. */
+  readonly isOpen?: boolean;
+  /** Query and header parameters, as OpenAPI parameter objects. The handler validates them. */
+  readonly parameters?: readonly object[];
+  /** The schema of the request body. */
+  readonly body?: Component;
+  /** The response body for each status other than `errors`; undefined for a response without a body. */
+  readonly responses: Readonly<Record<number, Component | 'text' | undefined>>;
+  readonly errors: readonly ErrorCode[];
+}
+
+/** Errors of routes that need no key. */
+const OPEN_PATH_ERRORS: readonly ErrorCode[] = ['bad_request', 'forbidden', 'internal'];
+const COMMON_ERRORS: readonly ErrorCode[] = [
+  'bad_request',
+  'unauthenticated',
+  'forbidden',
+  'rate_limited',
+  'internal',
+  'shard_unavailable',
+  'overloaded',
+];
+const OP_ERRORS: readonly ErrorCode[] = [
+  ...COMMON_ERRORS,
+  'too_large',
+  'unsupported_media_type',
+  'moving',
+  'draining',
+  'outcome_unknown',
+];
+const ACQUIRE_ERRORS: readonly ErrorCode[] = [
+  ...OP_ERRORS,
+  'lock_held',
+  'wait_timeout',
+  'mode_conflict',
+  'cancelled',
+  'not_held',
+  'session_ended',
+  'idempotency_mismatch',
+  'quota_exceeded',
+  'queue_full',
+];
+const TOP_ERRORS: readonly ErrorCode[] = [...COMMON_ERRORS, 'draining'];
+const HISTORY_ERRORS: readonly ErrorCode[] = [...COMMON_ERRORS, 'not_found'];
+const SESSION_ERRORS: readonly ErrorCode[] = [...OP_ERRORS, 'session_ended'];
+const SHARD_ERRORS: readonly ErrorCode[] = [...COMMON_ERRORS, 'too_large', 'unsupported_media_type'];
+const SHARD_CHANGE_ERRORS: readonly ErrorCode[] = [...SHARD_ERRORS, 'shards_refused', 'shards_changed'];
+
+const NAME = {
+  name: 'name',
+  in: 'path',
+  required: true,
+  schema: jsonSchema(schemas.lockName),
+  description: 'The lock name, percent-encoded as one path segment',
+};
+const SESSION_ID = { name: 'id', in: 'path', required: true, schema: jsonSchema(schemas.sessionId) };
+/** The parameter that each placeholder in a path stands for. */
+export const PATH_PARAMETERS = [NAME, SESSION_ID];
+
+const TOKEN = { name: 'Holdfast-Lock-Token', in: 'header', schema: jsonSchema(schemas.lockToken) };
+const PREFIX = query('prefix', jsonSchema(schemas.text(0, LIMITS.nameBytesMax)));
+const FLAG = { type: 'string', enum: ['true', 'false'], default: 'false' };
+const CURSOR = 'The nextCursor of the previous page';
+const IDEMPOTENCY_KEY = {
+  name: 'Idempotency-Key',
+  in: 'header',
+  schema: {
+    type: 'string',
+    pattern: String.raw`^"(?:[ !#-\[\]-~]|\\["\\]){1,${LIMITS.idempotencyKeyBytesMax}}"$`,
+  },
+  description: `A quoted string of at most ${LIMITS.idempotencyKeyBytesMax} characters. Use it instead of lockToken`,
+};
+const FORCE = [
+  query(
+    'force',
+    { type: 'string', enum: ['true'] },
+    'Release the lock whoever holds it. For admins; needs no lock token',
+  ),
+  query(
+    'reason',
+    jsonSchema(schemas.text(1, LIMITS.reasonBytesMax)),
+    'Required with force, and not allowed without it. Recorded in the journal',
+  ),
+  query(
+    'fencingToken',
+    { type: 'integer', minimum: 1, maximum: Number.MAX_SAFE_INTEGER },
+    'With force: release only the claim with this fencing token',
+  ),
+];
+
+const PAGE_LIMIT = query('limit', {
+  type: 'integer',
+  minimum: 1,
+  maximum: LIMITS.listLimitMax,
+  default: LIMITS.listLimitDefault,
+});
+const TIME = { type: 'string', format: 'date-time' };
+const HISTORY = [
+  query('from', TIME),
+  query('to', TIME),
+  PAGE_LIMIT,
+  query('cursor', { type: 'string', pattern: '^[0-9]{1,14}-[0-9]{1,9}$' }, CURSOR),
+];
+
+export const ROUTES = {
+  acquireLock: {
+    method: 'POST',
+    path: '/v1/locks/{name}',
+    summary: 'Acquire a lock',
+    parameters: [IDEMPOTENCY_KEY],
+    body: 'AcquireBody',
+    responses: { 201: 'Claim', 200: 'Claim' },
+    errors: ACQUIRE_ERRORS,
+  },
+  renewLock: {
+    method: 'PUT',
+    path: '/v1/locks/{name}',
+    summary: 'Renew a claim',
+    parameters: [{ ...TOKEN, required: true }],
+    body: 'RenewBody',
+    responses: { 200: 'Claim' },
+    errors: [...OP_ERRORS, 'not_held', 'session_bound'],
+  },
+  releaseLock: {
+    method: 'DELETE',
+    path: '/v1/locks/{name}',
+    summary: 'Release a claim (204), or force-release a lock (200)',
+    parameters: [{ ...TOKEN, description: 'Required unless force is set' }, ...FORCE],
+    responses: { 204: undefined, 200: 'Released' },
+    errors: [...OP_ERRORS, 'not_held'],
+  },
+  getLock: {
+    method: 'GET',
+    path: '/v1/locks/{name}',
+    summary: 'Get the state of a lock',
+    parameters: [
+      query('consistency', { type: 'string', enum: ['strong', 'cached'], default: 'strong' }),
+      query('waiters', FLAG),
+    ],
+    responses: { 200: 'LockState' },
+    errors: OP_ERRORS,
+  },
+  verifyLock: {
+    method: 'POST',
+    path: '/v1/locks/{name}/verify',
+    summary: 'Check whether a token is current',
+    body: 'VerifyBody',
+    responses: { 200: 'Verdict' },
+    errors: OP_ERRORS,
+  },
+  getLockHistory: {
+    method: 'GET',
+    path: '/v1/locks/{name}/history',
+    summary: 'List the audit events of a lock',
+    parameters: HISTORY,
+    responses: { 200: 'Events' },
+    errors: HISTORY_ERRORS,
+  },
+  listLocks: {
+    method: 'GET',
+    path: '/v1/locks',
+    summary: 'List locks',
+    parameters: [
+      PREFIX,
+      query('owner', jsonSchema(schemas.owner)),
+      PAGE_LIMIT,
+      query('cursor', { type: 'string', pattern: '^[A-Za-z0-9_-]{3,800}$' }, CURSOR),
+    ],
+    responses: { 200: 'LockList' },
+    errors: [...TOP_ERRORS, 'moving'],
+  },
+  getTopLocks: {
+    method: 'GET',
+    path: '/v1/top',
+    summary: 'List the busiest locks',
+    parameters: [
+      query('by', { type: 'string', enum: TOP_ORDERS, default: 'contention' }),
+      query('limit', topLimit(LIMITS.topLimitDefault)),
+      PREFIX,
+    ],
+    responses: { 200: 'TopLocks' },
+    errors: TOP_ERRORS,
+  },
+  getTopLocksHistory: {
+    method: 'GET',
+    path: '/v1/top/history',
+    summary: 'List the busiest locks with counts per minute',
+    parameters: [
+      query('by', { type: 'string', enum: ['contention', 'rate'], default: 'contention' }),
+      query('limit', topLimit(LIMITS.topHistoryLimitDefault)),
+      PREFIX,
+    ],
+    responses: { 200: 'TopHistory' },
+    errors: TOP_ERRORS,
+  },
+  runBatch: {
+    method: 'POST',
+    path: '/v1/batch',
+    summary: 'Run several operations in one request',
+    body: 'BatchBody',
+    responses: { 200: 'BatchResults' },
+    errors: ACQUIRE_ERRORS,
+  },
+
+  openSession: {
+    method: 'POST',
+    path: '/v1/sessions',
+    summary: 'Open a session',
+    body: 'SessionBody',
+    responses: { 201: 'Session', 200: 'Session' },
+    errors: [...SESSION_ERRORS, 'idempotency_mismatch', 'quota_exceeded'],
+  },
+  keepSessionAlive: {
+    method: 'PUT',
+    path: '/v1/sessions/{id}',
+    summary: 'Keep a session and all its locks alive',
+    responses: { 200: 'Session' },
+    errors: SESSION_ERRORS,
+  },
+  endSession: {
+    method: 'DELETE',
+    path: '/v1/sessions/{id}',
+    summary: 'End a session and release all its locks',
+    responses: { 204: undefined },
+    errors: SESSION_ERRORS,
+  },
+  getSession: {
+    method: 'GET',
+    path: '/v1/sessions/{id}',
+    summary: 'Get the state of a session',
+    responses: { 200: 'Session' },
+    errors: SESSION_ERRORS,
+  },
+
+  getShards: {
+    method: 'GET',
+    path: '/v1/shards',
+    summary: 'Get the assignment of slots to shards',
+    parameters: [query('brief', FLAG)],
+    responses: { 200: 'ShardsStatus' },
+    errors: COMMON_ERRORS,
+  },
+  planShards: {
+    method: 'POST',
+    path: '/v1/shards/plan',
+    summary: 'Preview which slots a change would move',
+    body: 'PlanBody',
+    responses: { 200: 'ShardsPlanned' },
+    errors: [...SHARD_ERRORS, 'shards_refused'],
+  },
+  applyShards: {
+    method: 'POST',
+    path: '/v1/shards/apply',
+    summary: 'Apply a change to the shards',
+    body: 'ShardsBody',
+    responses: { 200: 'ShardsStatus' },
+    errors: SHARD_CHANGE_ERRORS,
+  },
+  pauseShardMoves: {
+    method: 'POST',
+    path: '/v1/shards/pause',
+    summary: 'Pause slot moves',
+    responses: { 200: 'ShardsStatus' },
+    errors: SHARD_CHANGE_ERRORS,
+  },
+  resumeShardMoves: {
+    method: 'POST',
+    path: '/v1/shards/resume',
+    summary: 'Resume slot moves',
+    body: 'ResumeBody',
+    responses: { 200: 'ShardsStatus' },
+    errors: SHARD_CHANGE_ERRORS,
+  },
+  undoShards: {
+    method: 'POST',
+    path: '/v1/shards/undo',
+    summary: 'Return to the previous shard weights',
+    body: 'ResumeBody',
+    responses: { 200: 'ShardsStatus' },
+    errors: SHARD_CHANGE_ERRORS,
+  },
+  acceptRestoredShard: {
+    method: 'POST',
+    path: '/v1/shards/restored',
+    summary: 'Accept a shard that was restored to an earlier state',
+    body: 'RestoredBody',
+    responses: { 200: 'ShardRestored' },
+    errors: SHARD_CHANGE_ERRORS,
+  },
+  replaceLostShard: {
+    method: 'POST',
+    path: '/v1/shards/lost',
+    summary: 'Replace a shard that lost all its data',
+    body: 'LostBody',
+    responses: { 200: 'ShardRestored' },
+    errors: SHARD_CHANGE_ERRORS,
+  },
+
+  getAuditEvents: {
+    method: 'GET',
+    path: '/v1/audit',
+    summary: 'List the audit events of a principal',
+    parameters: [{ ...query('principal', { type: 'string', minLength: 1 }), required: true }, ...HISTORY],
+    responses: { 200: 'Events' },
+    errors: HISTORY_ERRORS,
+  },
+  getActivity: {
+    method: 'GET',
+    path: '/v1/activity',
+    summary: 'Get the activity counters of this process or of all processes',
+    parameters: [query('scope', { type: 'string', enum: ['process', 'cluster'], default: 'process' })],
+    responses: { 200: 'Report' },
+    errors: TOP_ERRORS,
+  },
+  getCaller: {
+    method: 'GET',
+    path: '/v1/caller',
+    summary: "Get the caller's identity, rights and quotas",
+    responses: { 200: 'Caller' },
+    errors: COMMON_ERRORS,
+  },
+  getCluster: {
+    method: 'GET',
+    path: '/v1/cluster',
+    summary: "Get the cluster's shards, slots and owners",
+    responses: { 200: 'Report' },
+    errors: COMMON_ERRORS,
+  },
+  openWebSocket: {
+    method: 'GET',
+    path: '/v1/ws',
+    summary: 'Open a WebSocket',
+    description:
+      'Accepts only a WebSocket handshake, with the subprotocol holdfast.v1.json or holdfast.v1.bin',
+    responses: { 101: undefined },
+    errors: [...TOP_ERRORS, 'quota_exceeded'],
+  },
+  getHealth: {
+    method: 'GET',
+    path: '/healthz',
+    summary: 'Check that the process is alive',
+    isOpen: true,
+    responses: { 200: 'Report' },
+    errors: OPEN_PATH_ERRORS,
+  },
+  getReadiness: {
+    method: 'GET',
+    path: '/readyz',
+    summary: 'Check that the process is ready to serve',
+    isOpen: true,
+    responses: { 200: 'Report', 503: 'Report' },
+    errors: [...OPEN_PATH_ERRORS, 'draining'],
+  },
+  getMetrics: {
+    method: 'GET',
+    path: '/metrics',
+    summary: 'Get Prometheus metrics',
+    responses: { 200: 'text' },
+    errors: COMMON_ERRORS,
+  },
+  getOpenApi: {
+    method: 'GET',
+    path: '/openapi.json',
+    summary: 'Get this document',
+    responses: { 200: 'Report' },
+    errors: COMMON_ERRORS,
+  },
+} satisfies Record<string, Route>;
+
+export type RouteId = keyof typeof ROUTES;
+
+function topLimit(limit: number): object {
+  return { type: 'integer', minimum: 1, maximum: LIMITS.topLimitMax, default: limit };
+}
+
+function query(name: string, schema: object, description?: string): object {
+  return { name, in: 'query', schema, ...(description !== undefined && { description }) };
+}
