@@ -1,12 +1,12 @@
 /**
- * Everything that waits for answers: client sockets, links from other processes and HTTP
+ * Everything that waits for responses: client sockets, links from other processes and HTTP
  * requests. Each has a number, which its ops carry to the workers and back.
  *
- * A number is not reused until the 32-bit counter wraps around. Answers to a number that
+ * A number is not reused until the 32-bit counter wraps around. Responses to a number that
  * no longer exists are dropped.
  *
- * An exception in one connection is reported, and does not reach the others or the event loop. Its
- * open requests end as those do that a worker left without a response: by `sweep`.
+ * An exception in one connection is reported, and affects neither the other connections nor the event loop.
+ * `sweep` later ends its open requests, like any request that got no response from a worker.
  */
 import type { ErrorCode } from '../platform/errors.ts';
 import { LIMITS } from '../platform/limits.ts';
@@ -16,23 +16,20 @@ import type { Rejecter } from '../cluster/routing/rejecter.ts';
 import { GROUP_HEAD_BYTES } from '../worker/channel/messages.ts';
 
 export interface Connection {
-  /** Receives complete answers, one after another in source[at, end). */
+  /** Receives complete responses, stored back to back in source[at, end). */
   responses(source: ResponseBytes, at: number, end: number): void;
-  /** Answers an op that never reached a worker. The answer is buffered until `flush`. */
+  /** Rejects an op that never reached a worker. The response is buffered until `flush`. */
   reject(id: number, code: ErrorCode): void;
   flush(): void;
-  /** Only for links from other processes: see Refuser.notOwner. */
+  /** Only for links from other processes: see Rejecter.notOwner. */
   notOwner?(op: Op): void;
-  /** Only for the connection of waits and watches: see Refuser.isCancelled. */
+  /** Only for the connection of waits and watches: see Rejecter.isCancelled. */
   isCancelled?(id: number): boolean;
-  /** Finds requests that a worker left unanswered: those received before `overdue` are late. */
+  /** Finds requests that got no response from a worker. Requests received before `overdue` are late. */
   sweep(now: number, overdue: number): void;
-  /**
-   * Only for clients' sockets: closes the socket if no request is open, or if the time for
-   * that has run out.
-   */
+  /** Only for client sockets: closes the socket if no request is open, or if the grace period is over. */
   closeWhenIdle?(isTimeUp: boolean): void;
-  /** The process is shutting down: answers what is open and closes. */
+  /** Called at shutdown: responds to all open requests and closes the connection. */
   shutDown(): void;
 }
 
@@ -86,7 +83,10 @@ export class Connections implements Rejecter {
     return this.open + more > LIMITS.processRequestsMax;
   }
 
-  /** Passes on the answers of a worker, which are grouped by connection (worker/channel/messages.ts, WorkerResponses). */
+  /**
+   * Delivers a worker's responses, which are grouped by connection (WorkerResponses in
+   * worker/channel/messages.ts).
+   */
   responses(buffer: ArrayBuffer, length: number): void {
     const source = new ResponseBytes(buffer, length);
     for (let at = 0; at < length;) {
@@ -97,7 +97,7 @@ export class Connections implements Rejecter {
     }
   }
 
-  /** Passes on complete answers, one after another in source[at, end). */
+  /** Delivers complete responses, stored back to back in source[at, end). */
   deliver(connection: number, source: ResponseBytes, at: number, end: number): void {
     try {
       this.byNumber.get(connection)?.responses(source, at, end);

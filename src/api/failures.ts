@@ -1,14 +1,14 @@
 /**
- * Logs requests that failed because of the service (status 500 and above), under the
- * request id that the client's error has. When many fail, the log gets the first ones of
- * each period and the number of the others.
+ * Logs requests that failed with a server error (status 500 and above), under the request id that the client
+ * sees in its error. When many requests fail, only the first few of each period are logged, followed by a
+ * count of the rest.
  */
 import type { ErrorCode } from '../platform/errors.ts';
 import { LIMITS } from '../platform/limits.ts';
 import { KIND_NAMES } from '../platform/op.ts';
 import type { JsonRequest } from '../protocol/json/request.ts';
 
-/** Errors from this status on are the service's. */
+/** The lowest status that counts as a server error. */
 export const FAILURE_STATUS_MIN = 500;
 
 export interface Failure {
@@ -20,7 +20,7 @@ export interface Failure {
   readonly traceId?: string | undefined;
 }
 
-/** What the log says of a request in JSON. */
+/** Returns the log fields that describe a JSON request. */
 export function describeRequest({ kind, quotedName }: JsonRequest): Pick<Failure, 'op' | 'lock'> {
   return { op: KIND_NAMES[kind], lock: quotedName === '' ? undefined : (JSON.parse(quotedName) as string) };
 }
@@ -38,7 +38,7 @@ export class Failures {
     this.log = log;
   }
 
-  /** `describe` is only called if there is room in the log. */
+  /** `describe` is only called if the failure is actually logged. */
   add(describe: () => Failure): void {
     if (++this.count > LIMITS.failuresLoggedMax) return;
     const failure = describe();

@@ -1,13 +1,12 @@
 /**
- * The front owns the sockets of the process, on the main thread (`server/`). It
- * reads requests, passes ops to routing, and returns each answer to the connection that
- * waits for it. It does no other I/O.
+ * The front owns the sockets of the process and runs on the main thread (`server/`). It reads requests,
+ * passes ops to routing, and returns each response to the connection that waits for it. It does no other I/O.
  *
  *   created ─► serving ─► draining ─► closed
  *
- * draining: new requests and open waits are refused with `draining`. Locks can be
- * renewed and released until the slots are handed over. Then each WebSocket is closed
- * with 1012 as soon as its open requests are answered.
+ * While draining, new requests and open waits are rejected with `draining`. Locks can be renewed and released
+ * until the slots are handed over. Then each WebSocket is closed with 1012 as soon as its open requests have
+ * completed.
  */
 import { randomBytes } from 'node:crypto';
 import type { AuditTrail } from '../audit/query.ts';
@@ -48,9 +47,9 @@ import { WebSockets } from './sockets/web-sockets.ts';
 
 export interface FrontSettings {
   readonly requestTimeoutMs: number;
-  /** Origins that browsers may send requests from; `*` = all. */
+  /** Origins that browsers may send requests from. `*` allows all origins. */
   readonly allowOrigins: readonly string[];
-  /** undefined: the Host header is not checked. */
+  /** If undefined, the Host header is not checked. */
   readonly hosts?: HostCheck;
 }
 
@@ -61,7 +60,7 @@ export interface FrontLog extends FailureLog {
 
 export interface FrontDependencies {
   readonly settings: FrontSettings;
-  /** The port of the process. `serve` makes the front answer on it. */
+  /** The listening port. The front starts handling its requests in `serve`. */
   readonly listener: Listener;
   readonly auth: Authenticator;
   /** Derives lock tokens from Idempotency-Keys. */
@@ -69,7 +68,7 @@ export interface FrontDependencies {
   readonly routing: Routing;
   readonly workers: number;
   readonly clock: Clock;
-  /** Takes back the buffers of answers after they were sent. */
+  /** The pool that response buffers return to after they were sent. */
   readonly buffers: Buffers;
   readonly identity: ProcessIdentity;
   readonly shards: readonly ShardSettings[];
@@ -77,19 +76,19 @@ export interface FrontDependencies {
   readonly outages: Outages;
   /** Returns the metrics in the text format of Prometheus. */
   readonly metrics: () => Promise<string>;
-  /** What this process has done since its start, as JSON. */
+  /** Returns this process's activity counters since startup, as JSON. */
   readonly activity: () => string;
   readonly shardOperations: ShardOperations;
   readonly log: FrontLog;
-  /** Told what principals and namespaces may have, and who has sockets open. */
+  /** Receives the quotas, and the number of open sockets per principal and namespace. */
   readonly quotaWorkers?: QuotaWorkers;
-  /** Says what is refused while the workers are offered too much. */
+  /** Decides which requests to shed under overload. */
   readonly overload?: Overload;
   /** Links to other processes; undefined for a process that runs alone. */
   readonly network?: FrontNetwork;
-  /** undefined: there is no audit trail. */
+  /** undefined if the audit trail is off. */
   readonly audit?: AuditTrail | undefined;
-  /** undefined: there are none. */
+  /** undefined if tracing is off. */
   readonly traces?: Traces | undefined;
 }
 
@@ -103,19 +102,19 @@ export interface FrontNetwork {
   readonly links: Pick<Peers, 'update' | 'sweep' | 'report'>;
   readonly identity: PeerIdentity;
   readonly randomBytes: RandomBytes;
-  /** False while all shards are folders of this process, so that nobody else is a peer. */
+  /** False while all shards are local folders, in which case there can be no peers. */
   isOpen(): boolean;
   /** Called when the other processes start or stop reaching this one. */
   setReachable(reachable: boolean, place?: string): void;
-  /** Called when other processes seem to have died, or no longer do. */
+  /** Called when the set of processes that seem to have died changes. */
   setSilent(processes: readonly string[]): void;
   /** Reports the slots that requests of another process are waiting for. */
   peerWants(process: string, slots: Uint16Array): void;
 }
 
 /**
- * A worker answers within the request timeout. When an answer is later than this beyond
- * it, the worker is stuck.
+ * A worker responds within the request timeout. If a response is overdue by more than this, the worker is
+ * stuck.
  */
 const WEDGED_MS = 1_000;
 const SWEEP_MS_MAX = 100;
@@ -137,7 +136,7 @@ export class Front {
   private readonly silent: SilentProcesses;
   private readonly stalls: Stalls;
   private readonly failures: Failures;
-  /** Set while the process drains: which requests clients are refused. */
+  /** Set while the process drains. Determines which client requests are rejected. */
   private restriction: Restriction | undefined;
   private timer: Timer | undefined;
   private sweeps = 0;
@@ -228,7 +227,7 @@ export class Front {
     return this.webSockets.clients;
   }
 
-  /** Starts to answer requests on the port of the process. */
+  /** Starts serving requests on the listening port. */
   serve(): void {
     const { listener, clock } = this.dependencies;
     listener.admitsConnection = () => this.admitsConnection();
@@ -237,12 +236,12 @@ export class Front {
     this.sweepLater();
   }
 
-  /** Resolves when `/readyz` would answer 200 for the first time. */
+  /** Resolves the first time that `/readyz` would return 200. */
   async ready(): Promise<void> {
     while (this.cluster.startingDetail !== undefined) await sleep(this.dependencies.clock, POLL_MS);
   }
 
-  /** Replaces API keys and issuers of tokens, and applies the change to open sockets. */
+  /** Replaces the API keys and token issuers, and applies the change to open sockets. */
   replaceCallers(callers: Callers): KeyChanges {
     const changes = this.dependencies.auth.replace(callers);
     this.webSockets.reauthenticate();
@@ -257,19 +256,19 @@ export class Front {
     quotaWorkers?.setQuotas(auth.quotas);
   }
 
-  /** Handles a message of a worker. Its log messages are handled by the caller. */
+  /** Handles a message from a worker. Log messages are handled by the caller. */
   workerMessage(worker: number, message: WorkerMessage): void {
     try {
       dispatchWorkerMessage(this.workerMessageReceivers, worker, message);
     } catch (error) {
       this.dependencies.log.error(
         { err: error, lane: worker, kind: message.kind },
-        'unexpected error while handling a message of a lane',
+        'unexpected error while handling a message from a worker',
       );
     }
   }
 
-  /** Refuses new requests and connections of clients. Forwards of other processes are still accepted. */
+  /** Rejects new client requests and connections. Ops forwarded by other processes are still accepted. */
   rejectClients(): void {
     this.restriction ??= DRAINING;
     this.dependencies.listener.rejectConnections();
@@ -277,8 +276,8 @@ export class Front {
   }
 
   /**
-   * Closes each WebSocket of a client as soon as it has no open request. Resolves when no
-   * request is open any more, at the latest after `timeoutMs`.
+   * Closes each client WebSocket as soon as it has no open request. Resolves when no request is open any
+   * more, or after `timeoutMs`.
    */
   async drain(timeoutMs: number): Promise<void> {
     const { clock, routing } = this.dependencies;
@@ -296,9 +295,9 @@ export class Front {
   }
 
   /**
-   * Resolves when the other processes have closed their links, at the latest after `timeoutMs`.
-   * They do so once they see that the terms of this one are over. Until then they may forward
-   * ops, and one that crosses a close from this end has an unknown outcome.
+   * Resolves when the other processes have closed their links, or after `timeoutMs`. They close them once
+   * they see that this process's terms have ended. Until then they may forward ops, and an op in flight when
+   * this end closes the link would have an unknown outcome.
    */
   async peersLeft(timeoutMs: number): Promise<void> {
     const { clock } = this.dependencies;
@@ -306,7 +305,7 @@ export class Front {
     while (this.inbound.count > 0 && clock.now() < until) await sleep(clock, POLL_MS);
   }
 
-  /** Closes everything. WebSockets are closed with 1012, and open HTTP requests get a last answer. */
+  /** Closes everything. WebSockets are closed with 1012, and open HTTP requests get a last response. */
   close(): Promise<void> {
     this.rejectClients();
     this.timer?.cancel();

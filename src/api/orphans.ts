@@ -1,6 +1,6 @@
 /**
  * Releases orphaned claims. A claim is an orphan when the server generated its lock
- * token and the client disconnected before the answer with the token was sent: nobody
+ * token and the client disconnected before the response with the token was sent: nobody
  * could ever renew or release it.
  *
  *   releasing ─ released ─► done
@@ -10,7 +10,7 @@
  *                with an unknown outcome may still take effect
  *
  * A claim is no orphan if the client chose its token or sent an Idempotency-Key: the
- * client finds it again by repeating the request.
+ * client finds it again by retrying the request.
  */
 import { BatchBytes, readRecord, recordBytes, writeRecord } from '../worker/channel/op-record.ts';
 import { CODES } from '../platform/errors.ts';
@@ -37,7 +37,7 @@ export class Orphans {
   }
 
   /**
-   * Answers `exchange` with `send`. If the client has disconnected, releases the claims of
+   * Responds to `exchange` by calling `send`. If the client has disconnected, releases the claims of
    * `acquires` instead.
    *
    * @param acquires the acquires that got their lock, or may have
@@ -46,7 +46,7 @@ export class Orphans {
     const tokens = acquires.filter(({ madeToken }) => madeToken);
     // During shutdown the sockets are closed right after this.
     if (tokens.length === 0 || this.calls.isClosed) return send();
-    // Counted as open, so that a draining process waits for this answer too.
+    // Counted as open, so that a draining process waits for this response too.
     this.connections.open++;
     afterPoll(() => {
       if (exchange.waiting) send();
@@ -79,7 +79,7 @@ export class Orphans {
   }
 }
 
-/** Whether the acquire with this answer got its lock, or may have. */
+/** Whether the acquire with this response got its lock, or may have. */
 export function mayHoldLock({ code }: OpResponse): boolean {
   return code === 0 || code === CODES.outcome_unknown.wire;
 }

@@ -5,7 +5,7 @@
  */
 export class SlotDemand {
   private readonly onChange: (slots: Uint16Array) => void;
-  /** By slot: how many processes have requests waiting for it. */
+  /** For each slot, the number of processes that have requests waiting for it. */
   private readonly wantedBy: Uint16Array;
   private readonly lists = new Map<string, Uint16Array>();
 

@@ -1,4 +1,4 @@
-/** Passes the messages of workers on to the parts of the front. The simulation uses it as well. */
+/** Dispatches worker messages to the parts of the front. The simulation uses this as well. */
 import type { Clock } from '../platform/clock.ts';
 import type { Routing } from '../cluster/routing/routing.ts';
 import type { Buffers } from '../worker/channel/buffers.ts';
@@ -7,14 +7,14 @@ import type { Connections } from './connections.ts';
 
 export interface WorkerMessageReceivers {
   readonly connections: Pick<Connections, 'responses'>;
-  /** Takes back the buffers of answers after they were sent. */
+  /** The pool that response buffers return to after they were sent. */
   readonly buffers: Pick<Buffers, 'give'>;
   readonly routing: Pick<
     Routing,
     'workerOwnership' | 'returnsDone' | 'terms' | 'owners' | 'bounced' | 'noted'
   >;
   readonly clock: Clock;
-  /** The living terms, and so perhaps the living processes, are others now. */
+  /** Called when the set of living terms has changed, and so perhaps the set of living processes. */
   termsChanged(): void;
   shardState(worker: number, state: WorkerShardState): void;
 }

@@ -1,4 +1,4 @@
-/** One id joins the error that a client gets and the line in the log. */
+/** The request id links the client's error to the log line. */
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { http } from '../../src/client/http-link.ts';
 import { Holdfast, type HoldfastError } from '../../src/client/index.ts';
@@ -36,7 +36,7 @@ test('over HTTP, with the id that the client has sent', async () => {
   ]);
 });
 
-/** Opens a socket. Returns the id that the answer to its handshake has. */
+/** Opens a socket. Returns the request id in the handshake response. */
 async function open(protocol: string): Promise<{ client: Client; id: string }> {
   const client = new Client(`${rig.url}/v1/ws`, [protocol]);
   const id = new Promise<string>((resolve) =>
@@ -46,7 +46,7 @@ async function open(protocol: string): Promise<{ client: Client; id: string }> {
   return { client, id: await id };
 }
 
-test('on a WebSocket it is the id of the handshake with that of the request', async () => {
+test("on a WebSocket, the id combines the handshake's id and the request's id", async () => {
   const json = await open('holdfast.v1.json');
   const binary = await open('holdfast.v1.bin');
   expect(json.id).toMatch(/^[\w-]{5,}$/);
@@ -81,7 +81,7 @@ test.each([
   await holdfast.close();
 });
 
-test('of many failures the log has the first ones and the number of the others', () => {
+test('when many requests fail, the log has the first few and a count of the rest', () => {
   const lines: string[] = [];
   const failures = new Failures({ info: (_, message) => void lines.push(message) });
   const fail = (times: number): void => {

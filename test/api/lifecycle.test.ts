@@ -35,7 +35,7 @@ async function acquire(name: string): Promise<{ status: number; body: unknown; h
 }
 
 describe('slots without an owner', () => {
-  test('requests wait for it', async () => {
+  test('requests wait for an owner', async () => {
     rig = await startRig({ owned: false });
     const [json, binary] = [await open('holdfast.v1.json'), await open('holdfast.v1.bin')];
     const http = acquire('a');
@@ -49,7 +49,7 @@ describe('slots without an owner', () => {
     expect((await binaryResponses(binary, 1))[0]).toMatchObject({ id: 2, status: 201 });
   });
 
-  test('but not longer than their timeout: then nothing has happened', async () => {
+  test('requests wait no longer than their timeout, and then fail without effect', async () => {
     rig = await startRig({ owned: false, requestTimeoutMs: 300 });
     const [json, binary] = [await open('holdfast.v1.json'), await open('holdfast.v1.bin')];
     const started = performance.now();
@@ -70,7 +70,7 @@ describe('slots without an owner', () => {
   });
 });
 
-test('what a wedged worker leaves unanswered ends as outcome_unknown, with the token', async () => {
+test('a request to a stuck worker ends as outcome_unknown, with the token', async () => {
   rig = await startRig({ requestTimeoutMs: 300 });
   rig.worker.silent = true;
   const [json, binary] = [await open('holdfast.v1.json'), await open('holdfast.v1.bin')];
@@ -95,7 +95,7 @@ test('what a wedged worker leaves unanswered ends as outcome_unknown, with the t
   });
   expect((await binary.end()).code).toBe(1011);
   expect(rig.front.connections.open).toBe(0);
-  // The late answer is dropped, and the front continues to serve.
+  // The late response is dropped, and the front continues to serve.
   rig.worker.silent = false;
   expect((await acquire('later')).status).toBe(201);
 });
@@ -113,12 +113,12 @@ test('a busy binary socket whose worker is fine is left alone', async () => {
   expect(binary.closed).toBeUndefined();
 });
 
-test('a process that no shard has answered yet is not ready, and takes no WebSockets', async () => {
+test('a process that has not reached any shard yet is not ready, and accepts no WebSockets', async () => {
   rig = await startRig({ owned: false, ready: false });
   await expect(open('holdfast.v1.json')).rejects.toThrow('503');
   for (const shard of ['s0', 's1'])
     rig.front.workerMessage(0, { kind: 'shard', shard, up: true, reason: '', detail: 'answers' });
-  // The shards answer, but no slot has an owner, so requests would have to wait.
+  // The shards are up, but no slot has an owner, so requests would have to wait.
   expect((await fetch(`${rig.url}/readyz`)).status).toBe(503);
   rig.own(true);
   await open('holdfast.v1.json');
@@ -155,7 +155,7 @@ test('a process whose shards are all gone is not ready', async () => {
   expect(cluster.shards[0]).toMatchObject({ name: 's0', state: 'down', detail: 'gone' });
 });
 
-test('shutdown: new work is refused, what is in flight is answered, sockets get 1012', async () => {
+test('shutdown: new work is rejected, requests in flight complete, sockets get 1012', async () => {
   rig = await startRig({ owned: false });
   const [json, binary] = [await open('holdfast.v1.json'), await open('holdfast.v1.bin')];
   const inFlight = acquire('a');
@@ -190,7 +190,7 @@ test('shutdown: new work is refused, what is in flight is answered, sockets get 
   expect((await binary.end()).code).toBe(1012);
 });
 
-test('shutdown: who waits or watches is told so, and holds nothing up', async () => {
+test('shutdown: waits and watches end with an error and do not delay it', async () => {
   rig = await startRig();
   const [json, binary] = [await open('holdfast.v1.json'), await open('holdfast.v1.bin')];
   await acquire('a');
@@ -205,10 +205,10 @@ test('shutdown: who waits or watches is told so, and holds nothing up', async ()
   json.frames.length = 0;
   rig.front.rejectClients();
   expect((await http).status).toBe(503);
-  const told: unknown[] = [];
-  while (told.length === 0)
-    told.push(...(await jsonResponses(json, 1)).filter(({ status }) => status !== undefined));
-  expect(told).toMatchObject([{ id: 1, status: 503, code: 'draining', retryable: true }]);
+  const finals: unknown[] = [];
+  while (finals.length === 0)
+    finals.push(...(await jsonResponses(json, 1)).filter(({ status }) => status !== undefined));
+  expect(finals).toMatchObject([{ id: 1, status: 503, code: 'draining', retryable: true }]);
   const responses: (readonly [number, number])[] = [];
   while (responses.length < 2) {
     for (const { id, status, code } of await binaryResponses(binary, 1))
@@ -223,7 +223,7 @@ test('shutdown: who waits or watches is told so, and holds nothing up', async ()
   await expect.poll(() => rig.worker.queues).toMatchObject({ waiters: [], watchers: [] });
 });
 
-test('shutdown: locks are renewed and given back until the slots are handed over', async () => {
+test('shutdown: locks can be renewed and released until the slots are handed over', async () => {
   rig = await startRig();
   const [json, binary] = [await open('holdfast.v1.json'), await open('holdfast.v1.bin')];
   const http = connect(rig.port, '127.0.0.1');
@@ -264,7 +264,7 @@ test('shutdown: locks are renewed and given back until the slots are handed over
   expect([(await json.end()).code, (await binary.end()).code]).toEqual([1012, 1012]);
 });
 
-test('shutdown: a request that takes long keeps its socket open for a moment only', async () => {
+test('shutdown: a slow request keeps its socket open only briefly', async () => {
   rig = await startRig({ requestTimeoutMs: 20_000 });
   rig.worker.silent = true;
   const json = await open('holdfast.v1.json');
@@ -279,7 +279,7 @@ test('shutdown: a request that takes long keeps its socket open for a moment onl
   expect((await json.end()).code).toBe(1012);
 });
 
-test('shutdown does not wait for ever', async () => {
+test('shutdown does not wait forever', async () => {
   rig = await startRig({ requestTimeoutMs: 60_000 });
   rig.worker.silent = true;
   const json = await open('holdfast.v1.json');
@@ -293,12 +293,12 @@ test('shutdown does not wait for ever', async () => {
   expect((await json.end()).code).toBe(1012);
 });
 
-test('a port is not shared unawares', async () => {
+test('a port is never shared by accident', async () => {
   rig = await startRig();
   await expect(startRig({ port: rig.port })).rejects.toThrow(/cannot listen on 127\.0\.0\.1/);
 });
 
-test('an answer that is ready after its client has left goes nowhere', async () => {
+test('a response is dropped if its client has disconnected', async () => {
   let finish: (text: string) => void = () => {};
   const metrics = new Promise<string>((resolve) => {
     finish = resolve;

@@ -1,4 +1,4 @@
-/** Claims with a generated token whose client disconnected before it got the answer. */
+/** Claims with a generated token whose client disconnected before it got the response. */
 import { connect, type Socket } from 'node:net';
 import { afterAll, afterEach, beforeAll, expect, test, vi } from 'vitest';
 import { call, expectQuiet, fresh, TOKEN } from './rig/calls.ts';
@@ -25,7 +25,7 @@ function post(path: string, body: object, headers = ''): string {
   return `POST ${path} HTTP/1.1\r\nHost: x\r\n${headers}Content-Length: ${text.length}\r\n\r\n${text}`;
 }
 
-/** A client whose `request` has reached the worker, but is not answered. */
+/** A client whose `request` has reached the worker, but has no response yet. */
 async function asking(request: string): Promise<Socket> {
   rig.worker.silent = true;
   const { open } = rig.front.connections;
@@ -47,7 +47,7 @@ test.each([
   const before = rig.worker.ops;
   const socket = await asking(request());
   socket.destroy();
-  // The front notices the disconnect before the worker answers.
+  // The front notices the disconnect before the worker responds.
   await raw(rig.port, 'GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n');
   rig.worker.speak();
   await vi.waitFor(() => expect(rig.worker.ops).toBeGreaterThan(before + 1), SOON);
@@ -59,7 +59,7 @@ test.each([
   ['a lock token of its own', () => post(fresh(), { lockToken: TOKEN })],
   ['an Idempotency-Key', () => post(fresh(), {}, 'Idempotency-Key: "k"\r\n')],
   ['tokens in a batch', () => post('/v1/batch', { ops: [{ ...names[0], lockToken: TOKEN }] })],
-])('but with %s a repeat finds the claim', async (_, request) => {
+])('but with %s a retry finds the claim', async (_, request) => {
   const text = request();
   const socket = await asking(text);
   socket.destroy();
@@ -70,7 +70,7 @@ test.each([
   expect((await raw(rig.port, text)).text).toMatch(/HTTP\/1.1 200|"status":200/);
 });
 
-test('a client that closes its connection while the answer is on its way to it', async () => {
+test('a client that closes its connection while the response is on its way to it', async () => {
   const socket = await asking(post(fresh(), {}));
   // Both in one turn, so the front has not polled its sockets in between.
   socket.destroy();
@@ -79,7 +79,7 @@ test('a client that closes its connection while the answer is on its way to it',
   expect(rig.worker.claims.size).toBe(0);
 });
 
-test('of a WebSocket that closes with requests under way are released, but not with tokens of its own', async () => {
+test('of a WebSocket that closes with open requests are released, unless the client chose the tokens', async () => {
   const client = await Client.open(rig.url, 'holdfast.v1.json');
   rig.worker.silent = true;
   const requests = [{ name: 'made' }, { name: 'own', lockToken: TOKEN }];
@@ -95,7 +95,7 @@ test('of a WebSocket that closes with requests under way are released, but not w
   await settled();
 });
 
-test('a client that stays is told, and keeps its claim', async () => {
+test('a client that stays connected gets its response and keeps its claim', async () => {
   const path = fresh();
   const { status, body } = await call(rig, 'POST', path, {});
   expect([status, rig.worker.claims.size]).toEqual([201, 1]);
@@ -103,7 +103,7 @@ test('a client that stays is told, and keeps its claim', async () => {
   expect((await call(rig, 'DELETE', path, undefined, headers)).status).toBe(204);
 });
 
-test('a worker that answers long after the timeout', async () => {
+test('a worker that responds long after the timeout', async () => {
   const socket = await asking(post(fresh(), {}));
   socket.destroy();
   // The front gives up with outcome_unknown, which no client receives.
@@ -114,7 +114,7 @@ test('a worker that answers long after the timeout', async () => {
   await vi.waitFor(() => expect(rig.worker.claims.size).toBe(0), SOON);
 });
 
-test('an outcome that a lost link leaves unknown is told with the token', async () => {
+test('an outcome that is unknown after a lost link is reported with the token', async () => {
   rig.worker.onOp = ({ connection, id }) => rig.front.connections.reject(connection, id, 'outcome_unknown');
   const { status, body } = await call(rig, 'POST', fresh(), {});
   expect([status, body.code, body.lockToken]).toEqual([504, 'outcome_unknown', expect.any(String)]);

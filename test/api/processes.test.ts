@@ -47,14 +47,14 @@ async function open(rig: Rig, protocol: string): Promise<Client> {
   return client;
 }
 
-test('any process answers any request, as the owner would', async () => {
+test('any process responds to any request as the owner would', async () => {
   const [front, owner] = await start(2);
   const granted = await call(front, 'POST', '/v1/locks/a', { ttlMs: 20_000, owner: 'me' });
   expect(granted.status).toBe(201);
   expect(granted.body).toMatchObject({ name: 'a', owner: 'me', ttlMs: 20_000, mode: 'exclusive' });
   const { lockToken } = granted.body as { lockToken: string };
-  const repeat = await call(owner, 'POST', '/v1/locks/a', { lockToken, ttlMs: 20_000 });
-  expect([repeat.status, repeat.body.fencingToken]).toEqual([200, granted.body.fencingToken]);
+  const retry = await call(owner, 'POST', '/v1/locks/a', { lockToken, ttlMs: 20_000 });
+  expect([retry.status, retry.body.fencingToken]).toEqual([200, granted.body.fencingToken]);
   expect((await call(front, 'POST', '/v1/locks/a', {})).body).toMatchObject({ code: 'lock_held' });
   const results = await call(front, 'POST', '/v1/batch', {
     ops: [
@@ -119,7 +119,7 @@ test('the successor of an owner that is gone knows for which slots requests wait
   await until(() => successor.workersHear.at(-1)?.length === 0);
 });
 
-test('what the owner leaves unanswered is of unknown outcome, or not there for reads', async () => {
+test('if the owner does not respond, writes have an unknown outcome and reads are unavailable', async () => {
   const [front, owner] = await start(2, { requestTimeoutMs: 300 });
   owner.worker.silent = true;
   const responses = await Promise.all([
@@ -131,7 +131,7 @@ test('what the owner leaves unanswered is of unknown outcome, or not there for r
   expect(front.front.connections.open).toBe(0);
 });
 
-test('the cluster: owners and processes, whoever is asked', async () => {
+test('every process reports the owners and processes of the cluster', async () => {
   const [front, owner] = await start(2);
   give(rigs, 0, front, Uint16Array.of(1, 2, 3));
   owner.announce(0, 'lost', Uint16Array.of(1, 2, 3));
@@ -181,7 +181,7 @@ describe('a list over several processes', () => {
     return rigs;
   }
 
-  test('has every lock once, whoever is asked', async () => {
+  test('has every lock once, whichever process is queried', async () => {
     const [front, first, second] = await startThree();
     expect(first.worker.claims.size).toBeGreaterThan(50);
     expect(first.worker.claims.size + second.worker.claims.size).toBe(NAMES.length);
@@ -190,7 +190,7 @@ describe('a list over several processes', () => {
     }
   });
 
-  test('takes a slot that two speak for from one of them, and does not leave one out', async () => {
+  test('takes a slot that two processes cover from only one of them, and leaves no slot out', async () => {
     const [front, first, second] = await startThree();
     // A slot moves while the list is made, so the page of the second process includes it too.
     const [moved] = [...first.worker.claims.values()].map(({ slot }) => slot);
@@ -207,7 +207,7 @@ describe('a list over several processes', () => {
     if (before !== undefined) expect((await call(front, 'GET', '/v1/locks?limit=1')).status).toBe(200);
   });
 
-  test('is none when a process that owns slots cannot be asked', async () => {
+  test('fails when a process that owns slots is unreachable', async () => {
     const [front, first] = await startThree();
     mayLog = /not connected to a peer/;
     first.stop();
@@ -217,7 +217,7 @@ describe('a list over several processes', () => {
 });
 
 describe('peers', () => {
-  test('a process that lost touch with most others says so, and when it is over', async () => {
+  test('a process reports when most others cannot reach it, and when they can again', async () => {
     mayLog = /reach|not connected to a peer/;
     const [one, two] = await start(2);
     // Processes that are unknown here.
@@ -230,13 +230,13 @@ describe('peers', () => {
     expect(one.reached).toEqual([false, true]);
   });
 
-  test('another key, a web page: they are not let in, and clients never see it', async () => {
+  test('a wrong cluster key and a web page are rejected, without affecting clients', async () => {
     const [one, two] = [
       await startRig({ key: Buffer.from('a'.repeat(32)) }),
       await startRig({ process: 2, owned: false }),
     ];
     rigs.push(one, two);
-    mayLog = /not connected to a peer|refused a link/;
+    mayLog = /not connected to a peer|rejected a link/;
     introduce(one, two);
     await sleep(300);
     expect([linksOf(one), linksOf(two)].flat()).not.toContain('up');
@@ -247,7 +247,7 @@ describe('peers', () => {
     expect(one.front.sockets).toBe(0);
   });
 
-  test('shutdown: clients are refused, what others forward is taken until the slots are theirs', async () => {
+  test('shutdown: clients are rejected, but forwards are accepted until the slots are handed over', async () => {
     const [front, owner] = await start(2);
     owner.front.rejectClients();
     await expect(raw(owner.port, '')).rejects.toThrow(/ECONNREFUSED/);
@@ -269,7 +269,7 @@ describe('peers', () => {
     await drained;
   });
 
-  test('after its drain a forward comes back, although the workers stop without a last word', async () => {
+  test('after the drain a forward is returned to its sender, even if the workers stop silently', async () => {
     const [front, owner] = await start(2, { workers: 2 });
     await owner.front.drain(2_000);
     for (const [i, shard] of ['s0', 's1'].entries())
@@ -283,7 +283,7 @@ describe('peers', () => {
     expect((await asked).status).toBe(201);
   });
 
-  test('it waits for the others to close their links, but not for ever', async () => {
+  test('a process waits for the others to close their links, but not forever', async () => {
     const [front, owner] = await start(2);
     const from = performance.now();
     await owner.front.peersLeft(200);
@@ -293,7 +293,7 @@ describe('peers', () => {
   });
 });
 
-test('what each process has done, whoever is asked', async () => {
+test('every process reports the activity of all processes', async () => {
   const [front, owner] = await start(2);
   const { status, body } = await call(front, 'GET', '/v1/activity?scope=cluster');
   expect([status, body]).toEqual([
@@ -305,10 +305,10 @@ test('what each process has done, whoever is asked', async () => {
   expect(front.front.connections.open + owner.front.connections.open).toBe(0);
 });
 
-test('the busiest locks are told without the processes that do not answer in time, or not yet know the question', async () => {
+test('the busiest locks are reported without processes that respond late or do not support the query', async () => {
   const [front, owner] = await start(2);
   for (const path of ['/v1/top', '/v1/top/history?by=rate']) {
-    // These workers answer as those of version 0.1.0, with a page of a listing.
+    // These workers respond as version 0.1.0 does, with a page of a listing.
     expect((await call(front, 'GET', path)).body).toMatchObject({ locks: [], missing: [front.id, owner.id] });
   }
   owner.worker.silent = true;

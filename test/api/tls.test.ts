@@ -70,7 +70,7 @@ describe('a front with TLS', () => {
     return response;
   }
 
-  test('answers over TLS 1.2 and 1.3, and not over less', async () => {
+  test('serves TLS 1.2 and 1.3, but no older version', async () => {
     expect(await get()).toEqual({ status: 200, shown: textOf(first) });
     expect((await get({ maxVersion: 'TLSv1.2' })).status).toBe(200);
     const old = { minVersion: 'TLSv1.1', maxVersion: 'TLSv1.1', ciphers: 'DEFAULT@SECLEVEL=0' } as const;

@@ -1,4 +1,7 @@
-/** Compares docs/reference/api.md with /openapi.json: finds calls, fields and codes that are missing in one of them. */
+/**
+ * Compares docs/reference/api.md with /openapi.json, to find calls, fields and codes that only one of them
+ * has.
+ */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { CODES } from '../../src/platform/errors.ts';
@@ -43,7 +46,7 @@ function fieldsOf(content: Content | undefined): string[] {
   return Object.keys(openApi.components.schemas[schema.$ref.split('/').at(-1)!]?.properties ?? {});
 }
 
-test('describes exactly the calls that there are', () => {
+test('describes exactly the calls that exist', () => {
   expect([...sections.keys()].sort()).toEqual(calls.map(([name]) => name).sort());
 });
 
@@ -55,7 +58,7 @@ test.each(calls)('%s: names its parameters and the fields of its body', (name, c
   expect(missing).toEqual([]);
 });
 
-test('names every field of an answer', () => {
+test('names every field of a response', () => {
   const fields = calls.flatMap(([, { responses }]) => Object.values(responses).flatMap(fieldsOf));
   expect([...new Set(fields)].filter((field) => !new RegExp(`\\b${field}\\b`).test(page))).toEqual([]);
 });

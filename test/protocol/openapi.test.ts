@@ -23,7 +23,7 @@ interface Document {
 
 const document = JSON.parse(openApiText('1.2.3')) as Document;
 
-test('names version and every call', () => {
+test('lists the version and every call', () => {
   expect(document.openapi).toMatch(/^3\.1/);
   expect(document.info.version).toBe('1.2.3');
   expect(Object.keys(document.paths['/v1/locks/{name}'])).toEqual([
@@ -49,7 +49,7 @@ test('names version and every call', () => {
   }
 });
 
-test('keys are asked for everywhere, if at all, but for the health of the process', () => {
+test('every route needs a key, if keys are in use, except the health checks', () => {
   expect(document.security).toEqual([{ key: [] }, {}]);
   for (const [path, methods] of Object.entries(document.paths)) {
     const isOpen = path === '/healthz' || path === '/readyz';
@@ -61,7 +61,7 @@ test('keys are asked for everywhere, if at all, but for the health of the proces
   }
 });
 
-test('every reference leads somewhere', () => {
+test('every reference resolves', () => {
   const references = [...openApiText('1.2.3').matchAll(/"#\/components\/schemas\/(\w+)"/g)].map(
     ([, name]) => name,
   );
@@ -69,7 +69,7 @@ test('every reference leads somewhere', () => {
   for (const name of references) expect(document.components.schemas).toHaveProperty([name]);
 });
 
-test('tells how to wait, to force and to keep sessions', () => {
+test('describes waiting, forced release and sessions', () => {
   const lock = document.paths['/v1/locks/{name}'];
   const named = (call: Call): string[] =>
     (call.parameters ?? []).map(({ name, required }) => (required === true ? `${name}!` : name));
@@ -86,7 +86,7 @@ test('tells how to wait, to force and to keep sessions', () => {
   expect(openApiText('1.2.3')).not.toMatch(/not supported/);
 });
 
-test('tells the limits and the codes of each status', () => {
+test('lists the limits and the error codes of each status', () => {
   expect(document['x-limits']).toMatchObject({
     frameBytesMax: LIMITS.frameBytesMax,
     batchOpsMax: LIMITS.batchOpsMax,

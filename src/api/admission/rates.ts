@@ -1,6 +1,6 @@
 /**
- * The request rates of a process: a bucket for each principal, and for callers without a
- * valid key one for each address. Both need bounded memory, however many callers come.
+ * Rate limiters: one token bucket per principal, and one per IP address for callers without a valid key.
+ * Memory use is bounded regardless of the number of callers.
  */
 import { randomInt } from 'node:crypto';
 import type { Allowance, Rate } from '../../platform/config/access/allowances.ts';
@@ -8,7 +8,7 @@ import { systemClock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { TokenBucket } from './token-bucket.ts';
 
-/** How many buckets are left, at most, when there are too many. */
+/** When there are too many buckets, eviction brings their number down to this. */
 const KEPT_MAX = LIMITS.bucketsMax * 0.9;
 
 export class PrincipalRates {
@@ -28,7 +28,7 @@ export class PrincipalRates {
   of(principal: string): TokenBucket {
     let bucket = this.buckets.get(principal);
     if (bucket !== undefined) return bucket;
-    if (this.buckets.size >= LIMITS.bucketsMax) this.forgetFull();
+    if (this.buckets.size >= LIMITS.bucketsMax) this.evict();
     bucket = new TokenBucket(this.rateOf(principal));
     this.buckets.set(principal, bucket);
     return bucket;
@@ -44,10 +44,10 @@ export class PrincipalRates {
   }
 
   /**
-   * A full bucket limits nobody. Its principal gets another one with its next key or token. If
-   * hardly any is full, the oldest are forgotten.
+   * Evicts full buckets, which limit nobody: the principal gets a new bucket with its next key or token. If
+   * too few buckets are full, the oldest are evicted as well.
    */
-  private forgetFull(): void {
+  private evict(): void {
     const now = systemClock.now();
     for (const [principal, bucket] of this.buckets) {
       if (bucket.isFull(now) || this.buckets.size > KEPT_MAX) this.buckets.delete(principal);
@@ -56,8 +56,8 @@ export class PrincipalRates {
 }
 
 /**
- * Addresses are spread over a fixed number of buckets by a hash that nobody outside
- * knows. Two addresses may share one. That only concerns callers without a valid key.
+ * Addresses are spread over a fixed number of buckets by a hash with a secret seed. Two addresses may share a
+ * bucket, which only affects callers without a valid key.
  */
 export class AddressRates {
   private readonly rate: Rate | undefined;
@@ -68,16 +68,16 @@ export class AddressRates {
     this.rate = rate;
   }
 
-  /** The bucket of an address of 4 or 16 bytes; undefined: there is no limit. */
+  /** Returns the bucket for an address of 4 or 16 bytes, or undefined if there is no limit. */
   of(address: ArrayBuffer): TokenBucket | undefined {
     if (this.rate === undefined) return undefined;
-    const place = placeOf(new Uint8Array(address), this.seed);
-    return (this.buckets[place] ??= new TokenBucket(this.rate));
+    const index = bucketIndexOf(new Uint8Array(address), this.seed);
+    return (this.buckets[index] ??= new TokenBucket(this.rate));
   }
 }
 
-/** Who has one IPv6 address has 2^64 of them, so only the first half counts. */
-function placeOf(address: Uint8Array, seed: number): number {
+/** A client with one IPv6 address controls its whole /64, so only the first 8 bytes are hashed. */
+function bucketIndexOf(address: Uint8Array, seed: number): number {
   const isMapped =
     address.length === 16 && address[10] === 0xff && address.subarray(0, 10).every((byte) => byte === 0);
   const from = isMapped ? 12 : 0;

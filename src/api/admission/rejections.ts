@@ -1,4 +1,4 @@
-/** Counts the callers and requests that were refused, by cause, for `holdfast_refusals_total`. */
+/** Counts rejected callers and requests by cause, for `holdfast_refusals_total`. */
 import { Rejected } from '../../worker/channel/rejected.ts';
 
 export const CAUSES = [
@@ -8,9 +8,9 @@ export const CAUSES = [
   'expired_key',
   'wrong_token',
   'expired_token',
-  /** A web page of an origin that is not allowed. */
+  /** The request came from a web page whose origin is not allowed. */
   'origin',
-  /** A name in the Host header that is not allowed. */
+  /** The name in the Host header is not allowed. */
   'host',
   /** The caller lacks the right for the request. */
   'right',
@@ -24,7 +24,7 @@ export const CAUSES = [
 export type Cause = (typeof CAUSES)[number];
 
 export class Rejections {
-  /** Ops that callers had no right to. */
+  /** Ops that were rejected because the caller lacked permission. */
   readonly requests = new Rejected();
   private readonly counts = new Map<Cause, number>(CAUSES.map((cause) => [cause, 0]));
 

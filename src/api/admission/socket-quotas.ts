@@ -1,13 +1,13 @@
 /**
- * Limits how many WebSockets principals and namespaces have open. Those of this process are
- * counted exactly, those of others are known from their last report.
+ * Limits the number of open WebSockets per principal and per namespace. This process's sockets are counted
+ * exactly; the counts of other processes come from their latest reports.
  */
 import type { Quota } from '../../platform/config/access/allowances.ts';
 import type { SocketCounts } from '../../worker/channel/messages.ts';
 import type { Identity } from '../auth/identity.ts';
 
 const SCOPES = ['principals', 'namespaces'] as const;
-/** Stands for everybody without a quota of their own. */
+/** The quota that applies to every principal or namespace without its own. */
 const ANYONE = '*';
 
 export class SocketQuotas {
@@ -19,16 +19,16 @@ export class SocketQuotas {
   setQuotas(quotas: readonly Quota[]): void {
     const limited = quotas.filter(({ sockets }) => sockets !== undefined);
     this.quotas = new Map(limited.map(({ scope, name, sockets }) => [scope + name, sockets!]));
-    // The workers count anew.
+    // The workers reset their counts when the quotas change, so the socket counts must be sent again.
     this.hasChanged = true;
   }
 
-  /** What other processes reported last. */
+  /** Stores the latest counts reported by other processes. */
   setElsewhere(sockets: SocketCounts): void {
     this.elsewhere = sockets;
   }
 
-  /** Says which quota does not allow one more socket; '': all do. */
+  /** Returns a message naming the quota that one more socket would exceed, or '' if there is none. */
   rejectionOf(identity: Identity): string {
     if (this.quotas.size === 0) return '';
     for (const scope of SCOPES) {
@@ -42,7 +42,7 @@ export class SocketQuotas {
     return '';
   }
 
-  /** A socket was opened (1) or closed (−1). */
+  /** Records that a socket was opened (1) or closed (−1). */
   count(identity: Identity, by: 1 | -1): void {
     this.hasChanged = true;
     for (const scope of SCOPES) {
@@ -53,7 +53,7 @@ export class SocketQuotas {
     }
   }
 
-  /** The counts for other processes, if they have changed since the last call. */
+  /** Returns the counts to report to other processes, if they have changed since the last call. */
   takeChanges(): SocketCounts | undefined {
     if (!this.hasChanged || this.quotas.size === 0) return undefined;
     this.hasChanged = false;
@@ -65,7 +65,7 @@ function nameIn(scope: (typeof SCOPES)[number], { principal, namespace }: Identi
   return scope === 'principals' ? principal : namespace;
 }
 
-/** The name as workers have it (lock/table/usage.ts). */
+/** The name in the form that the workers use (lock/table/usage.ts). */
 function keyOf(scope: (typeof SCOPES)[number], { caller }: Identity): string {
   const bytes = scope === 'principals' ? caller.principal : caller.prefix.subarray(0, -1);
   return Buffer.from(bytes).toString('latin1');

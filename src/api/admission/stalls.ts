@@ -1,8 +1,7 @@
 /**
- * Detects requests that may have waited in a socket's buffer while this process was
- * stalled: stopped, on a paused machine, or with a blocked event loop. Their client may
- * have given up and gone to another process. Such a request is refused and nothing is
- * done, because nobody would know about a lock that it acquired now.
+ * Detects requests that may have waited in a socket's buffer while this process was stalled: stopped, on a
+ * paused machine, or with a blocked event loop. The client may have given up and moved to another process.
+ * Such a request is rejected without effect, because no client would know about a lock that it acquired now.
  *
  *   running ─ no turn of the event loop for too long ─► a stall has ended: `count` grows
  *
@@ -18,27 +17,27 @@ const TURNS = 3;
 export class Stalls {
   /** Number of stalls so far. */
   count = 0;
-  /** Called when a stall has ended, before any request is accepted that arrived during it. */
+  /** Called when a stall has ended, before any request that arrived during the stall is accepted. */
   onEnd: () => void = () => {};
   private readonly requestTimeoutMs: number;
   private readonly shortestMs: number;
-  /** When the last turn was; Infinity: the front does not serve yet. */
+  /** Time of the last event-loop turn. Infinity until the front starts serving. */
   private turnedAt = Infinity;
   private endedAt = -Infinity;
   private turns = TURNS;
 
   constructor(requestTimeoutMs: number) {
     this.requestTimeoutMs = requestTimeoutMs;
-    // Other processes give up a silent one after this time, and clients rarely do so sooner.
+    // Peers give up on a silent process after this time, and clients rarely give up sooner.
     this.shortestMs = Math.min(LIMITS.peerSilenceMs, requestTimeoutMs);
   }
 
-  /** Text of the ping that clients get after the latest stall. */
+  /** Payload of the ping that is sent to clients after the latest stall. */
   get pingText(): string {
     return String(this.count);
   }
 
-  /** Notes a turn of the event loop; must be called several times within `shortestMs`. */
+  /** Records an event-loop turn. Must be called several times within `shortestMs`. */
   recordTurn(now: number): void {
     this.check(now);
     this.turnedAt = now;
@@ -69,8 +68,8 @@ export class Stalls {
   }
 
   /**
-   * Whether the latest stall is so long ago that even a client without pongs has no
-   * request left from then.
+   * Whether the latest stall ended so long ago that all requests from that time have timed out. This covers
+   * clients that don't send pongs.
    */
   isLongAgo(now: number): boolean {
     return now - this.endedAt > this.requestTimeoutMs;
@@ -88,7 +87,7 @@ export class Freshness {
     this.provenFor = stalls.count;
   }
 
-  /** Handles a pong, which repeats the text of its ping. */
+  /** Handles a pong, which echoes the payload of its ping. */
   pong(text: ArrayBuffer): void {
     const { count, pingText: latest } = this.stalls;
     if (Buffer.from(text).toString('latin1') === latest) this.provenFor = count;

@@ -1,20 +1,20 @@
 /**
- * Allows a number of requests a second. The bucket fills with that many tokens a second
- * up to `burst`, and each request takes one.
+ * A rate limiter. The bucket gains `perSecond` tokens per second, up to `burst`, and each request takes one
+ * token.
  */
 import type { Rate } from '../../platform/config/access/allowances.ts';
 
-/** Sums of small times may miss a whole token by a rounding error. */
+/** Tolerance for rounding errors: a sum of many small refills may fall just short of a whole token. */
 const ROUNDING = 1e-6;
 
 export class TokenBucket {
   private perMs = 0;
   private burst = 0;
-  /** Negative after `charge`. */
+  /** May be negative after `charge`. */
   private tokens = 0;
   private filledAt = -Infinity;
 
-  /** @param rate undefined: unlimited */
+  /** @param rate undefined for no limit */
   constructor(rate: Rate | undefined) {
     this.setRate(rate);
   }
@@ -25,13 +25,13 @@ export class TokenBucket {
     this.burst = rate?.burst ?? 0;
   }
 
-  /** undefined: unlimited. */
+  /** The configured rate, or undefined if there is no limit. */
   get rate(): { readonly requestsPerSecond: number; readonly burst: number } | undefined {
     const { perMs, burst } = this;
     return perMs === 0 ? undefined : { requestsPerSecond: Math.round(perMs * 1_000), burst };
   }
 
-  /** Takes tokens for `count` requests. Returns for how many there were some. */
+  /** Takes one token for each of `count` requests, as far as there are tokens. Returns how many it took. */
   take(count: number, now: number): number {
     if (this.perMs === 0) return count;
     this.tokens = Math.min(this.burst, this.tokens + (now - this.filledAt) * this.perMs);
@@ -41,17 +41,19 @@ export class TokenBucket {
     return taken;
   }
 
-  /** Takes tokens that may not be there yet, for work that has begun: later requests wait for them. */
+  /**
+   * Takes tokens for work that has already begun, going into debt if necessary. Later requests wait longer.
+   */
   charge(count: number): void {
     if (this.perMs !== 0) this.tokens -= count;
   }
 
-  /** How long until there is a token, after `take` found too few. */
+  /** Time until the next token is available. Only meaningful after `take` has found too few. */
   get waitMs(): number {
     return Math.max(1, Math.ceil((1 - this.tokens - ROUNDING) / this.perMs));
   }
 
-  /** Whether it is as a new one would be. */
+  /** Whether the bucket has refilled completely, and so behaves like a new one. */
   isFull(now: number): boolean {
     return this.perMs === 0 || this.tokens + (now - this.filledAt) * this.perMs >= this.burst;
   }

@@ -1,10 +1,10 @@
 /**
- * Access tokens (JWT) of identity providers, beside API keys. A token is verified once,
- * which takes a moment; after that it is found by its hash.
+ * Access tokens (JWTs) from identity providers, accepted in addition to API keys. Verification is slow, so
+ * each token is verified once and then looked up by its hash.
  *
- *   unknown ─ check ─► valid ─► revoked     its time is over
+ *   unknown ─ check ─► valid ─► revoked     it has expired
  *                │       └─────► unknown     its issuer's entry changed
- *                └───► refused, with the reason
+ *                └───► rejected, with the reason
  */
 import { hash } from 'node:crypto';
 import { decodeJwt, errors, jwtVerify } from 'jose';
@@ -28,7 +28,7 @@ export interface TokenContext {
 }
 
 export interface TokenRejection {
-  /** overloaded: the token could not be checked; try again. */
+  /** `overloaded` means that the token could not be checked, and the client should retry. */
   readonly code: 'unauthenticated' | 'overloaded';
   readonly detail: string;
 }
@@ -36,13 +36,13 @@ export interface TokenRejection {
 class KnownIssuer {
   readonly issuer: Issuer;
   readonly keys: IssuerKeys;
-  /** Its tokens have to be verified again, by its successor. */
+  /** The issuer's entry was changed or removed, so its tokens must be verified again. */
   isReplaced = false;
 
   constructor(issuer: Issuer, log: TokenLog) {
     this.issuer = issuer;
     this.keys = openIssuerKeys(issuer, (why) =>
-      log.warn({ issuer: issuer.issuer, why }, 'cannot fetch the keys of an issuer of access tokens'),
+      log.warn({ issuer: issuer.issuer, why }, 'cannot fetch the public keys of an access token issuer'),
     );
   }
 }
@@ -53,18 +53,18 @@ const TOO_MANY: TokenRejection = {
 };
 const NO_KEYS: TokenRejection = {
   code: 'overloaded',
-  detail: 'The keys of the issuer of this access token cannot be fetched. Nothing was done; send it again.',
+  detail: 'The public keys of the token issuer cannot be fetched. Nothing was done; send the request again.',
 };
 
 const TOKEN = /^bearer +([\w-]+\.[\w-]+\.[\w-]+) *$/i;
 /** Every JWT begins with `{"` in base64url. */
 const TOKEN_START = /^bearer +eyJ/i;
-/** Longer than `Bearer ` and the spaces around it. */
+/** The longest token, plus a margin for `Bearer` and the spaces around it. */
 const HEADER_CHARACTERS_MAX = LIMITS.accessTokenBytesMax + 32;
 
 export class AccessTokens {
   private issuers = new Map<string, KnownIssuer>();
-  /** By hash of the token, oldest first. */
+  /** Verified identities by token hash, oldest first. */
   private readonly valid = new Map<string, Identity>();
   private checks = new Map<string, Promise<Identity | TokenRejection>>();
   private readonly context: TokenContext;
@@ -73,13 +73,18 @@ export class AccessTokens {
     this.context = context;
   }
 
-  /** The token in an Authorization header; undefined: there is none, or no issuer is known. */
+  /**
+   * Returns the token in an Authorization header, or undefined if there is none or no issuer is configured.
+   */
   tokenIn(header: string): string | undefined {
     if (this.issuers.size === 0 || header.length > HEADER_CHARACTERS_MAX) return undefined;
     return TOKEN.exec(header)?.[1];
   }
 
-  /** Why a header that `tokenIn` finds nothing in is no use; undefined: it does not look like a token. */
+  /**
+   * Explains why `tokenIn` found no token in the header. Returns undefined if the header does not look like a
+   * token.
+   */
   whyUnusable(header: string): TokenRejection | undefined {
     if (!TOKEN_START.test(header)) return undefined;
     if (this.issuers.size === 0) return rejection('the keys file lists no issuers');
@@ -88,7 +93,7 @@ export class AccessTokens {
     return rejection(`it is too long: it has ${bytes} bytes, and the limit is ${LIMITS.accessTokenBytesMax}`);
   }
 
-  /** The identity of a token that was verified before. */
+  /** Returns the identity of a token that has already been verified. */
   find(token: string): Identity | undefined {
     const key = keyOf(token);
     const identity = this.valid.get(key);
@@ -98,7 +103,7 @@ export class AccessTokens {
     return undefined;
   }
 
-  /** Verifies a token. Requests that come with it meanwhile wait for the same check. */
+  /** Verifies a token. Concurrent requests with the same token share one verification. */
   check(token: string): Promise<Identity | TokenRejection> {
     const key = keyOf(token);
     const { checks } = this;
@@ -115,7 +120,7 @@ export class AccessTokens {
     return check;
   }
 
-  /** Replaces all issuers. Tokens of those that were changed or removed must be verified again. */
+  /** Replaces all issuers. Tokens from changed or removed issuers must be verified again. */
   replace(issuers: readonly Issuer[]): void {
     const before = this.issuers;
     // Checks under way use the old entries, so later requests must not join them.
@@ -176,7 +181,7 @@ export class AccessTokens {
       return this.reject('wrong_token', `its claim ${error.claim} is missing or wrong`);
     }
     const reason = REASONS.find(([kind]) => error instanceof kind);
-    // Everything else went wrong while the keys were fetched, not with the token.
+    // Any other error comes from fetching the keys, and says nothing about the token.
     return reason === undefined ? NO_KEYS : this.reject('wrong_token', reason[1]);
   }
 
@@ -187,17 +192,17 @@ export class AccessTokens {
 }
 
 function rejection(why: string): TokenRejection {
-  return { code: 'unauthenticated', detail: `This access token is refused: ${why}.` };
+  return { code: 'unauthenticated', detail: `This access token was rejected: ${why}.` };
 }
 
 const REASONS = [
   [errors.JOSEAlgNotAllowed, 'its algorithm is not allowed'],
   [errors.JWSSignatureVerificationFailed, 'its signature is wrong'],
   [errors.JWKSNoMatchingKey, 'its issuer has no such key'],
-  [errors.JWKSMultipleMatchingKeys, 'it does not name one of the keys of its issuer'],
+  [errors.JWKSMultipleMatchingKeys, 'it does not say which of the keys of its issuer signed it'],
   [errors.JWSInvalid, 'it is malformed'],
   [errors.JWTInvalid, 'it is malformed'],
-  [errors.JOSENotSupported, 'it needs something that is not supported'],
+  [errors.JOSENotSupported, 'it uses an unsupported feature'],
 ] as const;
 
 function keyOf(token: string): string {

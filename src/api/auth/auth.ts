@@ -1,8 +1,8 @@
 /**
- * Finds out who sends a request. Without a keys file everybody may do everything in the
- * namespace `default`. With one, each HTTP request carries an API key or an access token
- * (access-tokens.ts), and a WebSocket carries it once, in its handshake. A socket
- * keeps its identity (identity.ts), so each frame costs only a check of `revoked`.
+ * Authenticates callers. Without a keys file, everyone has full access to the namespace `default`. With a
+ * keys file, each HTTP request carries an API key or an access token (access-tokens.ts), and a WebSocket
+ * sends one in its handshake. A socket keeps its identity (identity.ts), so each frame costs only a check of
+ * `revoked`.
  */
 import { timingSafeEqual } from 'node:crypto';
 import type { Quota, UsualRates } from '../../platform/config/access/allowances.ts';
@@ -27,10 +27,10 @@ export const KEY_NEEDED = 'Send a valid API key in the header: Authorization: Be
 const BEARER = /^bearer +([!-~]{1,128}) *$/i;
 /** Browsers send the API key as a subprotocol with this prefix, because they cannot set headers on a WebSocket. */
 const KEY_PROTOCOL = 'holdfast.bearer.';
-/** Longer headers are refused unread, if they have no access token. */
+/** Longer headers are rejected without parsing, unless they contain an access token. */
 const HEADER_CHARACTERS_MAX = 256;
 
-/** What a reload of the keys file changed, in numbers of keys. */
+/** How many keys a reload of the keys file added, changed and removed. */
 export interface KeyChanges {
   readonly keys: number;
   readonly added: number;
@@ -47,10 +47,9 @@ interface KnownKey {
 }
 
 /**
- * The Authorization header to use for the handshake of a WebSocket. A key in the header
- * comes before a key among the subprotocols. A header that is not a bearer key is
- * ignored if there is such a subprotocol, because browsers add proxy passwords on their
- * own.
+ * Returns the Authorization header to use for a WebSocket handshake. A key in the header takes precedence
+ * over a key among the subprotocols. If there is such a subprotocol, a header that is not a bearer key is
+ * ignored, because browsers add proxy passwords on their own.
  */
 export function authorizationOf(header: string, protocols: readonly string[]): string {
   if (/^bearer /i.test(header)) return header;
@@ -60,20 +59,20 @@ export function authorizationOf(header: string, protocols: readonly string[]): s
 
 export class Authenticator {
   readonly rejections = new Rejections();
-  /** Ms since 1970: keys expire at a date. */
+  /** Returns ms since 1970. Keys expire by wall-clock time. */
   readonly wallNow: () => number;
-  /** What principals and namespaces may have. */
+  /** The quotas of principals and namespaces. */
   quotas: readonly Quota[] = [];
-  /** By id of the key; undefined: the service has no keys. */
+  /** The API keys by id, or undefined if the service runs without keys. */
   private known: ReadonlyMap<string, KnownKey> | undefined;
   private readonly tokens: AccessTokens;
   private readonly rates: PrincipalRates;
-  /** The rates of callers without a valid key. */
-  readonly strangers: AddressRates;
+  /** Rate limits for callers without a valid key. */
+  readonly addressRates: AddressRates;
   /** The identity of all callers when there are no keys. */
   private readonly anyone: Identity;
 
-  /** @param callers undefined: everybody may do everything */
+  /** @param callers undefined to give everyone full access */
   constructor(
     callers: Callers | undefined,
     wallNow: () => number = Date.now,
@@ -82,7 +81,7 @@ export class Authenticator {
   ) {
     this.wallNow = wallNow;
     this.rates = new PrincipalRates(usual.principal);
-    this.strangers = new AddressRates(usual.address);
+    this.addressRates = new AddressRates(usual.address);
     const { rates, rejections } = this;
     this.anyone = usual.principal
       ? new Identity(ALL_GRANTS, { rejections, rate: rates.of('') })
@@ -93,7 +92,9 @@ export class Authenticator {
     if (callers !== undefined) this.replace(callers);
   }
 
-  /** `header`: the Authorization header, '' = none. Costs a hash and a comparison, about 2 µs. */
+  /**
+   * `header` is the Authorization header, or '' if there is none. Costs a hash and a comparison, about 2 µs.
+   */
   authenticate(header: string): Identity | typeof UNAUTHENTICATED | typeof UNCHECKED {
     if (this.known === undefined) return this.anyone;
     if (header === '') return this.reject('no_key');
@@ -110,7 +111,7 @@ export class Authenticator {
     return known.identity.isOver(this.wallNow()) ? this.reject('expired_key') : known.identity;
   }
 
-  /** The API keys of a namespace; undefined: the service has no keys. */
+  /** Returns the API keys of a namespace, or undefined if the service runs without keys. */
   keysOf(namespace: string): readonly KeyEntry[] | undefined {
     if (this.known === undefined) return undefined;
     return [...this.known.values()]
@@ -123,7 +124,10 @@ export class Authenticator {
     return this.tokens.check(this.tokens.tokenIn(header) ?? '');
   }
 
-  /** Why the access token in a header is rejected unread; undefined: it is not, or there is none. */
+  /**
+   * Explains why the header's access token is rejected without verification. Returns undefined if there is no
+   * such token.
+   */
   whyUnusable(header: string): TokenRejection | undefined {
     return this.tokens.whyUnusable(header);
   }
@@ -134,8 +138,8 @@ export class Authenticator {
   }
 
   /**
-   * Replaces all keys and issuers. Identities of those that were removed or changed are
-   * revoked. Where the secret is still the same, the identity names its successor.
+   * Replaces all keys and issuers. The identities of removed or changed keys are revoked. If a changed key
+   * still has the same secret, its old identity points to the new one as its successor.
    */
   replace({ keys: entries, issuers, allowances }: Callers): KeyChanges {
     this.tokens.replace(issuers);
@@ -179,7 +183,7 @@ export class Authenticator {
   }
 }
 
-/** Whether only the notes for people differ. */
+/** Whether two entries are equal apart from their descriptive fields. */
 function sameGrants(a: KeyEntry, b: KeyEntry): boolean {
   const grants = ({ hash, principal, namespace, prefixes, rights, expiresAt }: KeyEntry): string =>
     JSON.stringify([Buffer.from(hash).toString('hex'), principal, namespace, prefixes, rights, expiresAt]);

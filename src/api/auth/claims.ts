@@ -7,18 +7,18 @@ export type Claims = Readonly<Record<string, unknown>>;
 
 const SCOPES = /(?:^|\.)(?:scope|scopes|scp)$/;
 
-/** A text with a claim that it can't be made with. */
+/** Thrown when a claim cannot be substituted into a template. */
 class UnusableClaim extends Error {}
 
-/** Returns what the token allows, or why it allows nothing. */
+/** Returns what the token grants, or a message that explains why it grants nothing. */
 export function grantsOf(issuer: Issuer, claims: Claims): Grants | string {
-  const rule = issuer.rules.find((one) => fits(one, claims));
-  if (rule === undefined) return 'no rule of the keys file fits its claims';
+  const rule = issuer.rules.find((one) => matches(one, claims));
+  if (rule === undefined) return 'no rule of the keys file matches its claims';
   try {
     return {
-      principal: filled(issuer.principal, claims, LIMITS.principalBytesMax),
-      namespace: filled(rule.namespace, claims, LIMITS.namespaceBytesMax),
-      prefixes: rule.prefixes?.map((prefix) => filled(prefix, claims, LIMITS.nameBytesMax)),
+      principal: fillTemplate(issuer.principal, claims, LIMITS.principalBytesMax),
+      namespace: fillTemplate(rule.namespace, claims, LIMITS.namespaceBytesMax),
+      prefixes: rule.prefixes?.map((prefix) => fillTemplate(prefix, claims, LIMITS.nameBytesMax)),
       rights: rule.rights,
     };
   } catch (error) {
@@ -27,7 +27,7 @@ export function grantsOf(issuer: Issuer, claims: Claims): Grants | string {
   }
 }
 
-function fits({ claims: wanted }: TokenRule, claims: Claims): boolean {
+function matches({ claims: wanted }: TokenRule, claims: Claims): boolean {
   return Object.entries(wanted).every(([name, value]) => {
     if (SCOPES.test(name) && typeof value === 'string') return hasScopes(claims, name, value);
     const found = claimOf(claims, name);
@@ -44,8 +44,8 @@ function hasScopes(claims: Claims, name: string, wanted: string): boolean {
 }
 
 /**
- * Follows a path such as `kubernetes.io.serviceaccount.name`. A dot may separate two steps or belong
- * to a name, so each reading is tried, the longest name first.
+ * Follows a path such as `kubernetes.io.serviceaccount.name`. A dot may be a separator or part of a name, so
+ * every split is tried, longest name first.
  */
 function claimOf(value: unknown, path: string): unknown {
   if (typeof value !== 'object' || value === null) return undefined;
@@ -59,12 +59,15 @@ function claimOf(value: unknown, path: string): unknown {
   return undefined;
 }
 
-/** Replaces each `${claim}`. A claim must be a text or a number, and not empty: `${team}/` would allow all names. */
-function filled(template: string, claims: Claims, bytesMax: number): string {
+/**
+ * Substitutes each `${claim}`. The claim must be a number or a non-empty string: with an empty claim, a
+ * prefix such as `${team}` would allow all names.
+ */
+function fillTemplate(template: string, claims: Claims, bytesMax: number): string {
   const text = template.replaceAll(/\$\{([^}]*)\}/g, (_, name: string) => {
     const value = claimOf(claims, name);
     const isUsable = typeof value === 'number' || (typeof value === 'string' && value !== '');
-    if (!isUsable) throw new UnusableClaim(`its claim ${name} is missing, or neither a text nor a number`);
+    if (!isUsable) throw new UnusableClaim(`its claim ${name} is missing, or neither a string nor a number`);
     return String(value);
   });
   if (/[\p{Cc}\p{Cs}]/u.test(text)) throw new UnusableClaim(`a claim for ${template} has control characters`);

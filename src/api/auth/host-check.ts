@@ -12,15 +12,17 @@ const UNKNOWN_HOST =
   'The name in the Host header is not allowed. Without API keys the service accepts IP addresses, ' +
   'localhost, and the names in the setting allow-host.';
 
-/** Load balancers send any name with their probes. With keys these paths are public as well. */
+/** Load balancers send arbitrary host names with their probes. These paths are public even with API keys. */
 const PROBES: ReadonlySet<string> = new Set(['/healthz', '/readyz']);
 const HOST_AND_PORT = /^(\[[^\]]+\]|[^:]+)(?::\d{0,5})?$/;
 
 export class HostCheck {
-  /** undefined: every name is allowed. */
+  /** The allowed names, or undefined if every name is allowed. */
   private readonly names: ReadonlySet<string> | undefined;
   private readonly onRejected: () => void;
-  /** Nearly every request has the header of the one before it. Browsers never send an empty one. */
+  /**
+   * Nearly every request has the same header as the previous one. Browsers never send an empty Host header.
+   */
   private lastAllowed = '';
 
   /** A service with keys needs no check: a web page has no key. */
@@ -39,7 +41,7 @@ export class HostCheck {
     this.onRejected = onRejected;
   }
 
-  /** Whether the request may go on. If not, responds with 403. `host`: its Host header. */
+  /** Whether the request may proceed, given its Host header. If not, responds with 403. */
   admits(exchange: Exchange, host: string): boolean {
     if (this.names === undefined || host === this.lastAllowed) return true;
     if (host === '' || isAllowed(host, this.names)) {

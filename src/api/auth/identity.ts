@@ -1,6 +1,6 @@
 /**
- * Who sends a request, and what they may do. Every op, and every item of a batch, is
- * authorized separately.
+ * The sender of a request, and its permissions. Every op, and every item of a batch, is authorized
+ * separately.
  *
  *   valid ─► revoked      its key or token has expired, or its key was removed or changed
  *
@@ -20,7 +20,7 @@ import { type Caller, CallerBytes, DEFAULT_NAMESPACE } from '../../protocol/call
 import { TokenBucket } from '../admission/token-bucket.ts';
 import { Rejections } from '../admission/rejections.ts';
 
-/** What a client needs to be able to do for an op. Clients cannot send the other kinds. */
+/** The ability that each kind of op requires. Clients cannot send kinds that are not listed. */
 const ABILITY_OF_KIND = new Map<number, Ability>([
   [Kind.acquire, 'lock'],
   [Kind.renew, 'lock'],
@@ -40,24 +40,24 @@ const SESSION_KINDS: readonly number[] = [
   Kind.sessionEnd,
   Kind.sessionGet,
 ];
-/** By kind: the bit of that ability; 0 = clients cannot send it. */
+/** The required ability bit for each kind, or 0 if clients cannot send the kind. */
 const BIT_OF_KIND = new Uint8Array(KIND_MAX + 1);
-/** By kind: 1 when the op names a lock, so that the name must be allowed as well. */
+/** 1 for each kind of op that names a lock, in which case the name must be allowed as well. */
 const HAS_NAME = new Uint8Array(KIND_MAX + 1);
 for (const [kind, ability] of ABILITY_OF_KIND) {
   BIT_OF_KIND[kind] = Bit[ability];
   HAS_NAME[kind] = SESSION_KINDS.includes(kind) ? 0 : 1;
 }
 
-/** How many of the prefixes of a key an error lists, and how much of each. */
+/** An error message lists at most this many of a key's prefixes, each cut to this length. */
 const PREFIXES_SHOWN_MAX = 3;
 const PREFIX_CHARACTERS_SHOWN_MAX = 64;
 
 /**
- * Ops that keep or give up a claim are exempt from the rate limit. Otherwise a burst of other work
- * could cost a principal the locks that it holds.
+ * Ops that renew or release a claim are exempt from the rate limit. Otherwise a burst of other work could
+ * cost a principal the locks that it holds.
  *
- * @param kind undefined: not a valid op
+ * @param kind undefined for an invalid op
  */
 export function countsTowardRate(kind: number | undefined): boolean {
   return !(
@@ -72,7 +72,7 @@ export function countsTowardRate(kind: number | undefined): boolean {
 /** The entry of the keys file without its secret. */
 export type Grants = Pick<KeyEntry, 'principal' | 'namespace' | 'prefixes' | 'rights'>;
 
-/** What an identity comes from. */
+/** The API key or access token behind an identity. */
 export interface Credential {
   readonly kind: 'API key' | 'access token';
   /** Ms since 1970. */
@@ -81,11 +81,11 @@ export interface Credential {
   readonly issuer?: { readonly isReplaced: boolean };
 }
 
-/** What identities share with others. */
+/** State that an identity shares with other identities. */
 export interface IdentityParts {
   readonly credential: Credential;
   readonly rejections: Rejections;
-  /** Of all keys and tokens of the principal. */
+  /** Shared by all keys and tokens of the principal. */
   readonly rate: TokenBucket;
 }
 
@@ -94,13 +94,13 @@ const ENDLESS: Credential = { kind: 'API key', expiresAt: Infinity };
 export class Identity implements Caller {
   readonly principal: string;
   readonly namespace: string;
-  /** Namespace and principal as ops carry them. */
+  /** Namespace and principal, encoded for use in ops. */
   readonly caller: CallerBytes;
-  /** Lock names must begin with one of these; undefined: all names are allowed. */
+  /** Lock names must begin with one of these prefixes. If undefined, all names are allowed. */
   readonly prefixes: readonly Buffer[] | undefined;
-  /** Requests with this identity are refused. */
+  /** Requests with this identity are rejected. */
   revoked = false;
-  /** What the same key stands for since it was edited. */
+  /** The identity that replaced this one when its key was edited. */
   successor: Identity | undefined;
   /** As written in the keys file; `lock` and `admin` include other rights. */
   readonly rights: readonly Right[];
@@ -124,7 +124,7 @@ export class Identity implements Caller {
   }
 
   /**
-   * Whether the identity is revoked; revokes it when its time is over.
+   * Whether the identity is revoked. Revokes it first if its credential has expired.
    *
    * @param now ms since 1970
    */
@@ -133,12 +133,12 @@ export class Identity implements Caller {
     return this.revoked;
   }
 
-  /** Whether the issuer of its token was edited, so that the token must be verified again. */
+  /** Whether the token's issuer was edited, so that the token must be verified again. */
   get isOutdated(): boolean {
     return this.credential.issuer?.isReplaced ?? false;
   }
 
-  /** Why a socket of a revoked identity is closed. */
+  /** The close reason for the sockets of a revoked identity. */
   get endReason(): string {
     return `the ${this.credential.kind} is no longer valid`;
   }
@@ -153,47 +153,52 @@ export class Identity implements Caller {
     return this.inPrefixes(op.bytes, op.keyAt + namespaceLength, op.keyLength - namespaceLength);
   }
 
-  /** Whether the caller can do this, for some names at least. */
+  /** Whether the caller has this ability for at least some names. */
   can(ability: Ability): boolean {
     return (this.bits & Bit[ability]) !== 0;
   }
 
-  /** Whether the caller can do this with the lock of this name. */
+  /** Whether the caller has this ability for the given lock name. */
   canWith(ability: Ability, name: Uint8Array): boolean {
     return this.can(ability) && (this.prefixes === undefined || this.inPrefixes(name, 0, name.length));
   }
 
-  /** Whether every name with one of these prefixes is allowed; undefined: all names. */
+  /** Whether the caller may use every name under the given prefixes. undefined stands for all names. */
   covers(prefixes: readonly string[] | undefined): boolean {
     if (this.prefixes === undefined) return true;
     return (prefixes ?? ['']).every((one) => this.inPrefixes(Buffer.from(one), 0, Buffer.byteLength(one)));
   }
 
-  /** Whether a wait or watch that another identity began may go on. */
+  /** Whether this identity may continue a wait or watch that was started under another identity. */
   permitsToContinue(kind: number, name: Uint8Array): boolean {
     if (kind === Kind.watch) return this.canWith('read', name);
     return kind !== Kind.acquire || this.canWith('lock', name);
   }
 
-  /** Takes one request from the rate of the principal. False: reject it with `rate_limited`. */
+  /**
+   * Counts one request against the principal's rate limit. If false, reject the request with `rate_limited`.
+   */
   admit(now: number): boolean {
     if (this.rate.take(1, now) === 1) return true;
     this.rejections.count('rate');
     return false;
   }
 
-  /** The same for an op, which may be exempt. */
+  /** Like `admit`, but always admits the kinds of ops that are exempt from the rate limit. */
   admitOp(kind: number | undefined, now: number): boolean {
     return !countsTowardRate(kind) || this.admit(now);
   }
 
-  /** Counts that `permits` refused the op, and explains it: a right is missing, or the name is not allowed. */
+  /**
+   * Records an op that `permits` denied, and returns the reason: a right is missing, or the name is not
+   * allowed.
+   */
   reject(op: Op): string {
     this.rejections.requests.see(op);
     return this.rejectTo(ABILITY_OF_KIND.get(op.kind) ?? 'force');
   }
 
-  /** The same for something that is no op. */
+  /** Like `reject`, for a request that is not an op. */
   rejectTo(ability: Ability): string {
     if (this.can(ability)) {
       this.rejections.count('name');

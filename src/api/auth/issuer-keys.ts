@@ -1,7 +1,7 @@
 /**
- * The public keys of an issuer. Those at an address are fetched at the start and then
- * every `issuerKeysEveryMs`, and earlier when a token names an unknown key. While the
- * issuer does not answer, the last keys stay in use.
+ * The public keys of an issuer. Keys at a URL are fetched at startup, then every `issuerKeysEveryMs`, and
+ * sooner when a token names an unknown key. While the issuer is unreachable, the last fetched keys stay in
+ * use.
  */
 import { createLocalJWKSet, createRemoteJWKSet, customFetch, type JWTVerifyGetKey } from 'jose';
 import { type Issuer, parsePublicKeys, type PublicKeys } from '../../platform/config/access/issuers.ts';
@@ -12,7 +12,7 @@ export interface IssuerKeys {
   close(): void;
 }
 
-/** @param failed is told why keys could not be fetched, once until they can be again */
+/** @param failed called with the reason when fetching fails, once per outage */
 export function openIssuerKeys({ jwks }: Issuer, failed: (why: string) => void): IssuerKeys {
   if (!(jwks instanceof URL))
     return { get: createLocalJWKSet(jwks as Parameters<typeof createLocalJWKSet>[0]), close() {} };
@@ -33,7 +33,7 @@ export function openIssuerKeys({ jwks }: Issuer, failed: (why: string) => void):
       }
     },
   });
-  // The failure has been reported.
+  // The failure has already been reported through `failed`.
   const reload = (): void => void keys.reload().catch(() => undefined);
   reload();
   const timer = setInterval(reload, LIMITS.issuerKeysEveryMs).unref();
@@ -44,17 +44,17 @@ async function fetchKeys(url: string, options: RequestInit): Promise<PublicKeys>
   const response = await fetch(url, options);
   if (response.status !== 200) {
     await response.body?.cancel();
-    throw new Error(`it answered with status ${response.status}`);
+    throw new Error(`it responded with status ${response.status}`);
   }
   const chunks: Uint8Array[] = [];
   let size = 0;
   for await (const chunk of response.body ?? []) {
     size += (chunk as Uint8Array).length;
-    if (size > LIMITS.issuerKeysBytesMax) throw new Error('its answer is too large');
+    if (size > LIMITS.issuerKeysBytesMax) throw new Error('its response is too large');
     chunks.push(chunk as Uint8Array);
   }
   const keys = parsePublicKeys(Buffer.concat(chunks).toString());
-  if (typeof keys === 'string') throw new Error(`its answer ${keys}`);
+  if (typeof keys === 'string') throw new Error(`its response ${keys}`);
   return keys;
 }
 

@@ -1,18 +1,17 @@
 /**
- * Checks a share of the cached answers, also in production (`--cache-check`):
+ * Checks a sample of cached responses against the lock's owner, in production too (`--cache-check`):
  *
- *   an answer was given ──► the owner was asked in the last second, and told ──► compared
- *                           the same revision
- *                       └─► it is asked now, once for all answers of this revision ──► compared
+ *   a response was sent ──► the owner reported the same revision within the last second ──► compare
+ *                       └─► otherwise query the owner, once for all responses of this revision ──► compare
  *
  *   same       the slot had no other effect, and the state is the same
  *   newer      the slot has had effects since, so there is nothing to compare
- *   different  no effect since, but another state: a defect
- *   old        the state is from before the promised second: a defect
+ *   different  no effect since, but a different state: a bug
+ *   old        the state is older than the promised second: a bug
  *
- * A state has the number of the slot's last effect, its revision. What an owner tells now
- * is a floor: answers that are given a second later have at least this revision, or were
- * not true within that second.
+ * A state's revision is the number of its slot's last effect. The revision that an owner reports now is a
+ * lower bound: a response sent one second later must have at least this revision, or its state was not
+ * current at any time within that second.
  */
 import { Buffer } from 'node:buffer';
 import type { Clock } from '../../platform/clock.ts';
@@ -32,11 +31,11 @@ import {
 import { type ByteSource, GrowingBytes } from '../../protocol/bytes.ts';
 import { RevisionFloor } from './revision-floor.ts';
 
-/** What is promised to clients, in ms. */
+/** The maximum staleness that clients are promised. */
 const PROMISED_MS = 1_000;
 
 export interface CheckerDependencies {
-  /** The share of answers that are checked, 0–1. */
+  /** The fraction of responses to check, from 0 to 1. */
   readonly share: number;
   readonly slots: number;
   readonly clock: Clock;
@@ -48,7 +47,7 @@ export interface CheckerDependencies {
   readonly log: { error(fields: object, message: string): void };
 }
 
-/** What an owner is asked for, in the fields of an `Op`. */
+/** The fields of an `Op` that identify a lock. */
 interface Lock {
   readonly slot: number;
   readonly hash: number;
@@ -65,15 +64,15 @@ interface Read {
   readonly lock: Lock;
 }
 
-/** One question to the owner, for all answers of this revision. */
+/** One query to the owner, shared by all responses with this revision. */
 interface Query {
   readonly lock: Lock;
   readonly askedAt: number;
   readonly revision: number;
   readonly state: Buffer;
-  /** Answers that wait for the owner's. */
+  /** Number of cached responses whose check waits for the owner's response. */
   waiting: number;
-  /** The owner has told the same state. */
+  /** The owner has reported the same state. */
   isConfirmed: boolean;
 }
 
@@ -88,7 +87,7 @@ export class CacheChecker {
   private readonly floor: RevisionFloor;
   private readonly reads = new Map<number, Read>();
   private readonly asked = new Map<number, Query>();
-  /** By hash of the lock: its last question. */
+  /** The latest query for each lock, by the hash of the lock's name. */
   private readonly queries = new Map<number, Query>();
   private readonly groups = new ResponseGroups();
   private readonly op = new Op();
@@ -99,7 +98,10 @@ export class CacheChecker {
     this.floor = new RevisionFloor(dependencies.slots, PROMISED_MS);
   }
 
-  /** A read goes to a worker of this process. If it is checked, its answer comes here first. */
+  /**
+   * Samples a read on its way to a local worker. The response to a sampled read is redirected through this
+   * checker.
+   */
   watch(op: Op): void {
     if (this.dependencies.random() >= this.dependencies.share) return;
     const { connection, id, receivedAt } = op;
@@ -108,7 +110,7 @@ export class CacheChecker {
     this.reads.set(op.id, { connection, id, receivedAt, lock: copyOf(op) });
   }
 
-  /** The cache has answered `op` with the answer at `at`. */
+  /** Called when the cache has served `op` with the response at `at`. */
   responded(op: Op, source: ByteSource, at: number): void {
     if (this.dependencies.random() >= this.dependencies.share) return;
     this.check(op, source, at);
@@ -123,7 +125,7 @@ export class CacheChecker {
       const id = view.getUint32(from + RESPONSE_ID_AT, true);
       const read = this.reads.get(id);
       if (read === undefined) {
-        this.told(id, source, from);
+        this.ownerResponded(id, source, from);
         continue;
       }
       this.reads.delete(id);
@@ -144,7 +146,7 @@ export class CacheChecker {
 
   flush(): void {}
 
-  /** The clients' connections answer late requests. */
+  /** Only drops overdue entries: the client's own connection responds to a late request. */
   sweep(now: number, overdue: number): void {
     for (const [id, { receivedAt }] of this.reads) if (receivedAt < overdue) this.reads.delete(id);
     for (const [id, { askedAt }] of this.asked) if (askedAt < overdue) this.forget(id);
@@ -174,7 +176,7 @@ export class CacheChecker {
     else query.waiting++;
   }
 
-  /** Asks the owner for the lock whose state is in `state`. */
+  /** Queries the owner of the lock whose cached state is in `state`. */
   private ask(lock: Lock, revision: number, now: number): void {
     const { op } = this;
     op.clear();
@@ -191,8 +193,8 @@ export class CacheChecker {
     this.dependencies.askOwner(op);
   }
 
-  /** The owner has answered a question. */
-  private told(id: number, source: ByteSource, at: number): void {
+  /** Handles the owner's response to a query. */
+  private ownerResponded(id: number, source: ByteSource, at: number): void {
     const query = this.forget(id);
     readState(source, at);
     if (query === undefined || response.status !== 200) return;
@@ -209,7 +211,7 @@ export class CacheChecker {
     }
   }
 
-  /** Ends a question: later answers need another one, unless this one is confirmed. */
+  /** Closes a query. Unless it is then confirmed, later responses need a new one. */
   private forget(id: number): Query | undefined {
     const query = this.asked.get(id);
     this.asked.delete(id);
@@ -226,7 +228,7 @@ export class CacheChecker {
     revision: number,
   ) {
     this.counts[result] += responses;
-    this.dependencies.log.error({ result, slot, given, revision }, 'a cached read got a wrong answer');
+    this.dependencies.log.error({ result, slot, given, revision }, 'a cached read returned a wrong result');
   }
 
   private nextId(): number {
@@ -247,7 +249,10 @@ function isSame(one: Lock, other: Lock): boolean {
   return true;
 }
 
-/** Reads the answer at `at` into `answer`, and its state, without what depends on the time, into `state`. */
+/**
+ * Reads the response at `at` into `response`, and copies its lock state into `state` without the
+ * time-dependent fields.
+ */
 function readState(source: ByteSource, at: number): void {
   readResponse(source, at, response);
   state.reset();
@@ -259,9 +264,9 @@ function readState(source: ByteSource, at: number): void {
   state.ensure(end - from);
   for (let i = from; i < end; i++) state.bytes[i - from] = source.bytes[i];
   state.length = end - from;
-  for (let place = entriesAt, i = 0; i < holderCount; i++) {
-    state.view.setUint32(entryExpiresAt(place) - from, 0);
-    place = readClaimEntry(source, place, source.length, response);
+  for (let entryAt = entriesAt, i = 0; i < holderCount; i++) {
+    state.view.setUint32(entryExpiresAt(entryAt) - from, 0);
+    entryAt = readClaimEntry(source, entryAt, source.length, response);
   }
 }
 

@@ -5,26 +5,25 @@
  *                                             cluster, keys of one tag are on one server
  *   entry := revision since state             16 digits, 13 digits, bytes (protocol/binary/response.ts)
  *
- * `since` is a time on the clock of the Redis that has the entry, in ms. The state was
- * true then or later, and that is why no cached answer is too old:
+ * `since` is a time in ms on the clock of the Redis server that stores the entry. The state was current at
+ * that time or later. Two rules ensure that no cached response is too old:
  *
- *  1. Who finds no entry learns the time of Redis, and only then asks the owner. This
- *     time becomes `since`, less the age of the state if the owner tells it from memory.
- *  2. Who finds an entry asks the owner if the time of Redis may be more than
- *     LIMITS.cachedAgeMsMax after `since`.
+ *  1. On a miss, read Redis's clock first, and only then query the owner. That time becomes `since`,
+ *     minus the age of the state if the owner served it from memory.
+ *  2. On a hit, query the owner anyway if Redis's clock may be more than LIMITS.cachedAgeMsMax past
+ *     `since`.
  *
- * A call that also tells the time costs half as much again. So the others count on from the
- * last one that did, for up to LIMITS.cacheClockMs: from the moment before it was sent for
- * the latest time that it can be at Redis now (2), from the moment after its reply for the
- * earliest (1).
+ * A call that also returns the time costs 50% more. So for up to LIMITS.cacheClockMs, other calls extrapolate
+ * from the last call that did. Counting from just before that call was sent gives an upper bound on Redis's
+ * clock (rule 2); counting from just after its reply gives a lower bound (rule 1).
  *
- * Nothing in between can make an old state look new: not a process that stood still before
- * it wrote the entry, nor a Redis that did, nor a change that was never written.
+ * No delay can make an old state look fresh: neither a process that stalled before it wrote the entry, nor a
+ * stalled Redis, nor a change that was never written.
  *
- * A change replaces the entry, but keeps its `since`, because a newer state was true
- * later. The revision is the number of the slot's last effect, which each owner continues.
- * A write with a lower revision than the entry's does nothing. Entries are kept until
- * writes with older states are too old themselves.
+ * A change replaces the entry but keeps its `since`, which is safe because the newer state was current later.
+ * The revision is the number of the slot's last effect, and keeps growing across owners. A write with a lower
+ * revision than the entry's is ignored. An entry is kept until any delayed write of an older state would
+ * itself be too old to be served.
  */
 import { Buffer } from 'node:buffer';
 import { LIMITS } from '../../platform/limits.ts';
@@ -34,10 +33,12 @@ const SINCE_DIGITS = 13;
 const ZERO = 0x30;
 export const ENTRY_HEAD_BYTES = REVISION_DIGITS + SINCE_DIGITS;
 
-/** Tags of a cluster's keys. Each server of a Redis cluster has many of them, so that they share the work. */
+/** Number of hash tags. Each server of a Redis cluster gets many tags, which spreads the load evenly. */
 export const TAGS = 64;
 
-/** For a state that replaces another one: alone, it is never shown. */
+/**
+ * The `since` of an update to an existing entry. If there is no entry to update, the state is never served.
+ */
 export const NEVER_MS = 0;
 
 /** KEYS: entries. Returns the time of Redis in ms, and each entry or nil. */
@@ -46,8 +47,8 @@ local time = redis.call('TIME')
 return {time[1] * 1000 + math.floor(time[2] / 1000), unpack(redis.call('MGET', unpack(KEYS)))}`;
 
 /**
- * KEYS, and in ARGV the entry for each. If there is no room for a new state, the old one is
- * removed. The heads are digits, so the order of the texts is that of revision and since.
+ * KEYS are the keys, and ARGV has the entry for each. If Redis has no memory for a new state, the old state
+ * is deleted. Heads consist of digits, so comparing them as strings compares revision and then since.
  */
 export const WRITE_SCRIPT = `
 local failed
@@ -68,12 +69,12 @@ for i, key in ipairs(KEYS) do
 end
 return failed or redis.status_reply('OK')`;
 
-/** What the keys of a tag begin with. */
+/** The common prefix of all keys with this tag. */
 export function keyPrefix(cluster: string, tag: number): string {
   return `holdfast1:${cluster}:{${tag}}:`;
 }
 
-/** The state in bytes[at, end) as an entry. */
+/** Builds an entry from the state in bytes[at, end). */
 export function entryOf(
   revision: number,
   sinceMs: number,
@@ -88,7 +89,7 @@ export function entryOf(
   return entry;
 }
 
-/** Writes a revision or time with zeros in front, so that the order of the texts is that of the numbers. */
+/** Writes a revision or time with leading zeros, so that string order equals numeric order. */
 function writeDigits(entry: Buffer, from: number, to: number, value: number): void {
   for (let at = to - 1, rest = value; at >= from; at--) {
     const next = Math.floor(rest / 10);
@@ -97,7 +98,7 @@ function writeDigits(entry: Buffer, from: number, to: number, value: number): vo
   }
 }
 
-/** NaN: the entry is not from Holdfast. */
+/** Returns NaN if the entry was not written by Holdfast. */
 function readDigits(entry: Buffer, from: number, to: number): number {
   let value = 0;
   for (let at = from; at < to; at++) {

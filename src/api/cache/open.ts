@@ -1,4 +1,4 @@
-/** Starts the cache of reads, if a Redis is set. */
+/** Starts the read cache if Redis is configured. */
 import type { Logger } from 'pino';
 import { CacheChecker } from './checker.ts';
 import { RedisReadCache } from './read-cache.ts';
@@ -12,7 +12,7 @@ import type { Deliver } from '../../cluster/peers/response-groups.ts';
 import type { Routing } from '../../cluster/routing/routing.ts';
 import type { ClusterRecord } from '../../storage/slots/records.ts';
 
-/** Returns undefined without a Redis: cached reads are then answered as strong ones. */
+/** Returns undefined if Redis is not configured. Cached reads are then served as strong reads. */
 export function openReadCache(
   { redis, cacheCheck }: Settings,
   { id, slots }: ClusterRecord,
@@ -21,7 +21,7 @@ export function openReadCache(
   log: Logger,
 ): RedisReadCache | undefined {
   if (redis === undefined) return undefined;
-  const way = {
+  const shared = {
     clock: systemClock,
     askOwner: (op: Op): void => routing.submitMissed(op),
     deliver: (...responses: Parameters<Deliver>): void => connections.deliver(...responses),
@@ -31,8 +31,8 @@ export function openReadCache(
   const checker =
     cacheCheck === 0
       ? undefined
-      : new CacheChecker({ ...way, share: cacheCheck, slots, random: Math.random });
-  const cache = new RedisReadCache({ ...way, link: connectRedis(redis), cluster: id, checker });
+      : new CacheChecker({ ...shared, share: cacheCheck, slots, random: Math.random });
+  const cache = new RedisReadCache({ ...shared, link: connectRedis(redis), cluster: id, checker });
   cache.connection = connections.add(cache);
   if (checker !== undefined) checker.connection = connections.add(checker);
   routing.readFrom(cache, checker);

@@ -1,12 +1,12 @@
 /**
- * Reads and writes the entries that are on one server: all of them, or in a Redis
- * cluster those of one tag. What one event-loop turn reads becomes one call. A write leaves
- * at the end of its turn, or with all others LIMITS.cacheWriteMs after the last ones.
+ * Reads and writes the entries on one server: all entries, or in a Redis cluster the entries of one tag. The
+ * reads of one event-loop turn are combined into one call. Writes are sent at the end of their turn, but no
+ * sooner than LIMITS.cacheWriteMs after the previous writes.
  *
  *   down ──a probe succeeded──► up ──a call failed or took too long──► down
  *
- * While it is down nothing is sent but a probe now and then, so cached reads go to the
- * owners at once. Changes that are not written meanwhile do no harm (entries.ts).
+ * While the server is down, only periodic probes are sent, and cached reads go straight to the owners.
+ * Changes that are not written during that time do no harm (entries.ts).
  */
 import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
@@ -16,21 +16,21 @@ import type { RedisLink } from './redis-link.ts';
 
 export interface Reader {
   /**
-   * Redis has answered for `op`, which is only valid during the call.
+   * Called with Redis's reply for `op`, which is only valid during the call.
    *
-   * @param entry null: there is none
-   * @param fromMs the time of Redis now is not before this
-   * @param toMs and not after this
+   * @param entry null on a miss
+   * @param fromMs lower bound on Redis's current time
+   * @param toMs upper bound on Redis's current time
    */
   found(op: Op, key: string, entry: Buffer | null, fromMs: number, toMs: number): void;
-  /** Redis did not answer for `op`. */
+  /** Called when the call for `op` failed or timed out. */
   failed(op: Op): void;
   /** All ops of a call have been handled. */
   done(): void;
 }
 
 const RECORDS_BYTES = 64 * 1024;
-/** Redis tells whole milliseconds, and its clock may run faster than that of this process. */
+/** Redis reports whole milliseconds, and its clock may run faster than this process's clock. */
 const CLOCK_ERROR_MS = 2;
 
 export class Part {
@@ -46,7 +46,7 @@ export class Part {
   private isProbing = false;
   private calls = 0;
   private readonly op = new Op();
-  /** The ops that read, in the order of `readKeys`. */
+  /** The pending read ops, in the order of `readKeys`. */
   private records = new BatchBytes(new ArrayBuffer(RECORDS_BYTES));
   private readonly spare: BatchBytes[] = [];
   private readKeys: string[] = [];
@@ -55,8 +55,8 @@ export class Part {
   private areReadsDue = false;
   private areWritesDue = false;
   private writtenAt = -Infinity;
-  /** What Redis told last about its time, and when it was asked and had answered. */
-  private time = { redisMs: 0, askedAt: -Infinity, toldAt: -Infinity };
+  /** The last time that Redis reported, and the local times at which that call was sent and completed. */
+  private time = { redisMs: 0, askedAt: -Infinity, repliedAt: -Infinity };
   private readonly flushReads = (): void => {
     this.areReadsDue = false;
     this.sendReads();
@@ -66,7 +66,7 @@ export class Part {
     this.sendWrites();
   };
 
-  /** @param onChange called when a probe has succeeded, with '', and after failures, with the reason */
+  /** @param onChange called with '' after a successful probe, and with the reason after a failure */
   constructor(
     link: RedisLink,
     clock: Clock,
@@ -81,7 +81,7 @@ export class Part {
     this.onChange = onChange;
   }
 
-  /** Reads an entry for `op`. False: Redis is down or has too much to do. */
+  /** Reads the entry for `op`. Returns false if Redis is down or has too many calls in flight. */
   read(key: string, op: Op): boolean {
     if (!this.isUp || this.calls >= LIMITS.cacheCallsMax) return false;
     if (this.records.length + recordBytes(op) > RECORDS_BYTES) this.sendReads();
@@ -95,7 +95,7 @@ export class Part {
     return true;
   }
 
-  /** Writes an entry, unless Redis is down or has too much to do. */
+  /** Writes an entry, unless Redis is down or has too many calls in flight. */
   write(key: string, entry: Buffer): void {
     if (!this.isUp || this.calls >= LIMITS.cacheCallsMax) return;
     this.writtenKeys.push(key);
@@ -142,9 +142,9 @@ export class Part {
       reader.done();
     };
     const found = (entries: readonly (Buffer | null)[]): void => {
-      const { redisMs, askedAt, toldAt } = this.time;
+      const { redisMs, askedAt, repliedAt } = this.time;
       const now = this.clock.now();
-      const fromMs = redisMs + Math.floor(now - toldAt);
+      const fromMs = redisMs + Math.floor(now - repliedAt);
       const toMs = redisMs + now - askedAt + CLOCK_ERROR_MS;
       handleAll((op, i) => reader.found(op, readKeys[i], entries[i], fromMs, toMs));
     };
@@ -158,7 +158,7 @@ export class Part {
 
   private async readWithTime(keys: readonly string[], askedAt: number): Promise<(Buffer | null)[]> {
     const [redisMs, ...entries] = await this.link.readWithTime(keys);
-    this.time = { redisMs, askedAt, toldAt: this.clock.now() };
+    this.time = { redisMs, askedAt, repliedAt: this.clock.now() };
     return entries;
   }
 
@@ -181,10 +181,10 @@ export class Part {
     const fail = (reason: string): void => {
       if (!isOpen) return;
       isOpen = false;
-      this.fall(reason);
+      this.markDown(reason);
       failed();
     };
-    const late = (): void => fail(`no answer in ${LIMITS.cacheCallMsMax} ms`);
+    const late = (): void => fail(`no response in ${LIMITS.cacheCallMsMax} ms`);
     const timer = this.clock.after(LIMITS.cacheCallMsMax, late);
     this.calls++;
     const end = (): void => {
@@ -204,7 +204,7 @@ export class Part {
     );
   }
 
-  private fall(reason: string): void {
+  private markDown(reason: string): void {
     if (!this.isUp) return;
     this.isUp = false;
     this.onChange(reason);

@@ -1,20 +1,20 @@
 /**
- * Answers cached reads, and keeps the answers in Redis.
+ * Serves cached reads, and stores lock states in Redis.
  *
  *   a cached read
- *     ──► this process got the state a moment ago ───────────► answered
- *     ──► one of its workers owns the slot ──► the worker answers ─► answered
- *     ──► Redis has the state ───────────────────────────────► answered
- *     ──► it doesn't ──► the owner answers, if it can from memory ──► written to Redis, answered
- *     ──► Redis can't be used ──► the owner answers a strong read
+ *     ──► this process has a recent copy of the state ──► served from the copy
+ *     ──► a local worker owns the slot ──► served by the worker
+ *     ──► hit in Redis ──► served from the entry
+ *     ──► miss in Redis ──► served by the owner, from memory if possible, and written to Redis
+ *     ──► Redis is unavailable ──► served by the owner as a strong read
  *
- * A state that is found late in its time is asked for again, though nobody waits for it.
- * So the states of locks that are read all the time are always in Redis.
+ * A hit on an entry that is close to expiry triggers a background refresh, so the states of frequently read
+ * locks are always in Redis.
  *
- *   a commit changes a lock whose state was written lately ──► its owner writes the new one
+ *   a commit changes a recently cached lock ──► its owner writes the new state
  *
- * To the parts that give answers this is one more connection: it gets the answers of the
- * owners, and the changes from the workers of this process (worker/responses/cached-names.ts).
+ * To the rest of the front, the cache is one more connection. It receives the owners' responses, and change
+ * reports from the local workers (worker/responses/cached-names.ts).
  */
 import { Buffer } from 'node:buffer';
 import type { Clock } from '../../platform/clock.ts';
@@ -49,12 +49,12 @@ export interface ReadCacheDependencies {
   readonly askOwner: (op: Op) => void;
   readonly deliver: Deliver;
   readonly reject: (connection: number, id: number, code: ErrorCode) => void;
-  /** undefined: answers are not checked. */
+  /** undefined if responses are not checked. */
   readonly checker: CacheChecker | undefined;
   readonly log: { info(message: string): void; warn(message: string): void; error(message: string): void };
 }
 
-/** A read that the owner has been asked to answer. */
+/** A read that has been sent to the owner. */
 interface Miss {
   readonly connection: number;
   readonly id: number;
@@ -62,11 +62,11 @@ interface Miss {
   readonly hash: number;
   readonly key: string;
   readonly askedAt: number;
-  /** The time of Redis before the owner was asked, in ms. undefined: the owner is a worker of this process. */
+  /** Redis's time in ms before the owner was queried, or undefined if the owner is a local worker. */
   readonly askedMs: number | undefined;
 }
 
-/** The connection of reads that nobody waits for. */
+/** The connection number of background refreshes, which no client waits for. */
 const NOBODY = 0;
 const response = new OpResponse();
 
@@ -74,7 +74,7 @@ export class RedisReadCache implements Reader {
   /** The number of this connection; set before the first read. */
   connection = 0;
   hits = 0;
-  /** Reads that were answered with what this process got a moment ago. */
+  /** Reads that were served from this process's recent states. */
   recentHits = 0;
   misses = 0;
   /** Reads that were sent to the owner because Redis could not be used. */
@@ -85,12 +85,12 @@ export class RedisReadCache implements Reader {
   private readonly recent = new RecentStates();
   private isSendDue = false;
   private readonly open = new Map<number, Miss>();
-  /** Hashes of the names that are asked for again before their states are too old. */
+  /** Hashes of the names that are being refreshed in the background. */
   private readonly renewed = new Set<number>();
   private lastId = 0;
   private readonly out = new ResponseBytes();
   private readonly groups = new ResponseGroups();
-  /** The key and tag of the lock whose changed state comes next. */
+  /** The key and the part of the lock whose changed state is reported next. */
   private changedKey: string | undefined;
   private changedPart: Part | undefined;
   private timer: { cancel(): void } | undefined;
@@ -100,7 +100,7 @@ export class RedisReadCache implements Reader {
     const { link, clock, cluster, log } = dependencies;
     this.prefixes = Array.from({ length: TAGS }, (_, tag) => keyPrefix(cluster, tag));
     let wasUp: boolean | undefined;
-    /** Remedies that were logged during this outage. It may have begun with another cause. */
+    /** Remedies already logged during this outage, whose cause may change over time. */
     const advised = new Set<string>();
     const onChange = (reason: string): void => {
       const hasChanged = this.isUp !== wasUp;
@@ -121,7 +121,7 @@ export class RedisReadCache implements Reader {
     this.probeLater();
   }
 
-  /** Whether every server of Redis can be used. */
+  /** Whether every Redis server is available. */
   get isUp(): boolean {
     return this.parts.every((part) => part.isUp);
   }
@@ -135,7 +135,7 @@ export class RedisReadCache implements Reader {
     return this.parts.reduce((sum, part) => sum + part.failedWrites, 0);
   }
 
-  /** Results of checks. undefined: answers are not checked. */
+  /** The checker's results, or undefined if responses are not checked. */
   get checks(): CacheChecker['counts'] | undefined {
     return this.dependencies.checker?.counts;
   }
@@ -151,7 +151,7 @@ export class RedisReadCache implements Reader {
   }
 
   takeOwn(op: Op): boolean {
-    // The question of a read that was not answered from here.
+    // This is the cache's own query for a read that missed.
     if (op.connection === this.connection) return false;
     const key = this.keyOfOp(op);
     if (this.respondFromRecent(key, op)) return true;
@@ -176,7 +176,7 @@ export class RedisReadCache implements Reader {
     this.dependencies.askOwner(op);
   }
 
-  /** The answer to `op` will come here. */
+  /** Redirects the response to `op` to this cache. */
   private expectResponse(op: Op, key: string, askedMs: number | undefined): void {
     const { connection, id, receivedAt, hash } = op;
     const askedAt = this.dependencies.clock.now();
@@ -198,7 +198,7 @@ export class RedisReadCache implements Reader {
     this.out.reset();
   }
 
-  /** Returns whether it answers `op`. The answer leaves at the end of the event-loop turn, with others. */
+  /** Returns whether `op` was served. The response is sent with others at the end of the event-loop turn. */
   private respondFromRecent(key: string, op: Op): boolean {
     const now = this.dependencies.clock.now();
     const state = this.recent.get(key, now);
@@ -217,8 +217,8 @@ export class RedisReadCache implements Reader {
   };
 
   /**
-   * Returns the age of the state that was given. Infinity: none was, because the entry is too old,
-   * only marks a change, or is not from Holdfast.
+   * Returns the age of the state that was served. Returns Infinity if nothing was served because the entry is
+   * too old, only marks a change, or was not written by Holdfast.
    */
   private respondFromEntry(entry: Buffer, key: string, op: Op, toMs: number): number {
     if (!hasState(entry)) return Infinity;
@@ -233,7 +233,8 @@ export class RedisReadCache implements Reader {
   private respondFrom(entry: Buffer, op: Op, ageMs: number): boolean {
     const { out } = this;
     const start = out.length;
-    // One frame can ask for a gigabyte of entries. The owner bounds what it returns for the rest.
+    // One frame can request a gigabyte of entries. The remaining reads go to the owner, which bounds its
+    // responses.
     if (start >= LIMITS.requestLargeStatesBytesMax) return false;
     const view = new DataView(entry.buffer, entry.byteOffset, entry.length);
     const source = { bytes: entry, view, length: entry.length };
@@ -251,7 +252,8 @@ export class RedisReadCache implements Reader {
   // ---- as a connection
 
   responses(source: ResponseBytes, at: number, end: number): void {
-    // Answers in another buffer wait for the end of the turn.
+    // Send the responses from `out` that are waiting for the end of the turn: `groups` serves one buffer at a
+    // time.
     if (this.isSendDue) this.done();
     const { view } = source;
     for (let from = at, next = at; from < end; from = next) {
@@ -279,7 +281,7 @@ export class RedisReadCache implements Reader {
 
   flush(): void {}
 
-  /** The clients' connections answer late requests. */
+  /** Only drops overdue entries: the client's own connection responds to a late request. */
   sweep(_now: number, overdue: number): void {
     for (const [id, { receivedAt }] of this.open) if (receivedAt < overdue) this.close(id);
   }
@@ -299,7 +301,10 @@ export class RedisReadCache implements Reader {
 
   // ---- writes
 
-  /** A worker reports a changed lock with two answers: its key, with the hash as the id, and its state. */
+  /**
+   * A worker reports a changed lock in two messages: first its key, with the hash as the id, and then its
+   * state.
+   */
   private changed(source: ResponseBytes, at: number, end: number): void {
     readResponse(source, at, response);
     if (response.sections === Section.detail) {
@@ -314,7 +319,7 @@ export class RedisReadCache implements Reader {
     }
   }
 
-  /** Keeps a state that an owner gave after it was asked, perhaps from memory: then it was true before. */
+  /** Stores the state that an owner returned. A state served from memory is backdated by its reported age. */
   private keepResponse(
     { key, hash, askedAt, askedMs }: Miss,
     source: ResponseBytes,
@@ -351,12 +356,15 @@ export class RedisReadCache implements Reader {
   }
 }
 
-/** The answer at [at, end) is kept up to there. A large one is not: its entry only marks that the state has changed. */
+/**
+ * Returns the end of the bytes to cache from the response at [at, end). A large state is not cached: its
+ * entry only marks that the state has changed.
+ */
 function endOfState(at: number, end: number): number {
   return end - at > LIMITS.cacheStateBytesMax ? at : end;
 }
 
-/** Names are UTF-8 without mistakes. */
+/** Names have been validated as UTF-8, so decoding loses nothing. */
 function textOf({ buffer, byteOffset }: Uint8Array, at: number, end: number): string {
   return Buffer.from(buffer, byteOffset + at, end - at).toString();
 }

@@ -1,17 +1,17 @@
 /**
- * The states of locks that this process got a moment ago: from Redis, or from an owner. Locks that are
- * read all the time are mostly answered from here, without a call or another thread.
+ * Lock states that this process received very recently, from Redis or from an owner. Frequently read locks
+ * are mostly served from here, without a call to Redis or to another thread.
  *
- * The workers of this process report each change of such a lock, so what they gave is replaced at
- * once. Changes elsewhere are not heard of: the states of other processes' locks are kept for a shorter time.
+ * Local workers report every change to such a lock, so their states are replaced immediately. Changes in
+ * other processes are not reported, so those states are kept for a shorter time.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import { hasState, revisionOf } from './entries.ts';
 
 export interface RecentState {
-  /** As it is kept in Redis (entries.ts). */
+  /** The state in the format of a Redis entry (entries.ts). */
   readonly entry: Buffer;
-  /** The state was true then or later, on the clock of this process. */
+  /** The state was current at this time or later, on this process's clock. */
   readonly since: number;
   readonly isOwn: boolean;
 }
@@ -22,12 +22,12 @@ interface Kept extends RecentState {
 }
 
 export class RecentStates {
-  /** By key, those that were added longest ago first. */
+  /** By key, in insertion order. */
   private readonly states = new Map<string, Kept>();
   /** When to look for old states next. */
   private dropAt = 0;
 
-  /** undefined: it isn't known, or has to be asked for again. */
+  /** Returns undefined if the state is unknown or due for a refresh. */
   get(key: string, now: number): RecentState | undefined {
     const state = this.states.get(key);
     if (state === undefined || now - state.since >= LIMITS.cacheRenewMs) return undefined;
@@ -44,16 +44,19 @@ export class RecentStates {
     if (hasState(entry)) this.states.set(key, { entry, since, isOwn, addedAt: now });
   }
 
-  /** A worker of this process has changed the lock: the state that is known has ended. */
+  /** Replaces the stored state after a local worker has changed the lock. */
   change(key: string, entry: Buffer): void {
     const known = this.states.get(key);
     if (known === undefined || revisionOf(known.entry) >= revisionOf(entry)) return;
-    // The new state was true later than the old one.
+    // `since` stays valid, because the new state was current later than the old one.
     if (hasState(entry)) known.entry = entry;
     else this.states.delete(key);
   }
 
-  /** Not with each new state: the iteration begins with a walk over all that were deleted. */
+  /**
+   * Runs periodically rather than on every `add`, because iterating a Map first walks over its deleted
+   * entries.
+   */
   private dropOld(now: number): void {
     this.dropAt = now + LIMITS.cacheRecentMs;
     for (const [key, { addedAt }] of this.states) {

@@ -1,4 +1,4 @@
-/** The connection to Redis: one server, a Redis cluster, or the master that sentinels name. */
+/** The connection to Redis: a single server, a Redis cluster, or a master found through sentinels. */
 import { createRequire } from 'node:module';
 import type * as Library from 'ioredis';
 import type { Cluster, Redis } from 'ioredis';
@@ -8,20 +8,20 @@ import { entryOf, NEVER_MS, READ_SCRIPT, WRITE_SCRIPT } from './entries.ts';
 import { tlsSettings } from './redis-tls.ts';
 
 /**
- * All calls reject when Redis can't be reached; none waits for a connection. Keys are
- * texts: ioredis writes a command without Buffers faster.
+ * All calls reject when Redis is unreachable; none waits for a connection. Keys are strings, because ioredis
+ * serializes a command faster if it contains no Buffers.
  */
 export interface RedisLink {
   /** Entries can only be read and written together if their keys have the same tag. */
   readonly isCluster: boolean;
   /** Resolves to the entry of each key. */
   read(keys: readonly string[]): Promise<readonly (Buffer | null)[]>;
-  /** Resolves to the time of Redis in ms, and the entry of each key. Costs half as much again as `read`. */
+  /** Resolves to Redis's time in ms, followed by the entry of each key. Costs 50% more than `read`. */
   readWithTime(keys: readonly string[]): Promise<readonly [number, ...(Buffer | null)[]]>;
   write(keys: readonly string[], entries: readonly Buffer[]): Promise<unknown>;
   /** Makes every kind of call with this key, and fails if one of them does. Waits for the first attempt to connect. */
   probe(key: string): Promise<unknown>;
-  /** Why a call failed, in a few words without passwords. */
+  /** Returns a short reason for a failed call. It never contains a password. */
   reasonOf(error: Error): string;
   close(): void;
 }
@@ -33,9 +33,11 @@ interface Scripts {
 
 const require = createRequire(import.meta.url);
 
-/** A connection on which nothing has come for this long after a call is replaced. */
+/** A connection that stays silent for this long after a call is replaced. */
 const SILENCE_MS = 2_000;
-/** More than LIMITS.cacheClockMs: no time that one server told is used with the entries of the next. */
+/**
+ * Longer than LIMITS.cacheClockMs, so that one server's time is never used with the next server's entries.
+ */
 const RECONNECT_MS = 250;
 
 const PROBE_ENTRY = entryOf(0, NEVER_MS, new Uint8Array(0), 0, 0);
@@ -53,14 +55,17 @@ const REMEDIES: readonly (readonly [RegExp, string])[] = [
   ],
 ];
 
-/** Returns what an operator must do about a failure, or undefined if it may pass by itself. */
+/** Returns what an operator must do about a failure, or undefined if the failure may be transient. */
 export function remedyFor(reason: string): string | undefined {
   return REMEDIES.find(([pattern]) => pattern.test(reason))?.[1];
 }
 
 export function connectRedis(address: RedisAddress): RedisLink {
   let connectionError = '';
-  /** Of a single connection. For a cluster or sentinels, the client's own error only says that no server was reached. */
+  /**
+   * The last error of an individual connection. With a cluster or sentinels, the client's own error only says
+   * that no server was reached.
+   */
   let nodeError = '';
   const keepNodeError = (error: Error): void => void (nodeError = messageOf(error));
   const client = open(address, keepNodeError);
@@ -99,7 +104,7 @@ export function connectRedis(address: RedisAddress): RedisLink {
   };
 }
 
-/** Redis itself has rejected the command. */
+/** Whether Redis itself rejected the command. */
 function isReply(error: Error): boolean {
   return error.name === 'ReplyError';
 }
@@ -112,15 +117,15 @@ function messageOf(error: Error): string {
 
 function open(address: RedisAddress, onTlsError: (error: Error) => void): Redis | Cluster {
   const { kind, hosts, tls, username, password, database, master } = address;
-  // A process without a cache doesn't need it, and starts faster.
+  // Loaded lazily, so that a process without a cache starts faster.
   const library = require('ioredis') as typeof Library;
   const [{ host, port }] = hosts;
   const options = {
     ...(username !== '' && { username }),
     ...(password !== '' && { password }),
     ...(tls && tlsSettings(library, address, onTlsError)),
-    // The check needs INFO, and ioredis prints to the console if the user may not run it. Only
-    // with sentinels does it find out more than a probe: whether the server is still the master.
+    // The ready check needs INFO, and ioredis prints to the console if the user may not run that command. The
+    // check adds something to our probe only with sentinels: whether the server is still the master.
     enableReadyCheck: kind === 'sentinel',
     protocol: 2 as const,
     disableClientInfo: true,

@@ -6,9 +6,9 @@
  * any host name in the URL: the operator trusts a server with such a certificate to say where the
  * data is.
  *
- * The sockets get a lasting error listener. ioredis hides the errors of the connections on which it
- * looks for servers, and it listens only for the first error of a socket. A TLS socket that is closed
- * during its handshake can have a second one, which would end the process.
+ * Every socket gets a permanent error listener. ioredis hides the errors of its discovery connections, and
+ * listens only for the first error of a socket. A TLS socket that is closed during its handshake can emit a
+ * second error, which would crash the process.
  */
 import { isIP, type Socket } from 'node:net';
 import { checkServerIdentity, connect, type ConnectionOptions } from 'node:tls';
@@ -25,7 +25,11 @@ interface SentinelOpener {
   connectToSentinel(sentinel: object, options?: object): unknown;
 }
 
-/** Returns the options of ioredis for TLS. @param onError gets the first error of each socket */
+/**
+ * Returns the ioredis options for TLS.
+ *
+ * @param onError called with the first error of each socket
+ */
 export function tlsSettings(
   library: typeof Library,
   address: RedisAddress,
@@ -75,7 +79,7 @@ export function tlsSettings(
 
 /** @param host the server to connect to; undefined for the master, which ioredis finds later */
 function tlsOptions({ hosts }: RedisAddress, host?: string): ConnectionOptions {
-  const names = hosts.map((place) => place.host).filter((name) => isIP(name) === 0);
+  const names = hosts.map((server) => server.host).filter((name) => isIP(name) === 0);
   const servername = host === undefined ? undefined : isIP(host) === 0 ? host : names.at(0);
   return {
     // Proxies choose the server and its certificate by this name.

@@ -1,10 +1,12 @@
-/** Remembers which revision each slot had reached some time ago. Exact to a tenth of that time. */
+/** Tracks which revision each slot had reached `agoMs` ago, with a resolution of a tenth of that time. */
 
 const STEPS = 10;
 
 export class RevisionFloor {
   private readonly stepMs: number;
-  /** By slot: what was reached in each step, oldest first. The first one is over for long enough. */
+  /**
+   * For each time step, oldest first, the revision of every slot. The first step ended at least `agoMs` ago.
+   */
   private readonly steps: Float64Array[];
   private lastStep = 0;
 
@@ -13,14 +15,14 @@ export class RevisionFloor {
     this.steps = Array.from({ length: STEPS + 2 }, () => new Float64Array(slots));
   }
 
-  /** The slot is at this revision. */
+  /** Records that the slot has reached this revision. */
   reached(slot: number, revision: number, now: number): void {
     this.turn(now);
     const latest = this.steps[STEPS + 1];
     if (revision > latest[slot]) latest[slot] = revision;
   }
 
-  /** A revision that the slot had reached by then; 0: none is known. */
+  /** Returns a revision that the slot had reached `agoMs` ago, or 0 if none is known. */
   at(slot: number, now: number): number {
     this.turn(now);
     return this.steps[0][slot];

@@ -1,4 +1,4 @@
-/** What this process knows about its cluster: the bodies of `/v1/cluster` and `/readyz`. */
+/** This process's view of its cluster: the response bodies of `/v1/cluster` and `/readyz`. */
 import type { Routing } from '../../cluster/routing/routing.ts';
 import type { OwnerShare } from '../../cluster/routing/owner-shares.ts';
 import type { Clock } from '../../platform/clock.ts';
@@ -20,7 +20,7 @@ interface OwnerReport {
 
 export class ClusterView {
   private readonly identity: ProcessIdentity;
-  /** It may grow; one without a name was removed. */
+  /** The list may grow. A shard with an empty name has been removed. */
   private readonly shards: readonly ShardSettings[];
   private readonly workers: number;
   private readonly routing: Routing;
@@ -31,7 +31,7 @@ export class ClusterView {
   private readonly states = new Map<string, (WorkerShardState | undefined)[]>();
   /** Whether the process has been ready at some time. */
   private wasReady = false;
-  /** When a shard answered for the first time. */
+  /** When a shard first responded. */
   private respondedAt: number | undefined;
   /** When the state of every shard was known for the first time. */
   private heardAt: number | undefined;
@@ -67,9 +67,9 @@ export class ClusterView {
   }
 
   /**
-   * Whether every slot has an owner, so that no request has to wait for one. Called while
-   * at least one shard answers. The start does not wait for others: for shards that are
-   * down, or for processes that are slow to take over their slots.
+   * Whether every slot has an owner, so that no request has to wait for one. Called only while at least one
+   * shard is up. Startup does not wait indefinitely for shards that are down, or for processes that are slow
+   * to take over their slots.
    */
   private isMapLoaded(): boolean {
     if (this.wasReady) return true;
@@ -84,8 +84,8 @@ export class ClusterView {
   }
 
   /**
-   * What the start is waiting for. undefined once the process has been ready: it then
-   * stays in service while shards come and go.
+   * Describes what startup is waiting for. Returns undefined once the process has been ready: it then stays
+   * in service while shards come and go.
    */
   get startingDetail(): string | undefined {
     this.readiness();
@@ -93,8 +93,8 @@ export class ClusterView {
   }
 
   /**
-   * After the start, one shard that answers and one slot with an owner are enough to be ready. All
-   * processes lack the same slots, so a load balancer that dropped them would stop the other slots, too.
+   * After startup, the process is ready as long as one shard is up and one slot has an owner. An unowned slot
+   * affects all processes alike, so a load balancer that removed them would take down the other slots too.
    */
   readiness(): { ready: boolean; body: string } {
     const shards = this.names.map((name) => ({ name, up: this.stateOf(name) === 'up' }));

@@ -21,8 +21,8 @@ export class Outages {
   private readonly clock: Clock;
   private readonly current = new Map<string, Outage>();
   /**
-   * When each message was logged last. The members of an etcd cluster may fail for
-   * different reasons in turn; that is not logged each time.
+   * When each message was last logged. The members of an etcd cluster may take turns failing for different
+   * reasons, and each reason should not be logged every time it comes up.
    */
   private readonly loggedAt = new Map<string, number>();
   /** Shards whose outage was logged. */
@@ -44,10 +44,10 @@ export class Outages {
 
   back(shard: string): void {
     this.current.delete(shard);
-    if (this.logged.delete(shard)) this.log.info({ shard }, `shard ${shard} answers`);
+    if (this.logged.delete(shard)) this.log.info({ shard }, `shard ${shard} is available`);
   }
 
-  /** Logs outages again that still last; called periodically. */
+  /** Logs ongoing outages again. Called periodically. */
   remind(): void {
     for (const [shard, outage] of this.current) this.report(shard, outage);
   }

@@ -1,7 +1,7 @@
 /**
- * Detects whether the other processes can reach this one. If a process reaches its store
- * but its peers cannot reach the process, it would keep its slots and serve none of the
- * other processes' clients. So after a while its workers are told to hand over.
+ * Detects whether the other processes can reach this one. A process that reaches its store but is unreachable
+ * for its peers would keep its slots, yet serve none of the other processes' clients. So after a while its
+ * workers are told to hand over their slots.
  *
  *   reachable ─ fewer than half of the others have a live link here ─► doubtful
  *      ▲ └─────────── half of them or more again ◄─────────────────────┘ │ isolatedAfterMs
@@ -11,8 +11,8 @@ import { LIMITS } from '../../platform/limits.ts';
 import type { Routing } from '../../cluster/routing/routing.ts';
 
 /**
- * The most that the time between two updates counts. A stalled process receives nothing,
- * which says nothing about the others.
+ * Cap on the time that is counted between two updates. A stalled process receives nothing, but that does not
+ * mean that it is unreachable.
  */
 const STEP_MS_MAX = 250;
 
@@ -46,13 +46,13 @@ export class Reachability {
 }
 
 /**
- * The same for each place, since processes of a region that is cut off can serve its own ones.
- * Without places there is one entry.
+ * Tracks reachability separately for each of the configured `places`, because the processes of a region that
+ * is cut off can still serve that region's places. Without places there is a single entry.
  */
 export class ReachabilityByPlace {
   private readonly all = new Map<string | undefined, Reachability>();
 
-  /** @param places those in which this process takes part */
+  /** @param places the places that this process serves */
   constructor(
     places: Iterable<string | undefined>,
     onChange: (reachable: boolean, place: string | undefined) => void,
@@ -63,7 +63,7 @@ export class ReachabilityByPlace {
 
   /**
    * @param placeOf returns the place of the shard with this number
-   * @param heard the processes that have a live link here
+   * @param heard the processes that have a live link to this one
    */
   update(
     map: Pick<Routing['map'], 'living'>,
@@ -86,8 +86,9 @@ export interface OtherProcess {
 }
 
 /**
- * The other living processes of the cluster.
- * @param counts whether those of the shard with this number count
+ * Returns the other living processes of the cluster.
+ *
+ * @param counts whether to include the processes with a term on the given shard
  */
 export function otherProcesses(
   map: Pick<Routing['map'], 'living'>,

@@ -1,13 +1,13 @@
 /**
- * Finds processes that seem to have died before their leases say so: they have terms, but no link
- * to or from this process. It is only a hint, on which workers prepare a takeover.
+ * Finds processes that seem to have died although their leases have not expired yet: they have terms, but no
+ * link to or from this process. This is only a hint, which workers use to prepare a takeover.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import type { PeerReport } from '../../cluster/peers/peers.ts';
 
 export class SilentProcesses {
   private readonly onChange: (processes: readonly string[]) => void;
-  /** By process without a link: since when. */
+  /** For each process without a link, the time at which that was first seen. */
   private since = new Map<string, number>();
   private reported = '';
 
@@ -16,8 +16,8 @@ export class SilentProcesses {
   }
 
   /**
-   * @param links those to all other living processes
-   * @param heard the processes that have a live link here
+   * @param links the outgoing links to all other living processes
+   * @param heard the processes that have a live link to this one
    */
   update(
     links: readonly Pick<PeerReport, 'process' | 'state'>[],

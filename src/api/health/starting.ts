@@ -1,7 +1,7 @@
 /**
- * Answers requests while the process is starting and does not know its cluster yet.
- * `/healthz` says that it is alive, `/readyz` says why it is not ready, and everything
- * else is refused with nothing done.
+ * Handles requests while the process is starting and does not know its cluster yet. `/healthz` reports that
+ * the process is alive, `/readyz` reports why it is not ready, and every other request is rejected without
+ * effect.
  */
 import { randomUUID } from 'node:crypto';
 import type { UnownedGroup } from '../../cluster/routing/unowned-slots.ts';
@@ -32,28 +32,28 @@ export function respondWhileStarting(
   };
 }
 
-/** The body of `/readyz`. It needs no key, so it has reasons but no details. */
+/** The body of `/readyz`. The path needs no key, so the body gives reasons but no details. */
 export function readinessBody(
   ready: boolean,
   shards: readonly { readonly name: string; readonly up: boolean }[],
   outages: Outages,
   unowned: readonly UnownedGroup[] = [],
 ): string {
-  const told = shards.map(({ name, up }) => ({
+  const states = shards.map(({ name, up }) => ({
     name,
     up,
     reason: up ? undefined : outages.of(name)?.reason,
   }));
   const groups = unowned.map(({ shard, slots, forMs, reason }) => ({ shard, slots, forMs, reason }));
-  return JSON.stringify({ ready, shards: told, ...(groups.length > 0 && { unowned: groups }) });
+  return JSON.stringify({ ready, shards: states, ...(groups.length > 0 && { unowned: groups }) });
 }
 
-/** The detail of errors while the process is starting. */
+/** The error detail for requests that arrive during startup. */
 export function startingDetail(shards: readonly string[], outages: Outages): string {
   const reasons = shards.flatMap((name) => {
     const outage = outages.of(name);
     return outage === undefined ? [] : [`shard ${name}: ${outage.reason}`];
   });
-  const waits = reasons.length === 0 ? 'its shards to answer' : reasons.join('; ');
-  return `The service is starting and waits for ${waits}.`;
+  const waits = reasons.length === 0 ? 'its shards to respond' : reasons.join('; ');
+  return `The service is starting and is waiting for ${waits}.`;
 }

@@ -1,9 +1,9 @@
 /**
- * Finds out who sends a request, before any work is done for it.
+ * Authenticates a request before any work is done for it.
  *
- *   ─► known ─► go
- *   ├─► a token that is not known yet ─ verified ─► known
- *   └─► nobody ─► 401, or 429 rate_limited by address
+ *   ─► a known key or token ─► proceed
+ *   ├─► a new token ─ verified ─► proceed
+ *   └─► no valid credential ─► 401, or 429 if the address is over its rate limit
  */
 import type { Clock } from '../../platform/clock.ts';
 import { type Authenticator, UNAUTHENTICATED, UNCHECKED } from '../auth/auth.ts';
@@ -16,10 +16,10 @@ export interface AuthenticationContext {
 }
 
 /**
- * Calls `go` once the caller is known, or answers with an error.
+ * Calls `go` once the caller is authenticated, or responds with an error.
  *
- * @param authorization the Authorization header; '' = none
- * @returns true: a token must be verified first, so `go` is called later
+ * @param authorization the Authorization header, or '' if there is none
+ * @returns true if a token must be verified first, in which case `go` is called later
  */
 export function authenticate(
   context: AuthenticationContext,
@@ -34,8 +34,9 @@ export function authenticate(
     go();
     return false;
   }
-  // Verifying a token is work, too, so strangers pay for it in advance.
-  const bucket = auth.strangers.of(exchange.remoteAddress);
+  // Verifying a token costs CPU time, so it is charged to the address's rate limit first, and refunded on
+  // success.
+  const bucket = auth.addressRates.of(exchange.remoteAddress);
   if (bucket?.take(1, clock.now()) === 0) {
     auth.rejections.count('rate');
     exchange.rateLimited(bucket.waitMs);

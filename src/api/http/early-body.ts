@@ -1,17 +1,17 @@
 /**
- * The body of a request whose caller is not known yet. Such bodies have a bound for the whole
- * process: anybody can send them.
+ * Buffers the body of a request that is not authenticated yet. Anyone can send such bodies, so their total
+ * size is bounded per process.
  */
 import { LIMITS } from '../../platform/limits.ts';
 
-/** Of all early bodies. */
+/** Total size of all early bodies. */
 let waitingBytes = 0;
 
 export class EarlyBody {
   private parts: [part: Buffer, isLast: boolean][] = [];
   private bytes = 0;
 
-  /** Copies a part, which uWS uses again. False: there is no room for it. */
+  /** Copies a chunk, because uWS reuses its memory. Returns false if that would exceed the limit. */
   add(part: ArrayBuffer, isLast: boolean): boolean {
     if (waitingBytes + part.byteLength > LIMITS.earlyBodiesBytesMax) return false;
     waitingBytes += part.byteLength;
@@ -20,7 +20,7 @@ export class EarlyBody {
     return true;
   }
 
-  /** Returns the parts so far, and gives up their room. */
+  /** Returns the chunks received so far, which then no longer count toward the limit. */
   take(): readonly [part: Buffer, isLast: boolean][] {
     const { parts } = this;
     waitingBytes -= this.bytes;

@@ -1,10 +1,10 @@
 /**
- * One HTTP request and its answer.
+ * One HTTP request and its response.
  *
- *   reading ─► waiting ─► answered
+ *   reading ─► waiting ─► responded
  *      └──────────┴─────► aborted: the client disconnected, nothing is sent
  *
- * uWS frees the response when it is answered or aborted. It must not be used after that.
+ * uWS frees the response object once it has been sent or aborted. It must not be used after that.
  */
 import { isUtf8 } from 'node:buffer';
 import { STATUS_CODES } from 'node:http';
@@ -37,51 +37,54 @@ const NO_BODY = Buffer.alloc(0);
 const NO_HEADERS: Readonly<Record<string, string>> = {};
 
 export const UNKNOWN_ORIGIN =
-  'This origin is not allowed. The setting allow-origin lists the origins whose pages may call.';
+  'This origin is not allowed. The setting allow-origin lists the origins that may call the service.';
 
 export interface ExchangeContext {
-  /** The audit trail records the addresses of clients. */
+  /** Whether the audit trail is on. It records client addresses. */
   readonly hasTrail?: boolean;
-  /** undefined while the process starts: the log says why all requests fail. */
+  /** undefined during startup, when the log already explains why all requests fail. */
   readonly failures?: Failures;
-  /** undefined: there are none. */
+  /** undefined if tracing is off. */
   readonly traces?: Traces | undefined;
   newRequestId(): string;
   isDraining(): boolean;
-  /** undefined while the process starts: no handler runs then. */
+  /** undefined during startup, when no handler runs. */
   logError?(error: unknown, requestId: string): void;
 }
 
 export class Exchange {
   readonly requestId: string;
-  /** GET for a HEAD request too: only the body of the answer differs. */
+  /** GET for a HEAD request too: only the body of the response differs. */
   readonly method: string;
   readonly path: string;
   readonly query: string;
-  /** The Origin header; '' = none. */
+  /** The Origin header, or '' if there is none. */
   readonly origin: string;
   /** Who sent the request. Has no rights until the API key is checked. */
   identity: Identity = NO_ACCESS;
   /** Errors found in the query, headers or body. */
   readonly problems: Problem[] = [];
-  /** Called when the client disconnects before the answer. */
+  /** Called when the client disconnects before the response. */
   onAbort: (() => void) | undefined;
-  /** Called once, with the body of an answer in JSON; undefined: it is an error, or the client disconnected. */
+  /**
+   * Called once when the exchange ends: with the body of a successful JSON response, or with undefined after
+   * an error or a disconnect.
+   */
   onOver: ((body: string | undefined) => void) | undefined;
   private readonly res: HttpResponse;
   private readonly context: ExchangeContext;
   private readonly isHead: boolean;
   private readonly contentLength: string;
-  /** False: not even an empty one will arrive. */
+  /** If false, no body will arrive, not even an empty one. */
   private readonly hasBody: boolean;
   private readonly contentType: string = '';
   private readonly contentEncoding: string = '';
   private isDone = false;
-  /** undefined: the request is not traced. */
+  /** undefined if the request is not traced. */
   private readonly span: Span | undefined;
   private code: ErrorCode | undefined;
   private allowedOrigin = '';
-  /** Parts of the body that arrived before `readBody`; undefined: they are not kept. */
+  /** Body chunks that arrived before `readBody`. undefined unless `keepBody` was called. */
   private early: EarlyBody | undefined;
   private receive: ((part: ArrayBuffer | Buffer, isLast: boolean) => void) | undefined;
 
@@ -119,18 +122,18 @@ export class Exchange {
     return this.res.getRemoteAddress();
   }
 
-  /** The same for the audit trail; empty if there is none. */
+  /** A copy of the client's address for the audit trail. Empty if the audit trail is off. */
   get recordedAddress(): Uint8Array {
-    // uWS uses the memory again.
+    // Copy the address, because uWS reuses its memory.
     return this.context.hasTrail ? new Uint8Array(this.remoteAddress).slice() : NO_ADDRESS;
   }
 
-  /** Whether it can still be answered. */
+  /** Whether a response can still be sent. */
   get waiting(): boolean {
     return !this.isDone;
   }
 
-  /** Lets web pages of this origin read the answer. */
+  /** Lets web pages of this origin read the response. */
   allow(origin: string): void {
     this.allowedOrigin = origin;
   }
@@ -139,7 +142,7 @@ export class Exchange {
     if (this.problems.length < LIMITS.problemsMax) this.problems.push({ pointer, detail });
   }
 
-  /** Runs a step of a handler from a later callback, where an exception would end the process. */
+  /** Runs a handler step from a later callback, where an uncaught exception would crash the process. */
   guard(step: () => void): void {
     try {
       step();
@@ -154,7 +157,7 @@ export class Exchange {
     this.fault('internal');
   }
 
-  /** Keeps the body for a later `readBody`: uWS drops what nobody takes when it arrives. */
+  /** Buffers the body for a later `readBody`, because uWS drops chunks that arrive without a listener. */
   keepBody(): void {
     const early = new EarlyBody();
     this.early = early;
@@ -168,7 +171,7 @@ export class Exchange {
     });
   }
 
-  /** Calls `take` with the fields of the body ({} without a body), or answers with the error in it. */
+  /** Calls `take` with the fields of the body ({} if there is no body), or responds with an error. */
   readBody(bytesMax: number, take: (fields: Fields) => void): void {
     this.readBytes(bytesMax, (body) => {
       const fields = this.fieldsOf(body);
@@ -176,7 +179,7 @@ export class Exchange {
     });
   }
 
-  /** Calls `take` with the body (empty: there is none), or answers why it can't be read. */
+  /** Calls `take` with the body (empty if there is none), or responds with an error. */
   readBytes(bytesMax: number, take: (body: Buffer) => void): void {
     if (!this.hasBody) return take(NO_BODY);
     if (Number(this.contentLength) > LIMITS.bodyBytesSkippedMax) return this.tooLarge(bytesMax);
@@ -186,7 +189,7 @@ export class Exchange {
       if (this.isDone) return;
       length += chunk.byteLength;
       // Read the body to its end: if the connection closed while the client is still sending, the client
-      // would lose the answer.
+      // would lose the response.
       if (length > bytesMax) {
         chunks = undefined;
         if (isLast || length > LIMITS.bodyBytesSkippedMax) this.tooLarge(bytesMax);
@@ -203,7 +206,7 @@ export class Exchange {
     for (const [part, isLast] of this.early.take()) receive(part, isLast);
   }
 
-  /** The fields of a body; undefined: it is not a JSON object, and the error has been sent. */
+  /** Parses a body. If it is not a JSON object, sends the error and returns undefined. */
   fieldsOf(body: Buffer): Fields | undefined {
     if (body.length === 0) return {};
     if (isNestedDeeperThan(body, LIMITS.bodyDepthMax)) {
@@ -236,8 +239,8 @@ export class Exchange {
   }
 
   /**
-   * Answers with a file that browsers may keep if they ask each time whether it has changed.
-   * `bytes` undefined: it has not.
+   * Responds with a file that browsers may cache but must revalidate on each use. `bytes` is undefined if the
+   * file has not changed.
    */
   file(status: number, headers: Readonly<Record<string, string>>, bytes: Uint8Array | undefined): void {
     if (!this.end(status)) return;
@@ -247,7 +250,7 @@ export class Exchange {
       this.write(bytes === undefined ? head : `${head}\r\nContent-Length: ${bytes.length}`, undefined, false);
   }
 
-  /** Answers with an error that has only a code and a detail. */
+  /** Responds with an error that has only a code and a detail. */
   fault(
     code: ErrorCode,
     detail = detailOf(code),
@@ -263,7 +266,7 @@ export class Exchange {
     );
   }
 
-  /** `waitMs`: when the next request will be admitted. */
+  /** `waitMs` is the time until the next request will be admitted. */
   rateLimited(waitMs: number): void {
     const detail = detailOf('rate_limited');
     const members = renderFault({ code: 'rate_limited', detail, problems: [], retryAfterMs: waitMs });
@@ -274,13 +277,13 @@ export class Exchange {
     this.fault('unauthenticated', KEY_NEEDED, { 'WWW-Authenticate': 'Bearer' });
   }
 
-  /** The access token was refused, or could not be checked. */
+  /** Responds to a request whose access token was rejected or could not be checked. */
   rejectToken({ code, detail }: TokenRejection): void {
     const isWrong = code === 'unauthenticated';
     this.fault(code, detail, isWrong ? { 'WWW-Authenticate': 'Bearer error="invalid_token"' } : {});
   }
 
-  /** Whether the caller can do this. If not, answers 403. */
+  /** Whether the caller has this ability. If not, responds with 403. */
   allowed(ability: Ability): boolean {
     const { identity } = this;
     if (identity.can(ability)) return true;
@@ -304,7 +307,7 @@ export class Exchange {
     );
   }
 
-  /** Answers with a problem document made of rendered members. */
+  /** Responds with a problem document made of already rendered members. */
   sendProblem(
     code: ErrorCode,
     members: string,
@@ -319,8 +322,8 @@ export class Exchange {
   }
 
   /**
-   * Logs that the request, or one op of its batch, failed because of the service. Returns
-   * what the answer to such an op says of it.
+   * Logs that the request, or one op of its batch, failed with a server error. Returns the `requestId` member
+   * to append to that op's result.
    */
   failed(code: ErrorCode, item?: JsonRequest): string {
     const { requestId, method, path } = this;
@@ -333,7 +336,7 @@ export class Exchange {
     return `,"requestId":"${requestId}"`;
   }
 
-  /** @param status 0: the client did not wait for the answer */
+  /** @param status 0 if the client disconnected before the response */
   private endSpan(status: number): void {
     const { method, path, requestId, code } = this;
     const { route, lock } = routeOf(path);
@@ -370,7 +373,7 @@ export class Exchange {
     this.fault('unsupported_media_type', detail, { Accept: JSON_TYPE, 'Accept-Encoding': 'identity' });
   }
 
-  /** The rest of the body is not read, so the connection closes after the answer. */
+  /** The rest of the body is not read, so the connection closes after the response. */
   private tooLarge(bytesMax: number): void {
     this.send(
       413,
@@ -415,7 +418,7 @@ export class Exchange {
     if (onOver !== undefined) this.guard(() => onOver(body));
   }
 
-  /** Returns false if it can't be answered any more. */
+  /** Marks the exchange as done. Returns false if it was already done. */
   private end(status: number): boolean {
     if (this.isDone) return false;
     this.isDone = true;
@@ -424,7 +427,7 @@ export class Exchange {
     return true;
   }
 
-  /** The status and the headers. */
+  /** Renders the status line and the headers. */
   private headOf(status: number, caching: string, headers: Readonly<Record<string, string>>): string {
     let head = `${STATUS_LINES[status]}\r\nX-Request-Id: ${this.requestId}\r\nCache-Control: ${caching}`;
     if (this.allowedOrigin !== '') {
@@ -435,7 +438,7 @@ export class Exchange {
     return head;
   }
 
-  /** @param body undefined: uWS writes no body and no length */
+  /** @param body if undefined, uWS writes neither a body nor a length */
   private write(head: string, body: Uint8Array | undefined, last: boolean): void {
     writing.response = this.res;
     // uWS reads headers as Latin-1, so the origin is written back the same way.
@@ -446,7 +449,9 @@ export class Exchange {
   }
 }
 
-/** What `writeResponse` sends: it is called at once, so that no answer needs a function of its own. */
+/**
+ * The arguments of `writeResponse`. It is called synchronously, so sharing them saves a closure per response.
+ */
 const writing: {
   response: HttpResponse | undefined;
   head: string | Uint8Array;
@@ -454,7 +459,9 @@ const writing: {
   last: boolean;
 } = { response: undefined, head: '', body: undefined, last: false };
 
-/** Each call of uWS costs more than the text that it writes, so the headers go with the status. */
+/**
+ * A call into uWS costs more than the bytes that it writes, so the headers are written along with the status.
+ */
 function writeResponse(): void {
   const { head, body, last } = writing;
   const response = writing.response!;
@@ -468,7 +475,7 @@ function isTraced(path: string): boolean {
   return path.startsWith('/v1/') && path !== '/v1/ws';
 }
 
-/** Shortens a value of the client for an error text. */
+/** Redacts and shortens a client-supplied value for an error message. */
 function cut(header: string): string {
   return redact(header).slice(0, 64);
 }

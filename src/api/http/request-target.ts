@@ -4,7 +4,9 @@
  */
 import type { Problem } from '../../platform/errors.ts';
 
-/** Decodes percent-encoded text; undefined: it has a broken escape or a byte that is not ASCII. */
+/**
+ * Decodes a percent-encoded string. Returns undefined if it has an invalid escape or a non-ASCII character.
+ */
 export function percentDecode(text: string, plusIsSpace: boolean): Buffer | undefined {
   const bytes = Buffer.allocUnsafe(text.length);
   let length = 0;
@@ -85,18 +87,19 @@ function decodeUtf8(bytes: Buffer | undefined): string | undefined {
 }
 
 /**
- * What the log and traces say of a path: the name of the lock stands beside it, and the
- * id of a session, which is a secret, is left out.
+ * Splits a path for logs and traces into the route and the lock name. A session id is left out, because it is
+ * a secret.
  */
 export function routeOf(path: string): { readonly route: string; readonly lock?: string } {
-  const [, version, room, id, ...rest] = path.split('/');
-  if (id === undefined || (room !== 'locks' && room !== 'sessions')) return { route: shownPath(path) };
-  const route = shownPath([version, room, room === 'locks' ? '{name}' : '{id}', ...rest].join('/'));
-  if (room === 'sessions') return { route: `/${route}` };
+  const [, version, resource, id, ...rest] = path.split('/');
+  if (id === undefined || (resource !== 'locks' && resource !== 'sessions'))
+    return { route: shownPath(path) };
+  const route = shownPath([version, resource, resource === 'locks' ? '{name}' : '{id}', ...rest].join('/'));
+  if (resource === 'sessions') return { route: `/${route}` };
   return { route: `/${route}`, lock: decodeUtf8(percentDecode(id, false)) ?? id };
 }
 
-/** A segment with the form of a token is left out: a mistyped path may have a session id or a key there. */
+/** Masks segments that look like a token, because a mistyped path may contain a session id or a key. */
 function shownPath(path: string): string {
   return path
     .slice(0, 256)

@@ -1,28 +1,28 @@
 /**
- * Gives one answer to all who ask the same within moments, as people do who look at the
- * same page of the console. Only requests that say how old their answer may be take part,
- * with the header `Cache-Control: max-age=SECONDS`: programs get an answer of their own.
+ * Shares one response among identical requests that arrive close together, as happens when several people
+ * view the same console page. Only requests with the header `Cache-Control: max-age=SECONDS` take part; all
+ * others get a response of their own.
  *
- *   ─► asked ─ 200 ─► kept for LIMITS.sharedResponseMs ─► forgotten
- *        └─ an error, or the client that asked has left ─► all who waited ask for themselves
+ *   ─► running ─ 200 ─► kept for LIMITS.sharedResponseMs ─► evicted
+ *        └─ an error, or the first client disconnected ─► each waiting request runs on its own
  *
- * What may be seen depends on namespace, rights and prefixes, so these are part of the question.
+ * What a caller may see depends on its namespace, rights and prefixes, so these are part of the cache key.
  */
 import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import type { Exchange } from './exchange.ts';
 
 interface Shared {
-  /** The answer is never older than this, in ms of the clock. */
+  /** When the first request started. The response's data is no older than this. */
   readonly askedAt: number;
-  /** undefined: it is not there yet. */
+  /** undefined until the response has arrived. */
   body: string | undefined;
   readonly waiting: (() => void)[];
 }
 
 export class SharedResponses {
   private readonly clock: Clock;
-  /** By question, the oldest first. */
+  /** By cache key, oldest first. */
   private readonly responses = new Map<string, Shared>();
 
   constructor(clock: Clock) {
@@ -30,9 +30,10 @@ export class SharedResponses {
   }
 
   /**
-   * Answers with what somebody else got, or calls `ask`, which answers the exchange.
+   * Responds with a shared response if there is one. Otherwise calls `ask`, which must respond to the
+   * exchange.
    *
-   * @param cacheControl the header of the request; '' = none
+   * @param cacheControl the request's Cache-Control header, or '' if there is none
    */
   respond(exchange: Exchange, cacheControl: string, ask: () => void): void {
     const seconds = /^max-age=(\d{1,4})$/.exec(cacheControl)?.[1];

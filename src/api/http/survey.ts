@@ -1,9 +1,9 @@
 /**
- * Asks workers or processes the same question, and answers the request with what they know.
+ * Sends the same query to several workers or processes, and responds with the merged results.
  *
- *   asking ─ all have answered, or LIMITS.topWaitMs are over ─► answered
+ *   querying ─ all have responded, or LIMITS.topWaitMs has passed ─► responded
  *
- * Processes that did not answer by then, or don't know the question, are listed as missing.
+ * Processes that have not responded by then, or don't support the query, are listed as missing.
  */
 import type { Timer } from '../../platform/clock.ts';
 import type { ErrorCode } from '../../platform/errors.ts';
@@ -15,19 +15,19 @@ import type { Connection } from '../connections.ts';
 import type { Exchange } from './exchange.ts';
 import type { HttpContext } from './handlers/ops.ts';
 
-/** A worker that is asked. */
+/** A worker to query. */
 export interface Asked {
   readonly process: string;
-  /** undefined: a worker of this process. */
+  /** undefined for a local worker. */
   readonly term: TermInfo | undefined;
   readonly worker: number;
 }
 
 export interface SurveyQuery<Found> {
   readonly asked: readonly Asked[];
-  /** undefined: the process is of a version that doesn't know the question. */
+  /** Returns undefined if the process runs a version that doesn't support the query. */
   read(response: OpResponse): Found | undefined;
-  /** Returns the answer to the request, which also gets `missing`. */
+  /** Builds the response body, to which `missing` is then added. */
   result(found: readonly Found[]): object;
 }
 
@@ -47,9 +47,9 @@ export class Survey<Found> implements Connection {
   private readonly surveyQuery: SurveyQuery<Found>;
   private readonly number: number;
   private readonly askedAt: number;
-  /** The workers that have not answered, by the id of their op. */
+  /** The workers that have not responded yet, by the id of their op. */
   private readonly open = new Map<number, Asked>();
-  /** Ids of processes. */
+  /** Ids of the processes that failed to respond. */
   private readonly missing = new Set<string>();
   private readonly found: Found[] = [];
   private readonly response = new OpResponse();
@@ -99,7 +99,7 @@ export class Survey<Found> implements Connection {
 
   flush(): void {}
 
-  /** It has a timer of its own. */
+  /** Nothing to do: a survey has its own timer. */
   sweep(): void {}
 
   shutDown(): void {

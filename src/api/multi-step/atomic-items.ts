@@ -21,8 +21,8 @@ export interface BatchPart {
   /** When the first confirm was sent. */
   confirmedFrom: number;
   /**
-   * unconfirmed: no confirm was carried out. toCheck: a verify must show whether one was.
-   * unknown: no worker could say. failed: the claims are gone.
+   * unconfirmed: no confirm was executed. toCheck: a verify must show whether a confirm was executed.
+   * unknown: no worker could determine the outcome. failed: the claims are gone.
    */
   state: 'pending' | 'confirmed' | 'unconfirmed' | 'toCheck' | 'unknown' | 'failed';
 }
@@ -44,12 +44,12 @@ export interface AtomicItem {
   readonly slot: number;
   readonly part: BatchPart;
   readonly membership: Membership | undefined;
-  /** The op's record, with room for the id of the batch after it. */
+  /** The op's record, followed by the id of the batch. */
   readonly record: BatchBytes;
   readonly namespaceLength: number;
-  /** The answer with the claim, after it was taken. */
+  /** The response with the claim, once the lock has been acquired. */
   response: Uint8Array | undefined;
-  /** Whether this batch took the claim. False: the same token held the lock before. */
+  /** Whether this batch created the claim. False if the same token already held the lock. */
   isNew: boolean;
   ttlMs: number;
   until: number;
@@ -66,7 +66,7 @@ export class BatchItems {
   private readonly bySlot = new Map<number, BatchPart>();
   private readonly byMember = new Map<string, Membership>();
   private readonly id = new Uint8Array(BATCH_ID_BYTES);
-  /** Key of the stubs of the batch, followed by the principal. */
+  /** The key of the batch's stubs, followed by the principal. */
   private stub: Buffer = Buffer.alloc(0);
   private stubKeyLength = 0;
   private namespaceLength = 0;

@@ -7,15 +7,15 @@
  *
  *   joining       sends sessionJoin to the session, for slots in which it has no locks yet
  *   acquiring     tries every lock, one owner after another, in an order that all
- *                 processes share: of two batches with common locks, one gets them.
+ *                 processes share: of two overlapping batches, one succeeds.
  *                 The claims are pending. They block other clients, but are not
  *                 reported to anybody, and expire after LIMITS.unconfirmedMs
  *   activating    sends sessionActivate for new slots of sessions
  *   confirming    sends one op to each slot, all at once. It turns all pending claims of
  *                 the slot into real ones in one step, if none has expired. Begins only
  *                 while the pending claims have at least half of their time left
- *   checking      sends verify where the answers do not tell how long a claim lasts (in
- *                 sessions), or whether it is real (after not_held to a repeated
+ *   checking      sends verify where the responses do not say how long a claim lasts (in
+ *                 sessions), or whether it is real (after not_held to a retried
  *                 confirm: the first one may have taken effect)
  *   undoing       ends the stubs of the batch, and with them all pending claims. Waits
  *                 for that until the request's time is up: the claims would expire
@@ -23,12 +23,11 @@
  *   rolling back  one slot was too late, but others are confirmed: releases their
  *                 claims as well
  *
- * A lock that the same token held before (status 200) does not belong to the batch: if
- * the batch fails, the lock stays held. So after outcome_unknown the client can repeat
- * the batch with the same tokens: it finds the confirmed locks and acquires the rest. A
- * batch with an unknown outcome is never rolled back later, because a repeat may have
- * reported its claims as held. If this process dies in between, pending claims expire on
- * their own, and confirmed ones by their TTL.
+ * A lock that the same token already held (status 200) does not belong to the batch: if the batch fails, the
+ * lock stays held. So after outcome_unknown the client can retry the batch with the same tokens: the retry
+ * finds the confirmed locks and acquires the rest. A batch with an unknown outcome is never rolled back
+ * later, because a retry may have reported its claims as held. If this process dies partway through, pending
+ * claims expire on their own, and confirmed claims expire by their TTL.
  */
 import { CODES, codeOfWire, type ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
@@ -162,7 +161,7 @@ class Batch implements AtomicBatch {
       if (response.code === CODES.session_ended.wire && membership !== undefined) {
         this.known.forgetSlot(membership.name, membership.slot);
         // The session was alive when the slot joined. So it has just ended, or its stub in this slot has.
-        // A repeat will find out.
+        // A retry will find out which.
         if (membership.isNew) return this.fault('shard_unavailable');
       }
       return this.rejected(index, reply);
@@ -210,11 +209,11 @@ class Batch implements AtomicBatch {
     });
   }
 
-  private confirmed(part: BatchPart, { response, repeated }: Reply): void {
+  private confirmed(part: BatchPart, { response, retried }: Reply): void {
     const code = codeOfWire(response.code);
     if (code === undefined) part.state = 'confirmed';
     else if (code === 'outcome_unknown') part.state = 'unknown';
-    else if (code === 'not_held') part.state = repeated ? 'toCheck' : 'failed';
+    else if (code === 'not_held') part.state = retried ? 'toCheck' : 'failed';
     else part.state = SERVICE_ERRORS.includes(code) ? 'unconfirmed' : 'failed';
     if (part.state !== 'confirmed') return;
     // The TTL of the claims begins with the confirm, which was sent at this time or later.
@@ -293,7 +292,7 @@ class Batch implements AtomicBatch {
     this.takeResponder()?.held(out, starts);
   }
 
-  // ---- the end without claims
+  // ---- failure
 
   private undo(): void {
     const { calls, batch } = this;
@@ -329,20 +328,20 @@ class Batch implements AtomicBatch {
     });
   }
 
-  /** Notes the error that the item was answered with. */
+  /** Records the error response of an item. */
   private rejected(index: number, { response, source, at, end }: Reply): void {
     const code = codeOfWire(response.code) ?? 'internal';
     const rank = SERVICE_ERRORS.includes(code) ? 2 : code === 'lock_held' ? 0 : 1;
     const bytes = copyOf(source.bytes, at, end);
-    this.note({ rank, index, code, response: new ResponseBytes(bytes.buffer, bytes.length) });
+    this.recordFailure({ rank, index, code, response: new ResponseBytes(bytes.buffer, bytes.length) });
   }
 
-  /** Notes an error that belongs to no single item. */
+  /** Records an error that belongs to no single item. */
   private fault(code: ErrorCode): void {
-    this.note({ rank: 2, index: Infinity, code, response: new ResponseBytes() });
+    this.recordFailure({ rank: 2, index: Infinity, code, response: new ResponseBytes() });
   }
 
-  private note(failure: Failure): void {
+  private recordFailure(failure: Failure): void {
     const { failure: before } = this;
     const isFirst = before === undefined || failure.rank < before.rank;
     if (isFirst || (failure.rank === before.rank && failure.index < before.index)) this.failure = failure;
@@ -354,8 +353,8 @@ class Batch implements AtomicBatch {
     if (this.mayHoldClaims) return this.reject('outcome_unknown');
     const { rank, index, code, response } = failure;
     if (rank < 2) return this.takeResponder()?.failed(index, response, 0, response.length);
-    // Nothing was confirmed. But if a token held its lock before, the client is repeating the batch and
-    // should go on doing so.
+    // Nothing was confirmed. But if a token already held its lock, the client is retrying the batch and
+    // should keep retrying.
     const isRetry = this.batch.items.some((item) => item.response !== undefined && !item.isNew);
     if (code !== 'outcome_unknown') return this.reject(code);
     this.reject(isRetry ? 'outcome_unknown' : 'shard_unavailable');

@@ -1,13 +1,12 @@
 /**
- * How long a claim is guaranteed when acquiring it took several steps. The two times in
- * an answer are converted to a point on this process's clock until which the claim is
- * certain to last. When the last step is done, the answer gets times counted from then:
+ * Computes how long a claim is guaranteed when acquiring it took several steps. The two durations in a
+ * response are converted to a deadline on this process's clock, until which the claim is certain to last.
+ * When the last step is done, the durations are recomputed from that deadline:
  *
  *   until = receivedAt + waitedMs + expiresInMs
  *
- * This is never too late. The worker wrote the answer at receivedAt + waitedMs or later:
- * for an answer of another process, waitedMs may lack some time on the way, but never
- * has too much.
+ * The deadline is never too late, because the worker wrote the response at receivedAt + waitedMs or later. In
+ * a response from another process, waitedMs may omit some transit time, but is never too large.
  */
 import {
   type OpResponse,
@@ -16,14 +15,14 @@ import {
   CLAIM_WAITED_AT,
 } from '../../protocol/binary/response.ts';
 
-/** @param receivedAt when the answered op was received; for a wait, when the request was */
+/** @param receivedAt when the op was received; for a wait, when the client's request was received */
 export function promisedUntil({ waitedMs, expiresInMs }: OpResponse, receivedAt: number): number {
   return receivedAt + waitedMs + expiresInMs;
 }
 
 /**
- * Writes the remaining times into the claim of the answer at `at`. False: the time has
- * passed, so the claim must not be reported.
+ * Writes the remaining times into the claim of the response at `at`. Returns false if the deadline has
+ * passed, in which case the claim must not be reported.
  */
 export function writeTimes(
   { view }: ResponseBytes,

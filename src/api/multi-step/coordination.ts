@@ -2,7 +2,7 @@
  * Interfaces for requests that take more than one op: waits and watches
  * (waits-and-watches.ts), requests on sessions (sessions.ts), and atomic batches
  * (atomic.ts). Sockets and HTTP pass such a request to its coordinator and get the
- * answers back.
+ * responses back.
  */
 import type { ErrorCode } from '../../platform/errors.ts';
 import type { Op } from '../../platform/op.ts';
@@ -11,23 +11,22 @@ import { isSessionKind } from '../../protocol/field-checks.ts';
 import type { Orphans } from '../orphans.ts';
 
 /**
- * Receives the answers to a request: any number of `interim`, then exactly one `final`
- * or `refused`, never during the call that submitted the request. The ids in the answers
- * have no meaning. The responder may change the bytes of an answer, which are only valid
- * during the call.
+ * Receives the responses to a request: any number of `interim` calls, then exactly one `final` or `rejected`.
+ * None happens during the call that submitted the request. The ids in the responses have no meaning. The
+ * responder may modify the bytes of a response, which are only valid during the call.
  */
 export interface Responder {
-  /** Status 100: the place in the queue. Status 101: the state of the watched lock. */
+  /** Status 100: the position in the queue. Status 101: the state of the watched lock. */
   interim(source: ResponseBytes, at: number, end: number): void;
   final(source: ResponseBytes, at: number, end: number): void;
-  /** The final answer when it comes from the front and not from a worker. */
+  /** The final response when it comes from the front and not from a worker. */
   rejected(code: ErrorCode): void;
 }
 
 /** A request that was accepted. */
 export interface OpenRequest {
   /**
-   * Cancels the request. The responder still gets the final answer: `cancelled`, or the
+   * Cancels the request. The responder still gets the final response: `cancelled`, or the
    * outcome if the request ended before that.
    */
   cancel(): void;
@@ -40,20 +39,19 @@ export interface Coordinator {
    * `op` is only valid during the call. The coordinator sets id, connection and attempt;
    * the caller sets everything else, including receivedAt.
    *
-   * Returns undefined when there are too many requests; the caller then answers
-   * `overloaded`.
+   * Returns undefined when there are too many requests; the caller then responds with `overloaded`.
    */
   submit(op: Op, responder: Responder): OpenRequest | undefined;
 }
 
-/** Receives the answer to an atomic batch: exactly one of these calls. */
+/** Receives the response to an atomic batch: exactly one of these calls. */
 export interface BatchResponder {
   /**
-   * All locks are held. The answer to item i, counted in the order of `add`, is
+   * All locks are held. The response to item i, counted in the order of `add`, is
    * source[starts[i], starts[i + 1]).
    */
   held(source: ResponseBytes, starts: readonly number[]): void;
-  /** No lock is held because of the item `index`; the answer in source[at, end) gives the reason. */
+  /** No lock is held because of the item `index`; the response in source[at, end) gives the reason. */
   failed(index: number, source: ResponseBytes, at: number, end: number): void;
   /** No lock is held. With outcome_unknown, some or all may be. */
   rejected(code: ErrorCode): void;
@@ -70,7 +68,7 @@ export interface AtomicBatch {
 }
 
 export interface AtomicBatches {
-  /** undefined: there are too many requests. */
+  /** Returns undefined if there are too many requests. */
   begin(responder: BatchResponder): AtomicBatch | undefined;
 }
 
@@ -82,7 +80,10 @@ export interface Coordinators {
   readonly orphans: Orphans;
 }
 
-/** The coordinator for `op`. undefined: it is one op with one answer, which goes directly to routing. */
+/**
+ * Returns the coordinator for `op`, or undefined for a single op with one response, which goes directly to
+ * routing.
+ */
 export function coordinatorOf(op: Op, { waits, sessions }: Coordinators): Coordinator | undefined {
   if (op.sessionLength !== 0 || isSessionKind(op.kind)) return sessions;
   return op.isWaitOrWatch ? waits : undefined;

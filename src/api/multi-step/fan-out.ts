@@ -2,7 +2,7 @@
  * Sends calls to many slots for one request, at most LIMITS.fanOutMax at once, so that a
  * large session does not block other requests.
  *
- *   running ─ the last call is answered ─► finished
+ *   running ─ the last call completes ─► finished
  *      └ the time is up ─► finished for the caller, while the calls continue
  */
 import type { Clock, Timer } from '../../platform/clock.ts';
@@ -11,12 +11,12 @@ import type { Done, Reply } from './internal-calls.ts';
 
 export interface FanOutSettings<Item> {
   readonly items: readonly Item[];
-  /** Sends the call for one item. `done` must be called with its answer, but not during this call. */
+  /** Sends the call for one item. `done` must be called with its response, but not during this call. */
   send(item: Item, done: Done): void;
   responded(item: Item, reply: Reply): void;
-  /** Called once: after all answers, or when the time is up. This may happen during `fanOut`. */
+  /** Called once: after all responses, or when the time is up. This may happen during `fanOut`. */
   finished(): void;
-  /** How long to wait for the answers; undefined: until all have arrived. */
+  /** How long to wait for the responses. If undefined, waits until all have arrived. */
   readonly time?: { readonly clock: Clock; readonly until: number };
 }
 

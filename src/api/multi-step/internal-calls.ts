@@ -1,29 +1,29 @@
 /**
  * Ops that this process sends itself: the steps of requests that take more than one op
- * (sessions.ts, atomic.ts). Each call has a callback for its one answer.
+ * (sessions.ts, atomic.ts). Each call has a callback for its one response.
  *
- *   open ─ answered ─► done
+ *   open ─ response ─► done
  *     ▲  └─ an error that a retry may solve ─► waiting
  *     └─── after LIMITS.resumeMs, doubled each time ┘  └─ no time left ─► done
  *
- * Each attempt has its own id, so a late answer to an earlier attempt is dropped. All
+ * Each attempt has its own id, so a late response to an earlier attempt is dropped. All
  * attempts of a call share the time when it was received: they end with the request's
- * timeout, and times in answers count from there.
+ * timeout, and times in responses count from there.
  *
- * An earlier attempt may have taken effect although its answer was lost. This is what
- * the next attempt then does:
+ * An earlier attempt may have taken effect although its response was lost. The next attempt then behaves as
+ * follows:
  *
- *   sessionOpen      finds the session, 200 instead of 201 (`repeated` is set)
+ *   sessionOpen      finds the session, 200 instead of 201 (`retried` is set)
  *   sessionRenew     extends the session again
  *   sessionGet       reads again
- *   sessionEnd       finds no session, 410: with `repeated` this is success
+ *   sessionEnd       finds no session, 410: with `retried` this is success
  *   sessionJoin      finds the slot pending, the same as after a first attempt
- *   sessionActivate  finds the slot active, with the same answer
+ *   sessionActivate  finds the slot active, with the same response
  *   stubRenew        extends the stub again
- *   stubEnd          finds nothing to end, with the same answer
- *   confirm          finds no batch, 410: with `repeated` it may be confirmed, which a
+ *   stubEnd          finds nothing to end, with the same response
+ *   confirm          finds no batch, 410: with `retried` it may be confirmed, which a
  *                    verify of its claims shows
- *   release          finds no claim, 410: with `repeated` this is success
+ *   release          finds no claim, 410: with `retried` this is success
  *   verify           reads again
  *   acquire          finds the claim, 200 instead of 201. In a batch it gets lock_held
  *                    because of its own pending claim, so it is not retried after an
@@ -51,10 +51,10 @@ export const RetryOn = {
   never: 0,
   /** The slot had no owner, so nothing was done. */
   unserved: 1,
-  /** The call may have taken effect, and repeating it does no harm. */
+  /** The call may have taken effect, and retrying it is harmless. */
   unknown: 2,
   /**
-   * The call was refused because of overload. Do not use this for the first step of a
+   * The call was rejected because of overload. Do not use this for the first step of a
    * request: under overload, new requests should fail.
    */
   shed: 3,
@@ -68,20 +68,20 @@ const RETRY_LEVEL: Partial<Record<ErrorCode, RetryOn>> = {
   overloaded: RetryOn.shed,
 };
 
-/** The answer to a call; only valid during its callback. */
+/** The response to a call; only valid during its callback. */
 export interface Reply {
   readonly response: OpResponse;
-  /** The bytes of the answer: source[at, end). */
+  /** The bytes of the response: source[at, end). */
   readonly source: ResponseBytes;
   readonly at: number;
   readonly end: number;
   /** An earlier attempt may have taken effect. */
-  readonly repeated: boolean;
+  readonly retried: boolean;
 }
 
 export type Done = (reply: Reply) => void;
 
-/** Lower statuses belong to events, not to answers. */
+/** Lower statuses belong to events, not to responses. */
 const FINAL_STATUS_MIN = 200;
 
 class CurrentReply implements Reply {
@@ -89,7 +89,7 @@ class CurrentReply implements Reply {
   source = new ResponseBytes(new ArrayBuffer(0));
   at = 0;
   end = 0;
-  repeated = false;
+  retried = false;
 }
 
 interface Call {
@@ -177,8 +177,8 @@ export class InternalCalls implements Connection {
   }
 
   /**
-   * Runs the callback at the end of the event-loop turn, for work that must not happen
-   * during the call of a caller.
+   * Runs the callback at the end of the event-loop turn, for work that must not run synchronously inside the
+   * caller.
    */
   defer(run: () => void): void {
     if (this.later.length === 0) this.connections.flushLater(this);
@@ -242,13 +242,13 @@ export class InternalCalls implements Connection {
     this.slots.submitAt(op, call.slot);
   }
 
-  /** Handles the answer in source[at, end), which is already read into `reply.answer`. */
+  /** Handles the response in source[at, end), which has already been read into `reply.response`. */
   private responded(call: Call, source: ResponseBytes, at: number, end: number): void {
     const { reply } = this;
     const code = codeOfWire(reply.response.code);
     if (code !== undefined && this.retries(call, code)) return;
-    // After an unknown outcome, an error from the front does not tell whether the earlier attempt took
-    // effect. Only the answer of a worker does.
+    // After an unknown outcome, an error from the front does not show whether the earlier attempt took
+    // effect. Only a worker's response does.
     const level = code === undefined ? undefined : RETRY_LEVEL[code];
     if (call.mayHaveApplied && level !== undefined && code !== 'outcome_unknown') {
       return this.fault(call, 'outcome_unknown');
@@ -256,7 +256,7 @@ export class InternalCalls implements Connection {
     reply.source = source;
     reply.at = at;
     reply.end = end;
-    reply.repeated = call.mayHaveApplied;
+    reply.retried = call.mayHaveApplied;
     this.connections.open--;
     call.done(reply);
   }
@@ -269,7 +269,7 @@ export class InternalCalls implements Connection {
     this.responded(call, faults, 0, end);
   }
 
-  /** Schedules a retry if the error and the remaining time allow it. False: the error is final. */
+  /** Schedules a retry if the error and the remaining time allow it. Returns false if the error is final. */
   private retries(call: Call, code: ErrorCode): boolean {
     const level = RETRY_LEVEL[code];
     if (level === undefined || level > call.retryOn || this.closed) return false;

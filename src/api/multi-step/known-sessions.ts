@@ -44,7 +44,7 @@ export class KnownSessions {
     return this.use(name)?.full ?? false;
   }
 
-  /** Time on the monotonic clock; 0 = not known. */
+  /** Returns a time on the monotonic clock, or 0 if none is known. */
   promisedUntil(name: SessionName): number {
     return this.use(name)?.promisedUntil ?? 0;
   }
@@ -57,7 +57,10 @@ export class KnownSessions {
     this.evict();
   }
 
-  /** The session was opened, or renewed in all its slots: it lasts until then, with all its stubs. */
+  /**
+   * Records that the session and all its stubs last until `until`, after it was opened or renewed in all its
+   * slots.
+   */
   promised(name: SessionName, until: number): void {
     this.make(name).promisedUntil = until;
     this.evict();

@@ -8,24 +8,24 @@
  *   acquiring   sends the acquire. In a slot that was not active it may create the stub
  *               there, with the TTL of the session
  *   activating  sends sessionActivate to the home. The claim is reported only after this,
- *               so that a session never outlives a claim that somebody was told about
+ *               so that a session never outlives a claim that was reported to a client
  *
- * Where it may stop, and what remains then:
+ * The points at which it can fail, and the result of each:
  *
- *   the home answers the join with            nothing was acquired
+ *   the home rejects the join with            nothing was acquired
  *   session_ended
  *   the slot has no stub, but this process    joins again: the session may still be
  *   knew of one                               alive elsewhere
- *   the slot refuses to create a stub,        joins again: the session has ended, or, if
+ *   the slot declines to create a stub,        joins again: the session has ended, or, if
  *   because one of the session has ended      an unused stub was not renewed in time,
  *   there recently                            shard_unavailable for a while
  *   the slot has no stub, but the home says   session_ended; the next keep-alive finds
  *   that the slot is active                   the same and ends the session
- *   the acquire is refused                    a pending slot, perhaps with an empty
+ *   the acquire is rejected                   a pending slot, perhaps with an empty
  *                                             stub: both end with the session
- *   the home answers the activation with      the stub is ended with all its claims,
+ *   the home rejects the activation with      the stub is ended with all its claims,
  *   session_ended                             including this one: session_ended
- *   the home does not answer the activation   outcome_unknown: the claim is held; a repeat
+ *   the activation gets no response           outcome_unknown: the claim is held; a retry
  *                                             finds it and activates the slot
  *   this process dies before the activation   the claim ends with the session, or by the
  *                                             TTL of its stub, which nobody renews
@@ -49,7 +49,7 @@ export interface SessionAcquireSettings {
   readonly waits: Coordinator;
 }
 
-/** After the home has said twice that the session is alive, it is not asked again. */
+/** Once the home has confirmed twice that the session is alive, the acquire does not join again. */
 const JOINS_MAX = 2;
 
 const op = new Op();
@@ -67,12 +67,12 @@ export class SessionAcquire implements OpenRequest {
   private readonly receivedAt: number;
   private readonly waitMs: number;
   private readonly slot: number;
-  /** The lock token, if the front generated it and the client needs it for a repeat; else empty. */
+  /** The lock token if the front generated it, since the client needs it for a retry. Otherwise empty. */
   private readonly madeToken: Uint8Array;
   private responder: Responder | undefined;
   private state: 'joining' | 'acquiring' | 'activating' | 'done' = 'joining';
   private wait: OpenRequest | undefined;
-  /** Number of joins so far; 0: the slot is active as far as this process knows. */
+  /** Number of joins so far. 0 means that the slot is active as far as this process knows. */
   private joins = 0;
   private isNew = false;
   private ttlMs = 0;
@@ -93,7 +93,7 @@ export class SessionAcquire implements OpenRequest {
     this.madeToken = flags & OpFlag.madeToken ? copyOf(bytes, tokenAt, tokenAt + tokenLength) : NO_TOKEN;
   }
 
-  /** undefined: there are too many waits. */
+  /** Returns undefined if there are too many waits. */
   start(): OpenRequest | undefined {
     const { known, name, slot } = this;
     if (known.isFull(name)) this.calls.defer(() => this.fault('quota_exceeded'));
@@ -133,7 +133,7 @@ export class SessionAcquire implements OpenRequest {
     if (!this.acquire()) this.fault('overloaded');
   }
 
-  /** False: there are too many waits, and nothing was sent. */
+  /** Returns false, without sending anything, if there are too many waits. */
   private acquire(): boolean {
     readRecord(this.record, 0, op);
     op.namespaceLength = this.namespaceLength;
@@ -174,7 +174,7 @@ export class SessionAcquire implements OpenRequest {
     this.activate(grant, promisedUntil(response, this.receivedAt));
   }
 
-  /** @param grant the answer with the claim, to be sent when the slot is active */
+  /** @param grant the response with the claim, to be sent when the slot is active */
   private activate(grant: ResponseBytes, until: number): void {
     const { calls, name } = this;
     this.state = 'activating';

@@ -9,7 +9,7 @@ import { type Op, SESSION_KEY, STUB_KEY } from '../../platform/op.ts';
 
 /** Holds both keys and the principal, one after another. */
 export class SessionName {
-  /** Identifies the session: namespace, id and principal in one text. */
+  /** Identifies the session: namespace, id and principal in one string. */
   readonly text: string;
   readonly idLength: number;
   private readonly bytes: Buffer;
@@ -77,7 +77,7 @@ export function principalOf({ bytes, principalAt, principalLength }: Op): Uint8A
   return bytes.subarray(principalAt, principalAt + principalLength);
 }
 
-/** Resets `op` to one without texts, flags and optional fields. */
+/** Resets `op`, clearing its strings, flags and optional fields. */
 export function clearOp(op: Op, kind: number, receivedAt: number): void {
   op.clear();
   op.kind = kind;

@@ -1,9 +1,8 @@
 /**
- * Runs sessions for the clients of this process. The home of a session is the slot that
- * its id hashes to. It knows in which slots the session has locks. Each of these has a
- * stub, to which the claims there belong. The home and the stubs each have the TTL of
- * the session and expire on their own unless they are renewed, so anything left half
- * done is gone within one TTL.
+ * Runs sessions for the clients of this process. The home of a session is the slot that its id hashes to. The
+ * home records in which slots the session has locks. Each of those slots has a stub, to which the session's
+ * claims in that slot belong. The home and the stubs each have the session's TTL and expire on their own
+ * unless they are renewed, so anything left half done is gone within one TTL.
  *
  *   open       sends sessionOpen to the home
  *   get        sends sessionGet to the home: the time of the session itself
@@ -15,14 +14,14 @@
  *                                             session goes on: stubs last until they expire
  *              A pending slot without a stub is ignored: no claim there was reported to
  *              anybody. A pending slot with a stub is renewed like the others.
- *   end        sends sessionGet to learn the slots (if the answer to sessionEnd is lost,
+ *   end        sends sessionGet to learn the slots (if the response to sessionEnd is lost,
  *              nobody reports them again), then sessionEnd to the home. The session is over
  *              from then on. Then it sends stubEnd to all slots. The client gets 204 when
- *              that is done or the request's time is up; the calls go on for as long again
+ *              that is done or the request's time is up; the calls continue for one more timeout
  *   acquire    session-acquire.ts
  *
  * If this process dies in between, the completed steps remain. After part of a
- * keep-alive, some stubs are renewed, and the client relies on the last answer that it
+ * keep-alive, some stubs are renewed, and the client relies on the last response that it
  * got. After part of an end, the remaining stubs expire by their TTL.
  */
 import { Kind, Op } from '../../platform/op.ts';
@@ -53,7 +52,7 @@ export interface SessionSlot {
 
 const SLOT_BYTES = 3;
 
-/** slots := (slot:u16 state:u8)*, in an answer of the home of the session. */
+/** slots := (slot:u16 state:u8)*, in a response from the session's home. */
 export function readSessionSlots({
   sections,
   detailBytes,
@@ -126,7 +125,7 @@ class SessionRequest implements OpenRequest {
     this.responder = responder;
   }
 
-  /** These requests do not wait, so they are answered as usual. */
+  /** These requests do not wait, so there is nothing to cancel. */
   cancel(): void {}
 
   leave(): void {
@@ -140,7 +139,7 @@ class SessionRequest implements OpenRequest {
       // A session that existed before may have stubs with less time left than the session itself.
       if (reply.response.status === 201) this.known.promised(this.name, until);
       // An earlier attempt of this request opened the session, so for the client it is new.
-      else if (reply.repeated) reply.response.status = 201;
+      else if (reply.retried) reply.response.status = 201;
       this.respond(reply.response, until);
     });
   }
@@ -187,7 +186,7 @@ class SessionRequest implements OpenRequest {
         if (ended.response.code !== 0 && !isGone) return this.pass(ended);
         const slots = [...before, ...readSessionSlots(ended.response)];
         // If no attempt had an unknown outcome, something else ended the session.
-        const isOurs = !isGone || ended.repeated;
+        const isOurs = !isGone || ended.retried;
         this.endStubs(slots, () => (isOurs ? this.respondEnded() : this.fault('session_ended')));
       });
     });
@@ -220,9 +219,8 @@ class SessionRequest implements OpenRequest {
   }
 
   /**
-   * Ends a session that has lost claims which it should still have. Its other stubs expire
-   * on their own: a claim may have been acquired on them since, with a longer promise than
-   * the lost ones.
+   * Ends a session that has lost some of its claims. Its other stubs are left to expire on their own, because
+   * a claim may have been acquired on them since, with a longer guarantee than the lost claims.
    */
   private endIncomplete(): void {
     this.known.forget(this.name);
@@ -250,25 +248,25 @@ class SessionRequest implements OpenRequest {
     this.calls.call(op, retryOn, done);
   }
 
-  // ---- the answer
+  // ---- the response
 
   private pass({ response, source, at, end }: Reply): void {
     if (response.code === CODES.session_ended.wire) this.known.forget(this.name);
     this.takeResponder()?.final(source, at, end);
   }
 
-  private respond(told: OpResponse, until: number): void {
+  private respond(result: OpResponse, until: number): void {
     const { out, receivedAt } = this;
-    this.write(told);
+    this.write(result);
     if (!writeTimes(out, 0, until, receivedAt, this.calls.clock.now())) return this.fault('outcome_unknown');
     this.takeResponder()?.final(out, 0, out.length);
   }
 
-  /** Writes the claim and the labels. The other sections of an answer are internal. */
-  private write(told: OpResponse): void {
-    told.sections &= Section.claim | Section.labels;
+  /** Writes the claim and the labels. The other sections of a response are internal. */
+  private write(result: OpResponse): void {
+    result.sections &= Section.claim | Section.labels;
     this.out.reset();
-    writeResponse(this.out, told);
+    writeResponse(this.out, result);
   }
 
   private respondEnded(): void {
@@ -280,7 +278,9 @@ class SessionRequest implements OpenRequest {
     this.takeResponder()?.final(this.out, 0, this.out.length);
   }
 
-  /** Answers shard_unavailable together with the time that the session is still certain to last. */
+  /**
+   * Responds with shard_unavailable, together with the time for which the session is still certain to last.
+   */
   private unavailable(until: number): void {
     const { out, receivedAt } = this;
     const now = this.calls.clock.now();

@@ -1,5 +1,5 @@
 /**
- * The state of one wait or watch, from the request of the client to the final answer
+ * The state of one wait or watch, from the request of the client to the final response
  * (waits-and-watches.ts).
  */
 import type { ErrorCode } from '../../platform/errors.ts';
@@ -8,7 +8,7 @@ import { LIMITS } from '../../platform/limits.ts';
 import { Kind, type Op, OpFlag } from '../../platform/op.ts';
 import type { OpenRequest, Responder } from './coordination.ts';
 
-/** Why it must end. */
+/** Why a wait or watch must end early. */
 export type Ending = 'cancelled' | 'draining' | 'gone';
 
 /** Ends the request on behalf of its client. */
@@ -26,22 +26,26 @@ const TEMPORARY: ReadonlySet<ErrorCode> = new Set([
 
 export class WaitOrWatch implements OpenRequest {
   /**
-   * undefined: the final answer was sent, or the client has disconnected. Only the wait at
-   * the worker remains to be removed.
+   * undefined once the final response was sent or the client has disconnected. All that remains then is to
+   * remove the wait at the worker.
    */
   responder: Responder | undefined;
   readonly kind: number;
   readonly receivedAt: number;
-  /** When its time is up. A watch that was in place once has no time limit. */
+  /** The deadline. A watch that has been registered once has none. */
   until: number;
 
-  /** Id of the open attempt, 0 = none; id of the latest attempt; and when that was sent. */
+  /**
+   * The id of the open attempt (0 if there is none), the id of the latest attempt, and when that was sent.
+   */
   attempt = 0;
   lastAttempt = 0;
   sentAt = 0;
-  /** Whether the open attempt, or any attempt, was placed in the queue or as a watch of the lock. */
-  isPlaced = false;
-  hadPlace = false;
+  /**
+   * Whether a worker has queued the wait or registered the watch: in the open attempt, and in any attempt.
+   */
+  isRegistered = false;
+  wasRegistered = false;
   /** An earlier attempt may have got the lock. */
   isUnknown = false;
   isResumed = false;
@@ -53,7 +57,7 @@ export class WaitOrWatch implements OpenRequest {
 
   ending: Ending | undefined;
   endingAt = 0;
-  /** Id of the open cancellation; 0 = none. */
+  /** Id of the open cancellation, or 0 if there is none. */
   cancelId = 0;
   cancelSentAt = 0;
 
@@ -68,7 +72,7 @@ export class WaitOrWatch implements OpenRequest {
     this.kind = op.kind;
     this.receivedAt = op.receivedAt;
     this.until = op.receivedAt + (op.kind === Kind.watch ? requestTimeoutMs : op.waitMs);
-    // A token derived from an Idempotency-Key can be found again by repeating the request.
+    // A token derived from an Idempotency-Key can be found again by retrying the request.
     this.madeToken = (op.flags & (OpFlag.madeToken | OpFlag.keyed)) === OpFlag.madeToken;
   }
 
@@ -100,10 +104,10 @@ export class WaitOrWatch implements OpenRequest {
     readRecord(this.record, 0, op);
   }
 
-  /** A worker has placed it in the queue, or as a watch of the lock. */
-  placed(): void {
-    this.isPlaced = true;
-    this.hadPlace = true;
+  /** Called when a worker has queued the wait or registered the watch. */
+  registered(): void {
+    this.isRegistered = true;
+    this.wasRegistered = true;
     // A waiter does not hold the lock, so no earlier attempt can have acquired it.
     this.isUnknown = false;
     this.retryMs = LIMITS.resumeMs;
@@ -111,8 +115,8 @@ export class WaitOrWatch implements OpenRequest {
   }
 
   /**
-   * Whether this state must be sent to the client. When another owner takes over the
-   * watch, it repeats the latest state, which the client already has.
+   * Whether this state must be sent to the client. When another owner takes over the watch, it resends the
+   * latest state, which the client already has.
    */
   isNewState(revision: number): boolean {
     if (revision < this.revision || (revision === this.revision && this.isResumed)) return false;
@@ -125,10 +129,10 @@ export class WaitOrWatch implements OpenRequest {
     return TEMPORARY.has(code) || (code === 'overloaded' && this.isResumed);
   }
 
-  /** The final answer when the time is up. */
+  /** The final response when the time is up. */
   get finalCode(): ErrorCode {
     if (this.kind === Kind.watch) return this.code === 'outcome_unknown' ? 'shard_unavailable' : this.code;
     if (this.isUnknown) return 'outcome_unknown';
-    return this.hadPlace ? 'wait_timeout' : this.code;
+    return this.wasRegistered ? 'wait_timeout' : this.code;
   }
 }

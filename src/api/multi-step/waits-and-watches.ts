@@ -1,22 +1,21 @@
 /**
- * Waits and watches of the clients of this process. A wait has its place in the queue of
- * a lock, and a watch is registered with a lock, at the worker that owns the slot. Both
- * outlive that ownership: when it ends, or the worker cannot be reached, they are sent
- * again and find their place.
+ * Waits and watches of the clients of this process. A wait is queued for a lock, and a watch is registered
+ * with a lock, at the worker that owns the slot. Both outlive that ownership: when it ends, or the worker
+ * becomes unreachable, they are sent again, and a wait resumes its position.
  *
- *   sent ─► placed (in the queue, or watching) ─► done      the final answer of the worker
+ *   sent ─► registered (queued, or watching) ─► done        the worker's final response
  *    ▲  └──────────────┤
  *    │                 ▼ moving, shard_unavailable, outcome_unknown, overloaded
  *    └──────────── retrying                 sent again after a delay, marked `resumed`
  *
- * Each attempt has its own id, so late answers to an earlier attempt are dropped. An
+ * Each attempt has its own id, so late responses to an earlier attempt are dropped. An
  * attempt with an unknown outcome may have acquired the lock. The next attempt finds
  * out, because it has the same token.
  *
- * When a request must end early (its client cancels it or disconnects, or this process
- * drains), a cancellation is sent to the worker. The worker's answer decides what the client
- * is told, because a wait may have got its lock just before. The cancellation is
- * repeated until it is answered or the time of the request is up.
+ * When a request must end early (its client cancels it or disconnects, or this process drains), a
+ * cancellation is sent to the worker. The worker's response decides what the client receives, because a wait
+ * may have been granted just before. The cancellation is retried until it gets a response or the request
+ * times out.
  */
 import type { Routing } from '../../cluster/routing/routing.ts';
 import type { Clock, Timer } from '../../platform/clock.ts';
@@ -50,7 +49,7 @@ export class WaitsAndWatches implements Connection, Coordinator {
   private readonly context: WaitsContext;
   private readonly number: number;
   private readonly all = new Set<WaitOrWatch>();
-  /** By the ids of open attempts, and of open cancellations. */
+  /** Requests by the id of their open attempt, and by the id of their open cancellation. */
   private readonly attempts = new Map<number, WaitOrWatch>();
   private readonly cancels = new Map<number, WaitOrWatch>();
   /** Requests to send again, or to cancel again, at their `retryAt`. */
@@ -85,7 +84,7 @@ export class WaitsAndWatches implements Connection, Coordinator {
     return request;
   }
 
-  // ---- answers of workers and links
+  // ---- responses from workers and links
 
   responses(source: ResponseBytes, from: number, end: number): void {
     const { view } = source;
@@ -117,12 +116,12 @@ export class WaitsAndWatches implements Connection, Coordinator {
     }
   }
 
-  /** Sends requests again that got no answer in time, and ends those whose time is up. */
+  /** Sends requests again that got no response in time, and ends those whose time is up. */
   sweep(_now: number, overdue: number): void {
     for (const request of this.all) {
       if (request.until < overdue) this.expire(request);
       else if (request.isEnding && request.endingAt < overdue) this.expireEnding(request);
-      if (request.attempt !== NONE && !request.isPlaced && request.sentAt < overdue) {
+      if (request.attempt !== NONE && !request.isRegistered && request.sentAt < overdue) {
         this.failed(request, 'outcome_unknown');
       }
       if (request.cancelId !== NONE && request.cancelSentAt < overdue) {
@@ -150,18 +149,24 @@ export class WaitsAndWatches implements Connection, Coordinator {
     const code = wire === 0 ? undefined : (codeOfWire(wire) ?? 'internal');
     const request = this.attempts.get(id);
     if (request === undefined) this.cancelCompleted(id, code);
-    else if (status < FINAL_STATUS_MIN) this.placed(request, source, at, end, status);
+    else if (status < FINAL_STATUS_MIN) this.registered(request, source, at, end, status);
     else if (code !== undefined && request.mayTryAgainAfter(code)) this.failed(request, code);
     else this.decided(request, source, at, end);
   }
 
-  private placed(request: WaitOrWatch, source: ResponseBytes, at: number, end: number, status: number): void {
-    request.placed();
+  private registered(
+    request: WaitOrWatch,
+    source: ResponseBytes,
+    at: number,
+    end: number,
+    status: number,
+  ): void {
+    request.registered();
     if (status === Event.changed && !request.isNewState(stateRevision(source, at))) return;
     if (!request.isEnding) request.responder?.interim(source, at, end);
   }
 
-  /** Passes on the final answer of the worker. */
+  /** Passes on the final response of the worker. */
   private decided(request: WaitOrWatch, source: ResponseBytes, at: number, end: number): void {
     const { view } = source;
     if (isClaim(source, at)) {
@@ -201,7 +206,7 @@ export class WaitsAndWatches implements Connection, Coordinator {
     request.attempt = id;
     request.lastAttempt = id;
     request.sentAt = now;
-    request.isPlaced = false;
+    request.isRegistered = false;
     this.attempts.set(id, request);
   }
 
@@ -289,9 +294,9 @@ export class WaitsAndWatches implements Connection, Coordinator {
     this.due.delete(request);
     const isPending = request.attempt !== NONE;
     const isWatch = request.kind === Kind.watch;
-    // It has no lock and will not get one, so the client can be answered at once.
+    // The request has no lock and will not get one, so the client can get its response at once.
     if (isWatch || !(isPending || request.isUnknown)) this.respondEnded(request);
-    const leavesNothing = !isPending && (isWatch || !(request.hadPlace || request.isUnknown));
+    const leavesNothing = !isPending && (isWatch || !(request.wasRegistered || request.isUnknown));
     if (leavesNothing) this.remove(request);
     else this.sendCancel(request, request.endingAt);
   }
@@ -302,7 +307,7 @@ export class WaitsAndWatches implements Connection, Coordinator {
     else if (request.cancelId === NONE && !this.due.has(request)) this.retryLater(request);
   }
 
-  /** Handles the answer to the cancellation with this id; `code` undefined: it succeeded. */
+  /** Handles the response to the cancellation with this id. `code` is undefined if it succeeded. */
   private cancelCompleted(id: number, code: ErrorCode | undefined): void {
     const request = this.cancels.get(id);
     if (request === undefined) return;
@@ -319,10 +324,10 @@ export class WaitsAndWatches implements Connection, Coordinator {
       // The worker does not know the wait, and nobody learned how it ended.
       this.conclude(request, 'outcome_unknown');
     }
-    // Otherwise the answer to the wait itself is on its way.
+    // Otherwise the response to the wait itself is on its way.
   }
 
-  /** The cancellation got no answer in time, so the client is answered without it. */
+  /** The cancellation got no response in time, so the client's request is completed without it. */
   private expireEnding(request: WaitOrWatch): void {
     if (request.kind === Kind.watch) this.remove(request);
     else this.takeResponder(request)?.rejected('outcome_unknown');
@@ -346,8 +351,8 @@ export class WaitsAndWatches implements Connection, Coordinator {
   }
 
   /**
-   * Marks the request as answered. Returns the responder, which the caller must call with
-   * the final answer.
+   * Marks the request as completed. Returns the responder, which the caller must call with the final
+   * response.
    */
   private takeResponder(request: WaitOrWatch): Responder | undefined {
     const { responder } = request;

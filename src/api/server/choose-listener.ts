@@ -9,12 +9,12 @@ import { UwsListener } from './uws-listener.ts';
 
 export interface ChosenListener {
   readonly listener: Listener;
-  /** A line for the log, if it is not the faster one. */
+  /** A log message, set if the slower listener was chosen. */
   readonly notice?: string;
 }
 
 /**
- * @param certificate undefined: no TLS
+ * @param certificate undefined without TLS
  * @throws UnsupportedSystem when `front` is `uws` and uWebSockets.js does not load
  */
 export function chooseListener(

@@ -66,7 +66,7 @@ export interface WebSocket<Data> {
 /** A request to open a WebSocket. Accept it here, or reject it with its `HttpResponse`. */
 export interface Handshake<Data> {
   readonly remoteAddress: string;
-  /** SHA-256 of the certificate that this client was shown; undefined: no TLS. */
+  /** SHA-256 of the certificate that this client was shown, or undefined without TLS. */
   readonly certificate: Uint8Array | undefined;
   /** The route's `close` follows exactly once. `protocol` and `requestId` are left out if they are ''. */
   accept(this: void, data: Data, protocol: string, requestId: string): void;
@@ -101,7 +101,7 @@ export interface Listener {
   listen(host: string, port: number): Promise<number>;
   /** New connections get this certificate; open ones keep the old one. Needs a listener with TLS. */
   replaceCertificate(certificate: Certificate): Promise<void>;
-  /** Refuses new connections; open ones stay. */
+  /** Stops accepting new connections. Open connections stay open. */
   rejectConnections(): void;
   /** Closes all connections. Resolves when the process may exit without losing the last responses. */
   close(): Promise<void>;

@@ -6,8 +6,8 @@
  *   2. the package uwebsockets-node20: for Node 20, with glibc 2.34 or newer on Linux
  *   3. the package uWebSockets.js: for Node 20, 22 and 24; from Node 22 on it needs glibc 2.38
  *
- * The third one's build for Node 20 rejects a request line that arrives in two TCP segments,
- * which happens to lines of more than 1,448 bytes.
+ * The Node 20 build in the third package rejects a request line that arrives in two TCP segments, which
+ * happens to lines of more than 1,448 bytes.
  */
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -31,7 +31,7 @@ const ADVICE =
 export function loadUws(): Uws {
   // Read by uWS when it is loaded. The build for Node 20 ignores it: there the limit is 4 KiB.
   process.env['UWS_HTTP_MAX_HEADERS_SIZE'] ??= String(LIMITS.headerBytesMax);
-  // That package's own entry would fall back to a slow JavaScript version.
+  // Load the binary directly, because the package's entry point would fall back to a slow JavaScript version.
   const node20 = `uwebsockets-node20/binaries/uws_${platform}_${arch}_${NODE_20_MODULES}.node`;
   const builds = [...officialReleases(), ...(versions.modules === NODE_20_MODULES ? [node20] : []), PACKAGE];
   let cause: unknown;

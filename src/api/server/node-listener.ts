@@ -35,7 +35,7 @@ export class NodeListener implements Listener {
   private webSockets = 0;
   private handler: RequestHandler;
 
-  /** @param certificate undefined: no TLS */
+  /** @param certificate undefined without TLS */
   constructor(handler: RequestHandler, certificate?: Certificate) {
     this.handler = handler;
     const options: http.ServerOptions = {
@@ -136,7 +136,7 @@ export class NodeListener implements Listener {
   }
 
   private upgrade(request: IncomingMessage, socket: Socket, head: Buffer): void {
-    // The HTTP server has let go of the socket, and of its errors.
+    // The HTTP server has detached from the socket and no longer handles its errors.
     socket.on('error', () => socket.destroy());
     const rejection = new ServerResponse(request);
     const response = this.openResponse(socket, rejection);

@@ -31,7 +31,7 @@ export class NodeSockets<Data> {
 
   /** Completes a handshake. `head`: the bytes that arrived after the request. */
   accept(request: IncomingMessage, head: Buffer, data: Data, protocol: string, requestId: string): void {
-    // ws selects the first protocol of this header, so it only gets to see the one that was chosen.
+    // ws selects the first protocol in this header, so leave only the chosen protocol in it.
     request.headers['sec-websocket-protocol'] = protocol === '' ? undefined : protocol;
     const addRequestId = (lines: string[]): void => void lines.push(`X-Request-Id: ${requestId}`);
     if (requestId !== '') this.server.on('headers', addRequestId);
@@ -56,7 +56,9 @@ class NodeSocket<Data> implements WebSocket<Data> {
   private readonly remoteAddress: string;
   private readonly data: Data;
   private readonly route: SocketRoute<Data>;
-  /** The open sockets of the route. This one is among them until the route is told that it has closed. */
+  /**
+   * The route's open sockets. This socket stays in the set until the route is notified that it has closed.
+   */
   private readonly open: Set<NodeSocket<Data>>;
   private idleChecks = 0;
   /** A `send` has reported buffered bytes, so the route waits for `drain`. */
@@ -150,7 +152,10 @@ class NodeSocket<Data> implements WebSocket<Data> {
     return this.getBufferedAmount() > this.route.unsentBytesMax;
   }
 
-  /** Records a sign of life. False: the socket is closed, and ws only delivers what it had read before. */
+  /**
+   * Records activity. Returns false if the socket is closed and ws is only delivering data that it had
+   * already read.
+   */
   private heard(): boolean {
     this.idleChecks = 0;
     return this.open.has(this);

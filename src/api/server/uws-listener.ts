@@ -1,9 +1,8 @@
 /**
  * The listener on uWebSockets.js.
  *
- * A uWS app keeps its certificate for good. So a new certificate gets an app of its own,
- * which listens on the same port. The app before it takes no more connections and keeps
- * those that it has.
+ * The certificate of a uWS app cannot be changed. So a new certificate gets a new app, which listens on the
+ * same port. The previous app stops accepting connections but keeps the ones that it has.
  */
 import { createServer } from 'node:net';
 import type { TemplatedApp, us_listen_socket, WebSocketBehavior } from 'uWebSockets.js';
@@ -22,7 +21,7 @@ const SHARED_PORT = 0;
 
 interface App {
   readonly app: TemplatedApp;
-  /** The certificate that its clients see; undefined: no TLS. */
+  /** The certificate that its clients see, or undefined without TLS. */
   readonly certificate: Certificate | undefined;
 }
 
@@ -32,7 +31,7 @@ export class UwsListener implements Listener {
   private readonly uws: Uws;
   private handler: RequestHandler;
   private certificate: Certificate | undefined;
-  /** The last one takes new connections. */
+  /** Only the last app accepts new connections. */
   private readonly apps: App[] = [];
   private readonly routes = new Map<string, SocketRoute<unknown>>();
   private host = '';
@@ -40,7 +39,7 @@ export class UwsListener implements Listener {
   /** Certificates are replaced one after the other. */
   private replacing: Promise<void> = Promise.resolve();
 
-  /** @param certificate undefined: no TLS */
+  /** @param certificate undefined without TLS */
   constructor(uws: Uws, handler: RequestHandler, certificate?: Certificate) {
     this.uws = uws;
     this.handler = handler;
@@ -63,7 +62,8 @@ export class UwsListener implements Listener {
     this.host = host;
     this.socket = socket;
     const taken = this.uws.us_socket_local_port(socket);
-    // The port was free. From here on an app with a new certificate may listen on it as well.
+    // The exclusive listen proved that the port was free. Reopen it as shared, so that an app with a new
+    // certificate can listen on it too.
     if (this.certificate !== undefined) {
       this.rejectConnections();
       await this.share(taken);
@@ -155,7 +155,7 @@ export class UwsListener implements Listener {
     });
   }
 
-  /** Lets the newest app listen on the port, and then no other. */
+  /** Makes the newest app listen on the port, and then closes the previous listening socket. */
   private async share(port: number): Promise<void> {
     const socket = await listenWith(this.newest, this.host, port, SHARED_PORT);
     if (socket === false) throw new Error(`cannot listen on ${this.host}:${port} again`);
@@ -169,8 +169,8 @@ export class UwsListener implements Listener {
 }
 
 /**
- * Closing a listening socket cuts the connections that it has not accepted yet. There are none
- * right after the event loop has looked at its sockets, which is between these two moments.
+ * Closing a listening socket resets the connections that it has not accepted yet. There are none right after
+ * the event loop has polled its sockets, which happens between these two immediates.
  */
 async function allAccepted(): Promise<void> {
   await new Promise<void>((resolve) => void setImmediate(() => setImmediate(resolve)));

@@ -1,9 +1,8 @@
 /**
  * Creates uWebSockets.js apps that speak TLS 1.2 and 1.3.
  *
- * uWS reads certificate and key from files, only once. So that it reads exactly what was
- * checked, they are written to files of their own for that moment: in memory where the
- * system has a folder for that.
+ * uWS reads the certificate and key from files, once. To ensure that it reads exactly what was validated,
+ * both are written to temporary files for that moment, on a memory-backed file system if there is one.
  */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

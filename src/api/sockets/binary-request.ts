@@ -1,7 +1,7 @@
 /**
- * A request of a binary socket that takes more than one op: a wait, a watch, or a
- * request on a session. Its coordinator sends the answers (coordination.ts). They are
- * passed on as the workers wrote them, with the id that the client chose.
+ * A request on a binary socket that takes more than one op: a wait, a watch, or a request on a session. Its
+ * coordinator sends the responses (coordination.ts). They are passed on as the workers wrote them, with the
+ * id that the client chose.
  */
 import { CODES, type ErrorCode } from '../../platform/errors.ts';
 import { type Op, OpFlag } from '../../platform/op.ts';
@@ -13,7 +13,7 @@ import type { OpenRequest, Responder } from '../multi-step/coordination.ts';
 /** The socket that received the request. */
 export interface BinaryRequestHost {
   pass(source: ResponseBytes, at: number, end: number): void;
-  /** The request gets its final answer now: its id is free. */
+  /** Called just before the final response, after which the id is free for reuse. */
   finished(id: number): void;
   fault(id: number, code: ErrorCode, token: Uint8Array): void;
 }
@@ -27,7 +27,7 @@ export class BinaryRequest implements Responder {
   private readonly madeToken: Uint8Array;
   private readonly kind: number;
   private readonly name: Uint8Array;
-  /** Its key has lost the right to it, so it is being cancelled. */
+  /** The API key no longer permits this request, so it is being cancelled. */
   private isForbidden = false;
 
   constructor(host: BinaryRequestHost, op: Op) {

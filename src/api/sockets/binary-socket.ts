@@ -1,11 +1,11 @@
 /**
  * One socket with the protocol holdfast.v1.bin. This is the hot path of the service:
- * requests are parsed in place in the frame, answers are sent as the worker wrote them,
+ * requests are parsed in place in the frame, responses are sent as the worker wrote them,
  * and no object is created for each op.
  *
  *   open ─► closed      by the client, a malformed frame (1007), a text frame (1003),
  *                       a frame over the limit (1009), a slow reader, the end of its
- *                       API key (1008), unanswered requests (1011), shutdown (1012)
+ *                       API key (1008), overdue requests (1011), shutdown (1012)
  */
 import type { Routing } from '../../cluster/routing/routing.ts';
 import type { Clock } from '../../platform/clock.ts';
@@ -36,7 +36,7 @@ import type { Traces } from '../../platform/traces/traces.ts';
 import { Freshness, type Stalls } from '../admission/stalls.ts';
 import { viewOf } from '../../platform/byte-ranges.ts';
 
-/** The id in an answer that refuses a whole frame. */
+/** The id in a response that rejects a whole frame. */
 export const NO_ID = 0xffff_ffff;
 
 export interface SocketContext {
@@ -48,18 +48,18 @@ export interface SocketContext {
   readonly keyedTokens: KeyedTokens;
   readonly stalls: Stalls;
   readonly failures: Failures;
-  /** undefined: there are none. */
+  /** undefined if tracing is off. */
   readonly traces: Traces | undefined;
-  /** Set after SIGTERM: which requests are refused. */
+  /** Returns the restriction in force during shutdown or overload. */
   restriction(now: number): Restriction | undefined;
 }
 
 const NO_TOKEN: Uint8Array = new Uint8Array(0);
 const op = new Op();
 const response = new OpResponse();
-/** Larger answers are sent directly instead of being copied into the buffer. */
+/** Larger responses are sent directly instead of being copied into the buffer. */
 const LARGE_BYTES = 64 * 1024;
-/** Frames that fit are copied to it, which takes less time than making a DataView of each. */
+/** Small frames are copied into this buffer, which is faster than creating a DataView for each frame. */
 const smallFrame = new Uint8Array(8 * 1024);
 
 export class BinarySocket implements Connection, BinaryRequestHost {
@@ -67,26 +67,26 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   private readonly writer: SocketWriter;
   private identity: Identity;
   private readonly address: Uint8Array;
-  /** Id of the handshake. With `.` and its own id it is that of a request. */
+  /** The handshake's request id. A request's own id is this, a dot, and the id that the client chose. */
   private readonly requestId: string;
   private readonly number: number;
   readonly freshness: Freshness;
-  /** Open requests of one op. */
+  /** Number of open single-op requests. */
   private open = 0;
-  /** Open requests of more than one op, by the id of the client. `open` does not include them. */
+  /** Open multi-op requests by client id. `open` does not include them. */
   private readonly coordinated = new Map<number, BinaryRequest>();
-  /** Counters that find unanswered requests: see `sweep`. */
+  /** Counters for detecting overdue requests: see `sweep`. */
   private received = 0;
   private responded = 0;
   private mark = 0;
   private markedAt = 0;
-  /** Answers written by the front, until they are flushed. */
+  /** Responses written by the front, until they are flushed. */
   private readonly own = new ResponseBytes(new ArrayBuffer(64));
   private flushing = false;
-  /** undefined: there are no traces. */
+  /** undefined if tracing is off. */
   private readonly spans: OpenSpans | undefined;
 
-  /** @param address of the client, for the audit trail; empty: it is not recorded */
+  /** @param address the client's address for the audit trail, or empty if it is not recorded */
   constructor(
     context: SocketContext,
     writer: SocketWriter,
@@ -142,12 +142,12 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     this.writer.send(source.bytes.subarray(at, end), true);
   }
 
-  /** Counts the final answers among these, and logs failures of the service. */
+  /** Counts the final responses in [at, end), and logs server errors. */
   private countFinal({ view }: ResponseBytes, at: number, end: number): number {
     let count = 0;
     for (let next = at; next < end; next += view.getUint32(next, true)) {
       const status = view.getUint16(next + RESPONSE_STATUS_AT, true);
-      // Events do not answer a request.
+      // Events are not responses to a request.
       if (status >= FINAL_STATUS_MIN) count++;
       if (status >= FAILURE_STATUS_MIN) this.failed(view, next);
     }
@@ -193,17 +193,16 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   }
 
   /**
-   * Finds unanswered requests without a list of their ids. It sets a mark at the number of
-   * requests received so far. All of these must be answered within the time limit; then it
-   * sets a new mark. If a worker does not answer in time, the socket is closed, which
-   * clients treat as outcome_unknown.
+   * Detects overdue requests without keeping a list of their ids. It sets a mark at the number of requests
+   * received so far. That many responses must be sent within the time limit, and then it sets a new mark. If
+   * a worker does not respond in time, the socket is closed, which clients treat as outcome_unknown.
    */
   sweep(now: number, overdue: number): void {
     if (this.responded >= this.mark) {
       this.mark = this.received;
       this.markedAt = now;
     } else if (this.markedAt < overdue) {
-      this.writer.end(1011, 'requests stayed unanswered');
+      this.writer.end(1011, 'requests got no response in time');
     }
   }
 
@@ -218,7 +217,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
 
   /**
    * The socket is closed: its waits and watches end. Its other requests continue, but
-   * their answers are dropped.
+   * their responses are dropped.
    */
   closed(): void {
     this.writer.gone();
@@ -232,7 +231,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
 
   // ---- requests of more than one op
 
-  /** Sends an answer to one of them, which already has the id of the client. */
+  /** Sends a response to a multi-op request. The response already has the client's id. */
   pass(source: ResponseBytes, at: number, end: number): void {
     const { own } = this;
     if (end - at >= LARGE_BYTES) {
@@ -258,7 +257,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     this.flushLater();
   }
 
-  /** Takes the `count` requests of a frame. */
+  /** Handles the `count` requests of a frame. */
   private take(bytes: Uint8Array, view: DataView, count: number, receivedAt: number): void {
     const { connections, routing, coordinators, keyedTokens } = this.context;
     const restriction = this.freshness.mayBeStale(receivedAt)
@@ -312,7 +311,10 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     this.countResponded(done);
   }
 
-  /** Rejects a request that the rate of the principal does not allow, unparsed. Returns whether it did. */
+  /**
+   * Rejects a request without parsing it if the principal is over its rate limit. Returns whether it was
+   * rejected.
+   */
   private isOverRate(view: DataView, at: number, now: number): boolean {
     const { identity } = this;
     if (identity.admitOp(view.getUint8(at + 2), now)) return false;
@@ -320,7 +322,10 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     return true;
   }
 
-  /** Under overload the frequent kinds of requests are refused unparsed, to save time. Returns whether it was. */
+  /**
+   * Under overload, rejects the frequent kinds of requests without parsing them, to save time. Returns
+   * whether the request was rejected.
+   */
   private shed(view: DataView, at: number, restriction: Restriction): boolean {
     const kind = view.getUint8(at + 2);
     const isFrequent = kind === Kind.acquire || kind === Kind.renew || kind === Kind.get;
@@ -332,7 +337,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   /** Passes `op` to its coordinator. From here on it is not counted in `open`. */
   private coordinate(coordinator: Coordinator): void {
     const { id } = op;
-    // An error with this id would look like the answer to the first request, so it gets NO_ID.
+    // An error with this id would look like the response to the first request, so it gets NO_ID.
     if (this.coordinated.has(id)) {
       writeRejection(this.own, NO_ID, 'bad_request', NO_TOKEN, `request ${id} is still open; use another id`);
       return;
@@ -374,8 +379,8 @@ export class BinarySocket implements Connection, BinaryRequestHost {
   }
 
   /**
-   * Refuses the whole frame and closes the socket: the client's encoder is broken, so its
-   * later frames cannot be trusted either.
+   * Rejects the whole frame and closes the socket: the client's encoder is broken, so its later frames cannot
+   * be trusted either.
    */
   private rejectFrame(code: ErrorCode, detail: string, closeCode: number): void {
     writeRejection(this.own, NO_ID, code, NO_TOKEN, detail);

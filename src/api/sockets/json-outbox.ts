@@ -1,18 +1,18 @@
 /**
- * Collects the messages for a JSON socket, in order, until they are flushed. Answers to
+ * Collects the messages for a JSON socket, in order, until they are flushed. Responses to
  * the requests of an array share a frame; every other message gets its own.
  *
  *   add ──► waits as a string ──┐
  *   begin ──────────────────────┴─► bytes in the buffer of all sockets ──flush──► sent
  *
- * The buffer has bytes of one socket only: these are sent before another one writes.
+ * The shared buffer holds the bytes of one socket at a time. They are sent before another socket writes.
  */
 import { TextWriter, UTF8_BYTES_MAX } from '../../platform/text-writer.ts';
 import type { SocketWriter } from './socket-writer.ts';
 
-/** Some 2,000 answers to acquires fit. */
+/** Holds about 2,000 responses to acquires. */
 const BUFFER_BYTES = 512 * 1024;
-/** Around a message: the end of the array before it, and the brackets of its own. */
+/** Extra bytes per message: the closing bracket of the previous array, and the brackets of its own array. */
 const BRACKETS = 3;
 
 class Frames {
@@ -45,7 +45,8 @@ class Frames {
     this.writer = undefined;
     this.starts = [];
     out.at = 0;
-    // Others write meanwhile only if this closes the socket, and then it sends no more.
+    // Another socket can write during these sends only if they close this socket, which then sends nothing
+    // more.
     if (frames.length === 1) writer.send(frames[0], false);
     else writer.together(() => frames.forEach((frame) => writer.send(frame, false)));
   }

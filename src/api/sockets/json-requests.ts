@@ -1,9 +1,9 @@
 /**
  * Requests of a JSON socket that take more than one op: waits, watches and requests on
- * sessions. Their coordinator sends the answers (coordination.ts).
+ * sessions. Their coordinator sends the responses (coordination.ts).
  *
- *   wait     open ─► answered                 with events in between
- *   watch    open ─► watching ─► ended        answered when it is in place, then events
+ *   wait     open ─► responded                with events in between
+ *   watch    open ─► watching ─► ended        a response once it is registered, then events
  */
 import { CODES, codeOfWire, type ErrorCode } from '../../platform/errors.ts';
 import { OpResponse, type ResponseBytes, Event, readResponse } from '../../protocol/binary/response.ts';
@@ -18,14 +18,14 @@ export type ClientId = number | string;
 
 /** The socket that received the requests. */
 export interface RequestHost {
-  /** The request is answered, so its id is free again. */
+  /** Called when the request completes, after which its id is free for reuse. */
   finished(request: CoordinatedRequest): void;
   /** The watch has ended. */
   unwatched(watch: WatchRequest): void;
   respond(clientId: ClientId | null, status: number, members: string, inArray: boolean): void;
   fault(clientId: ClientId | null, code: ErrorCode, inArray: boolean, request: JsonRequest): void;
   event(text: string): void;
-  /** Logs a failure of the service. Returns what its answer says of it. */
+  /** Logs a server error. Returns the `requestId` member to append to the response. */
   failed(clientId: ClientId | null, code: ErrorCode, request: JsonRequest): string;
 }
 
@@ -35,7 +35,7 @@ export function quoted(clientId: ClientId | null): string {
   return typeof clientId === 'string' ? JSON.stringify(clientId) : String(clientId);
 }
 
-/** Renders the outcome that `answer` has. */
+/** Renders the outcome in `response`. */
 export function renderFor(
   host: RequestHost,
   clientId: ClientId | null,
@@ -54,7 +54,7 @@ export class CoordinatedRequest implements Responder {
   readonly request: JsonRequest;
   protected readonly host: RequestHost;
   protected readonly inArray: boolean;
-  /** Its key has lost the right to it, so it is being cancelled. */
+  /** The API key no longer permits this request, so it is being cancelled. */
   protected isForbidden = false;
 
   constructor(host: RequestHost, clientId: ClientId, request: JsonRequest, inArray: boolean) {
@@ -84,7 +84,7 @@ export class CoordinatedRequest implements Responder {
     if (this.isForbidden && response.code === CODES.cancelled.wire) return this.rejected('cancelled');
     const members = renderFor(this.host, this.clientId, source, response, this.request);
     this.host.finished(this);
-    // HTTP answers 204 when there is no body, so the socket does the same.
+    // HTTP returns 204 when there is no body, so the socket does the same.
     const status = members === '' ? 204 : response.status;
     this.host.respond(this.clientId, status, members, this.inArray);
   }
@@ -97,12 +97,12 @@ export class CoordinatedRequest implements Responder {
 }
 
 export class WatchRequest extends CoordinatedRequest {
-  private isInPlace = false;
+  private isRegistered = false;
 
   override interim(source: ResponseBytes, at: number): void {
     if (this.isForbidden) return;
-    if (!this.isInPlace) {
-      this.isInPlace = true;
+    if (!this.isRegistered) {
+      this.isRegistered = true;
       this.host.finished(this);
       this.host.respond(this.clientId, 200, '', this.inArray);
     }
@@ -113,19 +113,18 @@ export class WatchRequest extends CoordinatedRequest {
   override final(source: ResponseBytes, at: number): void {
     if (this.isForbidden) return this.rejected('cancelled');
     this.host.unwatched(this);
-    if (!this.isInPlace) return super.final(source, at);
+    if (!this.isRegistered) return super.final(source, at);
     readResponse(source, at, response);
     const members = renderFor(this.host, null, source, response, this.request);
     this.host.respond(null, response.status, members, false);
   }
 
   /**
-   * A watch that was in place ends without a message when the client cancelled it or the
-   * process is shutting down.
+   * A registered watch ends without a message when the client cancelled it or the process is shutting down.
    */
   override rejected(code: ErrorCode): void {
     this.host.unwatched(this);
-    if (!this.isInPlace) super.rejected(code);
+    if (!this.isRegistered) super.rejected(code);
     else if (this.isForbidden) {
       const fault = renderFault({
         code: 'forbidden',

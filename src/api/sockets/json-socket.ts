@@ -4,9 +4,9 @@
  *   open ─► closed      by the client, a slow reader, the end of its API key (1008),
  *                       shutdown (1012)
  *
- * A request that was sent alone is answered in its own frame. Requests of an array are
- * answered in arrays, grouped in any way. Each event has its own frame. A frame that
- * cannot be parsed gets an error with the id null; the socket stays open.
+ * The response to a request that was sent alone gets its own frame. The responses to an array of requests are
+ * sent in arrays, grouped in any way. Each event has its own frame. A frame that cannot be parsed gets an
+ * error with the id null, and the socket stays open.
  */
 import { CODES, type ErrorCode, type Problem } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
@@ -58,19 +58,16 @@ export class JsonSocket implements Connection, RequestHost {
   private readonly writer: SocketWriter;
   private identity: Identity;
   private readonly address: Uint8Array;
-  /** Id of the handshake. With `.` and its own id it is that of a request. */
+  /** The handshake's request id. A request's own id is this, a dot, and the id that the client chose. */
   private readonly requestId: string;
   private readonly number: number;
   readonly freshness: Freshness;
-  /** Open requests of one op. */
+  /** Open single-op requests. */
   private readonly requests = new RequestTable();
-  /**
-   * Open requests of more than one op, by the id of the client; and watches in place, by
-   * the name as JSON.
-   */
+  /** Open multi-op requests by client id, and registered watches by their JSON-quoted lock name. */
   private readonly coordinated = new Map<ClientId, CoordinatedRequest>();
   private readonly watches = new Map<string, WatchRequest>();
-  /** undefined: there are no traces. */
+  /** undefined if tracing is off. */
   private readonly spans: OpenSpans | undefined;
   /** Rendered messages, until they are flushed. */
   private readonly outbox: JsonOutbox;
@@ -79,7 +76,7 @@ export class JsonSocket implements Connection, RequestHost {
   private receivedAt = 0;
   private restriction: Restriction | undefined;
 
-  /** @param address of the client, for the audit trail; empty: it is not recorded */
+  /** @param address the client's address for the audit trail, or empty if it is not recorded */
   constructor(
     context: SocketContext,
     writer: SocketWriter,
@@ -132,7 +129,7 @@ export class JsonSocket implements Connection, RequestHost {
     this.flush();
   }
 
-  /** Renders the answer that was read last. */
+  /** Renders the response that was read last. */
   private pass(source: ResponseBytes, open: KeptRequest): void {
     const { clientId, inArray } = open;
     if (!open.isFrequent(response))
@@ -178,7 +175,7 @@ export class JsonSocket implements Connection, RequestHost {
   closed(): void {
     this.writer.gone();
     this.spans?.endAll();
-    // Claims with generated tokens must be released now, so keep waiting for these answers.
+    // Claims with generated tokens must be released now, so keep waiting for these responses.
     for (const { id, madeToken } of this.requests.all()) if (!madeToken) this.finish(id);
     if (this.requests.size === 0) this.context.connections.remove(this.number);
     for (const { handle } of [...this.coordinated.values(), ...this.watches.values()]) handle?.leave();
@@ -186,7 +183,7 @@ export class JsonSocket implements Connection, RequestHost {
     this.watches.clear();
   }
 
-  /** Handles the answer to a request whose socket is closed. */
+  /** Handles the response to a request whose socket is closed. */
   private respondedAfterClose(request: KeptRequest, mayHoldLock: boolean): void {
     const { connections, coordinators } = this.context;
     if (mayHoldLock) coordinators.orphans.release(request, this.identity.caller);
@@ -264,7 +261,7 @@ export class JsonSocket implements Connection, RequestHost {
     this.submit(request, fields.traceparent);
   }
 
-  /** Refuses a request whose id is in use, or that is more than the rate allows. */
+  /** Rejects a request whose id is in use or that exceeds the rate limit. Returns whether it may proceed. */
   private isAdmitted(clientId: ClientId, kind: number | undefined, inArray: boolean): boolean {
     if (this.requests.has(clientId) || (this.coordinated.size > 0 && this.coordinated.has(clientId))) {
       const detail = 'another open request has this id';
@@ -293,7 +290,8 @@ export class JsonSocket implements Connection, RequestHost {
       op.origin = this.number;
     }
     const coordinator = coordinatorOf(op, coordinators);
-    // These may last for days, so they have strings of their own. None of them is scanned.
+    // Multi-op requests may last for days, so they get their own copies of their strings. They never come
+    // from the scanner.
     if (coordinator !== undefined)
       return this.coordinate(clientId, op, builder.request(), inArray, coordinator);
     if (this.requests.size >= LIMITS.socketRequestsMax || connections.full(1)) {
@@ -362,7 +360,7 @@ export class JsonSocket implements Connection, RequestHost {
     this.flushLater();
   }
 
-  /** Renders an answer, which is sent with the next flush. */
+  /** Renders a response, which is sent with the next flush. */
   respond(clientId: ClientId | null, status: number, members: string, inArray: boolean): void {
     this.spans?.end(clientId, status, CODE_IN_MEMBERS.exec(members)?.[1]);
     const separator = members === '' ? '' : ',';

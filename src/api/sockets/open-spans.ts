@@ -1,4 +1,4 @@
-/** The spans of the open requests of one WebSocket, by the ids of the client. Exists only if there are traces. */
+/** The spans of one WebSocket's open requests, by client id. Only created when tracing is on. */
 import { Kind, KIND_NAMES, type Op } from '../../platform/op.ts';
 import { decodeText } from '../../protocol/field-checks.ts';
 import type { Span } from '../../platform/traces/span.ts';
@@ -19,7 +19,7 @@ export class OpenSpans {
   private readonly requestId: string;
   private readonly open = new Map<Id, OpenSpan>();
 
-  /** @param requestId of the handshake */
+  /** @param requestId the request id of the handshake */
   constructor(traces: Traces, requestId: string) {
     this.traces = traces;
     this.requestId = requestId;
@@ -28,7 +28,7 @@ export class OpenSpans {
   /**
    * A watch has no span, because it may last for days.
    *
-   * @param traceparent as the client gave it: anything but a valid text is ignored
+   * @param traceparent as sent by the client; anything but a valid traceparent string is ignored
    */
   begin(id: Id, op: Op, traceparent?: unknown): void {
     const { kind, bytes, keyAt, keyLength, namespaceLength } = op;
@@ -62,7 +62,7 @@ export class OpenSpans {
     one.span.end(KIND_NAMES[one.kind], { status, attributes });
   }
 
-  /** The client has gone. */
+  /** Ends all spans after the client has disconnected. */
   endAll(): void {
     for (const id of [...this.open.keys()]) this.end(id, 0);
   }

@@ -4,21 +4,21 @@
  *
  *   handshake ─► open ─► closed    by a failed handshake (4003) or a slow one (4008),
  *                                  a malformed frame (1003, 1007, 1009), silence, a
- *                                  newer link of the same process (4004), unanswered
+ *                                  newer link of the same process (4004), overdue
  *                                  requests (1011), shutdown (1012), or the peer
  *
  * Nothing is read from a closed link. So an op that the sender gave up with the old link
  * cannot arrive after the ops of the new one.
  *
- * A wait or watch counts as answered after its first answer, and then stays with a worker
- * until its final one. When the socket closes, the workers are told that the clients of
- * its waits and watches cannot be reached this way any more.
+ * A wait or watch stops counting as open after its first response, and then stays with a worker until its
+ * final response. When the socket closes, the workers are notified that the clients of its waits and watches
+ * are no longer reachable over it.
  *
- * An op is answered `not_owner`, with nothing done, when
+ * An op is rejected with `not_owner`, without effect, when
  *   - routing says that this process does not own the slot
  *   - it is too old: its sender may have given it up
- *   - an earlier op for its slot was refused on this socket, and the sender did not know
- *     that yet: the refused op must take effect first
+ *   - an earlier op for its slot was rejected on this socket, and the sender did not know
+ *     that yet: the rejected op must take effect first
  */
 import type { Clock } from '../../platform/clock.ts';
 import { isLoopback } from '../../platform/config/urls/address.ts';
@@ -39,7 +39,7 @@ import type { Connection, Connections } from '../connections.ts';
 import type { Overload } from '../admission/overload.ts';
 import { ForwardedWaits } from './forwarded-waits.ts';
 
-/** The sending side of the socket, of uWS or of the simulation. Nothing is sent after `gone`. */
+/** The sending side of the socket, real or simulated. Nothing is sent after `gone`. */
 export interface PeerWriter {
   send(message: Uint8Array, isBinary: boolean): void;
   /** Sends a close frame after everything sent before. */
@@ -52,7 +52,7 @@ export interface PeerWriter {
 export interface PeerRouting {
   /** Number of slots in the cluster. */
   readonly slots: number;
-  /** False: `term` is not a term of this process, or has lost the slot. */
+  /** Returns false if `term` is not a term of this process, or has lost the slot. */
   submitForwarded(op: Op, term: string): boolean;
   /** The connection is closed, and workers may still have waits or watches of it. */
   connectionClosed(connection: number): void;
@@ -65,10 +65,10 @@ export interface PeerContext {
   readonly requestTimeoutMs: number;
   readonly identity: PeerIdentity;
   readonly randomBytes: RandomBytes;
-  /** Says what is refused while the workers are offered too much. */
+  /** Decides which requests to shed under overload. */
   readonly overload?: Overload | undefined;
   readonly peers: InboundPeers;
-  /** What this process has done since its start, as JSON. */
+  /** Returns this process's activity counters since startup, as JSON. */
   activity(): string;
   /**
    * Replaces the list of slots that requests of the peer `process` wait for. It is cleared
@@ -79,8 +79,8 @@ export interface PeerContext {
 }
 
 /**
- * Processes send no larger frame. It has room for a full frame, one more forward, and
- * the list of slots in demand.
+ * The largest frame that a peer sends. It fits a full frame, one more forward, and the list of slots in
+ * demand.
  */
 export const PEER_FRAME_BYTES_MAX = LIMITS.frameBytesMax;
 
@@ -98,27 +98,27 @@ export class PeerSocket implements Connection {
   private readonly reader: FrameReader;
   private heardAt: number;
   /**
-   * Number of `not_owner` answers so far; and by slot the number of the latest one, until
-   * the sender knows about it.
+   * The number of `not_owner` responses so far, and for each slot the number of its latest one, until the
+   * sender has acknowledged it.
    */
   private rejections = 0;
   private readonly rejected = new Map<number, number>();
   /** Number of open requests. */
   private open = 0;
-  /** Counters that find unanswered requests: see `sweep`. */
+  /** Counters for detecting overdue requests: see `sweep`. */
   private received = 0;
   private responded = 0;
   private mark = 0;
   private markedAt = 0;
   private readonly waits = new ForwardedWaits();
-  /** Answers written by this front, until they are flushed. */
+  /** Responses written by this front, until they are flushed. */
   private readonly own = new ResponseBytes();
   private flushing = false;
   private hasDemand = false;
 
   /**
    * @param address IP address of the peer
-   * @param certificate SHA-256 of the certificate that the peer was shown; undefined: no TLS
+   * @param certificate SHA-256 of the certificate that the peer was shown, or undefined without TLS
    */
   constructor(context: PeerContext, writer: PeerWriter, address: string, certificate?: Uint8Array) {
     this.context = context;
@@ -152,7 +152,7 @@ export class PeerSocket implements Connection {
     const { reader } = this;
     if (!reader.begin(bytes, new DataView(message), op)) return this.finish(1007, 'the frame is malformed');
     if (!this.acknowledge(reader.seenRejections))
-      return this.finish(1007, 'the frame acknowledges refusals that were never sent');
+      return this.finish(1007, 'the frame acknowledges rejections that were never sent');
     if (reader.wanted !== undefined) this.want(reader.wanted);
     this.flushing = true;
     if (reader.count === 0) writePong(this.own, now);
@@ -181,8 +181,8 @@ export class PeerSocket implements Connection {
   }
 
   /**
-   * Answers that this process does not own the slot and that nothing was done. `op.id` is
-   * the id of the forward.
+   * Responds that this process does not own the slot and that nothing was done. `op.id` is the id of the
+   * forward.
    */
   notOwner(op: Op): void {
     this.rejections = (this.rejections + 1) >>> 0;
@@ -201,8 +201,8 @@ export class PeerSocket implements Connection {
   }
 
   /**
-   * Finds unanswered requests like BinarySocket. Waits are left out: their sender checks
-   * on them and sends them again.
+   * Detects overdue requests in the same way as BinarySocket. Waits are left out, because their sender
+   * monitors and resends them.
    */
   sweep(now: number, overdue: number): void {
     if (this.state === 'handshake' && now - this.heardAt > LIMITS.peerSilenceMs) {
@@ -212,11 +212,11 @@ export class PeerSocket implements Connection {
       this.end();
       return this.writer.cut();
     }
-    if (this.responded + this.waits.unanswered >= this.mark) {
+    if (this.responded + this.waits.awaitingResponse >= this.mark) {
       this.mark = this.received;
       this.markedAt = now;
     } else if (this.markedAt < overdue) {
-      this.finish(1011, 'requests stayed unanswered');
+      this.finish(1011, 'requests got no response in time');
     }
   }
 
@@ -229,7 +229,7 @@ export class PeerSocket implements Connection {
     this.finish(4004, 'a newer link of this process is up');
   }
 
-  /** The socket is closed. Open requests continue, but their answers are dropped. */
+  /** The socket is closed. Open requests continue, but their responses are dropped. */
   closed(): void {
     const { connections, peers } = this.context;
     this.writer.gone();
@@ -256,7 +256,7 @@ export class PeerSocket implements Connection {
   private rejectPeer(reason: string): void {
     const { peers, log } = this.context;
     if (peers.firstRejection(reason, this.address)) {
-      log.warn({ address: this.address, reason }, 'refused a link from another process');
+      log.warn({ address: this.address, reason }, 'rejected a link from another process');
     }
     this.finish(4003, reason);
   }
@@ -269,7 +269,7 @@ export class PeerSocket implements Connection {
     this.open += count;
     this.received += count;
     connections.open += count;
-    // The true age is never less than this, so a request that its sender may have given up never counts as
+    // The true age is never more than this, so a request that its sender may have given up on never counts as
     // fresh.
     const ageMs = now - reader.sentAt;
     const isTooOld = ageMs > Math.min(LIMITS.peerSilenceMs, requestTimeoutMs / 2);
@@ -299,7 +299,7 @@ export class PeerSocket implements Connection {
     }
   }
 
-  /** Notes that the sender knows about the first `seen` rejections. False: there were fewer. */
+  /** Records that the sender has seen the first `seen` rejections. Returns false if fewer were sent. */
   private acknowledge(seen: number): boolean {
     if (seen === this.rejections) this.rejected.clear();
     return ((this.rejections - seen) | 0) >= 0;

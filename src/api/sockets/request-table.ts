@@ -1,6 +1,6 @@
 /**
- * The open requests of a JSON socket, by the id that the workers know and by that of the client. A Map
- * and a Set would do the same, but they are rebuilt again and again when entries come and go.
+ * The open requests of a JSON socket, indexed by internal id and by client id. A Map and a Set would work
+ * too, but they are rehashed constantly as entries come and go.
  */
 import { randomInt } from 'node:crypto';
 import type { KeptRequest } from '../../protocol/json/kept-request.ts';
@@ -14,15 +14,18 @@ const SPREAD = (2 * randomInt(2 ** 31) + 1) | 0;
 
 export class RequestTable {
   size = 0;
-  /** The low bits of an id are its place. At most half of them are taken. */
-  private byId = emptyPlaces(SIZE_MIN);
-  /** Buckets, each a list by `next`. */
-  private byClientId = emptyPlaces(SIZE_MIN);
-  /** Ids of the client that are no small integers. */
+  /** Indexed by the low bits of the id. At most half of the cells are in use. */
+  private byId = emptyCells(SIZE_MIN);
+  /** Hash buckets, each a list linked through `next`. */
+  private byClientId = emptyCells(SIZE_MIN);
+  /** Client ids that are not small integers. */
   private others: Set<ClientId> | undefined;
   private lastId = 0;
 
-  /** Gives the request an id that none of the last 2^31 had, so a late answer finds no other. */
+  /**
+   * Assigns an id that none of the last 2^31 requests had, so that a late response cannot match another
+   * request.
+   */
   add(request: KeptRequest): void {
     if (2 * this.size >= this.byId.length) this.resize(2 * this.byId.length);
     const { byId } = this;
@@ -30,7 +33,7 @@ export class RequestTable {
     while (byId[this.lastId & (byId.length - 1)] !== undefined);
     request.id = this.lastId;
     this.size++;
-    this.place(request);
+    this.insert(request);
   }
 
   has(clientId: ClientId): boolean {
@@ -57,7 +60,7 @@ export class RequestTable {
     return this.size === 0 ? [] : this.byId.filter((request) => request !== undefined);
   }
 
-  private place(request: KeptRequest): void {
+  private insert(request: KeptRequest): void {
     const { clientId } = request;
     this.byId[request.id & (this.byId.length - 1)] = request;
     if (!isSmall(clientId)) return void (this.others ??= new Set()).add(clientId);
@@ -79,13 +82,13 @@ export class RequestTable {
 
   private resize(size: number): void {
     const requests = this.all();
-    this.byId = emptyPlaces(size);
-    this.byClientId = emptyPlaces(size);
-    for (const request of requests) this.place(request);
+    this.byId = emptyCells(size);
+    this.byClientId = emptyCells(size);
+    for (const request of requests) this.insert(request);
   }
 }
 
-function emptyPlaces(size: number): (KeptRequest | undefined)[] {
+function emptyCells(size: number): (KeptRequest | undefined)[] {
   return Array.from({ length: size }, () => undefined);
 }
 

@@ -6,13 +6,14 @@
 import { UTF8_BYTES_MAX } from '../../platform/text-writer.ts';
 import { SendResult, type WebSocket } from '../server/listener.ts';
 
-/** Longer texts get a buffer of their own. */
+/** Longer strings get a buffer of their own. */
 const SCRATCH_BYTES = 512 * 1024;
 const scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES);
 
 /**
- * Encodes `text`. The result is valid until the next call, because the listener copies what
- * it is given. It takes no strings, since uWS sends them as Latin-1 on Node 22 and later.
+ * Encodes `text` into a shared buffer that is valid until the next call, which is enough because the listener
+ * copies what it is given. The listener takes no strings, since uWS sends them as Latin-1 on Node 22 and
+ * later.
  */
 export function utf8(text: string): Uint8Array {
   if (text.length * UTF8_BYTES_MAX > SCRATCH_BYTES) return Buffer.from(text, 'utf8');
@@ -50,7 +51,7 @@ export class SocketWriter {
     if (!this.closed) this.ws.cork(sends);
   }
 
-  /** Updates the unsent bytes of this socket; returns those of the process. */
+  /** Updates this socket's count of unsent bytes, and returns the total for the process. */
   drained(): number {
     if (this.closed) return this.backlog.bytes;
     const waiting = this.ws.getBufferedAmount();
@@ -59,7 +60,7 @@ export class SocketWriter {
     return this.backlog.bytes;
   }
 
-  /** Sends a ping. The client answers with the same text after it has read everything sent before. */
+  /** Sends a ping. The client echoes the payload after it has read everything sent before. */
   ping(text: string): void {
     if (!this.closed) this.ws.ping(text);
   }

@@ -26,11 +26,11 @@ interface Socket {
   closed(): void;
   /** Only for clients. */
   readonly freshness?: Freshness;
-  /** Only for clients: goes on with other rights of the same principal and namespace. */
+  /** Only for clients: continues with different rights for the same principal and namespace. */
   changeIdentity?(identity: Identity): void;
 }
 
-/** `certificate`: SHA-256 of the certificate that the peer was shown; undefined: no TLS. */
+/** `certificate`: SHA-256 of the certificate that the peer was shown, or undefined without TLS. */
 type AcceptPeer = (
   writer: SocketWriter,
   remoteAddress: string,
@@ -41,11 +41,11 @@ export interface WebSocketsSettings {
   readonly quotas: SocketQuotas;
   readonly http: HttpSettings;
   readonly context: SocketContext;
-  /** undefined: the process runs alone. */
+  /** undefined if the process runs alone. */
   readonly acceptPeer?: AcceptPeer | undefined;
-  /** False: all shards are folders of this process, so nobody else is a peer. */
+  /** False while all shards are local folders, in which case there can be no peers. */
   acceptsPeers(): boolean;
-  /** `requestId`: of the handshake; '' for another process. */
+  /** `requestId` is the handshake's request id, or '' for a peer. */
   logError(error: unknown, requestId: string): void;
 }
 
@@ -55,7 +55,10 @@ interface SocketData {
   readonly from: string;
   /** The identity of a client. Not used for peers, which authenticate with their first frames. */
   identity: Identity;
-  /** The header with its access token; undefined: it has none, or the token is being verified again. */
+  /**
+   * The header with the socket's access token. undefined if there is no token, or while it is being verified
+   * again.
+   */
   authorization?: string | undefined;
   /** Id of the handshake; '' for a peer. */
   readonly requestId: string;
@@ -98,7 +101,8 @@ export class WebSockets {
   addTo(listener: Listener): void {
     listener.addSocketRoute<SocketData>('/v1/ws', {
       ...this.commonRoute(),
-      // Above this size the listener closes the connection without a reason. Up to it, the socket can send one.
+      // Above this size the listener closes the connection without a reason. Below it, we can reject an
+      // oversized frame with a reason.
       messageBytesMax: 2 * LIMITS.frameBytesMax,
       idleSeconds: LIMITS.socketIdleSecondsMax,
       upgrade: (res, request, handshake) =>
@@ -116,7 +120,7 @@ export class WebSockets {
     listener.addSocketRoute<PeerData>('/v1/peer', {
       ...this.commonRoute(),
       messageBytesMax: PEER_FRAME_BYTES_MAX,
-      // Peers ping each other several times a second.
+      // Peers ping each other several times per second.
       idleSeconds: PEER_IDLE_SECONDS,
       upgrade: (res, request, handshake) =>
         this.handshake(res, request, (exchange) => this.upgradePeer(exchange, handshake)),
@@ -138,8 +142,8 @@ export class WebSockets {
   }
 
   /**
-   * Closes the sockets whose key or token has ended, so that they get no more events. A socket whose
-   * key or token is still valid after an edit of the keys file goes on with its new rights.
+   * Closes the sockets whose key or token is no longer valid, so that they get no more events. A socket whose
+   * key or token is still valid after an edit of the keys file continues with its new rights.
    */
   reauthenticate(): void {
     const now = this.settings.http.auth.wallNow();
@@ -153,7 +157,10 @@ export class WebSockets {
     }
   }
 
-  /** The socket keeps its old rights meanwhile, which is at most the time limit for fetching the issuer's keys. */
+  /**
+   * The socket keeps its old rights during verification, which takes at most the timeout for fetching the
+   * issuer's keys.
+   */
   private async verifyAgain(data: SocketData, authorization: string): Promise<void> {
     data.authorization = undefined;
     const found = await this.settings.http.auth.check(authorization);
@@ -217,7 +224,7 @@ export class WebSockets {
       const { identity, requestId } = exchange;
       const token = identity.credential.issuer && authorization;
       const data = { from, identity, authorization: token, requestId, socket: undefined, writer: undefined };
-      // Answer with the protocol, never with a key that was offered next to it.
+      // Respond with the protocol, never with a key that was offered next to it.
       handshake.accept(data, offered === '' ? '' : from, requestId);
     });
   }
@@ -238,7 +245,7 @@ export class WebSockets {
     return undefined;
   }
 
-  /** Accepts a link from another process. A request with an origin comes from a web page and is refused. */
+  /** Accepts a link from another process. A request with an origin comes from a web page and is rejected. */
   private upgradePeer(exchange: Exchange, handshake: Handshake<PeerData>): void {
     if (exchange.origin !== '') return exchange.forbidden('This path is for other processes.');
     if (!this.settings.acceptsPeers()) return exchange.fault('not_found');
@@ -252,7 +259,7 @@ export class WebSockets {
     const data = ws.getUserData();
     data.writer = new SocketWriter(ws, this.backlog);
     const Socket = data.from === BINARY_PROTOCOL ? BinarySocket : JsonSocket;
-    // uWS uses the memory of the address again.
+    // Copy the address, because uWS reuses its memory.
     const address = this.settings.http.hasTrail ? new Uint8Array(ws.getRemoteAddress()).slice() : NO_ADDRESS;
     data.socket = new Socket(this.settings.context, data.writer, data.identity, address, data.requestId);
     this.open.add(data);

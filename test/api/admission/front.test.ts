@@ -7,7 +7,7 @@ import { call, expectProblem, expectQuiet, fresh, TOKEN, withToken } from '../ri
 import { type Rig, startRig } from '../rig/rig.ts';
 import { binaryResponses, Client, frameOf, jsonResponses } from '../rig/sockets.ts';
 
-/** So slow that no token comes while a test runs. */
+/** A rate so low that no token is refilled while a test runs. */
 const SLOW = 0.001;
 const BURST = 5;
 
@@ -71,7 +71,7 @@ describe('rate limits', () => {
     expect(rejected.body.retryAfterMs).toBeGreaterThan((3 * BURST * 1_000) / SLOW);
   });
 
-  test('who has no valid key has the rate of the address, which harms nobody with one', async () => {
+  test('callers without a valid key are limited by address, which does not affect callers with a key', async () => {
     for (let i = 0; i < BURST; i++)
       expectProblem(await acquire(i % 2 ? {} : bearer(makeKey())), 'unauthenticated');
     for (const headers of [{}, bearer(makeKey())]) expectProblem(await acquire(headers), 'rate_limited');
@@ -79,7 +79,7 @@ describe('rate limits', () => {
     expect((await acquire(bearer(one))).status).toBe(201);
   });
 
-  test('holdfast.v1.json: what is beyond the rate is refused, each request with its id', async () => {
+  test('holdfast.v1.json: requests over the limit are rejected, each with its own id', async () => {
     const client = await connect('holdfast.v1.json', one);
     const requests = Array.from({ length: BURST + 1 }, (_, id) => ({
       id,
@@ -96,7 +96,7 @@ describe('rate limits', () => {
     await client.end();
   });
 
-  test('holdfast.v1.bin: the same', async () => {
+  test('holdfast.v1.bin: requests over the limit are rejected, each with its own id', async () => {
     const client = await connect('holdfast.v1.bin', one);
     const frames = Array.from({ length: BURST + 1 }, (_, id) => frameOf({ id, name: `bin/${id}` }));
     client.ws.send(Buffer.concat(frames));
@@ -131,7 +131,7 @@ describe('rate limits', () => {
       expect(statuses).toEqual([429, 200, 200, 429, 204, 204]);
     });
 
-    test('a batch carries out only its renewals and releases', async () => {
+    test('a batch executes only its renewals and releases', async () => {
       const batch = (...ops: object[]) => call(rig, 'POST', '/v1/batch', { ops }, bearer(one));
       const get = { op: 'get', name: 'leader' };
       expectProblem(await batch(get), 'rate_limited');

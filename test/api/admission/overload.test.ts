@@ -6,12 +6,12 @@ import { Kind } from '../../../src/platform/op.ts';
 const FRAME = 64;
 
 interface Offer {
-  /** Ops a millisecond. */
+  /** Ops per millisecond. */
   readonly rate: number;
   readonly kind?: Kind;
 }
 
-/** A worker that decides as many ops a millisecond as it is told to, and the front before it. */
+/** A worker that decides a given number of ops per millisecond, and the front that feeds it. */
 class Service {
   now = 0;
   rejected = 0;
@@ -51,7 +51,7 @@ class Service {
 }
 
 describe('a front whose worker is offered more than it can do', () => {
-  it('refuses what would wait for long, keeps the worker busy, and stops at once when the load falls', () => {
+  it('rejects requests that would wait long, keeps the worker busy, and stops at once when the load falls', () => {
     const service = new Service();
     service.run(3_000, 300, { rate: 600 });
     const before = service.decided;
@@ -64,7 +64,7 @@ describe('a front whose worker is offered more than it can do', () => {
     expect(service.rejected).toBe(rejected);
   });
 
-  it('begins to refuse as soon as more than a burst has come', () => {
+  it('starts rejecting as soon as more than a burst has arrived', () => {
     const service = new Service();
     service.run(1_000, 300, { rate: 66 });
     expect(service.run(600, 300, { rate: 600 }) / 300).toBeLessThan(250);
@@ -83,7 +83,7 @@ describe('a front whose worker is offered more than it can do', () => {
     expect(service.run(2_000, 100, { rate: 600 }) / 100).toBeLessThan(25);
   });
 
-  it('accepts renewals behind a burst of releases, while refusing acquires is enough', () => {
+  it('accepts renewals behind a burst of releases, while rejecting acquires is enough', () => {
     const service = new Service();
     service.run(4_000, 300, { rate: 600 });
     service.run(1, 300, { rate: 15_000, kind: Kind.release });
@@ -96,13 +96,13 @@ describe('a front whose worker is offered more than it can do', () => {
   it.each([
     ['reads', Kind.get, 30],
     ['renewals', Kind.renew, 35],
-  ])('keeps the queue short when %s are too many', (_, kind, waitMs) => {
+  ])('keeps the queue short when there are too many %s', (_, kind, waitMs) => {
     const service = new Service();
     service.run(4_000, 300, { rate: 600, kind });
     expect(service.run(2_000, 300, { rate: 600, kind }) / 300).toBeCloseTo(waitMs, 0);
   });
 
-  it('never refuses releases', () => {
+  it('never rejects releases', () => {
     const service = new Service();
     service.run(3_000, 300, { rate: 600 });
     const { rejected } = service;
@@ -113,11 +113,11 @@ describe('a front whose worker is offered more than it can do', () => {
 
 describe('a front whose worker keeps up', () => {
   it.each([
-    ['stands still for half a second, because its shard does not answer', 500, 66],
+    ['stalls for half a second because its shard does not respond', 500, 66],
     ['gets a burst', 1, 40_000],
     ['gets a burst of nearly all that a socket may have open', 125, 1_024],
     ['is not warm yet', 900, 100],
-  ])('refuses nothing when the worker %s', (_, ms, rate) => {
+  ])('rejects nothing when the worker %s', (_, ms, rate) => {
     const service = new Service();
     service.run(1_000, 300, { rate: 66 });
     service.run(ms, rate === 66 ? 0 : 60, { rate });
@@ -132,7 +132,7 @@ describe('a front whose worker keeps up', () => {
     expect([service.rejected, service.waiting]).toEqual([0, 0]);
   });
 
-  it('refuses nothing when a busy worker catches up after a pause', () => {
+  it('rejects nothing when a busy worker catches up after a pause', () => {
     const service = new Service();
     service.run(1_000, 800, { rate: 600 });
     service.run(300, 0, { rate: 600 });
@@ -140,7 +140,7 @@ describe('a front whose worker keeps up', () => {
     expect(service.rejected).toBe(0);
   });
 
-  it('refuses nothing when a busy worker falls a little further behind after a pause', () => {
+  it('rejects nothing when a busy worker falls a little further behind after a pause', () => {
     const service = new Service();
     service.run(200, 0, { rate: 600 });
     service.run(400, 550, { rate: 600 });

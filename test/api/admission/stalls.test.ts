@@ -49,7 +49,7 @@ describe('requests from before the end of a stall', () => {
   };
   const respond = async (): Promise<string> => String((await once(http, 'data'))[0]);
 
-  test('are refused with nothing done, and the next ones are served', async () => {
+  test('are rejected without effect, and later requests are served', async () => {
     json.ws.send(
       '[{"id":1,"op":"acquire","name":"a"},{"id":2,"op":"renew","name":"a","lockToken":"' + TOKEN + '"}]',
     );
@@ -85,7 +85,7 @@ describe('requests from before the end of a stall', () => {
       .toMatch(/^HTTP\/1\.1 201 /);
   });
 
-  test('are carried out when they give a lock back', async () => {
+  test('are executed if they release a lock', async () => {
     json.ws.send(`{"id":1,"op":"acquire","name":"a","lockToken":"${TOKEN}"}`);
     expect(await jsonResponses(json, 1)).toMatchObject([{ status: 201 }]);
     json.ws.send(`{"id":2,"op":"release","name":"a","lockToken":"${TOKEN}"}`);
@@ -94,7 +94,7 @@ describe('requests from before the end of a stall', () => {
     expect(rig.worker.claims.size).toBe(0);
   });
 
-  test('are served when it was a short one', async () => {
+  test('are served if the stall was short', async () => {
     json.ws.send('{"id":1,"op":"acquire","name":"a"}');
     binary.ws.send(frameOf({ id: 2, name: 'b' }));
     post('c');
@@ -108,7 +108,7 @@ describe('requests from before the end of a stall', () => {
 describe('a socket after a stall', () => {
   const payload = (text: string): ArrayBuffer => new Uint8Array(Buffer.from(text)).buffer;
 
-  test('may bring old requests until its client answers the ping that was sent then', () => {
+  test('may deliver stale requests until its client responds to the ping sent after the stall', () => {
     const stalls = new Stalls(8_000);
     stalls.recordTurn(0);
     const freshness = new Freshness(stalls);
@@ -126,7 +126,7 @@ describe('a socket after a stall', () => {
     expect(freshness.mayBeStale(6_001)).toBe(true);
   });
 
-  test('is believed after the request timeout when its client answers no pings', () => {
+  test('is trusted again after the request timeout if its client ignores pings', () => {
     const stalls = new Stalls(4_000);
     stalls.recordTurn(0);
     const freshness = new Freshness(stalls);

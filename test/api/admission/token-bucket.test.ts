@@ -5,7 +5,7 @@ import { AddressRates, PrincipalRates } from '../../../src/api/admission/rates.t
 import { TokenBucket } from '../../../src/api/admission/token-bucket.ts';
 
 describe('TokenBucket', () => {
-  test('allows a burst, then the rate, and says when to come again', () => {
+  test('allows a burst, then the rate, and reports when to retry', () => {
     const bucket = new TokenBucket({ perSecond: 10, burst: 3 });
     expect([bucket.take(2, 1_000), bucket.take(2, 1_000), bucket.take(1, 1_000)]).toEqual([2, 1, 0]);
     expect(bucket.waitMs).toBe(100);
@@ -13,7 +13,7 @@ describe('TokenBucket', () => {
     expect([bucket.take(9, 9_000), bucket.isFull(9_299), bucket.isFull(9_300)]).toEqual([3, false, true]);
   });
 
-  test('what was charged is paid back first', () => {
+  test('pays off charged debt first', () => {
     const bucket = new TokenBucket({ perSecond: 10, burst: 5 });
     bucket.take(1, 0);
     bucket.charge(14);
@@ -30,7 +30,7 @@ describe('TokenBucket', () => {
     expect(bucket.take(7, 0)).toBe(7);
   });
 
-  test('never allows more than burst and rate, and never less to who waits as told', () => {
+  test('never allows more than burst plus rate, and never rejects a caller that waits as advised', () => {
     const step = fc.record({
       pause: fc.integer({ min: 0, max: 500 }),
       count: fc.integer({ min: 1, max: 20 }),
@@ -53,7 +53,7 @@ describe('TokenBucket', () => {
           expect(bucket.take(1, now)).toBe(1);
           taken.push({ now, count: 1 });
         }
-        // In every span of time.
+        // Check every time window.
         for (const [from, first] of taken.entries()) {
           let sum = 0;
           for (const { now: at, count } of taken.slice(from)) {
@@ -70,7 +70,7 @@ describe('TokenBucket', () => {
 });
 
 describe('the buckets of many callers', () => {
-  test('a principal has one, whose rate the keys file can change', () => {
+  test('each principal has one bucket, whose rate the keys file can change', () => {
     const rates = new PrincipalRates({ perSecond: 1, burst: 1 });
     const bucket = rates.of('a');
     expect(rates.of('a')).toBe(bucket);
@@ -82,7 +82,7 @@ describe('the buckets of many callers', () => {
     expect(bucket.take(20, 9_000)).toBe(1);
   });
 
-  test('there are not more principals than fit, even if all are busy', () => {
+  test('the number of buckets is bounded, even if all principals are busy', () => {
     const rates = new PrincipalRates({ perSecond: 1, burst: 1_000_000 });
     const first = rates.of('0');
     for (let i = 0; i < 200_000; i++) rates.of(String(i)).take(10, systemClock.now());
@@ -90,7 +90,7 @@ describe('the buckets of many callers', () => {
     expect(rates.of('0')).not.toBe(first);
   });
 
-  test('an address has one, all of an IPv6 network share it, and memory is bounded', () => {
+  test('each address has one bucket, an IPv6 network shares one, and memory is bounded', () => {
     const rates = new AddressRates({ perSecond: 1, burst: 1 });
     const of = (...bytes: number[]) => rates.of(Uint8Array.from(bytes).buffer);
     const network = [0x20, 1, 0xd, 0xb8, 0, 0, 0, 1];

@@ -1,4 +1,4 @@
-/** A front that accepts access tokens, beside an issuer on this machine that the test controls. */
+/** A front that accepts access tokens, with a local issuer that the test controls. */
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { exportJWK, exportSPKI, generateKeyPair, SignJWT, UnsecuredJWT } from 'jose';
@@ -12,7 +12,7 @@ import { Client, jsonResponses } from '../rig/sockets.ts';
 
 const ISSUER = 'https://id.example.com';
 const NOW = Date.UTC(2027, 0, 1);
-/** The issuer never answers. */
+/** The issuer never responds. */
 const HANGS = 0;
 const PROTOCOLS = ['holdfast.v1.json', 'holdfast.v1.bin'];
 type KeyPair = Awaited<ReturnType<typeof generateKeyPair>>;
@@ -95,7 +95,7 @@ async function connect(protocols: string[]): Promise<Client> {
 }
 
 describe('access tokens', () => {
-  test('allow what the rules make of their claims, at first sight and later', async () => {
+  test('grant what the rules derive from their claims, on first use and later', async () => {
     const token = await tokenOf();
     for (const name of ['ann/1', 'ann/2']) expect((await acquire(token, name)).status).toBe(201);
     const rejected = await acquire(token, 'bob/1');
@@ -107,7 +107,7 @@ describe('access tokens', () => {
     expect(asked).toBe(1);
   });
 
-  test('the body arrives whole when the token is checked meanwhile, and renewals have their headers', async () => {
+  test('the body and headers of a request survive while its token is being verified', async () => {
     const name = '/v1/locks/ann%2Fbig';
     const metadata = { text: 'x'.repeat(900) };
     const taken = await callRig(
@@ -150,7 +150,7 @@ describe('access tokens', () => {
     expectProblem(tooMuch, 'too_large');
   });
 
-  test('are refused, with the reason, unless issuer, audience, time, key and algorithm are right', async () => {
+  test('are rejected, with the reason, unless issuer, audience, time, key and algorithm are right', async () => {
     const publicKey = new TextEncoder().encode(await exportSPKI(keys.a.publicKey));
     const claims = { iss: ISSUER, aud: 'holdfast', sub: 'ann', exp: NOW / 1_000 + 60 };
     const table: [string, string][] = [
@@ -160,7 +160,7 @@ describe('access tokens', () => {
       [await tokenOf({ aud: 'other' }), 'its claim aud is missing or wrong'],
       [await tokenOf({ iss: 'https://evil.example' }), 'its issuer is not in the keys file'],
       [await tokenOf({}, 'a', 'b'), 'its signature is wrong'],
-      [await tokenOf({ sub: '' }), 'its claim sub is missing, or neither a text nor a number'],
+      [await tokenOf({ sub: '' }), 'its claim sub is missing, or neither a string nor a number'],
       [`${(await tokenOf()).slice(0, -8)}AAAAAAAA`, 'its signature is wrong'],
       [new UnsecuredJWT(claims).encode().replace(/\.$/, '.AA'), 'its algorithm is not allowed'],
       [
@@ -172,7 +172,7 @@ describe('access tokens', () => {
     for (const [token, reason] of table) {
       const reply = await acquire(token);
       expectProblem(reply, 'unauthenticated');
-      expect(reply.body.detail).toBe(`This access token is refused: ${reason}.`);
+      expect(reply.body.detail).toBe(`This access token was rejected: ${reason}.`);
       expect(reply.headers.get('www-authenticate')).toBe('Bearer error="invalid_token"');
     }
     expect(rig.worker.ops).toBe(0);
@@ -181,7 +181,7 @@ describe('access tokens', () => {
   });
 
   test.each(PROTOCOLS)(
-    '%s: a socket takes one as a subprotocol, and is closed when it expires',
+    '%s: a socket accepts a token as a subprotocol, and is closed when the token expires',
     async (protocol) => {
       const token = await tokenOf({ exp: NOW / 1_000 + 10 });
       const client = await connect([protocol, `holdfast.bearer.${token}`]);
@@ -196,7 +196,7 @@ describe('access tokens', () => {
     },
   );
 
-  test('that are too long are told so, over HTTP and in a handshake', async () => {
+  test('that are too long get a clear error, over HTTP and in a handshake', async () => {
     const token = await tokenOf({ groups: 'g'.repeat(LIMITS.accessTokenBytesMax) });
     const reply = await acquire(token);
     expectProblem(reply, 'unauthenticated');
@@ -205,7 +205,7 @@ describe('access tokens', () => {
     expect(auth.rejections.of('wrong_token')).toBe(2);
   });
 
-  test('keep their sockets under new rules, until no rule fits them', async () => {
+  test('keep their sockets under new rules, until no rule matches them', async () => {
     const token = await tokenOf();
     const client = await connect([PROTOCOLS[0], `holdfast.bearer.${token}`]);
     const statusOf = async (op: string): Promise<number> => {
@@ -239,17 +239,18 @@ describe('access tokens', () => {
 });
 
 describe('the keys of an issuer', () => {
-  test('stay in use while it does not answer, and new ones are found when it does', async () => {
+  test('stay in use while the issuer is down, and new keys are found when it is back', async () => {
     expect((await acquire(await tokenOf())).status).toBe(201);
     reply = { status: 500, body: '' };
     expect((await acquire(await tokenOf({ jti: '2' }), 'ann/2')).status).toBe(201);
-    // Not before the keys are some time old: otherwise anybody could make the service ask all the time.
+    // Keys are refetched only after a minimum age. Otherwise anyone could make the service fetch them
+    // constantly.
     expectProblem(await acquire(await tokenOf({}, 'b')), 'unauthenticated');
     expect(asked).toBe(1);
     vi.useFakeTimers({ now: Date.now() + 31_000, toFake: ['Date'] });
     try {
       expectProblem(await acquire(await tokenOf({}, 'b')), 'overloaded');
-      expect(warnings).toEqual(['it answered with status 500']);
+      expect(warnings).toEqual(['it responded with status 500']);
       reply = { status: 200, body: await jwksOf('a', 'b') };
       expect((await acquire(await tokenOf({}, 'b'), 'ann/3')).status).toBe(201);
     } finally {
@@ -257,7 +258,7 @@ describe('the keys of an issuer', () => {
     }
   });
 
-  test('while they are fetched, bodies of strangers do not fill the memory', async () => {
+  test('while they are being fetched, unauthenticated bodies do not exhaust memory', async () => {
     reply = { status: HANGS, body: '' };
     rig.front.replaceCallers(callers([{ rights: ['lock'] }]));
     const token = await tokenOf();
@@ -268,17 +269,17 @@ describe('the keys of an issuer', () => {
       Array.from({ length: 80 }, () => send().then((reply) => [reply, performance.now() - from] as const)),
     );
     for (const [reply] of replies) expectProblem(reply, 'overloaded');
-    // Those that had no room were refused at once, the others when the issuer had not answered in time.
+    // Requests over the limit were rejected at once, and the others when the fetch timed out.
     const early = replies.filter(([, ms]) => ms < LIMITS.issuerKeysTimeoutMs - 500).length;
     expect(early).toBeGreaterThanOrEqual(15);
     expect(early).toBeLessThan(80);
   });
 
   test.each([
-    ['its answer is not JSON', { status: 200, body: 'x' }],
-    ['its answer has secret keys', { status: 200, body: '{"keys":[{"kty":"oct","k":"AAAA"}]}' }],
-    ['its answer is too large', { status: 200, body: ' '.repeat(LIMITS.issuerKeysBytesMax + 1) }],
-    ['it answered with status 302', { status: 302, body: '', headers: { location: '/elsewhere' } }],
+    ['its response is not JSON', { status: 200, body: 'x' }],
+    ['its response has secret keys', { status: 200, body: '{"keys":[{"kty":"oct","k":"AAAA"}]}' }],
+    ['its response is too large', { status: 200, body: ' '.repeat(LIMITS.issuerKeysBytesMax + 1) }],
+    ['it responded with status 302', { status: 302, body: '', headers: { location: '/elsewhere' } }],
   ])('%s: nothing is done, and the log says why', async (why, bad) => {
     reply = bad;
     const changed = callers([{ rights: ['lock'] }]);

@@ -40,7 +40,7 @@ function opOf(kind: number, name: string, namespace: Uint8Array = Buffer.alloc(0
 }
 
 describe('authenticate', () => {
-  test('without keys everybody is one and may do everything', () => {
+  test('without keys, all callers share one identity with full access', () => {
     const open = new Authenticator(undefined);
     for (const header of ['', 'Bearer x', 'Basic eA==']) expect(open.authenticate(header)).toBe(FULL_ACCESS);
     expect(FULL_ACCESS.caller.isAnonymous).toBe(true);
@@ -48,7 +48,7 @@ describe('authenticate', () => {
     expect(FULL_ACCESS.isOver(Number.MAX_SAFE_INTEGER)).toBe(false);
   });
 
-  test('with keys each stands for its entry, and nothing else does', () => {
+  test('with keys, each key authenticates as its entry, and nothing else is accepted', () => {
     const [a, b] = [make({ principal: 'a' }), make({ principal: 'b', namespace: 'n' })];
     const auth = new Authenticator(entriesOf(a, b));
     const identity = auth.authenticate(`Bearer ${a.key}`) as Identity;
@@ -82,7 +82,7 @@ describe('authenticate', () => {
     ).toBe(UNAUTHENTICATED);
   });
 
-  test('a key that was made elsewhere needs only its hash', () => {
+  test('an externally generated key needs only its hash', () => {
     const key = `hf_mine_${'k'.repeat(43)}`;
     const hash = `sha256:${createHash('sha256').update(key).digest('hex')}`;
     const auth = new Authenticator(
@@ -91,7 +91,7 @@ describe('authenticate', () => {
     expect(auth.authenticate(`Bearer ${key}`)).toMatchObject({ principal: 'p' });
   });
 
-  test('a key ends when its time is over', () => {
+  test('a key is rejected once it has expired', () => {
     let now = Date.UTC(2027, 0, 31) - 1;
     const made = make({ expires: '2027-01-31' });
     const auth = new Authenticator(entriesOf(made, make()), () => now);
@@ -106,7 +106,7 @@ describe('authenticate', () => {
 });
 
 describe('replace', () => {
-  test('keeps who is the same, and revokes who was changed or is gone', () => {
+  test('keeps unchanged identities, and revokes changed and removed ones', () => {
     const [same, changed, gone, added] = [make(), make(), make(), make()];
     const auth = new Authenticator(entriesOf(same, changed, gone));
     const before = [same, changed, gone].map(({ key }) => auth.authenticate(`Bearer ${key}`) as Identity);
@@ -154,7 +154,7 @@ describe('rights', () => {
   };
   const CLIENTS = [...Object.values(KINDS).flat(), Kind.cancel];
 
-  test('read looks, lock takes and looks, admin does everything', () => {
+  test('read allows reading, lock allows locking and reading, admin allows everything', () => {
     const permitted = (rights: Right[]): number[] =>
       CLIENTS.filter((kind) => identityOf(rights, ['a']).permits(opOf(kind, 'a')));
     expect(permitted(['read'])).toEqual([...KINDS.read, Kind.cancel]);
@@ -163,7 +163,7 @@ describe('rights', () => {
     expect(permitted(['admin'])).toEqual(CLIENTS);
   });
 
-  test('nobody has an op that clients do not have, and a request that nobody looked at may nothing', () => {
+  test('nobody may send internal ops, and an unauthenticated request may do nothing', () => {
     for (let kind = 0; kind <= KIND_MAX; kind++) {
       if (!CLIENTS.includes(kind as never))
         expect(identityOf(['admin'], ['a']).permits(opOf(kind, 'a'))).toBe(false);
@@ -174,7 +174,7 @@ describe('rights', () => {
     ).toBe(false);
   });
 
-  test('the cluster and its figures are for read, admin and operate; its shards for operate alone', () => {
+  test('read, admin and operate may inspect the cluster; only operate may manage its shards', () => {
     const who = (ability: Ability): Right[] => RIGHTS.filter((right) => identityOf([right]).can(ability));
     expect(who('inspect')).toEqual(['read', 'admin', 'operate']);
     expect(who('read')).toEqual(['lock', 'read', 'admin']);
@@ -182,7 +182,7 @@ describe('rights', () => {
     expect(identityOf(['operate']).rejectTo('lock')).toContain('lacks the right lock');
   });
 
-  test('sessions have no names, so prefixes do not stand in their way', () => {
+  test('sessions have no names, so prefixes do not restrict them', () => {
     const session = '\u0001' + 'x'.repeat(22);
     expect(identityOf(['lock'], ['team/']).permits(opOf(Kind.sessionRenew, session))).toBe(true);
     expect(identityOf(['read'], ['team/']).permits(opOf(Kind.sessionRenew, session))).toBe(false);
@@ -220,14 +220,14 @@ describe('prefixes', () => {
     );
   });
 
-  test('what lies behind the name does not help', () => {
+  test('bytes after the end of the name do not count toward a prefix', () => {
     expect(identityOf(['lock'], ['ato']).permits(opOf(Kind.acquire, 'a'))).toBe(false);
     expect(
       identityOf(['lock'], ['n\0a'.slice(0, 1)], 'n').permits(opOf(Kind.acquire, 'a', Buffer.from('n\0'))),
     ).toBe(false);
   });
 
-  test('admin has them too', () => {
+  test('prefixes apply to admin too', () => {
     expect(identityOf(['admin'], ['a/']).permits(opOf(Kind.force, 'b/x'))).toBe(false);
     expect(identityOf(['admin'], ['a/']).permits(opOf(Kind.force, 'a/x'))).toBe(true);
   });

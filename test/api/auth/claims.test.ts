@@ -22,7 +22,7 @@ function grants(rules: readonly Rule[], claims: Record<string, unknown>, princip
 }
 
 describe('grantsOf', () => {
-  test('the first rule that fits counts', () => {
+  test('the first matching rule wins', () => {
     const rules: Rule[] = [
       { claims: { groups: 'ops', vip: true }, rights: ['admin'] },
       { claims: { groups: 'ops' }, prefixes: ['ops/'], rights: ['lock'] },
@@ -37,11 +37,11 @@ describe('grantsOf', () => {
     expect(rightsOf({ groups: 'ops' })).toBe('lock');
     expect(rightsOf({ scope: 'openid locks:read' })).toBe('read');
     for (const claims of [{}, { groups: 'opsx' }, { groups: 'dev ops' }, { scope: 'locks:reader' }]) {
-      expect(rightsOf(claims)).toBe('no rule of the keys file fits its claims');
+      expect(rightsOf(claims)).toBe('no rule of the keys file matches its claims');
     }
   });
 
-  test('finds claims inside others, but a name as it stands comes first', () => {
+  test('finds nested claims, but prefers a literal claim name', () => {
     const rule: Rule = { claims: { 'realm_access.roles': 'locker' }, rights: ['lock'] };
     expect(grants([rule], { sub: 's', realm_access: { roles: ['locker'] } })).toMatchObject({
       principal: 's',
@@ -78,25 +78,25 @@ describe('grantsOf', () => {
     [{ scp: 'locks' }, { scp: 'locks.read' }, false],
     [{ scope: ' ' }, { scope: 'a  b' }, false],
     [{ telescope: 'locks' }, { telescope: 'a locks' }, false],
-  ])('scopes: the rule %j and the token %j fit: %s', (wanted, claims, fits) => {
+  ])('scopes: the rule %j and the token %j match: %s', (wanted, claims, fits) => {
     expect(typeof grants([{ claims: wanted, rights: ['lock'] }], { sub: 's', ...claims }) !== 'string').toBe(
       fits,
     );
   });
 
-  test('puts claims into principal, namespace and prefixes', () => {
+  test('substitutes claims into principal, namespace and prefixes', () => {
     const rule: Rule = { namespace: 't-${tenant}', prefixes: ['${team.name}/', '{${n}}'], rights: ['lock'] };
     expect(grants([rule], { sub: 'a|b', tenant: 'x', team: { name: '${sub}' }, n: 7 }, 'sso:${sub}')).toEqual(
       { principal: 'sso:a|b', namespace: 't-x', prefixes: ['${sub}/', '{7}'], rights: ['lock'] },
     );
   });
 
-  test('a claim that would widen or break what the rule says refuses the token', () => {
+  test('a token is rejected if a claim would widen or break the rule', () => {
     const rule: Rule = { namespace: '${tenant}', prefixes: ['${team}'], rights: ['lock'] };
     const sound = { sub: 's', tenant: 't', team: 'a' };
     expect(grants([rule], sound)).toMatchObject({ prefixes: ['a'] });
     for (const [change, reason] of [
-      [{ team: '' }, 'its claim team is missing, or neither a text nor a number'],
+      [{ team: '' }, 'its claim team is missing, or neither a string nor a number'],
       [{ team: undefined }, 'its claim team is missing'],
       [{ team: ['a', 'b'] }, 'its claim team is missing'],
       [{ tenant: 'a\0b' }, 'has control characters'],

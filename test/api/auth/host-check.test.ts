@@ -93,7 +93,7 @@ test.each([
   expect(rejected).toBe(6);
 });
 
-test('a probe may send any name, which allows that name nothing else', async () => {
+test('a probe may send any name, which does not allow that name on other paths', async () => {
   const headers = { host: 'holdfast' };
   expect(await statusOf(startingPort, '/healthz', headers)).toBe(200);
   expect(await statusOf(rig.port, '/readyz', headers)).toBe(200);

@@ -62,7 +62,7 @@ const rejections = (): Record<string, number> =>
 
 const lock = (name: string): string => `/v1/locks/${encodeURIComponent(name)}`;
 
-describe('who is nobody', () => {
+describe('an unauthenticated caller', () => {
   test.each([
     ['GET', lock('a')],
     ['POST', lock('a')],
@@ -87,13 +87,13 @@ describe('who is nobody', () => {
     expect(rig.worker.ops).toBe(0);
   });
 
-  test('is told that the process lives, and is ready', async () => {
+  test('can call the liveness and readiness probes', async () => {
     expect((await call(undefined, 'GET', '/healthz')).status).toBe(200);
     expect((await call(undefined, 'GET', '/readyz')).status).toBe(200);
     expectProblem(await call(undefined, 'POST', '/readyz'), 'method_not_allowed');
   });
 
-  test('gets its preflight answered, for browsers send no key with it', async () => {
+  test('gets a preflight response, because browsers send no key with a preflight', async () => {
     const origin = { origin: 'https://app.example' };
     expect((await callRig(rig, 'OPTIONS', lock('a'), undefined, origin)).status).toBe(204);
     expectProblem(await callRig(rig, 'POST', lock('a'), {}, origin), 'unauthenticated');
@@ -104,7 +104,7 @@ describe('who is nobody', () => {
     expect((await callRig(rig, 'POST', lock('a'), {}, { ...origin, ...bearer('admin') })).status).toBe(201);
   });
 
-  test('gets no WebSocket, and nor does a wrong origin', async () => {
+  test('cannot open a WebSocket, and neither can a disallowed origin', async () => {
     const rejected = async (headers: Record<string, string>): Promise<number | undefined> => {
       const client = new Client(`${rig.url}/v1/ws`, ['holdfast.v1.bin'], headers);
       const status = await new Promise<number | undefined>((resolve) => {
@@ -127,7 +127,7 @@ describe('who is nobody', () => {
 });
 
 describe('rights, over HTTP', () => {
-  test('lock: takes, renews, releases and looks, within its prefixes', async () => {
+  test('lock: acquires, renews, releases and reads, within its prefixes', async () => {
     const taken = await call('team', 'POST', lock('team/a'), {});
     expect(taken.status).toBe(201);
     const headers = { 'holdfast-lock-token': taken.body.lockToken as string, ...bearer('team') };
@@ -149,7 +149,7 @@ describe('rights, over HTTP', () => {
     expect(rejections()).toEqual({ name: 25 });
   });
 
-  test('read: only looks', async () => {
+  test('read: only reads', async () => {
     const { body } = await call('admin', 'POST', lock('a'), {});
     expect((await call('reader', 'GET', lock('a'))).body.held).toBe(true);
     expect((await call('reader', 'GET', '/v1/locks')).body.locks).toHaveLength(1);
@@ -162,7 +162,7 @@ describe('rights, over HTTP', () => {
     expectProblem(await callRig(rig, 'DELETE', lock('a'), undefined, headers), 'forbidden');
   });
 
-  test('the cluster and the metrics are for read and admin, the document for any key', async () => {
+  test('the cluster and the metrics need read or admin; the OpenAPI document needs any key', async () => {
     for (const path of ['/v1/cluster', '/metrics']) {
       expectProblem(await call('team', 'GET', path), 'forbidden');
       expect((await call('reader', 'GET', path)).status).toBe(200);
@@ -171,7 +171,7 @@ describe('rights, over HTTP', () => {
     expect((await call('team', 'GET', '/openapi.json')).status).toBe(200);
   });
 
-  test('each item of a batch is judged by itself', async () => {
+  test('each item of a batch is authorized separately', async () => {
     const ops = ['team/a', 'other', '{x}', 'team'].map((name) => ({ op: 'acquire', name }));
     const { status, body } = await call('team', 'POST', '/v1/batch', { ops });
     expect(status).toBe(200);
@@ -192,7 +192,7 @@ describe('rights, over HTTP', () => {
 });
 
 describe('namespaces', () => {
-  test('the same name is another lock in another namespace', async () => {
+  test('the same name is a different lock in each namespace', async () => {
     const [one, two] = [
       await call('admin', 'POST', lock('a'), {}),
       await call('tenant', 'POST', lock('a'), {}),
@@ -203,7 +203,7 @@ describe('namespaces', () => {
     expectProblem(await call('tenant', 'POST', lock('a'), {}), 'lock_held');
   });
 
-  test('nor do they meet over sockets of either protocol', async () => {
+  test('namespaces are separate over sockets of both protocols too', async () => {
     const [json, binary] = [
       await open('tenant', 'holdfast.v1.json'),
       await open('tenant', 'holdfast.v1.bin'),
@@ -220,7 +220,7 @@ describe('namespaces', () => {
     await close(binary);
   });
 
-  test('an op carries its principal, over every way', async () => {
+  test('an op carries its principal over every protocol', async () => {
     const seen: string[] = [];
     rig.worker.onOp = (op) => {
       const { bytes, principalAt: at, principalLength } = op;
@@ -239,7 +239,7 @@ describe('namespaces', () => {
     await close(binary);
   });
 
-  test('lists show the own namespace, by the own prefixes', async () => {
+  test("listings show only the caller's namespace and prefixes", async () => {
     for (const [who, name] of [
       ['admin', 'a'],
       ['admin', 'team/a'],
@@ -278,7 +278,7 @@ async function open(who: Who, protocol: string): Promise<Client> {
 
 /**
  * Opens a socket. Returns its protocol and which right or name its key lacks, or the
- * HTTP status that refused the handshake.
+ * HTTP status that rejected the handshake.
  */
 async function handshake(protocols: string[], headers: Record<string, string> = {}): Promise<unknown> {
   const client = new Client(`${rig.url}/v1/ws`, protocols, headers);
@@ -320,7 +320,7 @@ async function close(client: Client): Promise<void> {
 }
 
 describe('sockets', () => {
-  test('JSON: each request of a frame is judged by itself', async () => {
+  test('JSON: each request of a frame is authorized separately', async () => {
     const client = await open('team', 'holdfast.v1.json');
     const names = ['team/a', 'other', 'team/b'];
     client.ws.send(JSON.stringify(names.map((name, id) => ({ id, op: 'acquire', name }))));
@@ -333,7 +333,7 @@ describe('sockets', () => {
     await close(client);
   });
 
-  test('binary: each request of a frame is judged by itself', async () => {
+  test('binary: each request of a frame is authorized separately', async () => {
     const client = await open('team', 'holdfast.v1.bin');
     client.ws.send(frameOf(...['team/a', 'other', 'team/b'].map((name, id) => ({ id, name }))));
     const responses = await binaryResponses(client, 3);
@@ -348,7 +348,7 @@ describe('sockets', () => {
   });
 
   test.each(['holdfast.v1.json', 'holdfast.v1.bin'])(
-    '%s: of a key that is revoked or gets another secret are closed, the others stay',
+    '%s: are closed when their key is revoked or gets a new secret, and other sockets stay open',
     async (protocol) => {
       const [gone, less, same] = await Promise.all([
         open('team', protocol),
@@ -371,7 +371,7 @@ describe('sockets', () => {
   );
 
   test.each(['holdfast.v1.json', 'holdfast.v1.bin'])(
-    '%s: no frame is taken from who is revoked, closed or not',
+    '%s: accept no frame from a revoked key, even before they are closed',
     async (protocol) => {
       const client = await open('team', protocol);
       auth.replace({ keys: [], issuers: [], allowances: { rates: [], quotas: [] } });
@@ -411,7 +411,7 @@ describe('sockets', () => {
       send(client, 1, 'acquire', 'team/a', 60_000);
       send(client, 2, 'acquire', '{x}', 60_000);
       send(client, 3, 'watch', '{x}');
-      // Two places in a queue, a state, and in JSON the confirmation of the watch.
+      // Two queue positions, a state, and in JSON the confirmation of the watch.
       await (isBinary ? binaryResponses(client, 3) : jsonResponses(client, 4));
       rig.front.replaceCallers(
         entries(WHO, { team: { prefixes: ['team/', '{x}', 'new/'], expires: '2999-01-01' } }),
@@ -442,7 +442,7 @@ describe('sockets', () => {
     });
   });
 
-  test('of a key whose time is over are closed', async () => {
+  test('are closed when their key expires', async () => {
     const client = await open('brief', 'holdfast.v1.json');
     client.ws.send(JSON.stringify({ id: 1, op: 'acquire', name: 'a' }));
     expect(await jsonResponses(client, 1)).toMatchObject([{ id: 1, status: 201 }]);
@@ -451,7 +451,7 @@ describe('sockets', () => {
     expectProblem(await call('brief', 'GET', lock('a')), 'unauthenticated');
   });
 
-  test('what was asked for before the key went is done, what comes after it is not', async () => {
+  test('requests sent before the key was removed are executed, and later ones are not', async () => {
     rig.worker.silent = true;
     const client = await open('team', 'holdfast.v1.bin');
     client.ws.send(frameOf({ name: 'team/a' }));

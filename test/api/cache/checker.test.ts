@@ -20,7 +20,7 @@ interface State {
   readonly expiresInMs?: number;
 }
 
-/** A checker of all answers, and an owner with this state. */
+/** A checker that samples every response, and an owner with this state. */
 class Checked {
   now = 10_000;
   owner: State = { revision: 1, holder: 1 };
@@ -79,7 +79,7 @@ function responseOf(id: number, { revision, holder, expiresInMs = 5_000 }: State
   return { bytes };
 }
 
-test('the same state is the same, whatever time is left', () => {
+test('equal states compare as the same, regardless of the remaining time', () => {
   const checked = new Checked();
   checked.given({ revision: 1, holder: 1, expiresInMs: 4_000 });
   expect(checked.checker.counts).toEqual({ same: 1, newer: 0, different: 0, old: 0 });
@@ -95,14 +95,14 @@ test('after another effect in the slot there is nothing to compare', () => {
 test.each<[string, State]>([
   ['another holder at the same revision', { revision: 1, holder: 2 }],
   ['a revision that the owner has not reached', { revision: 2, holder: 1 }],
-])('%s is a defect, and logged', (_, state) => {
+])('%s is counted as a bug and logged', (_, state) => {
   const checked = new Checked();
   checked.given(state);
   expect(checked.checker.counts).toMatchObject({ same: 0, different: 1 });
   expect(checked.errors).toEqual([{ result: 'different', slot: SLOT, given: state.revision, revision: 1 }]);
 });
 
-test('the owner is asked once a second for answers of one revision, each of which is compared', () => {
+test('the owner is queried once per second for a revision, and every response is compared', () => {
   const checked = new Checked();
   for (let i = 0; i < 3; i++) checked.given({ revision: 1, holder: 1 });
   expect(checked.queries).toBe(1);
@@ -125,7 +125,7 @@ test('a state from before the last second is too old', () => {
   expect(checked.checker.counts).toMatchObject({ newer: 1, old: 1 });
 });
 
-test('a read of this process’s own slot is answered, and checked if it came from memory', () => {
+test('a read of a local slot is served, and checked if it came from memory', () => {
   const checked = new Checked();
   for (const [id, ageMs] of [
     [7, undefined],

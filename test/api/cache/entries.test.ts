@@ -18,6 +18,6 @@ it('writes revision and time as digits of fixed width, and reads them back', () 
   fc.assert(property, { seed: 1, numRuns: 2_000 });
 });
 
-it('finds no time in a value of another program', () => {
+it('finds no time in a value that another program wrote', () => {
   for (const text of ['', '1'.repeat(28), `${'1'.repeat(28)}x`]) expect(sinceOf(Buffer.from(text))).toBeNaN();
 });

@@ -24,20 +24,20 @@ class Started {
   /** Names in each call that writes. */
   readonly written: string[][] = [];
   readonly entries: Buffer[] = [];
-  /** Flags of the reads that went to owners. */
+  /** Flags of the reads that were sent to owners. */
   readonly asked: number[] = [];
-  /** The id of the last one. */
+  /** The id of the last read that was sent to an owner. */
   askedId = 0;
   readonly log: string[] = [];
-  /** Stands still, however busy the machine is. */
+  /** Advances only when the test says so, however busy the machine is. */
   now = systemClock.now();
-  /** The time of Redis, for the calls that ask for it. */
+  /** The time that Redis returns to calls that request it. */
   redisMs = 1_000_000;
-  /** How many did. */
+  /** Number of calls that requested the time. */
   timesAsked = 0;
-  /** How old the states in the answers to clients may be. */
+  /** The maximum ages that the responses to clients reported. */
   readonly agesMs: (number | undefined)[] = [];
-  /** The revisions that they had. */
+  /** The revisions in the responses to clients. */
   readonly revisions: number[] = [];
   read: RedisLink['read'] = async (keys) => keys.map(() => null);
   readonly cache: RedisReadCache;
@@ -93,7 +93,7 @@ class Started {
     return started;
   }
 
-  /** A read of another process's slot, or with `isOwn` of one of a worker here. */
+  /** Reads from another process's slot, or with `isOwn` from a local worker's slot. */
   take(key: string, hash = 0, isOwn = false): boolean {
     const op = new Op();
     op.kind = Kind.get;
@@ -108,7 +108,7 @@ class Started {
     return hasResponse;
   }
 
-  /** The owner answers the last read from memory. */
+  /** Lets the owner serve the last read from memory. */
   ownerRemembers(ageMs: number, revision = 0): void {
     const out = new ResponseBytes();
     const response = new OpResponse();
@@ -137,7 +137,7 @@ class Started {
   }
 }
 
-/** A state that was true at `sinceMs` on the clock of Redis. */
+/** A state that was current at `sinceMs` on Redis's clock. */
 function entryFrom(sinceMs: number): Buffer {
   const state = new ResponseBytes();
   const response = new OpResponse();
@@ -147,7 +147,7 @@ function entryFrom(sinceMs: number): Buffer {
   return entryOf(1, sinceMs, state.bytes, 0, state.length);
 }
 
-test('changes are written at once, and then with all others of the next milliseconds', async () => {
+test('the first change is written at once, and those of the next milliseconds are batched', async () => {
   const started = await Started.up();
   started.change('one');
   await vi.waitFor(() => expect(started.written).toEqual([['one']]), { interval: 1 });
@@ -160,7 +160,7 @@ test('changes are written at once, and then with all others of the next millisec
   started.cache.shutDown();
 });
 
-test('what an owner remembers is kept as a state from before it was asked', async () => {
+test('a state that an owner serves from memory is backdated to before the query', async () => {
   const started = await Started.up();
   started.take('one');
   await vi.waitFor(() => expect(started.asked).toHaveLength(1));
@@ -169,7 +169,7 @@ test('what an owner remembers is kept as a state from before it was asked', asyn
   started.cache.shutDown();
 });
 
-test('the time that Redis told is counted on for a moment, from before it was asked', async () => {
+test("Redis's time is briefly extrapolated, counting from before it was requested", async () => {
   const started = await Started.up();
   const entry = entryFrom(started.redisMs - 300);
   const wayMs = 40;
@@ -179,7 +179,7 @@ test('the time that Redis told is counted on for a moment, from before it was as
   };
   const read = async (): Promise<void> => {
     const responses = started.agesMs.length;
-    // Another name each time, because the first answer is remembered.
+    // Another name each time, because the first response is remembered.
     started.take(`name-${responses}`);
     await vi.waitFor(() => expect(started.agesMs).toHaveLength(responses + 1), { interval: 1 });
   };
@@ -200,7 +200,7 @@ test('the time that Redis told is counted on for a moment, from before it was as
   started.cache.shutDown();
 });
 
-test('what Redis told a moment ago is told again without a call, as a state that has grown older', async () => {
+test('a recent state from Redis is served again without a call, with a greater age', async () => {
   const started = await Started.up();
   const entry = entryFrom(started.redisMs - 100);
   started.read = async (keys) => keys.map(() => entry);
@@ -208,7 +208,7 @@ test('what Redis told a moment ago is told again without a call, as a state that
   await vi.waitFor(() => expect(started.agesMs).toHaveLength(1), { interval: 1 });
   started.now += LIMITS.cacheRecentMs - 1;
   expect(started.take('one')).toBe(true);
-  // The answers of an owner that come in the same turn lie in another buffer.
+  // An owner's responses in the same turn are in a different buffer.
   started.ownerRemembers(0);
   const errorMs = 2;
   expect(started.agesMs).toEqual([100 + errorMs, 100 + errorMs + LIMITS.cacheRecentMs - 1]);
@@ -221,7 +221,7 @@ test('what Redis told a moment ago is told again without a call, as a state that
   started.cache.shutDown();
 });
 
-test('a state that is to be asked for again is not told from memory', async () => {
+test('a state that is due for a refresh is not served from memory', async () => {
   const started = await Started.up();
   const entry = entryFrom(started.redisMs - LIMITS.cacheRenewMs);
   started.read = async (keys) => keys.map(() => entry);
@@ -233,7 +233,7 @@ test('a state that is to be asked for again is not told from memory', async () =
   started.cache.shutDown();
 });
 
-test('what a worker here has told is told again until it reports a change, and then the new state', async () => {
+test("a local worker's state is served until the worker reports a change, and then the new state is", async () => {
   const started = await Started.up();
   expect(started.take('one', 0, true)).toBe(false);
   started.ownerRemembers(5, 10);
@@ -245,7 +245,7 @@ test('what a worker here has told is told again until it reports a change, and t
   };
   await read();
   started.change('one', 12);
-  // Reports that wait for room in a round may come late.
+  // Change reports may arrive late, if they had to wait for a later round.
   started.change('one', 11);
   await read();
   expect(started.revisions).toEqual([10, 10, 12]);
@@ -277,7 +277,7 @@ test('in a Redis cluster each call has keys of one tag', async () => {
   started.cache.shutDown();
 });
 
-test('a Redis that does not answer gets no more calls, and the reads go to the owners as strong ones', async () => {
+test('an unresponsive Redis gets no more calls, and reads go to the owners as strong reads', async () => {
   const started = await Started.up();
   started.read = () => new Promise(() => {});
   const from = performance.now();
@@ -286,8 +286,8 @@ test('a Redis that does not answer gets no more calls, and the reads go to the o
   expect(performance.now() - from).toBeGreaterThanOrEqual(LIMITS.cacheCallMsMax - 1);
   expect(started.take('two')).toBe(false);
   expect(started.cache.failedReads).toBe(1);
-  expect(started.log.at(-1)).toContain('no answer in 100 ms');
-  // A probe is answered, so it is used again.
+  expect(started.log.at(-1)).toContain('no response in 100 ms');
+  // A probe succeeds, so Redis is used again.
   await vi.waitFor(() => expect(started.take('three')).toBe(true));
   started.cache.shutDown();
 });

@@ -13,7 +13,7 @@ function state(revision: number, size = 1): RecentState {
   return { entry: entry(revision, size), since: FOUND_AT, isOwn: true };
 }
 
-test('a state that is too large to be kept is not remembered, nor the one before it', () => {
+test('an oversized state is not cached, and evicts the previous state', () => {
   const states = new RecentStates();
   states.add('one', state(1), FOUND_AT);
   states.add('one', state(2, 0), FOUND_AT);
@@ -23,14 +23,14 @@ test('a state that is too large to be kept is not remembered, nor the one before
   expect(states.get('one', FOUND_AT)).toBeUndefined();
 });
 
-test('an answer that comes late does not bring back an older state', () => {
+test('a late response does not bring back an older state', () => {
   const states = new RecentStates();
   states.add('one', state(5), FOUND_AT);
   states.add('one', state(4), FOUND_AT);
   expect(revisionOf(states.get('one', FOUND_AT)!.entry)).toBe(5);
 });
 
-test('more names than the bound are not remembered, until the first ones are too old', () => {
+test('names beyond the limit are not cached until earlier ones have expired', () => {
   const states = new RecentStates();
   for (let i = 0; i <= LIMITS.cacheRecentNamesMax; i++) states.add(`name-${i}`, state(1), FOUND_AT);
   expect(states.get(`name-${LIMITS.cacheRecentNamesMax - 1}`, FOUND_AT)).toBeDefined();

@@ -1,4 +1,4 @@
-/** When a process that starts says that it is ready. */
+/** When a starting process reports that it is ready. */
 import { expect, test } from 'vitest';
 import type { ShardSettings } from '../../../src/platform/config/shards.ts';
 import { ClusterView } from '../../../src/api/health/cluster.ts';
@@ -6,7 +6,7 @@ import { Outages } from '../../../src/api/health/outages.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import type { Routing } from '../../../src/cluster/routing/routing.ts';
 
-test('it waits only a little for a shard of which nothing is known', () => {
+test('a process waits only briefly for a shard whose state is unknown', () => {
   let now = 0;
   const clock = { now: () => now, wallMs: () => 0, after: () => ({ cancel() {} }) };
   const log = { info: () => {}, warn: () => {} };

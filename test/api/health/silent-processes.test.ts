@@ -6,25 +6,25 @@ const DOWN = [{ process: 'a', state: 'waiting' }] as const;
 const UP = [{ process: 'a', state: 'up' }] as const;
 
 function watch() {
-  const told: (readonly string[])[] = [];
-  return { told, silent: new SilentProcesses((processes) => told.push(processes)) };
+  const reports: (readonly string[])[] = [];
+  return { reports, silent: new SilentProcesses((processes) => reports.push(processes)) };
 }
 
-it('tells once of a process that has had no link for a while, and again when it has left', () => {
-  const { told, silent } = watch();
+it('reports a process once when it has had no link for a while, and again when it has left', () => {
+  const { reports, silent } = watch();
   for (const now of [0, LIMITS.silentAfterMs - 1]) silent.update(DOWN, [], now);
-  expect(told).toEqual([]);
+  expect(reports).toEqual([]);
   for (const now of [LIMITS.silentAfterMs, 5_000]) silent.update(DOWN, [], now);
   silent.update([], [], 5_100);
-  expect(told).toEqual([['a'], []]);
+  expect(reports).toEqual([['a'], []]);
 });
 
-it('takes a link in either direction for a sign of life, and counts anew after it', () => {
-  const { told, silent } = watch();
+it('treats a link in either direction as a sign of life, and restarts the timer', () => {
+  const { reports, silent } = watch();
   silent.update(DOWN, [], 0);
   silent.update(DOWN, ['a'], 1_000);
   silent.update(DOWN, [], 2_000);
   silent.update(UP, [], 3_000);
   silent.update(DOWN, [], 4_000);
-  expect(told).toEqual([]);
+  expect(reports).toEqual([]);
 });

@@ -27,7 +27,7 @@ beforeEach(async () => {
 
 afterEach(() => listener.close());
 
-test('the process lives, is not ready, and does nothing, and says why', async () => {
+test('a starting process is alive but not ready, rejects requests, and says why', async () => {
   outages.lost('s1', { reason: 'connection refused', detail: 'http://10.0.0.7:2379: connection refused' });
   expect((await fetch(`${url}/healthz`)).status).toBe(200);
   const ready = await fetch(`${url}/readyz`);
@@ -51,17 +51,17 @@ test('the process lives, is not ready, and does nothing, and says why', async ()
     expect(response.headers.get('retry-after')).toBe('1');
     const body = problem.parse(await response.json());
     expect(body).toMatchObject({ code: 'shard_unavailable', retryable: true });
-    expect(body.detail).toBe('The service is starting and waits for shard s1: connection refused.');
+    expect(body.detail).toBe('The service is starting and is waiting for shard s1: connection refused.');
   }
 });
 
-test('connections that were open before go over to the next who answers', async () => {
+test('connections opened during startup switch to the next handler', async () => {
   expect((await fetch(`${url}/v1/cluster`)).status).toBe(503);
   listener.setHandler((res) => void res.end(Buffer.from('served'), false));
   expect(await (await fetch(`${url}/v1/cluster`)).text()).toBe('served');
 });
 
-test('the log tells of an outage once, of another reason, and again after a minute', () => {
+test('an outage is logged once, again when its reason changes, and again after a minute', () => {
   const rejected = { reason: 'connection refused', detail: 'http://a:1: connection refused' };
   const unknown = { reason: 'name not found', detail: 'http://b:1: name not found' };
   for (let i = 0; i < 30; i++, now += 1_000) outages.lost('s0', i % 2 === 0 ? rejected : unknown);
@@ -76,11 +76,11 @@ test('the log tells of an outage once, of another reason, and again after a minu
   expect(lines).toHaveLength(1);
   outages.back('s0');
   outages.back('s0');
-  expect(lines[1]).toBe('shard s0 answers');
+  expect(lines[1]).toBe('shard s0 is available');
   expect(lines).toHaveLength(2);
 });
 
-test('a port that is taken is named, with the way out', async () => {
+test('the error for a port in use names the port and the fix', async () => {
   const second = newListener();
   const port = Number(new URL(url).port);
   await expect(second.listen('127.0.0.1', port)).rejects.toThrow(

@@ -1,11 +1,11 @@
-/** HEAD must be answered like GET but without the body: clients would read a body as the next answer. */
+/** HEAD must respond like GET but without the body, which clients would read as the next response. */
 import { Agent, type IncomingHttpHeaders, request } from 'node:http';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { call, expectQuiet, TOKEN } from '../rig/calls.ts';
 import { raw, type Rig, startRig } from '../rig/rig.ts';
 
 let rig: Rig;
-/** All requests share a connection, so that a leftover of one answer would break the next. */
+/** All requests share a connection, so that a leftover of one response would break the next. */
 const agent = new Agent({ keepAlive: true, maxSockets: 1 });
 
 beforeAll(async () => {
@@ -66,20 +66,20 @@ test.each([
   expect(head.bytes).toBe(0);
   expect(head.headers['content-type']).toBe(get.headers['content-type']);
   expect(head.headers.allow).toBe(get.headers.allow);
-  // Numbers and times may have different lengths in two answers.
+  // Numbers and times may differ in length between two responses.
   const isSteady = !['/metrics', '/v1/cluster', '/v1/locks', '/v1/locks/caf%C3%A9'].includes(path);
   if (isSteady) expect(head.headers['content-length']).toBe(String(get.bytes));
   expect((await ask('GET', '/healthz')).port).toBe(head.port);
 });
 
-test('HEAD of what is refused', async () => {
+test('HEAD for a rejected request', async () => {
   expect((await ask('HEAD', '/healthz', { origin: 'https://evil.example' })).status).toBe(403);
   rig.worker.failWith = 'moving';
   const head = await ask('HEAD', '/v1/locks/a');
   expect([head.status, head.headers['retry-after'], head.bytes]).toEqual([503, '1', 0]);
 });
 
-test('an answer without content has no length either', async () => {
+test('a response without content has no length either', async () => {
   const preflight = 'OPTIONS /v1/locks HTTP/1.1\r\nHost: x\r\nOrigin: https://app.example\r\n\r\n';
   const { text } = await raw(rig.port, preflight);
   expect(text).toContain('HTTP/1.1 204');

@@ -61,11 +61,11 @@ test.each<[string, string, unknown, Record<string, string>, string]>([
   ['GET', '?%ff=1', undefined, {}, 'query'],
   ['POST', '/verify', {}, {}, '/fencingToken'],
   ['POST', '/verify', { fencingToken: 0 }, {}, '/fencingToken'],
-])('%s %s %j points at what is wrong', async (method, rest, body, headers, pointer) => {
+])('%s %s %j points to the invalid field', async (method, rest, body, headers, pointer) => {
   expect(expectProblem(await call(method, fresh() + rest, body, headers), 'bad_request')[0]).toBe(pointer);
 });
 
-test('cached reads are answered as strong ones', async () => {
+test('cached reads are served as strong reads', async () => {
   expect((await call('GET', `${fresh()}?consistency=cached`)).body).toMatchObject({
     source: 'shard',
     ageMs: 0,
@@ -118,7 +118,7 @@ test('a body over its limit', async () => {
   expect(rig.worker.claims.has(Buffer.from('c').toString('hex'))).toBe(false);
 });
 
-test('a body in many pieces is put together', async () => {
+test('a body in many chunks is reassembled', async () => {
   const body = JSON.stringify({ owner: 'é'.repeat(100), ttlMs: 9_000 });
   const pieces = [...Buffer.from(body)].map((byte) => Buffer.from([0x31, 13, 10, byte, 13, 10]));
   const head = Buffer.from('POST /v1/locks/pieces HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n');
@@ -136,7 +136,7 @@ test.each([
   ['GET', '/v1/locks/a/verify/b'],
   ['GET', '//healthz'],
   ['GET', '/constructor'],
-])('%s %s is no such path', async (method, path) => {
+])('%s %s is an unknown path', async (method, path) => {
   const reply = await call(method, path);
   expectProblem(reply, 'not_found');
   expect(String(reply.body.detail).includes('%2F')).toBe(path.startsWith('/v1/locks/'));
@@ -151,15 +151,15 @@ test.each([
   ['POST', '/metrics', 'GET, HEAD'],
   ['GET', '/v1/sessions', 'POST'],
   ['POST', `/v1/sessions/${TOKEN}`, 'GET, HEAD, PUT, DELETE'],
-])('%s %s is no such method', async (method, path, allow) => {
+])('%s %s is an unsupported method', async (method, path, allow) => {
   const reply = await call(method, path);
   expectProblem(reply, 'method_not_allowed');
   expect(reply.headers.get('allow')).toBe(allow);
 });
 
-test('odd methods are told so too', async () => {
+test('unusual methods are rejected as unsupported too', async () => {
   const { text } = await raw(rig.port, 'constructor /v1/locks/a HTTP/1.1\r\nHost: x\r\n\r\n');
-  // uWS for Node 20 does not answer methods that it doesn't know.
+  // uWS for Node 20 does not respond to methods that it doesn't know.
   expect(text).toMatch(/^$|^HTTP\/1\.1 405/);
 });
 
@@ -189,7 +189,7 @@ test.each<ErrorCode>([
   'outcome_unknown',
   'not_held',
   'internal',
-])('a worker that says %s', async (code) => {
+])('a worker that responds with %s', async (code) => {
   rig.worker.failWith = code;
   const reply = await call('POST', fresh(), { lockToken: TOKEN });
   expectProblem(reply, code);

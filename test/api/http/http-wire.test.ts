@@ -32,7 +32,7 @@ async function responseOf(socket: Socket): Promise<string> {
   return data.toString('latin1');
 }
 
-test('a request may be cut anywhere', async () => {
+test('a request may be split at any byte', async () => {
   const request = 'POST /v1/locks/cut HTTP/1.1\r\nHost: x\r\nContent-Length: 13\r\n\r\n{"owner":"x"}';
   const cuts = Array.from({ length: request.length - 1 }, (_, i) => i + 1);
   const sockets = cuts.map(() => connect({ port: rig.port, host: '127.0.0.1', noDelay: true }));
@@ -57,7 +57,7 @@ test('the longest name comes through in segments', async () => {
   expect(await responseOf(socket)).toMatch(/^HTTP\/1\.1 200/);
 });
 
-test('long headers come through in segments, and so do 47 beside Host', async () => {
+test('long headers come through in segments, and so do 47 headers in addition to Host', async () => {
   const start = 'GET /healthz HTTP/1.1\r\nHost: x\r\n';
   const long = `${start}X-A: `.padEnd(HEADER_BYTES_MAX - 4, 'a') + '\r\n\r\n';
   const socket = connect({ port: rig.port, host: '127.0.0.1', noDelay: true });
@@ -69,7 +69,7 @@ test('long headers come through in segments, and so do 47 beside Host', async ()
   expect((await raw(rig.port, `${start}${many}\r\n`)).text).toMatch(/^HTTP\/1\.1 200/);
 });
 
-test('a WebSocket too many is told so', async () => {
+test('a WebSocket over the limit gets an error', async () => {
   const { webSockets } = rig.front as unknown as { webSockets: { clients: number } };
   const before = webSockets.clients;
   webSockets.clients = LIMITS.socketsMax;
@@ -78,7 +78,7 @@ test('a WebSocket too many is told so', async () => {
   (await Client.open(rig.url)).ws.close();
 });
 
-test('the headers of answers, byte for byte', async () => {
+test('response headers, byte for byte', async () => {
   const send = async (line: string, headers: string, body = ''): Promise<string> => {
     const length = body === '' ? '' : `Content-Length: ${body.length}\r\n`;
     const request = `${line} HTTP/1.1\r\nHost: x\r\nX-Request-Id: me\r\n${headers}${length}\r\n${body}`;

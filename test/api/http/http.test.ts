@@ -30,7 +30,7 @@ afterEach(() => expectQuiet(rig));
 afterAll(() => rig.stop());
 
 describe('one lock', () => {
-  test('its whole life', async () => {
+  test('its whole lifecycle', async () => {
     const path = fresh();
     const taken = await call('POST', path, { owner: 'me', ttlMs: 5_000, metadata: { a: 1 } });
     expect(taken.status).toBe(201);
@@ -76,7 +76,7 @@ describe('one lock', () => {
     expect((await call('GET', path)).body).toMatchObject({ held: false, holders: [] });
   });
 
-  test('every answer has a request id and is not stored', async () => {
+  test('every response has a request id and is not stored', async () => {
     for (const path of ['/v1/locks/a', '/nowhere', '/healthz', '/v1/locks/%zz']) {
       const { headers } = await call('GET', path);
       expect(headers.get('cache-control')).toBe('no-store');
@@ -106,13 +106,13 @@ describe('one lock', () => {
   });
 
   test.each(['%', '%4', '%zz', '%ff', '%C3', '%00', '%0A', '%C2%85', 'a'.repeat(513), '%E4'.repeat(10)])(
-    'a name that is none is refused: %s',
+    'an invalid name is rejected: %s',
     async (encoded) => {
       expect(expectProblem(await call('GET', `/v1/locks/${encoded}`), 'bad_request')).toEqual(['path/name']);
     },
   );
 
-  test('names that URL parsers fold are refused when they arrive all the same', async () => {
+  test('names that URL parsers would normalize are rejected if they arrive unchanged', async () => {
     for (const target of [
       '/v1/locks/.',
       '/v1/locks/..',
@@ -155,7 +155,7 @@ describe('batches', () => {
     expect(results[5]).toEqual({ status: 204 });
   });
 
-  test('a thousand ops are fine, one more is not, none is', async () => {
+  test('a batch may have no ops or a thousand, but not one more', async () => {
     const ops = (count: number) => ({
       ops: Array.from({ length: count }, (_, i) => ({ op: 'get', name: `n${i}` })),
     });
@@ -186,15 +186,15 @@ describe('batches', () => {
       ['/ops/1/lockToken'],
     ],
     [{ ops: [{ op: 'acquire', x: 1 }, { op: 'get' }] }, ['/ops/0/x', '/ops/1/name']],
-  ])('%j is refused as a whole', async (body, pointers) => {
+  ])('%j is rejected as a whole', async (body, pointers) => {
     const before = rig.worker.ops;
     expect(expectProblem(await call('POST', '/v1/batch', body), 'bad_request')).toEqual(pointers);
     expect(rig.worker.ops).toBe(before);
   });
 });
 
-describe('the rest', () => {
-  test('cluster, readiness, life, metrics, description', async () => {
+describe('other routes', () => {
+  test('cluster, readiness, liveness, metrics, OpenAPI document', async () => {
     expect((await call('GET', '/v1/cluster')).body).toMatchObject({
       process: { id: 'p1', version: '9.9.9' },
       slots: 4_096,
@@ -232,7 +232,7 @@ describe('the rest', () => {
     expect(text.match(/HTTP\/1\.1 200/g)?.length).toBe(3);
   });
 
-  test('a client that goes away leaves nothing behind', async () => {
+  test('a client that disconnects leaves nothing behind', async () => {
     rig.worker.silent = true;
     const aborts = Array.from({ length: 20 }, () => {
       const abort = new AbortController();

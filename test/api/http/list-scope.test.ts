@@ -11,7 +11,7 @@ const scopeOf = (identity: Identity, prefix = ''): ListScope | undefined =>
 const wire = (identity: Identity, prefix = ''): string | undefined =>
   scopeOf(identity, prefix)?.keyPrefix.toString();
 
-describe('what workers are asked for', () => {
+describe('the prefix that is sent to workers', () => {
   test.each<[string[] | undefined, string, string | undefined]>([
     [undefined, '', ''],
     [undefined, 'a/', 'a/'],
@@ -64,7 +64,7 @@ function listAll(
   }
 }
 
-test('each allowed name is listed once, and neither names nor cursors tell of another', () => {
+test('each allowed name is listed once, and neither names nor cursors reveal a hidden name', () => {
   const word = fc.stringMatching(/^[ab/é~]{1,4}$/);
   fc.assert(
     fc.property(

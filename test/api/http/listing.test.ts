@@ -60,7 +60,7 @@ test('nothing held, nothing listed', async () => {
   expect(await list('')).toEqual({ locks: [] });
 });
 
-test('every lock is listed once, whatever the pages', async () => {
+test('every lock is listed once, for any page size', async () => {
   await take(NAMES);
   await take(['other']);
   for (const [limit, pageMax] of [
@@ -120,13 +120,13 @@ test.each([
   ['cursor=AAB', 'query/cursor'],
   ['page=2', 'query/page'],
   ['limit=1&limit=2', 'query/limit'],
-])('%s is refused', async (query, pointer) => {
+])('%s is rejected', async (query, pointer) => {
   const response = await fetch(`${rig.url}/v1/locks?${query}`);
   expect(response.status).toBe(400);
   expect(problem.parse(await response.json()).errors?.[0].pointer).toBe(pointer);
 });
 
-test('prefixes that are no names are fine', async () => {
+test('a prefix need not be a valid name', async () => {
   await take(['.hidden', '..twice']);
   expect((await listAll('prefix=.')).names.length).toBe(2);
   expect((await listAll('prefix=..')).names).toEqual(['..twice']);
@@ -145,7 +145,7 @@ test('a list waits until every slot has an owner', async () => {
   }
 });
 
-test('a list with gaps is no list', async () => {
+test('a list with gaps is not returned', async () => {
   await take(NAMES);
   const slots = Uint16Array.of(5);
   rig.announce(0, 'lost', slots);

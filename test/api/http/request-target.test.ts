@@ -5,7 +5,7 @@ import { isLiteral, percentDecode, readQuery } from '../../../src/api/http/reque
 import { OpBuilder } from '../../../src/protocol/json/request.ts';
 import { SOMEBODY } from '../../protocol/building.ts';
 
-test('what encodeURIComponent wrote is read as it was', () => {
+test('decodes what encodeURIComponent encodes', () => {
   fc.assert(
     fc.property(fc.string({ unit: 'binary' }), (text) => {
       expect(percentDecode(encodeURIComponent(text), false)?.toString()).toBe(text);
@@ -46,7 +46,7 @@ test('any bytes can be named', () => {
 });
 
 test.each(['%', '%4', '%zz', '%4z', '%z4', '% 4', '%-1', 'é', 'Ã©', 'a\u007f'])(
-  '%j is no percent-encoding',
+  '%j is invalid percent-encoding',
   (text) => {
     expect(percentDecode(text, false)).toBeUndefined();
   },

@@ -1,4 +1,6 @@
-/** The fuzz test and the test of rights go through the OpenAPI document, so it must have every route. */
+/**
+ * The fuzz test and the authorization test iterate over the OpenAPI document, so it must have every route.
+ */
 import { expect, test } from 'vitest';
 import { CONSOLE_PATHS } from '../../../src/api/http/handlers/console.ts';
 import { OPERATIONS } from '../../e2e/api-document.ts';

@@ -33,7 +33,7 @@ async function open(protocol: string): Promise<Client> {
 }
 
 describe('a session over HTTP', () => {
-  test('from its opening to its end', async () => {
+  test('from open to end', async () => {
     const opened = await call(rig, 'POST', '/v1/sessions', { ttlMs: 20_000, sessionId: ID });
     expect(opened).toMatchObject({ status: 201, body: { sessionId: ID, ttlMs: 20_000 } });
     const path = `/v1/sessions/${ID}`;
@@ -47,7 +47,7 @@ describe('a session over HTTP', () => {
     expectProblem(await call(rig, 'POST', '/v1/locks/another', { sessionId: UNKNOWN }), 'session_ended');
   });
 
-  test('an id is made when none is given', async () => {
+  test('an id is generated when none is given', async () => {
     const { body } = await call(rig, 'POST', '/v1/sessions');
     expect(body.sessionId).toMatch(/^[0-9a-f-]{36}$/);
     expect((await call(rig, 'GET', `/v1/sessions/${String(body.sessionId)}`)).status).toBe(200);
@@ -60,11 +60,11 @@ describe('a session over HTTP', () => {
     ['GET', '/v1/sessions/', undefined, 'path/id'],
     ['PUT', `/v1/sessions/${ID}`, { ttlMs: 5_000 }, '/ttlMs'],
     ['DELETE', `/v1/sessions/${ID}?force=true`, undefined, 'query/force'],
-  ])('%s %s %j points at what is wrong', async (method, path, body, pointer) => {
+  ])('%s %s %j points to the invalid field', async (method, path, body, pointer) => {
     expect(expectProblem(await call(rig, method, path, body), 'bad_request')).toEqual([pointer]);
   });
 
-  test('what lies below one is no path', async () => {
+  test('paths below a session are unknown', async () => {
     expectProblem(await call(rig, 'GET', `/v1/sessions/${ID}/locks`), 'not_found');
   });
 });
@@ -102,7 +102,7 @@ describe('an Idempotency-Key', () => {
   const acquire = (name: string, key: string) =>
     call(rig, 'POST', `/v1/locks/${name}`, {}, { 'idempotency-key': `"${key}"` });
 
-  test('stands for one lock token of one lock', async () => {
+  test('maps to one lock token per lock', async () => {
     const first = await acquire('keyed', 'job 1');
     const again = await acquire('keyed', 'job 1');
     expect([first.status, again.status]).toEqual([201, 200]);
@@ -124,7 +124,7 @@ describe('an Idempotency-Key', () => {
 });
 
 describe('a batch', () => {
-  test('what follows an acquire in a session on the same name waits for it', async () => {
+  test('later items with the same name wait for an acquire in a session', async () => {
     await call(rig, 'POST', '/v1/sessions', { sessionId: ID });
     const lockToken = UNKNOWN;
     const { body } = await call(rig, 'POST', '/v1/batch', {
@@ -148,7 +148,7 @@ describe('a batch', () => {
     await call(rig, 'DELETE', `/v1/sessions/${ID}`);
   });
 
-  test('a token that the server makes for a later item is the one that holds', async () => {
+  test('the token that the server returns for a later item is the one that holds the lock', async () => {
     await call(rig, 'POST', '/v1/sessions', { sessionId: ID });
     const { body } = await call(rig, 'POST', '/v1/batch', {
       ops: [

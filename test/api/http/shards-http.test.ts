@@ -1,4 +1,4 @@
-/** The HTTP calls of operators: what they refuse, and whom. */
+/** The operator calls over HTTP: which bodies and which callers they reject. */
 import { afterEach, expect, test } from 'vitest';
 import { makeKey } from '../../../src/platform/config/access/keys.ts';
 import { checkKeysFile } from '../../../src/platform/config/access/keys.ts';
@@ -11,18 +11,18 @@ let rig: Rig | undefined;
 afterEach(() => rig?.stop());
 
 const asked: unknown[][] = [];
-const note =
+const record =
   (name: string) =>
   async (...args: unknown[]): Promise<object> => {
     asked.push([name, ...args]);
     return { name };
   };
 const operations = {
-  status: note('status'),
-  plan: note('plan'),
-  planBalance: note('planBalance'),
-  apply: note('apply'),
-  setPaused: note('setPaused'),
+  status: record('status'),
+  plan: record('plan'),
+  planBalance: record('planBalance'),
+  apply: record('apply'),
+  setPaused: record('setPaused'),
   undo: () =>
     Promise.reject(
       Object.assign(new Error('somebody was first'), { name: 'OperatorRefusal', code: 'shards_changed' }),
@@ -31,7 +31,7 @@ const operations = {
 
 const shards = [{ name: 's0', engine: 'embedded', weight: 2 }];
 
-test('a wrong body is refused with the field that is wrong, and nothing is done', async () => {
+test('an invalid body is rejected without effect, and the error names the field', async () => {
   rig = await startRig({ shardOperations: operations });
   const http = new HttpClient(rig.url);
   asked.length = 0;
@@ -64,7 +64,7 @@ test('a wrong body is refused with the field that is wrong, and nothing is done'
   expect(asked).toEqual([]);
 });
 
-test('what is right is done, and a rejection keeps its code', async () => {
+test('a valid call is executed, and a rejection keeps its code', async () => {
   rig = await startRig({ shardOperations: operations });
   const http = new HttpClient(rig.url);
   asked.length = 0;

@@ -1,4 +1,4 @@
-/** What viewers of the console share, and what nobody else gets of it. */
+/** Responses that console viewers share, and that other callers must not get. */
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { checkKeysFile, type KeyInput, makeKey } from '../../../src/platform/config/access/keys.ts';
 import { Authenticator } from '../../../src/api/auth/auth.ts';
@@ -20,7 +20,7 @@ const keys = Object.entries(MADE).map(([who, { id, hash }]) => ({
   hash,
 }));
 
-/** Of one listing: one for each shard. */
+/** The number of worker queries for one listing: one per shard. */
 const OPS = 2;
 
 let rig: Rig;
@@ -50,7 +50,7 @@ async function list(who: Who, maxAge?: number, signal?: AbortSignal): Promise<st
   return locks.map(({ name }) => name).toSorted();
 }
 
-test('only who says so gets what another one was told, and never more than they may see', async () => {
+test('only callers that opt in get a shared response, and never more than they may see', async () => {
   await take('admin', 'team/a');
   await take('admin', 'b');
   await take('tenant', 'c');
@@ -62,7 +62,7 @@ test('only who says so gets what another one was told, and never more than they 
   for (const maxAge of [undefined, 0]) expect(await list('admin', maxAge)).toEqual(['b', 'd', 'team/a']);
 });
 
-test('many who ask at once are one question', async () => {
+test('concurrent identical requests cause one query', async () => {
   await take('admin', 'a');
   const before = rig.worker.ops;
   const lists = await Promise.all(Array.from({ length: 5 }, () => list('admin', 10)));
@@ -70,7 +70,7 @@ test('many who ask at once are one question', async () => {
   expect(rig.worker.ops).toBe(before + OPS);
 });
 
-test('if the first one leaves, the others still get their answers', async () => {
+test('if the first caller disconnects, the others still get their responses', async () => {
   await take('admin', 'a');
   rig.worker.silent = true;
   const leaving = new AbortController();

@@ -1,7 +1,7 @@
-/** A process with atomic batches over model slots. `begin` creates everything anew. */
+/** A process with atomic batches over model slots. `begin` resets everything. */
 import { expect } from 'vitest';
 import type { Op } from '../../../src/platform/op.ts';
-import { acquireOp, type AskedBatch, freshToken, lockKey, ModelProcess } from './coordinator-rig.ts';
+import { acquireOp, type SentBatch, freshToken, lockKey, ModelProcess } from './coordinator-rig.ts';
 import { type Fate, ModelSlots } from '../rig/model-slots.ts';
 import { SteppedClock } from '../rig/stepped-clock.ts';
 
@@ -31,8 +31,8 @@ export function slotOf(name: string): number {
 }
 
 /**
- * Names of `count` locks, each in another slot, of all three owners, in the order in
- * which the owners are asked.
+ * Names of `count` locks, each in a different slot, spread over all three owners, in the order in which the
+ * owners are contacted.
  */
 export function names(count: number): string[] {
   const all = Array.from({ length: 200 }, (_, i) => `lock-${i}`);
@@ -44,11 +44,11 @@ export function names(count: number): string[] {
 /** Acquires of these locks with new tokens. */
 export function acquires(of: readonly string[], session = ''): Op[] {
   tokens = of.map(() => freshToken());
-  return repeat(of, session);
+  return sameAcquires(of, session);
 }
 
 /** The same acquires with the tokens of the last batch. */
-export const repeat = (of: readonly string[], session = ''): Op[] =>
+export const sameAcquires = (of: readonly string[], session = ''): Op[] =>
   of.map((name, i) => acquireOp(name, tokens[i], session, session === '' ? TTL_MS : 0));
 
 /** By lock: whether the token of the last batch holds it. */
@@ -58,11 +58,11 @@ export const held = (of: readonly string[]): boolean[] =>
     return claim?.token === tokens[i] && claim.pending === undefined;
   });
 
-export function take(of: readonly string[], session = ''): AskedBatch {
-  const asked = a.batch(acquires(of, session));
-  expect(asked.told).toEqual([]);
+export function take(of: readonly string[], session = ''): SentBatch {
+  const sent = a.batch(acquires(of, session));
+  expect(sent.results).toEqual([]);
   clock.advance(60);
-  return asked;
+  return sent;
 }
 
 export function takeSingle(name: string): void {

@@ -12,7 +12,7 @@ import {
   model,
   names,
   once,
-  repeat,
+  sameAcquires,
   slotOf,
   take,
   takeSingle,
@@ -26,22 +26,22 @@ beforeEach(() => begin());
 describe('a batch', () => {
   test('holds all its locks', () => {
     const of = names(7);
-    const asked = take(of);
-    expect(asked.told).toHaveLength(1);
-    const got = asked.told[0].held!;
+    const sent = take(of);
+    expect(sent.results).toHaveLength(1);
+    const got = sent.results[0].held!;
     expect(got.map(({ status, ttlMs }) => [status, ttlMs])).toEqual(of.map(() => [201, TTL_MS]));
     expect(held(of)).toEqual(of.map(() => true));
     for (const [i, name] of of.entries()) {
       const claim = model.claims.get(lockKey(name))!;
       expect(got[i].fencingToken).toBe(claim.fencingToken);
-      // The test checks a little later than the answer was sent.
+      // The test checks a little later than the response was sent.
       expect(got[i].expiresInMs).toBeLessThanOrEqual(claim.promisedUntil - clock.now() + 60);
       expect(got[i].expiresInMs).toBeGreaterThan(TTL_MS - 60);
     }
     expectNothingLeft();
   });
 
-  test('asks one owner after the other, in an order of its own', () => {
+  test('contacts one owner after another, in a fixed order', () => {
     const order: string[] = [];
     model.fate = (op) => {
       if (op.kind === Kind.acquire) order.push(`t${op.slot % 3}`);
@@ -55,46 +55,46 @@ describe('a batch', () => {
   test('keeps nothing when one lock is held, and says which', () => {
     const of = names(7);
     takeSingle(of[3]);
-    const asked = take(of);
-    expect(asked.told).toEqual([{ held: undefined, index: 3, code: 'lock_held' }]);
+    const sent = take(of);
+    expect(sent.results).toEqual([{ held: undefined, index: 3, code: 'lock_held' }]);
     expect(held(of)).toEqual(of.map(() => false));
     expectNothingLeft();
     // The tokens of a failed batch can be used again.
     model.claims.delete(lockKey(of[3]));
-    const again = a.batch(repeat(of));
+    const again = a.batch(sameAcquires(of));
     clock.advance(60);
-    expect(again.told[0].held).toHaveLength(7);
+    expect(again.results[0].held).toHaveLength(7);
   });
 
-  test('leaves what its tokens held before', () => {
+  test('keeps the locks that its tokens already held', () => {
     const of = names(4);
     take(of);
     const other = names(5).find((name) => !of.includes(name))!;
     takeSingle(other);
-    const longer = [...repeat(of), acquireOp(other, freshToken(), '', TTL_MS)];
-    const asked = a.batch(longer);
+    const longer = [...sameAcquires(of), acquireOp(other, freshToken(), '', TTL_MS)];
+    const sent = a.batch(longer);
     clock.advance(60);
-    expect(asked.told).toMatchObject([{ index: 4, code: 'lock_held' }]);
+    expect(sent.results).toMatchObject([{ index: 4, code: 'lock_held' }]);
     expect(held(of)).toEqual(of.map(() => true));
   });
 
-  test('takes what is missing in a slot where it holds one', () => {
+  test('acquires the missing locks in a slot where it already holds one', () => {
     const [name] = names(1);
     const other = Array.from({ length: 500 }, (_, i) => `x-${i}`).find((x) => slotOf(x) === slotOf(name))!;
     take([name]);
     const [token] = tokens;
-    const asked = a.batch([acquireOp(name, token, '', TTL_MS), acquireOp(other, freshToken(), '', TTL_MS)]);
+    const sent = a.batch([acquireOp(name, token, '', TTL_MS), acquireOp(other, freshToken(), '', TTL_MS)]);
     clock.advance(60);
-    expect(asked.told[0].held!.map(({ status }) => status)).toEqual([200, 201]);
+    expect(sent.results[0].held!.map(({ status }) => status)).toEqual([200, 201]);
   });
 
-  test('is told again to a repeat', () => {
+  test('returns the same claims to a retry', () => {
     const of = names(5);
     take(of);
     clock.advance(1_000);
-    const again = a.batch(repeat(of));
+    const again = a.batch(sameAcquires(of));
     clock.advance(60);
-    const got = again.told[0].held!;
+    const got = again.results[0].held!;
     expect(got.map(({ status }) => status)).toEqual(of.map(() => 200));
     for (const { expiresInMs } of got) expect(expiresInMs).toBeLessThanOrEqual(TTL_MS - 1_000);
   });
@@ -107,47 +107,47 @@ describe('a batch', () => {
       op.metadataLength = 1_100;
     }
     expect(large.length * 1_200).toBeGreaterThan(LIMITS.batchBytesMax);
-    const asked = a.batch(large);
+    const sent = a.batch(large);
     clock.advance(1);
-    expect(asked.told).toEqual([{ held: undefined, index: -1, code: 'too_large' }]);
+    expect(sent.results).toEqual([{ held: undefined, index: -1, code: 'too_large' }]);
     expect(model.done[Kind.acquire]).toBe(0);
     const none = a.batch([]);
     clock.advance(1);
-    expect(none.told).toEqual([{ held: [], index: -1, code: undefined }]);
+    expect(none.results).toEqual([{ held: [], index: -1, code: undefined }]);
   });
 });
 
-describe('when it goes wrong', () => {
+describe('failures', () => {
   test('an acquire of unknown outcome: nothing is kept', () => {
     const of = names(4);
     once(Kind.acquire, { delayMs: 1, loseResponse: 'unknown' }, 2);
-    const asked = take(of);
-    expect(asked.told).toEqual([{ held: undefined, index: -1, code: 'shard_unavailable' }]);
+    const sent = take(of);
+    expect(sent.results).toEqual([{ held: undefined, index: -1, code: 'shard_unavailable' }]);
     expect(held(of)).toEqual(of.map(() => false));
     expectNothingLeft();
   });
 
-  test('a slot that nobody serves: the others are free again', () => {
+  test('a slot without an owner: the other locks are released', () => {
     const of = names(4);
     model.downUntil[slotOf(of[3])] = clock.now() + 60_000;
-    const asked = take(of);
+    const sent = take(of);
     clock.advance(3_000);
-    expect(asked.told).toEqual([{ held: undefined, index: -1, code: 'moving' }]);
+    expect(sent.results).toEqual([{ held: undefined, index: -1, code: 'moving' }]);
     expect(model.claims.size).toBe(0);
     clock.advance(60_000);
     expectNothingLeft();
   });
 
-  test('a confirm whose answer is lost: a verify tells that it was one', () => {
+  test('a confirm whose response is lost: a verify shows that it took effect', () => {
     const of = names(4);
     once(Kind.confirm, { delayMs: 1, loseResponse: 'unknown' }, 1);
-    const asked = take(of);
+    const sent = take(of);
     clock.advance(100);
-    expect(asked.told[0].held).toHaveLength(4);
+    expect(sent.results[0].held).toHaveLength(4);
     expect(held(of)).toEqual(of.map(() => true));
     for (const [i, name] of of.entries()) {
       const left = model.claims.get(lockKey(name))!.promisedUntil - clock.now();
-      expect(asked.told[0].held![i].expiresInMs).toBeLessThan(left + 160);
+      expect(sent.results[0].held![i].expiresInMs).toBeLessThan(left + 160);
     }
   });
 
@@ -157,13 +157,13 @@ describe('when it goes wrong', () => {
       if (op.kind === Kind.confirm && op.slot === slotOf(of[2])) loseClaims(op.slot);
       return { delayMs: 1 };
     };
-    const asked = take(of);
-    expect(asked.told).toEqual([{ held: undefined, index: -1, code: 'shard_unavailable' }]);
+    const sent = take(of);
+    expect(sent.results).toEqual([{ held: undefined, index: -1, code: 'shard_unavailable' }]);
     expect(model.claims.size).toBe(0);
     expectNothingLeft();
   });
 
-  test('a confirm that was none, and now there is nothing to confirm: nothing is kept', () => {
+  test('a confirm that had no effect, and then nothing is left to confirm: nothing is kept', () => {
     const of = names(4);
     once(Kind.confirm, { delayMs: 1, drop: true }, 1);
     const { fate } = model;
@@ -174,15 +174,15 @@ describe('when it goes wrong', () => {
       if (its.drop) loseClaims(op.slot);
       return its;
     };
-    const asked = take(of);
+    const sent = take(of);
     clock.advance(100);
     expect(isGone).toBe(true);
-    expect(asked.told).toEqual([{ held: undefined, index: -1, code: 'shard_unavailable' }]);
+    expect(sent.results).toEqual([{ held: undefined, index: -1, code: 'shard_unavailable' }]);
     expect(model.claims.size).toBe(0);
     expectNothingLeft();
   });
 
-  test('nobody tells whether what was confirmed could be taken back: unknown', () => {
+  test('a rollback that gets no response: the outcome is unknown', () => {
     const of = names(4);
     let isLost = false;
     model.fate = (op) => {
@@ -192,33 +192,33 @@ describe('when it goes wrong', () => {
       }
       return { delayMs: 1, drop: op.kind === Kind.release };
     };
-    const asked = take(of);
+    const sent = take(of);
     clock.advance(3_000);
-    expect(asked.told).toEqual([{ held: undefined, index: -1, code: 'outcome_unknown' }]);
+    expect(sent.results).toEqual([{ held: undefined, index: -1, code: 'outcome_unknown' }]);
     expect(held(of)).toEqual([true, true, false, true]);
     expectNothingLeft();
   });
 
-  test('a confirm that cannot be settled: unknown, and a repeat gets all', () => {
+  test('a confirm that cannot be settled: the outcome is unknown, and a retry gets all locks', () => {
     const of = names(4);
     model.fate = (op) => ({ delayMs: 1, drop: op.kind === Kind.confirm && op.slot === slotOf(of[1]) });
-    const asked = take(of);
+    const sent = take(of);
     clock.advance(3_000);
-    expect(asked.told).toEqual([{ held: undefined, index: -1, code: 'outcome_unknown' }]);
+    expect(sent.results).toEqual([{ held: undefined, index: -1, code: 'outcome_unknown' }]);
     expect(held(of)).toEqual([true, false, true, true]);
     model.fate = () => ({ delayMs: 1 });
-    const early = a.batch(repeat(of));
+    const early = a.batch(sameAcquires(of));
     clock.advance(100);
-    expect(early.told).toMatchObject([{ index: 1, code: 'lock_held' }]);
+    expect(early.results).toMatchObject([{ index: 1, code: 'lock_held' }]);
     expect(held(of)).toEqual([true, false, true, true]);
     clock.advance(LIMITS.unconfirmedMs);
-    const again = a.batch(repeat(of));
+    const again = a.batch(sameAcquires(of));
     clock.advance(100);
-    expect(again.told[0].held).toHaveLength(4);
+    expect(again.results[0].held).toHaveLength(4);
     expect(held(of)).toEqual(of.map(() => true));
   });
 
-  test('its process dies half-way: pending claims end by themselves', () => {
+  test('its process dies halfway: pending claims expire on their own', () => {
     const of = names(6);
     let left = 4;
     model.fate = () => {
@@ -238,7 +238,7 @@ describe('when it goes wrong', () => {
     [2, 0],
     [4, 0],
     [5, 6],
-  ])('its client is gone after %d ms: %d of its claims stand', (ms, count) => {
+  ])('its client disconnects after %d ms: %d of its claims remain', (ms, count) => {
     const of = names(6);
     const batch = a.atomic.begin({ held: lose, failed: lose, rejected: lose })!;
     for (const op of acquires(of)) {

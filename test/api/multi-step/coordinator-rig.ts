@@ -18,8 +18,8 @@ import type { ModelSlots } from '../rig/model-slots.ts';
 const SWEEP_EVERY_MS = 500;
 const WEDGED_MS = 1_000;
 
-/** An answer that a client got. */
-export interface Told {
+/** A response that a client got. */
+export interface Result {
   readonly status: number;
   readonly code: ErrorCode | undefined;
   readonly expiresInMs: number;
@@ -29,33 +29,33 @@ export interface Told {
   readonly sections: number;
 }
 
-/** Collects the answers to a request, and expects exactly one final answer. */
-export class Asked implements Responder {
-  readonly told: Told[] = [];
+/** Collects the responses to a request, and expects exactly one final response. */
+export class SentRequest implements Responder {
+  readonly results: Result[] = [];
   handle: OpenRequest | undefined;
-  private readonly heard: (told: Told) => void;
+  private readonly onResult: (result: Result) => void;
 
-  constructor(heard: (told: Told) => void = () => {}) {
-    this.heard = heard;
+  constructor(onResult: (result: Result) => void = () => {}) {
+    this.onResult = onResult;
   }
 
   interim(): void {}
 
   final(source: ResponseBytes, at: number): void {
-    this.hear(readTold(source, at));
+    this.record(readTold(source, at));
   }
 
   rejected(code: ErrorCode): void {
-    this.hear({ ...NOTHING, code });
+    this.record({ ...NOTHING, code });
   }
 
-  private hear(told: Told): void {
-    this.told.push(told);
-    this.heard(told);
+  private record(result: Result): void {
+    this.results.push(result);
+    this.onResult(result);
   }
 }
 
-const NOTHING: Told = {
+const NOTHING: Result = {
   status: 0,
   code: undefined,
   expiresInMs: 0,
@@ -65,41 +65,41 @@ const NOTHING: Told = {
   sections: 0,
 };
 
-/** The answer to a batch. */
-export interface BatchTold {
-  readonly held: readonly Told[] | undefined;
+/** The response to a batch. */
+export interface BatchResult {
+  readonly held: readonly Result[] | undefined;
   readonly index: number;
   readonly code: ErrorCode | undefined;
 }
 
-export class AskedBatch implements BatchResponder {
-  readonly told: BatchTold[] = [];
-  private readonly heard: (told: BatchTold) => void;
+export class SentBatch implements BatchResponder {
+  readonly results: BatchResult[] = [];
+  private readonly onResult: (result: BatchResult) => void;
 
-  constructor(heard: (told: BatchTold) => void = () => {}) {
-    this.heard = heard;
+  constructor(onResult: (result: BatchResult) => void = () => {}) {
+    this.onResult = onResult;
   }
 
   held(source: ResponseBytes, starts: readonly number[]): void {
     const held = starts.slice(0, -1).map((at) => readTold(source, at));
-    this.hear({ held, index: -1, code: undefined });
+    this.record({ held, index: -1, code: undefined });
   }
 
   failed(index: number, source: ResponseBytes, at: number): void {
-    this.hear({ held: undefined, index, code: readTold(source, at).code });
+    this.record({ held: undefined, index, code: readTold(source, at).code });
   }
 
   rejected(code: ErrorCode): void {
-    this.hear({ held: undefined, index: -1, code });
+    this.record({ held: undefined, index: -1, code });
   }
 
-  private hear(told: BatchTold): void {
-    this.told.push(told);
-    this.heard(told);
+  private record(result: BatchResult): void {
+    this.results.push(result);
+    this.onResult(result);
   }
 }
 
-export function readTold(source: ResponseBytes, at: number): Told {
+export function readTold(source: ResponseBytes, at: number): Result {
   const response = new OpResponse();
   readResponse(source, at, response);
   const { status, sections, expiresInMs, waitedMs, fencingToken, ttlMs } = response;
@@ -159,34 +159,40 @@ export class ModelProcess {
     this.isAlive = false;
   }
 
-  session(kind: number, id: string, ttlMs = 0, heard?: (told: Told) => void): Asked {
-    return this.submit(sessionOp(kind, id, ttlMs), heard);
+  session(kind: number, id: string, ttlMs = 0, onResult?: (result: Result) => void): SentRequest {
+    return this.submit(sessionOp(kind, id, ttlMs), onResult);
   }
 
-  acquire(name: string, token: string, session: string, waitMs = 0, heard?: (told: Told) => void): Asked {
+  acquire(
+    name: string,
+    token: string,
+    session: string,
+    waitMs = 0,
+    onResult?: (result: Result) => void,
+  ): SentRequest {
     const op = acquireOp(name, token, session);
     op.waitMs = waitMs;
-    return this.submit(op, heard);
+    return this.submit(op, onResult);
   }
 
-  batch(items: readonly Op[], heard?: (told: BatchTold) => void): AskedBatch {
-    const asked = new AskedBatch(heard);
-    const batch = this.atomic.begin(asked);
-    if (batch === undefined) throw new Error('no room for a batch');
+  batch(items: readonly Op[], onResult?: (result: BatchResult) => void): SentBatch {
+    const sent = new SentBatch(onResult);
+    const batch = this.atomic.begin(sent);
+    if (batch === undefined) throw new Error('no capacity for a batch');
     for (const op of items) {
       op.receivedAt = this.model.clock.now();
       batch.add(op);
     }
     batch.submit();
-    return asked;
+    return sent;
   }
 
-  private submit(op: Op, heard?: (told: Told) => void): Asked {
+  private submit(op: Op, onResult?: (result: Result) => void): SentRequest {
     op.receivedAt = this.model.clock.now();
-    const asked = new Asked(heard);
-    asked.handle = this.sessions.submit(op, asked);
-    if (asked.handle === undefined) asked.rejected('overloaded');
-    return asked;
+    const sent = new SentRequest(onResult);
+    sent.handle = this.sessions.submit(op, sent);
+    if (sent.handle === undefined) sent.rejected('overloaded');
+    return sent;
   }
 
   private sweepLater(): void {
@@ -210,7 +216,7 @@ export function sessionOp(kind: number, id: string, ttlMs = 0): Op {
   return op;
 }
 
-/** An acquire; `session` '': without a session. */
+/** An acquire. If `session` is '', it has no session. */
 export function acquireOp(name: string, token: string, session = '', ttlMs = 0): Op {
   const op = new Op();
   const key = `ns\0${name}`;
@@ -234,5 +240,5 @@ export const lockKey = (name: string): string => `ns\0${name}`;
 let tokens = 0;
 export const freshToken = (): string => `token-${tokens++}-0123456789abcdef`;
 
-/** Lets the tokens begin anew, so that a run depends on nothing before it. */
+/** Resets the token counter, so that a run does not depend on earlier runs. */
 export const restartTokens = (): void => void (tokens = 0);

@@ -1,7 +1,7 @@
 /**
  * Several clients use sessions and atomic batches on two processes. Ops are delayed,
- * refused, lost, repeated, or carried out late; slots are unavailable for a while;
- * processes die. Each answer is compared with the model when it arrives, and so is what
+ * rejected, lost, duplicated, or executed late; slots are unavailable for a while;
+ * processes die. Each response is compared with the model when it arrives, and so is what
  * remains at the end.
  */
 import { LIMITS } from '../../../src/platform/limits.ts';
@@ -9,16 +9,16 @@ import { Kind, type Op } from '../../../src/platform/op.ts';
 import { Random } from '../../sim/world/random.ts';
 import {
   acquireOp,
-  type Asked,
-  type AskedBatch,
-  type BatchTold,
+  type SentRequest,
+  type SentBatch,
+  type BatchResult,
   freshToken,
   homeKey,
   lockKey,
   ModelProcess,
   restartTokens,
   stubKey,
-  type Told,
+  type Result,
 } from './coordinator-rig.ts';
 import { type Fate, ModelSlots, SLOTS, until } from '../rig/model-slots.ts';
 import { SteppedClock } from '../rig/stepped-clock.ts';
@@ -27,7 +27,7 @@ const NAMES = Array.from({ length: 14 }, (_, i) => `lock-${i}`);
 const TTL_MS = 4_000;
 const BATCH_TTL_MS = 6_000;
 const RUN_MS = 30_000;
-/** Longest delay of an op that is carried out late. */
+/** Longest delay of an op that is executed late. */
 const LATE_MS = 2_000;
 
 export interface Weather {
@@ -46,7 +46,7 @@ export interface Weather {
 interface BatchAsked {
   readonly names: readonly string[];
   readonly tokens: readonly string[];
-  /** '' = none. */
+  /** '' if there is none. */
   readonly session: string;
 }
 
@@ -56,11 +56,11 @@ export class World {
   readonly random: Random;
   readonly problems: string[] = [];
   /** Requests to processes that did not die. */
-  readonly asked: { process: ModelProcess; what: string; asked: Asked | AskedBatch }[] = [];
+  readonly requests: { process: ModelProcess; what: string; sent: SentRequest | SentBatch }[] = [];
   readonly outcomes = new Map<string, number>();
   private processes: ModelProcess[];
   private readonly weather: Weather;
-  /** Tokens of failed batches that the client does not repeat. */
+  /** Tokens of failed batches that the client does not retry. */
   private readonly failed = new Set<string>();
   /** The sessions that clients opened most recently. */
   private readonly sessions: string[] = [];
@@ -101,9 +101,9 @@ export class World {
     const { model, problems } = this;
     for (const { key } of model.claims.values()) problems.push(`${key} is left`);
     for (const key of model.stubs.keys()) problems.push(`the stub ${key} is left`);
-    for (const { process, what, asked } of this.asked) {
-      const right = process.isAlive ? asked.told.length === 1 : asked.told.length <= 1;
-      if (!right) problems.push(`${what}: ${asked.told.length} answers`);
+    for (const { process, what, sent } of this.requests) {
+      const right = process.isAlive ? sent.results.length === 1 : sent.results.length <= 1;
+      if (!right) problems.push(`${what}: ${sent.results.length} responses`);
     }
     for (const { connections, calls, isAlive } of this.processes) {
       if (isAlive && connections.open + calls.size > 0)
@@ -162,9 +162,9 @@ export class World {
       this.later(1_000, () => this.client(`${id.slice(0, 10)}${freshToken()}`.slice(0, 40)));
     };
     this.ask('open', id, (process) =>
-      process.session(Kind.sessionOpen, id, TTL_MS, (told) => {
-        this.count('open')(told);
-        if (told.status === 200 || told.status === 201) this.checkPromise(id, told, 'open');
+      process.session(Kind.sessionOpen, id, TTL_MS, (result) => {
+        this.count('open')(result);
+        if (result.status === 200 || result.status === 201) this.checkPromise(id, result, 'open');
         this.sessions.unshift(id);
         this.sessions.splice(4);
         step();
@@ -172,18 +172,18 @@ export class World {
     );
   }
 
-  private acquire(id: string, name: string, token: string, repeats: number): void {
+  private acquire(id: string, name: string, token: string, retries: number): void {
     const sentAt = this.clock.now();
     this.ask('acquire', id, (process) =>
-      process.acquire(name, token, id, 0, (told) => {
-        this.count('acquire')({ code: this.codeIn(id, told.code) });
-        if (told.code === 'outcome_unknown' && repeats > 0) {
-          this.later(300, () => this.acquire(id, name, token, repeats - 1));
+      process.acquire(name, token, id, 0, (result) => {
+        this.count('acquire')({ code: this.codeIn(id, result.code) });
+        if (result.code === 'outcome_unknown' && retries > 0) {
+          this.later(300, () => this.acquire(id, name, token, retries - 1));
         }
-        if (told.code === 'session_ended') this.checkEnded(id, this.slotOf(name));
-        if (told.code === undefined)
-          this.checkClaim(id, name, token, sentAt + told.waitedMs + told.expiresInMs);
-        if (told.code === undefined && this.random.next() < 0.5)
+        if (result.code === 'session_ended') this.checkEnded(id, this.slotOf(name));
+        if (result.code === undefined)
+          this.checkClaim(id, name, token, sentAt + result.waitedMs + result.expiresInMs);
+        if (result.code === undefined && this.random.next() < 0.5)
           this.later(2_000, () => this.release(name, token));
       }),
     );
@@ -191,10 +191,10 @@ export class World {
 
   private keepAlive(id: string): void {
     this.ask('keep-alive', id, (process) =>
-      process.session(Kind.sessionRenew, id, 0, (told) => {
-        this.count('keep-alive')(told);
-        if (told.code === undefined || told.code === 'shard_unavailable')
-          this.checkPromise(id, told, 'keep-alive');
+      process.session(Kind.sessionRenew, id, 0, (result) => {
+        this.count('keep-alive')(result);
+        if (result.code === undefined || result.code === 'shard_unavailable')
+          this.checkPromise(id, result, 'keep-alive');
       }),
     );
   }
@@ -214,29 +214,29 @@ export class World {
     if (names.length > 0) this.batch({ names, tokens: names.map(freshToken), session }, 2);
   }
 
-  private batch(batch: BatchAsked, repeats: number): void {
+  private batch(batch: BatchAsked, retries: number): void {
     const { names, tokens, session } = batch;
-    const isFirst = repeats === 2;
+    const isFirst = retries === 2;
     const ttlMs = session === '' ? BATCH_TTL_MS : 0;
     const ops = names.map((name, i): Op => acquireOp(name, tokens[i], session, ttlMs));
     this.ask('batch', names.join(' '), (process) =>
-      process.batch(ops, (told) => {
-        const code = this.codeIn(session, told.code);
+      process.batch(ops, (result) => {
+        const code = this.codeIn(session, result.code);
         this.count(session === '' ? 'batch' : 'batch in a session')({ code });
-        if (told.held !== undefined) return this.checkHeld(batch, told);
-        if (told.code === 'outcome_unknown') {
-          if (repeats > 0) this.later(300, () => this.batch(batch, repeats - 1));
+        if (result.held !== undefined) return this.checkHeld(batch, result);
+        if (result.code === 'outcome_unknown') {
+          if (retries > 0) this.later(300, () => this.batch(batch, retries - 1));
         } else if (isFirst) this.checkFailed(batch);
       }),
     );
   }
 
-  // ---- checks of the answers
+  // ---- checks of the responses
 
-  /** @param end until when the client relies on the claim */
+  /** @param end the time until which the client relies on the claim */
   private checkClaim(id: string, name: string, token: string, end: number): void {
     const { model } = this;
-    // The answer was under way for so long that it promises nothing any more.
+    // The response was in transit for so long that it no longer guarantees anything.
     if (end <= this.clock.now()) return;
     const claim = model.claims.get(lockKey(name));
     if (claim?.token === token) {
@@ -249,7 +249,7 @@ export class World {
     // The claim may have ended meanwhile by its release or with its session.
     const reason = model.ended.get(token);
     if (reason !== 'stubEnd' && reason !== 'released')
-      this.wrong(`${name} was told, and is ${reason ?? 'not held'}`);
+      this.wrong(`${name} was reported as held, but is ${reason ?? 'not held'}`);
   }
 
   /** The session must have ended, or have lost claims, for which its next keep-alive ends it. */
@@ -257,15 +257,15 @@ export class World {
     const home = this.model.sessions.get(homeKey(id));
     if (home === undefined) return;
     const isBroken = home.slots.get(slot) === true && !this.model.stubs.has(stubKey(slot, id));
-    if (!isBroken) this.wrong(`${id} lives, but an acquire was told otherwise`);
+    if (!isBroken) this.wrong(`${id} is alive, but an acquire reported that it had ended`);
   }
 
   /** All claims of a live session must last as long as the client was told. */
-  private checkPromise(id: string, told: Told, what: string): void {
+  private checkPromise(id: string, result: Result, what: string): void {
     const { model, clock } = this;
     const home = model.sessions.get(homeKey(id));
-    const end = clock.now() + told.expiresInMs;
-    if (home === undefined || told.expiresInMs === 0) return;
+    const end = clock.now() + result.expiresInMs;
+    if (home === undefined || result.expiresInMs === 0) return;
     if (home.promisedUntil < end) this.wrong(`${what} of ${id}: home ends before`);
     for (const [slot, isActive] of home.slots) {
       const stub = model.stubs.get(stubKey(slot, id));
@@ -275,7 +275,7 @@ export class World {
     }
   }
 
-  private checkHeld({ names, tokens, session }: BatchAsked, { held }: BatchTold): void {
+  private checkHeld({ names, tokens, session }: BatchAsked, { held }: BatchResult): void {
     for (const [i, name] of names.entries()) {
       const claim = this.model.claims.get(lockKey(name));
       const isEnded = session !== '' && this.model.ended.get(tokens[i]) === 'stubEnd';
@@ -305,20 +305,23 @@ export class World {
 
   // ---- the rest
 
-  private ask(kind: string, about: string, send: (process: ModelProcess) => Asked | AskedBatch): void {
+  private ask(kind: string, about: string, send: (process: ModelProcess) => SentRequest | SentBatch): void {
     const process = this.random.pick(this.processes);
     const what = `${kind} ${about} at ${this.clock.now()}`;
-    this.asked.push({ process, what, asked: send(process) });
+    this.requests.push({ process, what, sent: send(process) });
   }
 
-  private count(kind: string): (told: { code: string | undefined }) => void {
+  private count(kind: string): (result: { code: string | undefined }) => void {
     return ({ code }) => {
       const outcome = `${kind} ${code ?? 'done'}`;
       this.outcomes.set(outcome, (this.outcomes.get(outcome) ?? 0) + 1);
     };
   }
 
-  /** A request that meets the end of its session may be told to try again, and learns of the end then. */
+  /**
+   * A request that races with the end of its session may get a retryable error, and learns of the end on the
+   * retry.
+   */
   private codeIn(session: string, code: string | undefined): string | undefined {
     return code === 'shard_unavailable' && this.ending.has(session) ? 'session_ended' : code;
   }

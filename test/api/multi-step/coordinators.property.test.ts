@@ -1,4 +1,4 @@
-/** The answers of coordinators, and what remains in the slots, under random faults (coordinator-world.ts). */
+/** The responses of coordinators, and what remains in the slots, under random faults (coordinator-world.ts). */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { type Weather, World } from './coordinator-world.ts';
@@ -27,7 +27,7 @@ const ROUGH: Weather = {
   deaths: 1,
 };
 
-test('in rough weather all that can be told is told, and right', () => {
+test('under frequent faults, every possible outcome occurs and is correct', () => {
   const outcomes = new Map<string, number>();
   for (let seed = 1; seed <= 8; seed++) {
     const world = new World(seed, ROUGH);
@@ -50,19 +50,19 @@ test('in rough weather all that can be told is told, and right', () => {
   expect(missing).toEqual([]);
 });
 
-test('what is told holds, and nothing is left', () => {
+test('every response is true, and nothing is left behind', () => {
   fc.assert(
     fc.property(fc.integer(), weathers, fc.integer({ min: 1, max: 4 }), (seed, weather, clients) => {
       const world = new World(seed, weather);
       world.run(clients);
       expect(world.problems).toEqual([]);
     }),
-    // Once in thousands of runs a session lives on after an acquire was told of its end.
+    // Once in thousands of runs, a session lives on after an acquire has reported its end.
     { numRuns: 80, seed: 7 },
   );
 });
 
-test('without faults nobody is told of any, and an end leaves nothing', () => {
+test('without faults no errors are reported, and ending a session leaves nothing behind', () => {
   fc.assert(
     fc.property(fc.integer(), (seed) => {
       const calm = {

@@ -24,15 +24,15 @@ let calls: InternalCalls;
 /** The attempts, in order. */
 let sent: Sent[];
 /** Results of the call: error codes, '' = success, with `!` if an earlier attempt may have taken effect. */
-let told: string[];
-/** Refuses ops at once with this code, as routing does. */
+let results: string[];
+/** Rejects ops at once with this code, as routing does. */
 let rejectWith: ErrorCode | undefined;
 
 beforeEach(() => {
   clock = new SteppedClock();
   connections = new Connections((run) => void clock.after(0, run));
   sent = [];
-  told = [];
+  results = [];
   rejectWith = undefined;
   calls = new InternalCalls({
     connections,
@@ -54,8 +54,8 @@ beforeEach(() => {
 function call(retryOn: RetryOn, slot?: number): void {
   const op: Op = sessionOp(Kind.sessionRenew, 'some-session-id-0123456789');
   op.receivedAt = clock.now();
-  const done = ({ response, repeated }: Reply): void => {
-    told.push((codeOfWire(response.code) ?? '') + (repeated ? '!' : ''));
+  const done = ({ response, retried }: Reply): void => {
+    results.push((codeOfWire(response.code) ?? '') + (retried ? '!' : ''));
   };
   if (slot === undefined) calls.call(op, retryOn, done);
   else calls.callAt(slot, op, retryOn, done);
@@ -80,7 +80,7 @@ function expectSettled(): void {
 }
 
 describe('a call', () => {
-  test('goes to the slot of its key, or to the one that is named', () => {
+  test('goes to the slot of its key, or to an explicit slot', () => {
     call(RetryOn.never);
     call(RetryOn.never, 12);
     expect(sent.map(({ slot }) => slot)).toEqual([7, 12]);
@@ -89,24 +89,24 @@ describe('a call', () => {
     respond(sent[1]);
     respond(sent[0], 'session_ended');
     respond(sent[0]);
-    expect(told).toEqual(['', 'session_ended']);
+    expect(results).toEqual(['', 'session_ended']);
     expectSettled();
   });
 
-  test('is not settled by what is not final', () => {
+  test('is not completed by an interim response', () => {
     call(RetryOn.never);
     respond(last(), undefined, 100);
-    expect(told).toEqual([]);
+    expect(results).toEqual([]);
     respond(last());
-    expect(told).toEqual(['']);
+    expect(results).toEqual(['']);
   });
 
-  test('is never answered before it returns', () => {
+  test('never completes synchronously', () => {
     rejectWith = 'overloaded';
     call(RetryOn.unknown);
-    expect(told).toEqual([]);
+    expect(results).toEqual([]);
     clock.advance(0);
-    expect(told).toEqual(['overloaded']);
+    expect(results).toEqual(['overloaded']);
     expectSettled();
   });
 
@@ -135,14 +135,14 @@ describe('a call', () => {
         expect(last().key).toBe(sent[before].key);
         respond(last());
       }
-      expect(told.pop()).toBe(!isAgain ? code : code === 'outcome_unknown' ? '!' : '');
+      expect(results.pop()).toBe(!isAgain ? code : code === 'outcome_unknown' ? '!' : '');
     }
     expectSettled();
   });
 
-  test('is sent again ever more slowly until its time is up', () => {
+  test('is retried with backoff until its time is up', () => {
     call(RetryOn.unserved);
-    for (let ms = 0; ms < TIMEOUT_MS && told.length === 0; ms += 10) {
+    for (let ms = 0; ms < TIMEOUT_MS && results.length === 0; ms += 10) {
       if (last().at === clock.now()) respond(last(), 'moving');
       clock.advance(10);
     }
@@ -150,46 +150,46 @@ describe('a call', () => {
     expect(waits.slice(0, 5)).toEqual([20, 40, 80, 160, 320]);
     expect(Math.max(...waits)).toBe(LIMITS.resumeMsMax);
     expect(last().at - sent[0].at).toBeLessThan(TIMEOUT_MS);
-    expect(told).toEqual(['moving']);
+    expect(results).toEqual(['moving']);
     expectSettled();
   });
 
-  test('stays in doubt when the repeats come to nothing', () => {
+  test('keeps an unknown outcome if all retries fail', () => {
     call(RetryOn.unknown);
     respond(last(), 'outcome_unknown');
     clock.advance(LIMITS.resumeMs);
-    // A late answer to an attempt that was given up.
+    // A late response to an attempt that was given up.
     respond(sent[0]);
-    expect(told).toEqual([]);
+    expect(results).toEqual([]);
     clock.advance(TIMEOUT_MS - LIMITS.resumeMs - 5);
     respond(last(), 'moving');
-    expect(told).toEqual(['outcome_unknown!']);
+    expect(results).toEqual(['outcome_unknown!']);
     expectSettled();
   });
 
-  test('that a wedged worker leaves unanswered is of unknown outcome', () => {
+  test('has an unknown outcome if a stuck worker does not respond', () => {
     call(RetryOn.shed);
     clock.advance(TIMEOUT_MS + 500);
     connections.sweep(clock.now(), clock.now() - TIMEOUT_MS - 1_000);
-    expect(told).toEqual([]);
+    expect(results).toEqual([]);
     clock.advance(600);
     connections.sweep(clock.now(), clock.now() - TIMEOUT_MS - 1_000);
-    expect(told).toEqual(['outcome_unknown']);
+    expect(results).toEqual(['outcome_unknown']);
     respond(last());
-    expect(told).toHaveLength(1);
+    expect(results).toHaveLength(1);
     expectSettled();
   });
 
-  test('ends with the process, and no other begins', () => {
+  test('ends at shutdown, after which new calls fail', () => {
     call(RetryOn.shed);
     call(RetryOn.shed);
     respond(last(), 'moving');
     connections.shutDown();
-    expect(told).toEqual(['outcome_unknown', 'outcome_unknown']);
+    expect(results).toEqual(['outcome_unknown', 'outcome_unknown']);
     call(RetryOn.shed);
     expect(calls.full(1)).toBe(true);
     clock.advance(1_000);
-    expect(told.slice(2)).toEqual(['draining']);
+    expect(results.slice(2)).toEqual(['draining']);
     expect(sent).toHaveLength(2);
     expectSettled();
   });

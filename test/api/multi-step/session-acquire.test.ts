@@ -27,15 +27,15 @@ describe('an acquire in a session', () => {
     ['one that ends between join and activation', () => open()],
   ])('%s: session_ended, and nothing is left', (what, begin) => {
     begin();
-    const asked = a.acquire(nameAway(), freshToken(), S);
+    const sent = a.acquire(nameAway(), freshToken(), S);
     if (what !== 'an ended one') model.fate = (op) => endOn(op, Kind.acquire);
     clock.advance(20);
-    expect(asked.told).toMatchObject([{ status: 410, code: 'session_ended' }]);
+    expect(sent.results).toMatchObject([{ status: 410, code: 'session_ended' }]);
     expect(model.claims.size + model.stubs.size).toBe(0);
     expectQuiet(a);
   });
 
-  test('asks its home again when the stub that it knew of is gone', () => {
+  test('joins again when the cached stub is gone', () => {
     open();
     const name = nameAway();
     hold(name);
@@ -47,49 +47,49 @@ describe('an acquire in a session', () => {
     expect(model.done[Kind.sessionJoin]).toBe(2);
   });
 
-  test('waits out the end of a stub that home did not count on', () => {
+  test('fails temporarily after the end of a stub that the home did not know as active', () => {
     open();
     const name = nameAway();
     leaveStubBehind(name);
     const early = a.acquire(name, freshToken(), S);
     clock.advance(20);
-    expect(early.told).toMatchObject([{ status: 503, code: 'shard_unavailable' }]);
+    expect(early.results).toMatchObject([{ status: 503, code: 'shard_unavailable' }]);
     clock.advance(3_900);
     a.session(Kind.sessionRenew, S);
     clock.advance(200);
     hold(name);
   });
 
-  test('says so when the session ended with such a stub', () => {
+  test('reports session_ended when the session ended together with such a stub', () => {
     open();
     const name = nameAway();
     leaveStubBehind(name);
     model.fate = (op) => endOn(op, Kind.acquire);
-    const asked = a.acquire(name, freshToken(), S);
+    const sent = a.acquire(name, freshToken(), S);
     clock.advance(20);
-    expect(asked.told).toMatchObject([{ status: 410, code: 'session_ended' }]);
+    expect(sent.results).toMatchObject([{ status: 410, code: 'session_ended' }]);
   });
 
-  test('says session_ended when home counts on a stub that is gone', () => {
+  test('reports session_ended when a stub that the home knows as active is gone', () => {
     open();
     const name = nameAway();
     hold(name);
     model.stubs.delete(stubKey(slotOf(name), S));
-    const asked = a.acquire(name, freshToken(), S);
+    const sent = a.acquire(name, freshToken(), S);
     clock.advance(20);
-    expect(asked.told).toMatchObject([{ status: 410, code: 'session_ended' }]);
+    expect(sent.results).toMatchObject([{ status: 410, code: 'session_ended' }]);
   });
 
-  test('is nothing that has happened when its home cannot be asked', () => {
+  test('has no effect when its home is unreachable', () => {
     open();
     model.fate = (op) => ({ delayMs: 1, drop: op.kind === Kind.sessionJoin });
-    const asked = a.acquire(nameAway(), freshToken(), S);
+    const sent = a.acquire(nameAway(), freshToken(), S);
     clock.advance(3_500);
-    expect(asked.told).toMatchObject([{ status: 503, code: 'shard_unavailable' }]);
+    expect(sent.results).toMatchObject([{ status: 503, code: 'shard_unavailable' }]);
     expect(model.done[Kind.acquire]).toBe(0);
   });
 
-  test('may have happened when it cannot be activated, and a repeat completes it', () => {
+  test('has an unknown outcome when activation fails, and a retry completes it', () => {
     open();
     const name = nameAway();
     const token = freshToken();
@@ -97,22 +97,22 @@ describe('an acquire in a session', () => {
       if (op.kind === Kind.acquire) model.downUntil[homeSlot()] = clock.now() + 2_500;
       return { delayMs: 1 };
     };
-    const asked = a.acquire(name, token, S);
+    const sent = a.acquire(name, token, S);
     clock.advance(2_600);
-    expect(asked.told).toMatchObject([{ status: 504, code: 'outcome_unknown' }]);
+    expect(sent.results).toMatchObject([{ status: 504, code: 'outcome_unknown' }]);
     model.fate = () => ({ delayMs: 1 });
     const again = a.acquire(name, token, S);
     clock.advance(20);
-    expect(again.told).toMatchObject([{ status: 200 }]);
+    expect(again.results).toMatchObject([{ status: 200 }]);
     expect(model.sessions.get(homeKey(S))!.slots.get(slotOf(name))).toBe(true);
   });
 
   test('counts the time of its last step', () => {
     open();
     model.fate = (op) => ({ delayMs: op.kind === Kind.sessionActivate ? 700 : 1 });
-    const asked = a.acquire(nameAway(), freshToken(), S);
+    const sent = a.acquire(nameAway(), freshToken(), S);
     clock.advance(2_000);
-    const [{ status, waitedMs, expiresInMs }] = asked.told;
+    const [{ status, waitedMs, expiresInMs }] = sent.results;
     expect(status).toBe(201);
     expect(waitedMs).toBeGreaterThan(1_000);
     expect(waitedMs + expiresInMs).toBeLessThanOrEqual(TTL_MS + 2);
@@ -123,9 +123,9 @@ describe('an acquire in a session', () => {
     open();
     const name = nameAway();
     hold(name);
-    const asked = a.acquire(name, freshToken(), S);
+    const sent = a.acquire(name, freshToken(), S);
     clock.advance(20);
-    expect(asked.told).toMatchObject([{ status: 409, code: 'lock_held' }]);
+    expect(sent.results).toMatchObject([{ status: 409, code: 'lock_held' }]);
   });
 });
 
@@ -149,7 +149,7 @@ describe('a wait in a session', () => {
     open();
   });
 
-  /** Answers the wait as an acquire without waiting would be answered now. */
+  /** Completes the wait with the result that an acquire without waiting would get now. */
   function serve(name: string): void {
     const reject = (): void => {};
     model.requestTimeoutMs = 600_000;
@@ -157,17 +157,17 @@ describe('a wait in a session', () => {
     clock.advance(20);
   }
 
-  test('stands after the join, and is told after the activation', () => {
+  test('is queued after the join, and reported after the activation', () => {
     const name = nameAway();
-    const asked = a.acquire(name, freshToken(), S, 60_000);
+    const sent = a.acquire(name, freshToken(), S, 60_000);
     clock.advance(20);
     expect(steps).toEqual([`60000 true ${TTL_MS} 3`]);
     clock.advance(2_000);
     model.fate = (op) => ({ delayMs: op.kind === Kind.sessionActivate ? 1_500 : 1 });
     serve(name);
-    expect(asked.told).toEqual([]);
+    expect(sent.results).toEqual([]);
     clock.advance(2_300);
-    const [{ status, waitedMs, expiresInMs }] = asked.told;
+    const [{ status, waitedMs, expiresInMs }] = sent.results;
     expect(status).toBe(201);
     expect(waitedMs).toBeGreaterThan(4_000);
     expect(expiresInMs).toBeGreaterThan(TTL_MS - 2_400);
@@ -175,35 +175,35 @@ describe('a wait in a session', () => {
     expectQuiet(a);
   });
 
-  test('passes on how it ended without the lock', () => {
-    const asked = a.acquire(nameAway(), freshToken(), S, 60_000);
+  test('passes on its result when it ends without the lock', () => {
+    const sent = a.acquire(nameAway(), freshToken(), S, 60_000);
     clock.advance(20);
     waits.rejected('wait_timeout');
-    expect(asked.told).toMatchObject([{ status: 409, code: 'wait_timeout' }]);
+    expect(sent.results).toMatchObject([{ status: 409, code: 'wait_timeout' }]);
   });
 
-  test('is taken back when the session ended meanwhile', () => {
+  test('is rolled back when the session ended meanwhile', () => {
     const name = nameAway();
-    const asked = a.acquire(name, freshToken(), S, 60_000);
+    const sent = a.acquire(name, freshToken(), S, 60_000);
     clock.advance(20);
     model.sessions.clear();
     serve(name);
-    expect(asked.told).toMatchObject([{ status: 410, code: 'session_ended' }]);
+    expect(sent.results).toMatchObject([{ status: 410, code: 'session_ended' }]);
     expect(model.claims.size + model.stubs.size).toBe(0);
   });
 
   test('is cancelled before and after the join', () => {
     const early = a.acquire(nameAway(), freshToken(), S, 60_000);
     early.handle!.cancel();
-    expect(early.told).toEqual([]);
+    expect(early.results).toEqual([]);
     clock.advance(20);
-    expect(early.told).toMatchObject([{ code: 'cancelled' }]);
+    expect(early.results).toMatchObject([{ code: 'cancelled' }]);
     expect(steps).toEqual([]);
     const late = a.acquire(nameAway(), freshToken(), S, 60_000);
     clock.advance(20);
     late.handle!.cancel();
     waits.rejected('cancelled');
-    expect(late.told).toMatchObject([{ code: 'cancelled' }]);
+    expect(late.results).toMatchObject([{ code: 'cancelled' }]);
     expect(steps.slice(1)).toEqual(['cancel']);
   });
 
@@ -216,12 +216,12 @@ describe('a wait in a session', () => {
     waits.rejected('cancelled');
     clock.advance(20);
     expect(steps.slice(1)).toEqual(['leave']);
-    expect([...early.told, ...late.told]).toEqual([]);
+    expect([...early.results, ...late.results]).toEqual([]);
     expectQuiet(a);
   });
 });
 
-/** Ends the session right before the first op of `kind` is carried out. */
+/** Ends the session right before the first op of `kind` is executed. */
 function endOn(op: Op, kind: number): Fate {
   if (op.kind === kind) model.sessions.delete(homeKey(S));
   return { delayMs: 1 };

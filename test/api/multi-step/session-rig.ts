@@ -1,4 +1,4 @@
-/** One session in a process over model slots, for tests of sessions. `begin` creates everything anew. */
+/** One session in a process over model slots, for tests of sessions. `begin` resets everything. */
 import { expect } from 'vitest';
 import { Kind, type Op } from '../../../src/platform/op.ts';
 import { freshToken, homeKey, lockKey, ModelProcess } from './coordinator-rig.ts';
@@ -36,16 +36,16 @@ export function nameAway(others: readonly string[] = []): string {
 }
 
 export function open(): void {
-  const asked = a.session(Kind.sessionOpen, S, TTL_MS);
+  const sent = a.session(Kind.sessionOpen, S, TTL_MS);
   clock.advance(10);
-  expect(asked.told).toMatchObject([{ status: 201, ttlMs: TTL_MS }]);
+  expect(sent.results).toMatchObject([{ status: 201, ttlMs: TTL_MS }]);
 }
 
 export function hold(name: string, process = a): string {
   const token = freshToken();
-  const asked = process.acquire(name, token, S);
+  const sent = process.acquire(name, token, S);
   clock.advance(20);
-  expect(asked.told).toMatchObject([{ status: 201, ttlMs: TTL_MS }]);
+  expect(sent.results).toMatchObject([{ status: 201, ttlMs: TTL_MS }]);
   return token;
 }
 

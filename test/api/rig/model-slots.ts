@@ -1,7 +1,7 @@
 /**
  * A small model of all slots of a cluster, for tests of the coordinators. It has
  * exclusive locks, sessions, stubs and batches like the real state machine, but in Maps
- * and without a journal. The ops of a slot are carried out in the order of their
+ * and without a journal. The ops of a slot are executed in the order of their
  * arrival, each after a delay. `fate` can make an op fail in other ways.
  */
 import type { ErrorCode } from '../../../src/platform/errors.ts';
@@ -14,16 +14,16 @@ import type { SteppedClock } from './stepped-clock.ts';
 
 export const SLOTS = 16;
 
-/** What happens to an op, besides being carried out in order and answered. */
+/** A fault that can happen to an op, instead of it being executed in order. */
 export interface Fate {
   readonly delayMs: number;
-  /** It is not carried out, and is answered with this code. */
+  /** The op is not executed, and is rejected with this code. */
   readonly reject?: ErrorCode;
-  /** It is carried out, but its answer is lost: the caller gets outcome_unknown, or nothing. */
+  /** The op is executed, but its response is lost: the caller gets outcome_unknown, or nothing. */
   readonly loseResponse?: 'unknown' | 'silent';
-  /** The answer is outcome_unknown, and the op is carried out this much later, out of order. */
+  /** The response is outcome_unknown, and the op is executed this much later, out of order. */
   readonly lateMs?: number;
-  /** The answer is outcome_unknown, and the op is never carried out. */
+  /** The response is outcome_unknown, and the op is never executed. */
   readonly drop?: boolean;
 }
 
@@ -55,7 +55,7 @@ export interface ModelSession {
   readonly slots: Map<number, boolean>;
 }
 
-/** How a process gets the answers to its ops. */
+/** How a process gets the responses to its ops. */
 export interface ModelListener {
   responses(connection: number, source: ResponseBytes, at: number, end: number): void;
   reject(connection: number, id: number, code: ErrorCode): void;
@@ -80,12 +80,12 @@ export class ModelSlots {
   readonly downUntil: Float64Array;
   /** Called when a claim becomes real, which a pending one is not. */
   onReal: (claim: ModelClaim) => void = () => {};
-  /** By kind: number of ops that were carried out. */
+  /** By kind: number of ops that were executed. */
   readonly done = new Uint32Array(32);
   underWay = 0;
   underWayMax = 0;
   requestTimeoutMs = 2_000;
-  /** When each stub ended: for a while it cannot be created again. */
+  /** When each stub ended. A stub cannot be recreated for a while after that. */
   private readonly closed = new Map<string, number>();
   private readonly turn: Float64Array;
   private soonest = 0;
@@ -164,7 +164,7 @@ export class ModelSlots {
     // As with forwarded ops, the bytes are a Buffer, whose `slice` does not copy, and they are only valid
     // during the call.
     copy.bytes = Buffer.from(copy.bytes.buffer);
-    // The answer takes time as well.
+    // The response takes time as well.
     this.clock.after(fate.delayMs / 2, () => {
       listener.responses(connection, copy, 0, end);
       copy.bytes.fill(0xee);
@@ -393,7 +393,7 @@ export class ModelSlots {
   }
 }
 
-/** Until when the holder may be told that it has the claim. */
+/** The latest expiry that may be reported to the holder. */
 export function until(claim: ModelClaim): number {
   return (claim.pending ?? claim.session)?.promisedUntil ?? claim.promisedUntil;
 }

@@ -58,14 +58,14 @@ export interface RigOptions extends Partial<FrontSettings> {
   port?: number;
   workers?: number;
   owned?: boolean;
-  /** Whether its shards answer. Otherwise the process stays in its start. */
+  /** Whether its shards are up. If not, the process stays in startup. */
   ready?: boolean;
   metrics?: () => Promise<string>;
   shardOperations?: FrontDependencies['shardOperations'];
   /** Number of the process in the cluster. */
   process?: number;
   key?: Buffer;
-  /** undefined: the service has no keys. */
+  /** undefined if the service has no keys. */
   auth?: Authenticator;
   listener?: Listener;
   traces?: FrontDependencies['traces'];
@@ -223,7 +223,7 @@ function linksOf(
   return { links, identity, randomBytes, ...shareWanted(routing, links, identity.process) };
 }
 
-/** What workers are told so that they can prepare takeovers. */
+/** The hints that workers receive so that they can prepare takeovers. */
 interface WantedShare {
   workersHear: number[][];
   setSilent(): void;

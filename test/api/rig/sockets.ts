@@ -66,7 +66,7 @@ export class Client {
 
 export type JsonResponse = Record<string, unknown> & { id: unknown; status: number };
 
-/** Collects `count` answers, however they are grouped into frames. */
+/** Collects `count` responses, however they are grouped into frames. */
 export async function jsonResponses(client: Client, count: number): Promise<JsonResponse[]> {
   const responses: JsonResponse[] = [];
   while (responses.length < count)

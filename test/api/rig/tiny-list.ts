@@ -11,11 +11,11 @@ interface Listed {
   readonly slots: readonly number[];
   readonly end: number;
   readonly pageMax: number;
-  /** Writes the state of the lock into the answer. */
+  /** Writes the state of the lock into the response. */
   show(key: string): void;
 }
 
-/** Writes the page that `op` asks for into `answer`. */
+/** Writes the page that `op` asks for into `response`. */
 export function listClaims(op: Op, prefix: Buffer, response: OpResponse, listed: Listed): void {
   const { claims, slots, end, pageMax, show } = listed;
   const text = (at: number, length: number): Buffer => Buffer.from(op.bytes.slice(at, at + length));

@@ -1,4 +1,4 @@
-/** Unsent answers of a TinyWorker, grouped by connection as the front expects them. */
+/** A TinyWorker's unsent responses, grouped by connection as the front expects them. */
 import type { WorkerResponses } from '../../../src/worker/channel/messages.ts';
 import { type OpResponse, ResponseBytes, writeResponse } from '../../../src/protocol/binary/response.ts';
 
@@ -14,7 +14,7 @@ export class TinyOutbox {
     this.groups.set(connection, group);
   }
 
-  /** Takes all answers; undefined: there are none. */
+  /** Takes all responses, or returns undefined if there are none. */
   take(): WorkerResponses | undefined {
     const { groups } = this;
     this.groups = new Map();

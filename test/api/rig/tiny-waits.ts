@@ -2,7 +2,7 @@
 import { Kind, Op, OpFlag } from '../../../src/platform/op.ts';
 import { type OpResponse, Section } from '../../../src/protocol/binary/response.ts';
 
-/** The connection and request that get an answer. */
+/** The connection and request that get a response. */
 export interface Attachment {
   readonly connection: number;
   readonly attempt: number;
@@ -16,7 +16,7 @@ export interface Waiter {
   /** The op, with its own copy of the bytes. It is granted as if it had just arrived. */
   readonly op: Op;
   readonly slot: number;
-  /** undefined: its front has not sent the wait again after a move. */
+  /** undefined if its front has not resent the wait after a move. */
   attachment: Attachment | undefined;
 }
 
@@ -100,7 +100,7 @@ export class Queues {
     }
   }
 
-  /** Detaches the waiters of the slots from their fronts; they keep their places. */
+  /** Detaches the waiters of the slots from their fronts; they keep their positions. */
   detach(slots: ReadonlySet<number>): Attachment[] {
     const detached: Attachment[] = this.watchers.filter(({ slot }) => slots.has(slot));
     this.watchers = this.watchers.filter(({ slot }) => !slots.has(slot));
@@ -114,8 +114,8 @@ export class Queues {
 }
 
 /**
- * Answers ops on sessions, which have no slots here; stubs always exist. Writes the
- * answer to `op`; false: there is no such session.
+ * Handles ops on sessions, which have no slots here; stubs always exist. Writes the response to `op`. Returns
+ * false if there is no such session.
  */
 export function describeSession(
   op: Op,

@@ -1,6 +1,6 @@
 /**
  * A small worker for tests of the front: a Map of exclusive locks behind the record and
- * answer formats of the real worker, with queues and watches. Its sessions have only a
+ * response formats of the real worker, with queues and watches. Its sessions have only a
  * name. Its two shards are the lower and the upper half of the slots. It has no journal,
  * and a claim expires only when a test says so.
  */
@@ -26,11 +26,11 @@ import {
 } from './tiny-waits.ts';
 
 export class TinyWorker implements WorkerGate {
-  /** Receives the answers, like the port of a worker. */
+  /** Receives the responses, like the port of a worker. */
   onResponses: (worker: number, message: WorkerResponses) => void = () => {};
-  /** While set, batches are stored and not answered. */
+  /** While set, batches are stored and get no response. */
   silent = false;
-  /** Answers every op with this code instead. */
+  /** If set, every op is rejected with this code. */
   failWith: ErrorCode | undefined;
   /** Called for every op. */
   onOp: (op: Op) => void = () => {};
@@ -71,18 +71,18 @@ export class TinyWorker implements WorkerGate {
     else setImmediate(() => this.work(worker, batch));
   }
 
-  /** Answers the batches that were stored while it was silent. */
+  /** Handles the batches that were stored while the worker was silent. */
   speak(): void {
     this.silent = false;
     for (const [worker, batch] of this.kept.splice(0)) this.work(worker, batch);
   }
 
-  /** Detaches the waiters of a closed connection; they keep their places. */
+  /** Detaches the waiters of a closed connection; they keep their positions. */
   connectionClosed(connection: number): void {
     this.queues.forget(connection);
   }
 
-  /** Loses the slots, and tells their waiters and watchers. */
+  /** Loses the slots, and notifies their waiters and watchers. */
   lose(worker: number, slots: Uint16Array): void {
     for (const attachment of this.queues.detach(new Set(slots))) this.rejectTo(attachment, 'moving');
     this.leave(worker);
@@ -115,7 +115,7 @@ export class TinyWorker implements WorkerGate {
     this.leave(worker);
   }
 
-  /** Tells watchers about changes and sends all answers. */
+  /** Notifies watchers of changes and sends all responses. */
   private leave(worker: number): void {
     for (const key of this.changed) {
       for (const watcher of this.queues.watchers) if (watcher.key === key) this.show(watcher);
@@ -125,7 +125,7 @@ export class TinyWorker implements WorkerGate {
     if (message !== undefined) this.onResponses(worker, message);
   }
 
-  /** Sends `answer` to the connection. */
+  /** Sends `response` to the connection. */
   private say(connection: number): void {
     this.outbox.add(connection, this.response);
   }
@@ -156,7 +156,7 @@ export class TinyWorker implements WorkerGate {
     this.say(connection);
   }
 
-  /** False: it was answered already, or will be. */
+  /** Returns false if the op already has a response, or will get one later. */
   private one(key: Buffer, token: string): boolean {
     const { op, response } = this;
     const claim = this.claims.get(key.toString('hex'));
@@ -203,7 +203,7 @@ export class TinyWorker implements WorkerGate {
     const { op, response, queues } = this;
     const hex = key.toString('hex');
     if (claim === undefined) this.grant(key, token, op);
-    else if (claim.token === token) this.tell(claim, 200, op);
+    else if (claim.token === token) this.respondWithClaim(claim, 200, op);
     else if (op.waitMs === 0) this.held(claim);
     else {
       const known = queues.of(hex).find((waiter) => waiter.token === token);
@@ -229,7 +229,7 @@ export class TinyWorker implements WorkerGate {
     if (op.metadataLength !== 0) claim.metadata = this.text(op.metadataAt, op.metadataLength);
     claim.until = this.now() + claim.ttlMs;
     claim.listener = listenerOf(op);
-    this.tell(claim, 200, op);
+    this.respondWithClaim(claim, 200, op);
   }
 
   private cancel(): void {
@@ -302,10 +302,10 @@ export class TinyWorker implements WorkerGate {
     const claim = claimOf(op, key, token, ++this.counter, this.now());
     this.claims.set(key.toString('hex'), claim);
     this.changed.add(key.toString('hex'));
-    this.tell(claim, 201, op);
+    this.respondWithClaim(claim, 201, op);
   }
 
-  private tell(claim: Claim, status: number, op: Op): void {
+  private respondWithClaim(claim: Claim, status: number, op: Op): void {
     const { response } = this;
     response.status = status;
     response.sections = Section.claim;

@@ -84,7 +84,7 @@ describe('a listener', () => {
     await expect.poll(() => events).toEqual(['aborted']);
   });
 
-  test('keeps an idle connection when it refuses new ones', async () => {
+  test('keeps an idle connection when it rejects new ones', async () => {
     const socket = connect(port, '127.0.0.1');
     socket.write(post('before'));
     await once(socket, 'data');

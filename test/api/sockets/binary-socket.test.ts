@@ -79,7 +79,7 @@ test('a lock from acquire to release', async () => {
   expect([responses[2].response.current, responses[3].response.current]).toEqual([true, false]);
 });
 
-test('the requests of one turn make one batch, the answers of one round one frame', async () => {
+test('the requests of one turn form one batch, and the responses of one round form one frame', async () => {
   const before = rig.worker.batches;
   client.ws.send(
     frameOf(...Array.from({ length: 64 }, (_, id) => ({ id, name: `turn-${names}-${id}`, token: TOKEN }))),
@@ -90,13 +90,13 @@ test('the requests of one turn make one batch, the answers of one round one fram
   expect(client.frames.length).toBe(0);
 });
 
-test('a ping is answered by the front', async () => {
+test('the front responds to a ping itself', async () => {
   rig.worker.silent = true;
   client.ws.send(frameOf({ kind: PING, id: 77 }));
   expect(await binaryResponses(client, 1)).toMatchObject([{ id: 77, status: 200, code: 0, sections: 0 }]);
 });
 
-test('a wrong request spoils only itself and says why', async () => {
+test('an invalid request fails alone, with a reason', async () => {
   client.ws.send(
     frameOf({ id: 1, name: '.' }, { kind: Kind.get, id: 2, name: 'fine' }, { id: 3, name: 'a', ttlMs: 5 }),
   );
@@ -108,7 +108,7 @@ test('a wrong request spoils only itself and says why', async () => {
   expect(byId.get(3)?.detail).toContain('ttlMs');
 });
 
-describe('frames that cannot be read end the socket, with a word', () => {
+describe('an unreadable frame closes the socket with a reason', () => {
   test('sizes that do not add up: nothing of the frame is done', async () => {
     const frame = frameOf({ id: 1, name: 'never' }, { id: 2, name: 'never-too' });
     frame.writeUInt16LE(frame.readUInt16LE(0) + 1, 0);
@@ -143,7 +143,7 @@ describe('frames that cannot be read end the socket, with a word', () => {
     expect((await client.end()).code).toBe(1009);
   });
 
-  test('a frame of exactly the limit is taken', async () => {
+  test('a frame of exactly the limit is accepted', async () => {
     const one = frameOf({ kind: Kind.get, id: 5, name: 'n'.repeat(502) });
     expect(one.length).toBe(512);
     client.ws.send(Buffer.concat(new Array<Buffer>(LIMITS.frameBytesMax / 512).fill(one)));
@@ -153,7 +153,7 @@ describe('frames that cannot be read end the socket, with a word', () => {
   });
 });
 
-test('arbitrary frames are answered or end the socket, and never hurt the next one', async () => {
+test('arbitrary frames get responses or close the socket, and never affect the next one', async () => {
   const frames = fc.sample(fc.uint8Array({ maxLength: 200 }), 150);
   for (const [i, bytes] of frames.entries()) {
     // Half of the frames begin with a valid size, to get further in the parser.
@@ -170,7 +170,7 @@ test('arbitrary frames are answered or end the socket, and never hurt the next o
   expect((await binaryResponses(client, 1))[0].status).toBe(200);
 });
 
-test('too many open requests are refused, each by its id, and the socket goes on', async () => {
+test('requests over the limit are rejected by id, and the socket stays open', async () => {
   rig.worker.silent = true;
   const count = 16_384;
   const frame = frameOf(...Array.from({ length: count }, (_, id) => ({ kind: Kind.get, id, name: 'a' })));

@@ -48,7 +48,7 @@ test('each socket gets its own messages, in order, however they are added', () =
   fc.assert(property, { seed: 1, numRuns: 100 });
 });
 
-test('answers to an array share a frame, whether they are strings or bytes', () => {
+test('responses to an array share a frame, whether they are strings or bytes', () => {
   const { outbox, received, frames } = socket();
   outbox.add('"a"', true);
   outbox.begin(3, true).text('"b"');

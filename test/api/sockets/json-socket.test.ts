@@ -64,7 +64,7 @@ test('a lock from acquire to release', async () => {
   expect(await jsonResponses(client, 1)).toEqual([{ id: 7, status: 200 }]);
 });
 
-test('a request alone is answered alone, an array in arrays', async () => {
+test('a single request gets a single response, and an array gets arrays', async () => {
   for (const id of [1, 2, 3]) send({ id, op: 'get', name: `x${id}` });
   await client.until(() => client.frames.length === 3);
   for (const { data, isBinary } of client.frames)
@@ -75,14 +75,14 @@ test('a request alone is answered alone, an array in arrays', async () => {
   expect(frame.map(({ id }) => id).sort()).toEqual([1, 2, 3]);
 });
 
-test('ten thousand requests in one array, each answered once', async () => {
+test('ten thousand requests in one array each get one response', async () => {
   send(Array.from({ length: 10_000 }, (_, id) => ({ id, op: 'acquire', name: `many-${id}` })));
   const responses = await jsonResponses(client, 10_000);
   expect(new Set(responses.map(({ id }) => id)).size).toBe(10_000);
   expect(responses.every(({ status }) => status === 201)).toBe(true);
 });
 
-describe('refusals', () => {
+describe('rejections', () => {
   test.each<[unknown, unknown, string | undefined]>([
     ['{"id":1,', null, undefined],
     ['', null, undefined],
@@ -123,7 +123,7 @@ describe('refusals', () => {
     expect(await jsonResponses(client, 1)).toEqual([{ id: 9, status: 200 }]);
   });
 
-  test('a nest of brackets', async () => {
+  test('deeply nested brackets', async () => {
     send('['.repeat(500_000));
     send(`${'['.repeat(50_000)}${']'.repeat(50_000)}`);
     expect((await jsonResponses(client, 2)).map(({ id, status }) => [id, status])).toEqual([
@@ -132,7 +132,7 @@ describe('refusals', () => {
     ]);
   });
 
-  test('an id that is open already does not disturb the first', async () => {
+  test('a duplicate id does not disturb the open request', async () => {
     rig.worker.silent = true;
     send({ id: 1, op: 'get', name: 'first' });
     send({ id: 1, op: 'get', name: 'second' });
@@ -149,7 +149,7 @@ describe('refusals', () => {
     expect((await jsonResponses(client, 1))[0]).toMatchObject({ id: null, status: 400 });
   });
 
-  test('one bad request in an array spoils only itself', async () => {
+  test('one bad request in an array fails alone', async () => {
     send([{ id: 1, op: 'get', name: 'a' }, { id: 2, op: 'get' }, 5]);
     const responses = await jsonResponses(client, 3);
     expect(new Map(responses.map(({ id, status }) => [id, status]))).toEqual(
@@ -175,13 +175,13 @@ describe('refusals', () => {
   });
 });
 
-test('cancel has no answer of its own', async () => {
+test('cancel has no response of its own', async () => {
   send({ op: 'cancel', id: 5 });
   send({ id: 6, op: 'ping' });
   expect(await jsonResponses(client, 1)).toEqual([{ id: 6, status: 200 }]);
 });
 
-test('a worker that fails is told as it is, with the token where the outcome is unknown', async () => {
+test("a worker's error is passed on, with the token if the outcome is unknown", async () => {
   rig.worker.failWith = 'outcome_unknown';
   send({ id: 1, op: 'acquire', name: 'a', lockToken: TOKEN });
   expect((await jsonResponses(client, 1))[0]).toMatchObject({

@@ -5,7 +5,7 @@ import { KeptRequest } from '../../../src/protocol/json/kept-request.ts';
 
 const CLIENT_IDS = [...Array(40).keys(), 2 ** 31 - 1, 2 ** 31, 2 ** 32, 2 ** 32 + 1, '0', '1', 'a'];
 
-test('the table is the same as a map, and an id that was removed finds nothing again', () => {
+test('the table behaves like a Map, and a removed id never matches again', () => {
   const property = fc.property(fc.array(fc.constantFrom(...CLIENT_IDS), { size: 'large' }), (steps) => {
     const table = new RequestTable();
     const model = new Map<number | string, KeptRequest>();
@@ -29,7 +29,7 @@ test('the table is the same as a map, and an id that was removed finds nothing a
   fc.assert(property, { seed: 1, numRuns: 300 });
 });
 
-test('it works again after it was large and empty', () => {
+test('the table still works after it has grown and been emptied', () => {
   const table = new RequestTable();
   for (const count of [5_000, 3]) {
     const requests = Array.from({ length: count }, (_, i) => new KeptRequest(i << 16, true, 0));

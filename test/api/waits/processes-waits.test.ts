@@ -82,7 +82,7 @@ test('a client that goes away withdraws its wait at another process', async () =
   await until(() => front.front.connections.open === 0);
 });
 
-test('claims and watches of another process: its sockets hear of them', async () => {
+test('sockets get events for claims and watches at another process', async () => {
   const [front, owner] = await start(2);
   const [json, binary] = [await open(front, 'holdfast.v1.json'), await open(front, 'holdfast.v1.bin')];
   json.ws.send(`{"id":1,"op":"acquire","name":"a","lockToken":"${TOKEN}"}`);
@@ -125,7 +125,7 @@ test('a slot that moves to another process takes its waits and watches along', a
   await json.until(() => json.frames.length > 0 || seen.some(({ event }) => event === 'changed'));
 });
 
-test('an owner that seems gone for a moment: waits find their places again', async () => {
+test('when an owner briefly seems gone, waits resume their positions', async () => {
   const [front, owner] = await start(2);
   mayLog = /not connected to a peer/;
   await call(owner, 'POST', '/v1/locks/a', { lockToken: TOKEN });
@@ -148,7 +148,7 @@ test('an owner that seems gone for a moment: waits find their places again', asy
   expect((await Promise.all(waiting)).map(({ status }) => status)).toEqual([201, 201]);
 });
 
-test('a process that dies takes its waits along: nobody is granted anything for its clients', async () => {
+test('the waits of a dead process end with it, and nothing is granted to its clients', async () => {
   const [front, owner] = await start(2);
   mayLog = /not connected to a peer/;
   await call(owner, 'POST', '/v1/locks/a', { lockToken: TOKEN });

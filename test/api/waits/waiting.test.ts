@@ -52,7 +52,7 @@ const release = (path: string, lockToken: string) =>
 const waitersOf = (name: string) => rig.worker.queues.of(Buffer.from(name).toString('hex')).length;
 
 describe('HTTP', () => {
-  test('is answered when the lock is granted, in the order of the queue', async () => {
+  test('responds when the lock is granted, in queue order', async () => {
     const { name, path, lockToken } = await heldLock();
     const first = call(rig, 'POST', path, { waitMs: 60_000, owner: 'first' });
     await until(() => waitersOf(name) === 1);
@@ -67,7 +67,7 @@ describe('HTTP', () => {
     expect(await second).toMatchObject({ status: 201, body: { owner: 'second' } });
   });
 
-  test('a wait whose time is over, and one on a free lock', async () => {
+  test('a wait that times out, and a wait on a free lock', async () => {
     const { name, path } = await heldLock();
     const waiting = call(rig, 'POST', path, { waitMs: 60_000 });
     await until(() => waitersOf(name) === 1);
@@ -92,7 +92,7 @@ describe('HTTP', () => {
     expect((await call(rig, 'GET', path)).body).toMatchObject({ held: false });
   });
 
-  test('a lock that is granted to a client that has just gone is given back, if nobody knows its token', async () => {
+  test('a lock granted to a client that has just disconnected is released if nobody knows its token', async () => {
     const { name, path, lockToken } = await heldLock();
     const abort = new AbortController();
     const init = { method: 'POST', headers: { 'content-type': 'application/json' }, signal: abort.signal };
@@ -110,7 +110,7 @@ describe('HTTP', () => {
     await until(() => rig.worker.claims.get(Buffer.from(name).toString('hex')) === undefined);
   });
 
-  test('a slot that moves: the wait finds its place again', async () => {
+  test('when a slot moves, the wait resumes its position', async () => {
     const { name, path, lockToken } = await heldLock();
     const waiting = call(rig, 'POST', path, { waitMs: 60_000, owner: 'patient' });
     await until(() => waitersOf(name) === 1);
@@ -127,7 +127,7 @@ describe('HTTP', () => {
 });
 
 describe('holdfast.v1.json', () => {
-  test('tells the place, then the lock', async () => {
+  test('reports the queue position, then the grant', async () => {
     const { name, path, lockToken } = await heldLock();
     const client = await open('holdfast.v1.json');
     client.ws.send(JSON.stringify({ id: 'w', op: 'acquire', name, waitMs: 60_000, lockToken: TOKEN }));
@@ -136,7 +136,7 @@ describe('holdfast.v1.json', () => {
     expect(await jsonResponses(client, 1)).toMatchObject([{ id: 'w', status: 201, lockToken: TOKEN, name }]);
   });
 
-  test('events and answers of an array come in their order', async () => {
+  test('the events and responses of an array arrive in order', async () => {
     const { name, path, lockToken } = await heldLock();
     const client = await open('holdfast.v1.json');
     const one = { op: 'acquire', name, waitMs: 60_000 };
@@ -156,7 +156,7 @@ describe('holdfast.v1.json', () => {
         expect.objectContaining({ id: 2, status: 200, queueLength: 1 }),
       ]),
     );
-    // Answers to an array come in arrays, events do not.
+    // Responses to an array come in arrays, events do not.
     for (const frame of frames) {
       for (const one of [frame].flat()) {
         expect(Array.isArray(frame)).toBe(!('event' in (one as object)));
@@ -166,7 +166,7 @@ describe('holdfast.v1.json', () => {
     expect(await jsonResponses(client, 1)).toMatchObject([{ id: 1, status: 201 }]);
   });
 
-  test('cancel: the request that it names is answered, and its id is free', async () => {
+  test('cancel completes the request that it names, and frees its id', async () => {
     const { name } = await heldLock();
     const client = await open('holdfast.v1.json');
     const wait = JSON.stringify({ id: 1, op: 'acquire', name, waitMs: 60_000 });
@@ -226,7 +226,7 @@ describe('holdfast.v1.json', () => {
 });
 
 describe('holdfast.v1.bin', () => {
-  test('answers with the status 100, then the last one, under the id of the request', async () => {
+  test('responds with status 100 and then the final status, under the id of the request', async () => {
     const { name, path, lockToken } = await heldLock();
     const client = await open('holdfast.v1.bin');
     client.ws.send(frameOf({ id: 7, name, waitMs: 60_000 }, { id: 8, name, waitMs: 60_000, token: BYTES }));
@@ -247,7 +247,7 @@ describe('holdfast.v1.bin', () => {
     });
   });
 
-  test('cancel has no answer of its own, also for nothing', async () => {
+  test('cancel has no response of its own, even if there is nothing to cancel', async () => {
     const { name } = await heldLock();
     const client = await open('holdfast.v1.bin');
     client.ws.send(frameOf({ id: 7, name, waitMs: 60_000 }));
@@ -263,7 +263,7 @@ describe('holdfast.v1.bin', () => {
     expect(waitersOf(name)).toBe(0);
   });
 
-  test('an id is used again only when its request is answered', async () => {
+  test('an id can be reused only after its request has completed', async () => {
     const { name } = await heldLock();
     const client = await open('holdfast.v1.bin');
     client.ws.send(frameOf({ id: 7, name, waitMs: 60_000 }, { id: 7, name, waitMs: 60_000, token: OTHER }));
@@ -278,11 +278,11 @@ describe('holdfast.v1.bin', () => {
       client.ws.send(frameOf({ id: 7, name, waitMs: 60_000 }));
       expect((await binaryResponses(client, 1))[0]).toMatchObject({ id: 7, status: Event.queued });
     }
-    // An answer to the earlier wait would have ended this one.
+    // A response to the earlier wait would have ended this one.
     expect(waitersOf(name)).toBe(1);
   });
 
-  test('a wait does not count among the requests that have to be answered', async () => {
+  test('a wait does not count toward the check for overdue requests', async () => {
     const { name } = await heldLock();
     const short = await startRig({ requestTimeoutMs: 100 });
     const client = await Client.open(short.url, 'holdfast.v1.bin');
@@ -312,7 +312,7 @@ describe('holdfast.v1.bin', () => {
     await until(() => rig.worker.queues.waiters.length + rig.worker.queues.watchers.length === 0);
   });
 
-  test('the outcome of a wait is unknown: the token that the server made is told', async () => {
+  test('when the outcome of a wait is unknown, the generated token is returned', async () => {
     const { name } = await heldLock();
     const client = await open('holdfast.v1.bin');
     rig.worker.failWith = 'outcome_unknown';
@@ -323,7 +323,7 @@ describe('holdfast.v1.bin', () => {
   });
 });
 
-test('waiters of one queue over all three, and a slot that moves under them', async () => {
+test('waiters over all three protocols share a queue, and survive a slot move', async () => {
   const { name, path, lockToken } = await heldLock();
   const [json, binary] = [await open('holdfast.v1.json'), await open('holdfast.v1.bin')];
   json.ws.send(JSON.stringify({ id: 1, op: 'acquire', name, waitMs: 60_000 }));

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { Kind, OpFlag } from '../../../src/platform/op.ts';
-import { StandingRig, TIMEOUT_MS, Told } from './waits-rig.ts';
+import { StandingRig, TIMEOUT_MS, RecordingClient } from './waits-rig.ts';
 
 let rig: StandingRig;
 
@@ -14,20 +14,20 @@ function expectOver(): void {
   expect([rig.waits.size, rig.connections.open]).toEqual([0, 0]);
 }
 
-test('a wait: its place, then its lock; the time it waited is all of it', () => {
-  const told = rig.wait(60_000);
+test('a wait reports its position and then its grant, with the total time waited', () => {
+  const client = rig.wait(60_000);
   expect(rig.sent).toMatchObject([{ kind: Kind.acquire, waitMs: 60_000, flags: 0, receivedAt: 0 }]);
   expect(rig.last.attempt).toBe(rig.last.id);
   expect(rig.connections.open).toBe(1);
   rig.queued(rig.last, 3);
   rig.queued(rig.last, 2);
   rig.grants(rig.last, 201, 777);
-  expect(told.words).toEqual(['queued 3', 'queued 2', 'final 201']);
-  expect(told.last).toMatchObject({ waitedMs: 777, fencingToken: 9, expiresInMs: 5_000 });
+  expect(client.words).toEqual(['queued 3', 'queued 2', 'final 201']);
+  expect(client.last).toMatchObject({ waitedMs: 777, fencingToken: 9, expiresInMs: 5_000 });
   expectOver();
 });
 
-test('a lock that is free, a mismatch, a queue that is full: told as the worker says it', () => {
+test('a free lock, a mismatch and a full queue are passed on as the worker reports them', () => {
   for (const [status, code] of [
     [200, undefined],
     [409, 'wait_timeout'],
@@ -35,17 +35,17 @@ test('a lock that is free, a mismatch, a queue that is full: told as the worker 
     [429, 'queue_full'],
     [503, 'overloaded'],
   ] as const) {
-    const told = rig.wait(1_000);
+    const client = rig.wait(1_000);
     if (code === undefined) rig.grants(rig.last, status);
     else rig.fails(rig.last, code);
-    expect(told.words).toEqual([`final ${status}${code === undefined ? '' : ` ${code}`}`]);
+    expect(client.words).toEqual([`final ${status}${code === undefined ? '' : ` ${code}`}`]);
   }
   expectOver();
 });
 
 describe('a wait whose owner is lost', () => {
-  test('is sent again after a moment, to the same slot, under a new id, for what is left of its time', () => {
-    const told = rig.wait(60_000, { mode: 2, limit: 5, flags: OpFlag.full | OpFlag.events, origin: 12 });
+  test('is resent after a delay, to the same slot, under a new id, for its remaining time', () => {
+    const client = rig.wait(60_000, { mode: 2, limit: 5, flags: OpFlag.full | OpFlag.events, origin: 12 });
     const [first] = rig.sent;
     rig.queued(first, 4);
     rig.pass(500);
@@ -68,14 +68,14 @@ describe('a wait whose owner is lost', () => {
     expect(second.attempt).toBe(second.id);
     rig.queued(second, 4);
     rig.grants(second, 201, 100);
-    expect(told.words).toEqual(['queued 4', 'queued 4', 'final 201']);
+    expect(client.words).toEqual(['queued 4', 'queued 4', 'final 201']);
     // The time before this attempt counts, too.
-    expect(told.last?.waitedMs).toBe(100 + 500 + LIMITS.resumeMs);
+    expect(client.last?.waitedMs).toBe(100 + 500 + LIMITS.resumeMs);
     expectOver();
   });
 
-  test('hears nothing of what is still said of an earlier attempt', () => {
-    const told = rig.wait(60_000);
+  test('ignores late responses to an earlier attempt', () => {
+    const client = rig.wait(60_000);
     const [first] = rig.sent;
     rig.fails(first, 'outcome_unknown');
     rig.pass(LIMITS.resumeMs);
@@ -86,18 +86,18 @@ describe('a wait whose owner is lost', () => {
       () => rig.fails(first, 'cancelled'),
     ]) {
       stray();
-      expect(told.words).toEqual([]);
+      expect(client.words).toEqual([]);
     }
     rig.grants(second, 200, 5);
-    // The first attempt had acquired the lock. For the client this is a new claim, not a repeat.
-    expect(told.words).toEqual(['final 201']);
+    // The first attempt had acquired the lock. For the client this is a new claim, not a retry.
+    expect(client.words).toEqual(['final 201']);
     rig.grants(second);
     rig.grants(first);
-    expect(told.words).toEqual(['final 201']);
+    expect(client.words).toEqual(['final 201']);
     expectOver();
   });
 
-  test('waits longer each time while it fails, and begins anew when it had a place', () => {
+  test('backs off while it fails, and resets the delay once it is queued', () => {
     rig.wait(60_000);
     const gaps: number[] = [];
     for (let i = 0; i < 8; i++) {
@@ -122,70 +122,70 @@ describe('a wait whose owner is lost', () => {
     ['shard_unavailable', false, 'shard_unavailable'],
     ['outcome_unknown', true, 'outcome_unknown'],
     ['outcome_unknown', false, 'outcome_unknown'],
-  ] as const)('until its time is over: %s, had a place: %s', (code, hadPlace, last) => {
-    const told = rig.wait(100);
-    if (hadPlace) rig.queued(rig.last);
-    while (told.finals.length === 0) {
+  ] as const)('is retried until its time is up: %s, was queued: %s', (code, wasQueued, last) => {
+    const client = rig.wait(100);
+    if (wasQueued) rig.queued(rig.last);
+    while (client.finals.length === 0) {
       rig.fails(rig.last, code);
       rig.pass(LIMITS.resumeMs);
     }
-    expect(told.finals).toEqual([`refused ${last}`]);
+    expect(client.finals).toEqual([`rejected ${last}`]);
     expect(rig.clock.now()).toBeGreaterThanOrEqual(100);
     expect(rig.clock.now()).toBeLessThanOrEqual(140);
     expectOver();
   });
 
-  test('who stands in the queue again holds nothing: an earlier doubt is settled by that', () => {
-    const told = rig.wait(200);
+  test('holds nothing once it is queued again, which settles an earlier unknown outcome', () => {
+    const client = rig.wait(200);
     rig.fails(rig.last, 'outcome_unknown');
     rig.pass(LIMITS.resumeMs);
     rig.queued(rig.last);
     rig.fails(rig.last, 'moving');
     rig.pass(300);
     rig.fails(rig.last, 'moving');
-    expect(told.finals).toEqual(['refused wait_timeout']);
+    expect(client.finals).toEqual(['rejected wait_timeout']);
   });
 
-  test('overloaded is the last word for a first attempt only', () => {
+  test('treats overloaded as final only on the first attempt', () => {
     rig.rejecting = 'overloaded';
-    expect(rig.wait(1_000).words).toEqual(['refused overloaded']);
+    expect(rig.wait(1_000).words).toEqual(['rejected overloaded']);
     rig.rejecting = undefined;
-    const told = rig.wait(10_000);
+    const client = rig.wait(10_000);
     rig.fails(rig.last, 'moving');
     rig.pass(LIMITS.resumeMs);
     rig.fails(rig.last, 'overloaded');
     rig.pass(200);
     rig.grants(rig.last);
-    expect(told.words).toEqual(['final 201']);
+    expect(client.words).toEqual(['final 201']);
     expectOver();
   });
 });
 
-describe('what nobody says a word about', () => {
-  test('is taken for unknown after the request timeout, and sent again', () => {
-    const told = rig.wait(60_000);
+describe('a wait that gets no response', () => {
+  test('counts as unknown after the request timeout, and is resent', () => {
+    const client = rig.wait(60_000);
     const { length } = rig.sent;
     rig.pass(TIMEOUT_MS + 2_000);
     expect(rig.sent.length).toBe(length + 1);
     expect(rig.last.flags).toBe(OpFlag.resumed);
     rig.grants(rig.last);
-    expect(told.words).toEqual(['final 201']);
+    expect(client.words).toEqual(['final 201']);
   });
 
-  test('a wait that has its place is waited for until its time is over, and a little', () => {
-    const told = rig.wait(10_000);
+  test('once queued, stays open until shortly after its time is up', () => {
+    const client = rig.wait(10_000);
     rig.queued(rig.last);
     rig.pass(10_000 + TIMEOUT_MS);
-    expect([told.finals, rig.sent.length]).toEqual([[], 1]);
+    expect([client.finals, rig.sent.length]).toEqual([[], 1]);
     rig.pass(2_000);
-    expect(told.finals).toEqual(['refused outcome_unknown']);
+    expect(client.finals).toEqual(['rejected outcome_unknown']);
     rig.grants(rig.last);
-    expect(told.finals.length).toBe(1);
+    expect(client.finals.length).toBe(1);
     expectOver();
   });
 });
 
-test('too many of them are refused before anything is done', () => {
+test('requests over the limit are rejected without effect', () => {
   const small = new StandingRig();
   const full = small.connections;
   full.open = LIMITS.processRequestsMax;
@@ -193,10 +193,10 @@ test('too many of them are refused before anything is done', () => {
   expect([small.sent.length, small.waits.size, full.open]).toEqual([0, 0, LIMITS.processRequestsMax]);
 });
 
-test('nobody is told anything before it has its handle', () => {
+test('no responder is called before submit has returned its handle', () => {
   rig.rejecting = 'queue_full';
   const early: string[] = [];
-  class Early extends Told {
+  class Early extends RecordingClient {
     override rejected(code: 'queue_full'): void {
       early.push(this.handle === undefined ? 'too early' : code);
     }
@@ -209,12 +209,12 @@ test('nobody is told anything before it has its handle', () => {
 });
 
 describe('watches', () => {
-  test('stand for ever, and begin again with the state', () => {
-    const told = rig.watch();
+  test('last indefinitely, and restart with the current state', () => {
+    const client = rig.watch();
     rig.changed(rig.last, 5);
     rig.changed(rig.last, 8);
     rig.pass(120_000, 500);
-    expect(told.words).toEqual(['changed', 'changed']);
+    expect(client.words).toEqual(['changed', 'changed']);
     rig.fails(rig.last, 'outcome_unknown');
     for (let i = 0; i < 50; i++) {
       rig.pass(LIMITS.resumeMsMax);
@@ -222,31 +222,31 @@ describe('watches', () => {
     }
     rig.pass(LIMITS.resumeMsMax);
     expect(rig.last).toMatchObject({ kind: Kind.watch, flags: OpFlag.resumed });
-    expect(told.finals).toEqual([]);
+    expect(client.finals).toEqual([]);
     rig.changed(rig.last, 9);
-    expect([told.words.length, told.last?.revision]).toEqual([3, 9]);
+    expect([client.words.length, client.last?.revision]).toEqual([3, 9]);
   });
 
-  test('tell no state twice when they are taken up again, and none that is older', () => {
-    const told = rig.watch();
+  test('report no duplicate or older state when they are resumed', () => {
+    const client = rig.watch();
     rig.changed(rig.last, 5);
     rig.fails(rig.last, 'moving');
     rig.pass(LIMITS.resumeMs);
     for (const revision of [5, 4, 6, 5, 7]) rig.changed(rig.last, revision);
-    expect(told.words.length).toBe(3);
-    expect(told.last?.revision).toBe(7);
+    expect(client.words.length).toBe(3);
+    expect(client.last?.revision).toBe(7);
   });
 
   test.each(['moving', 'outcome_unknown'] as const)(
-    'that never stood end after the request timeout: %s',
+    'that were never registered end after the request timeout: %s',
     (code) => {
-      const told = rig.watch();
-      while (told.finals.length === 0) {
+      const client = rig.watch();
+      while (client.finals.length === 0) {
         rig.fails(rig.last, code);
         rig.pass(LIMITS.resumeMs);
       }
       // Watches change nothing, so their outcome is never unknown.
-      expect(told.finals).toEqual([`refused ${code === 'moving' ? 'moving' : 'shard_unavailable'}`]);
+      expect(client.finals).toEqual([`rejected ${code === 'moving' ? 'moving' : 'shard_unavailable'}`]);
       expect(rig.clock.now()).toBeLessThan(TIMEOUT_MS + 600);
       expectOver();
     },

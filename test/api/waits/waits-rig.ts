@@ -19,8 +19,8 @@ export const TIMEOUT_MS = 1_000;
 /** The margin that the front uses in its sweeps (src/api/front.ts). */
 const WEDGED_MS = 1_000;
 
-/** Records the answers to a client, in order. */
-export class Told implements Responder {
+/** Records the responses to a client, in order. */
+export class RecordingClient implements Responder {
   readonly words: string[] = [];
   handle: OpenRequest | undefined;
   last: OpResponse | undefined;
@@ -37,11 +37,11 @@ export class Told implements Responder {
   }
 
   rejected(code: ErrorCode): void {
-    this.words.push(`refused ${code}`);
+    this.words.push(`rejected ${code}`);
   }
 
   get finals(): string[] {
-    return this.words.filter((word) => /^(final|refused)/.test(word));
+    return this.words.filter((word) => /^(final|rejected)/.test(word));
   }
 
   private read(source: ResponseBytes, at: number): void {
@@ -74,7 +74,7 @@ export class StandingRig {
   private turn: (() => void)[] = [];
   readonly connections = new Connections((run) => void this.turn.push(run));
   readonly sent: Sent[] = [];
-  /** Refuses ops at once, as routing does when too many wait. */
+  /** Rejects ops at once, as routing does when too many wait. */
   rejecting: ErrorCode | undefined;
   readonly waits: WaitsAndWatches;
 
@@ -97,20 +97,20 @@ export class StandingRig {
     });
   }
 
-  wait(waitMs: number, fields: Partial<Op> = {}): Told {
+  wait(waitMs: number, fields: Partial<Op> = {}): RecordingClient {
     return this.submit({ kind: Kind.acquire, waitMs, ...fields });
   }
 
-  watch(): Told {
+  watch(): RecordingClient {
     return this.submit({ kind: Kind.watch, tokenLength: 0 });
   }
 
-  submit(fields: Partial<Op>): Told {
+  submit(fields: Partial<Op>): RecordingClient {
     const op = Object.assign(this.newOp(), fields);
-    const told = new Told();
-    told.handle = this.waits.submit(op, told);
+    const client = new RecordingClient();
+    client.handle = this.waits.submit(op, client);
     this.endTurn();
-    return told;
+    return client;
   }
 
   /** A new op with a key, a token and a principal. */
@@ -135,7 +135,7 @@ export class StandingRig {
     return this.sent[this.sent.length - 1];
   }
 
-  /** Answers an op on behalf of the worker or a link. */
+  /** Responds to an op on behalf of the worker or a link. */
   says(
     to: Sent,
     status: number,

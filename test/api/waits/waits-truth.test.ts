@@ -1,18 +1,18 @@
-/** Whatever the worker and the link do, each wait gets exactly one final answer, and a true one. */
+/** Whatever the worker and the link do, each wait gets exactly one final response, and a true one. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { OpFlag } from '../../../src/platform/op.ts';
 import { TruthWorker } from './waits-worker.ts';
-import { StandingRig, type Told } from './waits-rig.ts';
+import { StandingRig, type RecordingClient } from './waits-rig.ts';
 
 const WAIT_MS = 4_000;
 
 interface Run {
   readonly rig: StandingRig;
   readonly worker: TruthWorker;
-  readonly told: Told;
+  readonly client: RecordingClient;
   isLeft: boolean;
-  /** The true state at the time of the final answer. */
+  /** The true state at the time of the final response. */
   truth: string | undefined;
 }
 
@@ -32,13 +32,13 @@ const STEPS: readonly ((run: Run, random: number) => void)[] = [
   ({ worker }, random) => worker.cut(() => random % 3 === 0, random % 2 === 0),
   ({ rig }, random) => rig.pass(20 * (1 + (random % 10))),
   ({ rig }, random) => rig.pass(20 * (1 + (random % 3))),
-  ({ told }, random) => {
-    if (random % 4 === 0) told.handle!.cancel();
+  ({ client }, random) => {
+    if (random % 4 === 0) client.handle!.cancel();
   },
   (run, random) => {
     if (random % 16 !== 0) return;
     run.isLeft = true;
-    run.told.handle!.leave();
+    run.client.handle!.leave();
   },
   ({ rig }, random) => {
     if (random % 16 === 0) rig.waits.drain();
@@ -61,10 +61,10 @@ function settle(run: Run): void {
 }
 
 function observe(run: Run): void {
-  if (run.told.finals.length > 0) run.truth ??= run.worker.state;
+  if (run.client.finals.length > 0) run.truth ??= run.worker.state;
 }
 
-test('every wait gets exactly one last word, and what it says is so', () => {
+test('every wait gets exactly one final response, and that response is true', () => {
   const words = new Map<string, number>();
   fc.assert(
     fc.property(
@@ -73,16 +73,16 @@ test('every wait gets exactly one last word, and what it says is so', () => {
       (steps, isMade) => {
         const rig = new StandingRig();
         const worker = new TruthWorker(rig);
-        const told = rig.wait(WAIT_MS, { flags: isMade ? OpFlag.madeToken : 0 });
-        const run: Run = { rig, worker, told, isLeft: false, truth: undefined };
+        const client = rig.wait(WAIT_MS, { flags: isMade ? OpFlag.madeToken : 0 });
+        const run: Run = { rig, worker, client, isLeft: false, truth: undefined };
         for (const [step, random] of steps) {
           STEPS[step](run, random);
           observe(run);
         }
-        const wordsBefore = told.finals.length;
+        const wordsBefore = client.finals.length;
         settle(run);
         check(run, wordsBefore);
-        const word = told.finals[0] ?? 'none';
+        const word = client.finals[0] ?? 'none';
         words.set(word, (words.get(word) ?? 0) + 1);
       },
     ),
@@ -93,17 +93,17 @@ test('every wait gets exactly one last word, and what it says is so', () => {
     'final 201',
     'final 409 wait_timeout',
     'final 409 cancelled',
-    'refused cancelled',
-    'refused draining',
-    'refused outcome_unknown',
+    'rejected cancelled',
+    'rejected draining',
+    'rejected outcome_unknown',
     'none',
   ]) {
     expect(words.get(word), word).toBeGreaterThan(0);
   }
 });
 
-function check({ rig, worker, told, isLeft, truth }: Run, wordsBefore: number): void {
-  const { finals } = told;
+function check({ rig, worker, client, isLeft, truth }: Run, wordsBefore: number): void {
+  const { finals } = client;
   expect([rig.waits.size, rig.connections.open]).toEqual([0, 0]);
   if (isLeft) expect(finals.length).toBeLessThanOrEqual(1);
   else expect(finals).toHaveLength(1);

@@ -1,6 +1,6 @@
 /**
  * The worker side of one wait, with changing owners and a connection that breaks now and
- * then. It keeps the true state, which the answers to the client must not contradict.
+ * then. It keeps the true state, which the responses to the client must not contradict.
  */
 import { Kind } from '../../../src/platform/op.ts';
 import type { Sent, StandingRig } from './waits-rig.ts';
@@ -9,13 +9,13 @@ type State = 'none' | 'waiting' | 'held';
 
 export class TruthWorker {
   state: State = 'none';
-  /** The op that is attached to the wait; undefined: its front has not sent it again. */
+  /** The op that is attached to the wait, or undefined if its front has not resent it. */
   private attached: Sent | undefined;
   private readonly rig: StandingRig;
   private arrived = 0;
-  /** Answers that were sent but have not arrived. */
+  /** Responses that were sent but have not arrived. */
   private back: (() => void)[] = [];
-  /** Ops without a final answer. */
+  /** Ops without a final response. */
   private open: Sent[] = [];
 
   constructor(rig: StandingRig) {
@@ -33,7 +33,7 @@ export class TruthWorker {
     else this.release(op);
   }
 
-  /** Delivers an answer. */
+  /** Delivers a response. */
   deliver(): void {
     this.back.shift()?.();
   }
@@ -56,19 +56,19 @@ export class TruthWorker {
     this.attached = undefined;
   }
 
-  /** Moves the slot to another owner, which keeps the place. */
+  /** Moves the slot to another owner, which keeps the queue position. */
   move(): void {
     const { attached } = this;
     if (attached !== undefined) this.respond(attached, () => this.rig.fails(attached, 'moving'));
     this.attached = undefined;
   }
 
-  /** Removes the place of a front that does not come back. */
+  /** Removes the queue position of a front that does not come back. */
   giveUp(): void {
     if (this.state === 'waiting' && this.attached === undefined) this.state = 'none';
   }
 
-  /** Refuses the op because the slot has no owner. */
+  /** Rejects the op because the slot has no owner. */
   reject(code: 'moving' | 'shard_unavailable'): void {
     const op = this.rig.sent[this.arrived];
     if (op === undefined) return;
@@ -76,18 +76,18 @@ export class TruthWorker {
     this.back.push(() => this.rig.fails(op, code));
   }
 
-  /** Breaks the connection. Ops on their way may still arrive, but are no longer answered. */
+  /** Breaks the connection. Ops on their way may still arrive, but get no response. */
   cut(arrives: () => boolean, isFree: boolean): void {
     const under = this.rig.sent.slice(this.arrived);
     while (this.arrived < this.rig.sent.length) {
       if (arrives()) this.arrive(isFree);
       else this.arrived++;
     }
-    const unanswered = new Set([...this.open, ...under]);
+    const pending = new Set([...this.open, ...under]);
     this.back = [];
     this.open = [];
     this.attached = undefined;
-    for (const op of unanswered) this.rig.fails(op, 'outcome_unknown');
+    for (const op of pending) this.rig.fails(op, 'outcome_unknown');
   }
 
   private acquire(op: Sent, isFree: boolean): void {
@@ -126,10 +126,10 @@ export class TruthWorker {
     // A break loses the op until it has arrived.
     this.open.push(op);
     const index = this.back.length - 1;
-    const tell = this.back[index];
+    const deliver = this.back[index];
     this.back[index] = () => {
       this.open = this.open.filter((other) => other !== op);
-      tell();
+      deliver();
     };
   }
 }

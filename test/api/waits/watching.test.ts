@@ -49,7 +49,7 @@ const release = (name: string) =>
   call(rig, 'DELETE', path(name), undefined, { 'holdfast-lock-token': TOKEN });
 
 describe('watch over JSON', () => {
-  test('the answer once, then the state, then every change, until unwatch', async () => {
+  test('one response, then the state, then every change, until unwatch', async () => {
     const name = fresh();
     const client = await open('holdfast.v1.json');
     client.ws.send(JSON.stringify({ id: 1, op: 'watch', name }));
@@ -71,7 +71,7 @@ describe('watch over JSON', () => {
     expect(await message(client)).toEqual({ id: 3, status: 200 });
   });
 
-  test('its id is free once it stands; the same name again begins with the state, once', async () => {
+  test('its id is free once it is registered; watching the same name again starts with the state, once', async () => {
     const name = fresh();
     const client = await open('holdfast.v1.json');
     for (let round = 0; round < 3; round++) {
@@ -86,7 +86,7 @@ describe('watch over JSON', () => {
     expect(rig.worker.queues.watchers.length).toBe(1);
   });
 
-  test('in an array it is answered in one, before its first event', async () => {
+  test('in an array, its response comes in an array, before its first event', async () => {
     const client = await open('holdfast.v1.json');
     client.ws.send(
       JSON.stringify([
@@ -102,7 +102,7 @@ describe('watch over JSON', () => {
     expect(frames.filter((frame) => !Array.isArray(frame)).length).toBe(2);
   });
 
-  test('a slot that moves: it goes on, and no state is told twice', async () => {
+  test('continues after a slot move, and reports no state twice', async () => {
     const name = fresh();
     const client = await open('holdfast.v1.json');
     client.ws.send(JSON.stringify({ id: 1, op: 'watch', name }));
@@ -118,7 +118,7 @@ describe('watch over JSON', () => {
     expect(await message(client)).toMatchObject({ event: 'changed', held: true });
   });
 
-  test('that can’t stand is refused, and leaves nothing', async () => {
+  test('that cannot be registered is rejected, and leaves nothing behind', async () => {
     const client = await open('holdfast.v1.json');
     rig.worker.failWith = 'overloaded';
     client.ws.send(JSON.stringify({ id: 1, op: 'watch', name: fresh() }));
@@ -159,7 +159,7 @@ describe('watch over the binary protocol', () => {
   });
 });
 
-describe('who holds a lock hears', () => {
+describe('a lock holder is notified', () => {
   test('over JSON, that somebody waits for it, and that it is lost', async () => {
     const name = fresh();
     const client = await open('holdfast.v1.json');
@@ -172,7 +172,7 @@ describe('who holds a lock hears', () => {
     expect((await waiting).status).toBe(201);
   });
 
-  test('also when it was renewed there, and not acquired', async () => {
+  test('also if the socket renewed the lock but did not acquire it', async () => {
     const name = fresh();
     await acquire(name);
     const client = await open('holdfast.v1.json');
@@ -183,28 +183,28 @@ describe('who holds a lock hears', () => {
   });
 
   test('over the binary protocol, if it asked for that', async () => {
-    const [heard, unheard] = [fresh(), fresh()];
+    const [withEvents, withoutEvents] = [fresh(), fresh()];
     const client = await open('holdfast.v1.bin');
     client.ws.send(
       frameOf(
-        { id: 1, name: heard, token: BYTES, flags: OpFlag.events },
-        { id: 2, name: unheard, token: BYTES },
+        { id: 1, name: withEvents, token: BYTES, flags: OpFlag.events },
+        { id: 2, name: withoutEvents, token: BYTES },
       ),
     );
     await binaryResponses(client, 2);
-    rig.worker.expire(unheard);
-    rig.worker.expire(heard);
+    rig.worker.expire(withoutEvents);
+    rig.worker.expire(withEvents);
     expect((await binaryResponses(client, 1))[0]).toMatchObject({
       id: NO_ID,
       status: Event.expired,
       lockToken: TOKEN,
-      detail: heard,
+      detail: withEvents,
     });
-    // An event is not an answer, so the count of open requests stays correct.
+    // An event is not a response, so the count of open requests stays correct.
     expect(rig.front.connections.open).toBe(0);
   });
 
-  test('nothing once its socket is closed', async () => {
+  test('of nothing once its socket is closed', async () => {
     const name = fresh();
     const client = await open('holdfast.v1.json');
     client.ws.send(JSON.stringify({ id: 1, op: 'acquire', name, lockToken: TOKEN }));
@@ -228,7 +228,7 @@ describe('force', () => {
     });
   });
 
-  test('or the one that has the fencing token', async () => {
+  test('or only the claim with the given fencing token', async () => {
     const name = fresh();
     const { fencingToken } = (await acquire(name)).body as { fencingToken: number };
     const at = `${path(name)}?force=true&reason=stuck&fencingToken=`;
@@ -237,7 +237,7 @@ describe('force', () => {
     expectProblem(await call(rig, 'DELETE', at + fencingToken), 'not_held');
   });
 
-  test('is sent once: a repeat could hit somebody else', async () => {
+  test('is sent only once, because a retry could hit another holder', async () => {
     rig.worker.failWith = 'outcome_unknown';
     const before = rig.worker.ops;
     expectProblem(await call(rig, 'DELETE', `${path(fresh())}?force=true&reason=x`), 'outcome_unknown');

@@ -1,4 +1,7 @@
-/** `GET /v1/activity`: what this process has done since its start, or what each process of the cluster has. */
+/**
+ * `GET /v1/activity`: the activity counters since startup, of this process or of every process in the
+ * cluster.
+ */
 import { activityQuery, readActivity } from '../../../protocol/binary/activity.ts';
 import type { Exchange } from '../exchange.ts';
 import type { HttpContext } from './ops.ts';
@@ -8,7 +11,7 @@ import { type Asked, workersOfOthers, Survey } from '../survey.ts';
 export interface ActivityContext extends HttpContext {
   /** Id of this process. */
   readonly process: string;
-  /** What it has done, as JSON. */
+  /** Returns this process's activity counters as JSON. */
   readonly activity: () => string;
 }
 
@@ -18,7 +21,7 @@ export function submitActivity(context: ActivityContext, exchange: Exchange): vo
   if (exchange.problems.length > 0) return exchange.malformed();
   if (scope === 'process') return exchange.json(200, context.activity());
   const own = JSON.parse(context.activity()) as object;
-  // Any worker of a process leads to it.
+  // One worker per process is enough to reach that process.
   const others = new Map(workersOfOthers(context, context.process).map((worker) => [worker.process, worker]));
   const asked: Asked[] = [...others.values()];
   const result = (found: readonly object[]): object => ({ processes: [own, ...found] });

@@ -1,4 +1,4 @@
-/** Answers the HTTP request of an atomic batch: with all claims, or with the reason why there is none. */
+/** Sends the HTTP response for an atomic batch: either all claims, or the reason why none was granted. */
 import { codeOfWire, type ErrorCode } from '../../../platform/errors.ts';
 import { OpResponse, type ResponseBytes, readResponse, Section } from '../../../protocol/binary/response.ts';
 import { detailOf, renderFault, renderOutcome } from '../../../protocol/json/response.ts';
@@ -38,7 +38,7 @@ export class AtomicExchange implements BatchResponder {
     this.exchange.sendProblem(code, `${members},"index":${index}`, retryAfterMs);
   }
 
-  /** After outcome_unknown the client can repeat the batch with the same tokens, so the error lists them. */
+  /** After outcome_unknown the client can retry the batch with the same tokens, so the error lists them. */
   rejected(code: ErrorCode): void {
     if (code !== 'outcome_unknown') return this.exchange.fault(code);
     const members = renderFault({ code, detail: detailOf(code), problems: [], retryAfterMs: 0 });

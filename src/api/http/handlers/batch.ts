@@ -7,8 +7,8 @@
  * but an acquire in a session takes several steps. Later items with its name are sent
  * when it is done.
  *
- * The results stay in memory until the last one is there, so the states of locks with many
- * holders have a limit per batch and per process.
+ * Results stay in memory until the last one has arrived, so the total size of large lock states (locks with
+ * many holders) is limited per batch and per process.
  */
 import { CODES, codeOfWire, type ErrorCode } from '../../../platform/errors.ts';
 import { LIMITS } from '../../../platform/limits.ts';
@@ -39,7 +39,7 @@ export function submitBatch(context: HttpContext, exchange: Exchange, fields: Fi
   }
   const { ops, atomic } = fields;
   const { identity } = exchange;
-  // Items count toward the rate, and so does a batch without any.
+  // Each item counts toward the rate limit. An empty batch counts as one request.
   const all: readonly unknown[] = Array.isArray(ops) && ops.length > 0 ? ops : [undefined];
   const counted = all.filter((item) => countsTowardRate(kindOf(item))).length;
   const isWithinRate = counted === 0 || identity.admit(context.clock.now());
@@ -66,7 +66,7 @@ export function submitBatch(context: HttpContext, exchange: Exchange, fields: Fi
   }
   if (builder.problems.length > 0) return exchange.malformed(builder.problems);
   if (items.length === 0) return exchange.json(200, '{"results":[]}');
-  // `admit` has taken the first one.
+  // `admit` has already charged the first item.
   if (isWithinRate && counted > 0) identity.rate.charge(counted - 1);
   if (atomic === true) return submitAtomic(context, exchange, items);
   if (context.connections.full(items.length)) return exchange.fault('overloaded');
@@ -110,7 +110,7 @@ function submitAtomic(context: HttpContext, exchange: Exchange, items: readonly 
     responder.requests.push(builder.request());
     batch.add(op);
   }
-  // Claims with generated tokens must be released when the client is gone, so wait for the answers.
+  // Claims with generated tokens must be released when the client is gone, so wait for the responses.
   if (!responder.requests.some(({ madeToken }) => madeToken)) exchange.onAbort = () => batch.leave();
   batch.submit();
 }
@@ -131,11 +131,14 @@ class Batch implements Connection {
   private readonly inSteps = new Set<number>();
   /** Acquires that got their lock, or may have. */
   private readonly acquires: JsonRequest[] = [];
-  /** False: only renewals and releases are carried out. */
+  /** If false, only renewals and releases are executed. */
   private readonly isWithinRate: boolean;
   /** Size of the large states among the results. */
   private largeBytes = 0;
-  /** Set when a large state did not fit: what later ones are rejected with, unrendered. */
+  /**
+   * Set once a large state has not fit. Later large states are rejected with this code without being
+   * rendered.
+   */
   private limitReached: 'too_large' | 'overloaded' | undefined;
 
   constructor(context: HttpContext, exchange: Exchange, items: readonly unknown[], isWithinRate: boolean) {
@@ -221,17 +224,17 @@ class Batch implements Connection {
       final: (source, at) => {
         readResponse(source, at, response);
         this.responded(i, source);
-        this.goOn(i, name);
+        this.sendWaiting(i, name);
       },
       rejected: (code) => {
         this.reject(i, code);
-        this.goOn(i, name);
+        this.sendWaiting(i, name);
       },
     };
   }
 
   /** Item `i` is done: sends the items that waited for it, up to the next one that takes several steps. */
-  private goOn(i: number, name: string): void {
+  private sendWaiting(i: number, name: string): void {
     this.inSteps.delete(i);
     const behind = this.behind.get(name) ?? [];
     for (let next = behind.shift(); next !== undefined; next = behind.shift()) {
@@ -281,7 +284,7 @@ class Batch implements Connection {
     this.result(id, CODES[code].status, renderUnknown(this.requests[id]), code);
   }
 
-  /** Answers all open items with outcome_unknown. */
+  /** Completes all open items with outcome_unknown. */
   private giveUp(): void {
     for (const [id, result] of this.results.entries()) if (result === '') this.unknown(id);
   }

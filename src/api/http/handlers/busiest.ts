@@ -1,4 +1,4 @@
-/** Adds up what workers know of busy locks: the bodies of `/v1/top` and `/v1/top/history`. */
+/** Merges the workers' statistics on busy locks into the bodies of `/v1/top` and `/v1/top/history`. */
 import { LIMITS } from '../../../platform/limits.ts';
 import type { TopResponse, TopLock, TopQuery, TopState } from '../../../protocol/binary/top.ts';
 import type { ListScope } from './list-scope.ts';
@@ -6,7 +6,7 @@ import type { ListScope } from './list-scope.ts';
 export const STEP_MS = 60_000;
 const FREE: TopState = { heldMs: 0, queueLength: 0, holders: [] };
 
-/** By contention, rate or time held. `sinceMs`: how long ago the workers were asked. */
+/** Ranks locks by contention, rate or time held. `sinceMs` is how long ago the workers were queried. */
 export function busiestOf(
   { by, limit }: TopQuery,
   scope: ListScope,
@@ -31,7 +31,7 @@ export function busiestOf(
   return { by, windowMs: LIMITS.topWindowMs, locks: locks.slice(0, limit) };
 }
 
-/** By minute. `minute`: the last one, since 1970. */
+/** Returns per-minute counts for the busiest locks. `minute` is the latest minute, counted since 1970. */
 export function historyOf(
   { by, limit }: TopQuery,
   scope: ListScope,
@@ -60,7 +60,7 @@ export function historyOf(
   return { by, stepMs: STEP_MS, from: from * STEP_MS, locks: locks.slice(0, limit) };
 }
 
-/** By name: what workers know of the locks that the caller may see. */
+/** Groups the workers' entries by lock name, leaving out locks that the caller may not see. */
 function visible(scope: ListScope, responses: readonly TopResponse[]): [string, TopLock[]][] {
   const byKey = new Map<string, TopLock[]>();
   for (const lock of responses.flatMap(({ locks }) => locks)) {

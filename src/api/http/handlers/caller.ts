@@ -1,10 +1,10 @@
-/** `GET /v1/caller`: who the service takes the caller for, and what they may do and use. */
+/** `GET /v1/caller`: the caller's identity, rights and quotas. */
 import type { Quota } from '../../../platform/config/access/allowances.ts';
 import type { KeyEntry } from '../../../platform/config/access/keys.ts';
 import type { Authenticator } from '../../auth/auth.ts';
 import type { Exchange } from '../exchange.ts';
 
-/** Returns the body of the answer. Admins also see the keys within their own reach, without any secret. */
+/** Returns the response body. Admins also see the keys within their own scope, without secrets. */
 export function reportCaller(auth: Authenticator, { identity }: Pick<Exchange, 'identity'>): string {
   const { principal, namespace, prefixes, rights, credential, rate } = identity;
   const keys = auth.keysOf(namespace)?.filter((key) => identity.covers(key.prefixes));

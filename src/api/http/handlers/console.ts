@@ -1,12 +1,12 @@
 /**
- * Serves the lock console: the files that tools/build.js made of src/console/. They are
- * read at their first request, and then kept in memory as they are sent.
+ * Serves the lock console: the files that tools/build.js builds from src/console/. Each file is read on its
+ * first request and then kept in memory, ready to send.
  */
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import type { Exchange } from '../exchange.ts';
 
-/** By path: the file, and its type. */
+/** File name and content type by path. */
 const FILES: Readonly<Record<string, readonly [name: string, type: string]>> = {
   '/console': ['index.html', 'text/html; charset=utf-8'],
   '/console/main.js': ['main.js', 'text/javascript; charset=utf-8'],
@@ -16,9 +16,9 @@ const FILES: Readonly<Record<string, readonly [name: string, type: string]>> = {
 export const CONSOLE_PATHS: readonly string[] = Object.keys(FILES);
 
 const FOLDER = new URL('../../../console/', import.meta.url);
-const NOT_BUILT = 'This copy of Holdfast was built without its console. npm run build makes it.';
+const NOT_BUILT = 'This copy of Holdfast was built without its console. Run npm run build to add it.';
 
-/** The page loads its own files and asks its own service, and nothing else. */
+/** The page may load only its own files and call only its own service. */
 const HEADERS = {
   'Content-Security-Policy':
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
@@ -31,7 +31,7 @@ const HEADERS = {
 const HOME =
   '<!doctype html><html lang="en"><title>Holdfast</title><a href="/console">Lock console</a></html>';
 
-/** The headers of a request that say which form of a file its browser takes, and which it has. */
+/** The request headers that say which encodings the browser accepts and which version it has cached. */
 export interface FileRequest {
   readonly acceptEncoding: string;
   readonly ifNoneMatch: string;
@@ -45,7 +45,7 @@ interface Form {
 
 const forms = new Map<string, Form>();
 
-/** Answers a request for one of CONSOLE_PATHS. */
+/** Serves a request for one of CONSOLE_PATHS. */
 export function serveConsole(exchange: Exchange, { acceptEncoding, ifNoneMatch }: FileRequest): void {
   const [name, type] = FILES[exchange.path];
   const isPacked = /\bgzip\b(?!\s*;\s*q=0(?:\.0*)?\s*(?:,|$))/i.test(acceptEncoding);
@@ -57,7 +57,7 @@ export function serveConsole(exchange: Exchange, { acceptEncoding, ifNoneMatch }
   exchange.file(200, { ...headers, ...encoding, 'Content-Type': type }, form.bytes);
 }
 
-/** Leads a browser to the console. Returns false for a program: it is told that there is no such path. */
+/** Redirects a browser to the console. Returns false for other clients, which get a 404. */
 export function serveHome(exchange: Exchange, accept: string): boolean {
   if (!/\btext\/html\b/i.test(accept)) return false;
   const headers = { ...HEADERS, 'Content-Type': 'text/html; charset=utf-8', Vary: 'Accept' };

@@ -1,5 +1,5 @@
 /**
- * Questions about the past, answered from the audit log of this process:
+ * History queries, served from this process's audit log:
  *
  *   GET /v1/locks/{name}/history    what happened to one lock
  *   GET /v1/audit?principal=        what one principal did
@@ -26,9 +26,10 @@ interface HistoryContext {
 type Range = Pick<Query, 'from' | 'to' | 'limit' | 'cursor'>;
 
 const PARAMETERS = ['from', 'to', 'limit', 'cursor'];
-/** RFC 3339 allows it, and `Date` does not. */
+/** RFC 3339 allows leap seconds, but `Date` does not. */
 const LEAP_SECOND = /(?<=:\d\d):60/;
-const NO_LOG = 'This process keeps no audit log. Start it with --audit, as docs/operating/audit.md says.';
+const NO_LOG =
+  'This process keeps no audit log. Start it with --audit, as described in docs/operating/audit.md.';
 
 export function serveHistory(context: HistoryContext, exchange: Exchange, name: Buffer): void {
   const given = readQuery(exchange.query, PARAMETERS, exchange.problems);
@@ -91,11 +92,11 @@ function readRange(exchange: Exchange, given: ReadonlyMap<string, string>): Rang
   const cursorText = given.get('cursor');
   const cursor = cursorText === undefined ? undefined : readCursor(cursorText);
   if (cursorText !== undefined && cursor === undefined)
-    exchange.problem('query/cursor', 'must be the nextCursor of an earlier answer');
+    exchange.problem('query/cursor', 'must be the nextCursor of an earlier response');
   return { ...(from && { from }), ...(to && { to }), limit, ...(cursor && { cursor }) };
 }
 
-/** Returns the time as events have it; undefined: none was given, or it is none. */
+/** Returns the time in the format that events use, or undefined if the parameter is missing or invalid. */
 function readTime(exchange: Exchange, given: ReadonlyMap<string, string>, name: string): string | undefined {
   const text = given.get(name);
   if (text === undefined) return undefined;

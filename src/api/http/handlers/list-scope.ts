@@ -2,17 +2,16 @@
  * Which locks a listing shows: locks in the caller's namespace whose names begin with
  * the requested prefix and with one of the prefixes of the API key.
  *
- * Workers list by a single prefix. So they are asked for the longest prefix that covers
- * all of these, and the other locks are left out here. The cursor must not reveal the
- * name of such a lock either: if a page ended at one, the cursor moves on to where the
- * next visible lock may be.
+ * Workers can only list by a single prefix. So they get the longest prefix that covers all visible names, and
+ * the extra locks are filtered out here. The cursor must not reveal the name of a hidden lock either: if a
+ * page ended at one, the cursor advances to where the next visible lock may be.
  */
 import type { Identity } from '../../auth/identity.ts';
 
 /** A position in a listing, which is ordered by slot, then by the bytes of the key. */
 export interface Position {
   readonly slot: number;
-  /** The rest begins after this key; empty: at the first key of the slot. */
+  /** The listing continues after this key. If empty, it continues at the first key of the slot. */
   readonly key: Buffer;
 }
 
@@ -20,16 +19,16 @@ export interface Position {
 const BEHIND_ALL = 0xff;
 
 export class ListScope {
-  /** The prefix that workers are asked for, with the namespace in front. */
+  /** The prefix that is sent to the workers, including the namespace. */
   readonly keyPrefix: Buffer;
   private readonly namespaceLength: number;
   /**
-   * Prefixes that keys must begin with, sorted; none is a prefix of another. undefined:
-   * `keyPrefix` is enough.
+   * Sorted prefixes, one of which a key must begin with; none is a prefix of another. undefined if
+   * `keyPrefix` alone is enough.
    */
   private readonly within: readonly Buffer[] | undefined;
 
-  /** undefined: the caller may see none of these locks. */
+  /** Returns undefined if the caller may not see any lock with this prefix. */
   static of(identity: Identity, prefix: Buffer): ListScope | undefined {
     if (!identity.can('read')) return undefined;
     const whole = [prefix];
@@ -48,7 +47,7 @@ export class ListScope {
     this.within = apart.length === 1 ? undefined : apart;
   }
 
-  /** Whether `keyPrefix` alone says which locks are shown, in the caller's namespace. */
+  /** Whether `keyPrefix` alone determines which locks of the caller's namespace are shown. */
   get isOnePrefix(): boolean {
     return this.within === undefined;
   }
@@ -77,7 +76,7 @@ function startsWith(bytes: Uint8Array, prefix: Uint8Array): boolean {
 }
 
 function commonPrefix(keys: readonly Buffer[]): Buffer {
-  // The keys are sorted, so what the first and the last have in common, all have.
+  // The keys are sorted, so the common prefix of the first and the last key is common to all.
   const first = keys[0];
   const last = keys[keys.length - 1];
   let length = 0;

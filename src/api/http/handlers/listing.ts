@@ -8,8 +8,8 @@
  * change owners meanwhile. If two pages cover the same slot, the first one counts. If no
  * page covers a slot, the list would have a gap, so it is not returned.
  *
- *   asking ─ a page from each ─► answered
- *     ▲ └─ a slot without an owner, a term that ended ─► waiting ─ no time left ─► refused
+ *   querying ─ a page from each term ─► responded
+ *     ▲ └─ a slot without an owner, a term that ended ─► waiting ─ no time left ─► rejected
  *     └──────── after LIMITS.resumeMs, doubled each time ──┘
  */
 import type { Timer } from '../../../platform/clock.ts';
@@ -44,7 +44,7 @@ interface Found extends Position {
   readonly members: string;
 }
 
-/** Codes that say that some slots have no owner yet: ask again. */
+/** Error codes that mean that some slots have no owner yet, so the listing is retried. */
 const UNSERVED: ReadonlySet<ErrorCode> = new Set(['shard_unavailable', 'moving', 'not_owner']);
 
 const GAP = 'Some slots have no owner at the moment, so the list would be incomplete.';
@@ -70,7 +70,7 @@ function readListQuery(exchange: Exchange, slots: number): Query | undefined {
   }
   const cursor = given.get('cursor');
   const from = cursor === undefined ? { slot: 0, key: Buffer.alloc(0) } : readCursor(cursor, slots);
-  if (from === undefined) exchange.problem('query/cursor', 'must be the nextCursor of an earlier answer');
+  if (from === undefined) exchange.problem('query/cursor', 'must be the nextCursor of an earlier response');
   return exchange.problems.length > 0 || from === undefined ? undefined : { prefix, owner, limit, from };
 }
 
@@ -108,15 +108,15 @@ class Listing implements Connection {
   private readonly exchange: Exchange;
   private readonly query: Query;
   private readonly scope: ListScope;
-  /** A new number for each attempt, so that answers to earlier attempts are dropped. */
+  /** A new number for each attempt, so that responses to earlier attempts are dropped. */
   private number: number;
   private readonly receivedAt: number;
   private found: Found[] = [];
-  /** By slot: 1 when a page has covered it. */
+  /** 1 for each slot that a page has covered. */
   private readonly covered: Uint8Array;
   private readonly response = new OpResponse();
   private readonly page = new ListPage();
-  /** The list is complete up to this position; undefined: to its end. */
+  /** The list is complete up to this position, or to its end if undefined. */
   private bound: Position | undefined;
   private left = 0;
   private delayMs: number = LIMITS.resumeMs;
@@ -133,7 +133,7 @@ class Listing implements Connection {
     exchange.onAbort = () => this.leave();
   }
 
-  /** Asks every term that owns slots for a page. */
+  /** Requests a page from every term that owns slots. */
   ask(): void {
     const { routing, connections } = this.context;
     const shares = routing.shares();
@@ -246,7 +246,7 @@ class Listing implements Connection {
     else this.fail(code);
   }
 
-  /** Asks again after a delay, if there is time left. */
+  /** Retries after a delay, if there is time left. */
   private later(code: ErrorCode, detail?: string): void {
     const { clock, connections, requestTimeoutMs } = this.context;
     if (clock.now() + this.delayMs >= this.receivedAt + requestTimeoutMs) return this.fail(code, detail);

@@ -35,10 +35,10 @@ export interface HttpContext {
   readonly stalls: Stalls;
 }
 
-/** What the request line and the headers say about an op; '' and undefined: nothing. */
+/** The parts of an op that come from the request line and the headers. Absent parts are '' or undefined. */
 export class OneRequest {
   readonly kind: number;
-  /** The lock name in the path, as bytes, or as text if it is printable ASCII. */
+  /** The lock name from the path: a string if it is printable ASCII, otherwise bytes. */
   name: Uint8Array | string | undefined;
   session: string | undefined;
   lockToken = '';
@@ -51,14 +51,14 @@ export class OneRequest {
   }
 }
 
-/** The fields of a request's body, in `scan`: it had only ordinary ones. */
+/** Marks a body that had only ordinary fields, which are now in `scan`. */
 export const SCANNED = Symbol('scanned');
 
 const TOKEN_POINTER = 'header/Holdfast-Lock-Token';
 const builder = new OpBuilder();
 const response = new OpResponse();
 
-/** Reads the body of a request; undefined: the error in it has been sent. */
+/** Parses a request body. If it is invalid, sends the error and returns undefined. */
 export function readFields(
   exchange: Exchange,
   kind: number,
@@ -116,7 +116,7 @@ function buildOne(
   if (kind === Kind.acquire && !hasToken) builder.op.flags |= OpFlag.madeToken;
 }
 
-/** Sends the outcome that `answer` has. `members`: the same as JSON. */
+/** Sends the outcome in `response`. `members` is that outcome rendered as JSON. */
 function reply(exchange: Exchange, members: string): void {
   const { status, code } = response;
   if (code !== 0) exchange.sendProblem(codeOfWire(code) ?? 'internal', members, retryAfterMs());
@@ -128,7 +128,10 @@ function retryAfterMs(): number {
   return response.sections & Section.queue ? response.retryAfterMs : 0;
 }
 
-/** The same for later, when `answer` has another outcome. Only claims and errors wait to be sent. */
+/**
+ * Like `reply`, but captures the outcome to send later, after `response` has been reused. Only claims and
+ * errors are sent this way.
+ */
 function laterReply(exchange: Exchange, members: string): () => void {
   const { status, code } = response;
   if (code === 0) return () => exchange.json(status, `{${members}}`);
@@ -155,7 +158,7 @@ function sendFault(exchange: Exchange, code: ErrorCode, request: JsonRequest): v
   else exchange.fault(code);
 }
 
-/** One op with one answer. */
+/** One op with one response. */
 class Single implements Connection {
   private readonly context: HttpContext;
   private readonly exchange: Exchange;
@@ -170,7 +173,7 @@ class Single implements Connection {
     this.number = context.connections.add(this);
     this.receivedAt = context.clock.now();
     context.connections.open++;
-    // A claim with a generated token must be released when the client is gone, so wait for the answer.
+    // A claim with a generated token must be released when the client is gone, so wait for the response.
     if (!request.madeToken) exchange.onAbort = () => this.leave();
   }
 
@@ -204,7 +207,7 @@ class Single implements Connection {
     this.reject(0, 'outcome_unknown');
   }
 
-  /** Called once, when the request is answered or aborted. Later answers to it are dropped. */
+  /** Called once, when the request has completed or was aborted. Later responses to it are dropped. */
   private leave(): void {
     this.exchange.onAbort = undefined;
     this.context.connections.remove(this.number);
@@ -213,7 +216,7 @@ class Single implements Connection {
 }
 
 /**
- * A wait or a request on a session. HTTP only sends the final answer, and a disconnect
+ * A wait or a request on a session. HTTP only sends the final response, and a disconnect
  * cancels the request.
  */
 class Coordinated implements Responder {
@@ -230,7 +233,7 @@ class Coordinated implements Responder {
   submit(op: Op, coordinator: Coordinator): void {
     const handle: OpenRequest | undefined = coordinator.submit(op, this);
     if (handle === undefined) return this.exchange.fault('overloaded');
-    // After `cancel` the final answer still arrives: the request may have got its lock just before.
+    // After `cancel` the final response still arrives: the request may have got its lock just before.
     this.exchange.onAbort = () => (this.request.madeToken ? handle.cancel() : handle.leave());
   }
 

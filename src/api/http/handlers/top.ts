@@ -1,7 +1,7 @@
 /**
- * `GET /v1/top` and `GET /v1/top/history`: the busiest locks of the whole cluster. Every
- * worker of every process is asked, and what they know of a lock is added up: most often one
- * of them knows it, and two when its slot has moved.
+ * `GET /v1/top` and `GET /v1/top/history`: the busiest locks of the whole cluster. Every worker of every
+ * process is queried, and the counts for each lock are added up. Usually one worker has counts for a lock, or
+ * two if its slot has moved.
  */
 import { LIMITS } from '../../../platform/limits.ts';
 import { Op } from '../../../platform/op.ts';
@@ -46,7 +46,7 @@ export function submitTop(context: TopContext, exchange: Exchange, isHistory: bo
         : busiestOf(query, scope, found, clock.now() - askedAt),
   });
   const op = new Op();
-  // Locks that only some of several prefixes allow are left out here, so all have to come.
+  // With several prefixes the filtering happens here, so the workers must return all their locks.
   const limit = scope.isOnePrefix ? query.limit : LIMITS.topNamesMax;
   writeTopQuery(op, scope.keyPrefix, { ...query, limit });
   survey.ask(op);

@@ -23,7 +23,7 @@ const trusted: string[] = [];
 
 beforeAll(async () => {
   folder = await temporaryFolder();
-  // In place of NODE_EXTRA_CA_CERTS, which Node reads only at its start.
+  // Replaces NODE_EXTRA_CA_CERTS, which Node reads only at startup.
   const { connect } = tls;
   const trusting = (options: tls.ConnectionOptions) => connect({ ...options, ca: trusted });
   vi.spyOn(tls, 'connect').mockImplementation(trusting as typeof connect);

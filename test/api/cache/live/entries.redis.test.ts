@@ -1,4 +1,4 @@
-/** The scripts on a real Redis: whatever order writes arrive in, entries never get older. */
+/** The scripts on a real Redis: entries never get older, in whatever order writes arrive. */
 import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ENTRY_HEAD_BYTES, entryOf, sinceOf } from '../../../../src/api/cache/entries.ts';
@@ -11,7 +11,7 @@ import { onRedis, startRedis } from '../../../servers/redis.ts';
 
 interface Write {
   readonly revision: number;
-  /** 0: a change that an owner reports. */
+  /** 0 stands for a change that an owner reports. */
   readonly since: number;
 }
 
@@ -46,7 +46,7 @@ describe.skipIf(redisMissing)('entries in Redis', () => {
     return { revision, since: sinceOf(entry!), state: entry!.toString('latin1', ENTRY_HEAD_BYTES) };
   }
 
-  test('reordered and repeated writes never bring back an older state, or make one look newer', async () => {
+  test('reordered and duplicated writes never bring back an older state, or make a state look newer', async () => {
     const since = fc.oneof(fc.constant(0), fc.integer({ min: 1, max: 9 }));
     const writes = fc.array(fc.record({ revision: fc.integer({ min: 1, max: 12 }), since }), {
       minLength: 1,
@@ -62,7 +62,7 @@ describe.skipIf(redisMissing)('entries in Redis', () => {
           expect(now.revision).toBeGreaterThanOrEqual(before.revision);
           expect(now.since).toBeGreaterThanOrEqual(before.since);
           expect(now.state).toBe(`state ${now.revision}`);
-          // A state is true since the time of any older one, never since that of a newer one.
+          // A state may inherit the `since` of an older state, but never that of a newer one.
           const older = all.slice(0, i + 1).filter(({ revision }) => revision <= now.revision);
           expect(now.since).toBeLessThanOrEqual(Math.max(...older.map((write) => write.since)));
           before = now;
@@ -73,7 +73,7 @@ describe.skipIf(redisMissing)('entries in Redis', () => {
     );
   });
 
-  test('they end by themselves', async () => {
+  test('expire on their own', async () => {
     const key = 'ends';
     await write(key, { revision: 1, since: 1 });
     const leftMs = await onRedis(server.port, (redis) => redis.pttl(key), 'p@ss/word');

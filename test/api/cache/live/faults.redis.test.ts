@@ -1,4 +1,4 @@
-/** What happens to Redis, and what cached reads do meanwhile. All of these run at the same time. */
+/** Cached reads during various Redis failures. All tests run concurrently. */
 import { afterAll, beforeAll, describe, expect, test as base, vi } from 'vitest';
 import type { RedisServer } from '../../../../src/cli/dev/servers/redis.ts';
 import { pause, temporaryFolder } from '../../../servers/holdfast.ts';
@@ -33,7 +33,7 @@ async function start(count: number, settings: readonly string[] = []): Promise<R
 
 const urlOf = ({ port }: RedisServer): string => `redis://127.0.0.1:${port}`;
 
-/** Waits until reads are answered from Redis. */
+/** Waits until reads are served from Redis. */
 async function hits(world: World): Promise<void> {
   const before = world.reader.hits;
   await vi.waitFor(() => expect(world.reader.hits).toBeGreaterThan(before + 200), {
@@ -42,14 +42,14 @@ async function hits(world: World): Promise<void> {
   });
 }
 
-/** Waits until Redis is known to be out of use, and sees that reads are answered all the same. */
+/** Waits until Redis is marked as down, and checks that reads are still served. */
 async function isDown(world: World): Promise<void> {
   await vi.waitFor(() => expect(world.reader.isUp).toBe(false), { timeout: 40_000, interval: 5 });
   const before = world.responded;
   await vi.waitFor(() => expect(world.responded).toBeGreaterThan(before + 500), { timeout: 40_000 });
 }
 
-/** Runs `fault` while cached reads go on, and judges all answers. */
+/** Runs `fault` while cached reads continue, and checks all responses. */
 async function during(url: string, fault: (world: World) => Promise<void>): Promise<void> {
   const world = new World(url);
   try {
@@ -60,7 +60,7 @@ async function during(url: string, fault: (world: World) => Promise<void>): Prom
     await world.stop();
   }
   expect(world.responded).toBe(world.asked);
-  expect(world.staleness.tooOld, `the oldest answer was ${world.staleness.maxMs} ms old`).toBe(0);
+  expect(world.staleness.tooOld, `the oldest response was ${world.staleness.maxMs} ms old`).toBe(0);
 }
 
 describe.skipIf(redisMissing)('cached reads while Redis is', () => {
@@ -73,7 +73,7 @@ describe.skipIf(redisMissing)('cached reads while Redis is', () => {
     });
   });
 
-  test('frozen: what it had received is too old when it wakes up', async () => {
+  test('frozen: the writes that it had received are too old when it resumes', async () => {
     const [server] = await start(1);
     await during(urlOf(server), async (world) => {
       for (const ms of [300, 1_200, 2_500]) {
@@ -86,7 +86,7 @@ describe.skipIf(redisMissing)('cached reads while Redis is', () => {
     });
   });
 
-  test('emptied, with its scripts', async () => {
+  test('flushed, including its scripts', async () => {
     const [server] = await start(1);
     await during(urlOf(server), async () => {
       await onRedis(server.port, async (redis) => {
@@ -99,7 +99,7 @@ describe.skipIf(redisMissing)('cached reads while Redis is', () => {
     });
   });
 
-  test('full, and removes nothing by itself', async () => {
+  test('full, without eviction', async () => {
     const [server] = await start(1, ['--maxmemory', '4mb', '--maxmemory-policy', 'noeviction']);
     await during(urlOf(server), async (world) => {
       await onRedis(server.port, async (redis) => {
@@ -111,7 +111,7 @@ describe.skipIf(redisMissing)('cached reads while Redis is', () => {
     });
   });
 
-  test('full, and removes what is old', async () => {
+  test('full, and evicting old entries', async () => {
     const [server] = await start(1, ['--maxmemory', '4mb', '--maxmemory-policy', 'allkeys-lru']);
     await during(urlOf(server), async (world) => {
       await onRedis(server.port, async (redis) => {
@@ -121,7 +121,7 @@ describe.skipIf(redisMissing)('cached reads while Redis is', () => {
     });
   });
 
-  test('a replica now, and read-only', async () => {
+  test('demoted to a read-only replica', async () => {
     const [server, other] = await start(2);
     await during(urlOf(server), async (world) => {
       await onRedis(server.port, (redis) => redis.replicaof('127.0.0.1', other.port));
@@ -142,7 +142,7 @@ describe.skipIf(redisMissing)('cached reads while Redis is', () => {
     expect(await onRedis(replica.port, (redis) => redis.role())).toContain('master');
   });
 
-  test('a cluster of three that moves its keys around, and loses one', async () => {
+  test('a cluster of three that migrates keys and loses a server', async () => {
     const cluster = await startClusterNodes(3, folder.path, ['--cluster-require-full-coverage', 'no']);
     servers.push(...cluster);
     const { reshard, close } = await joinRedisCluster(cluster);

@@ -1,4 +1,4 @@
-/** Writes that reach Redis long after their state was true: nobody may be shown it. */
+/** Writes that reach Redis long after their state was current must never be served. */
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import { RedisReadCache } from '../../../../src/api/cache/read-cache.ts';
 import { connectRedis, type RedisLink } from '../../../../src/api/cache/redis-link.ts';
@@ -26,9 +26,9 @@ describe.skipIf(redisMissing)('a state that reaches Redis late', () => {
   let server: RedisServer;
   let link: RedisLink;
   let cache: RedisReadCache;
-  /** Ids of the reads that the owner has been asked to answer. */
+  /** Ids of the reads that were sent to the owner. */
   const asked: number[] = [];
-  /** The answers to clients: how old each is. */
+  /** The age of each response to a client. */
   const responses: (number | undefined)[] = [];
 
   beforeAll(async () => {
@@ -88,7 +88,7 @@ describe.skipIf(redisMissing)('a state that reaches Redis late', () => {
     cache.responses(out, 0, out.length);
   }
 
-  test('is shown while it is new', async () => {
+  test('is served while it is fresh', async () => {
     read('new');
     await vi.waitFor(() => expect(asked).toHaveLength(1));
     ownerResponses(asked[0]);
@@ -96,7 +96,7 @@ describe.skipIf(redisMissing)('a state that reaches Redis late', () => {
     await vi.waitFor(() => expect(responses).toEqual([undefined, expect.any(Number)]));
   });
 
-  test('is asked for again once when it is read late in its time, so that it never runs out', async () => {
+  test('is refreshed once when it is read close to expiry, so that it never expires', async () => {
     read('popular');
     await vi.waitFor(() => expect(asked).toHaveLength(1));
     ownerResponses(asked[0]);
@@ -107,14 +107,15 @@ describe.skipIf(redisMissing)('a state that reaches Redis late', () => {
     ownerResponses(asked[1]);
     await pause(600);
     read('popular');
-    // The owner's second answer was for nobody: these are one from it, and three from Redis.
+    // The owner's second response was a background refresh. Clients got one response from the owner and three
+    // from Redis.
     await vi.waitFor(() => expect(responses).toHaveLength(4));
     expect(responses[0]).toBe(undefined);
     expect(Math.max(...responses.slice(1).map(Number))).toBeLessThan(900);
     expect(asked).toHaveLength(3);
   });
 
-  test('because this process stood still between the answer and its write', async () => {
+  test('because this process stalled between the response and its write', async () => {
     read('stood-still');
     await vi.waitFor(() => expect(asked).toHaveLength(1));
     await pause(1_000);
@@ -124,7 +125,7 @@ describe.skipIf(redisMissing)('a state that reaches Redis late', () => {
     expect(responses).toEqual([undefined]);
   });
 
-  test('because Redis stood still', async () => {
+  test('because Redis stalled', async () => {
     read('frozen');
     await vi.waitFor(() => expect(asked).toHaveLength(1));
     server.pause();
@@ -137,7 +138,7 @@ describe.skipIf(redisMissing)('a state that reaches Redis late', () => {
     expect(responses).toEqual([undefined]);
   });
 
-  test('and an answer of Redis that was under way for too long', async () => {
+  test('and a reply from Redis that was in transit for too long', async () => {
     const readAt = performance.now();
     read('slow-reply');
     await vi.waitFor(() => expect(asked).toHaveLength(1));

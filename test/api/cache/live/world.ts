@@ -1,6 +1,6 @@
 /**
- * An owner of locks and a reader, each with a cache on the same real Redis, in one
- * process: so the test knows the truth at any moment, and the age of every answer.
+ * A lock owner and a reader, each with a cache on the same real Redis. Both run in one process, so the test
+ * knows the true state at any moment, and the age of every response.
  */
 import { RedisReadCache } from '../../../../src/api/cache/read-cache.ts';
 import { connectRedis } from '../../../../src/api/cache/redis-link.ts';
@@ -21,13 +21,13 @@ import { pause } from '../../../servers/holdfast.ts';
 
 const NAMES = 24;
 const PROMISED_MS = 1_000;
-/** Answers of the owner take this long, so that changes overtake them. */
+/** The owner's responses take this long, so that changes overtake them. */
 const OWNER_MS = 4;
 
 export interface Staleness {
-  /** Answers that were not true at any moment of the last second. */
+  /** Responses whose state was not current at any moment of the last second. */
   readonly tooOld: number;
-  /** The oldest one, in ms. */
+  /** The age of the stalest response, in ms. */
   readonly maxMs: number;
 }
 
@@ -37,7 +37,9 @@ export class World {
   responded = 0;
   asked = 0;
   private readonly owner: RedisReadCache;
-  /** By name: when each of its holders came. The number of holders is the token of the last one. */
+  /**
+   * For each name, when each of its holders acquired it. The number of holders is the last holder's token.
+   */
   private readonly changes: number[][] = Array.from({ length: NAMES }, () => [systemClock.now()]);
   private revision = 1;
   private maxMs = 0;
@@ -46,7 +48,7 @@ export class World {
   private isRunning = true;
   private readonly loops: Promise<void>[] = [];
 
-  /** @param url of Redis */
+  /** @param url the Redis URL */
   constructor(url: string) {
     this.owner = this.open(url);
     this.reader = this.open(url);
@@ -83,7 +85,7 @@ export class World {
     return cache;
   }
 
-  /** The truth, as an owner answers it: some time after it was read. */
+  /** Responds with the true state as an owner does: some time after reading it. */
   private ask(op: Op, cache: RedisReadCache): void {
     const { connection, id } = op;
     const out = new Bytes();
@@ -113,7 +115,7 @@ export class World {
       const name = response.id % NAMES;
       this.responded++;
       if (readAge(response) === undefined) continue;
-      // The next holder came at this time, and ended the state in the answer.
+      // The next holder came at this time, and ended the state in the response.
       const endedAt = this.changes[name][response.fencingToken] ?? now;
       this.maxMs = Math.max(this.maxMs, now - endedAt);
       if (now - endedAt > PROMISED_MS) this.tooOld++;
