@@ -209,7 +209,7 @@ export class Front {
       shardOperations: dependencies.shardOperations,
       newRequestId: () => `${this.requestIdPrefix}-${(this.requestIds++).toString(36)}`,
       isDraining: () => this.restriction !== undefined,
-      restriction: (now) => this.restriction ?? overload?.restriction(now),
+      restriction: (now, requests) => this.restriction ?? overload?.restriction(now, requests),
       originAllowed: (origin) =>
         settings.allowOrigins.includes(origin) || settings.allowOrigins.includes('*'),
       logError: (error, requestId) =>

@@ -1,55 +1,65 @@
 /**
- * Refuses requests while the workers are offered more than they can decide, so that the
- * others are answered soon. The newest acquires are refused first, then reads, then
- * renewals. Releases are never refused here: they are no more than there were grants, and
- * a lock that stays held costs further requests.
+ * Sheds load: rejects some requests while the process is offered more than it can handle, so that the
+ * rest get a prompt response. As the expected wait grows, acquires are rejected first, then reads, then
+ * renewals. Releases are never rejected here: there are no more of them than there were grants, and a
+ * lock that stays held causes further requests.
  *
- * A worker tells how many ops it has decided. The others that it was sent wait, for as long
- * as it takes to decide them at its present rate. That rate is its limit only while ops
- * wait without a break, so it is measured then. A burst is let in, and a process that is
- * still getting warm:
+ * Requests wait in two queues, and the longer wait counts: in their sockets for the main thread
+ * (main-thread-lag.ts), and in a worker's queue.
  *
- *   free ─ ops have waited for `overloadPatienceMs` ─► full ─ few for `overloadCalmMs` ─► free
+ * A worker's expected wait is the number of ops in its queue divided by its rate. The rate equals the
+ * worker's capacity only while the queue never runs empty, so it is measured only then. Bursts are
+ * admitted:
  *
- * A worker that has just started is far slower than it will be once V8 has optimized its code,
- * so until `overloadWarmOps` only the following rule makes it full.
+ *   free ─ a long queue for `overloadPatienceMs` ─► full ─ a short queue for `overloadCalmMs` ─► free
  *
- * If more than a burst has come and the queue still grows fast, the worker is full sooner: what
- * queues up while the front is patient takes as long again to be decided.
+ * A worker becomes full sooner if it has received more than a burst and its queue still grows fast,
+ * because whatever queues up during the grace period takes as long again to drain. Until a worker has
+ * decided `overloadWarmOps`, only this rule applies: it is far slower before V8 has optimized its code.
+ * A worker that decides nothing for a moment, because its shard does not respond, is not full.
  *
- * While refusing acquires is enough, the queue is long only for moments, and renewals have to
- * get through these. If it stays long, reads or renewals are the cause, and are refused sooner.
- *
- * A worker that decides nothing for a moment, because its shard doesn't answer, is not full.
+ * As long as rejecting acquires is enough, the wait is long only for moments, and renewals must get
+ * through those moments. If the wait stays long (a standing queue), reads or renewals are the cause, and
+ * they are rejected at lower thresholds.
  */
 import type { Clock } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind } from '../../platform/op.ts';
-import type { Restriction } from './admission.ts';
+import { isRelease, type Restriction } from './admission.ts';
+import { MainThreadLag } from './main-thread-lag.ts';
 
-/** The ops of one worker since its start. */
+/** One worker's op counters since startup. */
 export interface WorkerLoad {
   sent(): number;
   decided(): number;
 }
 
-const givesBack = (kind: number): boolean => kind === Kind.release || kind === Kind.sessionEnd;
 const keepsLock = (kind: number): boolean =>
-  givesBack(kind) || kind === Kind.renew || kind === Kind.sessionRenew;
+  isRelease(kind) || kind === Kind.renew || kind === Kind.sessionRenew;
 
 export class Overload {
   private readonly workers: readonly WorkerQueue[];
+  private readonly mainThread: MainThreadLag;
   private readonly clock: Clock;
   private readonly noAcquires: Restriction;
   private readonly onlyHolders: Restriction;
   private readonly onlyReleases: Restriction;
-  /** When the queue was short, and when it was a standing one, for the last time. */
+  /** When the wait was last short, and when there last was a standing queue. */
   private shortAt = 0;
   private standingAt = -Infinity;
 
-  /** @param refused called with the kind of each request that is refused */
-  constructor(workers: readonly WorkerLoad[], clock: Clock, rejected: (kind: number) => void) {
+  /**
+   * @param rejected called with the kind of each rejected request
+   * @param defer runs a callback at the end of the event-loop turn
+   */
+  constructor(
+    workers: readonly WorkerLoad[],
+    clock: Clock,
+    rejected: (kind: number) => void,
+    defer: (run: () => void) => void = setImmediate,
+  ) {
     this.workers = workers.map((load) => new WorkerQueue(load));
+    this.mainThread = new MainThreadLag(clock, defer);
     this.clock = clock;
     const restrict = (isAllowed: (kind: number) => boolean): Restriction => ({
       code: 'overloaded',
@@ -62,12 +72,18 @@ export class Overload {
     });
     this.noAcquires = restrict((kind) => kind !== Kind.acquire && kind !== Kind.sessionOpen);
     this.onlyHolders = restrict(keepsLock);
-    this.onlyReleases = restrict(givesBack);
+    this.onlyReleases = restrict(isRelease);
   }
 
-  /** Says which requests are refused now. To be asked for each frame. */
-  restriction(now = this.clock.now()): Restriction | undefined {
-    let waitMs = 0;
+  /**
+   * Returns which requests to reject now. Must be called for each frame.
+   *
+   * @param requests the number of requests in a binary frame. HTTP and JSON pass none: rejecting their
+   *   requests costs the main thread about as much as serving them, so they must not start the shedding.
+   */
+  restriction(now = this.clock.now(), requests = 0): Restriction | undefined {
+    this.mainThread.received(requests, now);
+    let waitMs = this.mainThread.waitMs;
     for (const worker of this.workers) waitMs = Math.max(waitMs, worker.waitMs(now));
     if (waitMs <= LIMITS.overloadAcquiresMs) {
       this.shortAt = now;
@@ -84,25 +100,25 @@ export class Overload {
 
 class WorkerQueue {
   private readonly load: WorkerLoad;
-  /** Ops a millisecond while the worker is full; 0: it is free. */
+  /** Ops per millisecond while the worker is full, and 0 while it is free. */
   private rate = 0;
-  /** When LIMITS.overloadOpsMin or more ops waited for the last time. */
+  /** When the queue last held LIMITS.overloadOpsMin ops or more. */
   private longAt = -Infinity;
-  /** When the worker decided something for the last time, and how much it had decided then. */
+  /** When the worker last made progress, and how many ops it had decided by then. */
   private movedAt = -Infinity;
   private decided = 0;
-  /** The same for the begin of the measurement, and how many ops waited then. */
+  /** When the current measurement began, and how many ops were decided and waiting at that time. */
   private fromAt = -Infinity;
   private from = 0;
   private waitingThen = 0;
-  /** The most ops that have waited since. */
+  /** The longest queue during the current measurement. */
   private longest = 0;
 
   constructor(load: WorkerLoad) {
     this.load = load;
   }
 
-  /** How long an op that comes now is expected to wait; 0 while the worker is free. */
+  /** Returns the expected wait for an op that arrives now, or 0 while the worker is free. */
   waitMs(now: number): number {
     const decided = this.load.decided();
     const waiting = this.load.sent() - decided;
@@ -126,7 +142,7 @@ class WorkerQueue {
     return this.rate === 0 ? 0 : waiting / this.rate;
   }
 
-  /** Whether a measurement that has taken `ms` tells the rate of a full worker. */
+  /** Whether a measurement that has run for `ms` gives the rate of a full worker. */
   private isMeasured(ms: number, waiting: number): boolean {
     if (this.rate !== 0) return ms >= LIMITS.overloadMeasureMs;
     if (ms >= LIMITS.overloadPatienceMs && this.decided >= LIMITS.overloadWarmOps) return true;

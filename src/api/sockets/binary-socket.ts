@@ -50,8 +50,8 @@ export interface SocketContext {
   readonly failures: Failures;
   /** undefined if tracing is off. */
   readonly traces: Traces | undefined;
-  /** Returns the restriction in force during shutdown or overload. */
-  restriction(now: number): Restriction | undefined;
+  /** Returns the restriction in force during shutdown or overload. `requests` is passed on to `Overload`. */
+  restriction(now: number, requests?: number): Restriction | undefined;
 }
 
 const NO_TOKEN: Uint8Array = new Uint8Array(0);
@@ -262,7 +262,7 @@ export class BinarySocket implements Connection, BinaryRequestHost {
     const { connections, routing, coordinators, keyedTokens } = this.context;
     const restriction = this.freshness.mayBeStale(receivedAt)
       ? MAYBE_STALE
-      : this.context.restriction(receivedAt);
+      : this.context.restriction(receivedAt, count);
     this.open += count;
     this.received += count;
     connections.open += count;

@@ -273,7 +273,7 @@ export class PeerSocket implements Connection {
     // fresh.
     const ageMs = now - reader.sentAt;
     const isTooOld = ageMs > Math.min(LIMITS.peerSilenceMs, requestTimeoutMs / 2);
-    const restriction = this.context.overload?.restriction();
+    const restriction = this.context.overload?.restriction(now, count);
     while (reader.next(op)) {
       if (full || restriction?.allows(op.kind) === false) {
         this.reject(op.id, 'overloaded');
