@@ -114,14 +114,14 @@ issuers:
     expect((await socket.ask({ op: 'acquire', name: 'billing/2' })).status).toBe(201);
     expect(await socket.closed).toEqual({ code: 1008 });
     const late = await http.get('billing/1');
-    expect([late.status, late.body.detail]).toEqual([401, 'This access token is refused: it has expired.']);
+    expect([late.status, late.body.detail]).toEqual([401, 'This access token was rejected: it has expired.']);
   });
 
   test('refuses who has no rule', async () => {
     const { status, body } = await new HttpClient(server.url, await logIn('stranger')).acquire('stranger/1');
     expect([status, body.detail]).toEqual([
       401,
-      'This access token is refused: no rule of the keys file fits its claims.',
+      'This access token was rejected: no rule of the keys file matches its claims.',
     ]);
   });
 
