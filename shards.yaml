@@ -1,6 +1,6 @@
-# Two etcd clusters that hold the truth together: `holdfast serve --shards shards.yaml`.
-# `npm run up` starts two local ones and writes such a file for them.
-# Paths are relative to this file; `~` and `${VAR}` are not expanded, in addresses neither.
+# Two etcd shards: `holdfast serve --shards shards.yaml`.
+# `npm run up` starts two local shards and generates a file like this.
+# Paths are relative to this file; `~` and `${VAR}` are not expanded in paths or addresses.
 slots: 4096 # fixed for the life of a cluster
 shards:
   - name: s0
@@ -9,7 +9,7 @@ shards:
     weight: 1 # share of the slots, relative to the other shards
     # tls: { ca: ca.pem, cert: client.pem, key: client-key.pem }
     # auth: { username: holdfast, passwordFile: etcd-password }
-    # quotaBytes: 8589934592 # etcd's --quota-backend-bytes, which versions before 3.6 do not tell
+    # quotaBytes: 8589934592 # etcd's --quota-backend-bytes, for versions that do not report it
   - name: s1
     engine: etcd
     endpoints: ['http://127.0.0.1:12379']

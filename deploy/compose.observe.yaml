@@ -1,4 +1,4 @@
-# Watches what compose.yaml starts: Grafana on port 3000, Prometheus on 9090, Alertmanager on 9093.
+# Adds monitoring to compose.yaml: Grafana on port 3000, Prometheus on 9090, Alertmanager on 9093.
 #
 #   docker compose -f deploy/compose.yaml -f deploy/compose.observe.yaml up --build --wait
 
@@ -16,7 +16,7 @@ services:
   prometheus:
     <<: *observer
     image: prom/prometheus:v2.55.1
-    # Port 7420 is HAProxy here: each process is watched for itself.
+    # Port 7420 is HAProxy here, so scrape each process on its own port.
     entrypoint: [sh, -c]
     command:
       - >-
@@ -25,7 +25,7 @@ services:
         exec prometheus --config.file=prometheus.yml
     working_dir: /prometheus
     volumes: ['prometheus:/prometheus', './prometheus:/config:ro']
-  # Without the secrets that alertmanager.yml names it tells nobody: look at its page.
+  # Without the secrets named in alertmanager.yml, alerts appear only on Alertmanager's own page.
   alertmanager:
     <<: *observer
     image: prom/alertmanager:v0.27.0
@@ -36,7 +36,7 @@ services:
     image: grafana/grafana:11.6.0
     environment:
       GF_AUTH_ANONYMOUS_ENABLED: 'true'
-      # Later versions of the plugin may need a later Grafana. This one needs 10.4.8.
+      # This plugin version needs Grafana 10.4.8. Later versions may need a newer Grafana.
       GF_PLUGINS_PREINSTALL: yesoreyeram-infinity-datasource@3.7.1
     volumes:
       - ./grafana/provisioning:/etc/grafana/provisioning:ro

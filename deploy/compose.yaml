@@ -1,13 +1,13 @@
-# Everything on one machine, to try it and to develop against it:
+# Runs Holdfast and all its dependencies on one machine, for evaluation and development:
 #
 #   docker compose -f deploy/compose.yaml up --build --wait      http://127.0.0.1:7420
 #   docker compose -f deploy/compose.yaml up s0 s1               only the shards of shards.yaml
 #
 # compose.observe.yaml adds dashboards and alerts.
 #
-# All containers share the network of `machine`, so each finds the others on 127.0.0.1, as if they ran beside
-# each other: shards.yaml and deploy/haproxy fit, and Holdfast needs no keys. A shard has one etcd member here,
-# because three would only write everything to the same disk three times. For production: docs/operating/deploy.md.
+# All containers share the network of `machine` and reach each other on 127.0.0.1. So shards.yaml and
+# deploy/haproxy work unchanged, and Holdfast needs no API keys. Each shard has one etcd member, because three
+# would only write to the same disk three times. For production, see docs/operating/deploy.md.
 
 x-service: &service
   network_mode: service:machine
@@ -17,7 +17,7 @@ x-etcd: &etcd
   <<: *service
   image: gcr.io/etcd-development/etcd:v3.6.16
 
-# Only p0 builds the image: builds that write the same tag at the same time fail.
+# Only p0 builds the image, because concurrent builds of the same tag fail.
 x-holdfast: &holdfast
   <<: *service
   image: holdfast
@@ -56,7 +56,7 @@ services:
       - --data-dir=/etcd-data
       - --listen-client-urls=http://0.0.0.0:2379
       - --advertise-client-urls=http://127.0.0.1:2379
-      # Quota: 8 GiB. Commits wait for each step of a compaction, so the steps are short.
+      # An 8 GiB quota, and short compaction steps because commits wait for each step.
       - --quota-backend-bytes=8589934592
       - --compaction-batch-limit=500
       - --compaction-sleep-interval=5ms
@@ -78,7 +78,7 @@ services:
       - --log-level=warn
     volumes: ['s1:/etcd-data']
 
-  # Three processes behind HAProxy. `docker compose -f deploy/compose.yaml kill p1` shows how the others take over.
+  # Three processes behind HAProxy. To see a failover, run `docker compose -f deploy/compose.yaml kill p1`.
   p0:
     <<: *process
     build: ..
@@ -98,13 +98,13 @@ services:
   haproxy:
     <<: *service
     image: haproxy:3.0
-    # Docker passes connections on to the address of the container, not to 127.0.0.1.
+    # Docker forwards connections to the container's address, not to 127.0.0.1.
     command:
       - sh
       - -c
       - sed 's/bind 127.0.0.1:/bind :/' /haproxy.cfg > haproxy.cfg && exec haproxy -W -db -f haproxy.cfg
     working_dir: /run/haproxy
-    # The user of the image. Docker would give the folder to root, with mode 755.
+    # Give the folder to the image's user. By default it would belong to root, with mode 755.
     user: '99:99'
     tmpfs: ['/run/haproxy:uid=99,gid=99']
     volumes: ['./haproxy/haproxy.cfg:/haproxy.cfg:ro']
@@ -113,14 +113,14 @@ services:
       p1: { condition: service_healthy }
       p2: { condition: service_healthy }
 
-  # Keeps the answers to cached reads for a second, and nothing else.
+  # Holds only cached reads, for at most a second.
   redis:
     <<: *service
     image: redis:7
     command:
       [redis-server, --bind, 127.0.0.1, --save, '', --maxmemory, 256mb, --maxmemory-policy, allkeys-lru]
 
-  # The audit trail: who held a lock when. The sink moves it from Kafka to PostgreSQL, and after a week to S3.
+  # The audit trail. The sink copies it from Kafka to PostgreSQL, and moves it to S3 after a week.
   kafka:
     <<: *service
     image: apache/kafka:4.1.1
@@ -148,7 +148,7 @@ services:
     image: ghcr.io/versity/versitygw:v1.8.0
     command: [--port, '127.0.0.1:7070', posix, /buckets]
     environment: { ROOT_ACCESS_KEY: holdfast, ROOT_SECRET_KEY: holdfast }
-    # A folder is a bucket.
+    # Each folder is served as a bucket.
     volumes: ['s3:/buckets/audit']
   sink:
     <<: *holdfast

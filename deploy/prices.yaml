@@ -1,18 +1,18 @@
-# Prices that `holdfast capacity` counts with. Copy the file, change it, and name it with --prices.
-# Linux machines on demand in the region us-east-1 of AWS, in US dollars.
+# Prices for `holdfast capacity`: on-demand Linux machines in AWS us-east-1, in US dollars. To use your own, copy
+# this file and pass it with --prices.
 date: 2026-06-17
 currency: USD
-# The smallest machine that has enough is taken.
+# The estimate uses the smallest machine that is large enough.
 machines:
   - { name: m7g.large, processors: 2, memoryGib: 8, hourly: 0.0816 }
   - { name: m7g.xlarge, processors: 4, memoryGib: 16, hourly: 0.1632 }
   - { name: m7g.2xlarge, processors: 8, memoryGib: 32, hourly: 0.3264 }
   - { name: m7g.4xlarge, processors: 16, memoryGib: 64, hourly: 0.6528 }
-# A GiB of disk (gp3) for a month.
+# Monthly price of one GiB of disk (gp3).
 diskGibMonthly: 0.08
-# Of each machine.
+# Disk size of each machine.
 diskGib: 20
-# How long Kafka keeps the events of the audit trail.
+# Retention of audit events in Kafka.
 kafkaHours: 24
-# What a broker writes at most: assumed, not measured.
+# Maximum write rate of one broker. This is an assumption, not a measurement.
 kafkaMegabytesPerSecond: 50

@@ -1,8 +1,8 @@
-# Critical alerts page somebody by PagerDuty and are told in Slack, warnings are told in Slack only.
-# The two files contain nothing but the secret, without a line ending.
+# Critical alerts go to PagerDuty and Slack, warnings only to Slack. Each of the two secret files must contain only
+# the secret, without a trailing newline.
 route:
   receiver: slack
-  # One shard is one page, however many processes report it.
+  # Page once per shard, however many processes report it.
   group_by: [alertname, shard]
   group_wait: 10s
   group_interval: 1m
@@ -11,7 +11,7 @@ route:
     - matchers: [severity="critical"]
       receiver: pagerduty-and-slack
 
-# A broken shard causes other alerts. The first one that says what is broken stands for all of them.
+# A broken shard triggers several alerts. The alert that names the cause inhibits the others.
 inhibit_rules:
   - source_matchers: [alertname="HoldfastShardDown"]
     target_matchers: [alertname=~"EtcdMemberDown|HoldfastShardWithoutOwner|HoldfastCommitsSlow"]

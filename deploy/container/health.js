@@ -1,6 +1,6 @@
 /**
- * The health check of the container image: `node health.js /readyz` ends with 0 if the Holdfast of
- * this container answers 200. It finds the address and TLS in the variables that Holdfast reads.
+ * The container's health check. `node health.js /readyz` exits with 0 if the local Holdfast returns 200. It takes
+ * the address and TLS settings from the same environment variables as Holdfast.
  */
 import * as http from 'node:http';
 import * as https from 'node:https';
@@ -9,12 +9,12 @@ const RESPONSE_MS = 2_000;
 
 const { HOLDFAST_HOST, HOLDFAST_PORT, HOLDFAST_TLS_CERT } = process.env;
 const request = (HOLDFAST_TLS_CERT ? https : http).get({
-  // Linux takes 0.0.0.0 as this machine.
+  // On Linux, connecting to 0.0.0.0 reaches the local machine.
   host: HOLDFAST_HOST || '127.0.0.1',
   port: HOLDFAST_PORT || 7420,
   path: process.argv[2],
   timeout: RESPONSE_MS,
-  // The certificate names the service, not this address.
+  // Skip verification, because the certificate names the service and not this address.
   rejectUnauthorized: false,
 });
 request.on('response', ({ statusCode }) => process.exit(statusCode === 200 ? 0 : 1));

@@ -1,17 +1,16 @@
-# Where clients find each region: `holdfast dns --shards deploy/dns/shards.yaml --regions
-# deploy/dns/regions.yaml --format gdnsd` makes the files of gdnsd of it, and `--format route53`
-# the records of Route 53.
-name: locks.example.org # what clients ask for; a zone of its own
+# The addresses of each region. `holdfast dns --shards deploy/dns/shards.yaml --regions deploy/dns/regions.yaml
+# --format gdnsd` turns them into gdnsd files, and `--format route53` into Route 53 records.
+name: locks.example.org # the name that clients resolve; must be its own zone
 port: 7420
 tls: false # true: gdnsd checks only that the port is open, not /readyz
-ttl: 30 # seconds for which clients may use an answer
-servers: # of the zone, with gdnsd; each in another region
+ttl: 30 # DNS TTL in seconds
+servers: # the zone's gdnsd name servers, each in a different region
   ns1: 192.0.2.53
   ns2: 198.51.100.53
-regions: # those of the shards file
+regions: # the same regions as in the shards file
   us-east:
-    addresses: [192.0.2.10] # of its processes or load balancers
-    share: 40 # of the clients that are in no network of these lists
+    addresses: [192.0.2.10] # the region's processes or load balancers
+    share: 40 # share of the clients that are in none of the listed networks
     networks: [192.0.2.0/24]
     aws: { region: us-east-1, healthCheck: 11111111-1111-1111-1111-111111111111 }
   us-west:

@@ -1,4 +1,4 @@
-# One place over three regions, and one in the last of them: see docs/operating/regions.md.
+# One place that spans three regions, and one in a single region. See docs/operating/regions.md.
 places:
   - { name: global, regions: [us-east, us-west, eu-west] }
   - { name: eu-west, regions: [eu-west] }

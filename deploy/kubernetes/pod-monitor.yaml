@@ -1,4 +1,4 @@
-# Lets the Prometheus of prometheus-operator scrape the processes. It needs an API key with the right `read`:
+# Lets prometheus-operator scrape the processes. It needs an API key with the `read` right:
 #   kubectl --namespace holdfast create secret generic holdfast-metrics --from-literal key=hf_…
 # The network policy admits Prometheus only from a namespace with this label:
 #   kubectl label namespace monitoring holdfast-clients=true

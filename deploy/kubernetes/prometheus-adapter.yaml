@@ -1,6 +1,6 @@
-# The metric that the component scale-by-rate uses, as values for the Helm chart of prometheus-adapter:
+# Helm values for prometheus-adapter. They provide the metric that the component scale-by-rate uses:
 #   helm upgrade --install prometheus-adapter prometheus-community/prometheus-adapter --values prometheus-adapter.yaml
-# Prometheus must give what it scrapes the labels `namespace` and `pod`, as its operator does.
+# Prometheus must add the labels `namespace` and `pod` to its targets, as prometheus-operator does.
 rules:
   custom:
     - seriesQuery: 'holdfast_ops_total{namespace!="",pod!=""}'

@@ -1,6 +1,6 @@
-# Needs recording.yml, and Prometheus 2.42 or newer. Severity critical wakes somebody, warning can wait for
-# the morning: see ../alertmanager. The jobs are those of prometheus.yml, where etcd's targets have the label
-# `shard`.
+# Needs recording.yml and Prometheus 2.42 or newer. Critical alerts page someone, and warnings can wait until the
+# morning (see ../alertmanager). The job names come from prometheus.yml, which also gives each etcd target the
+# label `shard`.
 groups:
   - name: holdfast-critical
     rules:
@@ -9,12 +9,13 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: Holdfast at {{ $labels.instance }} does not answer
+          summary: Holdfast at {{ $labels.instance }} is not responding
           description: Another process on the same shards takes over within about 5 s. Without one, every request fails.
           runbook: docs/operating/alerts.md#holdfastdown
       - alert: HoldfastShardDown
         expr: holdfast_shard_up == 0
-        # Begins before, and ends after, what follows from it and looks at five minutes: so this is the one page.
+        # Fires earlier and clears later than the five-minute alerts that a shard outage causes, so that it
+        # inhibits them and the outage pages only once.
         for: 15s
         keep_firing_for: 6m
         labels: { severity: critical }
@@ -31,10 +32,10 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: No process owns the slots of shard {{ $labels.shard }}
-          description: Requests for its locks wait until their time-out, then fail with moving.
+          description: Requests for its locks wait until they time out, then fail with moving.
           runbook: docs/operating/alerts.md#holdfastshardwithoutowner
       - alert: HoldfastSlotsWithoutOwner
-        # The processes report it themselves; the sum also finds slots of an owner that can't be scraped.
+        # The processes report unowned slots. Comparing the sums also finds slots whose owner can't be scraped.
         expr: >-
           max by (job) (holdfast_slots_unowned) > 0
           or job:holdfast_slots:max - sum by (job) (holdfast_slots_owned) > 0
@@ -42,10 +43,10 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: '{{ $value }} slots have no owner'
-          description: Requests for their locks wait until their time-out, then fail with moving.
+          description: Requests for their locks wait until they time out, then fail with moving.
           runbook: docs/operating/alerts.md#holdfastslotswithoutowner
       - alert: HoldfastErrors
-        # The second condition keeps a single fault in a quiet hour from waking somebody.
+        # The second condition prevents a page for a single error during a quiet hour.
         expr: job:holdfast_faults:ratio_rate5m > 0.01 and job:holdfast_faults:rate5m > 1 / 60
         for: 30s
         labels: { severity: critical }
@@ -58,15 +59,15 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: 1 in 20 operations takes longer than {{ $value | humanizeDuration }}
-          description: This is about operations that wait for nobody's lock. They wait for a commit, or for a processor.
+          summary: P95 latency is {{ $value | humanizeDuration }}
+          description: This excludes waits for locks. Look for slow commits or a lack of CPU.
           runbook: docs/operating/alerts.md#holdfastslow
       - alert: EtcdMemberDown
         expr: up{job="etcd"} == 0
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: etcd {{ $labels.instance }} of shard {{ $labels.shard }} does not answer
+          summary: etcd {{ $labels.instance }} of shard {{ $labels.shard }} is not responding
           description: A shard of three members works with two. If one more fails, it stops.
           runbook: docs/operating/alerts.md#etcdmemberdown
 
@@ -77,16 +78,16 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 1 in 100 commits to shard {{ $labels.shard }} takes longer than {{ $value | humanizeDuration }}
-          description: Every answer waits for a commit. Check the disk (fsync) and the CPU of the shard.
+          summary: P99 commit latency of shard {{ $labels.shard }} is {{ $value | humanizeDuration }}
+          description: Every response waits for a commit. Check the disk (fsync) and the CPU of the shard.
           runbook: docs/operating/alerts.md#holdfastcommitsslow
       - alert: HoldfastLeaderAway
         expr: max by (job, shard, region) (holdfast_shard_leader_away) == 1
         for: 2m
         labels: { severity: warning }
         annotations:
-          summary: etcd of shard {{ $labels.shard }} is led from {{ $labels.region }}, away from the owners of its slots
-          description: Each commit takes a second round trip between regions. Holdfast tries to move the leader, and fails.
+          summary: The etcd leader of shard {{ $labels.shard }} is in {{ $labels.region }}, away from the slot owners
+          description: Each commit takes a second round trip between regions. Holdfast has failed to move the leader.
           runbook: docs/operating/alerts.md#holdfastleaderaway
       - alert: HoldfastBackgroundTaskFailing
         expr: max by (job, shard, task) (holdfast_background_task_failing) == 1
@@ -109,15 +110,15 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Requests end with outcome_unknown
-          description: A shard did not answer in time. Clients must repeat the request with the lock token in the answer.
+          description: A shard did not respond in time. Clients must retry with the lock token from the response.
           runbook: docs/operating/alerts.md#holdfastoutcomeunknown
       - alert: HoldfastOverloaded
         expr: sum by (job) (rate(holdfast_ops_total{code="overloaded"}[5m])) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: Operations are refused because of overload
-          description: Clients send more operations than the shards can commit. A refused operation has no effect.
+          summary: Operations are rejected because of overload
+          description: Clients send more operations than the shards can commit. A rejected operation has no effect.
           runbook: docs/operating/alerts.md#holdfastoverloaded
       - alert: HoldfastContention
         expr: job:holdfast_contended:ratio_rate5m > 0.5 and job:holdfast_contended:rate5m > 0.1
@@ -125,7 +126,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $value | humanizePercentage }} of the acquires find their lock held'
-          description: Clients compete for few locks. They wait, or try again and again.
+          description: Clients compete for few locks. They wait or keep retrying.
           runbook: docs/operating/alerts.md#holdfastcontention
       - alert: HoldfastCacheDown
         expr: holdfast_cache_up == 0
@@ -139,37 +140,37 @@ groups:
         expr: sum by (job) (increase(holdfast_cache_checks_total{result=~"different|old"}[5m])) > 0
         labels: { severity: warning }
         annotations:
-          summary: Cached reads got wrong answers
-          description: The log has the slot and the revisions. Until this is understood, run without redis; cached reads are then strong ones.
+          summary: Cached reads returned a wrong state
+          description: The log has the slot and the revisions. Run without --redis until this is fixed; cached reads then become strong reads.
           runbook: docs/operating/alerts.md#holdfastcachewrong
       - alert: HoldfastAuditStuck
-        # Refusals are sent only when there are some, so their last attempt can be long ago.
+        # The stage `refusals` sends only when requests were rejected, so its last attempt can be long ago.
         expr: holdfast_audit_stuck_seconds{stage!="refusals"} > 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: The audit trail of {{ $labels.instance }} is stuck in the stage {{ $labels.stage }}
-          description: Its log says why. Locks are not affected, but the shards keep only so many events.
+          description: Its log says why. Locks are not affected, but the shards buffer only a limited number of events.
           runbook: docs/operating/alerts.md#holdfastauditstuck
       - alert: HoldfastSinkBehind
-        # A busy sink always has some thousands on their way, but not more and more.
+        # A busy sink always lags by a few thousand events, so alert only if the lag keeps growing.
         expr: job:holdfast_sink_lag:sum > 1000 and deriv(job:holdfast_sink_lag:sum[5m]) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $value }} events of the audit trail wait in Kafka, and more and more do'
-          description: Nothing is lost as long as Kafka keeps them, but questions get old answers.
+          summary: '{{ $value }} audit events are waiting in Kafka, and the backlog is growing'
+          description: Nothing is lost as long as Kafka keeps them, but queries return outdated results.
           runbook: docs/operating/alerts.md#holdfastsinkbehind
       - alert: HoldfastSinkFailing
         expr: up{job="sink"} == 0 or holdfast_sink_stuck_seconds > 0 or changes(holdfast_sink_last_error_timestamp_seconds[2m]) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: The audit sink {{ $labels.instance }} does not answer, or tries the same again and again
+          summary: The audit sink {{ $labels.instance }} is down or keeps failing
           description: Its log says why. Locks are not affected.
           runbook: docs/operating/alerts.md#holdfastsinkfailing
       - alert: HoldfastSinkLostMessages
-        # A sink finds out right after its start, so the counter may never have been seen at 0.
+        # A sink detects lost messages right after it starts, so Prometheus may never have seen the counter at 0.
         expr: holdfast_sink_lost_messages_total > 0 unless holdfast_sink_lost_messages_total == holdfast_sink_lost_messages_total offset 1h
         labels: { severity: warning }
         annotations:
@@ -190,7 +191,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: etcd {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its quota
-          description: Above half of it Holdfast refuses acquires with overloaded.
+          description: Above half of the quota, Holdfast rejects acquires with overloaded.
           runbook: docs/operating/alerts.md#etcddatabaselarge
       - alert: DiskFull
         expr: 1 - node_filesystem_avail_bytes{fstype!~"tmpfs|ramfs|squashfs"} / node_filesystem_size_bytes > 0.8
@@ -198,7 +199,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $labels.mountpoint }} of {{ $labels.instance }} is {{ $value | humanizePercentage }} full'
-          description: An etcd without disk space stops, and with it the shard.
+          description: An etcd member stops when its disk is full, which can stop the shard.
           runbook: docs/operating/alerts.md#diskfull
       - alert: MemoryFull
         expr: 1 - node_memory_MemAvailable_bytes / node_memory_MemTotal_bytes > 0.85
@@ -206,5 +207,5 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: '{{ $value | humanizePercentage }} of the memory of {{ $labels.instance }} is in use'
-          description: If none is left, the kernel ends a process.
+          description: When memory runs out, the kernel kills a process.
           runbook: docs/operating/alerts.md#memoryfull

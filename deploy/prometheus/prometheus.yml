@@ -1,5 +1,5 @@
-# Watches one Holdfast process on this machine with the two shards of shards.yaml. Add other processes and
-# members as targets of the same jobs, and remove the jobs of what you don't run.
+# Scrapes one local Holdfast process and the two shards of shards.yaml. Add further processes and etcd members as
+# targets of the same jobs, and remove the jobs that you don't need.
 global:
   scrape_interval: 10s
   evaluation_interval: 10s
@@ -12,14 +12,14 @@ alerting:
         - targets: ['127.0.0.1:9093']
 scrape_configs:
   - job_name: holdfast
-    # With API keys, a file with one that has the right `read`:
+    # With API keys, name a file that contains a key with the `read` right:
     # authorization: { credentials_file: /etc/prometheus/holdfast-key }
-    # With TLS, and a CA of your own:
+    # With TLS and a private CA:
     # scheme: https
     # tls_config: { ca_file: /etc/prometheus/ca.pem }
     static_configs:
       - targets: ['127.0.0.1:7420']
-  # The label tells Alertmanager which alerts are about one broken shard.
+  # Alertmanager groups the alerts of one shard by the label `shard`.
   - job_name: etcd
     static_configs:
       - targets: ['127.0.0.1:2379']
@@ -30,11 +30,11 @@ scrape_configs:
   - job_name: node
     static_configs:
       - targets: ['127.0.0.1:9100']
-  # The Redis of cached reads: redis_exporter.
+  # The Redis for cached reads: redis_exporter.
   - job_name: redis
     static_configs:
       - targets: ['127.0.0.1:9121']
-  # What brings the audit trail from Kafka to PostgreSQL: holdfast audit sink --metrics 127.0.0.1:9420.
+  # The audit sink, started with `holdfast audit sink --metrics 127.0.0.1:9420`.
   - job_name: sink
     static_configs:
       - targets: ['127.0.0.1:9420']

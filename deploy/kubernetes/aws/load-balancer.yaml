@@ -1,12 +1,12 @@
-# A Network Load Balancer, not an Application Load Balancer: that one would send requests into connections that
-# Holdfast is closing, because it keeps them for longer than 10 s (docs/operating/deploy.md).
+# Use a Network Load Balancer. An Application Load Balancer keeps idle connections longer than Holdfast's 10 s, so
+# it would send requests on connections that are closing (docs/operating/deploy.md).
 apiVersion: v1
 kind: Service
 metadata:
   name: holdfast-aws
   annotations:
     service.beta.kubernetes.io/aws-load-balancer-scheme: internal
-    # Straight to the pods.
+    # Route directly to the pods.
     service.beta.kubernetes.io/aws-load-balancer-nlb-target-type: ip
     service.beta.kubernetes.io/aws-load-balancer-healthcheck-protocol: http
     service.beta.kubernetes.io/aws-load-balancer-healthcheck-path: /readyz

@@ -1,4 +1,4 @@
-# As many processes as the CPU load needs, which metrics-server reports. ../scale-by-rate adds the rate of operations.
+# Scales the processes by CPU load, which metrics-server reports. ../scale-by-rate adds the request rate.
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:
@@ -13,7 +13,7 @@ spec:
         name: cpu
         target: { type: Utilization, averageUtilization: 80 }
   behavior:
-    # Each change moves slots, so it should last.
+    # Scale slowly, because each change moves slots.
     scaleUp:
       stabilizationWindowSeconds: 30
       policies: [{ type: Pods, value: 2, periodSeconds: 60 }]

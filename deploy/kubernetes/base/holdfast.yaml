@@ -4,10 +4,10 @@ metadata:
   name: holdfast
   labels: { app.kubernetes.io/name: holdfast }
 spec:
-  # No `replicas`: the autoscaler sets them.
+  # `replicas` is omitted because the autoscaler sets it.
   selector:
     matchLabels: { app.kubernetes.io/name: holdfast }
-  # One new process after the other, each with time to get its slots.
+  # Replace one process at a time, and give each time to receive its slots.
   minReadySeconds: 10
   strategy:
     rollingUpdate: { maxSurge: 1, maxUnavailable: 0 }
@@ -15,10 +15,10 @@ spec:
     metadata:
       labels: { app.kubernetes.io/name: holdfast }
     spec:
-      # Without this the Service below would set HOLDFAST_PORT to its own address.
+      # Service links would set HOLDFAST_PORT to the address of the Service below.
       enableServiceLinks: false
       automountServiceAccountToken: false
-      # The pause of preStop, and 15 s for a process that hands its locks over and answers open requests.
+      # Covers the preStop pause, plus 15 s to hand over the slots and complete open requests.
       terminationGracePeriodSeconds: 45
       securityContext:
         runAsNonRoot: true
@@ -44,7 +44,7 @@ spec:
           env:
             - name: POD_IP
               valueFrom: { fieldRef: { fieldPath: status.podIP } }
-            # Where the other processes reach this one. With IPv6: '[$(POD_IP)]:7420'.
+            # The address at which peers reach this process. With IPv6, use '[$(POD_IP)]:7420'.
             - { name: HOLDFAST_ADVERTISE, value: '$(POD_IP):7420' }
             - { name: HOLDFAST_SHARDS, value: /etc/holdfast/shards/shards.yaml }
             - { name: HOLDFAST_KEYS, value: /etc/holdfast/secrets/keys.yaml }
@@ -52,7 +52,7 @@ spec:
             # The autoscaler adds a process before one worker is fully loaded.
             - { name: HOLDFAST_WORKERS, value: '1' }
             - { name: HOLDFAST_LOG, value: json }
-          # Alive is a process that answers at all. It is not restarted because etcd is away.
+          # Liveness only checks that the process responds, so an etcd outage does not restart it.
           startupProbe: &alive
             httpGet: { path: /healthz, port: http }
             periodSeconds: 2
@@ -68,10 +68,10 @@ spec:
             timeoutSeconds: 2
             failureThreshold: 1
           lifecycle:
-            # A stopping process closes its port at once. The nodes need a moment to stop sending clients there.
+            # A stopping process closes its port at once, so first give the nodes time to stop routing to it.
             preStop: { sleep: { seconds: 5 } }
           resources:
-            # No limit for the processor: a process that is throttled can't renew its leases.
+            # No CPU limit, because a throttled process can't renew its leases.
             requests: { cpu: '1', memory: 512Mi }
             limits: { memory: 2Gi }
           securityContext:
@@ -83,7 +83,7 @@ spec:
             - { name: shards, mountPath: /etc/holdfast/shards, readOnly: true }
             - { name: secrets, mountPath: /etc/holdfast/secrets, readOnly: true }
       volumes:
-        # Only remembers how far the shards were. The locks are in etcd.
+        # Holds only the shard positions that detect a restored etcd. The locks are in etcd.
         - { name: data, emptyDir: { sizeLimit: 64Mi } }
         - { name: shards, configMap: { name: shards } }
         - { name: secrets, secret: { secretName: holdfast } }

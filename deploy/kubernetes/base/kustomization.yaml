@@ -1,4 +1,4 @@
-# The Holdfast processes. with-etcd and outside-etcd add what stores the locks.
+# The Holdfast processes. The overlays with-etcd and outside-etcd add the shards.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,5 +1,5 @@
-# Who may connect to Holdfast: the other processes, this namespace, and namespaces with the label
-# holdfast-clients=true. What Holdfast connects to is not limited.
+# Admits connections from this namespace, and from namespaces with the label holdfast-clients=true. Outgoing
+# connections are not restricted.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

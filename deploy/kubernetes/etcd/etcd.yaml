@@ -4,9 +4,9 @@ metadata:
   name: etcd
 spec:
   serviceName: etcd
-  # More members need `etcdctl member add` and another --initial-cluster.
+  # To add members, also run `etcdctl member add` and change --initial-cluster.
   replicas: 3
-  # The members need each other to become ready.
+  # Start the members in parallel, because none becomes ready without a quorum.
   podManagementPolicy: Parallel
   selector:
     matchLabels: { app.kubernetes.io/name: etcd }
@@ -46,7 +46,7 @@ spec:
             - --initial-advertise-peer-urls=http://$(NAME).$(SHARD):2380
             - --initial-cluster=$(SHARD)-0=http://$(SHARD)-0.$(SHARD):2380,$(SHARD)-1=http://$(SHARD)-1.$(SHARD):2380,$(SHARD)-2=http://$(SHARD)-2.$(SHARD):2380
             - --initial-cluster-token=$(SHARD)
-            # Holdfast compacts every few seconds, and etcd would log it each time.
+            # etcd would otherwise log each of Holdfast's frequent compactions.
             - --log-level=warn
             - --quota-backend-bytes=8589934592
             - --compaction-batch-limit=500
@@ -67,7 +67,7 @@ spec:
           startupProbe: &alive
             httpGet: { path: /livez, port: client }
             periodSeconds: 5
-            # Five minutes: a member that was away for long gets the whole database first.
+            # Allow five minutes, because a member that was down for long first receives the whole database.
             failureThreshold: 60
           livenessProbe:
             <<: *alive
@@ -90,7 +90,7 @@ spec:
     - metadata: { name: data }
       spec:
         accessModes: [ReadWriteOnce]
-        # The quota of 8 GiB, a copy while etcd defragments, and its log. Take a storage class with a fast fsync.
+        # Space for the 8 GiB quota, a copy during defragmentation, and the log. Use storage with fast fsync.
         resources: { requests: { storage: 20Gi } }
 ---
 apiVersion: v1
@@ -99,7 +99,7 @@ metadata:
   name: etcd
 spec:
   clusterIP: None
-  # Members find each other before they are ready.
+  # Members must be able to resolve each other before they are ready.
   publishNotReadyAddresses: true
   selector: { app.kubernetes.io/name: etcd }
   ports:
@@ -115,7 +115,7 @@ spec:
   selector:
     matchLabels: { app.kubernetes.io/name: etcd }
 ---
-# Who reaches etcd can read and end every lock: only Holdfast and the other members may.
+# Access to etcd controls every lock, so admit only Holdfast and the other members.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -1,4 +1,4 @@
-# Holdfast on etcd clusters that run elsewhere. Write their addresses in shards.yaml.
+# Holdfast with external etcd clusters. List their addresses in shards.yaml.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: holdfast

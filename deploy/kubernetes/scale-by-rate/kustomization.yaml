@@ -1,5 +1,5 @@
-# Lets the number of processes follow the rate of operations, too. Install prometheus-adapter first
-# (../prometheus-adapter.yaml): an autoscaler that can't read one of its metrics never scales down.
+# Also scales the processes by request rate. Install prometheus-adapter first (../prometheus-adapter.yaml), because
+# an autoscaler that can't read one of its metrics never scales down.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:

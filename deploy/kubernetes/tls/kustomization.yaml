@@ -1,6 +1,6 @@
-# TLS for clients, probes and between the processes. The secret holdfast-tls has the certificate: from
-# cert-manager, or `kubectl create secret tls holdfast-tls --cert cert.pem --key key.pem`.
-# `kubectl rollout restart deployment holdfast` makes the processes read a new one.
+# Enables TLS for clients, probes and peers. Create the secret holdfast-tls with cert-manager, or with `kubectl
+# create secret tls holdfast-tls --cert cert.pem --key key.pem`.
+# To load a new certificate, run `kubectl rollout restart deployment holdfast`.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:
@@ -27,7 +27,7 @@ patches:
       - op: add
         path: /spec/template/spec/containers/0/readinessProbe/httpGet/scheme
         value: HTTPS
-  # Only with ../aws, which then has to stand before this component.
+  # Applies only with ../aws, which must be listed before this component.
   - target: { kind: Service, name: holdfast-aws }
     patch: |
       - op: replace

@@ -7,11 +7,11 @@ datasources:
     url: http://127.0.0.1:9090
     isDefault: true
     jsonData: { timeInterval: 10s } # the scrape interval of prometheus.yml
-  # The plugin Infinity asks Holdfast itself for the names of locks, which are never in metrics.
+  # Metrics never contain lock names, so the Infinity plugin queries Holdfast for them.
   - name: Holdfast
     uid: holdfast-service
     type: yesoreyeram-infinity-datasource
     url: http://127.0.0.1:7420
-    # With API keys, a key with the right `read`, from Grafana's environment:
+    # With API keys, pass a key with the `read` right through Grafana's environment:
     # jsonData: { auth_method: bearerToken, allowedHosts: ['http://127.0.0.1:7420'] }
     # secureJsonData: { bearerToken: $HOLDFAST_API_KEY }
