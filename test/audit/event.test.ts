@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { EVENT_KINDS, eventSchema, hashOfEvent, parseEvent } from '../../src/audit/event.ts';
 
-const PAGE = readFileSync(new URL('../../docs/operating/audit.md', import.meta.url), 'utf8');
+const PAGE = readFileSync(new URL('../../docs/reference/audit-events.md', import.meta.url), 'utf8');
 
 const EVENT = {
   version: 1,
@@ -17,7 +17,7 @@ const EVENT = {
   fencingToken: 3,
 };
 
-it('has the schema that docs/operating/audit.md shows', () => {
+it('has the schema that docs/reference/audit-events.md shows', () => {
   const [, block] = /```json\n(.*?)```/s.exec(PAGE)!;
   expect(JSON.parse(block)).toEqual(eventSchema());
 });

@@ -42,10 +42,13 @@ function expression(line: string): RegExp {
   return new RegExp(`^HTTP/1\\.1 ${status} [^]*\r\n\r\n${parts.join('[^]*')}$`);
 }
 
-it('does what the first ten minutes and docs/guides/locks.md say', async () => {
+it('returns the responses that the README and the guides show', async () => {
   const readme = readFileSync(join(ROOT, 'README.md'), 'utf8');
+  const tour = readFileSync(join(ROOT, 'docs/guides/getting-started.md'), 'utf8');
   const locks = readFileSync(join(ROOT, 'docs/guides/locks.md'), 'utf8');
-  const commands = commandsOf(section(readme, 'The first ten minutes')) + commandsOf(locks);
+  const commands = [section(tour, 'The first ten minutes'), section(readme, 'Take a lock'), locks]
+    .map(commandsOf)
+    .join('');
   const printed = commands.match(/^# \d{3}.*$/gm)!;
   expect(printed).toHaveLength(commands.match(/^curl /gm)!.length);
   const script = `curl() { command curl -s "$@"; printf '\\0'; }\n${commands.replaceAll(USUAL_URL, server.url)}`;

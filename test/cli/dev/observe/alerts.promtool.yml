@@ -1,7 +1,7 @@
 # `promtool test rules` runs this file: which alerts fire, when, and what they say.
 rule_files:
-  - ../../../deploy/prometheus/recording.yml
-  - ../../../deploy/prometheus/alerts.yml
+  - ../../../../deploy/prometheus/recording.yml
+  - ../../../../deploy/prometheus/alerts.yml
 evaluation_interval: 10s
 group_eval_order: [holdfast-recording, holdfast-critical, holdfast-warning]
 
@@ -109,7 +109,7 @@ tests:
           - exp_labels: { job: holdfast, shard: s0, severity: critical }
             exp_annotations:
               summary: No process owns the slots of shard s0
-              description: Requests for its locks wait until their time-out, then fail with moving.
+              description: Requests for its locks wait until they time out, then fail with moving.
               runbook: docs/operating/alerts.md#holdfastshardwithoutowner
       - alertname: HoldfastSlotsWithoutOwner
         eval_time: 70s
@@ -117,7 +117,7 @@ tests:
           - exp_labels: { job: holdfast, severity: critical }
             exp_annotations:
               summary: 2048 slots have no owner
-              description: Requests for their locks wait until their time-out, then fail with moving.
+              description: Requests for their locks wait until they time out, then fail with moving.
               runbook: docs/operating/alerts.md#holdfastslotswithoutowner
 
   - name: slots that a process reports as unowned
@@ -133,7 +133,7 @@ tests:
           - exp_labels: { job: holdfast, severity: critical }
             exp_annotations:
               summary: 7 slots have no owner
-              description: Requests for their locks wait until their time-out, then fail with moving.
+              description: Requests for their locks wait until they time out, then fail with moving.
               runbook: docs/operating/alerts.md#holdfastslotswithoutowner
 
   - name: places
@@ -157,8 +157,8 @@ tests:
         exp_alerts:
           - exp_labels: { job: holdfast, shard: g0, region: eu, severity: warning }
             exp_annotations:
-              summary: etcd of shard g0 is led from eu, away from the owners of its slots
-              description: Each commit takes a second round trip between regions. Holdfast tries to move the leader, and fails.
+              summary: The etcd leader of shard g0 is in eu, away from the slot owners
+              description: Each commit takes a second round trip between regions. Holdfast has failed to move the leader.
               runbook: docs/operating/alerts.md#holdfastleaderaway
       - { alertname: HoldfastLeaderAway, eval_time: 6m, exp_alerts: [] }
     promql_expr_test:

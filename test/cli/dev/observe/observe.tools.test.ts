@@ -142,7 +142,7 @@ describe.skipIf(isMissing)('holdfast up --full --observe', () => {
       ),
     );
     for (const words of [
-      'Commit time of each shard',
+      'Commit latency by shard',
       's0 P50',
       's1 P99',
       'minutes',
