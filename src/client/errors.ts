@@ -13,8 +13,8 @@ const CODES = (
 ).split(' ');
 
 /**
- * Returns the error code for a number in a binary answer. An unknown number, from a
- * later version, gives a code with the status.
+ * Returns the error code for its number in a binary response. An unknown number, from a later version,
+ * yields `status_<status>`.
  */
 export function codeOf(wire: number, status: number): string {
   return CODES[wire] ?? `status_${status}`;
@@ -35,7 +35,7 @@ export class HoldfastError extends Error {
   readonly code: string;
   /** True if the same call may succeed later. */
   readonly retryable: boolean;
-  /** If the service itself failed: the id of the request in its log. Empty if it is unknown, as in browsers. */
+  /** If the service itself failed, the id of the request in its log. Empty if unknown, as in browsers. */
   requestId = '';
 
   constructor(code: string, message: string, options: ErrorOptions & { retryable?: boolean } = {}) {
@@ -54,9 +54,12 @@ export class LockHeldError extends HoldfastError {
   readonly holder: Holder | undefined;
   /** How many clients wait for the lock. */
   readonly queueLength: number;
-  /** Milliseconds after which another try makes sense. */
+  /** The suggested delay before a retry, in milliseconds. */
   readonly retryAfterMs: number;
-  /** What is left of a lock delay, in milliseconds: nobody gets the lock for that long. 0: there is none. */
+  /**
+   * The remaining lock delay in milliseconds, during which nobody can acquire the lock; 0 if there is
+   * none.
+   */
   readonly delayEndsInMs: number;
 
   constructor(lock: string, response: OpResponse, code = 'lock_held', when = '') {
@@ -78,7 +81,7 @@ export class WaitTimeoutError extends LockHeldError {
   override name = 'WaitTimeoutError';
 
   constructor(lock: string, response: OpResponse, waitMs: number) {
-    super(lock, response, 'wait_timeout', `, also after ${waitMs} ms`);
+    super(lock, response, 'wait_timeout', `, even after waiting ${waitMs} ms`);
   }
 }
 
@@ -105,7 +108,7 @@ export class LockLostError extends HoldfastError {
   }
 }
 
-/** No server answered in time (`unavailable`). `cause` is the last error. */
+/** No server responded in time (`unavailable`). `cause` is the last error. */
 export class UnavailableError extends HoldfastError {
   override name = 'UnavailableError';
 
@@ -114,7 +117,7 @@ export class UnavailableError extends HoldfastError {
   }
 }
 
-/** Converts an answer with an error code to an error. */
+/** Converts a response with an error code to an error. */
 export function errorOf(response: OpResponse, name: string): HoldfastError {
   const { code, status } = response;
   if (code === 'lock_held') return new LockHeldError(name, response);
@@ -125,22 +128,23 @@ export function errorOf(response: OpResponse, name: string): HoldfastError {
   return error;
 }
 
-/** The caller passed a value that the service would refuse. */
+/** The caller passed a value that the service would reject. */
 export function badRequest(detail: string): HoldfastError {
   return new HoldfastError('bad_request', detail);
 }
 
-/** Formats users' text for a message: in quotes, on one line. */
+/** Formats a user's string for a message: quoted, on one line. */
 export function quote(text: string): string {
   return JSON.stringify(text);
 }
 
 /**
- * Rejects with this error. Its stack trace then shows the line that waits for the call.
- * It was created when the answer arrived, so its own stack shows only the socket.
+ * Rejects with `error`, after replacing its stack trace with one that shows the caller's `await`. The
+ * error was created when the response arrived, so its original stack shows only socket code.
  */
 export async function located(error: unknown): Promise<never> {
-  // The engine finds that line through the promise that waits for this one, two steps from now.
+  // The engine finds the caller through the promise that awaits this one, which takes two microtasks to
+  // attach.
   await undefined;
   await undefined;
   if (error instanceof HoldfastError) Error.captureStackTrace?.(error, located);

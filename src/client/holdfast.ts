@@ -1,11 +1,11 @@
 /** The client: its options, and all calls that do not acquire locks. */
 import type { LockState, Verdict } from './protocol/response.ts';
 import { type ApiKey, apiKeyOf } from './transport/api-key.ts';
-import { ask } from './transport/single-call.ts';
+import { callOnce } from './transport/single-call.ts';
 import { PLAIN_TERMS } from './transport/call.ts';
 import * as Op from './protocol/ops.ts';
 import { badRequest, quote } from './errors.ts';
-import { FOR_EVER, HeldLock } from './locks/held-lock.ts';
+import { FOREVER, HeldLock } from './locks/held-lock.ts';
 import { type Host, systemHost } from './host.ts';
 import type { HttpServer } from './transport/http.ts';
 import { Keeper } from './locks/keeper.ts';
@@ -17,7 +17,7 @@ import {
   checkOptions,
   checkSignal,
   integerOf,
-  metadataText,
+  metadataJson,
   ownerOf,
   textOf,
   ttlOf,
@@ -41,10 +41,10 @@ import {
 
 export interface HoldfastOptions {
   /**
-   * The address of the service: `http:`, `https:`, `ws:` or `wss:`. All of them mean the
-   * same server. If there are several URLs, the client uses the nearest server. It
-   * changes to another one when that server refuses it, can't reach the locks or is
-   * silent for 2 seconds, and goes back within a minute after it works again.
+   * The address of the service: `http:`, `https:`, `ws:` or `wss:`. The schemes are interchangeable.
+   * Given several URLs, the client uses the nearest server. It fails over when that server rejects it,
+   * can't reach the locks or is silent for 2 seconds, and returns within a minute after the server
+   * recovers.
    */
   readonly url: string | URL | readonly (string | URL)[];
   /** Needed if the service has API keys. Pass a function, sync or async, for access tokens that expire. */
@@ -55,15 +55,18 @@ export interface HoldfastOptions {
    */
   readonly transport?: OpenTransport | undefined;
   /**
-   * Where the locks of this client live, such as `eu-west`: it puts `@eu-west:` in front of
-   * their names. Names that begin with `@` stay as they are. Default: the first place of the service.
+   * The place that holds this client's locks, such as `eu-west`. The client prefixes lock names with
+   * `@eu-west:`, unless they already begin with `@`. Default: the first place of the service.
    */
   readonly place?: string | undefined;
-  /** A label for people on all locks of this client, at most 256 bytes. */
+  /** A human-readable label for all locks of this client, at most 256 bytes. */
   readonly owner?: string | undefined;
   /** The TTL of locks that set none: 1,000–86,400,000 ms. Default 30,000. */
   readonly ttlMs?: number | undefined;
-  /** How long a call may take, beyond its `waitMs`, before it rejects with an `UnavailableError`. Default 10,000 ms. */
+  /**
+   * How long a call may take, beyond its `waitMs`, before it rejects with an `UnavailableError`.
+   * Default 10,000 ms.
+   */
   readonly timeoutMs?: number | undefined;
   /** An OpenTelemetry tracer. Default: one from the provider that the program has registered, if any. */
   readonly tracer?: Tracer | undefined;
@@ -88,7 +91,7 @@ export interface ForceOptions {
 }
 
 export interface CloseOptions {
-  /** False: held locks and sessions are not released, and end with their TTL. Default true. */
+  /** If false, held locks and sessions are not released, and expire with their TTL. Default true. */
   readonly release?: boolean | undefined;
 }
 
@@ -96,7 +99,7 @@ export interface CloseOptions {
 export interface Renewed {
   readonly fencingToken: number;
   readonly ttlMs: number;
-  /** Milliseconds from the answer on. */
+  /** Milliseconds, counted from the response. */
   readonly expiresInMs: number;
 }
 
@@ -147,17 +150,20 @@ export class Holdfast extends Locks implements AsyncDisposable {
       ttlMs: ttlOf(options.ttlMs) ?? ttlMs,
       owner,
     };
-    const held = await ask(
+    const held = await callOnce(
       this.#keeper,
       query,
-      (response, call) => new HeldLock(this.#keeper, call, response, FOR_EVER),
+      (response, call) => new HeldLock(this.#keeper, call, response, FOREVER),
     );
     return new Session(this.#keeper, held, { ...this.#defaults, terms: { ...terms, owner } });
   }
 
   /** Reads the current state of a lock. */
   async get(name: string): Promise<LockState> {
-    return ask(this.#keeper, { op: Op.get, name }, ({ state }, call) => ({ ...state!, name: call.name }));
+    return callOnce(this.#keeper, { op: Op.get, name }, ({ state }, call) => ({
+      ...state!,
+      name: call.name,
+    }));
   }
 
   /**
@@ -180,7 +186,7 @@ export class Holdfast extends Locks implements AsyncDisposable {
       // The service needs only one token, and the lock token identifies the claim more exactly.
       fencingToken: lockToken === '' ? fencingTokenOf(fencingToken) : 0,
     };
-    return ask(this.#keeper, query, ({ verdict }) => verdict!);
+    return callOnce(this.#keeper, query, ({ verdict }) => verdict!);
   }
 
   /**
@@ -194,9 +200,8 @@ export class Holdfast extends Locks implements AsyncDisposable {
   }
 
   /**
-   * Gives the state of the lock, now and after each change. If you read more slowly than
-   * the lock changes, you get only the newest state. The watch ends with the loop that
-   * reads it.
+   * Yields the state of the lock, now and after each change. If you read more slowly than the lock
+   * changes, you get only the newest state. The watch ends when you leave the loop.
    */
   watch(name: string, options: WatchOptions = {}): AsyncGenerator<LockState, void, undefined> {
     checkOptions('watch', options, ['signal']);
@@ -205,8 +210,8 @@ export class Holdfast extends Locks implements AsyncDisposable {
   }
 
   /**
-   * Renews a claim by its token, for a program that got the token from another one. The
-   * claim does not renew itself after that.
+   * Renews a claim by its token, for a program that received the token from another program. The client
+   * does not keep renewing the claim.
    */
   async renew(name: string, lockToken: string, options: RenewOptions = {}): Promise<Renewed> {
     checkOptions('renew', options, ['ttlMs', 'metadata']);
@@ -215,9 +220,9 @@ export class Holdfast extends Locks implements AsyncDisposable {
       name,
       token: tokenOf(lockToken),
       ttlMs: ttlOf(options.ttlMs),
-      metadata: metadataText(options.metadata),
+      metadata: metadataJson(options.metadata),
     };
-    return ask(this.#keeper, query, ({ fencingToken, ttlMs, expiresInMs }) => ({
+    return callOnce(this.#keeper, query, ({ fencingToken, ttlMs, expiresInMs }) => ({
       fencingToken,
       ttlMs,
       expiresInMs,
@@ -226,10 +231,10 @@ export class Holdfast extends Locks implements AsyncDisposable {
 
   /** Releases a claim by its token. Rejects with the code `not_held` if the token does not hold the lock. */
   async release(name: string, lockToken: string): Promise<void> {
-    return ask(this.#keeper, { op: Op.release, name, token: tokenOf(lockToken) }, () => {});
+    return callOnce(this.#keeper, { op: Op.release, name, token: tokenOf(lockToken) }, () => {});
   }
 
-  /** Ends the claims of others; for admins. Returns how many claims were ended. */
+  /** Ends claims regardless of who holds them; for administrators. Returns how many claims were ended. */
   async forceRelease(name: string, options: ForceOptions): Promise<number> {
     checkOptions('forceRelease', options, ['reason', 'fencingToken']);
     const { reason, fencingToken } = options;
@@ -239,12 +244,12 @@ export class Holdfast extends Locks implements AsyncDisposable {
       reason: textOf('reason', reason, OWNER_CHARACTERS_MAX),
       fencingToken: fencingTokenOf(fencingToken),
     };
-    return ask(this.#keeper, query, ({ queueLength }) => queueLength);
+    return callOnce(this.#keeper, query, ({ queueLength }) => queueLength);
   }
 
   /** Releases all held locks and sessions, whose signals abort, and closes the connection. */
   close(options?: CloseOptions): Promise<void> {
-    // As a listener this gets the name of a signal, or an event.
+    // When `close` is used as a listener, its argument is a signal name or an event.
     if (options?.constructor === Object) checkOptions('close', options, ['release']);
     return this.#keeper.close(options?.release !== false);
   }
@@ -258,7 +263,7 @@ const openWebSocket: OpenTransport = (host, url, apiKey, events) =>
   new WebSocketLink(host, url, apiKey, events);
 
 function checkClientOptions(options: HoldfastOptions): void {
-  // A string would be the URL, which may have a password.
+  // A string is probably the URL, which may contain a password, so the message does not show it.
   if (typeof options === 'string') throw badRequest('the options of Holdfast must be an object: { url }');
   checkOptions('Holdfast', options, [
     'url',
@@ -287,14 +292,14 @@ function fencingTokenOf(token: number | undefined): number {
   return integerOf('fencingToken', token, 1, Number.MAX_SAFE_INTEGER) ?? 0;
 }
 
-/** Removes a slash at the end and the path of the WebSocket. */
+/** Validates the URLs, and strips a trailing slash or the WebSocket path. */
 export function urlsOf(given: HoldfastOptions['url']): string[] {
   const urls = [given].flat().map(String);
   if (urls.length === 0) throw badRequest('url is empty');
   return urls.map((url) => {
     if (!URL.canParse(url) || !/^(http|ws)s?:/i.test(url) || new URL(url).host.includes(',')) {
       const shown = quote(url.replace(/^(\w+:\/\/)?.*@/s, '$1…@'));
-      throw badRequest(`url must be like http://127.0.0.1:7420, or an array of such, not ${shown}`);
+      throw badRequest(`url must be like http://127.0.0.1:7420, or an array of such URLs, not ${shown}`);
     }
     const { origin, pathname, username, password, search } = new URL(url);
     if (username || password) {

@@ -1,8 +1,8 @@
 /**
- * Sends calls over plain HTTP, for networks that block WebSockets. Calls that can be
- * answered at once are sent in batches. Each wait has its own request, and aborting that
- * request ends the wait. The service can't send events, so a watch asks once a second,
- * and the client notices a lost lock at the next renewal.
+ * Sends calls over plain HTTP, for networks that block WebSockets. Calls that complete immediately are
+ * sent in batches. Each wait has its own request, and aborting that request ends the wait. The service
+ * can't push events, so a watch polls once per second, and the client notices a lost lock at the next
+ * renewal.
  *
  * @module holdfast/client/http
  */
@@ -23,7 +23,10 @@ interface HttpRequest {
   readonly method: string;
   readonly path: string;
   readonly body?: unknown;
-  /** A field that Holdfast's successful response has, unlike the 200 of a proxy. None: the response is a 204. */
+  /**
+   * A field that Holdfast's successful response has, but a proxy's 200 does not. If unset, a 204 is
+   * expected.
+   */
   readonly field?: keyof JsonResponse;
 }
 
@@ -54,7 +57,7 @@ const BATCHED: Readonly<Record<number, string>> = {
 class HttpLink implements Link {
   readonly url: string;
   readonly #apiKey: ApiKey | undefined;
-  /** Pings use it again, so that they don't call an `apiKey` function every second. */
+  /** Pings reuse this key, so that they don't call an `apiKey` function every second. */
   #lastKey: string | undefined;
   readonly #host: Host;
   readonly #events: LinkEvents;
@@ -68,7 +71,7 @@ class HttpLink implements Link {
   readonly #flights = new Set<Flight>();
   /** The latest request of each call that is not in a batch. */
   readonly #alone = new Map<Call, Flight>();
-  /** Watches between two reads. */
+  /** The timers of watches that are between two polls. */
   readonly #pauses = new Map<Call, Timer>();
   #isClosed = false;
 
@@ -109,7 +112,7 @@ class HttpLink implements Link {
     return this.#silence.check(isExpecting, () => this.#request(PING, REQUEST_MS, () => {}));
   }
 
-  /** A request always keeps the process alive, and an idle client needs none of its responses. */
+  /** An open request always keeps the process alive, so an idle client aborts its requests. */
   keepProcess(isWanted: boolean): void {
     if (isWanted) return;
     for (const flight of this.#flights) this.#abort(flight);
@@ -221,7 +224,7 @@ class HttpLink implements Link {
     const json = jsonOf(text);
     const isSuccess = status < 300 && (field ? json?.[field] !== undefined : status === 204);
     if (!json || !(isSuccess || (isProblem(json) && status !== 401))) throw rejectionOf(url, status, text);
-    this.#silence.heard();
+    this.#silence.reset();
     return [status, json];
   }
 

@@ -1,6 +1,6 @@
 /**
- * Every bound and duration of the client, with its reason. This file imports nothing, so
- * that bundlers put the numbers where they are used.
+ * Every bound and duration of the client, with its reason. This file imports nothing, so that bundlers
+ * can inline the numbers.
  */
 
 // ---- what the service accepts
@@ -8,12 +8,12 @@
 export const TTL_MS_MIN = 1_000;
 export const TTL_MS_MAX = 86_400_000;
 export const LOCK_DELAY_MS_MAX = 300_000;
-/** The client continues a longer wait before this time ends. */
+/** The client resends a longer wait before this time is over. */
 export const WAIT_MS_MAX = 300_000;
 export const SEMAPHORE_LIMIT_MAX = 10_000;
 export const NAME_CHARACTERS_MAX = 512;
 export const TOKEN_CHARACTERS_MAX = 64;
-/** Also of a reason. */
+/** Also applies to the reason of a forced release. */
 export const OWNER_CHARACTERS_MAX = 256;
 export const METADATA_CHARACTERS_MAX = 1_024;
 
@@ -21,11 +21,11 @@ export const METADATA_CHARACTERS_MAX = 1_024;
 
 export const TTL_MS = 30_000;
 export const TIMEOUT_MS = 10_000;
-/** A shorter time would often end before a good answer. */
+/** With a shorter timeout, calls would often fail just before a successful response. */
 export const TIMEOUT_MS_MIN = 100;
 export const TIMEOUT_MS_MAX = 86_400_000;
 
-/** Different warnings that one process gets. Unknown options may come from data. */
+/** The most distinct warnings per process. Unknown option names may come from data, so a bound is needed. */
 export const WARNINGS_MAX = 100;
 
 // ---- how long a lock is trusted
@@ -39,57 +39,60 @@ export const MARGIN_RATE = 0.001;
  * being corrected slowly.
  */
 export const JUMP_MS = 20;
-/** A timer may stop while the machine sleeps, so the client looks at the clock at least this often. */
-export const LOOK_MS = 250;
+/** A timer may stop while the machine sleeps, so the client checks the clock at least this often. */
+export const CLOCK_CHECK_MS = 250;
 
 // ---- renewals
 
-/** Share of the TTL. Renewals that are due within this time are sent together. */
+/** A fraction of the TTL. Renewals that are due within this interval are sent together. */
 export const GRID = 0.01;
 /**
- * Share of the TTL. It spreads renewals, so that clients that got their locks together
- * don't always renew them together.
+ * A fraction of the TTL. Spreads renewals, so that clients that acquired their locks together don't
+ * keep renewing them together.
  */
 export const JITTER = 0.1;
 
 // ---- the connection
 
-/** How much of a refused handshake is read to find its reason. */
+/** How much of a rejected handshake is read to find its reason. */
 export const REJECTION_CHARACTERS_MAX = 10_000;
 
 /** How often the connection checks for calls that took too long and for a silent server. */
 export const TICK_MS = 250;
 /** After this many ticks of silence the client sends a ping. */
 export const PING_AFTER_TICKS = 4;
-/** After this much silence, of a link or of an attempt to open one, the client tries another link as well. */
+/** When a link or a connection attempt has been silent this long, the client also tries another link. */
 export const SILENCE_MS = 2_000;
 /** A silent link or attempt is closed after this time, or after `timeoutMs` if that is longer. */
 export const PATIENCE_MS = 10_000;
-/** Open attempts to connect to one URL. */
+/** The most concurrent connection attempts per URL. */
 export const ATTEMPTS_MAX = 4;
-/** The first pause before a client connects again. It doubles up to the longest. */
+/** The first delay before a reconnect. It doubles up to BACKOFF_MS_MAX. */
 export const BACKOFF_MS = 100;
 export const BACKOFF_MS_MAX = 5_000;
 /** How often a client with several URLs looks for a nearer server. */
 export const MEASURE_MS = 60_000;
-/** A server must answer so much sooner than the one in use. Otherwise two equal ones would take turns. */
+/**
+ * How much faster than the current server another must respond. Without a margin, equal servers would
+ * alternate.
+ */
 export const NEARER_MS = 10;
-/** The head start of all others before a server that could not reach the locks. */
+/** The head start that other servers get over a server that could not reach the locks. */
 export const AVOID_MS = 1_000;
-/** When a wait is continued, well before the service would end it. */
+/** When a long wait is resent, well before the service would end it. */
 export const CONTINUE_AFTER_MS = 240_000;
 /** How long a closing client tries to send its last releases. */
 export const FINISH_MS = 500;
-/** How long releases that nobody waits for keep the process alive: the first time, and after each rest. */
+/** How long background releases keep the process alive: at first, and again after each rest. */
 export const LINGER_MS = 1_000;
 export const LINGER_AGAIN_MS = 3_000;
-/** The pause between these times, in which the process may exit. */
+/** The rest between those periods, during which the process may exit. */
 export const REST_MS = 2_000;
 /** How long an `apiKey` function has to replace a token that the service no longer accepts. */
 export const NEW_KEY_MS = 5_000;
-/** A rejection of the key this long after an earlier one concerns another token. */
+/** If the key is rejected again after this long, the client assumes that a different token was rejected. */
 export const KEY_MEMORY_MS = 60_000;
-/** So many calls are sent at once, without the rest of the turn: the server works on them meanwhile. */
+/** A frame is sent as soon as it has this many calls, so that the server can start before the turn ends. */
 export const FRAME_CALLS = 128;
 /** A large frame costs less than many small ones, but the server gets its first call later. */
 export const FRAME_BYTES = 16_384;
@@ -98,14 +101,14 @@ export const BUFFER_BYTES = 24_576;
 
 // ---- plain HTTP
 
-/** The service accepts 1,000 ops and 1 MiB per batch. This many ops of the greatest length fit. */
+/** The service accepts 1,000 ops and 1 MiB per batch. This many ops of maximum size fit. */
 export const BATCH_OPS_MAX = 250;
 /** How often a watch reads the lock. */
 export const WATCH_MS = 1_000;
 /**
- * A request without a response is sent again after this time and its `waitMs`: its
- * connection may be dead while others work. By default the service responds within 8 s.
- * Each retry gets that much more time, up to the longest timeout of the service.
+ * A request without a response is resent after this time plus its `waitMs`, because its connection may
+ * be dead while others work. By default the service responds within 8 s. Each retry adds the same time
+ * again, up to the service's longest timeout.
  */
 export const REQUEST_MS = 10_000;
 export const REQUEST_MS_MAX = 70_000;

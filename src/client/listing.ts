@@ -12,7 +12,7 @@ export interface ListOptions {
   readonly prefix?: string | undefined;
   /** Only locks that this owner holds. */
   readonly owner?: string | undefined;
-  /** The most locks of one page: 1–1,000. Default 100. */
+  /** The maximum number of locks per page: 1–1,000. Default 100. */
   readonly limit?: number | undefined;
   /** `nextCursor` of the previous page. */
   readonly cursor?: string | undefined;

@@ -1,7 +1,7 @@
 /**
- * The options that callers can set. Numbers are checked here, because the binary
- * protocol would change an invalid number to another one. Of strings only type and length are
- * checked here, and the service checks the rest.
+ * Validates the options that callers pass. Numbers are checked here, because the binary protocol would
+ * silently truncate an invalid one. For strings only the type and length are checked; the service
+ * checks the rest.
  */
 import type { LockMode } from './protocol/response.ts';
 import { MODES } from './protocol/response.ts';
@@ -31,17 +31,17 @@ export interface AcquireOptions {
   readonly waitMs?: number | undefined;
   /** Default `exclusive`. */
   readonly mode?: LockMode | undefined;
-  /** The most holders of a semaphore: 1–10,000. Only for the mode `semaphore`. */
+  /** The maximum number of holders of a semaphore: 1–10,000. Only for the mode `semaphore`. */
   readonly limit?: number | undefined;
-  /** A label for people, at most 256 bytes. Default: the label of the client. */
+  /** A human-readable label, at most 256 bytes. Default: the label of the client. */
   readonly owner?: string | undefined;
-  /** Data for people and programs that read the lock's state: an object of at most 1,024 bytes as JSON. */
+  /** Data for anyone who reads the lock's state: an object of at most 1,024 bytes as JSON. */
   readonly metadata?: Readonly<Record<string, unknown>> | undefined;
-  /** How long nobody can get the lock after it was lost (not after a release): 0–300,000 ms. Default 0. */
+  /** How long the lock stays unavailable after it is lost (not released): 0–300,000 ms. Default 0. */
   readonly lockDelayMs?: number | undefined;
   /**
-   * How long the lock renews itself, in ms. It ends at most one TTL later. Default
-   * `Infinity`. 0: it never renews itself.
+   * How long the lock keeps renewing itself, in ms. It ends at most one TTL later. Default `Infinity`.
+   * With 0 it never renews itself.
    */
   readonly maxHoldMs?: number | undefined;
   /** Cancels the acquire, not the lock. The call rejects with the signal's reason, and nothing stays held. */
@@ -62,7 +62,7 @@ const ACQUIRE_OPTIONS: readonly (keyof AcquireOptions)[] = [
 
 const warned = new Set<string>();
 
-/** Tells the developer of a mistake that does not stop the program, once per process. */
+/** Warns about a non-fatal mistake, once per process. */
 export function warnOnce(message: string): void {
   if (warned.has(message) || warned.size >= WARNINGS_MAX) return;
   warned.add(message);
@@ -75,7 +75,7 @@ export function wrong(field: string, allowed: string, value: unknown): HoldfastE
   return badRequest(`${field} must be ${allowed}, not ${describe(value)}`);
 }
 
-/** Shows the type where the value alone would look right, as "30000" from an environment variable does. */
+/** Includes the type, because a value such as "30000" from an environment variable looks right without it. */
 function describe(value: unknown): string {
   if (typeof value === 'string') return `the string ${quote(value.slice(0, 40))}`;
   if (typeof value === 'bigint') return `the bigint ${value}`;
@@ -84,7 +84,10 @@ function describe(value: unknown): string {
   return `an object of type ${value.constructor?.name ?? 'Object'}`;
 }
 
-/** Throws unless `options` is an object. An unknown option only warns, because programs with one have always run. */
+/**
+ * Throws unless `options` is an object. An unknown option only warns, because earlier versions accepted
+ * it.
+ */
 export function checkOptions<Options extends object>(
   call: string,
   options: Options,
@@ -132,7 +135,7 @@ export function durationOf(field: string, value: number | undefined, otherwise: 
   throw wrong(field, 'a number of milliseconds', value);
 }
 
-/** Checks only that the text can be sent. The service checks the rest. */
+/** Checks only that the string can be sent. The service checks the rest. */
 export function textOf(field: string, value: string, charactersMax: number): string {
   if (typeof value !== 'string') throw wrong(field, 'a string', value);
   if (value.length <= charactersMax) return value;
@@ -143,11 +146,8 @@ export function ownerOf(owner: string | undefined): string {
   return textOf('owner', owner ?? '', OWNER_CHARACTERS_MAX);
 }
 
-/**
- * Returns the metadata as JSON, or an empty text if there is none. The service refuses
- * JSON that is not an object.
- */
-export function metadataText(metadata: Readonly<Record<string, unknown>> | undefined): string {
+/** Returns the metadata as JSON, or '' if there is none. The service rejects JSON that is not an object. */
+export function metadataJson(metadata: Readonly<Record<string, unknown>> | undefined): string {
   let json: string | undefined;
   try {
     json = JSON.stringify(metadata);
@@ -157,7 +157,7 @@ export function metadataText(metadata: Readonly<Record<string, unknown>> | undef
   return textOf('metadata as JSON', json ?? '', METADATA_CHARACTERS_MAX);
 }
 
-/** The parameters in these options, except the TTL and the wait. */
+/** Validates the options and converts them to terms, which cover everything except the TTL and the wait. */
 export function termsOf(options: AcquireOptions, defaults: Terms): Terms {
   const { mode, limit, owner, metadata, lockDelayMs } = options;
   if ((mode ?? limit ?? owner ?? metadata ?? lockDelayMs) === undefined) return defaults;
@@ -172,7 +172,7 @@ export function termsOf(options: AcquireOptions, defaults: Terms): Terms {
     limit: integerOf('limit', limit, 1, SEMAPHORE_LIMIT_MAX) ?? 0,
     lockDelayMs: integerOf('lockDelayMs', lockDelayMs, 0, LOCK_DELAY_MS_MAX) ?? 0,
     owner: ownerOf(owner ?? defaults.owner),
-    metadata: metadataText(metadata),
+    metadata: metadataJson(metadata),
     sessionId: defaults.sessionId,
   };
 }

@@ -1,4 +1,4 @@
-/** Makes a result that gives the first item with `await` and all items with iteration. */
+/** Creates a result that yields the first item when awaited, and all items when iterated. */
 
 export function alsoIterable<T, I>(
   first: Promise<T>,

@@ -8,11 +8,11 @@
 
 export interface Timer {
   cancel(): void;
-  /** The timer alone no longer keeps the process alive. */
+  /** Stops the timer from keeping the process alive. */
   unref?(): void;
 }
 
-/** Instead of a delay: after the current code and all microtasks that it causes. */
+/** A special delay: run after the current code and all microtasks that it causes. */
 export const TURN_END = -1;
 
 type TimerFunctions = Pick<typeof globalThis, 'setTimeout' | 'clearTimeout' | 'setImmediate'>;

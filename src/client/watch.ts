@@ -6,8 +6,8 @@ import { errorOf } from './errors.ts';
 import type { Keeper } from './locks/keeper.ts';
 
 /**
- * Gives the current state at once, and then the state after each change. A reader that
- * is slower than the changes gets the newest state and misses those in between.
+ * Yields the current state immediately, and then the state after each change. A slow reader gets the
+ * newest state and skips the intermediate ones.
  */
 export async function* watch(
   keeper: Keeper,
@@ -41,7 +41,7 @@ export async function* watch(
   };
   signal?.addEventListener('abort', aborted);
   try {
-    connection.ask(call);
+    connection.submit(call);
     for (;;) {
       if (signal?.aborted) return;
       if (error) throw error;

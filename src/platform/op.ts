@@ -1,9 +1,8 @@
 /**
  * One operation (op) on a lock or a session: its kinds, modes, flags and fields.
  *
- * An `Op` is a cursor: the same object is pointed at one record of a batch after
- * the other, so that no op needs an object of its own. `worker/channel/op-record.ts`
- * reads and writes the records.
+ * An `Op` is a cursor: one object is pointed at each record of a batch in turn, so that nothing is
+ * allocated per op. `worker/channel/op-record.ts` reads and writes the records.
  */
 
 export const Kind = {
@@ -12,39 +11,45 @@ export const Kind = {
   release: 3,
   get: 4,
   verify: 5,
-  /** One page of a listing. Each worker answers it for each of its shards. Not public. */
+  /** One page of a listing. Each worker returns a page for each of its shards. Not public. */
   list: 6,
   /** Ends the wait or watch with the same `connection` and `attempt`. */
   cancel: 8,
   watch: 9,
-  /** Releases the claim `fencingToken` by force; 0 = all holders. `metadata` has the reason. */
+  /**
+   * Force-releases the claim with this `fencingToken`, or all holders if it is 0. `metadata` is the
+   * reason.
+   */
   force: 10,
 
   // ---- sent to the session's own slot (key: SESSION_KEY and the session's id)
   sessionOpen: 11,
-  /** Extends the session itself. The answer names the slots whose stubs have to be extended as well. */
+  /** Extends the session itself. The response lists the slots whose stubs must be extended as well. */
   sessionRenew: 12,
   sessionEnd: 13,
   sessionGet: 14,
-  /** Registers the slot `fencingToken`, which is about to get locks of the session. Not public. */
+  /** Registers a slot that is about to hold locks of the session. `fencingToken` is the slot. Not public. */
   sessionJoin: 15,
-  /** The registered slot has locks of the session: from now on the session ends if that slot's stub is missing. Not public. */
+  /**
+   * Confirms that a registered slot holds locks of the session. From then on, the session ends if that
+   * slot's stub is missing. Not public.
+   */
   sessionActivate: 16,
 
   // ---- sent to a slot with locks of a session or of an atomic batch. Not public
   stubRenew: 17,
   /** Ends the stub and every claim that is bound to it. */
   stubEnd: 18,
-  /** Grants the claims of an atomic batch in one step. `fencingToken` is their number. */
+  /** Grants the claims of an atomic batch in one step. `fencingToken` is the number of claims. */
   confirm: 19,
 } as const;
 export type Kind = (typeof Kind)[keyof typeof Kind];
 
-/** A number between `list` and `cancel`. Only the front handles pings, so no op has this kind. */
+/** The gap in `Kind` between `list` and `cancel`. The front handles pings, so no op has this kind. */
 export const PING = 7;
 export const KIND_MAX = Kind.confirm;
 
-/** By kind: its name in metrics and logs. */
+/** The name of each kind in metrics and logs. */
 export const KIND_NAMES = [
   '',
   'acquire',
@@ -84,25 +89,31 @@ export const BATCH_KEY = 0x03;
 
 /** Flags of an op record. */
 export const OpFlag = {
-  /** The answer has every field of the claim, not only the new ones. JSON needs them. */
+  /** The response includes every field of the claim, not only the new ones. JSON responses need them. */
   full: 1,
-  /** The front generated the lock token, so the answer must include it. */
+  /** The front generated the lock token, so the response must include it. */
   madeToken: 2,
   /** Another process forwarded the op here. It is not forwarded again. */
   forwarded: 4,
-  /** The token was derived from an Idempotency-Key: the claim's end is remembered for LIMITS.idempotencyWindowMs. */
+  /**
+   * The token was derived from an Idempotency-Key: the claim's end is remembered for
+   * LIMITS.idempotencyWindowMs.
+   */
   keyed: 8,
-  /** On a get, where the flag before this one has no meaning: the answer also says who waits. */
+  /** Only on a get, which reuses the bit of `keyed`: the response also lists the waiters. */
   waiters: 8,
-  /** A wait or watch that an earlier owner of the slot had accepted. It continues in its old place. */
+  /** A wait or watch that a previous owner of the slot had accepted. A wait keeps its queue position. */
   resumed: 16,
   /** The socket `origin` gets an event when the claim is lost or contended. */
   events: 32,
-  /** The session has no locks in this slot yet, so a stub may be created. Without this flag a missing stub means that the session ended. */
+  /**
+   * The session has no locks in this slot yet, so a stub may be created. Without this flag a missing
+   * stub means that the session ended.
+   */
   newStub: 64,
   /**
-   * On a get, where the flag before this one has no meaning: the answer may be a moment
-   * old. If another process forwarded the get, its answer is about to be kept in the cache.
+   * Only on a get, which reuses the bit of `newStub`: the response may be slightly stale. If another
+   * process forwarded the get, that process will cache the response.
    */
   cached: 64,
 } as const;
@@ -111,15 +122,15 @@ const EMPTY = new Uint8Array(0);
 
 /** A length of 0 means that the op doesn't have the field. */
 export class Op {
-  /** The bytes that the texts are in; every `…At` is an offset into them. */
+  /** The buffer that holds the op's strings. Every `…At` field is an offset into it. */
   bytes: Uint8Array = EMPTY;
   kind = 0;
   flags = 0;
   /** The requester's id for this op, unique among the open ops of its connection. */
   id = 0;
-  /** Number of the connection that gets the answer, given by the front. */
+  /** The connection that receives the response, as numbered by the front. */
   connection = 0;
-  /** When the request had been read, in monotonic ms. Not earlier: TTLs are counted from here. */
+  /** When the request was fully read, in monotonic ms. Must not be earlier, because TTLs count from here. */
   receivedAt = 0;
   slot = 0;
   /** Keyed hash of the whole key (namespace and name), 32 bits, unsigned. */
@@ -127,9 +138,9 @@ export class Op {
   /** The key: the name, after `namespace \0` unless the namespace is `default`. */
   keyAt = 0;
   keyLength = 0;
-  /** Bytes of the key before the name. Used for routing only; records don't have it. */
+  /** Length of the key's namespace prefix. Only routing needs it, so op records omit it. */
   namespaceLength = 0;
-  /** Acquire, renew: 0 = the default (acquire: 30 s; renew: the claim's own TTL). */
+  /** 0 selects the default: 30 s for an acquire, the claim's current TTL for a renewal. */
   ttlMs = 0;
   /** 16 bytes (a UUID) or 22–64 characters. Length 0 if a verify names a fencing token instead. */
   tokenAt = 0;
@@ -139,19 +150,22 @@ export class Op {
   /** JSON text of an object. A renew with length 0 keeps the claim's metadata. */
   metadataAt = 0;
   metadataLength = 0;
-  /** Verify: 0 = check the lock token instead. Force: 0 = all holders. List: the slot to start from. Other kinds: see `Kind`. */
+  /**
+   * For a verify, 0 means that the lock token is checked instead. For a forced release, 0 means all
+   * holders. A listing stores its first slot here. `Kind` describes the other uses.
+   */
   fencingToken = 0;
 
   // ---- fields that most ops don't have: 0 or empty
   mode = 0;
-  /** Places of a semaphore; 0 for other modes. */
+  /** The number of permits of a semaphore; 0 in other modes. */
   limit = 0;
   /** Acquire: how long to wait for the lock; 0 = don't wait. */
   waitMs = 0;
   lockDelayMs = 0;
-  /** The socket that gets events of the claim, by the number that its own front gave it. */
+  /** The socket that receives the claim's events, as numbered by the front that accepted the socket. */
   origin = 0;
-  /** Identifies a wait or watch, together with `connection`. Never 0 for these. */
+  /** Identifies a wait or watch, together with `connection`. Never 0 for a wait or watch. */
   attempt = 0;
   /** The session's id, in the stored form of a token. */
   sessionAt = 0;
@@ -169,12 +183,12 @@ export class Op {
   addressAt = 0;
   addressLength = 0;
 
-  /** A get whose answer may be a moment old. */
+  /** Whether this is a get that accepts a slightly stale response. */
   get isCachedRead(): boolean {
     return this.kind === Kind.get && (this.flags & OpFlag.cached) !== 0;
   }
 
-  /** The op has none of the fields that most ops don't have. */
+  /** Whether the op has none of the optional fields. */
   get isPlain(): boolean {
     return (
       (this.mode |
@@ -190,24 +204,27 @@ export class Op {
     );
   }
 
-  /** A wait or watch may get interim answers before its last one, which can come at any time. */
+  /** A wait or watch may get interim responses, and its final response can come at any time. */
   get isWaitOrWatch(): boolean {
     return this.kind === Kind.watch || (this.kind === Kind.acquire && this.waitMs > 0);
   }
 
-  /** Most often they are those of the last op. Storing a young object in an old one costs a call of the garbage collector. */
+  /**
+   * Skips the store if the buffer is unchanged, as it usually is: storing a young object in an old one
+   * triggers the garbage collector's write barrier.
+   */
   setBytes(bytes: Uint8Array): void {
     if (this.bytes !== bytes) this.bytes = bytes;
   }
 
-  /** Sets the client's IP address; empty: it is not recorded. */
+  /** Sets the client's IP address. An empty address is not recorded. */
   setAddress(address: Uint8Array): void {
     this.addressBytes = address;
     this.addressAt = 0;
     this.addressLength = address.length;
   }
 
-  /** Resets kind, flags and texts. */
+  /** Resets every field of the request. */
   clear(): void {
     this.makePlain();
     this.kind = 0;
@@ -220,7 +237,7 @@ export class Op {
     this.metadataLength = 0;
   }
 
-  /** Resets the fields that most ops don't have. */
+  /** Resets the optional fields, the namespace length and the client's address. */
   makePlain(): void {
     this.namespaceLength = 0;
     this.mode = 0;

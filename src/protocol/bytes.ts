@@ -1,7 +1,4 @@
-/**
- * The basis of all codecs of the protocol: byte buffers that can be read as numbers and
- * text, and the error for malformed bytes.
- */
+/** Byte buffers, integer accessors and the error for malformed input, shared by all codecs. */
 
 /** The same bytes as an array and as a DataView; valid up to `length`. */
 export interface ByteSource {
@@ -72,7 +69,7 @@ export function copyOf(bytes: Uint8Array, at: number, end: number): Uint8Array<A
   return copy;
 }
 
-/** Copies a typed array into a longer one, and returns that. */
+/** Copies a typed array into a longer one, and returns the longer one. */
 export function widen<T extends { set(from: ArrayLike<number>): void }>(from: ArrayLike<number>, to: T): T {
   to.set(from);
   return to;

@@ -5,19 +5,22 @@
 
 export const DEFAULT_NAMESPACE = 'default';
 
-/** Neither text has control characters or exceeds its limit (LIMITS.namespaceBytesMax, principalBytesMax). */
+/**
+ * Neither string has control characters or exceeds its limit (LIMITS.namespaceBytesMax,
+ * principalBytesMax).
+ */
 export interface Caller {
   readonly namespace: string;
   /** Empty when the service runs without API keys. */
   readonly principal: string;
 }
 
-/** A caller in the form that ops carry. Created once for each key, not for each op. */
+/** A caller in the form that ops carry. Created once per API key, not per op. */
 export class CallerBytes {
   /** Prefix of lock names in keys: `namespace \0`, or nothing in the namespace `default`. */
   readonly prefix: Uint8Array;
   readonly principal: Uint8Array;
-  /** Whether both are empty, so that ops need no changes for this caller. */
+  /** Whether prefix and principal are both empty, so that this caller's ops need no changes. */
   readonly isAnonymous: boolean;
 
   constructor({ namespace, principal }: Caller) {

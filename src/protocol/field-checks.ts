@@ -1,7 +1,6 @@
 /**
- * Checks names, lock tokens, owners, metadata and other fields as bytes (docs/reference/api.md).
- * All protocols use these checks. A check returns '' or an error text that says what is
- * allowed.
+ * Validates names, lock tokens, owners, metadata and other fields as bytes (docs/reference/api.md). All
+ * protocols share these checks. Each returns '' or an error message that says what is allowed.
  */
 import { isUtf8 } from 'node:buffer';
 import { LIMITS } from '../platform/limits.ts';
@@ -21,14 +20,17 @@ const OWNER = `an owner must have at most ${LIMITS.ownerBytesMax} bytes of UTF-8
 const METADATA = `metadata must be a JSON object of at most ${LIMITS.metadataBytesMax} bytes`;
 export const TTL_ALLOWED = `ttlMs must be an integer from ${LIMITS.ttlMsMin} to ${LIMITS.ttlMsMax}`;
 
-/** Returns '', or what is wrong with the place in a name. */
+/** Validates the `@place:` prefix of a lock name. Returns '' or an error message. */
 export type PlaceCheck = (bytes: Uint8Array, at: number, length: number) => string;
 
 let checkPlace: PlaceCheck = () => '';
-/** Shorter names take the slow check. */
+/** Names shorter than this go through the full check. */
 let fastNameMin = 3;
 
-/** To be called once at the start, if the cluster has places: then all names take the slow check, which includes this one. */
+/**
+ * Call once at startup if the cluster has places. All names then go through the full check, which
+ * includes `check`.
+ */
 export function checkPlacesWith(check: PlaceCheck): void {
   checkPlace = check;
   fastNameMin = Infinity;
@@ -47,8 +49,8 @@ export function checkName(bytes: Uint8Array, at: number, length: number): string
 }
 
 /**
- * The same check for the hot path, where nearly all names are ASCII: it checks four
- * bytes at a time. `view` must cover the same bytes.
+ * Like `checkName`, for the hot path, where nearly all names are ASCII: checks four bytes at a time.
+ * `view` must cover the same memory as `bytes`.
  */
 export function checkNameFast(bytes: Uint8Array, view: DataView, at: number, length: number): string {
   if (length < fastNameMin || length > LIMITS.nameBytesMax) return checkName(bytes, at, length);
@@ -60,7 +62,7 @@ export function checkNameFast(bytes: Uint8Array, view: DataView, at: number, len
   return unprintable === 0 && length >= 4 ? '' : checkName(bytes, at, length);
 }
 
-/** The same check for a name that is known to be printable ASCII. */
+/** Like `checkName`, for a name that is known to be printable ASCII. */
 export function checkPrintableName(bytes: Uint8Array, at: number, length: number): string {
   return length < fastNameMin || length > LIMITS.nameBytesMax ? checkName(bytes, at, length) : '';
 }
@@ -96,13 +98,13 @@ export function checkMode(mode: number, limit: number): string {
   return limit === 0 ? '' : 'only a semaphore can have a limit';
 }
 
-/** Reads a quoted string (RFC 8941) and removes its quotes; undefined: it is not one. */
+/** Unquotes a quoted string (RFC 8941). Returns undefined if `text` is not a valid one. */
 export function readQuotedString(text: string): string | undefined {
   if (!/^"(?:[ !#-[\]-~]|\\["\\])*"$/.test(text)) return undefined;
   return text.slice(1, -1).replaceAll(/\\(.)/g, '$1');
 }
 
-/** Whether clients send this op for a session; its key is then the key of the session. */
+/** Whether this is a client's op on a session. The key of such an op is the session's key. */
 export function isSessionKind(kind: number): boolean {
   return kind >= Kind.sessionOpen && kind <= Kind.sessionGet;
 }
@@ -158,7 +160,10 @@ export function packToken(bytes: Uint8Array, at: number, length: number): number
 
 const packed = new DataView(new ArrayBuffer(UUID_BYTES));
 
-/** Writes the 16 bytes of a canonical UUID over its text. False: it is none, and nothing was changed. */
+/**
+ * Overwrites a canonical UUID with its 16 bytes. Returns false, and changes nothing, for any other
+ * string.
+ */
 export function packUuid(text: DataView, at: number): boolean {
   let next = at;
   let wrong = 0;
@@ -174,17 +179,20 @@ export function packUuid(text: DataView, at: number): boolean {
   return wrong === 0;
 }
 
-/** The values of four hex digits, each in its byte: letters have bit 6, and end in 1 to 6. Other bytes get some value below 16. */
+/**
+ * Converts four hex digits to their values, one per byte. Letters have bit 6 set and a low nibble of 1
+ * to 6. Other characters yield an arbitrary value below 16.
+ */
 function hexValues(characters: number): number {
   return ((characters & 0x0f0f0f0f) + 9 * ((characters >>> 6) & 0x01010101)) & 0x0f0f0f0f;
 }
 
-/** The way back, to lower case: values from 10 on are 39 further from '0'. */
+/** The inverse of `hexValues`, in lower case. For values of 10 and above, 39 is added to reach 'a'. */
 function hexCharacters(values: number): number {
   return values + 0x30303030 + 39 * (((values + 0x06060606) >>> 4) & 0x01010101);
 }
 
-/** The text of a token in its stored form. */
+/** Converts a token from its stored form to a string. */
 export function tokenText(bytes: Uint8Array, at: number, length: number): string {
   if (length !== UUID_BYTES) return decodeText(bytes, at, length);
   let text = '';
@@ -197,7 +205,7 @@ export function tokenText(bytes: Uint8Array, at: number, length: number): string
 
 const decoder = new TextDecoder();
 
-/** Decodes UTF-8. Short ASCII texts are built in JavaScript, because a call to the decoder costs more. */
+/** Decodes UTF-8. Short ASCII strings are built in JavaScript, because a call to the decoder costs more. */
 export function decodeText(bytes: Uint8Array, at: number, length: number): string {
   if (length > 48) return decoder.decode(bytes.subarray(at, at + length));
   let text = '';

@@ -1,13 +1,10 @@
-/** A reused buffer in which the texts of an op are put together when they do not arrive in one piece. */
+/** A reused buffer for assembling the strings of an op when they do not arrive contiguously. */
 import { LIMITS } from '../platform/limits.ts';
 import { copyWords } from '../platform/byte-ranges.ts';
 import { copyBytes } from './bytes.ts';
 import { packToken, UUID_BYTES } from './field-checks.ts';
 
-/**
- * Room for all texts of an op at their maximum size, each checked before it is kept,
- * plus one unchecked text.
- */
+/** Enough for all strings of an op at their maximum sizes, plus one string that is not validated yet. */
 const SCRATCH_BYTES = 8_192;
 
 export class Scratch {
@@ -35,8 +32,8 @@ export class Scratch {
   }
 
   /**
-   * Appends a text; returns its size, or -1: it is not a string, is longer than
-   * `bytesMax`, or has half a surrogate pair.
+   * Appends a string and returns its size in bytes. Returns -1 if the value is not a string, is longer
+   * than `bytesMax`, or contains a lone surrogate.
    */
   put(value: unknown, bytesMax: number): number {
     if (typeof value !== 'string' || value.length > bytesMax) return -1;
@@ -46,11 +43,11 @@ export class Scratch {
     return written;
   }
 
-  /** Appends a token in its stored form; returns its size, or -1: it cannot be a token. */
+  /** Appends a token in its stored form. Returns its size, or -1 if the value cannot be a token. */
   putToken(value: unknown): number {
     const at = this.length;
     const length = this.put(value, LIMITS.tokenBytesMax);
-    // A text of 16 characters must not be mistaken for the 16 bytes of a UUID.
+    // A string of 16 characters must not be mistaken for the 16 bytes of a UUID.
     if (length < 0 || length === UUID_BYTES) return -1;
     const packed = packToken(this.bytes, at, length);
     this.length = at + packed;

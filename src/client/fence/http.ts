@@ -1,13 +1,9 @@
 /**
- * Middleware that refuses late writers over HTTP, for node:http, express and
- * fastify: the three call it alike.
+ * Middleware that rejects stale writers over HTTP. It works with node:http, express and fastify, which
+ * all call it in the same way.
  *
- * Between its check and the handler's write another writer could come, so a
- * request waits until those with lower tokens for the same resource have ended:
- *
- *   checked ─ lower than the highest ─► 412
- *      └─ waits for requests with lower tokens ─► handler ─ answers ─► ended
- *                                                    └─ client gone ─ graceMs ─► ended
+ * Another writer could slip in between the check and the handler's write, so a request waits until all
+ * requests with lower tokens for the same resource have ended:
  */
 import { MemoryTokens } from './memory.ts';
 import type { TokenStore } from './token.ts';
@@ -17,18 +13,18 @@ export const FENCING_TOKEN_HEADER = 'Holdfast-Fencing-Token';
 const HEADER = FENCING_TOKEN_HEADER.toLowerCase();
 /** Names of locks have at most 512 bytes. */
 const RESOURCE_CHARACTERS_MAX = 512;
-/** How long a handler may go on after its client has gone. */
+/** How long a handler may keep running after its client has disconnected. */
 const GRACE_MS = 30_000;
-/** They change nothing, so they may come without a token. */
+/** Read-only methods, which need no token. */
 const READS = new Set(['GET', 'HEAD', 'OPTIONS']);
 
-/** As much of `http.IncomingMessage` as the middleware reads. */
+/** The part of `http.IncomingMessage` that the middleware reads. */
 export interface FencedRequest {
   readonly method?: string | undefined;
   readonly headers: Readonly<Record<string, string | string[] | undefined>>;
 }
 
-/** As much of `http.ServerResponse` as it uses. */
+/** The part of `http.ServerResponse` that the middleware uses. */
 export interface FencedResponse {
   statusCode: number;
   readonly destroyed: boolean;
@@ -43,22 +39,28 @@ export interface FencedResponse {
 type Reply = FencedResponse | { readonly raw: FencedResponse };
 
 export interface FenceOptions<Request> {
-  /** What the request writes to: the name of the lock that protects it, as tokens of two locks can't be compared. */
+  /**
+   * Returns the resource that the request writes to. Use the name of the lock that protects it, because
+   * tokens of different locks can't be compared.
+   */
   readonly resource: (request: Request) => string;
-  /** Where the highest tokens are kept. Memory if left out, which one process has for itself and forgets when it ends. */
+  /**
+   * Where the highest tokens are stored. Default: in memory, private to this process and lost when it
+   * exits.
+   */
   readonly store?: TokenStore;
-  /** How long a handler may go on writing after its client has gone, in ms; 30,000 if left out. */
+  /** How long a handler may keep writing after its client has disconnected, in ms. Default 30,000. */
   readonly graceMs?: number;
 }
 
-/** A request from its arrival until nothing of it can write any more. */
+/** A request, from its arrival until it can no longer write. */
 interface Running {
   readonly token: number;
   readonly ended: Promise<void>;
   end(): void;
 }
 
-/** Calls `next` for requests whose token is the highest so far, and answers all others. */
+/** Calls `next` for requests whose token is the highest so far, and rejects all others. */
 export function fenceRequests<Request extends FencedRequest>(
   options: FenceOptions<Request>,
 ): (request: Request, reply: Reply, next: () => void) => void {
@@ -68,10 +70,16 @@ export function fenceRequests<Request extends FencedRequest>(
   const admit = async (request: Request, response: FencedResponse, token: number): Promise<boolean> => {
     const resource = resourceOf(request);
     if (typeof resource !== 'string' || resource === '' || resource.length > RESOURCE_CHARACTERS_MAX) {
-      reject(response, 400, 'bad_request', `The resource has 1 to ${RESOURCE_CHARACTERS_MAX} characters`);
+      reject(
+        response,
+        400,
+        'bad_request',
+        `The resource must have 1 to ${RESOURCE_CHARACTERS_MAX} characters`,
+      );
       return false;
     }
-    // Others must see this request before the store does: whoever has a higher token then waits for it.
+    // Registers the request before calling the store, so that any request with a higher token waits for
+    // it.
     const requests = running.get(resource) ?? new Set();
     running.set(resource, requests);
     const own = follow(response, token, graceMs);
@@ -82,7 +90,7 @@ export function fenceRequests<Request extends FencedRequest>(
     });
     const highest = await store.raise(resource, token);
     if (highest > token) {
-      const detail = `Token ${token} comes too late: ${highest} has been seen. Its lock was lost`;
+      const detail = `Token ${token} is stale: the resource has seen ${highest}, so the lock was lost`;
       reject(response, 412, 'stale_fencing_token', detail, { fencingToken: token, highestToken: highest });
       return false;
     }
@@ -100,16 +108,16 @@ export function fenceRequests<Request extends FencedRequest>(
     if (text === undefined) {
       reject(response, 428, 'fencing_token_required', `Send the lock's token as ${FENCING_TOKEN_HEADER}`);
     } else if (token === undefined) {
-      reject(response, 400, 'bad_request', `${FENCING_TOKEN_HEADER} is one whole number from 1 to 2^53 - 1`);
+      reject(response, 400, 'bad_request', `${FENCING_TOKEN_HEADER} must be one integer from 1 to 2^53 - 1`);
     } else {
       admit(request, response, token).then(
         (isAdmitted) => {
-          // Outside of this promise: an error of the handler is the framework's.
+          // Calls `next` outside this promise, so that the framework handles the handler's errors.
           if (isAdmitted) process.nextTick(next);
         },
         (error: unknown) => {
           process.emitWarning(error instanceof Error ? error : String(error));
-          reject(response, 503, 'unavailable', 'The fencing token could not be checked. Nothing was done');
+          reject(response, 503, 'unavailable', 'The fencing token could not be checked. Nothing was changed');
         },
       );
     }
@@ -122,7 +130,7 @@ function tokenOf(text: string | string[] | undefined): number | undefined {
   return token >= 1 && Number.isSafeInteger(token) ? token : undefined;
 }
 
-/** It has ended when the handler has answered, or `graceMs` after its client has gone. */
+/** Tracks a request, which ends when the handler responds, or `graceMs` after the client disconnects. */
 function follow(response: FencedResponse, token: number, graceMs: number): Running {
   let end = (): void => {};
   const ended = new Promise<void>((resolve) => (end = resolve));

@@ -1,5 +1,5 @@
 /**
- * `import … from 'holdfast/fence'` refuses writers that lost their lock, at what the lock protects.
+ * `import … from 'holdfast/fence'` lets a protected resource reject writers that have lost their lock.
  *
  * @module holdfast/fence
  */

@@ -1,13 +1,13 @@
 /**
- * The highest tokens in the memory of one process, which forgets them when it
- * ends. Its room is bounded: a resource is forgotten when its room is needed and
- * nobody wrote to it for an hour, and until then new resources are refused.
+ * Stores the highest tokens in the memory of one process; they are lost when it exits. The capacity is
+ * bounded. When the store is full, a resource that has had no write for an hour is evicted. If there is
+ * none, new resources are rejected.
  */
 import { checkToken, type TokenStore } from './token.ts';
 
 /** About 20 MB with names of 50 characters. */
 const RESOURCES_MAX = 100_000;
-/** Longer than a late writer is on its way. */
+/** Longer than a stale writer's request can be delayed. */
 const KEPT_MS = 3_600_000;
 
 interface Seen {
@@ -17,7 +17,7 @@ interface Seen {
 }
 
 export class MemoryTokens implements TokenStore {
-  /** The resource whose last write is the oldest comes first. */
+  /** Ordered by the time of the last write, oldest first. */
   readonly #seen = new Map<string, Seen>();
   readonly #resourcesMax: number;
   readonly #keptMs: number;
@@ -43,7 +43,7 @@ export class MemoryTokens implements TokenStore {
     const [oldest] = this.#seen;
     if (oldest === undefined || nowMs - oldest[1].atMs < this.#keptMs)
       throw new Error(
-        `the fencing tokens of ${this.#resourcesMax} resources are kept: no room for another one`,
+        `the store is full: it already holds the fencing tokens of ${this.#resourcesMax} resources`,
       );
     this.#seen.delete(oldest[0]);
   }

@@ -1,11 +1,11 @@
 /**
- * Refuses late writers in PostgreSQL, over any client with `query(text, values)`:
- * by a column of the written row, or by a table of the highest tokens, which
- * fits every kind of write.
+ * Rejects stale writers in PostgreSQL, using any client with `query(text, values)`. The highest token
+ * is stored either in a column of the written row, or in a separate table, which works for every kind
+ * of write.
  */
 import { checkToken, StaleTokenError, type TokenStore } from './token.ts';
 
-/** As much of `pg`'s Client, PoolClient and Pool as is used. */
+/** The part of `pg`'s Client, PoolClient and Pool that is used here. */
 export interface PostgresClient {
   query(text: string, values?: unknown[]): Promise<{ readonly rows: readonly unknown[] }>;
 }
@@ -33,9 +33,9 @@ export class PostgresTokens implements TokenStore {
 }
 
 /**
- * Call it first in a transaction, on the transaction's own connection: until the
- * commit, nobody with another token gets past it. Rejects with StaleTokenError
- * when a higher token was seen; then roll back.
+ * Call this first in a transaction, on the transaction's own connection. It blocks other writers of the
+ * resource until the transaction ends. Rejects with StaleTokenError if a higher token was seen; the
+ * caller must then roll back.
  */
 export async function fenceTransaction(
   client: PostgresClient,
@@ -43,7 +43,7 @@ export async function fenceTransaction(
   fencingToken: number,
 ): Promise<void> {
   checkToken(fencingToken);
-  // Fails outside a transaction, where the check would be over before the write.
+  // This statement fails outside a transaction, where the check would not protect the write.
   await client.query('LOCK TABLE holdfast_fence IN ROW EXCLUSIVE MODE');
   const highest = await new PostgresTokens(client).raise(resource, fencingToken);
   if (highest > fencingToken) throw new StaleTokenError(resource, fencingToken, highest);
@@ -52,22 +52,22 @@ export async function fenceTransaction(
 export interface FencedUpdate {
   /** `orders`, or `['shop', 'orders']` with its schema. */
   readonly table: string | readonly string[];
-  /** Columns and values that name one row. */
+  /** Columns and values that identify one row. */
   readonly where: Readonly<Record<string, unknown>>;
   readonly set: Readonly<Record<string, unknown>>;
   readonly fencingToken: number;
-  /** The row's column with the highest token, a bigint; `fencing_token` if left out. */
+  /** The bigint column that stores the row's highest token. Default `fencing_token`. */
   readonly column?: string;
 }
 
 /**
- * Updates one row unless it has seen a higher token. False if there is no such
- * row; rejects with StaleTokenError for a late writer.
+ * Updates one row unless it has seen a higher token. Returns false if there is no such row. Rejects
+ * with StaleTokenError for a stale writer.
  */
 export async function fencedUpdate(client: PostgresClient, update: FencedUpdate): Promise<boolean> {
   const { where, set, fencingToken } = update;
   checkToken(fencingToken);
-  if (Object.keys(where).length === 0) throw new TypeError('`where` names no column');
+  if (Object.keys(where).length === 0) throw new TypeError('`where` must name at least one column');
   const table = [update.table].flat().map(quote).join('.');
   const column = quote(update.column ?? 'fencing_token');
   const pairs = (values: Readonly<Record<string, unknown>>, from: number): string[] =>

@@ -1,6 +1,6 @@
 /**
- * A script in Redis can pass only about 8,000 values to one command. So the script runs a
- * longer command in parts, still in one atomic step, if the parts together do the same.
+ * A Redis script can pass only about 8,000 values to one command. The script therefore splits a longer
+ * command into parts, still in one atomic step, provided that the parts have the same effect.
  */
 
 type Value = string | number;
@@ -8,19 +8,19 @@ type Value = string | number;
 export type Command = readonly [name: string, key: string, ...values: Value[]];
 
 export interface Plan {
-  /** The first values, such as flags, which every part repeats. */
+  /** The number of leading values, such as flags, that are passed to every part. */
   readonly headCount: number;
   /** How many of the other values each part gets. */
   readonly partCount: number;
-  /** Makes the reply of the whole command from those of its parts. */
+  /** Combines the replies of the parts into the reply of the whole command. */
   merge(replies: unknown[]): unknown;
 }
 
-/** What fits on the stack of Lua. */
+/** The most values that fit on Lua's stack. */
 const WHOLE_VALUES_MAX = 7_997;
 /** A multiple of each item's size. */
 const PART_VALUES = 6_000;
-/** The values are the arguments of one JavaScript call, whose stack holds only a few more. */
+/** The values are passed as arguments of one JavaScript call, and the stack holds only slightly more. */
 const VALUES_MAX = 100_000;
 
 interface Splitting {
@@ -28,7 +28,10 @@ interface Splitting {
   readonly size: number;
   readonly merge: Plan['merge'];
   readonly flag?: RegExp;
-  /** Redis checks all items before it writes one. A later part must not fail after earlier ones have written. */
+  /**
+   * Redis checks all items before it writes one. A later part must not fail after earlier ones have
+   * written.
+   */
   readonly isValid?: (item: Value[]) => boolean;
 }
 
@@ -84,7 +87,7 @@ export function planOf(name: string, values: readonly Value[]): Plan {
   for (let i = headCount; i < length; i += size) {
     const item = values.slice(i, i + size);
     if (isValid?.(item) === false)
-      throw new RangeError(`${name} can't take the item ${JSON.stringify(item)}`);
+      throw new RangeError(`${name} does not accept the item ${JSON.stringify(item)}`);
   }
   return { headCount, partCount: PART_VALUES, merge };
 }

@@ -1,19 +1,19 @@
 /**
- * Refuses late writers in Redis, over any client with `eval(script, keys, …)`:
- * one script compares the tokens and runs the write.
+ * Rejects stale writers in Redis, using any client with `eval(script, keys, …)`. One script compares
+ * the tokens and runs the write.
  */
 import { type Command, planOf } from './redis-parts.ts';
 import { checkToken, StaleTokenError, type TokenStore } from './token.ts';
 
-/** As much of `ioredis` as is used. */
+/** The part of `ioredis` that is used here. */
 export interface RedisClient {
   eval(script: string, keyCount: number, ...keysAndValues: (string | number)[]): Promise<unknown>;
 }
 
 /**
- * KEYS: the fence, what is written. ARGV: the token, the command, how many values each
- * call begins with, how many others it gets, the values. Returns the highest token and
- * the reply of each call.
+ * KEYS: the fence and the key to write. ARGV: the token, the command, the number of leading values for
+ * every call, the number of further values per call, and the values. Returns the highest token and the
+ * reply of each call.
  */
 const SCRIPT = `
 local highest = redis.call('GET', KEYS[1])
@@ -30,9 +30,8 @@ end
 return replies`;
 
 /**
- * Runs a command that writes to one key, such as `['SET', 'order:7', 'paid']`,
- * and gives its reply. Rejects with StaleTokenError for a late writer. The
- * highest token is kept under the key `fence`.
+ * Runs a command that writes to one key, such as `['SET', 'order:7', 'paid']`, and returns its reply.
+ * Rejects with StaleTokenError for a stale writer. The highest token is stored under the key `fence`.
  */
 export async function fencedCommand(
   client: RedisClient,
@@ -42,7 +41,7 @@ export async function fencedCommand(
 ): Promise<unknown> {
   checkToken(fencingToken);
   const [name, key, ...rest] = command;
-  // ioredis sends the items of an array as values of their own, so they must be counted.
+  // ioredis sends the items of an array as separate values, so they must be counted.
   const values = rest.flat();
   const { headCount, partCount, merge } = planOf(name, values);
   const reply = await client.eval(SCRIPT, 2, fence, key, fencingToken, name, headCount, partCount, ...values);

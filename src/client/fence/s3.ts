@@ -1,13 +1,13 @@
 /**
- * Refuses late writers in S3, over any client with `headObject` and `putObject`: a JSON
- * document is written on condition that nobody has written since its token was read.
+ * Rejects stale writers in S3, using any client with `headObject` and `putObject`. A JSON document is
+ * written on condition that the object has not changed since its token was read.
  *
  *   read token and ETag ─ a higher token ─► StaleTokenError
  *      ▲        └─ write if the ETag is still the same ─► written
  *      └───────────── somebody was faster ─┘
  *
- * An ETag is a hash of the bytes. So the token is part of the document: without it, a
- * state that comes back would have its old ETag, and with it a late writer could pass.
+ * An ETag is a hash of the content, so the token is part of the document. Otherwise, writing an earlier
+ * value again would restore its old ETag, and a stale writer's condition could succeed.
  */
 import { checkToken, StaleTokenError } from './token.ts';
 
@@ -40,7 +40,7 @@ const METADATA = 'holdfast-fencing-token';
 /** Each try after the first means that another writer was faster. */
 const TRIES_MAX = 20;
 const NOT_FOUND = 404;
-/** Somebody has written the object since its ETag was read, or is writing it. */
+/** Statuses meaning that another writer has changed the object since its ETag was read, or is changing it. */
 const CHANGED = new Set([412, 409]);
 
 /**

@@ -1,6 +1,9 @@
-/** Fencing tokens as every resource here checks them, and the error of a late writer. */
+/** Validation of fencing tokens, and the error for a stale writer, shared by all resources. */
 
-/** The token of a writer is lower than one that the resource has seen: the writer no longer holds the lock. */
+/**
+ * The token of a writer is lower than one that the resource has seen: the writer no longer holds the
+ * lock.
+ */
 export class StaleTokenError extends Error {
   override name = 'StaleTokenError';
   readonly code = 'stale_fencing_token';
@@ -10,27 +13,25 @@ export class StaleTokenError extends Error {
   readonly highestToken: number;
 
   constructor(resource: string, fencingToken: number, highestToken: number) {
-    super(
-      `${JSON.stringify(resource)} has seen fencing token ${highestToken}: ${fencingToken} comes too late`,
-    );
+    super(`${JSON.stringify(resource)} has seen fencing token ${highestToken}, so ${fencingToken} is stale`);
     this.resource = resource;
     this.fencingToken = fencingToken;
     this.highestToken = highestToken;
   }
 }
 
-/** Throws a RangeError for anything that no lock was ever granted with, as `undefined` from a forgotten field. */
+/**
+ * Throws a RangeError for a value that cannot be a fencing token, such as `undefined` from a missing
+ * field.
+ */
 export function checkToken(token: number): void {
   if (Number.isSafeInteger(token) && token >= 1) return;
   const given = typeof token === 'string' ? `the string ${JSON.stringify(token)}` : String(token);
-  throw new RangeError(`a fencing token is a whole number from 1 to 2^53 − 1, not ${given}`);
+  throw new RangeError(`a fencing token must be an integer from 1 to 2^53 − 1, not ${given}`);
 }
 
 /** Keeps the highest token of each resource. */
 export interface TokenStore {
-  /**
-   * Remembers `token` if it is higher than all before it, in one atomic step.
-   * Gives the highest token, `token` included.
-   */
+  /** Atomically stores `token` if it is the highest so far. Returns the highest token, including `token`. */
   raise(resource: string, token: number): number | Promise<number>;
 }

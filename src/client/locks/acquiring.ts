@@ -1,11 +1,11 @@
 /**
- * One acquire, from the call until the caller gets the lock. It is the request itself, so
- * that a lock costs few objects.
+ * One acquire, from the call until the caller gets the lock. The object doubles as the request, to keep
+ * allocations per lock low.
  *
- *   asked ─ granted ─► resolved with the lock
- *     ▲ └─ granted, but its time is over ─► released, and asked again
- *     └─── refused, and time is left to wait
- *          refused, aborted, no answer ─► rejected, and whatever may be held is released
+ *   sent ── granted ─► resolved with the lock
+ *     ▲ └─ granted, but its time is over ─► released, and sent again
+ *     └─── rejected, and time is left to wait
+ *          rejected, aborted, no response ─► rejected, and whatever may be held is released
  */
 import type { OpResponse } from '../protocol/response.ts';
 import { Call, type Terms } from '../transport/call.ts';
@@ -25,10 +25,10 @@ import { BACKOFF_MS, BACKOFF_MS_MAX } from '../limits.ts';
 import { type AcquireOptions, checkAcquireOptions, durationOf, termsOf, ttlOf } from '../options.ts';
 import { makeToken } from './tokens.ts';
 
-/** The parameters of locks that set none themselves. */
+/** The parameters for acquires that don't set their own. */
 export interface AcquireDefaults {
   readonly terms: Terms;
-  /** 0: the TTL of the session. */
+  /** 0 in a session, whose TTL applies instead. */
   readonly ttlMs: number;
   readonly session: HeldLock | undefined;
 }
@@ -77,23 +77,25 @@ class Acquiring extends Call implements HoldTerms {
     const { signal } = this.#options;
     if (signal?.aborted) return this.#fail(signal.reason);
     signal?.addEventListener('abort', this);
-    this.#ask();
+    this.#request();
   }
 
   override responded(response: OpResponse): void {
     const { status, code, receivedAt, retryAfterMs } = response;
     if (status < 200) return;
     if (code === '') return this.#granted(response);
-    // An earlier copy of the request was granted, and that claim has ended before the client heard of it.
-    if (code === 'not_held' && receivedAt < this.giveUpAt) return this.#ask(BACKOFF_MS);
-    // This request, or an earlier copy that is still on its way, may take the lock. So release it.
-    if (this.sends > 1 || status >= 500) this.#letGo();
+    // An earlier copy of the request was granted, and that claim ended before the client learned of it.
+    if (code === 'not_held' && receivedAt < this.giveUpAt) return this.#request(BACKOFF_MS);
+    // This request, or an earlier copy that is still in flight, may yet acquire the lock, so release
+    // it.
+    if (this.sends > 1 || status >= 500) this.#releaseInBackground();
     const isHeld = code === 'wait_timeout' || (code === 'lock_held' && this.waitUntil > 0);
-    // The service ends a long wait that was not continued in time. Other rejections may be over after a pause.
+    // The service ends a long wait that was not resent in time. Other rejections may clear after a
+    // pause.
     const pauseMs = isHeld ? BACKOFF_MS : Math.min(retryAfterMs, BACKOFF_MS_MAX);
     if (pauseMs > 0 && receivedAt + pauseMs < this.waitUntil) {
       this.rejection = errorOf(response, this.name);
-      return this.#ask(pauseMs);
+      return this.#request(pauseMs);
     }
     this.#fail(
       isHeld
@@ -103,13 +105,13 @@ class Acquiring extends Call implements HoldTerms {
   }
 
   override failed(error: HoldfastError): void {
-    if (this.sends > 0) this.#letGo();
+    if (this.sends > 0) this.#releaseInBackground();
     this.#fail(error);
   }
 
   /** The caller's signal was aborted. */
   handleEvent(): void {
-    if (this.#keeper.connection.forget(this)) this.#letGo();
+    if (this.#keeper.connection.forget(this)) this.#releaseInBackground();
     this.#fail(this.#options.signal!.reason);
   }
 
@@ -121,21 +123,21 @@ class Acquiring extends Call implements HoldTerms {
       this.#end();
       return this.#resolve(new HeldLock(this.#keeper, this, response, this));
     }
-    this.#letGo();
+    this.#releaseInBackground();
     if (hasSessionEnded) return this.#fail(new HoldfastError('session_ended', 'The session has ended'));
     // This process was paused for longer than the TTL, so somebody else may hold the lock by now.
-    if (receivedAt < this.giveUpAt) return this.#ask();
+    if (receivedAt < this.giveUpAt) return this.#request();
     this.#fail(new UnavailableError('The lock was granted, but its TTL had passed when the response came'));
   }
 
-  #ask(pauseMs = 0): void {
+  #request(pauseMs = 0): void {
     this.token = makeToken();
     this.sends = 0;
     this.waitMs = 0;
-    this.#keeper.connection.ask(this, pauseMs);
+    this.#keeper.connection.submit(this, pauseMs);
   }
 
-  #letGo(): void {
+  #releaseInBackground(): void {
     const { connection, host, timeoutMs } = this.#keeper;
     connection.abandon(Op.release, this.name, this.token, host.now() + timeoutMs);
   }

@@ -3,7 +3,7 @@
  *
  *   send time + waitedMs + expiresInMs − margin
  *
- * The service starts the TTL at some moment between the request and its answer. The
+ * The service starts the TTL at some moment between the request and its response. The
  * client counts from the request, so it never stops later than the service.
  */
 import { JUMP_MS, MARGIN_MS, MARGIN_RATE } from '../limits.ts';

@@ -23,7 +23,7 @@ export function groupOf(locks: readonly Lock[]): LockGroup {
   });
 }
 
-/** Releases all, also those that were lost before. */
+/** Releases all locks, ignoring errors from locks that were already lost. */
 export async function disposeAll(locks: readonly AsyncDisposable[]): Promise<void> {
   await Promise.all(locks.map((lock) => lock[Symbol.asyncDispose]()));
 }

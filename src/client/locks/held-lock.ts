@@ -12,7 +12,7 @@ import { deadlineOf } from './deadline.ts';
 import { errorOf, type HoldfastError, located, LockLostError, type LossReason, quote } from '../errors.ts';
 import type { KeptLock, Keeper } from './keeper.ts';
 import type { LockEvent, RenewOptions } from './lock.ts';
-import { checkOptions, metadataText, ttlOf, warnOnce } from '../options.ts';
+import { checkOptions, metadataJson, ttlOf, warnOnce } from '../options.ts';
 import { GRID, JITTER, TICK_MS } from '../limits.ts';
 
 const NO_LOCKS: readonly HeldLock[] = [];
@@ -24,8 +24,8 @@ export interface HoldTerms {
   readonly session: HeldLock | undefined;
 }
 
-/** How a session is held. */
-export const FOR_EVER: HoldTerms = { maxHoldMs: Infinity, session: undefined };
+/** The terms of a session, which renews itself indefinitely. */
+export const FOREVER: HoldTerms = { maxHoldMs: Infinity, session: undefined };
 
 export class HeldLock implements KeptLock {
   /** Empty for a session. */
@@ -41,9 +41,12 @@ export class HeldLock implements KeptLock {
   #deadline = 0;
   #renewAt = Infinity;
   #dangerAt = Infinity;
-  /** The last renewal that was sent, until it is answered. Answers to earlier ones are ignored, because they may be out of date. */
+  /**
+   * The most recent renewal, until its response arrives. Responses to earlier renewals may be stale,
+   * and are ignored.
+   */
   #renewal: Call | undefined;
-  /** The open renewal that the lock has sent by itself. */
+  /** The open renewal that the lock sent automatically. */
   #automatic: Call | undefined;
   /** Renewals with a new TTL that the service may still apply, even after later renewals. */
   #ttlChanges: Call[] | undefined;
@@ -94,9 +97,9 @@ export class HeldLock implements KeptLock {
     this.assertHeld();
     checkOptions('renew', options, ['ttlMs', 'metadata']);
     const ttlMs = ttlOf(options.ttlMs) ?? 0;
-    const metadata = metadataText(options.metadata);
+    const metadata = metadataJson(options.metadata);
     if (ttlMs > 0) {
-      // The service may apply a shorter TTL before its answer arrives, or even if no answer arrives.
+      // The service may apply a shorter TTL before its response arrives, or even if no response arrives.
       this.#deadline = Math.min(this.#deadline, deadlineOf(this.#keeper.host.now(), 0, ttlMs));
       this.#schedule();
     }
@@ -105,7 +108,7 @@ export class HeldLock implements KeptLock {
   }
 
   release(): Promise<void> {
-    return (this.#release ??= this.#giveBack());
+    return (this.#release ??= this.#startRelease());
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -138,7 +141,7 @@ export class HeldLock implements KeptLock {
   act(now: number): void {
     if (now >= this.#deadline) return this.lose('expired');
     if (now >= this.#dangerAt) this.#warn();
-    // The holder may have released it just now.
+    // A `danger` listener may have just released the lock.
     if (this.#isOver) return;
     if (now >= this.#renewAt) this.renewSoon();
     this.#schedule();
@@ -156,7 +159,7 @@ export class HeldLock implements KeptLock {
   lose(reason: LossReason): void {
     if (this.#isOver) return;
     if (this.#dangerAt < Infinity) this.#warn();
-    // The program may have released it when it was told.
+    // A `danger` listener may have just released the lock.
     if (this.#isOver) return;
     const overdue = reason === 'expired' ? this.#renewal : undefined;
     const cause = this.#cause ?? (overdue && this.#keeper.connection.timeoutOf(overdue));
@@ -167,7 +170,7 @@ export class HeldLock implements KeptLock {
     this.#endLocks();
   }
 
-  /** The service may keep the claim until its TTL ends, so the client repeats the release until then. */
+  /** The service may keep the claim until its TTL ends, so the client retries the release until then. */
   releaseFailed(error: HoldfastError): void {
     void quietly(this.#release!);
     if (error.retryable) this.#abandon(this.#deadline);
@@ -226,7 +229,7 @@ export class HeldLock implements KeptLock {
     return this.#ttlChanges.reduce((shortest, { ttlMs }) => Math.min(shortest, ttlMs), Infinity);
   }
 
-  /** Call this only while it is held. */
+  /** Call this only while the lock is held. */
   #schedule(): void {
     this.dueAt = Math.min(this.#renewAt, this.#dangerAt, this.#deadline);
     this.#keeper.keep(this);
@@ -258,12 +261,13 @@ export class HeldLock implements KeptLock {
     });
     if (ttlMs > 0) (this.#ttlChanges ??= []).push(call);
     this.#renewal = call;
-    this.#keeper.connection.ask(call);
+    this.#keeper.connection.submit(call);
     return call;
   }
 
   #renewed(response: OpResponse, call: Call): void {
-    // Kept until the next one, it would outlive its generation, which costs the garbage collector more.
+    // If the call were kept until the next renewal, it would be promoted to the old generation, which
+    // makes garbage collection more expensive.
     this.#renewal = undefined;
     this.#stopRenewing();
     this.#cause = undefined;
@@ -274,7 +278,7 @@ export class HeldLock implements KeptLock {
     }
   }
 
-  /** The claim may still hold, so the lock tries again until its deadline. */
+  /** The claim may still be valid, so the lock retries until its deadline. */
   #renewalFailed(error: HoldfastError): void {
     this.#renewal = undefined;
     this.#cause = error;
@@ -290,7 +294,7 @@ export class HeldLock implements KeptLock {
     this.#automatic = undefined;
   }
 
-  #giveBack(): Promise<void> {
+  #startRelease(): Promise<void> {
     const now = this.#check();
     const giveUpAt = now + this.#keeper.timeoutMs;
     this.#stopRenewing();
@@ -302,7 +306,7 @@ export class HeldLock implements KeptLock {
       return quietly(Promise.reject(this.#loss));
     }
     return new Promise((resolve) =>
-      this.#keeper.connection.ask(new Releasing(this, this.#releaseOp, giveUpAt, resolve)),
+      this.#keeper.connection.submit(new Releasing(this, this.#releaseOp, giveUpAt, resolve)),
     );
   }
 

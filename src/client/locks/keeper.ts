@@ -1,14 +1,14 @@
 /**
- * Manages all locks that a client holds: renews them, and ends them at their deadlines.
- * One timer serves all of them. They are in no order, because most locks are released
- * before anything is due, and looking at thousands takes microseconds.
+ * Manages all locks that a client holds: renews them, and ends them at their deadlines. One timer
+ * serves all of them. The locks are not sorted, because most are released before anything is due, and
+ * scanning thousands takes microseconds.
  */
 import type { OpResponse } from '../protocol/response.ts';
 import { Connection, type ConnectionEvents, type ConnectionSettings } from '../transport/connection.ts';
 import type { LossReason } from '../errors.ts';
 import type { Host } from '../host.ts';
 import type { Lock, LockEvent } from './lock.ts';
-import { LOOK_MS, NAME_CHARACTERS_MAX } from '../limits.ts';
+import { CLOCK_CHECK_MS, NAME_CHARACTERS_MAX } from '../limits.ts';
 import { textOf } from '../options.ts';
 import type { Timer } from '../timers.ts';
 import { CONTENDED, EXPIRED } from '../protocol/wire.ts';
@@ -20,14 +20,14 @@ export interface KeptLock extends Lock {
   act(now: number): void;
   /** Renews the lock together with the next calls, if it renews itself. */
   renewSoon(): void;
-  /** Marks the lock as lost and tells its holder. */
+  /** Marks the lock as lost and notifies its holder. */
   lose(reason: LossReason): void;
   emit(event: LockEvent): void;
   /** The session of the lock, if it has one. */
   readonly session: KeptLock | undefined;
 }
 
-/** In the order of the status numbers from EXPIRED on. */
+/** Ordered by status number, starting at EXPIRED. */
 const LOSSES: readonly LossReason[] = ['expired', 'forced', 'session_ended'];
 
 export class Keeper implements ConnectionEvents {
@@ -58,7 +58,7 @@ export class Keeper implements ConnectionEvents {
     return this.#locks.size > 0;
   }
 
-  /** Call this also when `dueAt` has changed. */
+  /** Starts managing a lock. Call it again whenever `dueAt` changes. */
   keep(lock: KeptLock): void {
     this.#locks.add(lock);
     if (lock.dueAt < this.#timerAt) this.#arm();
@@ -92,7 +92,7 @@ export class Keeper implements ConnectionEvents {
 
   /** Ends all locks, and then the connection. */
   close(releasesLocks: boolean): Promise<void> {
-    // First, so that no lock is granted from now on.
+    // The connection closes first, so that no further lock is granted.
     const closed = this.connection.close();
     const held = this.find(() => true);
     for (const lock of held) lock.lose('closed');
@@ -101,7 +101,7 @@ export class Keeper implements ConnectionEvents {
     return closed;
   }
 
-  /** A new array, which doesn't change when locks come and go. */
+  /** Returns a snapshot, which is unaffected by later acquires and releases. */
   find(isWanted: (lock: KeptLock) => boolean): KeptLock[] {
     return [...this.#locks].filter(isWanted);
   }
@@ -111,7 +111,7 @@ export class Keeper implements ConnectionEvents {
     this.#timerAt = Infinity;
     if (!this.isNeeded()) return;
     const now = this.host.now();
-    this.#timerAt = now + LOOK_MS;
+    this.#timerAt = now + CLOCK_CHECK_MS;
     for (const { dueAt } of this.#locks) this.#timerAt = Math.min(this.#timerAt, dueAt);
     this.#timer = this.host.after(this.#timerAt - now, () => this.#act());
   }

@@ -27,7 +27,7 @@ export interface Lock extends AsyncDisposable {
   readonly lockToken: string;
   /**
    * Greater than the fencing token of every earlier exclusive holder of this lock. Pass
-   * it to the resource that you protect. The resource must refuse tokens that are lower
+   * it to the resource that you protect. The resource must reject tokens that are lower
    * than the highest one it has seen.
    */
   readonly fencingToken: number;

@@ -16,7 +16,7 @@ const NO_OPTIONS: AcquireOptions = {};
 
 type Work<T> = (lock: Lock) => Promise<T> | T;
 
-/** Acquires places of a semaphore. The methods are those for a lock, without the name. */
+/** Acquires permits of a semaphore. The methods match those for a lock, without the name argument. */
 export interface Semaphore {
   readonly name: string;
   readonly limit: number;
@@ -37,7 +37,7 @@ export class Locks {
   /**
    * Acquires the lock, or waits for it if `waitMs` is set. Rejects with `LockHeldError`
    * if the lock is held, `WaitTimeoutError` if it did not become free in time, and
-   * `UnavailableError` if no server answered in time. After a rejected call nothing
+   * `UnavailableError` if no server responded in time. After a rejected call nothing
    * stays held.
    */
   acquire(name: string, options: AcquireOptions = NO_OPTIONS): Promise<Lock> {
@@ -107,8 +107,8 @@ export class Locks {
   }
 
   /**
-   * A lock with `limit` places, 1–10,000: up to `limit` clients hold it at once. All
-   * clients must use the same limit.
+   * A lock with `limit` permits (1–10,000): up to `limit` clients hold it at once. All clients must use
+   * the same limit.
    */
   semaphore(name: string, limit: number): Semaphore {
     const permit = (options: AcquireOptions = {}): AcquireOptions =>
@@ -123,8 +123,8 @@ export class Locks {
   }
 
   /**
-   * Takes part in an election: the holder of the lock is the leader. Waits for ever
-   * unless `waitMs` is set. With `await` you get one term of office, which is a lock:
+   * Takes part in an election: the holder of the lock is the leader. Waits forever unless `waitMs` is
+   * set. With `await` you get one term of office, which is a lock:
    *
    *     const term = await holdfast.elect('scheduler');
    *
@@ -147,7 +147,7 @@ export class Locks {
   }
 }
 
-/** Passes on what is not an object, so that `acquire` rejects it. */
+/** Returns a non-object unchanged, so that `acquire` rejects it. */
 function extended(options: AcquireOptions, more: AcquireOptions): AcquireOptions {
   return typeof options === 'object' ? { ...options, ...more } : options;
 }

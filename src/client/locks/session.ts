@@ -9,7 +9,7 @@ export interface SessionOptions {
    * the client, 30,000.
    */
   readonly ttlMs?: number | undefined;
-  /** A label for people, at most 256 bytes. Default: the label of the client. */
+  /** A human-readable label, at most 256 bytes. Default: the label of the client. */
   readonly owner?: string | undefined;
 }
 

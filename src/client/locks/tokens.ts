@@ -14,7 +14,7 @@ let used = 0;
 export function makeToken(): string {
   if (used === pool.length) {
     const random = crypto.getRandomValues(new Uint8Array(POOL_BYTES));
-    // Unlike `...random`, this makes no object for each byte.
+    // Unlike `...random`, `apply` allocates no iterator result per byte.
     const text = String.fromCharCode.apply(undefined, random as unknown as number[]);
     pool = btoa(text).replaceAll('+', '-').replaceAll('/', '_');
     used = 0;

@@ -1,4 +1,4 @@
-/** Reads and writes the bytes of the binary protocol: little-endian integers and texts in UTF-8. */
+/** Reads and writes the bytes of the binary protocol: little-endian integers and strings in UTF-8. */
 import { BUFFER_BYTES } from '../limits.ts';
 
 const ENCODER = new TextEncoder();
@@ -10,7 +10,7 @@ export class Writer {
   readonly view = new DataView(this.bytes.buffer);
   length = 0;
 
-  /** Appends a text and returns its length in bytes. */
+  /** Appends a string and returns its length in bytes. */
   text(text: string): number {
     const { bytes, length: start } = this;
     const { length } = text;
@@ -23,15 +23,15 @@ export class Writer {
     return length;
   }
 
-  /** Appends a text and writes its length at `at`. Returns the place behind the length. */
-  sizedText(at: number, text: string): number {
+  /** Appends a string and writes its length at `at`. Returns the offset after the length field. */
+  sizedString(at: number, text: string): number {
     this.view.setUint16(at, this.text(text), true);
     return at + 2;
   }
 
   /**
-   * Handles texts that are long or not ASCII. Most texts are short and ASCII, and the
-   * loop above is several times faster for them.
+   * Handles non-ASCII strings. Most strings are short and ASCII, and the loop in `text` is several
+   * times faster for those.
    */
   #encode(text: string): number {
     const { written } = ENCODER.encodeInto(text, this.bytes.subarray(this.length));
@@ -40,7 +40,7 @@ export class Writer {
   }
 }
 
-/** What is wrong with a frame that does not follow the protocol. */
+/** The error message for a malformed frame. */
 export const TOO_SHORT = 'the frame is too short';
 
 /** Reads values one after the other. */

@@ -1,10 +1,9 @@
 /**
- * The client's side of the binary protocol `holdfast.v1.bin`. Integers are
- * little-endian, texts are UTF-8. A frame contains requests, or answers, one after the
- * other without gaps.
+ * The client's side of the binary protocol `holdfast.v1.bin`. Integers are little-endian, and strings
+ * are UTF-8. A frame contains consecutive requests or responses, without padding.
  *
  *   request := size:u16 op:u8 flags:u8 id:u32 body          the bodies: BODIES
- *   answer := size:u32 id:u32 status:u16 code:u8 sections:u8 section*
+ *   response := size:u32 id:u32 status:u16 code:u8 sections:u8 section*
  */
 import { type OpResponse, type Holder, MODES } from './response.ts';
 import { Reader, TOO_SHORT, type Writer } from './bytes.ts';
@@ -13,7 +12,7 @@ import * as Op from './ops.ts';
 import { codeOf } from '../errors.ts';
 import * as Wire from './wire.ts';
 
-/** The fields of each body. All numbers come first. Of a text its length comes there, and the text itself later. */
+/** The fields of each body. All numbers, including the lengths of strings, come first; the strings follow. */
 const BODIES: Readonly<Record<number, number>> = {
   [Op.acquire]: Wire.TTL + Wire.NAME + Wire.TOKEN + Wire.OWNER + Wire.METADATA,
   [Op.renew]: Wire.TTL + Wire.NAME + Wire.TOKEN + Wire.METADATA,
@@ -62,11 +61,11 @@ function writeBody(out: Writer, { name, token, ttlMs, waitMs, terms }: Call, fie
     view.setBigUint64(at, BigInt(terms.fencingToken), true);
     at += 8;
   }
-  if (has(fields, Wire.NAME)) at = out.sizedText(at, name);
+  if (has(fields, Wire.NAME)) at = out.sizedString(at, name);
   if (has(fields, Wire.TOKEN)) view.setUint8(at++, out.text(token));
-  if (has(fields, Wire.OWNER)) at = out.sizedText(at, terms.owner);
-  if (has(fields, Wire.METADATA)) at = out.sizedText(at, terms.metadata);
-  if (has(fields, Wire.REASON)) at = out.sizedText(at, terms.reason);
+  if (has(fields, Wire.OWNER)) at = out.sizedString(at, terms.owner);
+  if (has(fields, Wire.METADATA)) at = out.sizedString(at, terms.metadata);
+  if (has(fields, Wire.REASON)) at = out.sizedString(at, terms.reason);
   if (has(fields, Wire.MORE)) {
     view.setUint8(at, terms.mode);
     view.setUint16(at + 1, terms.limit, true);
@@ -78,7 +77,7 @@ function writeBody(out: Writer, { name, token, ttlMs, waitMs, terms }: Call, fie
 }
 
 /**
- * Calls `take` for each answer of a frame. The same object is reused for all of them.
+ * Calls `take` for each response of a frame. The same object is reused for all of them.
  * Throws a RangeError if the frame does not follow the protocol.
  */
 export function readResponses(frame: Uint8Array, response: OpResponse, take: (id: number) => void): void {
@@ -122,7 +121,7 @@ function readSections(reader: Reader, response: OpResponse, sections: number): v
   else response.detail = reader.text(response.code === '' ? reader.u32() : reader.u16());
 }
 
-/** Behind a state: what is left of a lock delay, 0 = none. The rest is about states from a cache. */
+/** Reads the remaining lock delay that follows a state (0 if none). Later bytes concern only cached reads. */
 function readDelay(reader: Reader, response: OpResponse): void {
   reader.u32();
   const delayEndsInMs = reader.u32();

@@ -1,6 +1,6 @@
 /**
- * The numbers of operations in the binary protocol: `import * as Op from './ops.ts'`.
- * They are single constants, which bundlers put where they are used.
+ * The op numbers of the binary protocol: `import * as Op from './ops.ts'`. They are separate constants
+ * so that bundlers can inline them.
  */
 export const acquire = 1;
 export const renew = 2;

@@ -1,6 +1,6 @@
 /**
- * An answer of the service, over WebSocket or HTTP. On a WebSocket one object is reused
- * for all answers, so callers must copy what they need before they return.
+ * A response from the service, over WebSocket or HTTP. On a WebSocket one object is reused for all
+ * responses, so callers must copy what they need before they return.
  */
 
 /** exclusive: one holder. shared: any number. semaphore: up to `limit`. */
@@ -38,7 +38,7 @@ export interface LockState {
   readonly revision: number;
 }
 
-/** Whether a token holds its lock, at the moment of the answer. */
+/** Whether a token holds its lock, at the moment of the response. */
 export interface Verdict {
   readonly current: boolean;
   readonly fencingToken?: number;
@@ -49,7 +49,7 @@ export interface Verdict {
 export class OpResponse {
   /** Time on the client's clock. */
   receivedAt = 0;
-  /** The HTTP status. Below 200 it is an event, and the final answer is still to come. */
+  /** The HTTP status. Below 200 it is an event, and the final response is still to come. */
   status = 0;
   /** The error code; empty if there is no error. */
   code = '';
@@ -64,12 +64,15 @@ export class OpResponse {
   state: LockState | undefined;
   verdict: Verdict | undefined;
   /**
-   * Describes the error. If the lock is held, there is only one while a lock delay runs. In
-   * events that belong to no request: the name of the lock.
+   * Describes the error. If the lock is held, it is set only during a lock delay. In events that belong
+   * to no request, it is the name of the lock.
    */
   detail = '';
   /** In events: the lock token of the claim. */
   token = '';
-  /** The id under which the service logged its failure; empty: it did not fail, or the id is unknown. */
+  /**
+   * The id under which the service logged its failure. Empty if the service did not fail or the id is
+   * unknown.
+   */
   requestId = '';
 }

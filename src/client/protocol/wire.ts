@@ -1,29 +1,29 @@
 /**
- * Numbers of the binary protocol, see docs/reference/protocol.md. They are single constants, which
- * bundlers put where they are used.
+ * Constants of the binary protocol (docs/reference/protocol.md). They are separate constants so that
+ * bundlers can inline them.
  */
 
-/** The id of answers and events that belong to no request. */
+/** The id of responses and events that belong to no request. */
 export const NO_REQUEST = 0xffff_ffff;
 
 /** Size of the head of a request: size, op, flags, id. */
 export const HEAD_BYTES = 8;
 
 // ---- status numbers of events
-/** The next two mean: released by force, and its session ended. */
+/** The two statuses after EXPIRED mean "released by force" and "session ended". */
 export const EXPIRED = 102;
 export const CONTENDED = 105;
 
 // ---- flags of requests
 export const HAS_MORE = 2;
-/** Asks the service to tell this socket when the claim is lost or contended. */
+/** Subscribes this socket to the events that the claim is lost or contended. */
 export const WANTS_EVENTS = 4;
 
 /**
  * ---- fields of requests, in their order
  *
- * Each has one bit in the low byte. The high byte is how many bytes it takes among the
- * numbers, so a sum of fields also says how long its numbers are.
+ * Each field has one bit in the low byte. The high byte is the field's size in the fixed part of the
+ * body, so a sum of fields also gives the size of that part.
  */
 export const TTL = 0x0401;
 export const FENCING_TOKEN = 0x0802;
@@ -32,10 +32,10 @@ export const TOKEN = 0x0108;
 export const OWNER = 0x0210;
 export const METADATA = 0x0220;
 export const REASON = 0x0240;
-/** Mode, limit, waitMs, lockDelayMs, session id, and an idempotency key, which this client never sends. */
+/** The fixed part of the acquire options, the session id, and an idempotency key, which is always empty. */
 export const MORE = 0x0d80;
 
-// ---- sections of answers, in their order
+// ---- sections of responses, in their order
 export const CLAIM = 1;
 export const LOCK_TOKEN = 2;
 export const HOLDER = 8;

@@ -17,10 +17,13 @@ import {
   UnavailableError,
 } from '../index.ts';
 
-/** The longest pause before another try. It is random, so that two callers don't defeat each other forever. */
+/**
+ * The longest pause before a retry. The pause is random, so that two callers don't block each other
+ * forever.
+ */
 const PAUSE_MS_MAX = 50;
 
-/** The result is in the order of `names`, which must differ. */
+/** The result is in the order of `names`, which must be distinct. */
 export async function acquireAllOrNone(
   holdfast: Holdfast,
   names: readonly string[],

@@ -15,7 +15,7 @@ import { type Settings, settingsOf, waitMsOf } from './settings.ts';
 
 export type { Settings };
 
-/** How an operation went, in redlock's terms: one client, one vote. */
+/** The outcome of an operation in redlock's terms, with one client and one vote. */
 export interface ExecutionStats {
   readonly membershipSize: number;
   readonly quorumSize: number;
@@ -36,10 +36,13 @@ export type Routine<T> = (signal: RedlockAbortSignal, locks: LockGroup) => Promi
 const EXTENSION_MARGIN_MS = 100;
 /** Redlock adds this to the drift, for the precision of Redis. */
 const DRIFT_MS = 2;
-/** Between the lock tokens in a value. No token has this character. */
+/** Separates the lock tokens in a value. The client's tokens never contain this character. */
 const SEPARATOR = '.';
 
-/** Somebody else holds one of the resources. It is emitted, and stands in an `ExecutionError`'s attempts. */
+/**
+ * Another client holds one of the resources. This error is emitted, and appears in
+ * `ExecutionError.attempts`.
+ */
 export class ResourceLockedError extends Error {
   override name = 'ResourceLockedError';
 }
@@ -59,12 +62,15 @@ export class Lock {
   readonly redlock: Redlock;
   readonly resources: string[];
   readonly attempts: readonly Promise<ExecutionStats>[];
-  /** On the wall clock; 0 once it was released or extended. */
+  /** A wall-clock time; 0 once the lock was released or extended. */
   expiration: number;
   readonly #value: string;
   readonly #locks: LockGroup;
 
-  /** A program that got `value` and `resources` from another one can build the lock, to extend or release it. */
+  /**
+   * A program that got `value` and `resources` from another one can build the lock, to extend or
+   * release it.
+   */
   constructor(
     redlock: Redlock,
     resources: string[],
@@ -86,7 +92,10 @@ export class Lock {
     return this.#value;
   }
 
-  /** Not in redlock: the locks themselves, with their fencing tokens. Empty in a lock that was built from a value. */
+  /**
+   * Not in redlock: the locks themselves, with their fencing tokens. Empty in a lock that was built
+   * from a value.
+   */
   get locks(): LockGroup {
     return this.#locks;
   }
@@ -100,7 +109,7 @@ export class Lock {
     return this.redlock.release(this);
   }
 
-  /** The lock that is returned takes the place of this one. */
+  /** The returned lock replaces this one. */
   extend(duration: number): Promise<Lock> {
     return this.redlock.extend(this, duration);
   }
@@ -111,7 +120,7 @@ export default class Redlock extends EventEmitter {
   readonly settings: Settings;
   readonly #holdfast: Holdfast;
 
-  /** Takes one client, alone or in a list: the service needs no quorum of clients. */
+  /** Accepts one client, alone or in a list, because the service needs no quorum of clients. */
   constructor(holdfast: Holdfast | Iterable<Holdfast>, settings: Partial<Settings> = {}) {
     super();
     this.clients = new Set(
@@ -122,7 +131,7 @@ export default class Redlock extends EventEmitter {
       throw new TypeError('Redlock needs exactly one client of holdfast/client, instead of Redis clients');
     }
     this.settings = settingsOf(settings);
-    // Without a listener Node would throw what is emitted.
+    // Without a listener, Node would throw each emitted error.
     this.on('error', () => {});
   }
 
@@ -131,10 +140,10 @@ export default class Redlock extends EventEmitter {
     return this.#holdfast.close({ release: false });
   }
 
-  /** Takes all resources or none, for `duration`: at most 86,400,000 ms. */
+  /** Acquires all resources or none, for `duration`: at most 86,400,000 ms. */
   async acquire(resources: string[], duration: number, settings?: Partial<Settings>): Promise<Lock> {
     checkDuration(duration);
-    const [locks, { attempts }] = await this.#take(resources, duration, settings, 0);
+    const [locks, { attempts }] = await this.#acquire(resources, duration, settings, 0);
     const tokens = new Map(namesOf(resources).map((name, i) => [name, locks[i].lockToken]));
     const value = [...tokens.keys()]
       .sort()
@@ -153,7 +162,7 @@ export default class Redlock extends EventEmitter {
     return result;
   }
 
-  /** From now on it is held for `duration`. */
+  /** Extends the lock, so that it is held for `duration` from now. */
   async extend(existing: Lock, duration: number, settings?: Partial<Settings>): Promise<Lock> {
     checkDuration(duration);
     if (existing.expiration < Date.now()) {
@@ -197,7 +206,7 @@ export default class Redlock extends EventEmitter {
         `duration must be at least ${EXTENSION_MARGIN_MS} ms more than automaticExtensionThreshold`,
       );
     }
-    const [locks] = await this.#take(resources, duration, settings, Infinity);
+    const [locks] = await this.#acquire(resources, duration, settings, Infinity);
     const { signal } = locks;
     Object.defineProperty(signal, 'error', { get: () => signal.reason as Error | undefined });
     try {
@@ -207,7 +216,7 @@ export default class Redlock extends EventEmitter {
     }
   }
 
-  #take(
+  #acquire(
     resources: string[],
     duration: number,
     settings: Partial<Settings> | undefined,
@@ -262,17 +271,23 @@ function checkDuration(duration: number): void {
   throw new TypeError(`duration must be an integer number of milliseconds, not ${inspect(duration)}`);
 }
 
-/** A short lock is free later than with redlock, never earlier. The client rejects what is not positive. */
+/**
+ * Rounds a short duration up, so the lock is freed later than with redlock, never earlier. A duration
+ * that is not positive is passed on for the client to reject.
+ */
 function ttlOf(duration: number): number {
   return duration > 0 ? Math.max(duration, TTL_MS_MIN) : duration;
 }
 
-/** Redlock allows a resource to be named twice, and Redis makes a string of a number. */
+/** Redlock allows duplicate resources, and Redis converts numbers to strings. */
 function namesOf(resources: readonly string[]): string[] {
   return [...new Set(Array.from(resources, String))];
 }
 
-/** If not, another program may have taken or extended the lock, and only the service knows whether it holds. */
+/**
+ * Whether this client still holds the lock. If not, another program may have acquired or extended it,
+ * and only the service knows its state.
+ */
 function isHeldHere({ locks }: Lock): boolean {
   return locks !== undefined && locks.length > 0 && locks.remainingMs() > 0;
 }
@@ -282,7 +297,7 @@ function claimsOf({ resources, value }: Lock): [name: string, token: string][] {
   const names = namesOf(resources).sort();
   const tokens = value ? value.split(SEPARATOR) : [];
   if (tokens.length !== names.length) {
-    throw new Error(`the value is that of a lock with ${tokens.length} resources, not ${names.length}`);
+    throw new Error(`the value belongs to a lock with ${tokens.length} resources, not ${names.length}`);
   }
   return names.map((name, i) => [name, tokens[i]]);
 }

@@ -1,8 +1,8 @@
-/** The settings of redlock, read as redlock reads them. */
+/** Redlock's settings, interpreted as redlock interprets them. */
 
 /** What a program may have set for redlock. Durations are in milliseconds. */
 export interface Settings {
-  /** The share of the duration by which `lock.expiration` is early, at least. Default 0.01. */
+  /** `lock.expiration` is early by at least this fraction of the duration. Default 0.01. */
   readonly driftFactor: number;
   /** An acquire waits in the queue for as long as this many retries would take. -1: forever. Default 10. */
   readonly retryCount: number;
@@ -10,7 +10,10 @@ export interface Settings {
   readonly retryDelay: number;
   /** Lengthens the wait only if it is greater than `retryDelay`. Default 100. */
   readonly retryJitter: number;
-  /** `using` rejects durations that are not 100 ms longer. It renews every third of the duration. Default 500. */
+  /**
+   * `using` rejects a duration unless it is at least 100 ms longer than this. Renewals happen every
+   * third of the duration regardless. Default 500.
+   */
   readonly automaticExtensionThreshold: number;
 }
 
@@ -22,7 +25,7 @@ const DEFAULTS: Settings = {
   automaticExtensionThreshold: 500,
 };
 
-/** In the constructor, whatever is not a number leaves the default in place. */
+/** As in redlock's constructor, a value that is not a number keeps the default. */
 export function settingsOf(given: Partial<Settings>): Settings {
   const settings = { ...DEFAULTS };
   for (const name of Object.keys(DEFAULTS) as (keyof Settings)[]) {

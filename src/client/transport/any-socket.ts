@@ -1,6 +1,6 @@
 /**
- * Opens a WebSocket in Node or in a browser. Bundles for browsers have web-socket.ts
- * instead, because package.json names this file under `browser`.
+ * Opens a WebSocket in Node or in a browser. Browser bundles use web-socket.ts instead, through the
+ * `browser` field of package.json.
  */
 import { openAnySocket as openInBrowser, type OpenAnySocket } from './web-socket.ts';
 

@@ -8,7 +8,7 @@ import { badRequest, UnavailableError } from '../errors.ts';
  */
 export type ApiKey = string | (() => string | Promise<string>);
 
-/** Checks the option `apiKey`. An empty string, as from an empty variable, is no key. */
+/** Validates the option `apiKey`. An empty string, for example from an empty variable, means no key. */
 export function apiKeyOf(given: ApiKey | undefined): ApiKey | undefined {
   return typeof given === 'function' ? given : headerValueOf('apiKey', given ?? '') || undefined;
 }

@@ -9,7 +9,7 @@ import type { HoldfastError } from '../errors.ts';
 export interface Terms {
   /** 0 exclusive, 1 shared, 2 semaphore. */
   readonly mode: number;
-  /** For a semaphore, else 0. */
+  /** Empty if the claim belongs to no session and has its own TTL. */
   readonly limit: number;
   readonly lockDelayMs: number;
   readonly owner: string;
@@ -41,12 +41,12 @@ export class Call {
   readonly name: string;
   /** The lock token, or the id of the session. */
   token: string;
-  /** When the call fails without an answer. Time on the client's clock. */
+  /** When the call times out, on the client's clock. */
   readonly giveUpAt: number;
   terms: Terms = PLAIN_TERMS;
-  /** 0: the service's default, or the current TTL of the claim. */
+  /** 0 selects the service's default, or the current TTL of the claim. */
   ttlMs = 0;
-  /** Until when an acquire waits, on the client's clock. 0: it does not wait. */
+  /** When an acquire stops waiting, on the client's clock; 0 if it does not wait. */
   waitUntil = 0;
 
   // ---- set by the connection
@@ -68,9 +68,9 @@ export class Call {
     this.giveUpAt = giveUpAt;
   }
 
-  /** Called with the final answer, and with events before it. `answer` is valid only during the call. */
+  /** Called with the final response, and with events before it. `response` is valid only during the call. */
   responded(_response: OpResponse): void {}
 
-  /** Called when there is no answer: no server answered in time, or none can be asked. */
+  /** Called if there is no response: the call timed out, or no server can be used. */
   failed(_error: HoldfastError): void {}
 }

@@ -3,7 +3,7 @@
  * one sends all open calls again, in the same order and with the same tokens. So nothing
  * takes effect twice.
  *
- *   idle ─ask─► dialing ─found─► linked ─closed, draining─► dialing
+ *   idle ─call► dialing ─found─► linked ─closed, draining─► dialing
  *                  │               └─silent─► linked and dialing, until either works
  *                  └─rejected─► idle: every open call fails
  *   only cleanups are open ─► resting: the process may exit ─► dialing
@@ -33,12 +33,12 @@ import type { Timer } from '../timers.ts';
 import { NO_REQUEST } from '../protocol/wire.ts';
 
 export interface ConnectionSettings extends Servers {
-  /** Whether the next link may get another API key than the last one. */
+  /** Whether `apiKey` is a function, so that the next link may use a different key. */
   readonly hasKeyFunction: boolean;
 }
 
 export interface ConnectionEvents {
-  /** There is a new link. The client must ask again for events that the service sends to one socket. */
+  /** There is a new link. The client must resubscribe to events, which the service sends to one socket. */
   linked(): void;
   /** An event that belongs to no call. */
   event(response: OpResponse): void;
@@ -55,7 +55,7 @@ export class Connection {
   readonly #dialer: Dialer;
   readonly #events: ConnectionEvents;
   #link: Link | undefined;
-  /** Since when the link counts as silent; Infinity: it does not. */
+  /** When the link was found to be silent; Infinity if it is not. */
   #silentSince = Infinity;
   /** By id, in the order in which the calls were made. */
   readonly #open = new Map<number, Call>();
@@ -86,7 +86,7 @@ export class Connection {
   }
 
   /** Sends a call, which gets exactly one result. Calls of one event-loop turn are sent together. */
-  ask(call: Call, pauseMs = 0): void {
+  submit(call: Call, pauseMs = 0): void {
     if (this.#isClosed || (this.#closing && !isRelease(call))) {
       this.#host.atTurnEnd(() => call.failed(closedError()));
       return;
@@ -111,10 +111,10 @@ export class Connection {
   /** Ends any claim, wait or session that the token may belong to. Tries until `giveUpAt`. */
   abandon(op: number, name: string, token: string, giveUpAt: number): void {
     this.#restAt = Math.max(this.#restAt, this.#host.now() + LINGER_MS);
-    this.ask(new Cleanup(op, name, token, giveUpAt));
+    this.submit(new Cleanup(op, name, token, giveUpAt));
   }
 
-  /** Explains why this call has no result yet, with the last that the client has heard. */
+  /** Builds the timeout error for a call, including the most recent failure that the client saw. */
   timeoutOf({ rejection }: Call): HoldfastError {
     const trouble = this.#dialer.error;
     const what = trouble?.message ?? 'No response came in time';
@@ -126,7 +126,7 @@ export class Connection {
 
   /** Fails all open calls except releases. Closes when these have their responses, or after a short time. */
   close(): Promise<void> {
-    // Whoever hears of a failure here may call again, and must find the connection closing.
+    // Set before any call fails, because a failure handler may call the client again.
     this.#closing ??= Promise.resolve().then(() => this.#finish());
     for (const call of this.#calls()) if (!isRelease(call)) this.#fail(call, closedError());
     return this.#closing;
@@ -147,7 +147,7 @@ export class Connection {
 
   // ---- calls
 
-  /** A copy, because calls come and go while their callers are told. */
+  /** Returns a snapshot, because result handlers may add and remove calls. */
   #calls(): Call[] {
     return [...this.#open.values()];
   }
@@ -251,13 +251,14 @@ export class Connection {
     } else if (this.#open.size > 0 || this.#events.isNeeded()) this.#dialer.dial();
   }
 
-  /** A function whose token has just expired may need a moment until it has the next one. */
+  /** An `apiKey` function may need a moment to obtain a new token after the old one expires. */
   #mayGetNewKey({ code }: HoldfastError): boolean {
     if (code !== 'unauthenticated' || !this.#settings.hasKeyFunction) return false;
     const now = this.#host.now();
-    // A wait over HTTP gets no response that shows that the last new key was accepted.
+    // A wait over HTTP gets no response that would confirm the new key, so old rejections are
+    // forgotten.
     if (now - this.#keyRejectedAt > KEY_MEMORY_MS) {
-      // Even the first token of a client may have expired on its way.
+      // Even the client's first token may have expired in transit.
       this.#keyRejectedAt = now;
       return true;
     }
@@ -277,7 +278,7 @@ export class Connection {
     this.#dialer.stop();
   }
 
-  /** A silent server may only be slow, so its link stays until there is a new one. */
+  /** A silent server may merely be slow, so its link is kept until a new one is ready. */
   #checkLink(link: Link, isExpecting: boolean, now: number): void {
     if (!link.check(isExpecting)) {
       if (this.#silentSince < Infinity) this.#dialer.use(link);
@@ -310,7 +311,7 @@ export class Connection {
   #tick(): void {
     const now = this.#host.now();
     const calls = this.#calls();
-    for (const call of calls) this.#look(call, now);
+    for (const call of calls) this.#checkCall(call, now);
     const isExpecting = this.#open.size > 0;
     if (this.#link) this.#checkLink(this.#link, isExpecting, now);
     // Calls that have just timed out count too: their callers may retry, and a slow attempt to connect goes on.
@@ -324,9 +325,9 @@ export class Connection {
     else this.#dialer.stop();
   }
 
-  #look(call: Call, now: number): void {
+  #checkCall(call: Call, now: number): void {
     if (now >= call.giveUpAt) return this.#fail(call, this.timeoutOf(call));
-    // A lock is lost if its renewal is late, so the pauses between attempts shrink with its time.
+    // A late renewal loses the lock, so the reconnect delay shrinks with the lock's remaining time.
     if (call.op === Op.renew || call.op === Op.sessionKeepAlive) {
       this.#dialer.hurry(Math.max(TICK_MS, (call.giveUpAt - now) / 2));
     }
@@ -343,7 +344,7 @@ export class Connection {
     this.#queue(call);
   }
 
-  /** Lets the process exit. If it lives on for other reasons, the cleanups get another try. */
+  /** Lets the process exit. If something else keeps it alive, the cleanups are retried later. */
   #rest(): void {
     this.#hangUp();
     this.#unsent = [];

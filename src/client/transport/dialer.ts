@@ -43,7 +43,7 @@ export interface DialerEvents extends Omit<LinkEvents, 'opened'> {
 
 interface Attempt {
   readonly startedAt: number;
-  /** Runs while a link that has opened gives the others a head start. */
+  /** Delays the use of an opened link, to give the other attempts a head start. */
   timer?: Timer;
 }
 
@@ -51,7 +51,7 @@ export class Dialer {
   readonly #host: Host;
   readonly #servers: Servers;
   readonly #events: DialerEvents;
-  /** The oldest comes first. */
+  /** The open attempts, oldest first. */
   readonly #attempts = new Map<Link, Attempt>();
   /** Ends the current round, or the pause before the next one. */
   #timer: Timer | undefined;
@@ -60,7 +60,7 @@ export class Dialer {
   #round = 0;
   #roundAt = -Infinity;
   #isIdle = true;
-  /** The server in use; empty: there is none. */
+  /** The server in use; empty if there is none. */
   #used = '';
   #usedSince = 0;
   /** A server that could not reach the locks. */
@@ -74,7 +74,10 @@ export class Dialer {
     this.#events = events;
   }
 
-  /** Tries at once if the client was idle, and otherwise after a pause. Does nothing if it is trying already. */
+  /**
+   * Tries at once if the client was idle, and otherwise after a pause. Does nothing if it is trying
+   * already.
+   */
   dial(): void {
     // A link that only carried waits may have worked for hours without a response to a call.
     if (this.#used && this.#host.now() - this.#usedSince > BACKOFF_MS_MAX) this.#tries = 0;
@@ -96,7 +99,7 @@ export class Dialer {
     this.#try();
   }
 
-  /** Returns whether another server should be tried. It is only once until the next measurement. */
+  /** Returns whether another server should be tried, which is true at most once between measurements. */
   avoid(): boolean {
     if (this.#servers.urls.length < 2 || this.#avoided) return false;
     this.#avoided = this.#used;
@@ -140,7 +143,7 @@ export class Dialer {
     this.#endRound();
     this.#timer = this.#host.after(SILENCE_MS, () => {
       if (!this.#used) this.error = failure ?? new UnavailableError(`No response from ${urls.join()}`);
-      this.#again();
+      this.#nextRound();
     });
     let failure: HoldfastError | undefined;
     let left = urls.length;
@@ -156,7 +159,7 @@ export class Dialer {
         if (!failure.retryable && !this.#used) {
           this.#endAttempts();
           this.#events.rejected(failure);
-        } else if (round === this.#round) this.#again();
+        } else if (round === this.#round) this.#nextRound();
       },
     };
     for (const url of urls) {
@@ -165,7 +168,10 @@ export class Dialer {
     }
   }
 
-  /** The oldest attempt gets all the time that there is. So the second oldest makes room for a new one. */
+  /**
+   * The oldest attempt gets the full `patienceMs`, so the second oldest is dropped when the limit is
+   * reached.
+   */
   #ensureCapacity(url: string, now: number): void {
     for (const [link, { startedAt }] of this.#attempts) {
       if (now - startedAt > this.#servers.patienceMs) this.#giveUp(link);
@@ -182,7 +188,7 @@ export class Dialer {
     if (attempt) attempt.timer = this.#host.after(delayMs, () => this.#choose(link));
   }
 
-  /** The first link that comes here is kept. */
+  /** Adopts the first link that becomes ready. */
   #choose(link: Link): void {
     if (link.url === this.#used) return this.#endAttempts();
     this.#remove(link);
@@ -190,7 +196,7 @@ export class Dialer {
     this.#events.found(link);
   }
 
-  #again(): void {
+  #nextRound(): void {
     if (this.#used) return this.#endAttempts();
     this.#endRound();
     this.dial();

@@ -1,10 +1,10 @@
-/** Sends one HTTP request and reads its JSON answer. */
+/** Sends one HTTP request and reads its JSON response. */
 import { OpResponse, type Holder, type LockState, type Verdict } from '../protocol/response.ts';
 import { type ApiKey, currentKey } from './api-key.ts';
 import { UnavailableError } from '../errors.ts';
 
 export interface HttpServer<Key extends ApiKey = string> {
-  /** Without a slash at the end. */
+  /** Has no trailing slash. */
   readonly url: string;
   readonly apiKey: Key | undefined;
 }
@@ -37,7 +37,7 @@ export async function callHttp(
   }
 }
 
-/** The fields that a JSON answer can have. */
+/** The fields that a JSON response can have. */
 export interface JsonResponse extends Partial<Verdict>, Partial<LockState> {
   readonly type?: string;
   readonly ready?: boolean;
@@ -54,7 +54,7 @@ export interface JsonResponse extends Partial<Verdict>, Partial<LockState> {
   readonly results?: readonly JsonResponse[];
 }
 
-/** Builds an answer from JSON. Most fields have the same names. */
+/** Builds a response from JSON. Most fields have the same names. */
 export function responseOf(status: number, json: JsonResponse): OpResponse {
   return Object.assign(new OpResponse(), json, {
     status,
@@ -65,12 +65,12 @@ export function responseOf(status: number, json: JsonResponse): OpResponse {
   });
 }
 
-/** In JSON each rejection has a detail. */
+/** Whether the detail is only the default message. JSON errors always have a detail, unlike binary ones. */
 function isOnlyHeld({ code, delayEndsInMs }: JsonResponse): boolean {
   return (code === 'lock_held' || code === 'wait_timeout') && delayEndsInMs === undefined;
 }
 
-/** Copies only the fields of the lock's state, without those of the HTTP answer. */
+/** Copies only the fields of the lock's state, without those of the HTTP response. */
 export function stateOf(json: LockState): LockState {
   const { name, held, mode, limit, holders, queueLength, delayEndsInMs, revision } = json;
   return {

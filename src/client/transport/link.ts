@@ -1,4 +1,4 @@
-/** A link sends calls to one server and receives the answers. A closed link is never opened again. */
+/** A link sends calls to one server and receives the responses. A closed link is never opened again. */
 import { OpResponse } from '../protocol/response.ts';
 import { type ApiKey, currentKey } from './api-key.ts';
 import { Writer } from '../protocol/bytes.ts';
@@ -13,9 +13,9 @@ import { FRAME_BYTES } from '../limits.ts';
 import { NO_REQUEST } from '../protocol/wire.ts';
 
 export interface LinkEvents {
-  /** The server has answered something, so the link is ready. */
+  /** The server has sent its first response, so the link is ready. */
   opened(link: Link): void;
-  /** `answer` is valid only during the call. The id NO_REQUEST means an event about a lock. */
+  /** `response` is valid only during the call. The id NO_REQUEST means an event about a lock. */
   responded(id: number, response: OpResponse): void;
   /** Called once, even if the link never opened. */
   closed(link: Link, error: HoldfastError): void;
@@ -24,9 +24,12 @@ export interface LinkEvents {
 export interface Link {
   readonly url: string;
   send(calls: readonly Call[]): void;
-  /** Called when nobody needs the answer any more. */
+  /** Called when nobody needs the response any more. */
   forget(call: Call): void;
-  /** Called once per tick. Returns true if the server seems gone. `isExpecting`: the client waits for a response. */
+  /**
+   * Called once per tick. Returns true if the server seems gone. `isExpecting`: the client waits for a
+   * response.
+   */
   check(isExpecting: boolean): boolean | void;
   /** Whether the link alone must keep the process alive. */
   keepProcess(isWanted: boolean): void;
@@ -76,7 +79,7 @@ export class WebSocketLink implements Link {
 
   /** Ends a watch. A wait needs no cancel here, because a release follows and ends it. */
   forget(call: Call): void {
-    if (call.op === Op.watch && call.sends > 0) this.#ask(Op.cancel, call.id);
+    if (call.op === Op.watch && call.sends > 0) this.#request(Op.cancel, call.id);
   }
 
   check(isExpecting: boolean): boolean {
@@ -106,10 +109,10 @@ export class WebSocketLink implements Link {
 
   /** A ping uses the highest id that a request may have. The ids of calls count up from 0. */
   #ping(): void {
-    this.#ask(Op.ping, NO_REQUEST - 1);
+    this.#request(Op.ping, NO_REQUEST - 1);
   }
 
-  #ask(op: number, id: number): void {
+  #request(op: number, id: number): void {
     const call = new Call(op, '', '', 0);
     call.id = id;
     this.send([call]);
@@ -121,7 +124,7 @@ export class WebSocketLink implements Link {
   }
 
   #received(frame: Uint8Array): void {
-    this.#silence.heard();
+    this.#silence.reset();
     this.#response.receivedAt = this.#host.now();
     if (!this.#isOpen) {
       this.#isOpen = true;

@@ -1,4 +1,4 @@
-/** Opens a WebSocket in Node with the package `ws`, which can tell why a handshake was refused. */
+/** Opens a WebSocket in Node with the package `ws`, which exposes the reason for a rejected handshake. */
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';

@@ -1,4 +1,4 @@
-/** Reads JSON over HTTP from the first of several servers that answers. */
+/** Reads JSON over HTTP, trying the servers in order until one responds. */
 import type { ApiKey } from './api-key.ts';
 import { type HoldfastError, UnavailableError } from '../errors.ts';
 import { callHttp, type HttpServer } from './http.ts';
@@ -36,7 +36,7 @@ export async function readJson<T>(
   throw failure;
 }
 
-/** Returns the options as a query, without those that are undefined: JSON leaves them out. */
+/** Returns the options as a query string. The JSON round trip drops undefined values. */
 export function queryOf(options: Readonly<Record<string, string | number | undefined>>): string {
   return String(new URLSearchParams(JSON.parse(JSON.stringify(options)) as Record<string, string>));
 }

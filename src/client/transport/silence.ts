@@ -8,7 +8,7 @@ import { PING_AFTER_TICKS, SILENCE_MS, TICK_MS } from '../limits.ts';
 export class Silence {
   #ticks = 0;
 
-  heard(): void {
+  reset(): void {
     this.#ticks = 0;
   }
 

@@ -1,4 +1,4 @@
-/** Calls that need one request and one answer. */
+/** Calls that need one request and one response. */
 import type { OpResponse } from '../protocol/response.ts';
 import { Call, PLAIN_TERMS, type Terms } from './call.ts';
 import { errorOf, located } from '../errors.ts';
@@ -13,8 +13,8 @@ export interface Query extends Partial<Terms> {
   readonly ttlMs?: number | undefined;
 }
 
-/** Sends the request. Rejects if the answer is an error. `read` extracts the result from the answer. */
-export function ask<T>(
+/** Sends the request. Rejects if the response is an error. `read` extracts the result from the response. */
+export function callOnce<T>(
   keeper: Keeper,
   { op, name, token = '', ttlMs = 0, ...terms }: Query,
   read: (response: OpResponse, call: Call) => T,
@@ -28,6 +28,6 @@ export function ask<T>(
         resolve(response.code === '' ? read(response, call) : located(errorOf(response, call.name))),
       failed: (error: unknown) => resolve(located(error)),
     });
-    connection.ask(call);
+    connection.submit(call);
   });
 }

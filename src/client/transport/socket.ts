@@ -7,14 +7,11 @@ import { badRequest, HoldfastError, isRetryable, UnavailableError } from '../err
 const PROTOCOL = 'holdfast.v1.bin';
 
 export interface SocketEvents {
-  /** `requestId`: that of the handshake, if it is known. Browsers hide it. */
+  /** `requestId` is the id of the handshake request, if known. Browsers don't expose it. */
   opened(requestId?: string): void;
   /** The memory of `frame` may be reused after the call. */
   received(frame: Uint8Array): void;
-  /**
-   * Called once, even if the socket never opened. If the error is not retryable, it is
-   * useless to connect again.
-   */
+  /** Called once, even if the socket never opened. Reconnecting helps only if the error is retryable. */
   closed(error: HoldfastError): void;
 }
 
@@ -56,7 +53,7 @@ class HostSocket implements Socket {
   close(): void {
     this.#events = undefined;
     const socket = this.#socket;
-    // A closing handshake would keep the process alive until a dead server answers.
+    // A closing handshake with a dead server would keep the process alive.
     if (socket?.terminate) socket.terminate();
     else socket?.close();
   }
@@ -78,7 +75,8 @@ class HostSocket implements Socket {
       if (typeof data !== 'string') this.#events?.received(new Uint8Array(data as ArrayBuffer));
     });
     socket.addEventListener('error', ({ error, message }) => (this.#cause = error ?? message));
-    // Even the code for a key that has ended is not final: the key may only have changed. The next handshake tells.
+    // Even the close code for a revoked key is retryable: the key may only have changed, which the next
+    // handshake will show.
     socket.addEventListener('close', ({ code, reason }) => {
       this.#end(this.#unavailable(this.#cause ?? new Error(`closed with ${code} ${reason}`)));
     });
@@ -98,8 +96,8 @@ class HostSocket implements Socket {
 }
 
 /**
- * Converts an HTTP response that is not about a lock to an error. Only Holdfast itself
- * can give a final response. Whatever a proxy says may change when the service is back.
+ * Converts an HTTP response that is not about a lock to an error. Only Holdfast's own errors can be
+ * final. A proxy's error is always retryable, because it may clear when the service is back.
  */
 export function rejectionOf(url: string, status: number, text: string): HoldfastError {
   const json = jsonOf(text);

@@ -9,13 +9,13 @@ export interface AnySocket {
   addEventListener(event: 'error', listener: (event: { message?: string; error?: unknown }) => void): void;
   send(data: Uint8Array): void;
   close(): void;
-  /** These only in Node. */
+  /** The following members exist only in Node. */
   terminate?(): void;
   keepProcess?(isWanted: boolean): void;
   requestId?: string | undefined;
 }
 
-/** `refused` is called only in Node, with the HTTP answer to the handshake. */
+/** `rejected` is called only in Node, with the HTTP response to the handshake. */
 export type OpenAnySocket = (
   url: string,
   protocol: string,

@@ -7,9 +7,9 @@
  *   more    := as in protocol/binary/op-more.ts, session principal batch
  *   request := as in protocol/binary/checked-request.ts, its id that of the forward
  *
- * `flags` as in op.ts, but the bit of `forwarded` is set when `address` is present. Only
- * processes that say so take it (storage/slots/formats.ts). The top bit is set when `more` is
- * present: the fields that most ops don't have.
+ * `flags` is as in op.ts, except that the `forwarded` bit means that `address` is present, and the top
+ * bit means that `optional` is present. An address is sent only to processes that declare support for
+ * it (storage/slots/formats.ts).
  */
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind, Mode, type Op, OpFlag } from '../../platform/op.ts';
@@ -63,9 +63,8 @@ function writeMore(out: GrowingBytes, op: Op): void {
 }
 
 /**
- * Points `op` at the forward at `at`. Returns where the forward ends, or -1 if it
- * is malformed. `receivedAt` is set to how long the op had waited, in ms; the
- * caller has to turn that into a time.
+ * Points `op` at the forward at `at`. Returns the end of the forward, or -1 if it is malformed. Sets
+ * `receivedAt` to how long the op had waited, in ms; the caller must convert that to a timestamp.
  */
 export function readForward(bytes: Uint8Array, view: DataView, at: number, end: number, op: Op): number {
   if (at + FORWARD_HEAD_BYTES > end) return -1;
@@ -81,12 +80,13 @@ export function readForward(bytes: Uint8Array, view: DataView, at: number, end: 
   op.hash = view.getUint32(at + 6, true);
   op.flags = flags & ~(HAS_MORE | HAS_ADDRESS);
   if ((op.flags & ~FLAGS) !== 0) return -1;
-  // An answer must be able to include a generated token: only these kinds have one, always of 16 bytes.
+  // The response must be able to return a generated token. Only these kinds have one, always of 16
+  // bytes.
   if (op.flags & OpFlag.madeToken && (!MAKES_TOKEN.has(op.kind) || op.tokenLength !== 16)) return -1;
   return next;
 }
 
-/** Returns where the address ends, or -1 if it is none. */
+/** Returns the end of the address, or -1 if it is malformed. */
 function readAddress(bytes: Uint8Array, at: number, end: number, op: Op): number {
   const length = at < end ? bytes[at] : 0;
   if (length !== IPV4_BYTES && length !== IPV6_BYTES) return -1;

@@ -1,31 +1,29 @@
 /**
- * The binary frames between two processes after the handshake (handshake.ts).
- * Each process opens its own link to each peer. Forwards travel one way on it,
- * and answers the other way.
+ * The binary frames that two processes exchange after the handshake (handshake.ts). Each process opens
+ * its own link to each peer. Forwards travel in one direction on a link, and responses in the other.
  *
  *   to the owner                                                         little-endian
  *     frame   := seenRejections:u32 sentAt:f64 wanted? group*    without groups it is a ping
- *     wanted  := ff:8 size:u32 slot:u16*               all slots that requests of the sender wait for, in rising order
+ *     wanted  := ff:8 size:u32 slot:u16*               all slots that requests of the sender wait for, in ascending order
  *     group   := term:8 size:u32 forward*              the 16 hex digits of the term; bytes of its forwards
  *     forward                                          as in forward.ts
  *
  *   to the sender
- *     frame   := answer*                               as in protocol/binary/response.ts, ids of forwards
+ *     frame   := response*                               as in protocol/binary/response.ts, ids of forwards
  *       status 102–105: events; the id is the origin of the claim
  *       code not_owner: the only section is `detail`, the whole forward
- *       id 2^32 - 1:    the answer to a ping; page := now:f64, on the owner's clock
+ *       id 2^32 - 1:    the response to a ping; page := now:f64, on the owner's clock
  *
- * - `waitedMs`: time from the receipt of the request to `sentAt`, rounded down.
- * - `sentAt`: when the first forward was put into the frame, or earlier, on the
- *   owner's clock. So arrival − sentAt is never less than the frame's age, and the
- *   owner can recognise forwards that their sender has given up.
- * - `seenRejections`: how many `not_owner` answers on this socket the sender had
- *   received by then. Forwards that it added before it knew of a rejection could
- *   overtake the refused op, so the owner refuses them as well.
- * - `wanted`: replaces the sender's earlier list on this socket, which is empty at
- *   first. It begins like a group whose term has all bits set. Terms are 64 random
- *   bits, and no term ever has this value.
- * - A slot is u16 and less than the cluster's number of slots.
+ * - `waitedMs`: the time from the receipt of the request to `sentAt`, rounded down.
+ * - `sentAt`: no later than when the first forward was added to the frame, on the owner's clock.
+ *   Arrival time minus `sentAt` is therefore never less than the frame's age, so the owner can detect
+ *   forwards that have already timed out at the sender.
+ * - `seenRejections`: how many `not_owner` responses the sender had received on this socket by then. A
+ *   forward that was added before the sender saw a rejection could overtake the rejected op, so the
+ *   owner rejects that forward as well.
+ * - `wanted`: replaces the sender's previous list on this socket, which starts out empty. It is encoded
+ *   like a group whose term has all bits set. Terms are 64 random bits, and never have this value.
+ * - A slot is a u16 below the cluster's number of slots.
  */
 import { CODES } from '../../platform/errors.ts';
 import type { Op } from '../../platform/op.ts';
@@ -33,7 +31,7 @@ import { OpResponse, RESPONSE_HEAD_BYTES, Section, writeResponse } from '../../p
 import { type ByteSource, GrowingBytes } from '../../protocol/bytes.ts';
 import { readForward, writeForward } from './forward.ts';
 
-/** The id of an answer that belongs to a whole frame and not to one forward. */
+/** The id of a response that belongs to a whole frame and not to one forward. */
 export const NO_FORWARD = 0xffff_ffff;
 
 /** A frame of this size is sent before the event-loop turn ends. */
@@ -41,7 +39,7 @@ export const FRAME_SEAL_BYTES = 256 * 1024;
 
 const FRAME_HEAD_BYTES = 12;
 const GROUP_HEAD_BYTES = 12;
-/** Either half of the term that marks the wanted slots; no worker has it. */
+/** Both halves of the reserved term id that marks the list of wanted slots. */
 const WANTED_HALF = 0xffff_ffff;
 const PONG_BYTES = RESPONSE_HEAD_BYTES + 12;
 
@@ -50,7 +48,7 @@ interface Group {
   readonly forwards: GrowingBytes;
 }
 
-/** Builds one frame after the other, and uses the same memory for all of them. */
+/** Builds frames one at a time, reusing the same memory. */
 export class FrameWriter {
   /** Bytes of all forwards in the frame. */
   length = 0;
@@ -70,7 +68,7 @@ export class FrameWriter {
   /**
    * Returns the whole frame, valid until the next call, and begins a new one.
    *
-   * @param wanted in rising order; undefined if the list has not changed
+   * @param wanted in ascending order; undefined if the list has not changed
    */
   seal(seenRejections: number, sentAt: number, wanted?: Uint16Array): Uint8Array {
     const { out } = this;
@@ -93,7 +91,7 @@ export class FrameWriter {
     return out.bytes.subarray(0, at);
   }
 
-  /** Removes all forwards and hands them over, for each term in the order in which they were added. */
+  /** Removes all forwards and passes them to `give`, in insertion order within each term. */
   takeBack(op: Op, give: (op: Op) => void): void {
     const { groups, used } = this;
     for (let i = 0; i < used; i++) {
@@ -113,7 +111,7 @@ export class FrameWriter {
     this.current = undefined;
   }
 
-  /** Searches the groups one by one: there are only as many as the peer has terms. */
+  /** A linear search is enough, because there is at most one group per term of the peer. */
   private groupOf(term: string): Group {
     const { groups } = this;
     let i = 0;
@@ -135,8 +133,8 @@ function writeWanted(view: DataView, at: number, slots: Uint16Array): void {
   for (let i = 0; i < slots.length; i++) view.setUint16(at + GROUP_HEAD_BYTES + 2 * i, slots[i], true);
 }
 
-/** Texts of terms that are cached, more than a peer has at a time. The cache is cleared when it is full. */
-const TERM_TEXTS_MAX = 256;
+/** Capacity of the cache of term ids, more than a peer has at a time. The cache is cleared when full. */
+const TERM_IDS_MAX = 256;
 
 /** Reads a frame that was sent to the owner: a cursor over its forwards. */
 export class FrameReader {
@@ -144,7 +142,7 @@ export class FrameReader {
   sentAt = 0;
   /** Number of forwards in the frame. */
   count = 0;
-  /** The slots that requests of the sender wait for; undefined: the list has not changed. */
+  /** The slots that the sender's requests are waiting for, or undefined if the list has not changed. */
   wanted: Uint16Array | undefined;
   /** The term of the current forward. */
   term = '';
@@ -153,14 +151,14 @@ export class FrameReader {
   private view = new DataView(new ArrayBuffer(0));
   private at = 0;
   private groupEnd = 0;
-  /** Cache: the text of a term, by its two halves. */
+  /** Caches the hex string of each term id, keyed by its two 32-bit halves. */
   private readonly terms = new Map<number, Map<number, string>>();
 
   constructor(slots: number) {
     this.slots = slots;
   }
 
-  /** Checks the whole frame, using `op` as a cursor, then goes back to the first forward. False: the frame is malformed. */
+  /** Validates the whole frame, using `op` as a cursor, then rewinds. Returns false if it is malformed. */
   begin(bytes: Uint8Array<ArrayBuffer>, view: DataView<ArrayBuffer>, op: Op): boolean {
     this.bytes = bytes;
     this.view = view;
@@ -185,11 +183,11 @@ export class FrameReader {
     return !Number.isNaN(this.sentAt);
   }
 
-  /** Points `op` at the next forward, with its waiting time in `receivedAt`. False: there is none. */
+  /** Points `op` at the next forward, with its waiting time in `receivedAt`. Returns false at the end. */
   next(op: Op): boolean {
     if (this.at === this.bytes.length) return false;
     if (this.at === this.groupEnd) {
-      this.term = this.termText(this.view.getUint32(this.at), this.view.getUint32(this.at + 4));
+      this.term = this.termId(this.view.getUint32(this.at), this.view.getUint32(this.at + 4));
       this.groupEnd = this.at + GROUP_HEAD_BYTES + this.view.getUint32(this.at + 8, true);
       this.at += GROUP_HEAD_BYTES;
     }
@@ -219,16 +217,16 @@ export class FrameReader {
     return this.view.getUint32(at) === WANTED_HALF && this.view.getUint32(at + 4) === WANTED_HALF;
   }
 
-  private termText(high: number, low: number): string {
+  private termId(high: number, low: number): string {
     let byLow = this.terms.get(high);
     if (byLow === undefined) {
-      if (this.terms.size === TERM_TEXTS_MAX) this.terms.clear();
+      if (this.terms.size === TERM_IDS_MAX) this.terms.clear();
       byLow = new Map();
       this.terms.set(high, byLow);
     }
     let text = byLow.get(low);
     if (text === undefined) {
-      if (byLow.size === TERM_TEXTS_MAX) byLow.clear();
+      if (byLow.size === TERM_IDS_MAX) byLow.clear();
       text = high.toString(16).padStart(8, '0') + low.toString(16).padStart(8, '0');
       byLow.set(low, text);
     }
@@ -240,7 +238,10 @@ const response = new OpResponse();
 const forward = new GrowingBytes();
 const pong = new GrowingBytes();
 
-/** Appends the answer `not_owner` to a forward. It contains the whole forward, because the sender keeps no copy. */
+/**
+ * Appends the response `not_owner` to a forward. It contains the whole forward, because the sender
+ * keeps no copy.
+ */
 export function writeNotOwner(out: GrowingBytes, op: Op): void {
   forward.reset();
   writeForward(forward, op, op.id, 0);
@@ -254,7 +255,10 @@ export function writeNotOwner(out: GrowingBytes, op: Op): void {
   writeResponse(out, response);
 }
 
-/** Points `op` at the forward in the answer `not_owner` at source[at, end). False: there is no valid forward in it. */
+/**
+ * Points `op` at the forward inside the `not_owner` response at source[at, end). Returns false if it is
+ * invalid.
+ */
 export function readNotOwner(source: ByteSource, at: number, end: number, op: Op): boolean {
   const { bytes, view } = source;
   const from = at + RESPONSE_HEAD_BYTES + 2;
@@ -263,7 +267,7 @@ export function readNotOwner(source: ByteSource, at: number, end: number, op: Op
   return readForward(bytes, view, from, end, op) === end && op.id === view.getUint32(at + 4, true);
 }
 
-/** Appends the answer to a ping. */
+/** Appends the response to a ping. */
 export function writePong(out: GrowingBytes, now: number): void {
   pong.view.setFloat64(0, now, true);
   response.id = NO_FORWARD;
@@ -276,7 +280,10 @@ export function writePong(out: GrowingBytes, now: number): void {
   writeResponse(out, response);
 }
 
-/** Returns the owner's clock from the answer to a ping at source[at, end); NaN if this is no such answer. */
+/**
+ * Returns the owner's clock from the ping response at source[at, end), or NaN if it is not a ping
+ * response.
+ */
 export function readPong({ view }: ByteSource, at: number, end: number): number {
   const isPong =
     end - at === PONG_BYTES &&
@@ -287,7 +294,10 @@ export function readPong({ view }: ByteSource, at: number, end: number): number 
   return isPong ? view.getFloat64(at + RESPONSE_HEAD_BYTES + 4, true) : NaN;
 }
 
-/** Returns the number of answers in the frame, or -1 if it is empty or their sizes don't add up to its length. */
+/**
+ * Returns the number of responses in the frame, or -1 if it is empty or their sizes don't add up to its
+ * length.
+ */
 export function countResponses({ view, length }: ByteSource): number {
   let count = 0;
   let at = 0;

@@ -11,28 +11,30 @@
  *   hello     := 1:u8 version:u16 cluster opener acceptor nonce:32       little-endian
  *   challenge := 2:u8 nonce:32
  *   proof     := 3:u8 mac:32
- *   welcome   := 4:u8 mac:32 now:f64          the acceptor's clock, as in the answer to a ping
+ *   welcome   := 4:u8 mac:32 now:f64          the acceptor's clock, as in the response to a ping
  *   cluster, opener, acceptor := length:u8 text      ids of the cluster and the two processes
  *
  *   mac := HMAC-SHA-256(key, role version hello's nonce, challenge's nonce, cluster, opener, acceptor
  *                            [certificate])
  *   certificate := length:u8 SHA-256 of the acceptor's certificate, if the link uses TLS
  *
- * Without a cluster key both use an empty key, and both ends must be loopback
- * addresses. The opener proves itself first, because anyone can connect to the
- * acceptor's port.
+ * Without a cluster key, both sides use an empty key and must have loopback addresses. The opener
+ * authenticates first, because anyone can connect to the acceptor's port.
  *
- * With TLS each side puts the certificate into its proof that it sees or has. So
- * somebody between the two, who must show the opener another certificate, can't
- * pass the proofs on, and the certificate needs no authority that both trust.
- * Without TLS the link is only as safe as the network between the processes.
+ * With TLS, each side includes the acceptor's certificate, as it sees it, in its proof. A man in the
+ * middle has to present a different certificate to the opener, and so cannot relay the proofs. The
+ * certificate therefore needs no shared authority. Without TLS, the link is only as secure as the
+ * network between the processes.
  *
  * In every version of the protocol the hello begins with kind and version.
  */
 import { Buffer } from 'node:buffer';
 import { createHmac, timingSafeEqual } from 'node:crypto';
 
-/** Incremented whenever the format or the meaning of frames changes. Only processes with the same version connect. */
+/**
+ * Incremented whenever the format or the meaning of frames changes. Only processes with the same
+ * version connect.
+ */
 export const PEER_PROTOCOL = 2;
 
 export interface PeerIdentity {
@@ -40,7 +42,7 @@ export interface PeerIdentity {
   readonly cluster: string;
   /** Id of this process. */
   readonly process: string;
-  /** The key that all processes of a cluster share; undefined: only loopback addresses are trusted. */
+  /** The key that all processes of a cluster share. Without it, only loopback addresses are trusted. */
   readonly key: Uint8Array | undefined;
 }
 
@@ -52,7 +54,7 @@ export type RandomBytes = (bytes: Uint8Array) => void;
  *
  * - send: send this message and wait for the next one
  * - done: both sides are authenticated; send `send` first, if there is one
- * - refused: close the link; `reason` is one line
+ * - rejected: close the link; `reason` is one line
  */
 export type Step =
   | { readonly kind: 'send'; readonly send: Uint8Array }
@@ -72,7 +74,7 @@ const UNEXPECTED: Step = { kind: 'refused', reason: 'unexpected message during t
 const WRONG_KEY: Step = { kind: 'refused', reason: 'the cluster keys differ' };
 const WRONG_KEY_OR_CERTIFICATE: Step = {
   kind: 'refused',
-  reason: 'the cluster keys differ, or something between the two processes ends TLS',
+  reason: 'the cluster keys differ, or a proxy between the two processes terminates TLS',
 };
 
 interface Parties {
@@ -81,7 +83,7 @@ interface Parties {
   readonly acceptor: string;
   readonly openerNonce: Uint8Array;
   readonly acceptorNonce: Uint8Array;
-  /** SHA-256 of the acceptor's certificate; undefined: no TLS. */
+  /** SHA-256 of the acceptor's certificate; undefined without TLS. */
   readonly certificate: Uint8Array | undefined;
 }
 
@@ -102,14 +104,14 @@ export class Opener {
     random(this.nonce);
   }
 
-  /** @param certificate SHA-256 of the certificate that the acceptor showed; undefined: no TLS */
+  /** @param certificate SHA-256 of the certificate that the acceptor presented; undefined without TLS */
   hello(certificate?: Uint8Array): Uint8Array {
     this.certificate = certificate;
     const { cluster, process } = this.identity;
     const version = Buffer.alloc(2);
     version.writeUInt16LE(PEER_PROTOCOL);
-    const texts = [cluster, process, this.acceptor].map(textField);
-    return Buffer.concat([Uint8Array.of(HELLO), version, ...texts, this.nonce]);
+    const ids = [cluster, process, this.acceptor].map(lengthPrefixed);
+    return Buffer.concat([Uint8Array.of(HELLO), version, ...ids, this.nonce]);
   }
 
   message(bytes: Uint8Array): Step {
@@ -138,14 +140,14 @@ export class Opener {
 
 /** The side that accepted the link. */
 export class Acceptor {
-  /** Id of the process that opened the link. Not proved before the handshake is done. */
+  /** Id of the process that opened the link. Not authenticated until the handshake is done. */
   opener = '';
   private readonly identity: PeerIdentity;
   private readonly certificate: Uint8Array | undefined;
   private readonly nonce = new Uint8Array(NONCE_BYTES);
   private parties: Parties | undefined;
 
-  /** @param certificate SHA-256 of this process's certificate; undefined: the link does not use TLS */
+  /** @param certificate SHA-256 of this process's certificate; undefined without TLS */
   constructor(identity: PeerIdentity, random: RandomBytes, certificate?: Uint8Array) {
     this.identity = identity;
     this.certificate = certificate;
@@ -174,16 +176,16 @@ export class Acceptor {
         reason: `it has version ${version} of the peer protocol, this process has version ${PEER_PROTOCOL}`,
       };
     }
-    const texts: string[] = [];
+    const ids: string[] = [];
     let at = 3;
     for (let i = 0; i < 3; i++) {
       if (at + 1 > hello.length) return UNEXPECTED;
       const end = at + 1 + hello[at];
-      texts.push(hello.toString('utf8', at + 1, end));
+      ids.push(hello.toString('utf8', at + 1, end));
       at = end;
     }
     if (at + NONCE_BYTES !== hello.length) return UNEXPECTED;
-    const [cluster, opener, acceptor] = texts;
+    const [cluster, opener, acceptor] = ids;
     if (cluster !== this.identity.cluster)
       return { kind: 'refused', reason: 'it belongs to another cluster' };
     if (acceptor !== this.identity.process) {
@@ -207,12 +209,15 @@ function wrongProof({ certificate }: Parties): Step {
   return certificate === undefined ? WRONG_KEY : WRONG_KEY_OR_CERTIFICATE;
 }
 
-/** All parts have a fixed length or begin with their length, so that different parts never give the same bytes. */
+/**
+ * All parts have a fixed length or begin with their length, so that different parts never give the same
+ * bytes.
+ */
 function macOf(key: Uint8Array | undefined, role: 'opener' | 'acceptor', parties: Parties): Buffer {
   const mac = createHmac('sha256', key ?? new Uint8Array(0));
-  mac.update(textField(`holdfast peer ${PEER_PROTOCOL} ${role}`));
+  mac.update(lengthPrefixed(`holdfast peer ${PEER_PROTOCOL} ${role}`));
   mac.update(parties.openerNonce).update(parties.acceptorNonce);
-  for (const text of [parties.cluster, parties.opener, parties.acceptor]) mac.update(textField(text));
+  for (const text of [parties.cluster, parties.opener, parties.acceptor]) mac.update(lengthPrefixed(text));
   const { certificate } = parties;
   if (certificate !== undefined) mac.update(Uint8Array.of(certificate.length)).update(certificate);
   return mac.digest();
@@ -227,7 +232,7 @@ function sameMac(
   return timingSafeEqual(message.subarray(1, 1 + MAC_BYTES), macOf(key, role, parties));
 }
 
-function textField(text: string): Buffer {
+function lengthPrefixed(text: string): Buffer {
   const bytes = Buffer.from(text);
   if (bytes.length > TEXT_BYTES_MAX) throw new RangeError(`an id of ${bytes.length} bytes`);
   return Buffer.concat([Uint8Array.of(bytes.length), bytes]);

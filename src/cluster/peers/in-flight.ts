@@ -1,14 +1,14 @@
 /**
- * The forwards of one link that have no final answer yet. They are stored in
+ * The forwards of one link that have no final response yet. They are stored in
  * columns (typed arrays), so that a forward needs no object.
  *
  *   in flight ─► removed
- *       └─► attached ─► removed        a wait or watch, after its first answer
+ *       └─► attached ─► removed        a wait or watch, after its first response
  *
  *   forward id := generation · 2^18 + index        32 bits
  *
- * A free index is used again after all other free ones, with the next generation.
- * So an answer that arrives after its forward was given up finds no forward.
+ * Free indexes are reused in FIFO order, each time with the next generation. A response that arrives
+ * after its forward was abandoned therefore matches no forward.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind, OpFlag, type Op } from '../../platform/op.ts';
@@ -23,14 +23,14 @@ const GENERATIONS = (1 << (32 - INDEX_BITS)) - 1;
 const FIRST_CAPACITY = 1_024;
 const TOKEN_BYTES = 16;
 const NONE = -1;
-/** Kinds that change nothing: the client can safely repeat them if no answer comes. */
+/** Read-only kinds, which the client can safely retry if no response arrives. */
 const READS: ReadonlySet<number> = new Set([Kind.get, Kind.verify, Kind.list]);
 /** `receivedAt` of a free index. */
 const FREE = Infinity;
 
 export class InFlight {
   count = 0;
-  /** The attached ones among them. */
+  /** How many of the forwards are attached. */
   attachedCount = 0;
 
   // ---- columns, by index
@@ -44,7 +44,7 @@ export class InFlight {
   private attached = new Uint8Array(FIRST_CAPACITY);
   private generation = new Uint16Array(FIRST_CAPACITY);
   private tokens = new Uint8Array(FIRST_CAPACITY * TOKEN_BYTES);
-  /** Free indexes form a linked list, the first freed one first. Those from `untouched` on were never used. */
+  /** Free indexes form a FIFO linked list. Indexes from `untouched` upward have never been used. */
   private next = new Int32Array(FIRST_CAPACITY);
   private firstFree = NONE;
   private lastFree = NONE;
@@ -54,7 +54,7 @@ export class InFlight {
     return this.count - this.attachedCount >= LIMITS.peerRequestsMax;
   }
 
-  /** There is no room for another wait or watch. */
+  /** Whether the limit on attached waits and watches has been reached. */
   get isFullOfWaits(): boolean {
     return this.attachedCount >= LIMITS.standingMax;
   }
@@ -92,7 +92,7 @@ export class InFlight {
     return this.tokens.subarray(i * TOKEN_BYTES, (i + 1) * TOKEN_BYTES);
   }
 
-  /** Appends the answer to a forward that was given up. A write may have taken effect, or may still do so. */
+  /** Appends the response for an abandoned forward. A write may have taken effect, or may still do so. */
   writeGivenUp(out: GrowingBytes, i: number): void {
     if (READS.has(this.kind[i])) writeRejection(out, this.id[i], 'shard_unavailable');
     else writeRejection(out, this.id[i], 'outcome_unknown', this.tokenOf(i));
@@ -111,9 +111,8 @@ export class InFlight {
   }
 
   /**
-   * Attaches a wait or watch at its first answer. From then on a watch has no
-   * timeout, and that of a wait begins when its waiting time is over. False: it
-   * was attached before.
+   * Attaches a wait or watch when its first response arrives. From then on a watch has no timeout, and
+   * a wait's timeout starts when its `waitMs` is over. Returns false if it was already attached.
    */
   attach(i: number): boolean {
     if (this.attached[i] === 1) return false;
@@ -123,7 +122,7 @@ export class InFlight {
     return true;
   }
 
-  /** Treats the attached waits and watches of `slots` as if they had been received at `receivedAt`, so that they time out. */
+  /** Backdates the attached waits and watches of `slots` to `receivedAt`, so that they time out. */
   limitAge(slots: ReadonlySet<number>, receivedAt: number): void {
     if (this.attachedCount === 0) return;
     for (let i = 0; i < this.untouched; i++) {
@@ -151,7 +150,7 @@ export class InFlight {
     return found;
   }
 
-  /** Indexes of the forwards for `slots`. Lists belong to no slot. */
+  /** Indexes of the forwards for `slots`. Listings belong to no slot. */
   ofSlots(slots: ReadonlySet<number>): number[] {
     const found: number[] = [];
     for (let i = 0; i < this.untouched; i++) {

@@ -1,7 +1,7 @@
 /**
- * The link to one peer. It sends ops in frames to the process that owns their
- * slots, and takes its answers (frame.ts). It does no I/O itself: the wire, the
- * clock and the end of the event-loop turn are passed in.
+ * The link to one peer. It sends ops in frames to the process that owns their slots, and receives the
+ * responses (frame.ts). It does no I/O itself: the wire, the clock and the end-of-turn scheduler are
+ * injected.
  *
  *   barred    never connects: there is no cluster key, and the address is not a
  *             loopback address
@@ -16,14 +16,14 @@
  *               turn. If the wire breaks before that, the op had no effect and goes
  *               back to routing.
  *   in flight   It was handed to the wire, and is never sent again. It ends with its
- *               answer (after `not_owner` it goes back to routing), or is given up
+ *               response (after `not_owner` it goes back to routing), or is abandoned
  *               when its time is over or the wire breaks. Then its outcome is unknown.
- *   attached    A wait or watch that got its first answer, so newer ops of the slot
- *               no longer wait for it. It ends with its final answer, or is given up
+ *   attached    A wait or watch that received its first response, so newer ops of the slot
+ *               no longer wait for it. It ends with its final response, or is abandoned
  *               when the wire breaks or the peer no longer owns the slot.
  *
- * Only a link that is `up` takes forwards. A retired link gets no new ones from
- * peers.ts, and closes after the last answer.
+ * Only a link that is `up` accepts forwards. A retired link gets no new forwards from peers.ts, and
+ * closes after the last response.
  */
 import type { Clock } from '../../platform/clock.ts';
 import { isLoopbackAddress } from '../../platform/config/urls/address.ts';
@@ -52,7 +52,7 @@ import { ResponseGroups, type Deliver } from './response-groups.ts';
 import { WantedSlotsUpdate } from './wanted-slots-update.ts';
 import type { OpenWire, Wire } from './wire.ts';
 
-/** A process, and the HOST:PORT at which peers can reach it, with or without TLS. */
+/** A process, the HOST:PORT at which peers can reach it, and whether it uses TLS. */
 export interface PeerAddress {
   readonly id: string;
   readonly address: string;
@@ -63,11 +63,14 @@ export type LinkState = 'barred' | 'waiting' | 'opening' | 'greeting' | 'up' | '
 
 /** The part of routing that a link reports to (cluster/routing/routing.ts). */
 export interface ForwardRouting {
-  /** A forward was answered, attached or given up. Called once for each, but not for pages of a listing. */
+  /** A forward completed, was attached or was abandoned. Called once per forward, except for listings. */
   forwardDone(slot: number): void;
-  /** The peer doesn't own the slot, or the op was never sent. The op is as it was before; no `forwardDone` follows. */
+  /**
+   * The peer doesn't own the slot, or the op was never sent. The op is unchanged; no `forwardDone`
+   * follows.
+   */
   returned(op: Op): void;
-  /** Ops that wait for a link to this process can be sent. */
+  /** The link to `process` is up, so ops that were waiting for it can be sent. */
   linkUp(process: string): void;
 }
 
@@ -85,16 +88,16 @@ export interface LinkSettings {
   readonly deliver: Deliver;
   /** Runs a function at the end of the event-loop turn (`setImmediate`). */
   readonly defer: (run: () => void) => void;
-  /** Returns a number from 0 to less than 1, which spreads the attempts to connect. */
+  /** Returns a number in [0, 1), used as jitter for reconnects. */
   readonly random: () => number;
   readonly randomBytes: RandomBytes;
   readonly log: PeerLog;
 }
 
 const RETRY_MS_MAX = 4 * LIMITS.peerConnectMs;
-/** How long a peer that lost a slot has to send the last answers to its waits and watches. */
+/** How long a peer that lost a slot has to send the last responses to its waits and watches. */
 const LAST_WAIT_RESPONSES_MS = LIMITS.termPollMs;
-/** How long to wait, at most, for the owner's own answer to a request whose time is over. */
+/** The longest extra time to wait for the owner's own response to a request that has timed out. */
 const LAST_RESPONSE_MS_MAX = 500;
 
 export class PeerLink {
@@ -102,10 +105,10 @@ export class PeerLink {
   readonly address: string;
   private readonly tls: boolean;
   state: LinkState = 'waiting';
-  /** Why the link is not up, as text for people. */
+  /** Why the link is not up, in human-readable form. */
   detail = '';
   private readonly settings: LinkSettings;
-  /** Age at which a forward without an answer is given up. */
+  /** Age at which a forward without a response is abandoned. */
   private readonly giveUpAfterMs: number;
   private wire: Wire | undefined;
   private opener: Opener | undefined;
@@ -113,9 +116,9 @@ export class PeerLink {
   private readonly inFlight = new InFlight();
   private readonly frame = new FrameWriter();
   private readonly groups = new ResponseGroups();
-  /** The frame of answers that is being read. */
+  /** The frame of responses that is being read. */
   private readonly source = new ResponseBytes(new ArrayBuffer(0));
-  /** Answers to forwards that were given up. */
+  /** Error responses that this process generates for abandoned forwards. */
   private readonly ownResponses = new ResponseBytes();
   private readonly op = new Op();
   /** When the first forward was put into the open frame. */
@@ -123,7 +126,7 @@ export class PeerLink {
   private deferred = false;
   private readonly wanted = new WantedSlotsUpdate();
   private seenRejections = 0;
-  /** The peer's clock minus this process's clock; at most the true value. */
+  /** A lower bound on the peer's clock minus this process's clock. */
   private clockOffset = 0;
   private failures = 0;
   /** When the link began to connect, or came up. */
@@ -153,7 +156,7 @@ export class PeerLink {
     }
   }
 
-  /** Number of forwards without a final answer. */
+  /** Number of forwards without a final response. */
   get open(): number {
     return this.inFlight.count;
   }
@@ -164,8 +167,8 @@ export class PeerLink {
     const { inFlight, frame } = this;
     const isFull = inFlight.isFull || (op.isWaitOrWatch && inFlight.isFullOfWaits);
     if (isFull || this.wire!.unsent + frame.length > LIMITS.peerBacklogBytesMax) return 'full';
-    // Reads the clock only once for each frame. A later op then counts as received when the frame was begun:
-    // a little too early, which never makes its claim last longer than promised.
+    // Reads the clock only once per frame. A later op then counts as received when the frame was begun.
+    // That is slightly too early, which is safe: the client is promised less time than the claim lasts.
     if (frame.length === 0) this.frameBegunAt = this.settings.clock.now();
     frame.add(term, op, inFlight.add(op), this.frameBegunAt - op.receivedAt);
     if (frame.length >= FRAME_SEAL_BYTES) this.flush();
@@ -173,25 +176,31 @@ export class PeerLink {
     return 'taken';
   }
 
-  /** Sends the slots that requests of this process wait for with the next frame. They are in rising order. */
+  /**
+   * Sets the slots that this process's requests are waiting for, in ascending order. The next frame
+   * carries them.
+   */
   setWantedSlots(slots: Uint16Array): void {
     this.wanted.set(slots);
     if (this.state === 'up') this.flushLater();
   }
 
-  /** Gives up all forwards for these slots: the peer will not answer them. */
+  /** Abandons all forwards for these slots, because the peer will not respond to them. */
   abandon(slots: ReadonlySet<number>): void {
-    // Sends the open frame first: its forwards are given up as well, so they must not be sent later.
+    // Flushes first: the open frame's forwards are abandoned too, and must not be sent afterwards.
     if (this.state === 'up') this.flush();
     this.giveUp(this.inFlight.ofSlots(slots));
   }
 
-  /** The peer no longer owns these slots. Gives up their waits and watches after a short time for the last answers. */
+  /**
+   * The peer no longer owns these slots. Abandons their waits and watches after a grace period for
+   * final responses.
+   */
   endWaitsAndWatches(slots: ReadonlySet<number>): void {
     this.inFlight.limitAge(slots, this.settings.clock.now() + LAST_WAIT_RESPONSES_MS - this.giveUpAfterMs);
   }
 
-  /** Connects, sends pings and gives up late forwards. Called several times a second. */
+  /** Reconnects, sends pings and abandons overdue forwards. Called several times per second. */
   sweep(now: number): void {
     // While this process was paused it could not receive anything: that time doesn't count as silence.
     const paused = now - this.sweptAt - LIMITS.peerPingMs;
@@ -199,17 +208,18 @@ export class PeerLink {
     this.sweptAt = now;
     if (this.state === 'waiting' && now >= this.retryAt) this.connect(now);
     else if (this.state === 'up') this.sweepUp(now);
-    else if (this.wire !== undefined && now - this.since > LIMITS.peerSilenceMs) this.down('no answer', now);
+    else if (this.wire !== undefined && now - this.since > LIMITS.peerSilenceMs)
+      this.down('no response', now);
     if (this.retiring && this.inFlight.count === 0) this.close();
   }
 
-  /** The peer has left the cluster. Waits for its last answers, then closes. */
+  /** The peer has left the cluster. Waits for its last responses, then closes. */
   retire(): void {
     this.retiring = true;
     if (this.inFlight.count === 0) this.close();
   }
 
-  /** The peer is back. False: the link is closed already. */
+  /** The peer has rejoined the cluster. Returns false if the link is already closed. */
   resume(): boolean {
     if (this.state === 'closed') return false;
     this.retiring = false;
@@ -217,7 +227,7 @@ export class PeerLink {
     return true;
   }
 
-  /** Closes the link and gives up all forwards at once. */
+  /** Closes the link and abandons all forwards immediately. */
   close(): void {
     if (this.state === 'closed') return;
     this.retiring = true;
@@ -255,7 +265,7 @@ export class PeerLink {
     source.bytes = frame;
     source.view = new DataView(frame.buffer, frame.byteOffset, frame.length);
     source.length = frame.length;
-    const fault = countResponses(source) < 0 ? 'malformed answers' : this.takeResponses(now);
+    const fault = countResponses(source) < 0 ? 'malformed responses' : this.handleResponses(now);
     this.groups.deliver(source, this.settings.deliver);
     if (fault !== '') this.down(fault, now);
   }
@@ -277,8 +287,8 @@ export class PeerLink {
     this.settings.routing.linkUp(this.process);
   }
 
-  /** Matches every answer of the frame with its forward. Returns what is wrong with the frame, or ''. */
-  private takeResponses(now: number): string {
+  /** Matches each response in the frame with its forward. Returns '' or what is wrong with the frame. */
+  private handleResponses(now: number): string {
     const { source, inFlight } = this;
     const { view, length } = source;
     for (let at = 0; at < length;) {
@@ -286,12 +296,12 @@ export class PeerLink {
       const id = view.getUint32(at + RESPONSE_ID_AT, true);
       const status = view.getUint16(at + RESPONSE_STATUS_AT, true);
       if (status < FINAL_STATUS_MIN) {
-        this.takeInterim(id, status, at, end);
+        this.handleInterim(id, status, at, end);
       } else if (view.getUint8(at + RESPONSE_CODE_AT) === CODES.not_owner.wire) {
-        if (!this.takeNotOwner(at, end)) return 'a refusal that does not match its forward';
+        if (!this.handleNotOwner(at, end)) return 'a rejection that does not match its forward';
       } else if (id === NO_FORWARD) {
         const peerNow = readPong(source, at, end);
-        if (Number.isNaN(peerNow)) return 'an answer without a request';
+        if (Number.isNaN(peerNow)) return 'a response without a request';
         this.clockOffset = peerNow - now;
       } else {
         const i = inFlight.find(id);
@@ -306,8 +316,8 @@ export class PeerLink {
     return '';
   }
 
-  /** Takes an interim answer, or an event of a claim. The id of an event is the connection that it is for. */
-  private takeInterim(id: number, status: number, at: number, end: number): void {
+  /** Handles an interim response or a claim's event. The id of an event is the connection that it is for. */
+  private handleInterim(id: number, status: number, at: number, end: number): void {
     const { source, inFlight } = this;
     if (status > Event.changed) {
       source.view.setUint32(at + RESPONSE_ID_AT, NO_FORWARD, true);
@@ -321,9 +331,13 @@ export class PeerLink {
     if (inFlight.attach(i)) this.settings.routing.forwardDone(inFlight.slot[i]);
   }
 
-  /** The peer refused a forward with `not_owner`: routes the op again. False: the rejection is malformed. */
-  private takeNotOwner(at: number, end: number): boolean {
-    // The open frame may have newer ops of the slot. Sent with the old `seenRejections`, they are refused as well.
+  /**
+   * Routes an op again after the peer rejected it with `not_owner`. Returns false if the rejection is
+   * malformed.
+   */
+  private handleNotOwner(at: number, end: number): boolean {
+    // The open frame may contain newer ops for the slot. Sending it with the old `seenRejections` makes
+    // the peer reject those ops too, so that they cannot overtake this one.
     this.flush();
     this.seenRejections = (this.seenRejections + 1) >>> 0;
     const { op, inFlight, source } = this;
@@ -365,7 +379,10 @@ export class PeerLink {
     this.wire!.send(this.frame.seal(this.seenRejections, this.frameBegunAt + this.clockOffset, wanted));
   }
 
-  /** The wanted slots, if the peer doesn't know them yet. A slow peer gets only the latest ones, when it has caught up. */
+  /**
+   * Returns the wanted slots if they have changed. A slow peer gets only the latest list, once it has
+   * caught up.
+   */
   private takeWantedUpdate(): Uint16Array | undefined {
     const { wanted } = this;
     return wanted.isPending && this.wire!.unsent <= LIMITS.peerBacklogBytesMax ? wanted.take() : undefined;
@@ -373,7 +390,7 @@ export class PeerLink {
 
   private sweepUp(now: number): void {
     if (now - this.lastMessageAt > LIMITS.peerSilenceMs) return this.down('no message for too long', now);
-    // Sends the open frame first: its forwards are given up as well, so they must not be sent later.
+    // Flushes first: the open frame's forwards may be abandoned too, and must not be sent afterwards.
     this.flush();
     this.giveUp(this.inFlight.receivedBy(now - this.giveUpAfterMs));
     if (now - this.pingedAt < LIMITS.peerPingMs) return;
@@ -381,7 +398,7 @@ export class PeerLink {
     this.wire!.send(this.frame.seal(this.seenRejections, now + this.clockOffset));
   }
 
-  /** Answers the forwards in place of the peer. They may have taken effect, or may still do so. */
+  /** Responds to the forwards on behalf of the peer. They may have taken effect, or may still do so. */
   private giveUp(indexes: readonly number[]): void {
     const { ownResponses, groups, inFlight } = this;
     if (indexes.length === 0) return;

@@ -2,9 +2,8 @@
  * The links to all other processes. Routing sends an op to the process whose term
  * owns the op's slot.
  *
- * A process that leaves the list may still answer the forwards in flight to it, so
- * its link is kept until then (retired). If the process comes back under another
- * address, it gets a new link.
+ * A process that leaves the list may still respond to forwards in flight, so its link is retired but
+ * kept open until they complete. If the process returns with another address, it gets a new link.
  */
 import type { Forwarder } from '../routing/forwarding/forwarder.ts';
 import type { TermInfo } from '../../worker/channel/messages.ts';
@@ -18,14 +17,14 @@ export interface PeerReport {
   readonly state: LinkState;
   /** Why the link is not up; '' if nothing is wrong. */
   readonly detail: string;
-  /** Forwards without a final answer. */
+  /** Forwards without a final response. */
   readonly open: number;
 }
 
 export class Peers implements Forwarder {
   private readonly settings: LinkSettings;
   private readonly links = new Map<string, PeerLink>();
-  /** Links that take no more forwards and wait for their last answers. */
+  /** Links that accept no more forwards and are waiting for their last responses. */
   private retired: PeerLink[] = [];
   private wanted: Uint16Array = new Uint16Array(0);
 
@@ -33,7 +32,7 @@ export class Peers implements Forwarder {
     this.settings = settings;
   }
 
-  /** Takes the list of all living processes, whenever it changes. This process may be in it. */
+  /** Call with the list of all live processes whenever it changes. The list may include this process. */
   update(processes: readonly PeerAddress[]): void {
     const wanted = new Map(processes.map((process) => [process.id, process]));
     wanted.delete(this.settings.identity.process);
@@ -43,9 +42,9 @@ export class Peers implements Forwarder {
       this.retired.push(link);
       link.retire();
     }
-    for (const [process, place] of wanted) {
+    for (const [process, peer] of wanted) {
       if (this.links.has(process)) continue;
-      const link = this.linkTo(place);
+      const link = this.linkTo(peer);
       link.setWantedSlots(this.wanted);
       this.links.set(process, link);
     }
@@ -54,7 +53,7 @@ export class Peers implements Forwarder {
 
   forward(term: TermInfo, op: Op): 'taken' | 'noLink' | 'full' {
     const { addressLength } = op;
-    // A process of an earlier version refuses what it doesn't know.
+    // An older version would reject a forward that carries an address.
     if (term.takesAddresses !== true) op.addressLength = 0;
     const taken = this.links.get(term.process)?.forward(term.id, op) ?? 'noLink';
     op.addressLength = addressLength;
@@ -74,17 +73,17 @@ export class Peers implements Forwarder {
   }
 
   /**
-   * Tells all peers which slots requests of this process wait for. A peer that
-   * takes over such slots recovers them first.
+   * Sends all peers the slots that this process's requests are waiting for. A peer that takes over such
+   * slots recovers them first.
    *
-   * @param slots in rising order; the caller must not change them afterwards
+   * @param slots in ascending order; the caller must not change them afterwards
    */
   setWantedSlots(slots: Uint16Array): void {
     this.wanted = slots;
     for (const link of this.links.values()) link.setWantedSlots(slots);
   }
 
-  /** Connects, sends pings and gives up late forwards. Called several times a second. */
+  /** Reconnects, sends pings and abandons overdue forwards. Called several times per second. */
   sweep(now: number): void {
     for (const link of this.links.values()) link.sweep(now);
     for (const link of this.retired) link.sweep(now);
@@ -97,17 +96,17 @@ export class Peers implements Forwarder {
     });
   }
 
-  /** Closes all links and gives up the forwards in flight. */
+  /** Closes all links and abandons the forwards in flight. */
   close(): void {
     for (const link of [...this.links.values(), ...this.retired]) link.close();
     this.links.clear();
     this.retired = [];
   }
 
-  /** Uses the retired link again if the process was away only for a short time. */
-  private linkTo(place: PeerAddress): PeerLink {
-    const known = this.retired.find((link) => link.process === place.id && link.address === place.address);
-    if (known === undefined || !known.resume()) return new PeerLink(this.settings, place);
+  /** Reuses the retired link if the process was away only briefly. */
+  private linkTo(peer: PeerAddress): PeerLink {
+    const known = this.retired.find((link) => link.process === peer.id && link.address === peer.address);
+    if (known === undefined || !known.resume()) return new PeerLink(this.settings, peer);
     this.retired = this.retired.filter((link) => link !== known);
     return known;
   }

@@ -1,8 +1,8 @@
-/** Groups the answers of one frame by connection, so that each gets all of its answers with one call. */
+/** Groups the responses of one frame by connection, so that each connection receives them in one call. */
 import { ResponseRuns, NO_RUN } from '../../protocol/binary/response-runs.ts';
 import { ResponseBytes } from '../../protocol/binary/response.ts';
 
-/** Gives whole answers to a connection of the front. They follow each other in source[at, end). */
+/** Delivers the consecutive responses in source[at, end) to a connection of the front. */
 export type Deliver = (connection: number, source: ResponseBytes, at: number, end: number) => void;
 
 export class ResponseGroups {
@@ -10,12 +10,12 @@ export class ResponseGroups {
   /** The joined runs of a connection that has more than one. */
   private readonly joined = new ResponseBytes();
 
-  /** Adds the answer at [start, end) for `connection`. */
+  /** Adds the response at [start, end) for `connection`. */
   add(connection: number, start: number, end: number): void {
     this.runs.add(connection, start, end);
   }
 
-  /** Delivers all added answers, which are in `source`, and removes them. */
+  /** Delivers all added responses, which are in `source`, and removes them. */
   deliver(source: ResponseBytes, deliver: Deliver): void {
     const { runs } = this;
     for (const [connection, first] of runs.firstOf) {

@@ -1,18 +1,21 @@
-/** Keeps the wanted slots of this process, and which of them one peer has been told, so that only changes are sent. */
+/** Tracks this process's wanted slots and the list last sent to one peer, so that only changes are sent. */
 
 const NO_SLOTS = new Uint16Array(0);
 
 export class WantedSlotsUpdate {
   private wanted: Uint16Array = NO_SLOTS;
-  /** Sent over the current connection. */
+  /** The list that was last sent over the current connection. */
   private sent: Uint16Array = NO_SLOTS;
 
-  /** @param slots in rising order; the caller must not change them afterwards */
+  /** @param slots in ascending order; the caller must not change them afterwards */
   set(slots: Uint16Array): void {
     this.wanted = slots;
   }
 
-  /** A new connection is up, and the peer knows no slots yet. True: there are slots to send. */
+  /**
+   * Call when a new connection is up, on which nothing was sent yet. Returns whether there are slots to
+   * send.
+   */
   restart(): boolean {
     this.sent = NO_SLOTS;
     return this.wanted.length > 0;
@@ -22,7 +25,7 @@ export class WantedSlotsUpdate {
     return this.wanted !== this.sent;
   }
 
-  /** Returns the slots if they differ from those that were sent last, and counts them as sent. */
+  /** Returns the slots if they differ from the list that was last sent, and marks them as sent. */
   take(): Uint16Array | undefined {
     const { wanted, sent } = this;
     this.sent = wanted;

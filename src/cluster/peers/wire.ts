@@ -8,19 +8,19 @@ import type { TLSSocket } from 'node:tls';
 import { WebSocket } from 'ws';
 import { LIMITS } from '../../platform/limits.ts';
 
-/** One connection to a peer. A broken one is never used again. */
+/** One connection to a peer. It is never reused after it breaks. */
 export interface Wire {
   /** Sends a copy of the frame. Allowed after `opened`; does nothing after the connection has closed. */
   send(frame: Uint8Array): void;
   /** Bytes that have not been written to the network yet. */
   readonly unsent: number;
-  /** SHA-256 of the certificate that the peer showed. undefined: no TLS. Known after `opened`. */
+  /** SHA-256 of the peer's certificate; undefined without TLS. Available after `opened`. */
   readonly certificate?: Uint8Array | undefined;
   /** Closes the connection at once. No event follows. */
   close(): void;
 }
 
-/** These are never called from within a call to the wire. */
+/** These callbacks are never invoked synchronously from a method of the wire. */
 export interface WireEvents {
   opened(): void;
   /** A whole frame arrived. The receiver may change its bytes, and must not use them after the call. */
@@ -35,7 +35,7 @@ export type OpenWire = (address: string, events: WireEvents, tls?: boolean) => W
 /** The path at which a process accepts links from its peers. */
 export const PEER_PATH = '/v1/peer';
 
-/** The largest frame of answers: those of one round, and one more page of a listing. */
+/** The largest frame of responses: one round's responses plus one listing page. */
 const FRAME_BYTES_MAX = 2 * LIMITS.roundResponseBytesMax;
 
 /**

@@ -1,9 +1,9 @@
 /**
- * Routes the ops of this process's own clients: to the worker or the process that
- * owns the slot. An op waits while its slot has no owner, and while older ops of
- * the slot are on their way back from one that lost it. Those go first: otherwise
- * requests of one client could overtake each other. It also waits while its TTL has yet
- * to be noted in the shards.
+ * Routes the ops of this process's own clients to the worker or process that owns the slot.
+ *
+ * An op waits while its slot has no owner, and while older ops for the slot are being returned by a
+ * previous owner. The older ops go first, or else one client's requests could be reordered. An op also
+ * waits until its TTL has been recorded in the shards.
  */
 import type { Collector } from '../../worker/pool/collector.ts';
 import type { Clock, Timer } from '../../platform/clock.ts';
@@ -33,8 +33,8 @@ export class ClientRouter {
   private retryTimer: Timer | undefined;
 
   /**
-   * @param onWaitingSlots called when ops begin to wait for a slot, or no longer do
-   * @param onRetry called when an owner that refused ops of the slot may be asked again
+   * @param onWaitingSlots called when the set of slots with waiting ops changes
+   * @param onRetry called when the slot's ops may be sent again to an owner that rejected them
    */
   constructor(
     collector: Collector,
@@ -52,17 +52,17 @@ export class ClientRouter {
     this.waiting = new UnroutedOps(onWaitingSlots);
   }
 
-  /** Sends the op to the owner of its slot, or keeps it until that is possible. */
+  /** Sends the op to the owner of its slot, or queues it until that is possible. */
   route(op: Op): void {
     if ((this.waiting.has(op.slot) || !this.send(op)) && !this.waiting.add(op)) this.rejectOverloaded(op);
   }
 
-  /** Keeps an op that a worker sent back. */
+  /** Queues an op that a worker sent back. */
   returned(op: Op): void {
     if (!this.waiting.addReturned(op)) this.rejectOverloaded(op);
   }
 
-  /** Sends the ops that wait for the slot, as far as possible now. */
+  /** Sends as many of the slot's waiting ops as can be sent now. */
   sendWaiting(slot: number): void {
     const { waiting, rejecter } = this;
     for (let op = waiting.peek(slot); op !== undefined; op = waiting.peek(slot)) {
@@ -73,7 +73,7 @@ export class ClientRouter {
     }
   }
 
-  /** Ops wait for the slot, or are in flight to another process. */
+  /** Whether any op is waiting for the slot or is in flight to another process. */
   isBusy(slot: number): boolean {
     return this.waiting.has(slot) || this.forwards.isOpen(slot);
   }
@@ -83,12 +83,12 @@ export class ClientRouter {
     return this.waiting.slots();
   }
 
-  /** Hands over the ops that were received before `before`; returns their slots. */
+  /** Removes the ops that were received before `before` and passes them to `give`. Returns their slots. */
   expire(before: number, give: (op: Op) => void): number[] {
     return this.waiting.expire(before, give);
   }
 
-  /** A worker has noted a TTL, or could not. Returns the slots whose ops may go on. */
+  /** A worker has recorded a TTL, or failed to. Returns the slots whose ops can proceed. */
   noted(ttlMs: number): readonly number[] {
     const { longTtls, waiting, rejecter } = this;
     if (longTtls.noted(ttlMs)) return [...waiting.slots()];
@@ -100,31 +100,32 @@ export class ClientRouter {
 
   // ---- forwards
 
-  /** A forward of the slot was answered or given up. True: it was the last one in flight. */
+  /** A forward for the slot completed or was abandoned. Returns whether it was the last one in flight. */
   forwardDone(slot: number): boolean {
     return this.forwards.done(slot);
   }
 
-  /** Keeps a forward that the other process refused with `not_owner`; `forwardDone` follows. */
+  /** Queues a forward that the other process rejected with `not_owner`. `forwardDone` follows. */
   forwardReturned(op: Op): void {
     const { slot } = op;
     op.flags &= ~OpFlag.forwarded;
     this.returned(op);
     const term = this.forwards.returned(slot);
-    // The map still names the term that refused: the map or the owner is a little behind.
+    // The map still shows the term that rejected the op, so either the map or the owner is slightly
+    // behind.
     if (this.ownership.map.remote(slot)?.id === term) {
       this.forwards.backOff(slot, this.clock.now());
       this.retryLater();
     }
   }
 
-  /** The records name another owner than `before`. */
+  /** The slot's record now names a different owner than `before`. */
   ownerChanged(slot: number, before: Term | undefined): void {
     if (before !== undefined) this.cleanup.slotMoved(slot, before);
     this.forwards.resetBackOff(slot);
   }
 
-  /** Ends the waits and watches of all slots since the last call that `ownerChanged` named. */
+  /** Ends the waits and watches of all slots that were passed to `ownerChanged` since the last call. */
   endMoved(): void {
     this.cleanup.endMoved();
   }
@@ -133,7 +134,7 @@ export class ClientRouter {
     this.cleanup.termEnded(term);
   }
 
-  /** Hands the op to the owner of its slot; false: it has to wait. */
+  /** Sends the op to the owner of its slot. Returns false if the op has to wait. */
   private send(op: Op): boolean {
     const { slot } = op;
     const { ownership } = this;

@@ -2,17 +2,17 @@
  * Which worker of this process serves each slot, as the workers announced it.
  *
  *   no worker ─ owned ─► a worker ─ lost ─► returning ─ returnsDone ─► no worker
- *                         │
- *                         └ another worker announces the slot as owned: the first
- *                           worker has lost it, and its own announcement follows
+ *                           │
+ *                           └ another worker announces the slot as owned: the first
+ *                             worker has lost it, and its own announcement follows
  *
- * Returning: batches that were sealed before this process knew of the loss may
- * hold ops of the slot, and the worker sends these back. Until it has, new ops of
- * the slot go nowhere.
+ * In the returning state, batches that were sealed before this process learned of the loss may still
+ * contain ops for the slot, which the worker sends back. New ops for the slot wait until it has done
+ * so.
  */
 import type { WorkerOwnership } from '../../worker/channel/messages.ts';
 
-/** In place of a worker's number. */
+/** Used instead of a worker's number when there is no worker. */
 export const NOBODY = -1;
 
 /** A worker that announced a slot before the previous worker announced the loss. */
@@ -27,10 +27,10 @@ export class LocalOwnership {
   readonly workerOf: Int16Array;
   /** By slot: the last shard that it was announced for. Kept after the slot is lost. */
   readonly shardOf: Int16Array;
-  /** Slots that workers of this process serve. */
+  /** The number of slots that workers of this process serve. */
   count = 0;
   private readonly termOf: (string | undefined)[];
-  /** By term of this process: 1 for each slot that it lost and was not given again. */
+  /** For each term of this process, a 1 for every slot that the term lost and has not regained. */
   private readonly losses = new Map<string, Uint8Array>();
   /** By slot: the worker that may still send ops back, and the announcement of its loss. */
   private readonly returningWorker: Int16Array;
@@ -58,7 +58,10 @@ export class LocalOwnership {
     this.termOf[slot] = term;
   }
 
-  /** False: the slot still belongs to another worker, whose own announcement has not arrived. */
+  /**
+   * Returns false if the slot still belongs to another worker, whose own announcement has not arrived
+   * yet.
+   */
   lost(worker: number, shard: number, slot: number, { term, announcement }: WorkerOwnership): boolean {
     this.recordOwner(slot, term, false);
     const successor = this.successors.get(slot);
@@ -77,7 +80,10 @@ export class LocalOwnership {
     return true;
   }
 
-  /** The worker has sent back all ops of the slots that it lost, up to this announcement. Returns those slots. */
+  /**
+   * The worker has sent back all ops of the slots that it lost, up to this announcement. Returns those
+   * slots.
+   */
   returnsDone(worker: number, announcement: number): number[] {
     const slots: number[] = [];
     for (let slot = 0; slot < this.returningWorker.length; slot++) {
@@ -88,7 +94,7 @@ export class LocalOwnership {
     return slots;
   }
 
-  /** Ops of the slot may go to its worker, or on to another process. */
+  /** Whether ops for the slot may be sent to its worker or to another process. */
   isSettled(slot: number): boolean {
     return this.returningWorker[slot] === NOBODY && !this.successors.has(slot);
   }
@@ -98,7 +104,7 @@ export class LocalOwnership {
     return this.termOf[slot];
   }
 
-  /** The term owned the slot, lost it, and was not given it again. */
+  /** Whether the term owned the slot, lost it, and has not regained it. */
   hasLost(slot: number, term: string): boolean {
     return this.losses.get(term)?.[slot] === 1;
   }
@@ -114,7 +120,7 @@ export class LocalOwnership {
     losses[slot] = owns ? 0 : 1;
   }
 
-  /** The term ended: nobody sends ops to it any more. */
+  /** Call when the term has ended, so that no more ops are sent to it. */
   forgetTerm(term: string): void {
     this.losses.delete(term);
   }

@@ -1,7 +1,6 @@
 /**
- * Which term owns each slot, over all processes, by the records in the shards.
- * It may be out of date; then the process that gets an op by mistake refuses it
- * with `not_owner`.
+ * Maps each slot to its owning term across all processes, according to the records in the shards. The
+ * map may be stale, in which case the process that wrongly receives an op rejects it with `not_owner`.
  */
 import {
   type WorkerOwners,
@@ -14,7 +13,7 @@ export interface Term {
   readonly id: string;
   /** Index of its shard. */
   readonly shard: number;
-  /** undefined: the term has ended, or is not known yet. */
+  /** Undefined if the term has ended or is not known yet. */
   info: TermInfo | undefined;
   /** Number of slots that it owns. */
   slots: number;
@@ -25,7 +24,10 @@ export class OwnerMap {
   private readonly shards: readonly string[];
   private readonly bySlot: (Term | undefined)[];
   private readonly byId = new Map<string, Term>();
-  /** By slot: its epoch in the message that counted last. Messages of different shards may overtake each other. */
+  /**
+   * By slot: its epoch in the last accepted message. Messages from different shards may arrive out of
+   * order.
+   */
   private readonly epochs: Uint32Array;
 
   /** @param process this process's id */
@@ -36,7 +38,7 @@ export class OwnerMap {
     this.epochs = new Uint32Array(slots);
   }
 
-  /** Takes the living terms of a shard; calls `ended` for each term that lived before. */
+  /** Updates the live terms of a shard. Calls `ended` for each term that is no longer among them. */
   terms(message: WorkerTerms, ended: (term: TermInfo) => void): void {
     const shard = this.shards.indexOf(message.shard);
     if (shard < 0) return;
@@ -51,7 +53,7 @@ export class OwnerMap {
     for (const info of message.terms) this.intern(info.id, shard).info = info;
   }
 
-  /** Takes new owners of slots; calls `changed` for each slot whose owner changed. */
+  /** Updates the owners of slots. Calls `changed` for each slot whose owner changed. */
   owners(message: WorkerOwners, changed: (slot: number, before: Term | undefined) => void): void {
     const shard = this.shards.indexOf(message.shard);
     if (shard < 0) return;
@@ -76,18 +78,18 @@ export class OwnerMap {
     }
   }
 
-  /** The slot's owner, living or not. */
+  /** The slot's owner, even if that term has ended. */
   at(slot: number): Term | undefined {
     return this.bySlot[slot];
   }
 
-  /** The slot's owner, if it is a living term of another process. */
+  /** The slot's owner, if it is a live term of another process. */
   remote(slot: number): TermInfo | undefined {
     const info = this.bySlot[slot]?.info;
     return info === undefined || info.process === this.process ? undefined : info;
   }
 
-  /** The term, if it is a living one of this process. */
+  /** The term, if it is a live one of this process. */
   own(id: string): Term | undefined {
     const term = this.byId.get(id);
     return term?.info?.process === this.process ? term : undefined;
@@ -97,12 +99,12 @@ export class OwnerMap {
     return term.info?.process === this.process;
   }
 
-  /** The record of the term, if it lives. */
+  /** The record of the term, if the term is live. */
   alive(id: string): TermInfo | undefined {
     return this.byId.get(id)?.info;
   }
 
-  /** The slots that the term owns, also after its end. */
+  /** The slots that the term owns, even after it has ended. */
   slotsOf(id: string): Set<number> {
     const slots = new Set<number>();
     if ((this.byId.get(id)?.slots ?? 0) === 0) return slots;
@@ -110,7 +112,7 @@ export class OwnerMap {
     return slots;
   }
 
-  /** All living terms. */
+  /** All live terms. */
   *living(): IterableIterator<Term & { readonly info: TermInfo }> {
     for (const term of this.byId.values()) {
       if (term.info !== undefined) yield term as Term & { readonly info: TermInfo };

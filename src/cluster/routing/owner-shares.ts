@@ -1,7 +1,6 @@
 /**
- * How many slots each worker of this process and each term of other processes
- * serves. For its own workers their announcements count, for other processes the
- * records in the shards.
+ * Counts the slots served by each worker of this process and by each term of other processes. Local
+ * counts come from the workers' announcements, remote counts from the records in the shards.
  */
 import type { TermInfo } from '../../worker/channel/messages.ts';
 import { type LocalOwnership, NOBODY } from './local-ownership.ts';
@@ -10,11 +9,11 @@ import type { OwnerMap } from './owner-map.ts';
 export interface OwnerShare {
   /** Index of the shard. */
   readonly shard: number;
-  /** Number of the worker, within the process that serves them. */
+  /** Number of the worker within its own process. */
   readonly worker: number;
-  /** undefined: a worker of this process whose term is not in the map yet. */
+  /** Undefined for a worker of this process whose term is not in the map yet. */
   readonly term: TermInfo | undefined;
-  /** A worker of this process serves them. */
+  /** Whether the worker belongs to this process. */
   readonly here: boolean;
   slots: number;
 }

@@ -1,20 +1,23 @@
 import { type Op, OpFlag } from '../../platform/op.ts';
 
-/** Answers cached reads. */
+/** Serves cached reads. */
 export interface ReadCache {
-  /** Takes a read of a slot that another process owns. True: it will be answered. False: it is to be sent to the owner. */
+  /**
+   * Offers the cache a read for a slot that another process owns. Returns true if the cache will
+   * respond, and false if the read must go to the owner.
+   */
   take(op: Op): boolean;
-  /** The same for a slot that a worker of this process owns. May change where the worker's answer goes. */
+  /** Like `take`, for a slot that a worker of this process owns. May redirect the worker's response. */
   takeOwn(op: Op): boolean;
 }
 
-/** Checks answers to cached reads. */
+/** Verifies responses to cached reads. */
 export interface ReadChecker {
-  /** A cached read goes to a worker of this process. May change where its answer goes. */
+  /** Called before a cached read goes to a worker of this process. May redirect the response. */
   watch(op: Op): void;
 }
 
-/** Without a cache, cached reads are strong ones. */
+/** Without a cache, a cached read is served as a strong read. */
 export const NO_READ_CACHE: ReadCache = {
   take(op) {
     op.flags &= ~OpFlag.cached;

@@ -1,14 +1,17 @@
 import type { ErrorCode } from '../../platform/errors.ts';
 import type { Op } from '../../platform/op.ts';
 
-/** Answers ops that reach no worker. */
+/** Responds to ops that reach no worker. */
 export interface Rejecter {
   reject(connection: number, id: number, code: ErrorCode): void;
-  /** Tells the sender of a forwarded op that this process doesn't own the slot, and gives the op back. */
+  /** Returns a forwarded op to its sender, because this process doesn't own the slot. */
   notOwner(op: Op): void;
-  /** The client cancelled the wait or watch `id`: sending it on would grant the lock to nobody. */
+  /**
+   * Whether the client cancelled the wait or watch `id`. Sending it on would grant a lock that nobody
+   * wants.
+   */
   isCancelled(connection: number, id: number): boolean;
 }
 
-/** Until the front has set its own. */
+/** The placeholder until the front installs its own rejecter. */
 export const NO_REJECTER: Rejecter = { reject() {}, notOwner() {}, isCancelled: () => false };

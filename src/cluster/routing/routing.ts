@@ -1,16 +1,14 @@
 /**
  * Decides where an op goes, by its slot:
  *
- *   a worker of this process serves it    the op joins the worker's open batch
- *   another process's term owns it      the op is forwarded to that process
- *   neither, or ops of the slot are     the op waits; it is refused when its time
- *   on their way back                   is over (`moving`, or `shard_unavailable`
- *                                       if the shard is down), or at once when too
- *                                       many ops wait (`overloaded`)
- *   it is a cached read, and no worker     the cache takes it, if there is one
- *   of this process owns the slot
- *   its TTL is longer than the shards    it waits until they know (cluster/longest-ttl/gate.ts)
- *   know
+ * - If a worker of this process serves the slot, the op joins that worker's open batch.
+ * - If another process owns the slot, the op is forwarded to it.
+ * - If the slot has no owner, or older ops for it are being returned, the op waits. It is rejected when
+ *   it times out (`moving`, or `shard_unavailable` if the shard is down), or immediately if too many
+ *   ops are waiting (`overloaded`).
+ * - A cached read is first offered to the cache, if there is one.
+ * - An op with a longer TTL than the shards have recorded waits until they have recorded it
+ *   (cluster/longest-ttl/gate.ts).
  *
  * The work is divided between three parts, which this file connects:
  *
@@ -47,7 +45,7 @@ import { WantedSlots } from './wanted-slots.ts';
 
 export interface RoutingSettings {
   readonly slots: number;
-  /** undefined: the cluster has none, and all slot numbers are in use. */
+  /** Undefined if the cluster has no places, in which case all slot numbers are in use. */
   readonly places?: Places | undefined;
   readonly hashKey: HashKey;
   /** Names of the shards, in the order of the shards file. */
@@ -62,18 +60,18 @@ export class Routing {
   readonly slots: number;
   /** Finds the slot of an op. */
   readonly locator: SlotLocator;
-  /** undefined: the cluster has none. */
+  /** Undefined if the cluster has no places. */
   readonly places: Places | undefined;
   /** Slots that have had no owner for longer than a failover takes. */
   readonly unowned: UnownedSlots;
   private readonly collector: Collector;
   private readonly requestTimeoutMs: number;
   private readonly ownership: SlotOwnership;
-  /** Own ops and forwarded ones never wait for each other. */
+  /** Ops of local clients and forwarded ops are queued separately, and never wait for each other. */
   private readonly clients: ClientRouter;
   private readonly longTtls: LongTtls;
   private readonly admission: ForwardAdmission;
-  /** By slot: the worker that new ops can go to without waiting. NOBODY: ask `clients` or `admission`. */
+  /** By slot: the worker that new ops can go to directly. If NOBODY, `clients` or `admission` decides. */
   private readonly readyWorker: Int16Array;
   private readonly wantedSlots: WantedSlots;
   private readonly op = new Op();
@@ -105,27 +103,30 @@ export class Routing {
     this.longTtls = this.clients.longTtls;
   }
 
-  /** Sets who answers refused ops; the front calls it before it takes requests. */
+  /** Sets the handler that responds to rejected ops. The front calls this before it accepts requests. */
   respondWith(rejecter: Rejecter): void {
     this.rejecter = rejecter;
     this.clients.rejecter = rejecter;
     this.admission.rejecter = rejecter;
   }
 
-  /** Sets who sends ops to other processes. */
+  /** Sets the forwarder that sends ops to other processes. */
   forwardTo(forwarder: Forwarder): void {
     this.clients.forwarder = forwarder;
   }
 
-  /** Sets who answers cached reads of slots that other processes own. */
+  /** Sets the cache that serves cached reads. */
   readFrom(cache: ReadCache, checker?: ReadChecker): void {
     this.readCache = cache;
     this.readChecker = checker;
   }
 
-  /** Calls `note` when clients want to rely on locks for longer than the shards know; `noted` has to follow. */
-  recordTtlsWith(note: (ttlMs: number) => void): void {
-    this.longTtls.recordWith(note);
+  /**
+   * Calls `record` when a client requests a longer TTL than the shards have recorded. The caller must
+   * report the result with `noted`.
+   */
+  recordTtlsWith(record: (ttlMs: number) => void): void {
+    this.longTtls.recordWith(record);
   }
 
   /** Calls `listener` with all slots that ops wait for, whenever they have changed. */
@@ -135,7 +136,7 @@ export class Routing {
 
   // ---- ops
 
-  /** Routes an op whose key, connection, id and time are set. The op is always answered. */
+  /** Routes an op whose key, connection, id and time are set. The op always gets a response. */
   submit(op: Op): void {
     this.locator.place(op);
     this.route(op);
@@ -148,7 +149,7 @@ export class Routing {
     this.route(op);
   }
 
-  /** Sends a read that the cache could not answer to the owner of its slot; slot and hash are set. */
+  /** Sends a read that missed the cache to the owner of its slot. Its slot and hash are already set. */
   submitMissed(op: Op): void {
     const worker = this.readyWorker[op.slot];
     if (worker !== NOBODY) this.collector.add(worker, op);
@@ -166,15 +167,15 @@ export class Routing {
   }
 
   /**
-   * Takes an op that another process sent here for `term`; its slot and hash are set.
-   * False: this process neither serves the slot under that term nor is about to,
-   * and the op had no effect. True: the op will be answered, perhaps with `notOwner`.
+   * Admits an op that another process forwarded to `term`; its slot and hash are set. Returns false if
+   * this process neither serves the slot under that term nor is about to; the op then had no effect.
+   * Otherwise the op will get a response, which may be `notOwner`.
    */
   submitForwarded(op: Op, term: string): boolean {
     return op.slot < this.slots && this.admission.submit(op, term, this.readyWorker[op.slot]);
   }
 
-  /** Takes no forwarded op any more: this process is about to give up its terms. */
+  /** Stops accepting forwarded ops, because this process is about to end its terms. */
   rejectForwarded(): void {
     this.admission.close();
     for (const slot of [...this.admission.waitingSlots()]) this.sendWaiting(slot);
@@ -185,7 +186,7 @@ export class Routing {
     this.admission.drained();
   }
 
-  /** The connection of another process closed: its waits end here, or that process sends them again over a new one. */
+  /** Another process's connection closed. Its waits end here; that process may resend them over a new one. */
   connectionClosed(connection: number): void {
     for (const slot of this.admission.dropOf(connection)) this.sendWaiting(slot);
     this.collector.connectionClosed(connection);
@@ -193,7 +194,7 @@ export class Routing {
 
   // ---- messages of workers
 
-  /** The worker serves slots from now on, or has lost them. */
+  /** A worker has started serving slots, or has lost them. */
   workerOwnership(worker: number, message: WorkerOwnership): void {
     this.collector.setSeen(worker, message.announcement);
     if (message.kind === 'lost') this.collector.reportSeen(worker);
@@ -221,17 +222,17 @@ export class Routing {
     this.clients.endMoved();
   }
 
-  /** The shards know that clients may rely on locks for so long. */
+  /** The shards have recorded that clients may rely on locks for up to `ttlMs`. */
   noted(ttlMs: number): void {
     for (const slot of this.clients.noted(ttlMs)) this.sendWaiting(slot);
   }
 
-  /** The state of the shard decides which error an op gets that found no owner in time. */
+  /** Records a shard's state, which determines the error for ops that time out without an owner. */
   shardDown(name: string, isDown: boolean): void {
     this.ownership.shardDown(name, isDown);
   }
 
-  /** Routes ops again that a worker sent back, in the form of records. */
+  /** Reroutes the op records that a worker sent back. */
   bounced(buffer: ArrayBuffer, length: number, now: number): void {
     const batch = new BatchBytes(buffer, length);
     const slots = new Set<number>();
@@ -252,12 +253,12 @@ export class Routing {
 
   // ---- events of links to other processes
 
-  /** A forward of the slot was answered or given up. Not called for pages of a listing. */
+  /** A forward for the slot completed or was abandoned. Not called for listings. */
   forwardDone(slot: number): void {
     if (this.clients.forwardDone(slot)) this.sendWaiting(slot);
   }
 
-  /** A forward was refused because its term doesn't own the slot. The op is as it was before it was forwarded. */
+  /** A forward was rejected because its term doesn't own the slot. The op is unchanged. */
   returned(op: Op): void {
     if (op.kind === Kind.list) return this.rejecter.reject(op.connection, op.id, 'moving');
     this.readyWorker[op.slot] = NOBODY;
@@ -265,14 +266,14 @@ export class Routing {
     this.forwardDone(op.slot);
   }
 
-  /** This process can be reached from now on. */
+  /** The link to `process` is up. */
   linkUp(process: string): void {
     for (const slot of [...this.clients.waitingSlots()]) {
       if (this.map.remote(slot)?.process === process) this.sendWaiting(slot);
     }
   }
 
-  /** Refuses ops that waited for the whole request timeout; called a few times a second. */
+  /** Rejects ops that have waited for the whole request timeout. Called a few times per second. */
   sweep(now: number): void {
     for (const part of [this.clients, this.admission]) {
       const slots = part.expire(now - this.requestTimeoutMs, this.rejectTimedOut);
@@ -281,7 +282,7 @@ export class Routing {
     this.unowned.sweep(now);
   }
 
-  /** The slots that ops wait for, in rising order. */
+  /** The slots that ops wait for, in ascending order. */
   wanted(): Uint16Array {
     return Uint16Array.from(
       new Set([...this.clients.waitingSlots(), ...this.admission.waitingSlots()]),
@@ -290,17 +291,17 @@ export class Routing {
 
   // ---- owners, for the cluster report and listings
 
-  /** The owners that the records in the shards name, over all processes. */
+  /** The owners across all processes, according to the records in the shards. */
   get map(): OwnerMap {
     return this.ownership.map;
   }
 
-  /** The number of the slot's shard, as far as this process knows; -1: it doesn't. */
+  /** The index of the slot's shard, or -1 if this process doesn't know it. */
   shardOf(slot: number): number {
     return this.ownership.shardOf(slot);
   }
 
-  /** Slots that workers of this process serve. */
+  /** The number of slots that workers of this process serve. */
   get ownedCount(): number {
     return this.ownership.ownedCount;
   }
@@ -310,7 +311,7 @@ export class Routing {
     return this.ownership.shares();
   }
 
-  /** Some slot has no owner, as far as this process knows. */
+  /** Whether any slot has no owner, as far as this process knows. */
   lacksOwner(): boolean {
     return this.ownership.lacksOwner((slot) => this.hasSlot(slot));
   }
@@ -331,12 +332,12 @@ export class Routing {
       this.collector.add(worker, op);
     } else if (!op.isCachedRead || !this.readCache.take(op)) {
       this.clients.route(op);
-      // Its TTL has to be noted: younger ops wait behind it.
+      // The op is waiting for its TTL to be recorded, so newer ops must queue behind it.
       if (worker !== NOBODY && this.clients.isBusy(slot)) this.readyWorker[slot] = NOBODY;
     }
   }
 
-  /** Sends the ops that wait for the slot, as far as possible now, and finds out whether new ops have to wait. */
+  /** Sends as many of the slot's waiting ops as possible, and determines whether new ops have to wait. */
   private sendWaiting(slot: number): void {
     this.admission.sendWaiting(slot);
     this.clients.sendWaiting(slot);

@@ -1,4 +1,7 @@
-/** Finds the slot of an op: hashes the lock's name, or only the {tag} in it. Names with the same tag share a slot. */
+/**
+ * Finds the slot of an op: hashes the lock's name, or only the {tag} in it. Names with the same tag
+ * share a slot.
+ */
 import { type Op, SESSION_KEY } from '../../platform/op.ts';
 import { hashBytes, slotHash, slotOf, type HashKey } from '../../storage/slots/hash.ts';
 import type { Places } from '../../storage/slots/places.ts';
@@ -33,7 +36,7 @@ export class SlotLocator {
   }
 }
 
-/** The same for a cluster with places. A class of its own, so that other clusters don't ask for places with each op. */
+/** The locator for a cluster with places. It is a subclass so that other clusters pay nothing per op. */
 export class PlaceLocator extends SlotLocator {
   private readonly places: Places;
 

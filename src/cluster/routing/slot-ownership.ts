@@ -1,10 +1,10 @@
 /**
  * Follows who owns each slot. It has two sources:
  *
- *   workers of this process   announce each slot that they serve or lose:
- *                           exact (local-ownership.ts)
- *   records in the shards   name the owning term, of any process:
- *                           may be out of date (owner-map.ts)
+ *   workers of this process   announce each slot that they serve or lose;
+ *                             exact (local-ownership.ts)
+ *   records in the shards     name the owning term, of any process;
+ *                             may be stale (owner-map.ts)
  */
 import type { ErrorCode } from '../../platform/errors.ts';
 import type { WorkerOwners, WorkerOwnership, WorkerTerms, TermInfo } from '../../worker/channel/messages.ts';
@@ -13,7 +13,7 @@ import { OwnerMap, type Term } from './owner-map.ts';
 import { type OwnerShare, sharesOf } from './owner-shares.ts';
 
 export class SlotOwnership {
-  /** The owners that the records in the shards name. */
+  /** The owners according to the records in the shards. */
   readonly map: OwnerMap;
   private readonly slots: number;
   private readonly shards: readonly string[];
@@ -32,7 +32,7 @@ export class SlotOwnership {
 
   // ---- updates
 
-  /** A worker serves slots from now on, or has lost them; calls `changed` for each slot. */
+  /** A worker has started serving slots, or has lost them. Calls `changed` for each slot. */
   workerOwnership(
     worker: number,
     message: WorkerOwnership,
@@ -49,12 +49,15 @@ export class SlotOwnership {
     }
   }
 
-  /** The worker has sent back all ops of the slots that it lost, up to this announcement. Returns those slots. */
+  /**
+   * The worker has sent back all ops of the slots that it lost, up to this announcement. Returns those
+   * slots.
+   */
   returnsDone(worker: number, announcement: number): number[] {
     return this.local.returnsDone(worker, announcement);
   }
 
-  /** Takes the living terms of a shard; calls `ended` for each term that lived before. */
+  /** Updates the live terms of a shard. Calls `ended` for each term that is no longer among them. */
   terms(message: WorkerTerms, ended: (term: TermInfo) => void): void {
     this.map.terms(message, (term) => {
       this.local.forgetTerm(term.id);
@@ -62,7 +65,7 @@ export class SlotOwnership {
     });
   }
 
-  /** Takes new owners from the records of a shard; calls `changed` for each slot whose owner changed. */
+  /** Updates the owners from the records of a shard. Calls `changed` for each slot whose owner changed. */
   owners(message: WorkerOwners, changed: (slot: number, before: Term | undefined) => void): void {
     this.map.owners(message, (slot, before) => {
       if (before !== undefined && this.map.isOwn(before)) this.local.recordOwner(slot, before.id, false);
@@ -83,7 +86,7 @@ export class SlotOwnership {
 
   // ---- one slot
 
-  /** A worker of this process serves the slot, or its record names a living term of another process. */
+  /** Whether a local worker serves the slot, or its record names a live term of another process. */
   hasOwner(slot: number): boolean {
     return this.local.workerOf[slot] !== NOBODY || this.map.remote(slot) !== undefined;
   }
@@ -103,18 +106,21 @@ export class SlotOwnership {
     return this.local.servingTerm(slot);
   }
 
-  /** `term` is a living term of this process and has not lost the slot: one of its workers may announce it soon. */
+  /**
+   * Whether `term` is a live term of this process that has not lost the slot, and so may announce it
+   * soon.
+   */
   mayServeSoon(slot: number, term: string): boolean {
     return this.map.own(term) !== undefined && !this.local.hasLost(slot, term);
   }
 
-  /** The records name a term of another process, or one that this process doesn't know. */
+  /** Whether the slot's record names a term of another process, or an unknown term. */
   isElsewhere(slot: number): boolean {
     const owner = this.map.at(slot);
     return owner !== undefined && !this.map.isOwn(owner);
   }
 
-  /** The number of the slot's shard; NOBODY: it is not known. */
+  /** The index of the slot's shard, or NOBODY if it is unknown. */
   shardOf(slot: number): number {
     return this.workerOf(slot) === NOBODY
       ? (this.map.at(slot)?.shard ?? this.local.shardOf[slot])
@@ -130,7 +136,7 @@ export class SlotOwnership {
 
   // ---- all slots
 
-  /** Slots that workers of this process serve. */
+  /** The number of slots that workers of this process serve. */
   get ownedCount(): number {
     return this.local.count;
   }
@@ -140,7 +146,7 @@ export class SlotOwnership {
     return sharesOf(this.slots, this.local, this.map);
   }
 
-  /** Some slot that is in use has no owner, as far as this process knows. */
+  /** Whether any slot in use has no owner, as far as this process knows. */
   lacksOwner(isUsed: (slot: number) => boolean): boolean {
     for (let slot = 0; slot < this.slots; slot++) if (!this.hasOwner(slot) && isUsed(slot)) return true;
     return false;

@@ -15,10 +15,10 @@ import type { SlotOwnership } from './slot-ownership.ts';
 
 /** Slots that have no owner for the same cause. */
 export interface UnownedGroup {
-  /** undefined: it is not known in which shard they are. */
+  /** Undefined if their shard is unknown. */
   readonly shard: string | undefined;
   readonly slots: number;
-  /** How long the first of them has had no owner. */
+  /** The longest time for which any of these slots has had no owner. */
   readonly forMs: number;
   /** The cause without addresses or paths, safe to show to anybody. */
   readonly reason: string;
@@ -77,7 +77,7 @@ export class UnownedSlots {
     this.failures.set(shard, { reason, detail, at: now });
   }
 
-  /** To be called a few times a second. */
+  /** Call a few times per second. */
   sweep(now: number): void {
     this.checkedAt ??= now;
     if (now - this.checkedAt < LIMITS.unownedCheckMs) return;
@@ -115,7 +115,7 @@ export class UnownedSlots {
     return [...groups.values()];
   }
 
-  /** @param isClaimed the slots' records name a living term of this process */
+  /** @param isClaimed the slots' records name a live term of this process */
   private cause(index: number, isClaimed: boolean, now: number): Cause {
     const shard = this.shards[index];
     if (shard === '') return this.causeWithoutShard();

@@ -1,7 +1,6 @@
 /**
- * Ops that can't be sent anywhere now, for example because their slot has no
- * owner. They wait in order until they can be sent or their time is over. They
- * had no effect yet, so it is safe to refuse them.
+ * Ops that can't be sent anywhere yet, for example because their slot has no owner. They wait in order
+ * until they can be sent or time out. They have had no effect, so rejecting them is safe.
  *
  * Each slot has two queues. Ops that a worker or another process sent back are
  * older than the ops that already wait here, so they go first, in the order in
@@ -23,7 +22,7 @@ const ignore = (): void => {};
 
 /** Op records in the order in which they were added. */
 class Fifo {
-  /** The times of receipt don't rise: the oldest op may be anywhere in the queue. */
+  /** Set if the ops are not ordered by time of receipt, so that the oldest may be anywhere in the queue. */
   isUnsorted = false;
   private batch = new BatchBytes(new ArrayBuffer(FIRST_BYTES));
   /** Offset of the first record. */
@@ -53,7 +52,7 @@ class Fifo {
     return size;
   }
 
-  /** Removes the ops that `which` selects and hands them over, in order. */
+  /** Removes the ops that `which` selects and passes them to `give`, in order. */
   remove(op: Op, which: (op: Op) => boolean, give: Give): void {
     const { batch } = this;
     let to = this.at;
@@ -98,7 +97,7 @@ export class UnroutedOps {
   private readonly op = new Op();
   private readonly onSlotsChanged: () => void;
 
-  /** @param onSlotsChanged called when ops begin to wait for a slot, or no longer do */
+  /** @param onSlotsChanged called when the set of slots with waiting ops changes */
   constructor(onSlotsChanged: () => void) {
     this.onSlotsChanged = onSlotsChanged;
   }
@@ -112,12 +111,12 @@ export class UnroutedOps {
     return this.queues.has(slot);
   }
 
-  /** False: there is no room for the op. */
+  /** Returns false if the queue is full. */
   add(op: Op): boolean {
     return this.addTo(op, false);
   }
 
-  /** Adds an op that a worker or another process sent back. False: there is no room for it. */
+  /** Adds an op that a worker or another process sent back. Returns false if the queue is full. */
   addReturned(op: Op): boolean {
     return this.addTo(op, true);
   }
@@ -138,7 +137,7 @@ export class UnroutedOps {
     this.removeIfEmpty(slot, queue);
   }
 
-  /** Removes all ops of `slot` and hands them over, in order. */
+  /** Removes all ops of `slot` and passes them to `give`, in order. */
   release(slot: number, give: Give): void {
     const queue = this.queues.get(slot);
     if (queue === undefined) return;
@@ -147,7 +146,7 @@ export class UnroutedOps {
     this.removeIfEmpty(slot, queue);
   }
 
-  /** Removes the ops that were received before `before` and hands them over; returns their slots. */
+  /** Removes the ops that were received before `before` and passes them to `give`. Returns their slots. */
   expire(before: number, give: Give): number[] {
     const slots: number[] = [];
     const late = (op: Op): boolean => op.receivedAt < before;
@@ -167,7 +166,10 @@ export class UnroutedOps {
     return this.remove((op) => op.connection === connection && op.isWaitOrWatch, ignore);
   }
 
-  /** Removes the ops that `which` selects and hands them over, those of each slot in order; returns their slots. */
+  /**
+   * Removes the ops that `which` selects and passes them to `give`, in order per slot. Returns their
+   * slots.
+   */
   remove(which: (op: Op) => boolean, give: Give): number[] {
     const slots: number[] = [];
     for (const [slot, queue] of this.queues) {

@@ -1,7 +1,7 @@
 /**
- * Reports the wanted slots, which are the slots that requests wait for, whenever
- * they have changed. Workers take over wanted slots first. A slot that changes its
- * owner is wanted only for milliseconds, so changes are reported after a delay.
+ * Reports the wanted slots (the slots that requests are waiting for) whenever they change. Workers take
+ * over wanted slots first. During a normal handover a slot is wanted for only milliseconds, so changes
+ * are reported after a delay.
  */
 import type { Clock, Timer } from '../../platform/clock.ts';
 
@@ -14,7 +14,7 @@ export class WantedSlots {
   private reported: Uint16Array = new Uint16Array(0);
   private timer: Timer | undefined;
 
-  /** @param current returns the wanted slots, in rising order */
+  /** @param current returns the wanted slots, in ascending order */
   constructor(clock: Clock, current: () => Uint16Array) {
     this.clock = clock;
     this.current = current;

@@ -1,9 +1,9 @@
 /**
- * The question what another process has done, for the sums of the cluster. The front of that
- * process answers it itself, with the JSON of its `GET /v1/activity`.
+ * The query for another process's activity, used to compute cluster totals. That process's front
+ * responds directly, with the JSON of its `GET /v1/activity`.
  *
- * The question is an Op of kind list with a token of one byte, which ordinary listings don't
- * have. Versions that don't know it answer with an empty page of a listing (page.ts).
+ * The query is an Op of kind list with a one-byte token; ordinary listings have no token. Versions that
+ * don't support the query return an empty listing page (page.ts).
  */
 import { Buffer } from 'node:buffer';
 import { Kind, Op } from '../../platform/op.ts';
@@ -34,9 +34,9 @@ export function writeActivity(target: ResponseBytes, id: number, activity: strin
   writeResponse(target, response);
 }
 
-/** undefined: the process is of a version that doesn't know the question. */
+/** Returns undefined if the process runs a version that doesn't support the query. */
 export function readActivity({ detailBytes, detailAt, detailLength }: OpResponse): object | undefined {
   const text = Buffer.from(detailBytes.buffer, detailBytes.byteOffset + detailAt, detailLength);
-  // A page of a listing begins with a slot as a number of 32 bits, so that these bytes are 0.
+  // A listing page begins with a slot number as a u32, so its third byte is 0. JSON has no zero bytes.
   return text[2] === 0 ? undefined : (JSON.parse(text.toString()) as object);
 }

@@ -1,6 +1,6 @@
 /**
- * Answers to cached reads: the state of a lock as it was up to `ageMs` ago. Their
- * last section is `aged` (response.ts).
+ * Responses to cached reads, which contain the state of a lock as it was up to `ageMs` ago. Their last
+ * section is `aged` (response.ts).
  */
 import {
   OpResponse,
@@ -21,14 +21,14 @@ const AGED_BYTES = 8;
 
 const response = new OpResponse();
 
-/** How old the state in the answer may be, in ms. undefined: it was true when the request was handled. */
+/** Returns the maximum age of the state in ms, or undefined if the state was read from its owner. */
 export function readAge({ sections, detailBytes, detailAt, detailLength }: OpResponse): number | undefined {
   if ((sections & Section.state) === 0 || (sections & Section.detail) === 0) return undefined;
   if (detailLength !== AGED_BYTES) return undefined;
   return new DataView(detailBytes.buffer, detailBytes.byteOffset).getUint32(detailAt + 4, true);
 }
 
-/** Appends the age after the last place of the state that began at `start`, and ends the answer. */
+/** Appends the age after the last entry of the state that began at `start`, and ends the response. */
 export function endAged(out: GrowingBytes, start: number, delayLeftMs: number, ageMs: number): void {
   out.ensure(4 + AGED_BYTES);
   const { view, length } = out;
@@ -41,9 +41,9 @@ export function endAged(out: GrowingBytes, start: number, delayLeftMs: number, a
 }
 
 /**
- * Appends the state at `at` in `source` as the answer to request `id`, with the times
- * that are left `ageMs` later. Returns false, and appends nothing, if the time of a
- * holder is over by then: the lock may be free.
+ * Appends the state at `at` in `source` as the response to request `id`, with `ageMs` subtracted from
+ * its remaining times. Returns false, and appends nothing, if a holder's time has run out by then,
+ * because the lock may be free.
  *
  * @throws ProtocolError if the bytes are not the state of a lock
  */
@@ -71,11 +71,11 @@ export function appendAged(
   out.view.setUint32(start + RESPONSE_ID_AT, id, true);
   // A state that was written for watchers has the status of an event.
   out.view.setUint16(start + RESPONSE_STATUS_AT, 200, true);
-  let place = start + RESPONSE_HEAD_BYTES + STATE_HEAD_BYTES;
+  let entry = start + RESPONSE_HEAD_BYTES + STATE_HEAD_BYTES;
   for (let i = 0; i < holderCount; i++) {
-    const time = entryExpiresAt(place);
+    const time = entryExpiresAt(entry);
     out.view.setUint32(time, out.view.getUint32(time, true) - ageMs, true);
-    place = readClaimEntry(out, place, out.length, response);
+    entry = readClaimEntry(out, entry, out.length, response);
   }
   endAged(out, start, delayLeftMs, ageMs);
   return true;

@@ -1,11 +1,11 @@
 /**
- * Requests as processes forward them to each other (cluster/peers/frame.ts). A front has already
- * checked them: tokens are in their stored form, and keys include the namespace. Every
- * kind of op has this form, including those that clients cannot send.
+ * The format of requests that processes forward to each other (cluster/peers/frame.ts). A front has
+ * already validated them: tokens are in their stored form, and keys include the namespace. The format
+ * covers every kind of op, including the kinds that clients cannot send.
  *
- *   request := size:u16 kind:u8 0:u8 id:u32 field* key text*      little-endian
- *     field := ttlMs:u32? fencingToken:u64? keyLength:u16 tokenLength:u8? ownerLength:u16? metadataLength:u16?
- *     text  := token? owner? metadata?
+ *   request := size:u16 kind:u8 0:u8 id:u32 field* key string*      little-endian
+ *     field  := ttlMs:u32? fencingToken:u64? keyLength:u16 tokenLength:u8? ownerLength:u16? metadataLength:u16?
+ *     string := token? owner? metadata?
  *
  * FIELDS says which fields a kind has. For most kinds they are the same as in the public
  * format (request.ts).
@@ -46,10 +46,7 @@ const FIXED_BYTES = FIELDS.map(
     (fields & Field.metadata ? 2 : 0),
 );
 
-/**
- * Appends the request for `op`, without checking values beyond the width of their
- * fields. Returns its offset.
- */
+/** Appends the request for `op` and returns its offset. Does not validate the values. */
 export function writeCheckedRequest(out: GrowingBytes, op: Op): number {
   const { kind } = op;
   const fixed = FIXED_BYTES[kind];
@@ -99,11 +96,11 @@ export function writeRequestHead(out: GrowingBytes, op: Op, size: number): numbe
 }
 
 /**
- * Reads the request at `at` into `op`. Checks only what memory safety needs, not the
- * texts. The caller sets flags, slot, hash, receivedAt, connection and the optional
- * fields of op-more.ts.
+ * Reads the request at `at` into `op`. Checks only what memory safety requires, not the contents of
+ * strings. The caller sets flags, slot, hash, receivedAt, connection and the fields of
+ * optional-fields.ts.
  *
- * Returns the end of the request, at most `end`; -1: its lengths do not add up.
+ * Returns the end of the request, which is at most `end`, or -1 if the request is malformed.
  */
 export function readCheckedRequest(
   bytes: Uint8Array,
@@ -116,8 +113,8 @@ export function readCheckedRequest(
   const next = at + view.getUint16(at, true);
   const kind = view.getUint8(at + 2);
   if (next > end || kind === 0 || kind === PING || kind > KIND_MAX) return -1;
-  const texts = at + FIXED_BYTES[kind];
-  if (texts > next) return -1;
+  const strings = at + FIXED_BYTES[kind];
+  if (strings > next) return -1;
   const fields = FIELDS[kind];
   op.bytes = bytes;
   op.kind = kind;
@@ -133,14 +130,14 @@ export function readCheckedRequest(
   op.ownerLength = fields & Field.owner ? view.getUint16(field, true) : 0;
   if (fields & Field.owner) field += 2;
   op.metadataLength = fields & Field.metadata ? view.getUint16(field, true) : 0;
-  op.keyAt = texts;
-  op.tokenAt = texts + op.keyLength;
+  op.keyAt = strings;
+  op.tokenAt = strings + op.keyLength;
   op.ownerAt = op.tokenAt + op.tokenLength;
   op.metadataAt = op.ownerAt + op.ownerLength;
   return op.metadataAt + op.metadataLength === next && isPlausible(op) ? next : -1;
 }
 
-/** Whether the sizes are within the limits that tables and buffers are made for. */
+/** Whether the sizes are within the limits that tables and buffers are dimensioned for. */
 function isPlausible(op: Op): boolean {
   if (op.keyLength > KEY_BYTES_MAX || op.ownerLength > LIMITS.ownerBytesMax) return false;
   if (op.metadataLength > LIMITS.metadataBytesMax || op.fencingToken > Number.MAX_SAFE_INTEGER) return false;
@@ -152,7 +149,7 @@ function isPlausible(op: Op): boolean {
   return op.fencingToken === 0;
 }
 
-/** Whether a token or session id can have this length in its stored form; 0: there is none. */
+/** Whether a token or session id can have this length in its stored form. 0 (absent) is allowed. */
 export function isTokenLength(length: number): boolean {
   return (
     length === UUID_BYTES ||

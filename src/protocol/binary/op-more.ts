@@ -6,7 +6,7 @@
  *   0 mode u8 · 1 limit u16 · 3 waitMs u32 · 7 lockDelayMs u32 · 11 origin u32
  *   15 attempt u32 · 19 sessionLength u8 · 20 principalLength u8 · 21 batchLength u8
  *
- * The texts are stored elsewhere, in the order session, principal, batch.
+ * The strings are stored elsewhere, in the order session, principal, batch.
  */
 import type { Op } from '../../platform/op.ts';
 
@@ -24,7 +24,7 @@ export function writeOpMore(view: DataView, at: number, op: Op): void {
   view.setUint8(at + 21, op.batchLength);
 }
 
-/** Reads the fields of an op whose texts begin at `textsAt`; returns the end of the texts. */
+/** Reads the fields of an op whose strings begin at `textsAt`; returns the end of the strings. */
 export function readOpMore(view: DataView, at: number, textsAt: number, op: Op): number {
   op.mode = view.getUint8(at);
   op.limit = view.getUint16(at + 1, true);

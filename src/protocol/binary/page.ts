@@ -1,6 +1,6 @@
 /**
- * One page of a listing on its way from a worker to the front, possibly through another
- * process. It is the `page` section of an answer. Clients get it as JSON.
+ * One page of a listing, as a worker sends it to the front, possibly through another process. It is the
+ * `page` section of a response. Clients receive it as JSON.
  *
  *   page  := next:u32 count:u32 entry* cover           little-endian
  *   entry := slot:u16 keyLength:u16 key state          (state as in response.ts)
@@ -15,10 +15,10 @@
  * collected. The covers show whether all pages together have a gap, or whether two pages
  * include the same slot.
  *
- * The request is an Op of kind list, which uses these fields: `hash` is the index of the
- * shard in the shards file, the key is the prefix, owner is the wanted owner (empty:
- * all), ttlMs is the maximum number of entries, fencingToken is the slot to start from,
- * and metadata is the key after which that slot starts (empty: at its first key).
+ * The request is an Op of kind list, which reuses these fields: `hash` is the index of the shard in the
+ * shards file, the key is the prefix, owner filters by owner (empty for no filter), ttlMs is the
+ * maximum number of entries, fencingToken is the first slot, and metadata is the key after which to
+ * resume in that slot (empty to start at its first key).
  */
 import { copyBytes, type GrowingBytes, ProtocolError, type ByteSource } from '../bytes.ts';
 import {
@@ -55,8 +55,8 @@ export function addToListPage(
 }
 
 /**
- * Begins the entry of a lock with any number of holders. Call addClaimEntry (response.ts) for
- * each of `state.holderCount` after it.
+ * Begins the entry of a lock with any number of holders. Then call addClaimEntry (response.ts) once for
+ * each of the `state.holderCount` holders.
  */
 export function beginListEntry(
   page: GrowingBytes,
@@ -77,7 +77,7 @@ export function beginListEntry(
 }
 
 /**
- * Ends the page and makes it the detail of `answer`, which gets status 200 and no code.
+ * Ends the page and makes it the detail of `response`, which gets status 200 and no error code.
  * @param covered the slots that the page includes, in ascending order
  */
 export function endListPage(

@@ -1,4 +1,4 @@
-/** Writes an error that the front answers itself, without asking a worker. */
+/** Writes an error response that the front produces without involving a worker. */
 import { CODES, type ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { OpResponse, Section, writeResponse } from './response.ts';
@@ -9,11 +9,10 @@ const encoder = new TextEncoder();
 const NO_BYTES = new Uint8Array(0);
 
 /**
- * Appends an answer with the error `code`.
+ * Appends a response with the error `code`.
  *
- * @param token the lock token that the server generated, if the client needs it to
- * repeat the request
- * @param detail more than the code says; empty: the text of the code
+ * @param token the lock token that the server generated, if the client needs it to retry
+ * @param detail explains the error; if empty, the code's default message applies
  */
 export function writeRejection(
   out: GrowingBytes,

@@ -1,7 +1,7 @@
 /**
- * The texts of a binary request. Finds and checks them in the frame, and copies the op
- * to another buffer when it needs texts that are not in the frame: the namespace and
- * principal of the caller, and generated tokens.
+ * Locates and validates the strings of a binary request in its frame. Copies the op to another buffer
+ * when it needs strings that are not in the frame: the caller's namespace and principal, or a generated
+ * token.
  */
 import { Kind, type Op, OpFlag, SESSION_KEY } from '../../platform/op.ts';
 import { copyBytes } from '../bytes.ts';
@@ -20,17 +20,17 @@ import {
 export const LENGTHS = 'the lengths of the fields do not add up to the size of the request';
 const TOKEN_MISSING = 'this op needs a lock token';
 
-/** Computes the offsets of the texts, and checks all of them except the token. */
-export function checkTexts(view: DataView, op: Op, end: number): string {
+/** Computes the offsets of the strings, and validates all of them except the token. */
+export function checkStrings(view: DataView, op: Op, end: number): string {
   op.tokenAt = op.keyAt + op.keyLength;
   op.ownerAt = op.tokenAt + op.tokenLength;
   op.metadataAt = op.ownerAt + op.ownerLength;
   if (op.metadataAt + op.metadataLength !== end) return LENGTHS;
-  const wrongName = checkNameFast(op.bytes, view, op.keyAt, op.keyLength);
-  if (wrongName !== '') return wrongName;
+  const nameError = checkNameFast(op.bytes, view, op.keyAt, op.keyLength);
+  if (nameError !== '') return nameError;
   if (op.ownerLength !== 0) {
-    const wrongOwner = checkOwner(op.bytes, op.ownerAt, op.ownerLength);
-    if (wrongOwner !== '') return wrongOwner;
+    const ownerError = checkOwner(op.bytes, op.ownerAt, op.ownerLength);
+    if (ownerError !== '') return ownerError;
   }
   return op.metadataLength === 0 ? '' : checkMetadata(op.bytes, op.metadataAt, op.metadataLength);
 }
@@ -45,10 +45,10 @@ const scratch = new Scratch();
 const generated = new Uint8Array(UUID_BYTES);
 
 /**
- * Copies the texts of the op to a buffer with room for the namespace, the principal and
- * tokens, because the frame has none.
+ * Copies the op's strings out of the frame, which has no spare capacity, into a buffer where the
+ * namespace, the principal and a token can be added.
  */
-export function copyTexts(op: Op, caller: CallerBytes): void {
+export function copyStrings(op: Op, caller: CallerBytes): void {
   const { bytes } = scratch;
   scratch.length = 0;
   scratch.append(caller.prefix);
@@ -62,7 +62,7 @@ export function copyTexts(op: Op, caller: CallerBytes): void {
   setKey(op, caller, op.keyLength + caller.prefix.length);
 }
 
-/** The same for an op on a session, whose id is at `idAt`; idLength 0: generates an id. */
+/** Like `copyStrings`, for an op on the session whose id is at `idAt`. Generates an id if `idLength` is 0. */
 export function copySession(op: Op, caller: CallerBytes, idAt: number, idLength: number): void {
   scratch.length = 0;
   scratch.append(caller.prefix);
@@ -95,13 +95,13 @@ function setKey(op: Op, caller: CallerBytes, keyLength: number): void {
   scratch.append(caller.principal);
 }
 
-/** Adds a generated token to an op whose texts were copied. */
+/** Adds a generated token to an op whose strings were copied. */
 export function addGeneratedToken(op: Op): void {
   makeToken(generated, 0);
   addToken(op, generated);
 }
 
-/** Adds a token that the client does not know yet to an op whose texts were copied. */
+/** Adds a token that the client does not know yet to an op whose strings were copied. */
 export function addToken(op: Op, token: Uint8Array): void {
   op.tokenAt = scratch.length;
   op.tokenLength = UUID_BYTES;

@@ -17,8 +17,8 @@
  *     session.open                 (11) := ttlMs:u32 idLength:u8 ownerLength:u16 id owner
  *     session.keepalive, end, get (12–14) := idLength:u8 id
  *
- * If the sizes in a frame do not add up, the whole frame is refused before any of its
- * requests is parsed. An invalid request in a valid frame is refused alone.
+ * If the sizes in a frame do not add up, the whole frame is rejected before any request is parsed. An
+ * invalid request in a valid frame is rejected individually.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind, type Op, OpFlag, PING } from '../../platform/op.ts';
@@ -28,11 +28,11 @@ import { REQUEST_HEAD_BYTES, writeCheckedRequest, writeRequestHead } from './che
 import type { KeyedTokens } from '../keyed-token.ts';
 import {
   checkLockToken,
-  checkTexts,
+  checkStrings,
   addGeneratedToken,
   LENGTHS,
   copySession,
-  copyTexts,
+  copyStrings,
   addToken,
 } from './request-strings.ts';
 import {
@@ -55,7 +55,7 @@ const OPEN_BYTES = 15;
 const FIXED_BYTES = [0, ACQUIRE_BYTES, 17, 11, 10, 19, 0, 8, 8, 10, 20, OPEN_BYTES, 9, 9, 9] as const;
 const OPS_MAX = FIXED_BYTES.length - 1;
 
-/** Number of requests in the frame; -1: the frame is empty, or its sizes do not add up to its length. */
+/** Returns the number of requests, or -1 if the frame is empty or their sizes do not add up to its length. */
 export function countRequests(view: DataView, length: number): number {
   let count = 0;
   let at = 0;
@@ -68,22 +68,22 @@ export function countRequests(view: DataView, length: number): number {
   return at === length && count > 0 ? count : -1;
 }
 
-/** Reads only the id, for a request that is refused unparsed. */
+/** Reads only the id, for a request that is rejected without being parsed. */
 export function readRequestId(view: DataView, at: number): number {
   return view.getUint32(at + 4, true);
 }
 
 /**
- * Parses the request at `at`, in a frame that countRequests accepted, into `op`. The
- * caller sets receivedAt, connection, origin, attempt, slot and hash. Returns '' or an
- * error text; id and kind are set in any case.
+ * Parses the request at `at`, in a frame that countRequests accepted, into `op`. The caller sets
+ * receivedAt, connection, origin, attempt, slot and hash. Returns '' or an error message; id and kind
+ * are always set.
  *
- * Converts tokens into their stored form, in place in the frame. The texts of the op are
- * in the frame, or in a buffer that the next call reuses.
+ * Converts tokens to their stored form in place. The op's strings point into the frame, or into a
+ * buffer that the next call reuses.
  *
- * For cancel, only id and kind are set: the cancelled request has the rest.
+ * A cancel has only an id and a kind; the other fields come from the request that it cancels.
  *
- * @param keyedTokens derives tokens from Idempotency-Keys; without it these are refused
+ * @param keyedTokens derives tokens from Idempotency-Keys, which are rejected if it is missing
  */
 export function parseRequest(
   bytes: Uint8Array,
@@ -110,9 +110,10 @@ export function parseRequest(
     if (flags & Flag.cached) op.flags |= OpFlag.cached;
   }
   op.keyAt = at + fixed;
-  const wrong = parseBody(view, at, size, flags, op, caller, keyedTokens);
-  if (wrong === '' && !caller.isAnonymous && op.bytes === bytes && op.keyLength !== 0) copyTexts(op, caller);
-  return wrong;
+  const error = parseBody(view, at, size, flags, op, caller, keyedTokens);
+  if (error === '' && !caller.isAnonymous && op.bytes === bytes && op.keyLength !== 0)
+    copyStrings(op, caller);
+  return error;
 }
 
 const SHORT = 'the request is shorter than the fixed fields of its op';
@@ -137,17 +138,17 @@ function parseBody(
       readAcquire(view, at, op);
       return flags & Flag.more
         ? parseMore(view, at, size, op, caller, keyedTokens)
-        : checkTexts(view, op, at + size) || checkAcquire(op, caller);
+        : checkStrings(view, op, at + size) || checkAcquire(op, caller);
     case Kind.renew:
       return parseRenew(view, at, size, op);
     case Kind.release:
       op.keyLength = view.getUint16(at + 8, true);
       op.tokenLength = view.getUint8(at + 10);
-      return checkTexts(view, op, at + size) || checkLockToken(op);
+      return checkStrings(view, op, at + size) || checkLockToken(op);
     case Kind.get:
     case Kind.watch:
       op.keyLength = view.getUint16(at + 8, true);
-      return checkTexts(view, op, at + size);
+      return checkStrings(view, op, at + size);
     case Kind.verify:
       return parseVerify(view, at, size, op);
     case Kind.force:
@@ -170,11 +171,11 @@ function readAcquire(view: DataView, at: number, op: Op): void {
 
 function checkAcquire(op: Op, caller: CallerBytes): string {
   if (op.ttlMs !== 0) {
-    const wrongTtl = checkTtl(op.ttlMs);
-    if (wrongTtl !== '') return wrongTtl;
+    const ttlError = checkTtl(op.ttlMs);
+    if (ttlError !== '') return ttlError;
   }
   if (op.tokenLength !== 0) return checkLockToken(op);
-  copyTexts(op, caller);
+  copyStrings(op, caller);
   addGeneratedToken(op);
   return '';
 }
@@ -196,18 +197,18 @@ function parseMore(
   op.lockDelayMs = view.getUint32(more + 7, true);
   op.sessionLength = view.getUint8(more + 11);
   const keyLength = view.getUint8(more + 12);
-  const wrong =
-    checkTexts(view, op, at + size - op.sessionLength - keyLength) ||
+  const error =
+    checkStrings(view, op, at + size - op.sessionLength - keyLength) ||
     checkMode(op.mode, op.limit) ||
     checkTimes(op);
-  if (wrong !== '') return wrong;
+  if (error !== '') return error;
   op.sessionAt = op.metadataAt + op.metadataLength;
   const keyAt = op.sessionAt + op.sessionLength;
   if (op.sessionLength !== 0) {
     if (op.ttlMs !== 0) return 'a claim in a session lasts as long as the session and has no ttlMs';
     op.sessionLength = packToken(op.bytes, op.sessionAt, op.sessionLength);
-    const wrongSession = checkSessionId(op.bytes, op.sessionAt, op.sessionLength);
-    if (wrongSession !== '') return wrongSession;
+    const sessionError = checkSessionId(op.bytes, op.sessionAt, op.sessionLength);
+    if (sessionError !== '') return sessionError;
   }
   if (keyLength === 0) return checkAcquire(op, caller);
   if (op.tokenLength !== 0) return 'give either a lock token or an Idempotency-Key, not both';
@@ -217,7 +218,10 @@ function parseMore(
   );
 }
 
-/** Finishes an acquire whose token is derived from its Idempotency-Key. The answer must include the token. */
+/**
+ * Finishes an acquire whose token is derived from its Idempotency-Key. The response must include the
+ * token.
+ */
 function checkKeyed(
   op: Op,
   caller: CallerBytes,
@@ -226,11 +230,11 @@ function checkKeyed(
   keyLength: number,
 ): string {
   if (op.ttlMs !== 0) {
-    const wrongTtl = checkTtl(op.ttlMs);
-    if (wrongTtl !== '') return wrongTtl;
+    const ttlError = checkTtl(op.ttlMs);
+    if (ttlError !== '') return ttlError;
   }
   const idempotencyKey = op.bytes.subarray(keyAt, keyAt + keyLength);
-  copyTexts(op, caller);
+  copyStrings(op, caller);
   const lockKey = op.bytes.subarray(op.keyAt, op.keyAt + op.keyLength);
   addToken(op, keyedTokens.token(caller.principal, lockKey, idempotencyKey));
   op.flags |= OpFlag.keyed;
@@ -247,11 +251,11 @@ function parseRenew(view: DataView, at: number, size: number, op: Op): string {
   op.keyLength = view.getUint16(at + 12, true);
   op.tokenLength = view.getUint8(at + 14);
   op.metadataLength = view.getUint16(at + 15, true);
-  const wrong = checkTexts(view, op, at + size);
-  if (wrong !== '') return wrong;
+  const error = checkStrings(view, op, at + size);
+  if (error !== '') return error;
   if (op.ttlMs !== 0) {
-    const wrongTtl = checkTtl(op.ttlMs);
-    if (wrongTtl !== '') return wrongTtl;
+    const ttlError = checkTtl(op.ttlMs);
+    if (ttlError !== '') return ttlError;
   }
   return checkLockToken(op);
 }
@@ -260,8 +264,8 @@ function parseVerify(view: DataView, at: number, size: number, op: Op): string {
   op.fencingToken = readU64(view, at + 8);
   op.keyLength = view.getUint16(at + 16, true);
   op.tokenLength = view.getUint8(at + 18);
-  const wrong = checkTexts(view, op, at + size);
-  if (wrong !== '') return wrong;
+  const error = checkStrings(view, op, at + size);
+  if (error !== '') return error;
   if (op.fencingToken > Number.MAX_SAFE_INTEGER) return FENCING;
   if (op.fencingToken !== 0 && op.tokenLength !== 0)
     return 'give either a fencing token or a lock token, not both';
@@ -275,8 +279,8 @@ function parseForce(view: DataView, at: number, size: number, op: Op): string {
   op.keyLength = view.getUint16(at + 16, true);
   const reasonLength = view.getUint16(at + 18, true);
   const reasonAt = op.keyAt + op.keyLength;
-  const wrong = checkTexts(view, op, at + size - reasonLength);
-  if (wrong !== '') return wrong;
+  const error = checkStrings(view, op, at + size - reasonLength);
+  if (error !== '') return error;
   if (op.fencingToken > Number.MAX_SAFE_INTEGER) return FENCING;
   op.metadataAt = reasonAt;
   op.metadataLength = reasonLength;
@@ -295,23 +299,20 @@ function parseSession(view: DataView, at: number, size: number, op: Op, caller: 
   const idAt = op.keyAt;
   op.ownerAt = idAt + given;
   if (op.ownerAt + op.ownerLength !== at + size) return LENGTHS;
-  if (given === 0 && !isOpen) return 'this op needs the id of a session';
+  if (given === 0 && !isOpen) return 'this op requires a session id';
   const idLength = packToken(op.bytes, idAt, given);
-  const wrong =
+  const error =
     (given === 0 ? '' : checkSessionId(op.bytes, idAt, idLength)) ||
     checkOwner(op.bytes, op.ownerAt, op.ownerLength) ||
     (op.ttlMs === 0 ? '' : checkTtl(op.ttlMs));
-  if (wrong !== '') return wrong;
+  if (error !== '') return error;
   copySession(op, caller, idAt, idLength);
   return '';
 }
 
 const NONE = new Uint8Array(0);
 
-/**
- * Appends the request for `op`, as a client sends it, without checking values beyond the
- * width of their fields.
- */
+/** Appends the request for `op` as a client would send it. Does not validate the values. */
 export function writeRequest(out: GrowingBytes, op: Op, idempotencyKey = NONE): void {
   const { kind } = op;
   if (kind === PING || kind === Kind.cancel) {
@@ -331,9 +332,9 @@ export function writeRequest(out: GrowingBytes, op: Op, idempotencyKey = NONE): 
 }
 
 function writeFullAcquire(out: GrowingBytes, op: Op, idempotencyKey: Uint8Array): number {
-  const texts = op.keyLength + op.tokenLength + op.ownerLength + op.metadataLength + op.sessionLength;
+  const strings = op.keyLength + op.tokenLength + op.ownerLength + op.metadataLength + op.sessionLength;
   const fixed = ACQUIRE_BYTES + MORE_BYTES;
-  const at = writeRequestHead(out, op, fixed + texts + idempotencyKey.length);
+  const at = writeRequestHead(out, op, fixed + strings + idempotencyKey.length);
   const { view, bytes } = out;
   view.setUint32(at + 8, op.ttlMs, true);
   view.setUint16(at + 12, op.keyLength, true);

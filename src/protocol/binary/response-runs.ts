@@ -1,6 +1,6 @@
 /**
- * Sorts answers by connection without copying them. A run is a range of bytes with adjacent answers
- * for one connection; the runs of a connection form a linked list. Most often it has one run.
+ * Groups responses by connection without copying them. A run is a byte range of adjacent responses for
+ * one connection. The runs of a connection form a linked list, usually of length one.
  */
 import { widen } from '../bytes.ts';
 
@@ -8,9 +8,9 @@ export const NO_RUN = -1;
 const FIRST_CAPACITY = 256;
 
 export class ResponseRuns {
-  /** By connection: its first run. */
+  /** The first run of each connection. */
   readonly firstOf = new Map<number, number>();
-  // By run.
+  // The following columns are indexed by run.
   start = new Uint32Array(FIRST_CAPACITY);
   end = new Uint32Array(FIRST_CAPACITY);
   source = new Uint8Array(FIRST_CAPACITY);
@@ -20,12 +20,12 @@ export class ResponseRuns {
   private count = 0;
   private lastConnection = -1;
 
-  /** @param runBytesMax only a run of one answer is longer */
+  /** @param runBytesMax the size limit of a run; only a run with a single response may exceed it */
   constructor(runBytesMax = Infinity) {
     this.runBytesMax = runBytesMax;
   }
 
-  /** Adds the answer at [start, end) of the caller's buffer with the number `source`. */
+  /** Adds the response at [start, end) of a buffer. `source` is the caller's number for that buffer. */
   add(connection: number, start: number, end: number, source = 0): void {
     const last = this.count - 1;
     const follows =

@@ -1,26 +1,24 @@
 /**
- * Encodes and decodes answers in the public binary format (docs/reference/protocol.md). Workers
- * write them, binary sockets send them unchanged, and the JSON answers are rendered from
- * them.
+ * Encodes and decodes responses in the public binary format (docs/reference/protocol.md). Workers write
+ * them, binary sockets send them unchanged, and JSON responses are rendered from them.
  *
- * A request gets one final answer. Answers with a status below 200 are events: some come
- * before the final answer (queued, changed), others belong to no request (lost,
- * contended).
+ * A request gets exactly one final response. Responses with a status below 200 are events: some precede
+ * the final response (queued, changed), others belong to no request (lost, contended).
  *
- *   answer  := size:u32 id:u32 status:u16 code:u8 sections:u8 section*      little-endian
+ *   response := size:u32 id:u32 status:u16 code:u8 sections:u8 section*      little-endian
  *     1 claim   := fencingToken:u64 ttlMs:u32 waitedMs:u32 expiresInMs:u32
  *     2 token   := length:u8 bytes
  *     4 labels  := mode:u8 limit:u16 ownerLength:u16 owner sessionLength:u8 session
  *     8 holder  := expiresInMs:u32 fencingToken:u64 mode:u8 ownerLength:u16 owner
  *    16 queue   := queueLength:u32 retryAfterMs:u32
- *    32 state   := held:u8 mode:u8 limit:u16 queueLength:u32 revision:u64 holders:u16 place*
- *       place   := expiresInMs:u32 fencingToken:u64 mode:u8 ownerLength:u16 metadataLength:u16 owner metadata
+ *    32 state   := held:u8 mode:u8 limit:u16 queueLength:u32 revision:u64 holders:u16 entry*
+ *       entry   := expiresInMs:u32 fencingToken:u64 mode:u8 ownerLength:u16 metadataLength:u16 owner metadata
  *    64 verdict := current:u8 fencingToken:u64 expiresInMs:u32
- *   128 detail  := length:u16 utf8          in an answer with a code
+ *   128 detail  := length:u16 utf8          in a response with a code
  *       delay   := 4:u32 delayLeftMs:u32    after a state, while a lock delay runs
  *       aged    := 8:u32 delayLeftMs:u32 ageMs:u32    after a state that is up to ageMs old
- *       waiting := length:u32 delayLeftMs:u32 text    after a state: more about it, as members of a JSON object
- *       page    := length:u32 bytes         in other answers without a code: page.ts, internal
+ *       waiting := length:u32 delayLeftMs:u32 json    after a state: its waiters, as JSON members
+ *       page    := length:u32 bytes         in other responses without a code: page.ts, internal
  *
  * The sections are in this order; `sections` is the sum of the numbers of those present.
  */
@@ -49,7 +47,7 @@ export const Section = {
 
 /** Statuses of events. */
 export const Event = {
-  /** The request is waiting; queueLength: its place in the queue, 1 = next. */
+  /** The request is waiting. `queueLength` is its position in the queue, where 1 is next. */
   queued: 100,
   /** The watched lock changed; the state is what a get would return now. */
   changed: 101,
@@ -60,16 +58,16 @@ export const Event = {
   expired: 102,
   forced: 103,
   sessionEnded: 104,
-  /** Somebody began to wait for the lock whose name is in `detail`. */
+  /** A client began to wait for the lock whose name is in `detail`. */
   contended: 105,
 } as const;
-/** From here on, a status is that of a final answer, with the same meaning as in HTTP. */
+/** The lowest status of a final response. Final statuses mean the same as in HTTP. */
 export const FINAL_STATUS_MIN = 200;
 
 export const RESPONSE_HEAD_BYTES = 12;
 
 /**
- * Offsets from the start of an answer: fields that are read without parsing it, and
+ * Offsets, from the start of a response, of the fields that are read without parsing it and of the
  * times that are filled in when it is sent.
  */
 export const RESPONSE_ID_AT = 4;
@@ -77,17 +75,17 @@ export const RESPONSE_STATUS_AT = 8;
 export const RESPONSE_CODE_AT = 10;
 export const CLAIM_WAITED_AT = 24;
 export const CLAIM_EXPIRES_AT = 28;
-/** In answers whose first section is `holder`, `state` (its first place) or `verdict`. */
+/** Offsets of `expiresInMs` when the first section is `holder`, `state` (first entry) or `verdict`. */
 export const HOLDER_EXPIRES_AT = 12;
 export const STATE_HOLDER_EXPIRES_AT = 30;
 export const VERDICT_EXPIRES_AT = 21;
 
-/** In answers whose first section is `state`. */
+/** Offset of the revision when the first section is `state`. */
 export const STATE_REVISION_AT = 20;
 
-/** Size of all sections together, without texts. */
+/** Size of all sections together, without strings. */
 const FIXED_BYTES = 120;
-/** Size of a state section without its places, and of a place without its texts. */
+/** Size of a state section without its entries, and of an entry without its strings. */
 export const STATE_HEAD_BYTES = 18;
 export const CLAIM_ENTRY_BYTES = 17;
 /** Size of a `delay`. */
@@ -98,11 +96,11 @@ export { GrowingBytes as ResponseBytes } from '../bytes.ts';
 const EMPTY = new Uint8Array(0);
 
 /**
- * The fields of one answer. One object is reused for many answers. Only the fields of
- * the sections in `sections` are valid. Texts are offsets and lengths in any buffer.
+ * The fields of one response. The object is reused, and only the fields of the sections listed in
+ * `sections` are valid. Each string is a buffer, an offset and a length.
  *
- * `claim`, `holder`, `verdict` and each place of `state` share the fields fencingToken,
- * expiresInMs, mode and owner, because no answer has two of them.
+ * `claim`, `holder`, `verdict` and the entries of `state` share the fields fencingToken, expiresInMs,
+ * mode and owner, because no response has two of these sections.
  */
 export class OpResponse {
   id = 0;
@@ -127,7 +125,7 @@ export class OpResponse {
    * more, and readClaimEntry reads them one at a time.
    */
   holderCount = 0;
-  /** Offset of the first place, in the bytes that were written or read last. */
+  /** Offset of the first entry in the buffer that was last written or read. */
   entriesAt = 0;
 
   tokenBytes: Uint8Array = EMPTY;
@@ -148,16 +146,16 @@ export class OpResponse {
   detailLength = 0;
 }
 
-/** Appends the answer; returns the offset where it begins. */
+/** Appends the response; returns the offset where it begins. */
 export function writeResponse(out: GrowingBytes, response: OpResponse): number {
   const { sections } = response;
-  let texts = 0;
-  if (sections & Section.token) texts += response.tokenLength;
-  if (sections & (Section.labels | Section.holder | Section.state)) texts += response.ownerLength;
-  if (sections & Section.labels) texts += response.sessionLength;
-  if (sections & Section.state) texts += response.metadataLength;
-  if (sections & Section.detail) texts += response.detailLength;
-  out.ensure(FIXED_BYTES + texts);
+  let strings = 0;
+  if (sections & Section.token) strings += response.tokenLength;
+  if (sections & (Section.labels | Section.holder | Section.state)) strings += response.ownerLength;
+  if (sections & Section.labels) strings += response.sessionLength;
+  if (sections & Section.state) strings += response.metadataLength;
+  if (sections & Section.detail) strings += response.detailLength;
+  out.ensure(FIXED_BYTES + strings);
   const { view } = out;
   const start = writeHead(out, response, sections);
   let at = start + RESPONSE_HEAD_BYTES;
@@ -218,9 +216,8 @@ function writeHolder({ bytes, view }: GrowingBytes, at: number, response: OpResp
 }
 
 /**
- * Begins an answer whose only section is the state of a lock with any number of holders.
- * Call addClaimEntry for each of `answer.holderCount`, then endResponse. Returns the offset of
- * the answer.
+ * Begins a response whose only section is the state of a lock with any number of holders. Call
+ * addClaimEntry `response.holderCount` times, then endResponse. Returns the offset of the response.
  */
 export function beginStateResponse(out: GrowingBytes, response: OpResponse): number {
   out.ensure(RESPONSE_HEAD_BYTES + STATE_HEAD_BYTES);
@@ -231,23 +228,23 @@ export function beginStateResponse(out: GrowingBytes, response: OpResponse): num
 }
 
 /**
- * Appends one holder; returns the offset of its place. Leaves out its metadata once the
- * places exceed their size limit.
+ * Appends one holder and returns the offset of its entry. Omits the metadata once the entries exceed
+ * their size limit.
  */
 export function addClaimEntry(out: GrowingBytes, response: OpResponse): number {
   out.ensure(CLAIM_ENTRY_BYTES + response.ownerLength + response.metadataLength);
-  const place = out.length;
-  const isLong = place - response.entriesAt >= LIMITS.stateEntriesBytesMax;
-  out.length = writePlace(out, place, response, isLong ? 0 : response.metadataLength);
-  return place;
+  const entry = out.length;
+  const isLong = entry - response.entriesAt >= LIMITS.stateEntriesBytesMax;
+  out.length = writeEntry(out, entry, response, isLong ? 0 : response.metadataLength);
+  return entry;
 }
 
-/** Offset of `expiresInMs` in the place at `place`, which is filled in when the answer is sent. */
-export function entryExpiresAt(place: number): number {
-  return place;
+/** Offset of an entry's `expiresInMs`, which is filled in when the response is sent. */
+export function entryExpiresAt(entry: number): number {
+  return entry;
 }
 
-/** Appends the remaining lock delay after the last place of the state that began at `start`. */
+/** Appends the remaining lock delay after the last entry of the state that began at `start`. */
 export function addDelay(out: GrowingBytes, start: number, delayLeftMs: number): void {
   out.ensure(DELAY_BYTES);
   const { view, length } = out;
@@ -257,7 +254,7 @@ export function addDelay(out: GrowingBytes, start: number, delayLeftMs: number):
   out.length += DELAY_BYTES;
 }
 
-/** Reads the remaining lock delay from an answer with a state; 0 = none. */
+/** Reads the remaining lock delay from a response with a state; 0 = none. */
 export function readDelay({ sections, detailBytes, detailAt, detailLength }: OpResponse): number {
   if ((sections & Section.state) === 0 || (sections & Section.detail) === 0) return 0;
   return detailLength < 4
@@ -265,7 +262,10 @@ export function readDelay({ sections, detailBytes, detailAt, detailLength }: OpR
     : new DataView(detailBytes.buffer, detailBytes.byteOffset).getUint32(detailAt, true);
 }
 
-/** Appends the remaining lock delay, 0 = none, and `text` after the last place of the state that began at `start`. */
+/**
+ * Appends the remaining lock delay (0 if none) and the JSON members in `text` after the last entry of
+ * the state that began at `start`.
+ */
 export function addWaiting(out: GrowingBytes, start: number, delayLeftMs: number, text: Uint8Array): void {
   out.ensure(DELAY_BYTES + text.length);
   addDelay(out, start, delayLeftMs);
@@ -275,12 +275,12 @@ export function addWaiting(out: GrowingBytes, start: number, delayLeftMs: number
   out.length += text.length;
 }
 
-/** Where the text of `addWaiting` begins in the detail of an answer with a state. */
-export const WAITING_TEXT_AT = 4;
-/** Details of states up to this size have no such text. */
-export const WAITING_TEXT_FROM = 8;
+/** Offset of the JSON that `addWaiting` writes, within the detail of a state response. */
+export const WAITERS_JSON_AT = 4;
+/** A state's detail contains that JSON only if it is longer than this many bytes. */
+export const WAITERS_JSON_FROM = 8;
 
-/** Ends the answer that began at `start`; returns `start`. */
+/** Ends the response that began at `start`; returns `start`. */
 export function endResponse(out: GrowingBytes, start: number): number {
   out.view.setUint32(start, out.length - start, true);
   return start;
@@ -291,8 +291,8 @@ export function endResponse(out: GrowingBytes, start: number): number {
  * has reserved the space.
  */
 export function writeState(out: GrowingBytes, at: number, response: OpResponse): number {
-  const place = writeStateHead(out, at, response);
-  return response.holderCount === 0 ? place : writePlace(out, place, response, response.metadataLength);
+  const entry = writeStateHead(out, at, response);
+  return response.holderCount === 0 ? entry : writeEntry(out, entry, response, response.metadataLength);
 }
 
 export function writeStateHead({ view }: GrowingBytes, at: number, response: OpResponse): number {
@@ -305,7 +305,7 @@ export function writeStateHead({ view }: GrowingBytes, at: number, response: OpR
   return at + STATE_HEAD_BYTES;
 }
 
-function writePlace(out: GrowingBytes, at: number, response: OpResponse, metadataLength: number): number {
+function writeEntry(out: GrowingBytes, at: number, response: OpResponse, metadataLength: number): number {
   const { bytes, view } = out;
   view.setUint32(at, response.expiresInMs, true);
   writeU64(view, at + 4, response.fencingToken);
@@ -336,18 +336,18 @@ function writeDetail({ bytes, view }: GrowingBytes, at: number, response: OpResp
 }
 
 /**
- * Reads the answer at `at` into `answer`; returns the offset of the next one.
+ * Reads the response at `at` into `response`; returns the offset of the next one.
  *
- * @throws ProtocolError when the bytes are not exactly one answer of the size in its
+ * @throws ProtocolError when the bytes are not exactly one response of the size in its
  * head
  */
 export function readResponse(source: ByteSource, at: number, response: OpResponse): number {
   const { view, bytes } = source;
-  if (at + RESPONSE_HEAD_BYTES > source.length) throw new ProtocolError(`answer at ${at}: incomplete head`);
+  if (at + RESPONSE_HEAD_BYTES > source.length) throw new ProtocolError(`response at ${at}: incomplete head`);
   const size = view.getUint32(at, true);
   const end = at + size;
   if (size < RESPONSE_HEAD_BYTES || end > source.length) {
-    throw new ProtocolError(`answer at ${at}: size ${size} with ${source.length - at} bytes left`);
+    throw new ProtocolError(`response at ${at}: size ${size} with ${source.length - at} bytes left`);
   }
   response.id = view.getUint32(at + 4, true);
   response.status = view.getUint16(at + 8, true);
@@ -386,7 +386,7 @@ export function readResponse(source: ByteSource, at: number, response: OpRespons
     response.expiresInMs = view.getUint32(from + 9, true);
   }
   if (sections & Section.detail) next = readDetail(source, next, end, response);
-  if (next !== end) throw new ProtocolError(`answer at ${at}: ${end - next} bytes after its last section`);
+  if (next !== end) throw new ProtocolError(`response at ${at}: ${end - next} bytes after its last section`);
   return end;
 }
 
@@ -414,8 +414,8 @@ function readHolder({ bytes, view }: ByteSource, from: number, end: number, resp
 }
 
 /**
- * Reads the fields and the first place of the state section at `from` into `answer`.
- * Returns the end of the section, which is at most `end`.
+ * Reads the fields and the first entry of the state section at `from` into `response`. Returns the end
+ * of the section, which is at most `end`.
  */
 export function readState(source: ByteSource, from: number, end: number, response: OpResponse): number {
   const { view } = source;

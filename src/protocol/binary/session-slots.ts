@@ -1,13 +1,16 @@
 /**
- * The list of slots in which a session has locks. It is the detail of answers of the
- * session's home, and is only used between worker and front.
+ * The list of slots in which a session has locks. The session's own slot returns it as the detail of a
+ * response. It passes only between worker and front.
  *
  *   slots := (slot:u16 state:u8)*          little-endian
  */
 import type { OpResponse } from './response.ts';
 import { type GrowingBytes, ProtocolError } from '../bytes.ts';
 
-/** pending: a request was about to acquire a lock there. active: a request did. */
+/**
+ * A slot is pending while the session's first acquire there is in progress, and active after it
+ * succeeded.
+ */
 export const SlotState = { pending: 0, active: 1 } as const;
 
 export interface SessionSlot {
@@ -17,7 +20,7 @@ export interface SessionSlot {
 
 const SLOT_BYTES = 3;
 
-/** Appends one slot to `out`, which becomes the detail of the answer. */
+/** Appends one slot to `out`, which becomes the detail of the response. */
 export function addSessionSlot(out: GrowingBytes, slot: number, state: number): void {
   out.ensure(SLOT_BYTES);
   out.view.setUint16(out.length, slot, true);
@@ -25,7 +28,7 @@ export function addSessionSlot(out: GrowingBytes, slot: number, state: number): 
   out.length += SLOT_BYTES;
 }
 
-/** Reads the slots in the detail of `answer`. @throws ProtocolError */
+/** Reads the slots in the detail of `response`. @throws ProtocolError */
 export function readSessionSlots(response: OpResponse): SessionSlot[] {
   const { detailBytes, detailAt, detailLength } = response;
   if (detailLength % SLOT_BYTES !== 0)

@@ -1,16 +1,16 @@
 /**
- * The question for the busiest locks on its way to a worker, possibly through another
- * process, and what the worker answers.
+ * The query for the busiest locks, as it is sent to a worker (possibly through another process), and
+ * the worker's response.
  *
- * The question is an Op of kind list with a token, which ordinary listings don't have:
+ * The query is an Op of kind list with a token; ordinary listings have none:
  *
  *   token := order:u8 isHistory:u8 limit:u16      little-endian
  *
- * The key is the prefix of the locks that are asked for. Version 0.1.0 does not look at
- * the token. Since `ttlMs` is 0 it answers with an empty page of a listing (page.ts).
+ * The key is the prefix of the locks to report. Version 0.1.0 ignores the token and, because `ttlMs` is
+ * 0, returns an empty listing page (page.ts).
  *
- * The answer is JSON, in the section that listings use for their page: people and
- * dashboards ask a few times a minute.
+ * The response is JSON, in the section that listings use for their page. JSON is fast enough, because
+ * users and dashboards send this query only a few times per minute.
  */
 import { Buffer } from 'node:buffer';
 import { Kind, type Op } from '../../platform/op.ts';
@@ -22,7 +22,7 @@ export type TopOrder = (typeof TOP_ORDERS)[number];
 
 export interface TopQuery {
   readonly by: TopOrder;
-  /** Whether to answer with the counts of each minute. */
+  /** Whether to return per-minute counts. */
   readonly isHistory: boolean;
   readonly limit: number;
 }
@@ -40,28 +40,28 @@ export interface TopState {
   readonly holders: readonly TopHolder[];
 }
 
-/** What one worker knows of a lock. */
+/** One worker's statistics for a lock. */
 export interface TopLock {
   /** Namespace and name, one character for each byte. */
   readonly key: string;
-  /** Waits and rejections, and grants, in the last LIMITS.topWindowMs. */
+  /** Within the last LIMITS.topWindowMs: `waited` counts waits and rejections, `taken` counts grants. */
   readonly waited: number;
   readonly taken: number;
-  /** Only from the worker that serves the lock. */
+  /** Set only by the worker that serves the lock. */
   readonly state?: TopState | undefined;
-  /** For a history: what was asked for by minute, the oldest first. */
+  /** Set only for a history: the requested count for each minute, oldest first. */
   readonly counts?: readonly number[];
 }
 
 export interface TopResponse {
-  /** The minute of the last counts, since 1970. */
+  /** The minute of the newest counts, in minutes since 1970. */
   readonly minute: number;
   readonly locks: readonly TopLock[];
 }
 
 const TOKEN_BYTES = 4;
 
-/** Makes `op` the question for locks whose keys begin with `prefix`. */
+/** Turns `op` into a query for the locks whose keys begin with `prefix`. */
 export function writeTopQuery(op: Op, prefix: Uint8Array, query: TopQuery): void {
   const token = Buffer.alloc(TOKEN_BYTES);
   token[0] = TOP_ORDERS.indexOf(query.by);
@@ -76,20 +76,20 @@ export function writeTopQuery(op: Op, prefix: Uint8Array, query: TopQuery): void
   op.tokenLength = TOKEN_BYTES;
 }
 
-/** undefined: `op` asks for a page of a listing. */
+/** Returns undefined if `op` is an ordinary listing. */
 export function readTopQuery({ bytes, tokenAt, tokenLength }: Op): TopQuery | undefined {
   if (tokenLength !== TOKEN_BYTES) return undefined;
   const limit = bytes[tokenAt + 2] | (bytes[tokenAt + 3] << 8);
   return { by: TOP_ORDERS[bytes[tokenAt]] ?? 'contention', isHistory: bytes[tokenAt + 1] === 1, limit };
 }
 
-/** undefined: the process is of a version that doesn't know the question. */
+/** Returns undefined if the process runs a version that doesn't support the query. */
 export function readTopResponse({
   detailBytes,
   detailAt,
   detailLength,
 }: OpResponse): TopResponse | undefined {
   const text = Buffer.from(detailBytes.buffer, detailBytes.byteOffset + detailAt, detailLength);
-  // A page of a listing begins with a slot as a number of 32 bits, so that these bytes are 0.
+  // A listing page begins with a slot number as a u32, so its third byte is 0. JSON has no zero bytes.
   return text[2] === 0 ? undefined : (JSON.parse(text.toString()) as TopResponse);
 }

@@ -1,5 +1,5 @@
 /**
- * Renders events as JSON messages (docs/reference/api.md), from answers with a status below
+ * Renders events as JSON messages (docs/reference/api.md), from responses with a status below
  * FINAL_STATUS_MIN.
  */
 import { type OpResponse, Event, Section } from '../binary/response.ts';
@@ -12,12 +12,15 @@ export function renderQueued(response: OpResponse, quotedId: string): string {
   return `{"event":"queued","id":${quotedId},"position":${response.queueLength}}`;
 }
 
-/** Renders that a watched lock changed. `answer` must have been read from `source` just before. */
+/** Renders the event that a watched lock changed. `response` must have just been read from `source`. */
 export function renderChanged(source: ByteSource, response: OpResponse, quotedName: string): string {
   return `{"event":"changed",${renderState(source, response, quotedName)}}`;
 }
 
-/** Renders an event that belongs to no request: a claim was lost or is contended. '' for any other status. */
+/**
+ * Renders an event that belongs to no request: a claim was lost or is contended. Returns '' for other
+ * statuses.
+ */
 export function renderPush(response: OpResponse): string {
   const { status } = response;
   if ((response.sections & Section.detail) === 0) return '';

@@ -27,53 +27,53 @@ export const JSON_OPS: ReadonlyMap<string, number> = new Map([
 export const SOCKET_OPS: ReadonlyMap<string, number> = new Map([
   ...JSON_OPS,
   ['watch', Kind.watch],
-  // It has only the name of a lock; the socket finds the watch to end.
+  // An unwatch carries only the lock name; the socket looks up the watch to cancel.
   ['unwatch', Kind.cancel],
   ['session.open', Kind.sessionOpen],
   ['session.keepalive', Kind.sessionRenew],
   ['session.end', Kind.sessionEnd],
 ]);
 
-const A = 1 << Kind.acquire;
-const R = 1 << Kind.renew;
-const L = 1 << Kind.release;
-const G = 1 << Kind.get;
-const V = 1 << Kind.verify;
-const W = (1 << Kind.watch) | (1 << Kind.cancel);
-const O = 1 << Kind.sessionOpen;
-const S = (1 << Kind.sessionRenew) | (1 << Kind.sessionEnd);
+const ACQUIRE = 1 << Kind.acquire;
+const RENEW = 1 << Kind.renew;
+const RELEASE = 1 << Kind.release;
+const GET = 1 << Kind.get;
+const VERIFY = 1 << Kind.verify;
+const WATCH = (1 << Kind.watch) | (1 << Kind.cancel);
+const OPEN = 1 << Kind.sessionOpen;
+const SESSION = (1 << Kind.sessionRenew) | (1 << Kind.sessionEnd);
 
-/** By field: the ops that can have it. */
+/** For each field, a bit set of the op kinds that accept it. */
 const BODY: Readonly<Record<string, number>> = {
-  ttlMs: A | R | O,
-  metadata: A | R,
-  owner: A | O,
-  mode: A,
-  limit: A,
-  waitMs: A,
-  sessionId: A | O,
-  lockDelayMs: A,
-  lockToken: A | V,
-  fencingToken: V,
-  /** In the query of a GET. */
-  consistency: G,
-  waiters: G,
+  ttlMs: ACQUIRE | RENEW | OPEN,
+  metadata: ACQUIRE | RENEW,
+  owner: ACQUIRE | OPEN,
+  mode: ACQUIRE,
+  limit: ACQUIRE,
+  waitMs: ACQUIRE,
+  sessionId: ACQUIRE | OPEN,
+  lockDelayMs: ACQUIRE,
+  lockToken: ACQUIRE | VERIFY,
+  fencingToken: VERIFY,
+  /** These two are query parameters of a GET. */
+  consistency: GET,
+  waiters: GET,
 };
 const SOCKET: Readonly<Record<string, number>> = {
   ...BODY,
-  name: A | R | L | G | V | W,
-  lockToken: A | R | L | V,
-  sessionId: A | O | S,
-  idempotencyKey: A,
+  name: ACQUIRE | RENEW | RELEASE | GET | VERIFY | WATCH,
+  lockToken: ACQUIRE | RENEW | RELEASE | VERIFY,
+  sessionId: ACQUIRE | OPEN | SESSION,
+  idempotencyKey: ACQUIRE,
 };
 const { waitMs: _, ...ITEM } = SOCKET;
-const BY_PLACE = [BODY, ITEM, SOCKET] as const;
+const BY_SOURCE = [BODY, ITEM, SOCKET] as const;
 
-/** Returns '' when an op of `kind` can have `field` there, else an error text. */
-export function fieldRejection(kind: number, place: Place, field: string): string {
-  const fields = BY_PLACE[place];
+/** Returns '' if an op of this kind accepts `field` from this source, and an error message otherwise. */
+export function fieldRejection(kind: number, source: Place, field: string): string {
+  const fields = BY_SOURCE[source];
   if (Object.hasOwn(fields, field) && (fields[field] & (1 << kind)) !== 0) return '';
-  if (place === Place.item && field === 'waitMs' && kind === Kind.acquire)
+  if (source === Place.item && field === 'waitMs' && kind === Kind.acquire)
     return 'an op in a batch cannot wait';
   return 'unknown field';
 }

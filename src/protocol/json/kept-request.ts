@@ -1,7 +1,7 @@
 /**
- * What the answer to a request of a JSON socket needs of it, and that answer if it is a frequent one:
- * to an acquire, a renewal or a release that succeeded. Name and token are kept as the bytes that the
- * answer has, mostly in a copy of the frame. So no string is built, encoded and collected.
+ * Keeps the parts of a JSON socket's request that its response needs, and writes the frequent
+ * responses: a successful acquire, renewal or release. Name and token are kept as the bytes that the
+ * response will contain, usually in a copy of the frame, so no string is allocated or encoded.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind, MODE_NAMES } from '../../platform/op.ts';
@@ -11,10 +11,10 @@ import { tokenText } from '../field-checks.ts';
 import type { JsonRequest, OpBuilder } from './request.ts';
 import { type JsonScan, ScannedText } from './scan.ts';
 
-/** JSON takes at most six bytes for one of a name or an owner, and fewer than 1,024 for all else. */
+/** JSON needs at most six bytes per byte of a name or owner, and under 1,024 bytes for everything else. */
 export const FREQUENT_BYTES_MAX = 6 * (LIMITS.nameBytesMax + LIMITS.ownerBytesMax) + 1_024;
 
-/** A buffer is collected when the last of its requests is answered. */
+/** A buffer is garbage-collected once all of its requests have their responses. */
 const kept = new TextWriter(64 * 1024);
 
 const ID = new Phrase('{"id":');
@@ -29,9 +29,9 @@ const TTL = new Phrase(',"ttlMs":');
 const EXPIRES = new Phrase(',"expiresInMs":');
 const WAITED = new Phrase(',"waitedMs":');
 
-/** Copies a frame that was scanned, for `keepScanned`. Returns where it is. */
+/** Copies a scanned frame, for `keepScanned`. Returns the offset of the copy. */
 export function keepFrame(frame: Uint8Array, requests: number): number {
-  // With room for tokens that are generated, so that all is in one buffer.
+  // Reserves space for generated tokens too, so that a request's strings are all in one buffer.
   kept.ensureCapacity(frame.length + requests * LIMITS.tokenBytesMax);
   const { at } = kept;
   kept.bytes.set(frame, at);
@@ -44,14 +44,14 @@ export class KeptRequest implements JsonRequest {
   /** Whether its frame was an array. */
   readonly inArray: boolean;
   readonly receivedAt: number;
-  /** These two belong to the table of the socket's open requests. */
+  /** `id` and `next` are managed by the socket's table of open requests. */
   id = 0;
   next: KeptRequest | undefined = undefined;
   kind = 0;
   madeToken = false;
   sessionId = '';
   private view = kept.view;
-  /** With its quotes. */
+  /** The name includes its quotes. */
   private nameAt = 0;
   private nameLength = 0;
   private tokenAt = 0;
@@ -71,7 +71,7 @@ export class KeptRequest implements JsonRequest {
     return Buffer.from(this.view.buffer, this.tokenAt, this.tokenLength).toString();
   }
 
-  /** Keeps a request of the general parser. */
+  /** Keeps a request that the general parser read. */
   keep({ kind, madeToken, sessionId, quotedName, lockToken }: JsonRequest): void {
     kept.ensureCapacity(UTF8_BYTES_MAX * quotedName.length + lockToken.length);
     this.kind = kind;

@@ -1,7 +1,7 @@
 /**
- * Checks JSON requests of HTTP bodies, batch items and WebSocket frames, and fills an
- * `Op` with them. The checks are written by hand because they run for every JSON
- * request, and because each error must point to its field (`errors` in docs/reference/api.md).
+ * Validates JSON requests from HTTP bodies, batch items and WebSocket frames, and fills an `Op` with
+ * them. The checks are hand-written because they run for every JSON request, and because each error
+ * must point to its field (`errors` in docs/reference/api.md).
  */
 import type { Problem } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
@@ -28,19 +28,19 @@ import {
   UUID_BYTES,
 } from '../field-checks.ts';
 
-/** The part of a JSON request that its answer needs. */
+/** The part of a JSON request that its response needs. */
 export interface JsonRequest {
   readonly kind: number;
   /** The name of the lock as a JSON string, with quotes; '' for ops on sessions. */
   readonly quotedName: string;
-  /** '' for ops without a token. For an acquire also a token that the front generated. */
+  /** '' for ops without a token. For an acquire, this may be a token that the front generated. */
   readonly lockToken: string;
   /**
-   * Whether the front generated the token for this request only: nobody knows it before
-   * the answer, and no repeat finds its claim.
+   * Whether the front generated the token for this request alone. The client learns it only from the
+   * response, so a retry cannot find the claim.
    */
   readonly madeToken: boolean;
-  /** Id of the session, for ops on sessions only, including an id that the front generated. */
+  /** Set only for ops on sessions. May be an id that the front generated. */
   readonly sessionId: string;
 }
 
@@ -96,8 +96,8 @@ export class OpBuilder {
 
   /** Sets the name from bytes, as in a path. */
   nameBytes(name: Uint8Array, pointer: string): void {
-    const wrong = checkName(name, 0, name.length);
-    if (wrong !== '') return this.problem(pointer, wrong);
+    const error = checkName(name, 0, name.length);
+    if (error !== '') return this.problem(pointer, error);
     const keyAt = this.scratch.length;
     this.scratch.append(this.caller.prefix);
     const at = this.scratch.length;
@@ -106,15 +106,15 @@ export class OpBuilder {
     this.quotedName = JSON.stringify(this.scratch.bytes.toString('utf8', at, this.scratch.length));
   }
 
-  /** The same for a name of printable ASCII that needs no escapes in JSON. */
+  /** Like `nameBytes`, for a name of printable ASCII that needs no escapes in JSON. */
   nameText(name: string, pointer: string): void {
     if (name.length > LIMITS.nameBytesMax) return this.nameBytes(Buffer.from(name, 'latin1'), pointer);
     const keyAt = this.scratch.length;
     this.scratch.append(this.caller.prefix);
     const at = this.scratch.length;
     this.scratch.appendAscii(name);
-    const wrong = checkName(this.scratch.bytes, at, name.length);
-    if (wrong !== '') return this.problem(pointer, wrong);
+    const error = checkName(this.scratch.bytes, at, name.length);
+    if (error !== '') return this.problem(pointer, error);
     this.setKey(keyAt);
     this.quotedName = `"${name}"`;
   }
@@ -123,20 +123,20 @@ export class OpBuilder {
   token(value: unknown, pointer: string): void {
     const at = this.scratch.length;
     const length = this.scratch.putToken(value);
-    const wrong = checkToken(this.scratch.bytes, at, length);
-    if (wrong !== '') return this.problem(pointer, wrong);
+    const error = checkToken(this.scratch.bytes, at, length);
+    if (error !== '') return this.problem(pointer, error);
     this.op.tokenAt = at;
     this.op.tokenLength = length;
     this.lockToken = value as string;
   }
 
-  /** Sets the session that an op on sessions is about. */
+  /** Sets the session that a session op applies to. */
   session(value: unknown, pointer: string): void {
     const keyAt = this.beginSessionKey();
     const at = this.scratch.length;
     const length = this.scratch.putToken(value);
-    const wrong = checkSessionId(this.scratch.bytes, at, length);
-    if (wrong !== '') return this.problem(pointer, wrong);
+    const error = checkSessionId(this.scratch.bytes, at, length);
+    if (error !== '') return this.problem(pointer, error);
     this.sessionId = value as string;
     this.setKey(keyAt);
   }
@@ -154,11 +154,11 @@ export class OpBuilder {
     if (given.get('force') !== 'true') this.problem('query/force', 'must be true');
     const at = this.scratch.length;
     const length = this.scratch.put(given.get('reason'), LIMITS.reasonBytesMax);
-    const wrong = checkReason(this.scratch.bytes, at, length);
-    if (wrong === '') {
+    const error = checkReason(this.scratch.bytes, at, length);
+    if (error === '') {
       this.op.metadataAt = at;
       this.op.metadataLength = length;
-    } else this.problem('query/reason', wrong);
+    } else this.problem('query/reason', error);
     const fencingToken = given.get('fencingToken');
     if (fencingToken !== undefined) {
       const isNumber = /^[0-9]{1,16}$/.test(fencingToken);
@@ -167,18 +167,18 @@ export class OpBuilder {
   }
 
   /** Reads all fields except those in `skip`, which the caller has read. */
-  fields(fields: Fields, place: Place, skip: readonly string[]): void {
+  fields(fields: Fields, source: Place, skip: readonly string[]): void {
     for (const field of Object.keys(fields)) {
       if (skip.includes(field)) continue;
-      const rejection = fieldRejection(this.op.kind, place, field);
+      const rejection = fieldRejection(this.op.kind, source, field);
       if (rejection !== '') this.problem(this.at(field), rejection);
       else this.field(field, fields[field]);
     }
   }
 
   /**
-   * Fills in the `i`th request of a frame that was scanned. It is complete and valid. Its name and the
-   * client's token stay in the frame, and are not made strings.
+   * Fills in the `i`th request of a scanned frame, which is known to be complete and valid. The name
+   * and the client's token are not converted to strings.
    */
   scanned(scan: JsonScan, i: number, caller: CallerBytes): void {
     this.begin(scan.kind(i), '', caller);
@@ -201,9 +201,8 @@ export class OpBuilder {
   }
 
   /**
-   * The last step: checks for missing fields and for fields that exclude each other, and
-   * adds generated tokens.
-   * @param keyedTokens derives tokens from Idempotency-Keys; without it these are refused
+   * Finishes the op: checks for missing and mutually exclusive fields, and adds generated tokens.
+   * @param keyedTokens derives tokens from Idempotency-Keys, which are rejected if it is missing
    */
   end(keyedTokens?: KeyedTokens): void {
     const { op } = this;
@@ -216,14 +215,14 @@ export class OpBuilder {
         this.problem(this.at('fencingToken'), 'give either fencingToken or lockToken, not both');
       }
     } else if (op.isCachedRead && (op.flags & OpFlag.waiters) !== 0) {
-      // A cache does not know who waits, and a strong read is a valid response to a cached one.
+      // The cache does not store waiters, and a strong read always satisfies a cached one.
       op.flags &= ~OpFlag.cached;
     } else if ((op.kind === Kind.renew || op.kind === Kind.release) && op.tokenLength === 0) {
       this.problem(this.at('lockToken'), 'missing: the lock token of the claim');
     }
   }
 
-  /** The part of the request that its answer needs. */
+  /** The part of the request that its response needs. */
   request(): JsonRequest {
     const { quotedName, lockToken, madeToken, sessionId } = this;
     return { kind: this.op.kind, quotedName, lockToken, madeToken, sessionId };
@@ -346,8 +345,8 @@ export class OpBuilder {
   private sessionOfClaim(value: unknown, pointer: string): void {
     const at = this.scratch.length;
     const length = this.scratch.putToken(value);
-    const wrong = checkSessionId(this.scratch.bytes, at, length);
-    if (wrong !== '') return this.problem(pointer, wrong);
+    const error = checkSessionId(this.scratch.bytes, at, length);
+    if (error !== '') return this.problem(pointer, error);
     this.op.sessionAt = at;
     this.op.sessionLength = length;
   }
@@ -355,8 +354,8 @@ export class OpBuilder {
   private idempotencyKey(value: unknown, pointer: string): void {
     const at = this.scratch.length;
     const length = this.scratch.put(value, LIMITS.idempotencyKeyBytesMax);
-    const wrong = checkIdempotencyKey(this.scratch.bytes, at, length);
-    if (wrong !== '') return this.problem(pointer, wrong);
+    const error = checkIdempotencyKey(this.scratch.bytes, at, length);
+    if (error !== '') return this.problem(pointer, error);
     this.idempotencyKeyAt = at;
     this.idempotencyKeyLength = length;
     this.idempotencyKeyPointer = pointer;
@@ -367,8 +366,8 @@ export class OpBuilder {
     this.scratch.append(this.caller.prefix);
     const at = this.scratch.length;
     const length = this.scratch.put(value, LIMITS.nameBytesMax);
-    const wrong = checkName(this.scratch.bytes, at, Math.max(0, length));
-    if (wrong !== '') return this.problem(pointer, wrong);
+    const error = checkName(this.scratch.bytes, at, Math.max(0, length));
+    if (error !== '') return this.problem(pointer, error);
     this.setKey(keyAt);
     this.quotedName = JSON.stringify(value);
   }
@@ -381,17 +380,17 @@ export class OpBuilder {
   private owner(value: unknown, pointer: string): void {
     const at = this.scratch.length;
     const length = this.scratch.put(value, LIMITS.ownerBytesMax);
-    const wrong = checkOwner(this.scratch.bytes, at, length < 0 ? LIMITS.ownerBytesMax + 1 : length);
-    if (wrong !== '') return this.problem(pointer, wrong);
+    const error = checkOwner(this.scratch.bytes, at, length < 0 ? LIMITS.ownerBytesMax + 1 : length);
+    if (error !== '') return this.problem(pointer, error);
     this.op.ownerAt = at;
     this.op.ownerLength = length;
   }
 
   private metadata(value: unknown, pointer: string): void {
     const at = this.scratch.length;
-    const length = this.scratch.put(objectText(value), LIMITS.metadataBytesMax);
-    const wrong = checkMetadata(this.scratch.bytes, at, length < 0 ? LIMITS.metadataBytesMax + 1 : length);
-    if (wrong !== '') return this.problem(pointer, wrong);
+    const length = this.scratch.put(objectJson(value), LIMITS.metadataBytesMax);
+    const error = checkMetadata(this.scratch.bytes, at, length < 0 ? LIMITS.metadataBytesMax + 1 : length);
+    if (error !== '') return this.problem(pointer, error);
     this.op.metadataAt = at;
     this.op.metadataLength = length;
   }
@@ -445,8 +444,8 @@ const NUMBERS: Readonly<Record<NumberField, readonly [number, number]>> = {
 
 const generated = new Uint8Array(UUID_BYTES);
 
-/** Undefined unless `value` is an object, or if it is nested too deep for JSON.stringify. */
-function objectText(value: unknown): string | undefined {
+/** Serializes an object. Returns undefined for other values, and if the nesting is too deep to serialize. */
+function objectJson(value: unknown): string | undefined {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return undefined;
   try {
     return JSON.stringify(value);

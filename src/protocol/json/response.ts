@@ -1,7 +1,7 @@
 /**
- * Renders answers as JSON (docs/reference/api.md), from an answer in the binary format and the
- * stored part of the request. The text is built by hand: there are few fixed shapes, and
- * `JSON.stringify` of a new object for each answer takes three times as long.
+ * Renders responses as JSON (docs/reference/api.md), from a binary response and the kept part of the
+ * request. The JSON is concatenated by hand: there are only a few shapes, and calling `JSON.stringify`
+ * on a new object per response takes three times as long.
  */
 import { CODES, codeOfWire, type ErrorCode, type Problem } from '../../platform/errors.ts';
 import { Kind, MODE_NAMES } from '../../platform/op.ts';
@@ -10,8 +10,8 @@ import {
   readDelay,
   readClaimEntry,
   Section,
-  WAITING_TEXT_AT,
-  WAITING_TEXT_FROM,
+  WAITERS_JSON_AT,
+  WAITERS_JSON_FROM,
 } from '../binary/response.ts';
 import { readAge } from '../binary/aged-response.ts';
 import type { ByteSource } from '../bytes.ts';
@@ -25,7 +25,7 @@ const DETAILS: Readonly<Record<ErrorCode, string>> = {
   forbidden: 'This API key does not allow this request.',
   not_found: 'There is no such path.',
   method_not_allowed: 'This path does not support this method.',
-  lock_held: 'Somebody else holds the lock. Try again after retryAfterMs.',
+  lock_held: 'Another client holds the lock. Try again after retryAfterMs.',
   wait_timeout: 'The lock did not become free within waitMs. The request has left the queue.',
   mode_conflict: 'The lock is in use in another mode or with another limit.',
   session_bound: 'The claim lasts as long as its session. Renew the session instead.',
@@ -35,19 +35,19 @@ const DETAILS: Readonly<Record<ErrorCode, string>> = {
   too_large: 'The request is too large.',
   unsupported_media_type: 'The body must be application/json in UTF-8.',
   idempotency_mismatch:
-    'This token or Idempotency-Key belongs to a claim with another mode, limit or session, or of another client. ' +
+    'This token or Idempotency-Key belongs to a claim with a different mode, limit or session, or to another client. ' +
     'Use a new one for each attempt.',
   rate_limited: 'Too many requests. Try again after retryAfterMs.',
-  quota_exceeded: 'The quota is used up. Nothing was changed.',
+  quota_exceeded: 'The quota is exhausted. Nothing was changed.',
   queue_full: 'The queue of this lock is full. Try again after retryAfterMs.',
-  shard_unavailable: 'The shard of this lock does not answer. Nothing was changed; try again.',
+  shard_unavailable: 'The shard of this lock is not responding. Nothing was changed; try again.',
   overloaded: 'Too many requests are waiting. Nothing was changed; try again later.',
   moving: 'The slot of this lock has no owner at the moment. Nothing was changed; try again.',
   draining: 'This process is shutting down. Nothing was changed; try another one.',
   outcome_unknown:
-    'The shard did not answer in time, so the request may have taken effect. Repeat it with the same lockToken.',
-  shards_refused: 'The shards can not be changed in this way now. Nothing was changed.',
-  shards_changed: 'Somebody else has changed the shards. Look at them again before you change them.',
+    'The shard did not respond in time, so the request may have taken effect. Retry it with the same lockToken.',
+  shards_refused: 'This change to the shards is not possible right now. Nothing was changed.',
+  shards_changed: 'The shards were changed in the meantime. Review their current state and try again.',
   internal: 'Unexpected error in Holdfast. The log has the details under this request id.',
   not_owner: 'Another process owns the slot of this lock.',
 };
@@ -124,18 +124,18 @@ function renderRejection(response: OpResponse, request: JsonRequest): string {
     if (response.retryAfterMs !== 0) text += `,"retryAfterMs":${response.retryAfterMs}`;
     if (hasDetail && MAY_BE_DELAYED.has(code)) text += `,"delayEndsInMs":${response.retryAfterMs}`;
   }
-  // For a session that was not renewed in all its slots: the time that is left.
+  // A session that was not renewed in all of its slots reports its remaining time.
   if (response.sections & Section.claim) text += `,"expiresInMs":${response.expiresInMs}`;
   return code === 'outcome_unknown' ? text + renderIds(request) : text;
 }
 
-/** Errors that have a detail of their own only while a lock delay runs, until `retryAfterMs` are over. */
+/** These errors carry a detail only during a lock delay, which ends after `retryAfterMs`. */
 const MAY_BE_DELAYED: ReadonlySet<ErrorCode> = new Set(['lock_held', 'wait_timeout']);
 
 /** Errors that include the number of waiters. */
 const WITH_QUEUE_LENGTH: ReadonlySet<ErrorCode> = new Set(['lock_held', 'wait_timeout', 'queue_full']);
 
-/** Renders the error of an op that got no answer, with the ids that the client needs to repeat it. */
+/** Renders the error for an op that got no response, with the ids that the client needs to retry it. */
 export function renderUnknown(request: JsonRequest): string {
   const code = 'outcome_unknown';
   return renderFault({ code, detail: detailOf(code), problems: [], retryAfterMs: 0 }) + renderIds(request);
@@ -186,11 +186,11 @@ export function renderState(source: ByteSource, response: OpResponse, quotedName
   return `${text}],"queueLength":${queueLength}${renderWaiting(response)}${delay},"revision":${revision},${freshness}`;
 }
 
-/** Who waits, if the request wanted to know. */
+/** Renders the waiters, if the request asked for them. */
 function renderWaiting({ sections, detailBytes, detailAt, detailLength }: OpResponse): string {
   if ((sections & Section.state) === 0 || (sections & Section.detail) === 0) return '';
-  if (detailLength <= WAITING_TEXT_FROM) return '';
-  return `,${decodeText(detailBytes, detailAt + WAITING_TEXT_AT, detailLength - WAITING_TEXT_AT)}`;
+  if (detailLength <= WAITERS_JSON_FROM) return '';
+  return `,${decodeText(detailBytes, detailAt + WAITERS_JSON_AT, detailLength - WAITERS_JSON_AT)}`;
 }
 
 function renderHolder(response: OpResponse): string {

@@ -1,12 +1,12 @@
 /**
- * Reads the ordinary requests of a WebSocket without making objects of them: acquires,
- * renewals, releases and reads that have only an id, a name, a lock token, a TTL and an
- * owner, all valid and written in printable ASCII. Nearly all frames consist of these.
- * For any other frame `read` returns false, and the general parser (request.ts)
- * takes the whole frame, and finds its faults.
+ * A fast path that reads ordinary WebSocket requests without allocating objects. A request is ordinary
+ * if it is a valid acquire, renewal, release or read in printable ASCII, with no fields besides id, op,
+ * name, lock token, TTL and owner. Nearly all frames contain only such requests. For any other frame,
+ * including one with an acquire option, `read` returns false, and the general parser (request.ts)
+ * handles the whole frame and reports its errors.
  *
- * The frame is copied into one buffer, and a zero after it ends every loop. Functions that
- * read take an offset, and return the one after what they have read, or FAILED.
+ * The frame is copied into one buffer and followed by a zero byte, which ends every loop. Each reading
+ * function takes an offset, and returns the offset after what it has read, or FAILED.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import { Kind } from '../../platform/op.ts';
@@ -36,9 +36,9 @@ const ID_CHARACTERS_MAX = 64;
 const DIGITS_MAX = 15;
 
 /**
- * What is kept of a request, as integers: its kind, its TTL, and where the texts of its
- * fields begin (0: it doesn't have the field) and end. A numeric id has no end, and is
- * kept apart, because it may be larger.
+ * The layout of a scanned request in `words`: its kind, its TTL, and the start and end offsets of each
+ * string (the start is 0 if the field is absent). A numeric id has no end offset, and is stored in
+ * `ids` because it may exceed 32 bits.
  */
 const KIND = 0;
 const ID = 1;
@@ -46,10 +46,10 @@ const NAME = 3;
 const TOKEN = 5;
 const OWNER = 7;
 const TTL = 9;
-/** Of the token in its stored form, which is written over its text. */
+/** The length of the token's stored form, which overwrites the token in the buffer. */
 const TOKEN_LENGTH = 10;
 const WORDS = 11;
-/** There is no id yet. */
+/** Marks a request whose id has not been read yet. */
 const NO_ID = -1;
 
 /** The kinds that can have a field. */
@@ -58,14 +58,14 @@ const HELD = (1 << Kind.renew) | (1 << Kind.release);
 const TIMED = ACQUIRE | (1 << Kind.renew);
 
 const FAILED = 0;
-/** Words and UUIDs are read without a look at the end of the frame. */
+/** Words and UUIDs are read without bounds checks, so the buffer extends past the longest frame. */
 const SLACK_BYTES = 64;
 const bytes = Buffer.alloc(LIMITS.frameBytesMax + SLACK_BYTES);
 const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
 
-/** A text of 4 to 12 bytes, as three words that may overlap. */
+/** A string of 4 to 12 bytes, matched as three 32-bit words that may overlap. */
 class Literal {
-  /** No two names of fields have the same. */
+  /** The first four bytes, which are unique among the field names. */
   readonly head: number;
   private readonly middleAt: number;
   private readonly middle: number;
@@ -81,7 +81,7 @@ class Literal {
     this.tail = literal.readInt32LE(literal.length - 4);
   }
 
-  /** Reads it, and the spaces after it. */
+  /** Skips the literal and any spaces after it. */
   skip(at: number): number {
     const isHere =
       view.getInt32(at, true) === this.head &&
@@ -91,7 +91,7 @@ class Literal {
   }
 }
 
-/** Each with the word in which its value is kept. */
+/** Each field name, with the index of the word that stores its value. */
 const FIELDS = Object.entries({
   id: ID,
   op: KIND,
@@ -113,15 +113,15 @@ class JsonScan {
   private ids = new Float64Array(64);
 
   /**
-   * Reads the body of an HTTP request on a lock, in which the op has no id and no name, and
-   * only an acquire has a token. Returns false as `read` does.
+   * Reads the body of an HTTP request on a lock. Such a body has no id, op or name, and only an acquire
+   * may have a token. Returns false if the body is not ordinary.
    */
   readBody(body: Uint8Array, kind: number): boolean {
     const { words } = this;
     words.fill(0, 0, WORDS);
     if (body.length === 0) return true;
     this.begin(body);
-    // A field whose place is taken is not ordinary.
+    // Marks the disallowed fields as already read, so that they fail as duplicates.
     words[KIND] = kind;
     words[NAME] = 1;
     if (kind !== Kind.acquire) words[TOKEN] = 1;
@@ -131,7 +131,7 @@ class JsonScan {
     return this.areFieldsValid(0);
   }
 
-  /** Reads a frame. Returns false if a request in it is not ordinary; then nothing else here is valid. */
+  /** Reads a frame. Returns false if any request is not ordinary; the scan's results are then invalid. */
   read(frame: Uint8Array): boolean {
     this.begin(frame);
     let at = skipSpaces(0);
@@ -153,7 +153,7 @@ class JsonScan {
     const end = this.words[at + 1];
     if (end !== 0) return bytes.toString('latin1', this.words[at], end);
     const id = this.ids[i];
-    // V8 would keep what comes from this array as an object, even a small integer.
+    // V8 would box a value from a Float64Array as a heap number, even a small integer.
     return id === (id | 0) ? id | 0 : id;
   }
 
@@ -161,12 +161,12 @@ class JsonScan {
     return this.words[i * WORDS + TTL];
   }
 
-  /** In `view` a token has its stored form, of this length. */
+  /** The length of the token's stored form in `view`. */
   tokenLength(i: number): number {
     return this.words[i * WORDS + TOKEN_LENGTH];
   }
 
-  /** Where the text of a field begins, and where it ends; 0: the request doesn't have it. */
+  /** The start offset of a string field, or 0 if it is absent. `to` returns the end offset. */
   from(i: number, field: typeof NAME | typeof TOKEN | typeof OWNER): number {
     return this.words[i * WORDS + field];
   }
@@ -200,7 +200,7 @@ class JsonScan {
     this.ids.set(ids);
   }
 
-  /** Reads the spaces after the object as well. */
+  /** Also skips the spaces after the object. */
   private readObject(from: number, start: number): number {
     if (bytes[from] !== OPEN_OBJECT) return FAILED;
     let at = from;
@@ -230,11 +230,11 @@ class JsonScan {
       case TOKEN:
         return this.readToken(at, start);
       default:
-        return this.readText(at, start + word);
+        return this.readString(at, start + word);
     }
   }
 
-  private readText(at: number, word: number): number {
+  private readString(at: number, word: number): number {
     if (bytes[at] !== QUOTE) return FAILED;
     const end = plainEnd(at + 1);
     this.words[word] = at + 1;
@@ -251,10 +251,10 @@ class JsonScan {
       words[start + TOKEN_LENGTH] = UUID_BYTES;
       return uuidEnd + 1;
     }
-    const next = this.readText(at, start + TOKEN);
+    const next = this.readString(at, start + TOKEN);
     const length = next - at - 2;
     words[start + TOKEN_LENGTH] = length;
-    // A text of 16 characters is not a token, but its stored form would look like one.
+    // A string of 16 characters is not a valid token, but would be mistaken for a packed UUID.
     return next !== FAILED && length !== UUID_BYTES && checkToken(bytes, at + 1, length) === ''
       ? next
       : FAILED;
@@ -268,7 +268,7 @@ class JsonScan {
 
   private readId(at: number, word: number): number {
     if (bytes[at] === QUOTE) {
-      const next = this.readText(at, word);
+      const next = this.readString(at, word);
       const length = next - at - 2;
       return length > 0 && length <= ID_CHARACTERS_MAX ? next : FAILED;
     }
@@ -288,7 +288,7 @@ class JsonScan {
     return FAILED;
   }
 
-  /** Whether the fields are those that the op must or can have, with valid values. */
+  /** Whether the request has all required fields and only allowed ones, with valid values. */
   private isValid(start: number): boolean {
     const { words } = this;
     const kind = words[start + KIND];
@@ -298,7 +298,7 @@ class JsonScan {
     return name !== 0 && checkPrintableName(bytes, name, words[start + NAME + 1] - name) === '';
   }
 
-  /** Whether the op can have the fields that are there. Does not look into the name. */
+  /** Whether the op accepts the fields that are present. Does not validate the name. */
   private areFieldsValid(start: number): boolean {
     const { words } = this;
     const kind = 1 << words[start + KIND];
@@ -309,7 +309,7 @@ class JsonScan {
   }
 }
 
-/** Has the last frame or body that was read, of any connection. */
+/** Holds the most recently scanned frame or body. All connections share it. */
 export const scan = new JsonScan();
 export type { JsonScan };
 export const ScannedText = { name: NAME, token: TOKEN, owner: OWNER } as const;
@@ -325,14 +325,14 @@ function plainEnd(from: number): number {
   for (let at = from; ; at += 4) {
     const word = view.getInt32(at, true);
     const others = unprintableBytes(word) | equalBytes(word, QUOTE) | equalBytes(word, BACKSLASH);
-    // Only the bit of the first such byte is certain.
+    // Only the lowest set bit is reliable; it marks the first such byte.
     if (others !== 0) return at + ((31 - Math.clz32(others & -others)) >> 3);
   }
 }
 
 const lastNumber = new Float64Array(1);
 
-/** Reads a whole number of some digits into `lastNumber`. */
+/** Reads a non-negative integer of at most DIGITS_MAX digits into `lastNumber`. */
 function readNumber(from: number): number {
   let at = from;
   let value = 0;

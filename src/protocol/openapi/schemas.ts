@@ -1,6 +1,6 @@
 /**
- * The schemas of JSON requests and answers, for the OpenAPI document. Requests are
- * checked by hand-written code (protocol/json/request.ts); a test compares the two.
+ * The schemas of JSON requests and responses, for the OpenAPI document. Requests are validated by
+ * hand-written code (protocol/json/request.ts); a test checks that the two agree.
  *
  * The server accepts what the request schemas allow. Rules between fields use `if`, `not` and
  * `dependentSchemas`, which code generators skip; `oneOf` would split a body into several types.
@@ -30,7 +30,7 @@ const TOKEN_TEXT = /^[A-Za-z0-9._~-]{22,64}$/;
 export const lockToken = z
   .string()
   .regex(TOKEN_TEXT)
-  .describe('A UUID, or 22–64 characters. Fresh for each claim, with at least 122 random bits');
+  .describe('A UUID, or 22–64 characters. Use a new one for each claim, with at least 122 random bits');
 export const owner = text(0, LIMITS.ownerBytesMax);
 const metadata = z
   .record(z.string(), z.unknown())
@@ -41,11 +41,11 @@ const durationMs = z.int().min(0);
 export const sessionId = z
   .string()
   .regex(TOKEN_TEXT)
-  .describe('A UUID, or 22–64 characters; as secret as a lock token');
+  .describe('A UUID, or 22–64 characters. Keep it secret, like a lock token');
 
 const acquireFields = {
-  // No `default`: generated clients would send it with a sessionId, too.
-  ttlMs: ttlMs.optional().describe(`${LIMITS.ttlMsDefault} if left out. Not together with sessionId`),
+  // No `default`, because generated clients would then send it together with a sessionId.
+  ttlMs: ttlMs.optional().describe(`Default ${LIMITS.ttlMsDefault}. Not allowed together with sessionId`),
   mode: z.enum(MODE_NAMES).optional().meta({ default: 'exclusive' }),
   limit: z
     .int()
@@ -136,7 +136,8 @@ export const batchBody = z
   .strictObject({
     atomic: z.boolean().optional().meta({
       default: false,
-      description: 'All or none. Only acquires, each of another lock; 409 when one of them was refused',
+      description:
+        'Acquire all locks or none. The ops must be acquires of distinct locks; the status is 409 if one is rejected',
     }),
     ops: z.array(batchItem).max(LIMITS.batchOpsMax),
   })
@@ -184,7 +185,7 @@ export const lockState = z.object({
   delayEndsInMs: durationMs
     .optional()
     .describe(
-      'While a lock delay runs, after a claim that was not released: nobody gets the lock for that long',
+      'The remaining lock delay after a claim ended without a release. Nobody can acquire the lock until it ends',
     ),
   revision: z.int().min(0),
   source: z.enum(['shard', 'cache']),
@@ -194,18 +195,18 @@ export const lockState = z.object({
 export const lockList = z.object({ locks: z.array(lockState), nextCursor: z.string().optional() });
 
 const topCount = z.int().min(0);
-const missing = z.array(z.string()).describe('Ids of the processes that did not answer in time');
+const missing = z.array(z.string()).describe('Ids of the processes that did not respond in time');
 export const topLocks = z.object({
   by: z.enum(TOP_ORDERS),
-  windowMs: durationMs.describe('waited and taken are counted for so long'),
+  windowMs: durationMs.describe('The period over which waited and taken are counted'),
   locks: z.array(
     z.object({
       name,
-      waited: topCount.describe('Acquires that had to wait or were refused'),
+      waited: topCount.describe('Acquires that had to wait or were rejected'),
       taken: topCount.describe('Grants'),
       heldMs: durationMs,
       queueLength: topCount,
-      holders: z.array(holder).describe(`The oldest, at most ${LIMITS.topHoldersMax}`),
+      holders: z.array(holder).describe(`The oldest holders, at most ${LIMITS.topHoldersMax}`),
     }),
   ),
   missing,
@@ -213,7 +214,7 @@ export const topLocks = z.object({
 export const topHistory = z.object({
   by: z.enum(['contention', 'rate']),
   stepMs: durationMs,
-  from: z.int().min(0).describe('When the first count began, in ms since 1970'),
+  from: z.int().min(0).describe('The start of the first interval, in ms since 1970'),
   locks: z.array(z.object({ name, counts: z.array(topCount).length(LIMITS.topHistoryMinutes) })),
   missing,
 });
@@ -234,7 +235,7 @@ const endpoints = z
   .array(z.string().regex(/^https?:\/\/[^\s/?#@$]+\/?$/))
   .min(1)
   .max(16);
-const path = z.string().min(1).describe('A file on the machines of the service');
+const path = z.string().min(1).describe('The path of a file on the servers');
 const shardSettings = z
   .strictObject({
     name: shortName,
@@ -242,7 +243,7 @@ const shardSettings = z
     endpoints: z
       .union([endpoints, z.record(z.string(), endpoints)])
       .optional()
-      .describe('With places: by region'),
+      .describe('If the cluster has places, an object with the endpoints of each region'),
     weight: count.max(1_000).optional(),
     place: shortName.optional(),
     tls: z.strictObject({ ca: path.optional(), cert: path.optional(), key: path.optional() }).optional(),
@@ -301,19 +302,19 @@ export const shardRestored = z.object({
   waitFrom: z.enum(['stated', 'noted', 'unnoted']).optional(),
 });
 
-const restartNotes = z.array(z.string()).describe('Settings that take effect only after a restart');
+const restartWarnings = z.array(z.string()).describe('Settings that take effect only after a restart');
 export const shardsPlanned = z.object({
-  notes: restartNotes,
+  notes: restartWarnings,
   version: count,
   moves: z.array(z.object({ from: z.string(), to: z.string(), slots: count, locks: count, bytes: count })),
   slotsToMove: count,
   expectedMs: durationMs,
   obstacles: z.array(z.string()),
-  weights: z.record(z.string(), count).optional().describe('With balance: what was proposed'),
+  weights: z.record(z.string(), count).optional().describe('The proposed weights, if balance was requested'),
 });
 export const shardsStatus = z.object({
   cluster: z.string(),
-  notes: restartNotes.optional(),
+  notes: restartWarnings.optional(),
   unowned: z
     .array(
       z.object({
@@ -347,7 +348,7 @@ export const shardsStatus = z.object({
   ),
 });
 
-/** A response that docs/reference/api.md describes, and that a client gets as a plain object. */
+/** A response that docs/reference/api.md describes, and that generated clients see as a plain object. */
 export const report = z.looseObject({});
 export const events = z.object({
   name: name.optional(),
@@ -383,16 +384,19 @@ export const problem = z
     requestId: z.string(),
     holder: holder.optional(),
     queueLength: z.int().optional(),
-    index: z.int().optional().describe('Of an atomic batch: the op that was rejected'),
-    lockTokens: z.array(lockToken).optional().describe('Of an atomic batch, with outcome_unknown'),
+    index: z.int().optional().describe('For an atomic batch, the index of the rejected op'),
+    lockTokens: z
+      .array(lockToken)
+      .optional()
+      .describe('The lock tokens of an atomic batch that failed with outcome_unknown'),
     delayEndsInMs: durationMs.optional(),
     lockToken: lockToken.optional(),
     sessionId: z.string().optional(),
     expiresInMs: durationMs.optional(),
   })
   .describe(
-    'RFC 9457. holder and queueLength with lock_held and wait_timeout, delayEndsInMs while a lock delay runs, ' +
-      'holder with mode_conflict, ' +
-      'queueLength with queue_full, lockToken or sessionId with outcome_unknown, ' +
-      'expiresInMs (the earliest expiry) with shard_unavailable for a session that was not renewed everywhere',
+    'A problem document (RFC 9457). lock_held and wait_timeout include holder and queueLength, and ' +
+      'delayEndsInMs during a lock delay. mode_conflict includes holder, and queue_full includes queueLength. ' +
+      'outcome_unknown includes lockToken or sessionId. shard_unavailable includes expiresInMs (the earliest ' +
+      'expiry) for a session that was not renewed in all of its slots',
   );

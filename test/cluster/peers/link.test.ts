@@ -234,7 +234,7 @@ describe('a link that breaks', () => {
     expect(pair.sender.told).toMatchObject([{ id: 2 }]);
   });
 
-  test('malformed answers break it', () => {
+  test('malformed responses break it', () => {
     const pair = Pair.up();
     pair.sender.forward(pair.op(1));
     pair.run();
@@ -249,7 +249,7 @@ describe('a link that breaks', () => {
       .writer;
     writer.send(Uint8Array.of(12, 0, 0, 0, 1, 0), true);
     pair.run();
-    expect(pair.sender.logged).toEqual(['not connected to a peer: malformed answers']);
+    expect(pair.sender.logged).toEqual(['not connected to a peer: malformed responses']);
   });
 
   test('forwards that stayed in the open frame while this process was paused are given up, and arrive too late to have an effect', () => {

@@ -184,7 +184,7 @@ describe('not_owner', () => {
     expect(pair.sender.returned).toEqual([]);
     expect(pair.sender.told).toMatchObject([{ id: 1, code: UNKNOWN }]);
     expect(pair.sender.logged).toEqual([
-      'not connected to a peer: a refusal that does not match its forward',
+      'not connected to a peer: a rejection that does not match its forward',
     ]);
   });
 });

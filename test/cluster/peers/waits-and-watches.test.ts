@@ -112,7 +112,7 @@ describe('a wait', () => {
     pair.owner.rejectNotOwner(taken);
     pair.run();
     expect(pair.sender.returned).toEqual([]);
-    expect(pair.sender.logged.join()).toContain('a refusal that does not match its forward');
+    expect(pair.sender.logged.join()).toContain('a rejection that does not match its forward');
     expect(pair.sender.done).toEqual([0]);
   });
 });

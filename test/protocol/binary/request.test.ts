@@ -172,7 +172,7 @@ test.each<[string, Partial<RequestFields>, RegExp]>([
   ],
   ['a reason with a line feed', { kind: Kind.force, name: 'a', metadata: 'a\nb' }, /reason/],
   ['a forced release without a name', { kind: Kind.force, metadata: 'r' }, /1–512 bytes/],
-  ['a session without an id', { kind: Kind.sessionRenew }, /needs the id of a session/],
+  ['a session without an id', { kind: Kind.sessionRenew }, /requires a session id/],
   ['a session with a short id', { kind: Kind.sessionEnd, session: Buffer.from('abc') }, /session id must be/],
   ['a session with a wrong ttl', { kind: Kind.sessionOpen, ttlMs: 999 }, /ttlMs/],
   ['a session with a wrong owner', { kind: Kind.sessionOpen, owner: 'a\nb' }, /owner/],

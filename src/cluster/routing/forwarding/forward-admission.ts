@@ -19,7 +19,7 @@ export class ForwardAdmission {
   private isDrained = false;
   private readonly rejectNotOwner = (op: Op): void => this.rejecter.notOwner(op);
 
-  /** @param onWaitingSlots called when ops begin to wait for a slot, or no longer do */
+  /** @param onWaitingSlots called when the set of slots with waiting ops changes */
   constructor(collector: Collector, ownership: SlotOwnership, onWaitingSlots: () => void) {
     this.collector = collector;
     this.ownership = ownership;
@@ -27,9 +27,9 @@ export class ForwardAdmission {
   }
 
   /**
-   * Takes an op that was sent to `term`. False: this process neither serves the
-   * slot under that term nor is about to, and the op had no effect. True: the op
-   * will be answered, perhaps with `notOwner` after older ops.
+   * Admits an op that was sent to `term`. Returns false if this process neither serves the slot under
+   * that term nor is about to; the op then had no effect. Otherwise the op will get a response, which
+   * may be `notOwner` once older ops have been returned.
    *
    * @param readyWorker the worker that ops of the slot can go to without waiting, or NOBODY
    */
@@ -54,7 +54,7 @@ export class ForwardAdmission {
     return true;
   }
 
-  /** Keeps an op that a worker sent back. */
+  /** Queues an op that a worker sent back. */
   returned(op: Op): void {
     if (!this.waiting.returned(op)) this.rejecter.reject(op.connection, op.id, 'overloaded');
   }
@@ -64,7 +64,7 @@ export class ForwardAdmission {
     this.waiting.outdate(slot);
   }
 
-  /** Sends the ops that wait for the slot to its worker or back to their senders, as far as possible now. */
+  /** Sends as many of the slot's waiting ops as possible to its worker, or back to their senders. */
   sendWaiting(slot: number): void {
     const { ownership, waiting } = this;
     if (!waiting.has(slot)) return;
@@ -86,7 +86,7 @@ export class ForwardAdmission {
     return this.waiting.slots();
   }
 
-  /** Hands over the ops that were received before `before`; returns their slots. */
+  /** Removes the ops that were received before `before` and passes them to `give`. Returns their slots. */
   expire(before: number, give: (op: Op) => void): number[] {
     return this.waiting.expire(before, give);
   }
@@ -96,14 +96,14 @@ export class ForwardAdmission {
     return this.waiting.dropOf(connection);
   }
 
-  /** Admits no more ops: this process is about to give up its terms. */
+  /** Stops admitting ops, because this process is about to end its terms. */
   close(): void {
     this.isClosed = true;
   }
 
   /**
-   * No older op can come back any more, so rejections wait for nothing. A worker that stops never
-   * says that it has sent everything back.
+   * No older op can be returned any more, so rejections are sent immediately. This call is needed
+   * because a stopping worker never reports that it has returned all ops.
    */
   drained(): void {
     this.isDrained = true;
@@ -125,7 +125,7 @@ export class ForwardAdmission {
     return true;
   }
 
-  /** A worker serves the slot under the term that the waiting ops were sent to, or may do so soon. */
+  /** Whether a worker serves the slot, or may soon, under the term that the waiting ops were sent to. */
   private canStillBeServed(slot: number): boolean {
     const term = this.waiting.termOf(slot) ?? '';
     const serving = this.ownership.servingTerm(slot);

@@ -1,8 +1,7 @@
 /**
- * Ends forwards that other processes will not answer: those to a term that has
- * ended, and waits and watches at a process that no longer owns their slot. (A
- * wait or watch can be answered at any time, so it has no timeout that would
- * end it.)
+ * Ends forwards that will never get a response: forwards to a term that has ended, and waits and
+ * watches at a process that no longer owns their slot. A wait or watch can complete at any time, so no
+ * timeout would end it.
  */
 import type { Clock } from '../../../platform/clock.ts';
 import type { TermInfo } from '../../../worker/channel/messages.ts';
@@ -11,7 +10,10 @@ import type { Forwarder } from './forwarder.ts';
 import type { OpenForwards } from './open-forwards.ts';
 import type { OwnerMap, Term } from '../owner-map.ts';
 
-/** How long to wait for the last answers of an ended term. Other processes notice its end about this late. */
+/**
+ * How long to wait for an ended term's last responses. Other processes may notice the end this much
+ * later.
+ */
 const LATE_RESPONSES_MS = LIMITS.termPollMs;
 
 export class ForwardCleanup {
@@ -19,7 +21,7 @@ export class ForwardCleanup {
   private readonly map: OwnerMap;
   private readonly forwards: OpenForwards;
   private readonly forwarder: () => Forwarder;
-  /** By process: the slots that it owned and lost since the last `endMoved`. */
+  /** For each process, the slots that it has lost since the last `endMoved`. */
   private moved = new Map<string, Set<number>>();
 
   constructor(clock: Clock, map: OwnerMap, forwards: OpenForwards, forwarder: () => Forwarder) {
@@ -29,7 +31,7 @@ export class ForwardCleanup {
     this.forwarder = forwarder;
   }
 
-  /** Gives up the term's forwards after a delay: its last rejections may still be on their way. */
+  /** Abandons the term's forwards after a delay, because its last rejections may still be in flight. */
   termEnded({ id, process }: TermInfo): void {
     const owned = this.map.slotsOf(id);
     if (owned.size > 0) this.forwarder().endWaitsAndWatches(process, owned);

@@ -3,13 +3,16 @@ import type { TermInfo } from '../../../worker/channel/messages.ts';
 
 /** Sends ops to other processes, and keeps the forwards that are in flight. */
 export interface Forwarder {
-  /** The op is only valid during the call. `full`: too many ops are in flight to that process. */
+  /** The op is only valid during the call. Returns `full` if too many ops are in flight to that process. */
   forward(term: TermInfo, op: Op): 'taken' | 'noLink' | 'full';
-  /** Gives up all forwards to the process for these slots: it will not answer them. */
+  /** Abandons all forwards to the process for these slots, because it will not respond to them. */
   abandon(process: string, slots: ReadonlySet<number>): void;
-  /** Gives up the waits and watches at the process for these slots, after a short time for their last answers. */
+  /**
+   * Abandons the waits and watches at the process for these slots, after a grace period for final
+   * responses.
+   */
   endWaitsAndWatches(process: string, slots: ReadonlySet<number>): void;
 }
 
-/** Until the links to other processes are set up. */
+/** The placeholder until the links to other processes are set up. */
 export const NO_FORWARDER: Forwarder = { forward: () => 'noLink', abandon() {}, endWaitsAndWatches() {} };

@@ -1,14 +1,13 @@
 /**
- * Ops that other processes forwarded here and that have to wait. They go to the
- * worker that serves their slot under the term that they were sent to, or back to
- * their sender. They never go to a later term of this process: the sender may
- * have given them up when the earlier term ended, and newer ops of the same
- * client may have been answered elsewhere since.
+ * Ops that other processes forwarded here and that have to wait. They go either to the worker that
+ * serves their slot under the term that they were sent to, or back to their sender. They never go to a
+ * later term of this process: the sender may have abandoned them when the earlier term ended, and newer
+ * ops of the same client may have completed elsewhere since.
  *
  *   waiting ─ a worker serves the slot under that term ─► sent to the worker
  *      └─ the slot was lost, a worker sent an op back, or an op for another term
  *         arrived: all ops of the slot are outdated ─ no older op can come back
- *         any more ─► refused, in order
+ *         any more ─► rejected, in order
  */
 import type { Op } from '../../../platform/op.ts';
 import { UnroutedOps } from '../unrouted-ops.ts';
@@ -18,7 +17,7 @@ export class InboundForwards extends UnroutedOps {
   private readonly terms = new Map<number, string>();
   private readonly outdatedSlots = new Set<number>();
 
-  /** Adds an op that was sent to `term`. False: there is no room for it. */
+  /** Adds an op that was sent to `term`. Returns false if the queue is full. */
   wait(op: Op, term: string): boolean {
     if (!this.has(op.slot)) this.forget(op.slot);
     if (!this.terms.has(op.slot)) this.terms.set(op.slot, term);
@@ -26,14 +25,14 @@ export class InboundForwards extends UnroutedOps {
     return this.add(op);
   }
 
-  /** Adds an op that a worker sent back. False: there is no room for it. */
+  /** Adds an op that a worker sent back. Returns false if the queue is full. */
   returned(op: Op): boolean {
     if (!this.has(op.slot)) this.forget(op.slot);
     this.outdatedSlots.add(op.slot);
     return this.addReturned(op);
   }
 
-  /** The ops that wait for the slot may not go to a worker any more. */
+  /** Marks the slot's waiting ops as outdated, so that they can no longer go to a worker. */
   outdate(slot: number): void {
     if (this.has(slot)) this.outdatedSlots.add(slot);
   }

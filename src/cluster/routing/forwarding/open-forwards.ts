@@ -1,22 +1,22 @@
 /**
- * Counts the forwards in flight for each slot. While there are any, new ops of
- * the slot go to the same term only. Once that term refuses one of them, new ops
- * wait: the forwards still in flight are older, and will come back as well.
+ * Counts the forwards in flight for each slot. While there are any, new ops for the slot may go only to
+ * the same term. Once that term rejects a forward, new ops wait, because the forwards still in flight
+ * are older and will be returned as well.
  *
  *   none ─ begin ─► in flight ─ done, the last one ─► none
  *                       └─ returned ─► returning ─ done, the last one ─► none,
- *                                                 and a back-off before the next try
+ *                                                 and a backoff before the next try
  */
 import { LIMITS } from '../../../platform/limits.ts';
 
 export class OpenForwards {
   private readonly count: Uint32Array;
-  /** By slot: 1 = the term refused a forward. */
+  /** By slot: 1 if the term rejected a forward. */
   private readonly returning: Uint8Array;
   private readonly term: (string | undefined)[];
-  /** By slot: when its owner may be asked again. */
+  /** By slot: when ops may be sent to its owner again. */
   private readonly retryAt = new Map<number, number>();
-  /** By slot: how often in a row its owner refused. */
+  /** By slot: the number of consecutive rejections by its owner. */
   private readonly rejections = new Map<number, number>();
 
   constructor(slots: number) {
@@ -25,12 +25,12 @@ export class OpenForwards {
     this.term = new Array<string | undefined>(slots).fill(undefined);
   }
 
-  /** Forwards of the slot are in flight. */
+  /** Whether any forward for the slot is in flight. */
   isOpen(slot: number): boolean {
     return this.count[slot] > 0;
   }
 
-  /** An op of the slot may be forwarded to `term` now. */
+  /** Whether an op for the slot may be forwarded to `term` now. */
   mayGoTo(slot: number, term: string): boolean {
     if (this.count[slot] === 0) return !this.retryAt.has(slot);
     return this.returning[slot] === 0 && this.term[slot] === term;
@@ -41,7 +41,7 @@ export class OpenForwards {
     this.count[slot]++;
   }
 
-  /** A forward was answered, returned or given up. True when it was the last one in flight. */
+  /** A forward completed, was returned or was abandoned. Returns whether it was the last one in flight. */
   done(slot: number): boolean {
     if (this.count[slot] === 0) return false;
     if (this.rejections.size > 0 && this.returning[slot] === 0) this.rejections.delete(slot);
@@ -51,7 +51,7 @@ export class OpenForwards {
     return true;
   }
 
-  /** A forward was refused; `done` follows. Returns the term that refused it. */
+  /** A forward was rejected; `done` follows. Returns the term that rejected it. */
   returned(slot: number): string | undefined {
     if (this.returning[slot] === 0) this.rejections.set(slot, (this.rejections.get(slot) ?? 0) + 1);
     this.returning[slot] = 1;
@@ -65,7 +65,7 @@ export class OpenForwards {
     return slots;
   }
 
-  /** Sends nothing of the slot for a while. The delay doubles with each rejection in a row, up to a limit. */
+  /** Pauses forwarding for the slot. The delay doubles with each consecutive rejection, up to a limit. */
   backOff(slot: number, now: number): void {
     if (this.retryAt.has(slot)) return;
     const doublings = Math.max(0, (this.rejections.get(slot) ?? 0) - 1);
@@ -73,13 +73,13 @@ export class OpenForwards {
     this.retryAt.set(slot, now + delayMs);
   }
 
-  /** The slot has another owner, which may be asked at once. */
+  /** Call when the slot has a new owner, to which ops may be sent immediately. */
   resetBackOff(slot: number): void {
     this.retryAt.delete(slot);
     this.rejections.delete(slot);
   }
 
-  /** Removes and returns the slots whose owner may be asked again at `now`. */
+  /** Removes and returns the slots whose backoff has ended by `now`. */
   takeDue(now: number): number[] {
     const slots: number[] = [];
     for (const [slot, at] of this.retryAt) if (at <= now) slots.push(slot);
@@ -87,7 +87,7 @@ export class OpenForwards {
     return slots;
   }
 
-  /** When the first back-off ends; Infinity if there is none. */
+  /** When the first backoff ends; Infinity if there is none. */
   get nextRetryAt(): number {
     let next = Infinity;
     for (const at of this.retryAt.values()) if (at < next) next = at;
