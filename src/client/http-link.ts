@@ -6,6 +6,7 @@
  *
  * @module holdfast/client/http
  */
+import { INTEGER_OPTIONS } from './acquire-options.ts';
 import { MODES } from './protocol/response.ts';
 import { type ApiKey, currentKey } from './transport/api-key.ts';
 import type { Call } from './transport/call.ts';
@@ -143,7 +144,7 @@ class HttpLink implements Link {
     const wrong = new Map(json.errors?.map(({ pointer, detail }) => [Number(pointer.split('/')[2]), detail]));
     const isItemWrong = batch.some((_, i) => wrong.has(i));
     const later = [...this.#delayed];
-    // If one op is wrong, the service rejects the whole batch. The other ops are sent again, before later calls.
+    // One invalid op fails the whole batch. The other ops are sent again, before later calls.
     if (isItemWrong) this.#delayed.clear();
     for (const [i, call] of batch.entries()) if (isItemWrong && !wrong.has(i)) this.#delayed.add(call);
     for (const call of later) this.#delayed.add(call);
@@ -253,7 +254,7 @@ function lockPath({ name }: Call): string {
 
 /** The fields of a call for JSON, which omits undefined values. */
 function fieldsOf({ op, name, token, ttlMs, waitMs, terms }: Call): Record<string, unknown> {
-  return {
+  const fields: Record<string, unknown> = {
     name,
     lockToken: token || undefined,
     ttlMs: ttlMs || undefined,
@@ -262,10 +263,10 @@ function fieldsOf({ op, name, token, ttlMs, waitMs, terms }: Call): Record<strin
     metadata: terms.metadata ? JSON.parse(terms.metadata) : undefined,
     owner: (op === Op.acquire && terms.owner) || undefined,
     mode: terms.mode ? MODES[terms.mode] : undefined,
-    limit: terms.limit || undefined,
-    lockDelayMs: terms.lockDelayMs || undefined,
     sessionId: terms.sessionId || undefined,
   };
+  for (const option of INTEGER_OPTIONS) fields[option] = terms[option] || undefined;
+  return fields;
 }
 
 /** Builds the request for a call that has its own path. */

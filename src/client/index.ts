@@ -15,7 +15,7 @@ export {
   type WatchOptions,
 } from './holdfast.ts';
 export type { ApiKey } from './transport/api-key.ts';
-export type { AcquireOptions } from './options.ts';
+export type { AcquireOptions } from './acquire-options.ts';
 export type { Lock, LockEvent, RenewOptions } from './locks/lock.ts';
 export type { LockGroup } from './locks/group.ts';
 export type { Semaphore } from './locks/locks.ts';

@@ -3,62 +3,17 @@
  * silently truncate an invalid one. For strings only the type and length are checked; the service
  * checks the rest.
  */
-import type { LockMode } from './protocol/response.ts';
+import { type AcquireOptions, INTEGER_OPTIONS, INTEGER_RANGES, OPTION_NAMES } from './acquire-options.ts';
 import { MODES } from './protocol/response.ts';
 import { PLAIN_TERMS, type Terms } from './transport/call.ts';
 import { badRequest, type HoldfastError, quote } from './errors.ts';
 import {
-  LOCK_DELAY_MS_MAX,
   METADATA_CHARACTERS_MAX,
   OWNER_CHARACTERS_MAX,
-  SEMAPHORE_LIMIT_MAX,
   TTL_MS_MAX,
   TTL_MS_MIN,
   WARNINGS_MAX,
 } from './limits.ts';
-
-export interface AcquireOptions {
-  /**
-   * How long the service keeps the lock after the last renewal: 1,000–86,400,000 ms.
-   * Default: the TTL of the client, 30,000. With a short TTL the lock of a dead holder
-   * becomes free sooner.
-   */
-  readonly ttlMs?: number | undefined;
-  /**
-   * How long to wait for the lock, in ms. `Infinity` is allowed. Default 0: the call
-   * fails if the lock is held.
-   */
-  readonly waitMs?: number | undefined;
-  /** Default `exclusive`. */
-  readonly mode?: LockMode | undefined;
-  /** The maximum number of holders of a semaphore: 1–10,000. Only for the mode `semaphore`. */
-  readonly limit?: number | undefined;
-  /** A human-readable label, at most 256 bytes. Default: the label of the client. */
-  readonly owner?: string | undefined;
-  /** Data for anyone who reads the lock's state: an object of at most 1,024 bytes as JSON. */
-  readonly metadata?: Readonly<Record<string, unknown>> | undefined;
-  /** How long the lock stays unavailable after it is lost (not released): 0–300,000 ms. Default 0. */
-  readonly lockDelayMs?: number | undefined;
-  /**
-   * How long the lock keeps renewing itself, in ms. It ends at most one TTL later. Default `Infinity`.
-   * With 0 it never renews itself.
-   */
-  readonly maxHoldMs?: number | undefined;
-  /** Cancels the acquire, not the lock. The call rejects with the signal's reason, and nothing stays held. */
-  readonly signal?: AbortSignal | undefined;
-}
-
-const ACQUIRE_OPTIONS: readonly (keyof AcquireOptions)[] = [
-  'ttlMs',
-  'waitMs',
-  'mode',
-  'limit',
-  'owner',
-  'metadata',
-  'lockDelayMs',
-  'maxHoldMs',
-  'signal',
-];
 
 const warned = new Set<string>();
 
@@ -104,7 +59,7 @@ export function checkOptions<Options extends object>(
 }
 
 export function checkAcquireOptions(options: AcquireOptions): void {
-  checkOptions('acquire', options, ACQUIRE_OPTIONS);
+  checkOptions('acquire', options, OPTION_NAMES);
   checkSignal(options.signal);
 }
 
@@ -159,20 +114,25 @@ export function metadataJson(metadata: Readonly<Record<string, unknown>> | undef
 
 /** Validates the options and converts them to terms, which cover everything except the TTL and the wait. */
 export function termsOf(options: AcquireOptions, defaults: Terms): Terms {
-  const { mode, limit, owner, metadata, lockDelayMs } = options;
-  if ((mode ?? limit ?? owner ?? metadata ?? lockDelayMs) === undefined) return defaults;
+  const { mode, limit, owner, metadata } = options;
+  let given: unknown = mode ?? owner ?? metadata;
+  for (const name of INTEGER_OPTIONS) given ??= options[name];
+  if (given === undefined) return defaults;
   const number = MODES.indexOf(mode ?? 'exclusive');
-  if (number < 0) throw wrong('mode', MODES.join(' or '), mode);
+  if (number < 0) throw wrong('mode', `one of ${MODES.join(', ')}`, mode);
   if ((mode === 'semaphore') !== (limit !== undefined)) {
-    throw wrong('limit', 'given for a semaphore and only there', limit);
+    throw wrong('limit', 'given for a semaphore and omitted otherwise', limit);
   }
-  return {
+  const terms = {
     ...PLAIN_TERMS,
     mode: number,
-    limit: integerOf('limit', limit, 1, SEMAPHORE_LIMIT_MAX) ?? 0,
-    lockDelayMs: integerOf('lockDelayMs', lockDelayMs, 0, LOCK_DELAY_MS_MAX) ?? 0,
     owner: ownerOf(owner ?? defaults.owner),
     metadata: metadataJson(metadata),
     sessionId: defaults.sessionId,
   };
+  for (const name of INTEGER_OPTIONS) {
+    const [min, max] = INTEGER_RANGES[name];
+    terms[name] = integerOf(name, options[name], min, max) ?? 0;
+  }
+  return terms;
 }

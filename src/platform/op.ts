@@ -118,6 +118,9 @@ export const OpFlag = {
   cached: 64,
 } as const;
 
+/** The acquire options among the fields of `Op`. protocol/acquire-options.ts declares their rules. */
+export type OptionName = 'mode' | 'limit' | 'waitMs' | 'lockDelayMs';
+
 const EMPTY = new Uint8Array(0);
 
 /** A length of 0 means that the op doesn't have the field. */
@@ -156,13 +159,15 @@ export class Op {
    */
   fencingToken = 0;
 
-  // ---- fields that most ops don't have: 0 or empty
+  // ---- optional fields: the acquire options, which are 0 if they were not given
   mode = 0;
   /** The number of permits of a semaphore; 0 in other modes. */
   limit = 0;
   /** Acquire: how long to wait for the lock; 0 = don't wait. */
   waitMs = 0;
   lockDelayMs = 0;
+
+  // ---- the other optional fields
   /** The socket that receives the claim's events, as numbered by the front that accepted the socket. */
   origin = 0;
   /** Identifies a wait or watch, together with `connection`. Never 0 for a wait or watch. */
@@ -188,19 +193,26 @@ export class Op {
     return this.kind === Kind.get && (this.flags & OpFlag.cached) !== 0;
   }
 
+  /**
+   * Whether any acquire option is set. This getter and `clearOptions` run for every op, so they name the
+   * options instead of looping over them. A test compares both with the declaration.
+   */
+  get hasOptions(): boolean {
+    return (this.mode | this.limit | this.waitMs | this.lockDelayMs) !== 0;
+  }
+
+  clearOptions(): void {
+    this.mode = 0;
+    this.limit = 0;
+    this.waitMs = 0;
+    this.lockDelayMs = 0;
+  }
+
   /** Whether the op has none of the optional fields. */
   get isPlain(): boolean {
     return (
-      (this.mode |
-        this.limit |
-        this.waitMs |
-        this.lockDelayMs |
-        this.origin |
-        this.attempt |
-        this.sessionLength |
-        this.principalLength |
-        this.batchLength) ===
-      0
+      !this.hasOptions &&
+      (this.origin | this.attempt | this.sessionLength | this.principalLength | this.batchLength) === 0
     );
   }
 
@@ -224,7 +236,7 @@ export class Op {
     this.addressLength = address.length;
   }
 
-  /** Resets every field of the request. */
+  /** Resets kind, flags, TTL, fencing token, strings and optional fields. */
   clear(): void {
     this.makePlain();
     this.kind = 0;
@@ -240,10 +252,7 @@ export class Op {
   /** Resets the optional fields, the namespace length and the client's address. */
   makePlain(): void {
     this.namespaceLength = 0;
-    this.mode = 0;
-    this.limit = 0;
-    this.waitMs = 0;
-    this.lockDelayMs = 0;
+    this.clearOptions();
     this.origin = 0;
     this.attempt = 0;
     this.sessionLength = 0;

@@ -4,21 +4,19 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { LIMITS } from '../platform/limits.ts';
-import { Kind, Mode } from '../platform/op.ts';
+import { Kind } from '../platform/op.ts';
 import { copyWords, unprintableBytes, viewOf } from '../platform/byte-ranges.ts';
 
 const NAME_LENGTH = `a lock name must have 1–${LIMITS.nameBytesMax} bytes`;
 const NAME_DOTS = 'a lock name must not be "." or ".."';
 const NAME_TEXT = 'a lock name must be UTF-8 without control characters';
 const TOKEN = `a lock token must be a UUID or ${LIMITS.tokenBytesMin}–${LIMITS.tokenBytesMax} characters of A-Z a-z 0-9 . _ ~ -`;
-const MODE = 'the mode must be 0 (exclusive), 1 (shared) or 2 (semaphore)';
-const LIMIT = `the limit of a semaphore must be 1–${LIMITS.holdersMax}`;
 const SESSION_ID = TOKEN.replace('lock token', 'session id');
 const REASON = `the reason must have 1–${LIMITS.reasonBytesMax} bytes of UTF-8 without control characters`;
 const IDEMPOTENCY_KEY = `an Idempotency-Key must have 1–${LIMITS.idempotencyKeyBytesMax} bytes of UTF-8 without control characters`;
 const OWNER = `an owner must have at most ${LIMITS.ownerBytesMax} bytes of UTF-8 without control characters`;
 const METADATA = `metadata must be a JSON object of at most ${LIMITS.metadataBytesMax} bytes`;
-export const TTL_ALLOWED = `ttlMs must be an integer from ${LIMITS.ttlMsMin} to ${LIMITS.ttlMsMax}`;
+const TTL_ALLOWED = `ttlMs must be an integer from ${LIMITS.ttlMsMin} to ${LIMITS.ttlMsMax}`;
 
 /** Validates the `@place:` prefix of a lock name. Returns '' or an error message. */
 export type PlaceCheck = (bytes: Uint8Array, at: number, length: number) => string;
@@ -89,13 +87,6 @@ export function checkReason(bytes: Uint8Array, at: number, length: number): stri
 export function checkIdempotencyKey(bytes: Uint8Array, at: number, length: number): string {
   const fits = length > 0 && length <= LIMITS.idempotencyKeyBytesMax;
   return fits && isPlainText(bytes, at, length) ? '' : IDEMPOTENCY_KEY;
-}
-
-/** Checks the mode and the limit, which only a semaphore has. */
-export function checkMode(mode: number, limit: number): string {
-  if (mode > Mode.semaphore) return MODE;
-  if (mode === Mode.semaphore) return limit >= 1 && limit <= LIMITS.holdersMax ? '' : LIMIT;
-  return limit === 0 ? '' : 'only a semaphore can have a limit';
 }
 
 /** Unquotes a quoted string (RFC 8941). Returns undefined if `text` is not a valid one. */

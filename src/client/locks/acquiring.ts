@@ -22,7 +22,8 @@ import {
 import { HeldLock, type HoldTerms } from './held-lock.ts';
 import type { Keeper } from './keeper.ts';
 import { BACKOFF_MS, BACKOFF_MS_MAX } from '../limits.ts';
-import { type AcquireOptions, checkAcquireOptions, durationOf, termsOf, ttlOf } from '../options.ts';
+import type { AcquireOptions } from '../acquire-options.ts';
+import { checkAcquireOptions, durationOf, termsOf, ttlOf } from '../options.ts';
 import { makeToken } from './tokens.ts';
 
 /** The parameters for acquires that don't set their own. */

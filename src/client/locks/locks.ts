@@ -4,7 +4,8 @@ import { badRequest, LockHeldError, LockLostError } from '../errors.ts';
 import { allSettled, disposeAll, groupOf, type LockGroup } from './group.ts';
 import type { Keeper } from './keeper.ts';
 import type { Lock } from './lock.ts';
-import { type AcquireOptions, checkAcquireOptions, durationOf, wrong } from '../options.ts';
+import type { AcquireOptions } from '../acquire-options.ts';
+import { checkAcquireOptions, durationOf, wrong } from '../options.ts';
 import { alsoIterable } from '../pages.ts';
 import { type Tracer, traced, tracerOf } from '../tracing.ts';
 

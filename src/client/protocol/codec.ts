@@ -5,6 +5,7 @@
  *   request := size:u16 op:u8 flags:u8 id:u32 body          the bodies: BODIES
  *   response := size:u32 id:u32 status:u16 code:u8 sections:u8 section*
  */
+import { INTEGER_OPTIONS } from '../acquire-options.ts';
 import { type OpResponse, type Holder, MODES } from './response.ts';
 import { Reader, TOO_SHORT, type Writer } from './bytes.ts';
 import { PLAIN_TERMS, type Call } from '../transport/call.ts';
@@ -27,6 +28,10 @@ const BODIES: Readonly<Record<number, number>> = {
   [Op.sessionKeepAlive]: Wire.TOKEN,
   [Op.sessionEnd]: Wire.TOKEN,
 };
+
+/** The fixed options are limit and lockDelayMs. Later ones go into the extension: count:u8 value:u32*. */
+const EXTENDED = INTEGER_OPTIONS.slice(2);
+
 function has(fields: number, field: number): boolean {
   return (fields & field & 0xff) !== 0;
 }
@@ -38,8 +43,8 @@ export function writeCall(out: Writer, call: Call): void {
   let fields = BODIES[op];
   let flags = op === Op.acquire || op === Op.renew ? Wire.WANTS_EVENTS : 0;
   if (op === Op.acquire && (terms !== PLAIN_TERMS || call.waitMs > 0)) {
-    fields += Wire.MORE;
-    flags |= Wire.HAS_MORE;
+    fields += Wire.OPTIONAL;
+    flags |= Wire.HAS_OPTIONAL;
   }
   writeBody(out, call, fields);
   const { view } = out;
@@ -52,7 +57,9 @@ export function writeCall(out: Writer, call: Call): void {
 function writeBody(out: Writer, { name, token, ttlMs, waitMs, terms }: Call, fields: number): void {
   const { view } = out;
   let at = out.length + Wire.HEAD_BYTES;
-  out.length = at + (fields >> 8);
+  let extended = has(fields, Wire.OPTIONAL) ? EXTENDED.length : 0;
+  while (extended > 0 && terms[EXTENDED[extended - 1]] === 0) extended--;
+  out.length = at + (fields >> 8) + (extended && 1 + 4 * extended);
   if (has(fields, Wire.TTL)) {
     view.setUint32(at, ttlMs, true);
     at += 4;
@@ -66,13 +73,16 @@ function writeBody(out: Writer, { name, token, ttlMs, waitMs, terms }: Call, fie
   if (has(fields, Wire.OWNER)) at = out.sizedString(at, terms.owner);
   if (has(fields, Wire.METADATA)) at = out.sizedString(at, terms.metadata);
   if (has(fields, Wire.REASON)) at = out.sizedString(at, terms.reason);
-  if (has(fields, Wire.MORE)) {
-    view.setUint8(at, terms.mode);
+  if (has(fields, Wire.OPTIONAL)) {
+    view.setUint8(at, terms.mode | (extended && Wire.HAS_EXTENSION));
     view.setUint16(at + 1, terms.limit, true);
     view.setUint32(at + 3, waitMs, true);
     view.setUint32(at + 7, terms.lockDelayMs, true);
-    view.setUint8(at + 11, out.text(terms.sessionId));
-    view.setUint8(at + 12, 0);
+    at += 11;
+    if (extended > 0) view.setUint8(at++, extended);
+    for (let i = 0; i < extended; i++, at += 4) view.setUint32(at, terms[EXTENDED[i]], true);
+    view.setUint8(at, out.text(terms.sessionId));
+    view.setUint8(at + 1, 0);
   }
 }
 

@@ -15,7 +15,7 @@ export const EXPIRED = 102;
 export const CONTENDED = 105;
 
 // ---- flags of requests
-export const HAS_MORE = 2;
+export const HAS_OPTIONAL = 2;
 /** Subscribes this socket to the events that the claim is lost or contended. */
 export const WANTS_EVENTS = 4;
 
@@ -33,7 +33,9 @@ export const OWNER = 0x0210;
 export const METADATA = 0x0220;
 export const REASON = 0x0240;
 /** The fixed part of the acquire options, the session id, and an idempotency key, which is always empty. */
-export const MORE = 0x0d80;
+export const OPTIONAL = 0x0d80;
+/** Set in the mode when an extension with further options follows the fixed options. */
+export const HAS_EXTENSION = 0x80;
 
 // ---- sections of responses, in their order
 export const CLAIM = 1;

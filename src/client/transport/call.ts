@@ -1,32 +1,29 @@
 /** One request to the service. Subclasses receive its result. */
+import { INTEGER_OPTIONS, type IntegerOption } from '../acquire-options.ts';
 import type { OpResponse } from '../protocol/response.ts';
 import type { HoldfastError } from '../errors.ts';
 
 /**
  * The parameters of a request besides name, token, TTL and wait. Calls with the same
- * parameters share one object.
+ * parameters share one object. An integer option that was not given is 0.
  */
-export interface Terms {
+export interface Terms extends Readonly<Record<IntegerOption, number>> {
   /** 0 exclusive, 1 shared, 2 semaphore. */
   readonly mode: number;
-  /** Empty if the claim belongs to no session and has its own TTL. */
-  readonly limit: number;
-  readonly lockDelayMs: number;
   readonly owner: string;
-  /** A JSON object as text, or empty. */
+  /** A serialized JSON object, or empty. */
   readonly metadata: string;
-  /** Empty: the claim belongs to no session and has its own TTL. */
+  /** Empty if the claim belongs to no session and has its own TTL. */
   readonly sessionId: string;
-  /** 0: none. */
+  /** For a verify or a forced release; 0 if not given. */
   readonly fencingToken: number;
   /** For a forced release. */
   readonly reason: string;
 }
 
 export const PLAIN_TERMS: Terms = {
+  ...(Object.fromEntries(INTEGER_OPTIONS.map((name) => [name, 0])) as Record<IntegerOption, number>),
   mode: 0,
-  limit: 0,
-  lockDelayMs: 0,
   owner: '',
   metadata: '',
   sessionId: '',

@@ -314,7 +314,7 @@ export class Connection {
     for (const call of calls) this.#checkCall(call, now);
     const isExpecting = this.#open.size > 0;
     if (this.#link) this.#checkLink(this.#link, isExpecting, now);
-    // Calls that have just timed out count too: their callers may retry, and a slow attempt to connect goes on.
+    // Calls that just timed out count too: their callers may retry, so a slow connect should continue.
     const isNeeded =
       this.#events.isNeeded() || [...calls, ...this.#calls()].some((call) => !(call instanceof Cleanup));
     if (isNeeded) this.#restAt = Math.max(this.#restAt, now + LINGER_MS);

@@ -80,7 +80,7 @@ class HostSocket implements Socket {
     socket.addEventListener('close', ({ code, reason }) => {
       this.#end(this.#unavailable(this.#cause ?? new Error(`closed with ${code} ${reason}`)));
     });
-    // Closing a socket that is still connecting is an `error` event, which ends the process unless it has a listener.
+    // Closing a connecting socket emits `error`, which crashes the process unless there is a listener.
     if (!this.#events) this.close();
   }
 

@@ -2,28 +2,35 @@
  * The binary form of one forward: an op on its way to the process that owns its
  * slot (frame.ts).
  *
- *   forward := waitedMs:u32 slot:u16 hash:u32 flags:u8 address? more? request      little-endian
- *   address := length:u8 bytes                                                 only for the audit trail
- *   more    := as in protocol/binary/op-more.ts, session principal batch
- *   request := as in protocol/binary/checked-request.ts, its id that of the forward
+ *   forward  := waitedMs:u32 slot:u16 hash:u32 flags:u8 address? optional? request      little-endian
+ *   address  := length:u8 bytes                                                 only for the audit trail
+ *   optional := as in protocol/binary/optional-fields.ts, then session principal batch
+ *   request  := as in protocol/binary/checked-request.ts, with the id of the forward
  *
  * `flags` is as in op.ts, except that the `forwarded` bit means that `address` is present, and the top
  * bit means that `optional` is present. An address is sent only to processes that declare support for
  * it (storage/slots/formats.ts).
  */
 import { LIMITS } from '../../platform/limits.ts';
-import { Kind, Mode, type Op, OpFlag } from '../../platform/op.ts';
+import { Kind, type Op, OpFlag } from '../../platform/op.ts';
+import { checkOptionRanges } from '../../protocol/acquire-options.ts';
 import { copyBytes, type GrowingBytes } from '../../protocol/bytes.ts';
 import {
   isTokenLength,
   readCheckedRequest,
   writeCheckedRequest,
 } from '../../protocol/binary/checked-request.ts';
-import { OP_MORE_BYTES, readOpMore, writeOpMore } from '../../protocol/binary/op-more.ts';
+import {
+  CONTEXT_BYTES,
+  OP_MORE_BYTES,
+  readContext,
+  writeContext,
+} from '../../protocol/binary/optional-fields.ts';
+import { readOptions, writeOptions } from '../../protocol/binary/options.ts';
 
 const FORWARD_HEAD_BYTES = 11;
 const FLAGS = OpFlag.full | OpFlag.madeToken | OpFlag.keyed | OpFlag.resumed | OpFlag.events | OpFlag.newStub;
-const HAS_MORE = 0x80;
+const HAS_OPTIONAL = 0x80;
 const HAS_ADDRESS = OpFlag.forwarded;
 const WAITED_MS_MAX = 0xffff_ffff;
 
@@ -36,11 +43,11 @@ export function writeForward(out: GrowingBytes, op: Op, id: number, waitedMs: nu
   view.setUint32(length + 6, op.hash, true);
   const { isPlain } = op;
   const hasAddress = op.addressLength > 0;
-  const has = (isPlain ? 0 : HAS_MORE) | (hasAddress ? HAS_ADDRESS : 0);
+  const has = (isPlain ? 0 : HAS_OPTIONAL) | (hasAddress ? HAS_ADDRESS : 0);
   view.setUint8(length + 10, (op.flags & FLAGS) | has);
   out.length = length + FORWARD_HEAD_BYTES;
   if (hasAddress) writeAddress(out, op);
-  if (!isPlain) writeMore(out, op);
+  if (!isPlain) writeOptional(out, op);
   const own = op.id;
   op.id = id;
   writeCheckedRequest(out, op);
@@ -53,11 +60,12 @@ function writeAddress(out: GrowingBytes, { addressBytes, addressAt, addressLengt
   out.length = copyBytes(addressBytes, addressAt, addressLength, out.bytes, out.length + 1);
 }
 
-function writeMore(out: GrowingBytes, op: Op): void {
+function writeOptional(out: GrowingBytes, op: Op): void {
   out.ensure(OP_MORE_BYTES + op.sessionLength + op.principalLength + op.batchLength);
   const { view, bytes, length } = out;
-  writeOpMore(view, length, op);
-  let to = copyBytes(op.bytes, op.sessionAt, op.sessionLength, bytes, length + OP_MORE_BYTES);
+  const contextAt = writeOptions(view, length, op);
+  writeContext(view, contextAt, op);
+  let to = copyBytes(op.bytes, op.sessionAt, op.sessionLength, bytes, contextAt + CONTEXT_BYTES);
   to = copyBytes(op.bytes, op.principalAt, op.principalLength, bytes, to);
   out.length = copyBytes(op.bytes, op.batchAt, op.batchLength, bytes, to);
 }
@@ -72,13 +80,13 @@ export function readForward(bytes: Uint8Array, view: DataView, at: number, end: 
   let request = at + FORWARD_HEAD_BYTES;
   op.makePlain();
   if (flags & HAS_ADDRESS) request = readAddress(bytes, request, end, op);
-  if (request >= 0 && flags & HAS_MORE) request = readMore(view, request, end, op);
+  if (request >= 0 && flags & HAS_OPTIONAL) request = readOptional(view, request, end, op);
   if (request < 0) return -1;
   const next = readCheckedRequest(bytes, view, request, end, op);
   op.receivedAt = view.getUint32(at, true);
   op.slot = view.getUint16(at + 4, true);
   op.hash = view.getUint32(at + 6, true);
-  op.flags = flags & ~(HAS_MORE | HAS_ADDRESS);
+  op.flags = flags & ~(HAS_OPTIONAL | HAS_ADDRESS);
   if ((op.flags & ~FLAGS) !== 0) return -1;
   // The response must be able to return a generated token. Only these kinds have one, always of 16
   // bytes.
@@ -101,14 +109,12 @@ const IPV6_BYTES = 16;
 const MAKES_TOKEN: ReadonlySet<number> = new Set([Kind.acquire, Kind.sessionOpen]);
 
 /** Returns where the request begins, or -1 if the fields are malformed. */
-function readMore(view: DataView, at: number, end: number, op: Op): number {
-  if (at + OP_MORE_BYTES > end) return -1;
-  const next = readOpMore(view, at, at + OP_MORE_BYTES, op);
+function readOptional(view: DataView, at: number, end: number, op: Op): number {
+  const contextAt = readOptions(view, at, end - CONTEXT_BYTES, op);
+  if (contextAt < 0) return -1;
+  const next = readContext(view, contextAt, contextAt + CONTEXT_BYTES, op);
   const isPlausible =
-    op.mode <= Mode.semaphore &&
-    op.limit <= LIMITS.holdersMax &&
-    op.waitMs <= LIMITS.waitMsMax &&
-    op.lockDelayMs <= LIMITS.lockDelayMsMax &&
+    checkOptionRanges(op) === '' &&
     isTokenLength(op.sessionLength) &&
     op.principalLength <= LIMITS.principalBytesMax &&
     (op.batchLength === 0 || op.batchLength === BATCH_BYTES);

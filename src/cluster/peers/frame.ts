@@ -4,7 +4,7 @@
  *
  *   to the owner                                                         little-endian
  *     frame   := seenRejections:u32 sentAt:f64 wanted? group*    without groups it is a ping
- *     wanted  := ff:8 size:u32 slot:u16*               all slots that requests of the sender wait for, in ascending order
+ *     wanted  := ff:8 size:u32 slot:u16*               the slots that the sender waits for, ascending
  *     group   := term:8 size:u32 forward*              the 16 hex digits of the term; bytes of its forwards
  *     forward                                          as in forward.ts
  *

@@ -3,9 +3,9 @@
  *
  *   frame   := request*                               little-endian
  *   request := size:u16 op:u8 flags:u8 id:u32 body    size counts the whole request
- *     acquire (1) := ttlMs:u32 nameLength:u16 tokenLength:u8 ownerLength:u16 metadataLength:u16 more?
+ *     acquire (1) := ttlMs:u32 nameLength:u16 tokenLength:u8 ownerLength:u16 metadataLength:u16 optional?
  *                    name token owner metadata (session idempotencyKey)?
- *       more      := mode:u8 limit:u16 waitMs:u32 lockDelayMs:u32 sessionLength:u8 idempotencyKeyLength:u8
+ *       optional  := options sessionLength:u8 idempotencyKeyLength:u8          options as in options.ts
  *     renew   (2) := ttlMs:u32 nameLength:u16 tokenLength:u8 metadataLength:u16 name token metadata
  *     release (3) := nameLength:u16 tokenLength:u8 name token
  *     get     (4) := nameLength:u16 name
@@ -20,12 +20,13 @@
  * If the sizes in a frame do not add up, the whole frame is rejected before any request is parsed. An
  * invalid request in a valid frame is rejected individually.
  */
-import { LIMITS } from '../../platform/limits.ts';
 import { Kind, type Op, OpFlag, PING } from '../../platform/op.ts';
+import { checkOptionRanges, findOptionConflict } from '../acquire-options.ts';
 import { copyBytes, type GrowingBytes, readU64 } from '../bytes.ts';
 import type { CallerBytes } from '../caller.ts';
 import { REQUEST_HEAD_BYTES, writeCheckedRequest, writeRequestHead } from './checked-request.ts';
 import type { KeyedTokens } from '../keyed-token.ts';
+import { OPTIONS_BYTES_MIN, optionsBytes, readOptions, writeOptions } from './options.ts';
 import {
   checkLockToken,
   checkStrings,
@@ -37,7 +38,6 @@ import {
 } from './request-strings.ts';
 import {
   checkIdempotencyKey,
-  checkMode,
   checkOwner,
   checkReason,
   checkSessionId,
@@ -47,9 +47,10 @@ import {
 } from '../field-checks.ts';
 
 /** Flags of a request in the binary format; OpFlag has other values. */
-const Flag = { labels: 1, more: 2, events: 4, cached: 8 } as const;
+const Flag = { labels: 1, optional: 2, events: 4, cached: 8 } as const;
 const ACQUIRE_BYTES = 19;
-const MORE_BYTES = 13;
+/** The lengths of the session id and the Idempotency-Key, which follow the options. */
+const OPTIONAL_LENGTHS_BYTES = 2;
 const OPEN_BYTES = 15;
 /** Size of the head and the fixed fields, by op; 0 = unknown op. */
 const FIXED_BYTES = [0, ACQUIRE_BYTES, 17, 11, 10, 19, 0, 8, 8, 10, 20, OPEN_BYTES, 9, 9, 9] as const;
@@ -119,7 +120,7 @@ export function parseRequest(
 const SHORT = 'the request is shorter than the fixed fields of its op';
 
 function flagsOf(kind: number): number {
-  if (kind === Kind.acquire) return Flag.labels | Flag.more | Flag.events;
+  if (kind === Kind.acquire) return Flag.labels | Flag.optional | Flag.events;
   if (kind === Kind.get) return Flag.cached;
   return kind === Kind.renew ? Flag.labels | Flag.events : 0;
 }
@@ -136,8 +137,8 @@ function parseBody(
   switch (op.kind) {
     case Kind.acquire:
       readAcquire(view, at, op);
-      return flags & Flag.more
-        ? parseMore(view, at, size, op, caller, keyedTokens)
+      return flags & Flag.optional
+        ? parseOptional(view, at, size, op, caller, keyedTokens)
         : checkStrings(view, op, at + size) || checkAcquire(op, caller);
     case Kind.renew:
       return parseRenew(view, at, size, op);
@@ -180,7 +181,7 @@ function checkAcquire(op: Op, caller: CallerBytes): string {
   return '';
 }
 
-function parseMore(
+function parseOptional(
   view: DataView,
   at: number,
   size: number,
@@ -188,19 +189,17 @@ function parseMore(
   caller: CallerBytes,
   keyedTokens: KeyedTokens | undefined,
 ): string {
-  const more = at + ACQUIRE_BYTES;
-  op.keyAt = more + MORE_BYTES;
-  if (op.keyAt > at + size) return SHORT;
-  op.mode = view.getUint8(more);
-  op.limit = view.getUint16(more + 1, true);
-  op.waitMs = view.getUint32(more + 3, true);
-  op.lockDelayMs = view.getUint32(more + 7, true);
-  op.sessionLength = view.getUint8(more + 11);
-  const keyLength = view.getUint8(more + 12);
+  if (size < ACQUIRE_BYTES + OPTIONS_BYTES_MIN + OPTIONAL_LENGTHS_BYTES) return SHORT;
+  const lengthsAt = readOptions(view, at + ACQUIRE_BYTES, at + size - OPTIONAL_LENGTHS_BYTES, op);
+  if (lengthsAt < 0)
+    return 'the mode is invalid, or the request has options that this version does not support';
+  op.keyAt = lengthsAt + OPTIONAL_LENGTHS_BYTES;
+  op.sessionLength = view.getUint8(lengthsAt);
+  const keyLength = view.getUint8(lengthsAt + 1);
   const error =
     checkStrings(view, op, at + size - op.sessionLength - keyLength) ||
-    checkMode(op.mode, op.limit) ||
-    checkTimes(op);
+    checkOptionRanges(op) ||
+    (findOptionConflict(op)?.detail ?? '');
   if (error !== '') return error;
   op.sessionAt = op.metadataAt + op.metadataLength;
   const keyAt = op.sessionAt + op.sessionLength;
@@ -239,11 +238,6 @@ function checkKeyed(
   addToken(op, keyedTokens.token(caller.principal, lockKey, idempotencyKey));
   op.flags |= OpFlag.keyed;
   return '';
-}
-
-function checkTimes(op: Op): string {
-  if (op.waitMs > LIMITS.waitMsMax) return `waitMs must be at most ${LIMITS.waitMsMax}`;
-  return op.lockDelayMs > LIMITS.lockDelayMsMax ? `lockDelayMs must be at most ${LIMITS.lockDelayMsMax}` : '';
 }
 
 function parseRenew(view: DataView, at: number, size: number, op: Op): string {
@@ -320,20 +314,19 @@ export function writeRequest(out: GrowingBytes, op: Op, idempotencyKey = NONE): 
   } else if (isSessionKind(kind)) {
     writeSession(out, op);
   } else {
-    const hasMore =
-      kind === Kind.acquire &&
-      (op.mode | op.limit | op.waitMs | op.lockDelayMs | op.sessionLength | idempotencyKey.length) !== 0;
-    const at = hasMore ? writeFullAcquire(out, op, idempotencyKey) : writeCheckedRequest(out, op);
+    const hasOptional =
+      kind === Kind.acquire && (op.hasOptions || op.sessionLength !== 0 || idempotencyKey.length !== 0);
+    const at = hasOptional ? writeFullAcquire(out, op, idempotencyKey) : writeCheckedRequest(out, op);
     let flags = op.flags & OpFlag.full ? Flag.labels : 0;
     if (op.flags & OpFlag.events) flags |= Flag.events;
     if (op.isCachedRead) flags |= Flag.cached;
-    out.view.setUint8(at + 3, hasMore ? flags | Flag.more : flags);
+    out.view.setUint8(at + 3, hasOptional ? flags | Flag.optional : flags);
   }
 }
 
 function writeFullAcquire(out: GrowingBytes, op: Op, idempotencyKey: Uint8Array): number {
   const strings = op.keyLength + op.tokenLength + op.ownerLength + op.metadataLength + op.sessionLength;
-  const fixed = ACQUIRE_BYTES + MORE_BYTES;
+  const fixed = ACQUIRE_BYTES + optionsBytes(op) + OPTIONAL_LENGTHS_BYTES;
   const at = writeRequestHead(out, op, fixed + strings + idempotencyKey.length);
   const { view, bytes } = out;
   view.setUint32(at + 8, op.ttlMs, true);
@@ -341,13 +334,9 @@ function writeFullAcquire(out: GrowingBytes, op: Op, idempotencyKey: Uint8Array)
   view.setUint8(at + 14, op.tokenLength);
   view.setUint16(at + 15, op.ownerLength, true);
   view.setUint16(at + 17, op.metadataLength, true);
-  const more = at + ACQUIRE_BYTES;
-  view.setUint8(more, op.mode);
-  view.setUint16(more + 1, op.limit, true);
-  view.setUint32(more + 3, op.waitMs, true);
-  view.setUint32(more + 7, op.lockDelayMs, true);
-  view.setUint8(more + 11, op.sessionLength);
-  view.setUint8(more + 12, idempotencyKey.length);
+  const lengthsAt = writeOptions(view, at + ACQUIRE_BYTES, op);
+  view.setUint8(lengthsAt, op.sessionLength);
+  view.setUint8(lengthsAt + 1, idempotencyKey.length);
   let to = copyBytes(op.bytes, op.keyAt, op.keyLength, bytes, at + fixed);
   to = copyBytes(op.bytes, op.tokenAt, op.tokenLength, bytes, to);
   to = copyBytes(op.bytes, op.ownerAt, op.ownerLength, bytes, to);

@@ -1,5 +1,6 @@
 /** The fields that a JSON request can have, depending on the op and on where the request comes from. */
 import { Kind } from '../../platform/op.ts';
+import { ACQUIRE_OPTIONS, OPTIONS_BY_NAME } from '../acquire-options.ts';
 
 export type Fields = Readonly<Record<string, unknown>>;
 
@@ -45,20 +46,18 @@ const SESSION = (1 << Kind.sessionRenew) | (1 << Kind.sessionEnd);
 
 /** For each field, a bit set of the op kinds that accept it. */
 const BODY: Readonly<Record<string, number>> = {
+  ...Object.fromEntries(ACQUIRE_OPTIONS.map(({ name }) => [name, ACQUIRE])),
   ttlMs: ACQUIRE | RENEW | OPEN,
   metadata: ACQUIRE | RENEW,
   owner: ACQUIRE | OPEN,
-  mode: ACQUIRE,
-  limit: ACQUIRE,
-  waitMs: ACQUIRE,
   sessionId: ACQUIRE | OPEN,
-  lockDelayMs: ACQUIRE,
   lockToken: ACQUIRE | VERIFY,
   fencingToken: VERIFY,
   /** These two are query parameters of a GET. */
   consistency: GET,
   waiters: GET,
 };
+/** Batch items have these fields too. */
 const SOCKET: Readonly<Record<string, number>> = {
   ...BODY,
   name: ACQUIRE | RENEW | RELEASE | GET | VERIFY | WATCH,
@@ -66,14 +65,12 @@ const SOCKET: Readonly<Record<string, number>> = {
   sessionId: ACQUIRE | OPEN | SESSION,
   idempotencyKey: ACQUIRE,
 };
-const { waitMs: _, ...ITEM } = SOCKET;
-const BY_SOURCE = [BODY, ITEM, SOCKET] as const;
 
 /** Returns '' if an op of this kind accepts `field` from this source, and an error message otherwise. */
 export function fieldRejection(kind: number, source: Place, field: string): string {
-  const fields = BY_SOURCE[source];
-  if (Object.hasOwn(fields, field) && (fields[field] & (1 << kind)) !== 0) return '';
-  if (source === Place.item && field === 'waitMs' && kind === Kind.acquire)
-    return 'an op in a batch cannot wait';
-  return 'unknown field';
+  const fields = source === Place.body ? BODY : SOCKET;
+  if (!Object.hasOwn(fields, field) || (fields[field] & (1 << kind)) === 0) return 'unknown field';
+  return source === Place.item && OPTIONS_BY_NAME.get(field)?.isNotInBatches
+    ? `an op in a batch cannot have ${field}`
+    : '';
 }

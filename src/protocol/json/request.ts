@@ -5,7 +5,8 @@
  */
 import type { Problem } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import { Kind, Mode, MODE_NAMES, Op, OpFlag, SESSION_KEY } from '../../platform/op.ts';
+import { Kind, Op, OpFlag, SESSION_KEY } from '../../platform/op.ts';
+import { type AcquireOption, findOptionConflict, OPTIONS_BY_NAME } from '../acquire-options.ts';
 import { ANONYMOUS, type CallerBytes } from '../caller.ts';
 import { fieldRejection, type Fields, type Place } from './fields.ts';
 import { type JsonScan, ScannedText } from './scan.ts';
@@ -20,11 +21,9 @@ import {
   checkReason,
   checkSessionId,
   checkToken,
-  checkTtl,
   isSessionKind,
   readQuotedString,
   tokenText,
-  TTL_ALLOWED,
   UUID_BYTES,
 } from '../field-checks.ts';
 
@@ -249,11 +248,8 @@ export class OpBuilder {
 
   private endAcquire(keyedTokens: KeyedTokens | undefined): void {
     const { op } = this;
-    if (op.mode === Mode.semaphore && op.limit === 0) {
-      this.problem(this.at('limit'), 'missing: how many clients can hold the semaphore');
-    } else if (op.mode !== Mode.semaphore && op.limit !== 0) {
-      this.problem(this.at('limit'), 'only a semaphore can have a limit');
-    }
+    const conflict = findOptionConflict(op);
+    if (conflict !== undefined) this.problem(this.at(conflict.name), conflict.detail);
     if (op.sessionLength !== 0 && op.ttlMs !== 0) {
       this.problem(this.at('ttlMs'), 'a claim in a session lasts as long as the session and has no ttlMs');
     }
@@ -321,24 +317,21 @@ export class OpBuilder {
         if (value === true) this.op.flags |= OpFlag.waiters;
         else if (value !== false) this.problem(pointer, 'must be true or false');
         return;
-      case 'mode':
-        return this.mode(value, pointer);
       default:
-        return this.number(field as NumberField, value, pointer);
+        return this.option(OPTIONS_BY_NAME.get(field)!, value, pointer);
     }
   }
 
-  private mode(value: unknown, pointer: string): void {
-    const mode = (MODE_NAMES as readonly unknown[]).indexOf(value);
-    if (mode < 0) this.problem(pointer, `must be one of ${MODE_NAMES.join(', ')}`);
-    else this.op.mode = mode;
-  }
-
-  private number(field: NumberField, value: unknown, pointer: string): void {
-    const [min, max] = NUMBERS[field];
-    if (!Number.isInteger(value) || (value as number) < min || (value as number) > max) {
-      this.problem(pointer, `${field} must be an integer from ${min} to ${max}`);
-    } else this.op[field] = value as number;
+  private option({ name, min, max, names }: AcquireOption, value: unknown, pointer: string): void {
+    if (names !== undefined) {
+      const index = names.indexOf(value as string);
+      if (index < 0) this.problem(pointer, `must be one of ${names.join(', ')}`);
+      else this.op[name] = index;
+      return;
+    }
+    const error = checkInteger(name, value, min, max);
+    if (error !== '') this.problem(pointer, error);
+    else this.op[name] = value as number;
   }
 
   /** Sets the session that an acquired claim will belong to. */
@@ -373,8 +366,9 @@ export class OpBuilder {
   }
 
   private ttl(value: unknown, pointer: string): void {
-    if (typeof value !== 'number' || checkTtl(value) !== '') this.problem(pointer, TTL_ALLOWED);
-    else this.op.ttlMs = value;
+    const error = checkInteger('ttlMs', value, LIMITS.ttlMsMin, LIMITS.ttlMsMax);
+    if (error !== '') this.problem(pointer, error);
+    else this.op.ttlMs = value as number;
   }
 
   private owner(value: unknown, pointer: string): void {
@@ -435,12 +429,18 @@ export class OpBuilder {
   }
 }
 
-type NumberField = 'limit' | 'waitMs' | 'lockDelayMs';
-const NUMBERS: Readonly<Record<NumberField, readonly [number, number]>> = {
-  limit: [1, LIMITS.holdersMax],
-  waitMs: [0, LIMITS.waitMsMax],
-  lockDelayMs: [0, LIMITS.lockDelayMsMax],
-};
+function checkInteger(field: string, value: unknown, min: number, max: number): string {
+  if (typeof value !== 'number') return `${field} must be a number, not ${describe(value)}`;
+  if (Number.isInteger(value) && value >= min && value <= max) return '';
+  return `${field} must be an integer from ${min} to ${max}, not ${value}`;
+}
+
+/** Describes a JSON value for an error message. Names the type, because "30000" looks like a number. */
+function describe(value: unknown): string {
+  if (typeof value === 'string') return `the string ${JSON.stringify(value.slice(0, 40))}`;
+  if (typeof value !== 'object' || value === null) return String(value);
+  return Array.isArray(value) ? 'an array' : 'an object';
+}
 
 const generated = new Uint8Array(UUID_BYTES);
 

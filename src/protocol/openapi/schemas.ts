@@ -9,6 +9,7 @@ import * as z from 'zod';
 import { CODES, type ErrorCode } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
 import { MODE_NAMES } from '../../platform/op.ts';
+import { ACQUIRE_OPTIONS, type AcquireOption } from '../acquire-options.ts';
 import { TOP_ORDERS } from '../binary/top.ts';
 
 const ttlMs = z.int().min(LIMITS.ttlMsMin).max(LIMITS.ttlMsMax);
@@ -43,26 +44,22 @@ export const sessionId = z
   .regex(TOKEN_TEXT)
   .describe('A UUID, or 22–64 characters. Keep it secret, like a lock token');
 
+function optionSchema({ min, max, names, default: value, description }: AcquireOption): z.ZodType {
+  const schema = names ? z.enum(names) : z.int().min(min).max(max);
+  return schema
+    .optional()
+    .meta({ ...(value !== undefined && { default: names?.[value] ?? value }), description });
+}
+
+const optionFields = (options: readonly AcquireOption[]): Record<string, z.ZodType> =>
+  Object.fromEntries(options.map((option) => [option.name, optionSchema(option)]));
+const SEMAPHORE_ONLY = ACQUIRE_OPTIONS.filter(({ isSemaphoreOnly }) => isSemaphoreOnly).map(
+  ({ name }) => name,
+);
+
 const acquireFields = {
   // No `default`, because generated clients would then send it together with a sessionId.
   ttlMs: ttlMs.optional().describe(`Default ${LIMITS.ttlMsDefault}. Not allowed together with sessionId`),
-  mode: z.enum(MODE_NAMES).optional().meta({ default: 'exclusive' }),
-  limit: z
-    .int()
-    .min(1)
-    .max(LIMITS.holdersMax)
-    .optional()
-    .describe('How many clients can hold it. Required for the mode semaphore, not allowed for others'),
-  waitMs: z
-    .int()
-    .min(0)
-    .max(LIMITS.waitMsMax)
-    .optional()
-    .meta({ default: 0, description: 'How long to wait for the lock; 0 = do not wait. Not in batches' }),
-  lockDelayMs: z.int().min(0).max(LIMITS.lockDelayMsMax).optional().meta({
-    default: 0,
-    description: 'How long nobody gets the lock after the claim has ended without a release',
-  }),
   lockToken: lockToken.optional(),
   sessionId: sessionId.optional().describe('The session that the claim belongs to, instead of a ttlMs'),
   owner: owner.optional(),
@@ -72,19 +69,12 @@ const idempotencyKey = text(1, LIMITS.idempotencyKeyBytesMax);
 const renewFields = { ttlMs: ttlMs.optional(), metadata: metadata.optional() };
 const verifyFields = { fencingToken: fencingToken.optional(), lockToken: lockToken.optional() };
 
-interface Acquire {
-  readonly ttlMs?: number | undefined;
-  readonly mode?: string | undefined;
-  readonly limit?: number | undefined;
-  readonly sessionId?: string | undefined;
-  readonly lockToken?: string | undefined;
-  readonly idempotencyKey?: string | undefined;
-}
-
 /** Checks which fields can be used together. `ACQUIRE_RULES` says the same in JSON Schema. */
-function fieldsFitTogether(acquire: Acquire): boolean {
+function fieldsFitTogether(acquire: Readonly<Record<string, unknown>>): boolean {
   return (
-    (acquire.mode === 'semaphore') === (acquire.limit !== undefined) &&
+    (acquire.mode === 'semaphore'
+      ? acquire.limit !== undefined
+      : SEMAPHORE_ONLY.every((field) => acquire[field] === undefined)) &&
     (acquire.sessionId === undefined || acquire.ttlMs === undefined) &&
     (acquire.idempotencyKey === undefined || acquire.lockToken === undefined)
   );
@@ -102,12 +92,15 @@ function conditional(condition: object, then: object, otherwise?: object): Recor
 }
 
 const ACQUIRE_RULES = {
-  ...conditional(has('mode', 'semaphore'), { required: ['limit'] }, without('limit')),
+  ...conditional(has('mode', 'semaphore'), { required: ['limit'] }, { allOf: SEMAPHORE_ONLY.map(without) }),
   dependentSchemas: { sessionId: without('ttlMs'), idempotencyKey: without('lockToken') },
 };
 const VERIFY_RULES = conditional(without('fencingToken'), { required: ['lockToken'] }, without('lockToken'));
 
-export const acquireBody = z.strictObject(acquireFields).refine(fieldsFitTogether).meta(ACQUIRE_RULES);
+export const acquireBody = z
+  .strictObject({ ...acquireFields, ...optionFields(ACQUIRE_OPTIONS) })
+  .refine(fieldsFitTogether)
+  .meta(ACQUIRE_RULES);
 export const renewBody = z.strictObject(renewFields);
 export const verifyBody = z
   .strictObject(verifyFields)
@@ -118,7 +111,10 @@ export const sessionBody = z.strictObject({
   sessionId: sessionId.optional(),
 });
 
-const { waitMs: _, ...acquireInBatch } = acquireFields;
+const acquireInBatch = {
+  ...acquireFields,
+  ...optionFields(ACQUIRE_OPTIONS.filter(({ isNotInBatches }) => !isNotInBatches)),
+};
 const item = <T extends z.ZodRawShape>(op: string, fields: T) =>
   z.strictObject({ op: z.literal(op), name: lockName, ...fields }).meta({ title: `${op} op` });
 

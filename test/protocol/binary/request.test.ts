@@ -20,7 +20,7 @@ test.each([
   ['nobody in particular', ANONYMOUS],
   ['somebody in a namespace', NAMED_CALLER],
   ['somebody in the default namespace', new CallerBytes({ namespace: 'default', principal: 'x' })],
-])('requests that were written are read as they were: of %s', (_, caller) => {
+])('requests survive a round trip: %s', (_, caller) => {
   fc.assert(
     fc.property(fc.array(arbitraryRequest, { minLength: 1, maxLength: 12 }), (requests) => {
       const out = new GrowingBytes(new ArrayBuffer(8));
@@ -82,7 +82,7 @@ function expectSameRequest(op: Op, one: RequestFields, caller: CallerBytes): voi
   expect(token).toBe(latin1(expected));
 }
 
-test('an acquire without a token gets one from the server, version 4, another each time', () => {
+test('an acquire without a token gets a new version 4 UUID from the server each time', () => {
   const tokens = new Set<string>();
   for (let i = 0; i < 1_100; i++) {
     const out = new GrowingBytes();
@@ -100,7 +100,7 @@ test('an acquire without a token gets one from the server, version 4, another ea
   expect(tokens.size).toBe(1_100);
 });
 
-test('a canonical UUID as text is the same token as its sixteen bytes; other spellings are texts', () => {
+test('a canonical UUID string is the same token as its sixteen bytes; other spellings stay strings', () => {
   const spelled = (uuid: string): string => {
     const out = new GrowingBytes();
     write(out, { ...acquire, token: Buffer.from(uuid) });
@@ -142,8 +142,8 @@ test.each<[string, Partial<RequestFields>, RegExp]>([
   ],
   ['a mode that is none', { ...acquire, mode: 3 }, /the mode must be/],
   ['a limit without a semaphore', { ...acquire, mode: 1, limit: 3 }, /only a semaphore/],
-  ['a semaphore without a limit', { ...acquire, mode: 2 }, /limit of a semaphore must be 1–10000/],
-  ['a limit too large', { ...acquire, mode: 2, limit: 10_001 }, /limit of a semaphore/],
+  ['a semaphore without a limit', { ...acquire, mode: 2 }, /limit of a semaphore, from 1 to 10000/],
+  ['a limit too large', { ...acquire, mode: 2, limit: 10_001 }, /limit must be at most 10000, not 10001/],
   ['a wait too long', { ...acquire, waitMs: 300_001 }, /waitMs must be at most 300000/],
   ['a lock delay too long', { ...acquire, lockDelayMs: 300_001 }, /lockDelayMs must be at most/],
   [
@@ -176,11 +176,11 @@ test.each<[string, Partial<RequestFields>, RegExp]>([
   ['a session with a short id', { kind: Kind.sessionEnd, session: Buffer.from('abc') }, /session id must be/],
   ['a session with a wrong ttl', { kind: Kind.sessionOpen, ttlMs: 999 }, /ttlMs/],
   ['a session with a wrong owner', { kind: Kind.sessionOpen, owner: 'a\nb' }, /owner/],
-])('%s is refused', (_, given, reason) => {
+])('%s is rejected', (_, given, reason) => {
   expect(verdict(given)).toMatch(reason);
 });
 
-test('bytes that are not UTF-8 are refused, wherever they stand', () => {
+test('invalid UTF-8 is rejected at any position', () => {
   expect(verdict({ ...acquire, name: 'abcdefgh' }, (bytes) => (bytes[19 + 3] = 0xff))).toMatch(/UTF-8/);
   expect(verdict({ ...acquire, name: 'abcdefgh' }, (bytes) => (bytes[19 + 7] = 0xc3))).toMatch(/UTF-8/);
   expect(verdict({ ...acquire, owner: 'abcd' }, (bytes) => (bytes[19 + 1 + 22] = 0x80))).toMatch(/UTF-8/);
@@ -189,7 +189,7 @@ test('bytes that are not UTF-8 are refused, wherever they stand', () => {
   );
 });
 
-test('names are the same to the fast and to the thorough check', () => {
+test('the fast and the full name check agree', () => {
   fc.assert(
     fc.property(fc.uint8Array({ minLength: 1, maxLength: 12 }), (name) => {
       const out = new GrowingBytes();
@@ -209,7 +209,7 @@ test('names are the same to the fast and to the thorough check', () => {
   );
 });
 
-test('unknown ops and flags, and sizes that do not fit, are refused one by one', () => {
+test('unknown ops and flags, and sizes that do not fit, are rejected one by one', () => {
   for (const kind of [0, 6, 15, 19, 255])
     expect(verdict(acquire, (bytes) => (bytes[2] = kind))).toBe('unknown op');
   expect(verdict(acquire, (bytes) => (bytes[3] = 8))).toMatch(/flags/);
@@ -228,7 +228,7 @@ test('unknown ops and flags, and sizes that do not fit, are refused one by one',
   expect(verdict(open, (bytes) => (bytes[12] = 1))).toMatch(/lengths/);
 });
 
-test("without the cluster's secret an Idempotency-Key is refused", () => {
+test("without the cluster's secret an Idempotency-Key is rejected", () => {
   const out = new GrowingBytes();
   write(out, { kind: Kind.acquire, name: 'a', idempotencyKey: 'k' });
   expect(parseRequest(out.bytes, out.view, 0, new Op(), ANONYMOUS)).toMatch(
@@ -236,7 +236,7 @@ test("without the cluster's secret an Idempotency-Key is refused", () => {
   );
 });
 
-test('an op keeps nothing of the one before it', () => {
+test('an op retains nothing from the previous request', () => {
   const out = new GrowingBytes();
   write(out, { ...acquire, mode: 2, limit: 3, waitMs: 5, lockDelayMs: 6, session: Buffer.alloc(16, 1) });
   const plainAt = out.length;
@@ -246,11 +246,11 @@ test('an op keeps nothing of the one before it', () => {
   expect([op.isPlain, op.namespaceLength]).toEqual([false, 7 + 1]);
   expect(parseRequest(out.bytes, out.view, plainAt, op, ANONYMOUS)).toBe('');
   expect([op.isPlain, op.namespaceLength]).toEqual([true, 0]);
-  // A request that needs no added texts is parsed in place, without a copy.
+  // A request that needs no added strings is parsed in place, without a copy.
   expect(op.bytes).toBe(out.bytes);
 });
 
-test('a frame whose sizes do not add up is refused as a whole', () => {
+test('a frame whose sizes do not add up is rejected as a whole', () => {
   const out = new GrowingBytes();
   write(out, acquire);
   write(out, acquire);
@@ -269,7 +269,7 @@ test('a frame whose sizes do not add up is refused as a whole', () => {
   expect(countRequests(out.view, 15)).toBe(-1);
 });
 
-test('arbitrary bytes never crash the parser, and what passes is within the bounds', () => {
+test('arbitrary bytes never crash the parser, and accepted requests are within the limits', () => {
   fc.assert(
     fc.property(
       fc.uint8Array({ minLength: 8, maxLength: 120 }),
@@ -292,7 +292,7 @@ test('arbitrary bytes never crash the parser, and what passes is within the boun
   );
 });
 
-test('a bit more or less in a request never makes it lie elsewhere than in its bytes', () => {
+test('a mutated request never points outside its own bytes', () => {
   fc.assert(
     fc.property(arbitraryRequest, fc.constantFrom(ANONYMOUS, NAMED_CALLER), (one, caller) => {
       const out = new GrowingBytes();

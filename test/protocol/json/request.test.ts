@@ -13,7 +13,7 @@ import {
   verifyBody,
 } from '../../../src/protocol/openapi/schemas.ts';
 
-test('an acquire with everything becomes an op with everything', () => {
+test('every field of an acquire reaches the op', () => {
   const { op, problems, lockToken, quotedName } = build(Kind.acquire, {
     name: 'größe "1"',
     ttlMs: 5_000,
@@ -37,7 +37,7 @@ test('an acquire with everything becomes an op with everything', () => {
   expect(JSON.parse(quotedName)).toBe('größe "1"');
 });
 
-test('a token that the server makes is the one that it tells', () => {
+test('the response gets the same generated token as the op', () => {
   const { op, lockToken } = build(Kind.acquire, { name: 'a' });
   expect(lockToken).toMatch(/^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/);
   expect(Buffer.from(op.bytes.slice(op.tokenAt, op.tokenAt + 16)).toString('hex')).toBe(
@@ -45,7 +45,7 @@ test('a token that the server makes is the one that it tells', () => {
   );
 });
 
-test('an acquire that waits for a place of a semaphore, on a session', () => {
+test('an acquire that waits for a semaphore permit, in a session', () => {
   const builder = build(Kind.acquire, {
     name: 'a',
     mode: 'semaphore',
@@ -87,7 +87,7 @@ const ofSockets: Readonly<Record<string, Fields>> = {
 describe.each(Object.entries(ofSockets))('%s', (name, fields) => {
   const kind = KIND_NAMES.indexOf(name as (typeof KIND_NAMES)[number]);
 
-  test('passes, and every missing field is pointed at', () => {
+  test('is accepted, and the errors point to every missing field', () => {
     expect(pointers(kind, fields)).toEqual([]);
     for (const field of Object.keys(fields)) {
       const { [field]: _, ...rest } = fields;
@@ -95,7 +95,7 @@ describe.each(Object.entries(ofSockets))('%s', (name, fields) => {
     }
   });
 
-  test('an unknown field is pointed at, also a hostile one', () => {
+  test('the error points to an unknown field, even one with a hostile name', () => {
     expect(pointers(kind, { ...fields, ttlms: 1 })).toEqual(['/ttlms']);
     expect(pointers(kind, { ...fields, constructor: 1 })).toEqual(['/constructor']);
     expect(pointers(kind, { ...fields, ['a/b~c']: 1 })).toEqual(['/a~1b~0c']);
@@ -158,17 +158,17 @@ test.each<[string, Fields]>([
   ['metadata', { metadata: 'x' }],
   ['metadata', { metadata: null }],
   ['metadata', { metadata: { a: 'x'.repeat(1_024) } }],
-])('acquire: a wrong %s is pointed at: %j', (field, wrong) => {
+])('acquire: the error points to an invalid %s: %j', (field, wrong) => {
   expect(pointers(Kind.acquire, { name: 'a', ...wrong })).toEqual([`/${field}`]);
 });
 
 test('an op of a batch does not wait', () => {
   const { problems } = build(Kind.acquire, { name: 'a', waitMs: 0 }, Place.item);
-  expect(problems).toEqual([{ pointer: '/waitMs', detail: 'an op in a batch cannot wait' }]);
+  expect(problems).toEqual([{ pointer: '/waitMs', detail: 'an op in a batch cannot have waitMs' }]);
   expect(pointers(Kind.get, { name: 'a', waitMs: 0 }, Place.item)).toEqual(['/waitMs']);
 });
 
-test('metadata that is nested too deep for the stack is refused like any that is too large', () => {
+test('metadata that is nested too deep for the stack is rejected like any that is too large', () => {
   const deep = JSON.parse(`${'{"a":'.repeat(200_000)}1${'}'.repeat(200_000)}`) as unknown;
   expect(pointers(Kind.acquire, { name: 'a', metadata: deep })).toEqual(['/metadata']);
 });
@@ -177,12 +177,12 @@ test.each([0, -1, 1.5, 2 ** 53, '1', null])('verify: %j is no fencing token', (f
   expect(pointers(Kind.verify, { name: 'a', fencingToken })).toContain('/fencingToken');
 });
 
-test('verify takes one of two tokens', () => {
+test('verify accepts exactly one of the two tokens', () => {
   expect(pointers(Kind.verify, { name: 'a', fencingToken: 1, lockToken: TOKEN })).toEqual(['/fencingToken']);
   expect(pointers(Kind.verify, { name: 'a', lockToken: TOKEN })).toEqual([]);
 });
 
-test('a hundred wrong fields are answered with a bounded list', () => {
+test('a hundred invalid fields give a bounded list of errors', () => {
   const fields = Object.fromEntries(Array.from({ length: 100 }, (_, i) => [`f${i}`, i]));
   expect(build(Kind.get, fields).problems.length).toBeLessThanOrEqual(32);
 });
@@ -236,7 +236,7 @@ const someFields = fc
   .uniqueArray(fc.constantFrom(...FIELDS), { maxLength: 4 })
   .chain((names) => fc.record(Object.fromEntries(names.map((name) => [name, value]))));
 
-test('bodies: the published schemas take what the parser takes, and nothing else', () => {
+test('bodies: the published schemas accept exactly what the parser accepts', () => {
   const schemas = {
     [Kind.acquire]: acquireBody,
     [Kind.renew]: renewBody,
@@ -266,7 +266,7 @@ test('bodies: the published schemas take what the parser takes, and nothing else
   expect(seen.bad).toBeGreaterThan(100);
 });
 
-test('batch items: the published schema takes what the parser takes, and nothing else', () => {
+test('batch items: the published schema accepts exactly what the parser accepts', () => {
   const seen = { good: 0, bad: 0 };
   fc.assert(
     fc.property(fc.constantFrom(...Object.keys(good)), someFields, fc.boolean(), (op, given, complete) => {
@@ -286,7 +286,7 @@ test('batch items: the published schema takes what the parser takes, and nothing
   expect(seen.bad).toBeGreaterThan(100);
 });
 
-test('no JSON value whatever gets through as something else, or crashes', () => {
+test('no JSON value is misread or crashes the parser', () => {
   fc.assert(
     fc.property(
       fc.constantFrom(...Object.keys(ofSockets)),

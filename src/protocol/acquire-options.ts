@@ -1,0 +1,104 @@
+/**
+ * Declares the numeric options of an acquire. JSON parsing, binary requests, op records, forwards and
+ * the OpenAPI schemas are all derived from this table. In an `Op`, an option that was not given is 0.
+ *
+ * To add an option, append it here, and add it to `Op` (platform/op.ts) and to the client
+ * (client/acquire-options.ts). test/api/acquire-options.test.ts then sends it through every path, and
+ * names the one that drops it.
+ */
+import { LIMITS } from '../platform/limits.ts';
+import { Mode, MODE_NAMES, type Op, type OptionName } from '../platform/op.ts';
+
+interface Declaration {
+  readonly min: number;
+  readonly max: number;
+  /** The value that applies if the option is not given, for the OpenAPI document. */
+  readonly default?: number;
+  /** If set, JSON has `names[value]` instead of the number. */
+  readonly names?: readonly string[];
+  /**
+   * The size in the fixed part of the binary formats. That part is released and cannot grow, so a new
+   * option leaves this out and is sent in the extension (binary/options.ts).
+   */
+  readonly fixedBytes?: 1 | 2 | 4;
+  readonly isSemaphoreOnly?: true;
+  readonly isNotInBatches?: true;
+  /** Whether the journal and checkpoints store it with the claim. */
+  readonly isStored: boolean;
+  readonly description: string;
+}
+
+export interface AcquireOption extends Declaration {
+  readonly name: OptionName;
+}
+
+/** The order is the order on the wire. */
+const DECLARATIONS: Readonly<Record<OptionName, Declaration>> = {
+  mode: {
+    min: Mode.exclusive,
+    max: Mode.semaphore,
+    default: Mode.exclusive,
+    names: MODE_NAMES,
+    fixedBytes: 1,
+    isStored: true,
+    description: 'exclusive allows one holder, shared any number, and semaphore up to limit',
+  },
+  limit: {
+    min: 1,
+    max: LIMITS.holdersMax,
+    fixedBytes: 2,
+    isSemaphoreOnly: true,
+    isStored: true,
+    description: 'The maximum number of holders. Required in the mode semaphore, not allowed in other modes',
+  },
+  waitMs: {
+    min: 0,
+    max: LIMITS.waitMsMax,
+    default: 0,
+    fixedBytes: 4,
+    isNotInBatches: true,
+    isStored: false,
+    description: 'How long to wait for the lock; 0 means do not wait. Not allowed in batches',
+  },
+  lockDelayMs: {
+    min: 0,
+    max: LIMITS.lockDelayMsMax,
+    default: 0,
+    fixedBytes: 4,
+    isStored: true,
+    description: 'How long the lock stays unavailable after the claim ends without a release',
+  },
+};
+
+export const ACQUIRE_OPTIONS: readonly AcquireOption[] = (Object.keys(DECLARATIONS) as OptionName[]).map(
+  (name) => ({ name, ...DECLARATIONS[name] }),
+);
+
+export const OPTIONS_BY_NAME: ReadonlyMap<string, AcquireOption> = new Map(
+  ACQUIRE_OPTIONS.map((option) => [option.name, option]),
+);
+
+/** Returns '', or an error message for the first option whose value is out of range. */
+export function checkOptionRanges(op: Op): string {
+  if (!op.hasOptions) return '';
+  for (const { name, min, max, names } of ACQUIRE_OPTIONS) {
+    const value = op[name];
+    if (value === 0 || (value >= min && value <= max)) continue;
+    if (names) return `the ${name} must be one of ${names.map((one, i) => `${i} (${one})`).join(', ')}`;
+    return `${name} must be ${value > max ? `at most ${max}` : `at least ${min}`}, not ${value}`;
+  }
+  return '';
+}
+
+/** Checks the rules between options. Returns the option at fault and an error message, if there is one. */
+export function findOptionConflict(op: Op): { name: OptionName; detail: string } | undefined {
+  if (!op.hasOptions) return undefined;
+  if (op.mode === Mode.semaphore) {
+    if (op.limit !== 0) return undefined;
+    return { name: 'limit', detail: `missing: the limit of a semaphore, from 1 to ${LIMITS.holdersMax}` };
+  }
+  for (const { name, isSemaphoreOnly } of ACQUIRE_OPTIONS) {
+    if (isSemaphoreOnly && op[name] !== 0) return { name, detail: `only a semaphore can have ${name}` };
+  }
+  return undefined;
+}

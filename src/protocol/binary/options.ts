@@ -1,0 +1,81 @@
+/**
+ * The acquire options (acquire-options.ts) as public requests and forwards carry them.
+ *
+ *   options   := mode:u8 limit:u16 waitMs:u32 lockDelayMs:u32 extension?      little-endian
+ *   extension := count:u8 value:u32*
+ *
+ * The extension holds the options that are declared without `fixedBytes`, in their order, up to the last
+ * one that is not 0. The top bit of `mode` is set when it is present. An op that uses none of those
+ * options therefore has the bytes that every version reads. A version that doesn't know an option rejects
+ * the op instead of ignoring the option, so such an op must not be forwarded to that version.
+ */
+import type { Op } from '../../platform/op.ts';
+import { ACQUIRE_OPTIONS } from '../acquire-options.ts';
+
+const FIXED = ACQUIRE_OPTIONS.flatMap(({ name, fixedBytes }) => (fixedBytes ? { name, fixedBytes } : []));
+const EXTENDED = ACQUIRE_OPTIONS.flatMap(({ name, fixedBytes }) => (fixedBytes ? [] : name));
+const HAS_EXTENSION = 0x80;
+
+export const OPTIONS_BYTES_MIN = FIXED.reduce((sum, { fixedBytes }) => sum + fixedBytes, 0);
+export const OPTIONS_BYTES_MAX = OPTIONS_BYTES_MIN + extensionBytes(EXTENDED.length);
+
+function extensionBytes(count: number): number {
+  return count === 0 ? 0 : 1 + 4 * count;
+}
+
+function extensionCount(op: Op): number {
+  let count = EXTENDED.length;
+  while (count > 0 && op[EXTENDED[count - 1]] === 0) count--;
+  return count;
+}
+
+/** The number of bytes that `writeOptions` writes for `op`. */
+export function optionsBytes(op: Op): number {
+  return OPTIONS_BYTES_MIN + extensionBytes(extensionCount(op));
+}
+
+/** Writes the options at `start`, where the caller has reserved space. Returns their end. */
+export function writeOptions(view: DataView, start: number, op: Op): number {
+  // With API keys every op comes here, most of them without options. Access by name would be slower.
+  const { hasOptions } = op;
+  let at = start;
+  for (const { name, fixedBytes } of FIXED) {
+    const value = hasOptions ? op[name] : 0;
+    if (fixedBytes === 4) view.setUint32(at, value, true);
+    else if (fixedBytes === 2) view.setUint16(at, value, true);
+    else view.setUint8(at, value);
+    at += fixedBytes;
+  }
+  const count = hasOptions ? extensionCount(op) : 0;
+  if (count === 0) return at;
+  view.setUint8(start, op.mode | HAS_EXTENSION);
+  view.setUint8(at++, count);
+  for (let i = 0; i < count; i++, at += 4) view.setUint32(at, op[EXTENDED[i]], true);
+  return at;
+}
+
+/**
+ * Reads the options at `start`, without validating their values. Returns their end, or -1 if they extend
+ * past `end` or include an option that this version doesn't know.
+ */
+export function readOptions(view: DataView, start: number, end: number, op: Op): number {
+  if (start + OPTIONS_BYTES_MIN > end) return -1;
+  op.clearOptions();
+  let at = start;
+  for (const { name, fixedBytes } of FIXED) {
+    const value = readInteger(view, at, fixedBytes);
+    if (value !== 0) op[name] = value;
+    at += fixedBytes;
+  }
+  if ((op.mode & HAS_EXTENSION) === 0) return at;
+  op.mode &= ~HAS_EXTENSION;
+  const count = at < end ? view.getUint8(at++) : 0;
+  if (count === 0 || count > EXTENDED.length || at + 4 * count > end) return -1;
+  for (let i = 0; i < count; i++, at += 4) op[EXTENDED[i]] = view.getUint32(at, true);
+  return at;
+}
+
+function readInteger(view: DataView, at: number, bytes: number): number {
+  if (bytes === 4) return view.getUint32(at, true);
+  return bytes === 2 ? view.getUint16(at, true) : view.getUint8(at);
+}
