@@ -1,4 +1,4 @@
-/** Random choices that a seed repeats. */
+/** Seeded, reproducible random choices. */
 export class Chance {
   private seed: number;
 
@@ -6,7 +6,7 @@ export class Chance {
     this.seed = seed;
   }
 
-  /** From 0 to less than 1; the same ones for the same seed (mulberry32). */
+  /** Returns a generator of numbers in [0, 1) that depends only on the seed (mulberry32). */
   readonly random = (): number => {
     this.seed = (this.seed + 0x6d2b79f5) | 0;
     let mixed = Math.imul(this.seed ^ (this.seed >>> 15), 1 | this.seed);

@@ -1,4 +1,4 @@
-/** The client has a codec of its own: here it talks to the server's. */
+/** Tests the client's own codec against the server's. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { OpResponse } from '../../src/client/protocol/response.ts';
@@ -86,7 +86,7 @@ function expectUnderstood(op: ServerOp, call: Call): void {
   if (call.op === Op.force) expect(op.fencingToken).toBe(call.terms.fencingToken);
 }
 
-test('the server reads every request as the client meant it', () => {
+test('the server decodes every request that the client encodes', () => {
   fc.assert(
     fc.property(fc.array(call, { minLength: 1, maxLength: 12 }), (calls) => {
       const out = new Writer();
@@ -182,18 +182,18 @@ function expectRead(got: OpResponse, sent: ServerResponse): void {
   }
 }
 
-test('the client reads every answer as the server meant it', () => {
+test('the client decodes every response that the server encodes', () => {
   fc.assert(
     fc.property(fc.array(serverResponse, { minLength: 1, maxLength: 12 }), (fields) => {
       const out = new ResponseBytes();
-      const texts = {
+      const strings = {
         ...bytesOf('token', 'a-token-of-22-chars..~'),
         ...bytesOf('owner', 'jürgen'),
         ...bytesOf('session', 'another-of-22-chars..~'),
         ...bytesOf('metadata', '{"for":"ü"}'),
         ...bytesOf('detail', 'größe/鎖'),
       };
-      const sent = fields.map((one) => Object.assign(new ServerResponse(), one, texts));
+      const sent = fields.map((one) => Object.assign(new ServerResponse(), one, strings));
       for (const one of sent) writeResponse(out, one);
       let next = 0;
       const response = new OpResponse();
@@ -206,7 +206,7 @@ test('the client reads every answer as the server meant it', () => {
   );
 });
 
-test('bytes that are no answers are a RangeError, whatever they are', () => {
+test('malformed responses always throw a RangeError', () => {
   fc.assert(
     fc.property(fc.uint8Array({ minLength: 1, maxLength: 60 }), (bytes) => {
       try {
@@ -219,7 +219,7 @@ test('bytes that are no answers are a RangeError, whatever they are', () => {
   );
 });
 
-test('every code has the same number and the same advice as at the server', () => {
+test('every error code has the same number and retryability as in the server', () => {
   for (const [code, { wire, status, retryable }] of Object.entries(CODES)) {
     if (code === ('not_owner' satisfies ErrorCode)) continue;
     expect([codeOf(wire, status), isRetryable(code, status)]).toEqual([code, retryable]);

@@ -1,4 +1,4 @@
-/** What users of other lock clients report, each tried with this one in a model of network and service. */
+/** Bugs that users report about other lock clients, each tried against this client on a simulated network. */
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { Holdfast, type Lock, LockLostError, WaitTimeoutError } from '../../src/client/index.ts';
 import { ModelServer } from './model-server.ts';
@@ -12,18 +12,18 @@ let world: World;
 let service: ModelService;
 let server: ModelServer;
 const unhandled: unknown[] = [];
-const note = (reason: unknown): void => void unhandled.push(reason);
+const record = (reason: unknown): void => void unhandled.push(reason);
 
 beforeEach(() => {
   world = new World(1);
   service = new ModelService(world);
   server = new ModelServer(service);
-  process.on('unhandledRejection', note);
+  process.on('unhandledRejection', record);
 });
 
 afterEach(async () => {
   await world.until(world.now + 30_000);
-  process.off('unhandledRejection', note);
+  process.off('unhandledRejection', record);
   expect(unhandled.splice(0)).toEqual([]);
 });
 
@@ -52,7 +52,7 @@ describe('users of other clients report', () => {
       holdfast.get('warm').catch(() => undefined),
     );
     const acquiring = holdfast.acquire('lock');
-    // The request leaves; the answer waits until the process goes on.
+    // The request is sent, but its response is not read until the process resumes.
     await world.until(world.now + 1);
     machine.block(TTL_MS + 1_000);
     const lock = await settled(world, acquiring);
@@ -115,11 +115,11 @@ describe('users of other clients report', () => {
     }
   });
 
-  test('a lock released at the last moment that keeps the process busy for ever', async () => {
+  test('a lock released at the last moment that keeps the process busy forever', async () => {
     const { holdfast } = connect();
     const lock = await settled(world, holdfast.acquire('lock', { maxHoldMs: 0 }));
     lock.on('danger', () => void lock.release());
-    // The time of this world stands still while anything is left to do at once.
+    // Virtual time does not advance while there is immediate work left.
     await world.until(world.now + 2 * TTL_MS);
     expect(lock.signal.aborted).toBe(false);
     expect(service.holderOf('lock')).toBeUndefined();

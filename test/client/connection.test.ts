@@ -1,4 +1,4 @@
-/** Which server the client uses, and what it sends again, on links that the test answers. */
+/** Tests which server the client uses and what it resends, on links that the test controls. */
 import { expect, test } from 'vitest';
 import { OpResponse } from '../../src/client/protocol/response.ts';
 import type { Call } from '../../src/client/transport/call.ts';
@@ -18,7 +18,7 @@ function connect(url: string | string[], transport: OpenTransport): { world: Wor
   return { world, holdfast: new Holdfast({ url, transport }, new Machine(world, new Map()).host()) };
 }
 
-/** Refuses everything but releases with `moving`, which the client tries again. */
+/** Rejects everything except releases with `moving`, which the client retries. */
 function movingService(sent: Call[]): OpenTransport {
   return (host, url, _apiKey, events) => {
     const respond = (call: Call): void => {
@@ -56,8 +56,8 @@ test('an acquire that is aborted between two tries is not sent again', async () 
 });
 
 /**
- * Servers that answer after so many milliseconds, by URL. `used` gets the URL of each request,
- * and those in `cutOff` reach no lock.
+ * Servers with a response delay in ms for each URL. `used` collects the URL of each request. Servers in
+ * `cutOff` cannot reach any lock.
  */
 function distantServers(delays: Record<string, number>, used: string[], cutOff: string[] = []) {
   const links = new Map<string, { link: Link; events: LinkEvents }>();
@@ -111,7 +111,7 @@ test('of several servers the fastest is used, and kept until it fails', async ()
   expect(new Set(used)).toEqual(new Set(['http://middle']));
 });
 
-test('it goes back to the nearest server when that works again', async () => {
+test('the client returns to the nearest server when it recovers', async () => {
   const delays: Record<string, number> = { 'http://near': 1, 'http://far': 75, 'http://next': 77 };
   const used: string[] = [];
   const cutOff = ['http://near'];
@@ -124,33 +124,33 @@ test('it goes back to the nearest server when that works again', async () => {
     }
     return [...new Set(used)];
   };
-  // Its rejection sends the client on, without an error for the caller.
+  // The rejection makes the client fail over, without an error for the caller.
   expect(await usedFor(50_000)).toEqual(['http://near', 'http://far']);
   cutOff.pop();
   expect(await usedFor(20_000)).toEqual(['http://far', 'http://near']);
   breakLink('http://near');
   delays['http://near'] = 1_999;
   expect(await usedFor(1_000)).toEqual(['http://far']);
-  // One that is as near as the server in use is no reason to change.
+  // An equally near server is no reason to switch.
   delays['http://far'] = 79;
   expect(await usedFor(70_000)).toEqual(['http://far']);
 });
 
-test('a place is put in front of the names that have none', async () => {
+test('the place is prefixed to names that have none', async () => {
   const transport = distantServers({ 'http://a': 1 }, []).open;
   await using holdfast = new Holdfast({ url: 'http://a', transport, place: 'eu-west' });
   const states = await Promise.all(['order-7', '@global:order-7'].map((name) => holdfast.get(name)));
   expect(states.map(({ name }) => name)).toEqual(['@eu-west:order-7', '@global:order-7']);
 });
 
-test('a call without an answer ends at once when the client is closed', async () => {
+test('a call without a response ends at once when the client is closed', async () => {
   const delays = { 'http://a': 1 };
   const { world, holdfast } = connect('http://a', distantServers(delays, []).open);
   await settled(world, holdfast.get('lock'));
   delays['http://a'] = 2_000;
   const reading = holdfast.get('lock').catch((error: HoldfastError) => error.code);
   await world.until(world.now + 1);
-  // No time passes in this world meanwhile.
+  // No virtual time passes meanwhile.
   await holdfast.close();
   expect(await reading).toBe('closed');
 });

@@ -1,7 +1,6 @@
 /**
- * Random faults in a model of machines, network and service: what a client
- * believes to hold, the service has not given to anybody else. A failure names
- * its seed.
+ * Injects random faults into a model of machines, network and service, and checks that a lock that a
+ * client believes it holds is never granted to another. A failure prints its seed.
  */
 import { expect, test } from 'vitest';
 import { Holdfast, HoldfastError, type Lock } from '../../src/client/index.ts';
@@ -40,13 +39,13 @@ class Scene {
     this.log.push(`${this.world.now.toFixed(1)} ${what}`);
   }
 
-  /** The moment at which somebody else may get it. */
+  /** Called at the moment when another client could acquire the lock. */
   private freed(token: string): void {
     const belief = this.held.get(token);
     if (belief === undefined) return;
     this.losses++;
     this.say(`freed ${token}`);
-    // While a process stands still nothing can tell it; it must find out when it looks.
+    // A stalled process cannot be notified; it must detect the loss when it next checks.
     if (belief.machine.isRunning && !belief.hasAborted) throw new Error('the signal had not aborted');
     if (belief.lock.remainingMs() > 0) throw new Error(`still believed for ${belief.lock.remainingMs()} ms`);
   }
@@ -60,7 +59,7 @@ class Scene {
     return new Holdfast({ url: URLS, timeoutMs: 3_000 }, machine.host());
   }
 
-  /** Takes locks, holds each for a while or until it is lost, gives them back. */
+  /** Acquires locks, holds each for a while or until it is lost, and releases them. */
   async work(holdfast: Holdfast, machine: Machine): Promise<void> {
     const { world } = this;
     while (!this.isOver) {
@@ -128,7 +127,7 @@ async function run(seed: number): Promise<Scene> {
   scene.isOver = true;
   await settled(world, Promise.all(workers));
   expect(failures).toEqual([]);
-  // Everybody is well again, and nothing was left behind.
+  // All clients have recovered, and nothing was left behind.
   for (const client of clients) {
     for (const name of NAMES) {
       const lock = await settled(world, client.acquire(name, { waitMs: 5_000 }));
@@ -139,7 +138,7 @@ async function run(seed: number): Promise<Scene> {
   return scene;
 }
 
-test(`in ${SEEDS * FAULTS} random faults no client believes longer than the service, and all recover`, async () => {
+test(`in ${SEEDS * FAULTS} random faults no client trusts a lock longer than the service holds it, and all recover`, async () => {
   let grants = 0;
   let losses = 0;
   for (let seed = 1; seed <= SEEDS; seed++) {
@@ -151,7 +150,7 @@ test(`in ${SEEDS * FAULTS} random faults no client believes longer than the serv
       throw new Error(`seed ${seed}: ${(error as Error).message}`, { cause: error });
     }
   }
-  // Else the faults would have missed what they are for.
+  // Otherwise the faults did not exercise what they are meant to.
   expect(grants).toBeGreaterThan(10 * SEEDS);
   expect(losses).toBeGreaterThan(SEEDS / 4);
 }, 120_000);

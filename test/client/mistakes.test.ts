@@ -1,4 +1,4 @@
-/** Mistakes of callers either work or fail at once with their cause, and secrets stay out of logs. */
+/** A caller's mistake either works or fails immediately with its cause, and secrets stay out of logs. */
 import { inspect } from 'node:util';
 import { afterEach, expect, test, vi } from 'vitest';
 import { Holdfast, type HoldfastOptions } from '../../src/client/index.ts';
@@ -66,7 +66,7 @@ test.each<[string, unknown[], RegExp]>([
   ['watch', ['a', { signal: true }], /AbortSignal/],
   ['list', ['order-'], /options of list must be an object/],
 ])('%s of %o fails without a request', async (method, parameters, message) => {
-  // The time of this world never passes, so nothing is sent.
+  // Virtual time never advances, so nothing is sent.
   const call = async (): Promise<unknown> => connect().holdfast[method](...parameters);
   await expect(call()).rejects.toMatchObject({
     code: 'bad_request',

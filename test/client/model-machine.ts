@@ -1,6 +1,6 @@
 /**
- * A machine on which a client runs, with its network. It can be blocked, put to sleep and
- * cut off, and it knows which timers, sockets and requests the client has open.
+ * A simulated client machine with its network. It can be blocked, suspended and disconnected, and it
+ * tracks the client's open timers, sockets and requests.
  */
 import { clockOf } from '../../src/client/locks/deadline.ts';
 import { UnavailableError } from '../../src/client/errors.ts';
@@ -19,19 +19,19 @@ const FETCH_TIMEOUT_MS = 300_000;
 export class Machine {
   /** How long it takes to establish a connection, beyond the usual delay. */
   connectMs = 0;
-  /** The share of packets that are lost once, and so come up to 1.5 s late. */
+  /** The fraction of packets that are lost once, and therefore arrive up to 1.5 s late. */
   lossRate = 0.03;
-  /** For how long it has been blocked or asleep, including a pause that still lasts. */
+  /** The total time spent blocked or asleep, including the current pause. */
   pausedMs = 0;
   readonly world: World;
   readonly lines = new Set<Line>();
   private readonly servers: ReadonlyMap<string, ModelServer>;
-  /** Its oscillator: at most 250 ppm off. */
+  /** The rate of the machine's clock, which is off by at most 250 ppm. */
   private readonly rate: number;
-  /** Nothing runs on it before then. */
+  /** Nothing runs on the machine before this time. */
   private busyUntil = 0;
   private sleptMs = 0;
-  /** Everything that is sent from now on vanishes, both ways, until then. */
+  /** Until this time, all packets in both directions are dropped. */
   private cutUntil = 0;
   private readonly timers = new Set<{ keepsProcess: boolean }>();
   /** HTTP connections that the next requests can use again. */
@@ -52,7 +52,7 @@ export class Machine {
     return this.world.now < this.cutUntil;
   }
 
-  /** Timers, sockets and requests. */
+  /** The open timers, sockets and requests. */
   get openHandles(): number {
     return this.timers.size + this.lines.size;
   }
@@ -62,14 +62,14 @@ export class Machine {
     return ![...this.timers, ...this.lines].some(({ keepsProcess }) => keepsProcess);
   }
 
-  /** The event loop stalls; the clocks go on. */
+  /** Stalls the event loop while both clocks keep running. */
   block(ms: number): void {
     const until = Math.max(this.busyUntil, this.world.now + ms);
     this.pausedMs += until - Math.max(this.busyUntil, this.world.now);
     this.busyUntil = until;
   }
 
-  /** The monotonic clock stops as well: only the wall clock goes on. */
+  /** Suspends the machine: the monotonic clock stops too, and only the wall clock keeps running. */
   sleep(ms: number): void {
     if (!this.isRunning) return;
     this.block(ms);
@@ -81,7 +81,7 @@ export class Machine {
     for (const line of this.lines) line.isDead = true;
   }
 
-  /** Connections break where both ends see it. */
+  /** Resets all connections, so that both ends notice. */
   reset(): void {
     this.idleConnections = 0;
     for (const line of [...this.lines]) line.break();
@@ -90,7 +90,8 @@ export class Machine {
   host(): Host {
     const { world } = this;
     const monotonic = (): number => {
-      // While it sleeps nobody looks, but for the test: then it has slept so far, not until the end.
+      // Only the test reads the clock during a sleep. It must see the time slept so far, not the whole
+      // sleep.
       const ahead = this.sleptMs > 0 ? Math.max(0, Math.min(this.sleptMs, this.busyUntil - world.now)) : 0;
       return (world.now - this.sleptMs + ahead) * this.rate;
     };
@@ -105,7 +106,7 @@ export class Machine {
     };
   }
 
-  /** Now, or once it runs again. */
+  /** Runs the task now, or when the machine resumes. */
   run(what: () => void): void {
     if (this.isRunning) what();
     else this.world.after(this.busyUntil - this.world.now, () => this.run(what));
@@ -212,7 +213,7 @@ class Line {
     this.down(() => this.machine.lines.delete(this) && deliver());
   }
 
-  /** By the client. */
+  /** Closes the connection from the client's side. */
   close(): void {
     if (this.machine.lines.delete(this)) this.up(() => this.endAtServer());
   }
@@ -223,7 +224,7 @@ class Line {
     if (!this.isDead) this.machine.run(() => this.machine.lines.delete(this) && this.broke());
   }
 
-  /** Returns when the packet arrives. */
+  /** Returns the time at which the packet arrives. */
   private carry(notBefore: number, deliver: () => void): number {
     const { world, lossRate } = this.machine;
     const delayMs = world.between(0.1, world.random() < lossRate ? 1_500 : 20);

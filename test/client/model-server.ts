@@ -1,4 +1,7 @@
-/** One server process in front of the model service. It speaks the binary protocol and HTTP, and can be killed. */
+/**
+ * One server process in front of the model service. It speaks the binary protocol and HTTP, and can be
+ * killed.
+ */
 import type { HttpResponse } from '../../src/client/transport/http.ts';
 import { CODES, type ErrorCode } from '../../src/platform/errors.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
@@ -11,7 +14,7 @@ import type { ModelRequest, ModelResponse, ModelService } from './model-service.
 /** The server's end of a WebSocket. */
 export interface Peer {
   received(frame: Uint8Array): void;
-  /** The client has closed it, or it broke where both ends could see it. */
+  /** The client closed the socket, or it was reset. */
   closed(): void;
 }
 
@@ -34,7 +37,7 @@ export class ModelServer {
   proxyResponse: HttpResponse | undefined;
   accepts: (apiKey: string | undefined) => boolean = () => true;
   private readonly service: ModelService;
-  /** Breaks a connection. The value says whether it is a WebSocket. */
+  /** Each key is a function that breaks a connection; its value is true for a WebSocket. */
   private readonly connections = new Map<() => void, boolean>();
 
   constructor(service: ModelService) {
@@ -50,7 +53,7 @@ export class ModelServer {
     for (const close of [...this.connections.keys()]) close();
   }
 
-  /** As when their key has changed or expired. */
+  /** Closes the sockets, as the server does when their key has changed or expired. */
   closeWebSockets(): void {
     for (const [close, isWebSocket] of [...this.connections]) if (isWebSocket) close();
   }
@@ -132,7 +135,7 @@ export class ModelServer {
   }
 }
 
-/** The parser uses its memory again for the next op. */
+/** Copies the op, because the parser reuses its memory for the next one. */
 function forEachOp(frame: Uint8Array, receive: (op: Op) => void): void {
   const bytes = Uint8Array.from(frame);
   const view = new DataView(bytes.buffer);

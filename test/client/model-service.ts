@@ -27,10 +27,10 @@ export type ModelResponse =
 
 export type Respond = (response: ModelResponse) => void;
 
-/** The time of a claim, or of a session and all its claims. */
+/** The lease of a claim, or of a session and all its claims. */
 interface Lease {
   ttlMs: number;
-  /** What clients are told. It ends a moment later. */
+  /** The expiry that clients are told. The lease actually ends slightly later. */
   promisedUntil: number;
   readonly end: () => void;
 }

@@ -1,5 +1,5 @@
 /**
- * A world in one thread: its time only passes when nothing else is left to do.
+ * A single-threaded simulation whose time advances only when there is nothing else to do.
  */
 import { Chance } from './chance.ts';
 
@@ -11,7 +11,7 @@ interface Happening {
 export class World extends Chance {
   /** Milliseconds. */
   now = 0;
-  /** The next one is the last. */
+  /** Sorted so that the next event is last. */
   private readonly coming: Happening[] = [];
 
   after(delayMs: number, run: () => void): void {
@@ -24,7 +24,7 @@ export class World extends Chance {
     return new Promise((resolve) => this.after(ms, resolve));
   }
 
-  /** Lets everything happen that is due until then, with all that promises make of it. */
+  /** Runs all events that are due by then, and the promise callbacks that they cause. */
   async until(time: number): Promise<void> {
     while (this.coming.length > 0 && this.coming.at(-1)!.at <= time) {
       const next = this.coming.pop()!;
@@ -36,7 +36,7 @@ export class World extends Chance {
   }
 }
 
-/** Lets time pass until the promise is settled, at most so much of it. */
+/** Advances time until the promise settles, up to a limit. */
 export async function settled<T>(world: World, promise: Promise<T>, msMax = 60_000): Promise<T> {
   let isSettled = false;
   void promise.catch(() => undefined).then(() => (isSettled = true));

@@ -1,4 +1,4 @@
-/** What `import 'holdfast/client'` gives to those who install the package. */
+/** Tests `holdfast/client` as users get it when they install the package. */
 import { execFile } from 'node:child_process';
 import { mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -88,7 +88,7 @@ test.each([
   expect(result.stdout).toBe('');
 });
 
-test('it is imported by its name, and what lies in the package by its path', async () => {
+test('it can be imported by name, and files in the package by path', async () => {
   const program = `
     const { Holdfast } = await import('holdfast/client');
     const direct = await import('holdfast/dist/client/index.js');

@@ -13,7 +13,7 @@ interface Seen {
   isEnded: boolean;
 }
 
-/** Keeps what it is told. */
+/** A tracer that records its calls. */
 function recorder(): { tracer: Tracer; seen: Seen[] } {
   const seen: Seen[] = [];
   const tracer: Tracer = {
@@ -70,7 +70,7 @@ test('spans go to the tracer that was passed in', async () => {
   expect(seen).toEqual(SPANS);
 });
 
-test('else to the provider that the program has registered with @opentelemetry/api', async () => {
+test('otherwise spans go to the provider that the program registered with @opentelemetry/api', async () => {
   const { tracer, seen } = recorder();
   const client = connect();
   await useTwice(client);

@@ -1,4 +1,4 @@
-/** Single kinds of trouble on a virtual clock, each with the exact result that the client promises. */
+/** Individual failures on a virtual clock, each with the exact result that the client promises. */
 import { describe, expect, test } from 'vitest';
 import { Holdfast, type HoldfastError, type HoldfastOptions, type Lock } from '../../src/client/index.ts';
 import { Kind } from '../../src/platform/op.ts';
@@ -186,7 +186,7 @@ describe.each(Object.entries(TRANSPORTS))('over %s', (_, transport) => {
     expect(waiting.error).toMatchObject({ code: 'unauthenticated' });
   });
 
-  test('a first token that is rejected gets one successor', async () => {
+  test('a rejected first token is replaced once', async () => {
     for (const [accepted, code] of [
       ['2', undefined],
       ['3', 'unauthenticated'],

@@ -1,4 +1,4 @@
-/** Binary requests for tests: arbitrary valid ones, and others. */
+/** Generates binary requests for tests, both valid and invalid. */
 import fc from 'fast-check';
 import { Kind, Mode, Op, OpFlag, SESSION_KEY } from '../../src/platform/op.ts';
 import { type CallerBytes, ANONYMOUS } from '../../src/protocol/caller.ts';
@@ -135,12 +135,12 @@ export function write(out: GrowingBytes, given: Partial<RequestFields>): void {
   writeRequest(out, op, Buffer.from(idempotencyKey));
 }
 
-/** A text of the op, with one character for each byte. */
+/** A string of the op, with one character for each byte. */
 export function text(op: Op, at: number, length: number): string {
   return Buffer.from(op.bytes.slice(at, at + length)).toString('latin1');
 }
 
-/** The error from parsing a single request; '' = none. */
+/** Parses a single request. Returns '' or the error. */
 export function verdict(
   given: Partial<RequestFields>,
   spoil: (bytes: Uint8Array) => void = () => {},

@@ -12,19 +12,19 @@ export const SOMEBODY = new CallerBytes({ namespace: 'team-a', principal: 'ci' }
 export function build(
   kind: number,
   fields: Fields,
-  place: Place = Place.socket,
+  source: Place = Place.socket,
   caller: CallerBytes = ANONYMOUS,
 ): OpBuilder {
   const builder = new OpBuilder();
   builder.begin(kind, '', caller);
-  if (place === Place.body) builder.nameBytes(Buffer.from('a'), 'path/name');
-  builder.fields(fields, place, ['op']);
+  if (source === Place.body) builder.nameBytes(Buffer.from('a'), 'path/name');
+  builder.fields(fields, source, ['op']);
   builder.end(KEYED_TOKENS);
   return builder;
 }
 
-export function pointers(kind: number, fields: Fields, place: Place = Place.socket): string[] {
-  return build(kind, fields, place).problems.map(({ pointer }) => pointer);
+export function pointers(kind: number, fields: Fields, source: Place = Place.socket): string[] {
+  return build(kind, fields, source).problems.map(({ pointer }) => pointer);
 }
 
 export function textOf({ op }: OpBuilder, at: number, length: number): string {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { copyOf } from '../../src/protocol/bytes.ts';
 
-test('a copy is one, also of a view in a buffer that others use', () => {
+test('copyOf really copies, even from a view of a shared buffer', () => {
   for (const bytes of [
     Buffer.from([9, 1, 2, 3, 9]).subarray(1, 4),
     new Uint8Array([9, 1, 2, 3, 9]).subarray(1, 4),

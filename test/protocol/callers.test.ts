@@ -25,7 +25,7 @@ test('keys of locks and sessions begin with the namespace, and ops carry the pri
   expect(builder.op).toMatchObject({ principalLength: 0, namespaceLength: 0, keyLength: 1 });
 });
 
-test('an op keeps nothing of the one before it', () => {
+test('an op retains nothing from the previous request', () => {
   const fields = {
     name: 'a',
     mode: 'shared',
@@ -43,7 +43,7 @@ test('an op keeps nothing of the one before it', () => {
 });
 
 describe('sessions', () => {
-  test('a session is opened with an id of the client or of the server', () => {
+  test('a session is opened with a client-chosen or a generated id', () => {
     const own = build(Kind.sessionOpen, { sessionId: TOKEN, ttlMs: 5_000, owner: 'me' });
     const { op } = own;
     expect([own.problems, op.ttlMs, own.sessionId]).toEqual([[], 5_000, TOKEN]);
@@ -60,7 +60,7 @@ describe('sessions', () => {
     expect(made.request()).toMatchObject({ quotedName: '', lockToken: '', sessionId: made.sessionId });
   });
 
-  test('an id of the path', () => {
+  test('the id can come from the path', () => {
     const builder = new OpBuilder();
     builder.begin(Kind.sessionGet, '', ANONYMOUS);
     builder.session(TOKEN, 'path/id');
@@ -81,7 +81,7 @@ describe('sessions', () => {
     ['owner', { owner: 7 }],
     ['name', { name: 'a' }],
     ['metadata', { metadata: {} }],
-  ])('a wrong %s is pointed at: %j', (field, wrong) => {
+  ])('the error points to an invalid %s: %j', (field, wrong) => {
     expect(pointers(Kind.sessionOpen, wrong)).toEqual([`/${field}`]);
   });
 });
@@ -128,11 +128,11 @@ describe('Idempotency-Key', () => {
     '"a\n"',
     `"${'x'.repeat(256)}"`,
     '"a";b',
-  ])('a header %j is pointed at', (header) => {
+  ])('the error points to an invalid header %j', (header) => {
     expect(keyOf(header).problems.map(({ pointer }) => pointer)).toEqual(['header/Idempotency-Key']);
   });
 
-  test('the longest key, and fields that are none', () => {
+  test('the longest key is accepted, and invalid fields are not', () => {
     expect(keyOf(`"${'x'.repeat(255)}"`).problems).toEqual([]);
     for (const idempotencyKey of ['', 'x'.repeat(256), 'a\nb', 7, null, '\ud800'])
       expect(pointers(Kind.acquire, { name: 'a', idempotencyKey })).toEqual(['/idempotencyKey']);
@@ -142,7 +142,7 @@ describe('Idempotency-Key', () => {
     expect(pointers(Kind.acquire, { idempotencyKey: 'k' }, Place.body)).toEqual(['/idempotencyKey']);
   });
 
-  test('not beside a lock token, and not without the secret', () => {
+  test('is rejected together with a lock token, or without the secret', () => {
     const both = { name: 'a', lockToken: TOKEN, idempotencyKey: 'k' };
     expect(pointers(Kind.acquire, both)).toEqual(['/idempotencyKey']);
     const builder = new OpBuilder();
@@ -184,7 +184,7 @@ describe('a forced release', () => {
     ['fencingToken', { force: 'true', reason: 'r', fencingToken: '1e3' }],
     ['fencingToken', { force: 'true', reason: 'r', fencingToken: '9007199254740992' }],
     ['fencingToken', { force: 'true', reason: 'r', fencingToken: '-1' }],
-  ])('a wrong %s is pointed at: %j', (parameter, given) => {
+  ])('the error points to an invalid %s: %j', (parameter, given) => {
     expect(force(given).problems.map(({ pointer }) => pointer)).toEqual([`query/${parameter}`]);
   });
 });

@@ -16,7 +16,7 @@ test('is the keyed hash of principal, lock and key', () => {
   expect(other.token(bytes('ci'), bytes('team-a\0order-1'), bytes('job 7'))).not.toEqual(expected);
 });
 
-test('no two of principal, namespace, name and key share one, however they are cut', () => {
+test('different principals, namespaces, names and keys never share a token, however they are split', () => {
   const part = fc.string({ maxLength: 3, unit: fc.constantFrom('a', 'b') });
   const caller = fc.record({ namespace: fc.constantFrom('default', 'a', 'b', 'ab'), principal: part });
   const asked = fc.record({ caller, name: part, key: part });

@@ -1,4 +1,4 @@
-/** UUIDs are read four characters at a time, by arithmetic. A regular expression says what is right. */
+/** UUIDs are parsed arithmetically, four characters at a time. A regular expression is the reference. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { packToken } from '../../src/protocol/field-checks.ts';
@@ -13,13 +13,13 @@ function isPackedRight(text: string): boolean {
     : packed.toString('latin1') === text;
 }
 
-test('only a canonical UUID becomes sixteen bytes, whichever byte stands in whichever place', () => {
+test('only a canonical UUID is packed into sixteen bytes, for every byte at every position', () => {
   const property = fc.property(fc.uuid(), (uuid) => {
-    const texts = Array.from({ length: 256 * uuid.length }, (_, i) => {
+    const strings = Array.from({ length: 256 * uuid.length }, (_, i) => {
       const at = i >> 8;
       return uuid.slice(0, at) + String.fromCharCode(i & 0xff) + uuid.slice(at + 1);
     });
-    expect(texts.filter((text) => !isPackedRight(text))).toEqual([]);
+    expect(strings.filter((text) => !isPackedRight(text))).toEqual([]);
   });
   fc.assert(property, { seed: 1, numRuns: 10 });
 });

@@ -1,5 +1,5 @@
 /** The middleware in front of real servers: a holder that lost its lock writes late. */
-// Express 5 and fastify take care of rejected handlers.
+// Express 5 and fastify handle rejected promises from handlers.
 // oxlint-disable oxc/no-async-endpoint-handlers
 import { once } from 'node:events';
 import { createServer, request as send, type IncomingMessage, type Server } from 'node:http';
@@ -9,7 +9,7 @@ import fastify, { type FastifyRequest } from 'fastify';
 import { afterEach, describe, expect, test } from 'vitest';
 import { fenceRequests, MemoryTokens, type FenceOptions } from '../../../src/client/fence/index.ts';
 
-/** What the lock protects: a write takes effect when `mayWrite` lets it. */
+/** The protected resource. A write takes effect when `mayWrite` allows it. */
 class Account {
   owner = 'nobody';
   /** Writers whose write has begun. */
@@ -111,7 +111,7 @@ describe.each([
     expect(account.owner).toBe('late');
   });
 
-  test('with it the late writer is refused, and told why', async () => {
+  test('with the fence the late writer is rejected, with the reason', async () => {
     const account = new Account();
     const server = await start(account, {});
     expect(await put(server, '/account-1/new', '2')).toEqual({ status: 200, body: 'written' });
@@ -127,7 +127,7 @@ describe.each([
     expect((await put(server, '/account-2/other', '1')).status).toBe(200);
   });
 
-  test('a writer that was let in before it lost its lock writes first, not last', async () => {
+  test('a writer that was admitted before it lost its lock writes first, not last', async () => {
     const account = new Account();
     const late = gate();
     const begun = gate();
@@ -162,7 +162,7 @@ test.each([
   ['a fraction', '1.5', 400],
   ['two tokens', '1, 2', 400],
   ['more than 2^53 − 1', '9007199254740992', 400],
-])('%s is refused', async (_, token, status) => {
+])('%s is rejected', async (_, token, status) => {
   const account = new Account();
   const server = await startNode(account, {});
   expect((await put(server, '/account-1/writer', token)).status).toBe(status);
@@ -174,7 +174,7 @@ test('reads need no token', async () => {
   expect((await put(server, '/account-1/reader', undefined, 'GET')).status).toBe(200);
 });
 
-test('a store that is handed in outlives a restart, and nobody writes while it fails', async () => {
+test('a supplied store survives a restart, and no write is admitted while it fails', async () => {
   const account = new Account();
   const kept = new MemoryTokens();
   let isDown = false;
@@ -192,7 +192,7 @@ test('a store that is handed in outlives a restart, and nobody writes while it f
   expect(account.owner).toBe('new');
 });
 
-test('a handler that goes on without its client is waited for, but not for ever', async () => {
+test('a handler that outlives its client is waited for, but not forever', async () => {
   const account = new Account();
   const begun = gate();
   account.mayWrite = (writer) => {
@@ -210,15 +210,15 @@ test('a handler that goes on without its client is waited for, but not for ever'
 });
 
 describe('tokens in memory', () => {
-  test('are bounded: new resources are refused while all others are fresh', () => {
+  test('are bounded: new resources are rejected while all others are fresh', () => {
     const tokens = new MemoryTokens({ resourcesMax: 2 });
     tokens.raise('a', 5);
     tokens.raise('b', 5);
-    expect(() => tokens.raise('c', 1)).toThrow('no room');
+    expect(() => tokens.raise('c', 1)).toThrow('the store is full');
     expect(tokens.raise('a', 4)).toBe(5);
   });
 
-  test('make room by forgetting the resource whose last write is the oldest', () => {
+  test('evict the resource with the oldest write when they are full', () => {
     const tokens = new MemoryTokens({ resourcesMax: 2, keptMs: 0 });
     tokens.raise('a', 5);
     tokens.raise('b', 5);
@@ -228,7 +228,7 @@ describe('tokens in memory', () => {
     expect(tokens.raise('b', 1)).toBe(1);
   });
 
-  test('refuse what is no token', () => {
+  test('reject invalid tokens', () => {
     expect(() => new MemoryTokens().raise('a', Number.NaN)).toThrow(RangeError);
   });
 });

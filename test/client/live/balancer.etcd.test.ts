@@ -32,9 +32,7 @@ describe.skipIf(etcdMissing || haproxyMissing)('behind a load balancer', () => {
     await folder?.remove();
   });
 
-  test('two servers that are restarted in turn are a pause, never two holders', async ({
-    onTestFinished,
-  }) => {
+  test('a rolling restart of two servers causes a pause, never two holders', async ({ onTestFinished }) => {
     const pair = new Pair('restarts', [haproxy.url, haproxy.url]);
     onTestFinished(() => pair.stop());
     for (const place of processes.places) {

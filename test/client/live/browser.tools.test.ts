@@ -1,4 +1,4 @@
-/** The client in a real browser, bundled as people bundle it. */
+/** The client in a real browser, bundled as users would bundle it. */
 import { writeFile } from 'node:fs/promises';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -45,7 +45,7 @@ async function servePage(): Promise<Server> {
       contents: "export * from './index.ts'; export { http } from './http-link.ts';",
       resolveDir: join(ROOT, 'src/client'),
     },
-    // As package.json tells bundlers of the built file.
+    // The same substitution that package.json gives bundlers for the built file.
     external: ['./node-socket.ts'],
     bundle: true,
     format: 'iife',

@@ -1,4 +1,4 @@
-/** Everything but the plain lock, over a WebSocket and over plain HTTP. */
+/** All calls other than the plain lock, over a WebSocket and over plain HTTP. */
 import { describe, expect, test } from 'vitest';
 import { LockHeldError, LockLostError, type LockState } from '../../../src/client/index.ts';
 import { http } from '../../../src/client/http-link.ts';
@@ -11,7 +11,7 @@ describe.concurrent.each(['websocket', 'http'] as const)('over %s', (transport) 
   const client = () => live.client({ transport: transport === 'http' ? http : undefined, owner: 'me' });
   const named = (name: string) => `${transport}/${name}`;
 
-  test('locks: taken, refused, waited for, renewed, forced, released', async () => {
+  test('locks are acquired, rejected, waited for, renewed, force-released and released', async () => {
     const holdfast = client();
     const name = named('plain');
     const lock = await holdfast.acquire(name, { ttlMs: 60_000, metadata: { a: 1 } });
@@ -31,7 +31,7 @@ describe.concurrent.each(['websocket', 'http'] as const)('over %s', (transport) 
     expect(await holdfast.get(name)).toMatchObject({ name, held: false, holders: [] });
   });
 
-  test('one wrong call among others is refused alone', async () => {
+  test('an invalid call fails without affecting the others', async () => {
     const holdfast = client();
     const results = await Promise.allSettled(
       ['one', 'two\n', 'three'].map((name) => holdfast.acquire(named(`mixed/${name}`))),
@@ -40,7 +40,7 @@ describe.concurrent.each(['websocket', 'http'] as const)('over %s', (transport) 
     expect(results[1]).toMatchObject({ reason: { code: 'bad_request', retryable: false } });
   });
 
-  test('a semaphore has so many places', async () => {
+  test('a semaphore admits as many holders as it has permits', async () => {
     const pool = client().semaphore(named('pool'), 2);
     const first = await pool.acquire();
     const second = await pool.tryAcquire({ ttlMs: 5_000 });
@@ -67,7 +67,7 @@ describe.concurrent.each(['websocket', 'http'] as const)('over %s', (transport) 
     for (const { name } of locks) expect(await holdfast.get(name)).toMatchObject({ held: false });
   });
 
-  test('all of several locks, or none', async () => {
+  test('acquireAll acquires all locks or none', async () => {
     const holdfast = client();
     const names = ['c', 'a', 'b'].map((name) => named(`all/${name}`));
     const taken = await holdfast.acquire(names[2]);
@@ -89,7 +89,7 @@ describe.concurrent.each(['websocket', 'http'] as const)('over %s', (transport) 
     expect(await holdfast.get(names[0])).toMatchObject({ held: false });
   });
 
-  test('elections: the next leads when the first resigns or is lost', async () => {
+  test('the next candidate leads when the leader resigns or loses its lock', async () => {
     const holdfast = client();
     const name = named('leader');
     const first = await holdfast.elect(name);
@@ -109,7 +109,7 @@ describe.concurrent.each(['websocket', 'http'] as const)('over %s', (transport) 
     expect(await holdfast.get(name)).toMatchObject({ held: false });
   });
 
-  test('a watch tells the state at once, then each change, and ends with its loop', async () => {
+  test('a watch yields the current state, then each change, and ends with its loop', async () => {
     const holdfast = client();
     const name = named('watched');
     const seen: boolean[] = [];
@@ -135,7 +135,7 @@ describe.concurrent.each(['websocket', 'http'] as const)('over %s', (transport) 
     await lock.release();
   });
 
-  test('claims by their tokens', async () => {
+  test('claims can be used by their tokens', async () => {
     const holdfast = client();
     const name = named('by-token');
     const lock = await holdfast.acquire(name, { maxHoldMs: 0 });
@@ -149,7 +149,7 @@ describe.concurrent.each(['websocket', 'http'] as const)('over %s', (transport) 
   });
 });
 
-test('a listing: one page, or all of them', async () => {
+test('a listing returns one page, or iterates over all', async () => {
   const holdfast = live.client();
   const names = Array.from({ length: 7 }, (_, i) => `listed/${i}`);
   await using locks = await holdfast.acquireAll(names);
@@ -163,7 +163,7 @@ test('a listing: one page, or all of them', async () => {
   await expect(holdfast.list({ limit: 0 })).rejects.toMatchObject({ code: 'bad_request' });
 });
 
-test('close releases what is still held, and tells its holders', async () => {
+test('close releases the held locks and notifies their holders', async () => {
   const holdfast = live.client();
   const lock = await holdfast.acquire('closed');
   const waiting = holdfast.acquire('closed', { waitMs: 60_000 }).catch((error: unknown) => error);

@@ -1,11 +1,11 @@
-/** Programs that contend for one lock, and what each believed when, on one clock. */
+/** Programs that contend for one lock, and report on a shared clock when they believed they held it. */
 import { killAtExit } from '../../../src/cli/dev/servers/children.ts';
 import { fork, type ChildProcess } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 
 export interface Belief {
   readonly from: number;
-  /** The last moment at which it believed to hold the lock. */
+  /** The last moment at which the program believed that it held the lock. */
   readonly until?: number;
   readonly fencingToken: number;
   readonly lost?: string;
@@ -14,9 +14,9 @@ export interface Belief {
 
 interface Times {
   readonly ttlMs: number;
-  /** For how long it holds the lock each time. Longer than the TTL it can't do without renewals. */
+  /** How long the program holds the lock each time. A time above the TTL requires renewals. */
   readonly holdMs: number;
-  /** The same for the first time. Infinity: until it loses the lock. */
+  /** How long the program holds its first grant. With Infinity, until it loses the lock. */
   readonly firstHoldMs?: number;
 }
 
@@ -27,9 +27,12 @@ export class Contender {
   private readonly child: ChildProcess;
   readonly beliefs: Belief[] = [];
   readonly failures: string[] = [];
-  /** What it told last. Each program tells on its own, so two may seem to hold the lock for a moment. */
+  /**
+   * The program's last report. Reports arrive independently, so two programs may briefly seem to hold
+   * the lock.
+   */
   isHolding = false;
-  /** Of the last grant that it told. */
+  /** From the last grant that the program reported. */
   fencingToken = 0;
 
   constructor(name: string, url: string, lock: string, { ttlMs, holdMs, firstHoldMs = holdMs }: Times) {
@@ -66,7 +69,7 @@ export class Contender {
   }
 }
 
-/** Moments at which two believed to hold the lock, as text; and tokens that did not rise. */
+/** Describes each overlap of two holders, and each fencing token that did not increase. */
 export function overlapsOf(contenders: readonly Contender[]): string[] {
   const beliefs = contenders.flatMap((one) => one.beliefs).toSorted((a, b) => a.from - b.from);
   return beliefs.slice(1).flatMap((next, i) => {

@@ -1,6 +1,6 @@
 /**
- * Two programs contend for one lock while one of them, its network or the
- * servers fail. Both tell what they believed on one clock: never both at once.
+ * Two programs contend for one lock while a program, its network or the servers fail. Both report on a
+ * shared clock when they believed they held the lock, and these intervals must never overlap.
  */
 import { describe, test, vi } from 'vitest';
 import type { Contender } from './contenders.ts';
@@ -8,12 +8,12 @@ import { Pair, TTL_MS, WAIT } from './pair.ts';
 import { Relay } from './relay.ts';
 import { useServer } from './server.ts';
 
-/** The tests mostly wait for TTLs, so they run side by side, each with a lock of its own. */
+/** The tests mostly wait for TTLs, so they run concurrently, each with its own lock. */
 const TOGETHER = { concurrent: true };
 
 const holds = (one: Contender) => vi.waitUntil(() => one.isHolding, WAIT);
 
-describe('two programs never both believe to hold a lock, and both get it again, when', TOGETHER, () => {
+describe('two programs never hold a lock at once, and both acquire it again, when', TOGETHER, () => {
   const live = useServer();
   /** The first program keeps the lock until it loses it, so a fault can't come too late. */
   const contend = (lock: string, url = live.server.url) => new Pair(lock, [url, live.server.url], Infinity);
@@ -28,7 +28,7 @@ describe('two programs never both believe to hold a lock, and both get it again,
     await pair.expectWell();
   });
 
-  test('its holder is stopped and goes on later (SIGSTOP, SIGCONT)', async ({ onTestFinished }) => {
+  test('its holder is stopped and resumed (SIGSTOP, SIGCONT)', async ({ onTestFinished }) => {
     const pair = contend('stopped');
     onTestFinished(() => pair.stop());
     const { first } = pair;
@@ -40,7 +40,7 @@ describe('two programs never both believe to hold a lock, and both get it again,
     await pair.expectWell();
   });
 
-  test('the network of its holder is cut without a word', async ({ onTestFinished }) => {
+  test('the network of its holder silently drops all packets', async ({ onTestFinished }) => {
     const relay = await Relay.start(live.server.port);
     const pair = contend('cut', relay.url);
     onTestFinished(() => pair.stop());

@@ -1,6 +1,6 @@
 /**
- * A program that takes one lock again and again, in a process of its own, and
- * tells from when to when it believed to hold it, on the machine's clock.
+ * A program that acquires one lock repeatedly, in its own process, and reports the intervals in which
+ * it believed that it held the lock, on the machine's clock.
  *
  *   node holder.mjs URL NAME TTL_MS HOLD_MS FIRST_HOLD_MS     {"block": ms} by IPC blocks its event loop
  */

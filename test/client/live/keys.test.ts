@@ -1,4 +1,4 @@
-/** Locks, waits and watches go on while API keys are edited and access tokens expire. */
+/** Locks, waits and watches continue while API keys are edited and access tokens expire. */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { exportJWK, generateKeyPair, SignJWT } from 'jose';

@@ -14,7 +14,7 @@ import { aborted, until, useServer } from './server.ts';
 const live = useServer();
 
 describe.concurrent('a lock', () => {
-  test('is held, looked at, renewed and released', async () => {
+  test('is acquired, read, renewed and released', async () => {
     const holdfast = live.client({ owner: 'me' });
     const askedAt = performance.now();
     const lock = await holdfast.acquire('life/größe', { ttlMs: 100_000, metadata: { for: 'ü' } });
@@ -46,7 +46,7 @@ describe.concurrent('a lock', () => {
     await next.release();
   });
 
-  test('is refused to others, who hear who has it', async () => {
+  test('is denied to others, whose error names the holder', async () => {
     const holdfast = live.client({ owner: 'first' });
     await using lock = await holdfast.acquire('taken');
     const rejection = await live
@@ -106,7 +106,7 @@ describe.concurrent('a lock', () => {
   });
 });
 
-describe.concurrent('using', () => {
+describe.concurrent('returns the result of the work, and releases the lock', () => {
   test('gives what the work gave, and releases', async () => {
     const holdfast = live.client();
     expect(await holdfast.using('work', {}, async (lock) => lock.fencingToken)).toBeGreaterThan(0);
@@ -129,7 +129,7 @@ describe.concurrent('using', () => {
   });
 });
 
-describe('wrong calls', () => {
+describe('invalid calls', () => {
   test.each([
     [{ ttlMs: 999 }, /ttlMs must be an integer from 1000 to 86400000, not 999/],
     [{ ttlMs: 1_500.5 }, /ttlMs/],
@@ -140,7 +140,7 @@ describe('wrong calls', () => {
     [{ mode: 'semaphore' as const, limit: 10_001 }, /10000/],
     [{ metadata: { long: 'x'.repeat(1_024) } }, /metadata/],
     [{ owner: 'x'.repeat(257) }, /owner/],
-  ])('%j is refused with its name', async (options, message) => {
+  ])('%j is rejected with the name of the option', async (options, message) => {
     const rejection = await live
       .client()
       .acquire('wrong', options)
@@ -157,12 +157,12 @@ describe('wrong calls', () => {
     await expect(live.client().acquire(name)).rejects.toMatchObject({ code: 'bad_request' });
   });
 
-  test('a URL that is none is refused at once', () => {
+  test('an invalid URL is rejected immediately', () => {
     expect(() => live.client({ url: 'localhost:7420' })).toThrow(/http:\/\/127\.0\.0\.1:7420/);
     expect(() => live.client({ url: [] })).toThrow(/url/);
   });
 
-  test('a server that is not there is told as such, in time', async () => {
+  test('an unreachable server is reported within the timeout', async () => {
     const [port] = await freePorts(1);
     const holdfast = live.client({ url: `http://127.0.0.1:${port}`, timeoutMs: 300 });
     const rejection = await holdfast.acquire('nobody').catch((error: unknown) => error);

@@ -1,4 +1,4 @@
-/** The client and what is built on it, at one server that works. */
+/** Runs the tests of the client and its wrappers against one healthy server. */
 await import('./calls.ts');
 await import('./lock.ts');
 await import('./proxies.ts');

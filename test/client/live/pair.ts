@@ -1,4 +1,4 @@
-/** Two programs that contend for one lock. Both tell on one clock what they believed. */
+/** Two programs that contend for one lock, and report on a shared clock when they held it. */
 import { expect, vi } from 'vitest';
 import { Contender, overlapsOf } from './contenders.ts';
 
@@ -23,7 +23,7 @@ export class Pair {
     await vi.waitUntil(() => this.second.fencingToken > this.first.fencingToken, WAIT);
   }
 
-  /** Each got the lock twice more, and never both had it. */
+  /** Each program acquired the lock twice more, and they never held it at the same time. */
   async expectWell(): Promise<void> {
     const before = this.both.map(({ beliefs }) => beliefs.length);
     await vi.waitUntil(() => this.both.every(({ beliefs }, i) => beliefs.length >= before[i] + 2), WAIT);

@@ -1,4 +1,4 @@
-/** Programs in processes of their own: the client neither ends them nor keeps them alive. */
+/** Tests in separate processes that the client neither crashes a program nor keeps it alive. */
 import { execFile } from 'node:child_process';
 import { type AddressInfo, createServer, type Server } from 'node:net';
 import { promisify } from 'node:util';

@@ -1,4 +1,7 @@
-/** What the simulation only models, on real sockets: proxies that respond for the service, and long waits. */
+/**
+ * Tests on real sockets what the simulation only models: proxies that respond for the service, and long
+ * waits.
+ */
 import { describe, expect, test } from 'vitest';
 import { systemHost } from '../../../src/client/host.ts';
 import { http } from '../../../src/client/http-link.ts';
@@ -54,7 +57,7 @@ describe.concurrent.each([
     const second = live.client().elect(name);
     await until(async () => (await queueLengthOf(name)) === 2);
     aheadMs = 241_000;
-    // The client's next tick comes before this timer, and its read behind the continued wait.
+    // The client's next tick fires before this timer, so the read is sent after the resent wait.
     await new Promise<void>((resolve) => host.after(300, resolve));
     await holdfast.get(name);
     // Over HTTP the two can overtake each other, but the service ends the earlier request.

@@ -1,7 +1,7 @@
 /**
- * Programs contend for one lock while random faults hit its holder, the holder's network
- * or the server. All are real processes, and each tells on one clock from when to when it
- * believed to hold the lock: it never did when another one did.
+ * Programs contend for one lock while random faults hit its holder, the holder's network or the server.
+ * All are real processes. Each reports on a shared clock when it believed that it held the lock, and
+ * these intervals must never overlap.
  *
  * HOLDFAST_FAULTS and HOLDFAST_SEED choose how many faults, and which:
  *
@@ -18,7 +18,7 @@ const FAULTS = Number(process.env['HOLDFAST_FAULTS'] ?? 5);
 const SEED = Number(process.env['HOLDFAST_SEED'] ?? 1);
 const PROGRAMS = 2;
 const TTL_MS = 1_000;
-/** Long enough to be still held when the lock of a holder that was cut off is free again. */
+/** Long enough that the next holder still has the lock when a disconnected holder's claim ends. */
 const HOLD_MS = 2.2 * TTL_MS;
 const WAIT = { timeout: 30_000, interval: 5 };
 const MS_PER_FAULT_MAX = 30_000;
@@ -87,7 +87,7 @@ test(
     await vi.waitUntil(() => contenders.every(({ beliefs }, i) => beliefs.length > before[i]), WAIT);
     expect(overlapsOf(contenders), log.join('\n')).toEqual([]);
     expect(contenders.every(({ isRunning }) => isRunning)).toBe(true);
-    // Else the faults would have missed what they are for.
+    // Otherwise the faults did not exercise what they are meant to.
     const lost = contenders.flatMap(({ beliefs }) => beliefs).filter((one) => one.lost !== undefined);
     expect(lost.length).toBeGreaterThan(FAULTS / 10);
   },

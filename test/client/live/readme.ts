@@ -1,4 +1,4 @@
-/** What the README tells people to save and run. */
+/** Runs the example that the README asks users to save and run. */
 import { execFile } from 'node:child_process';
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -12,7 +12,7 @@ const live = useServer();
 test("the README's example of the client runs, and ends by itself", async () => {
   const readme = await readFile(join(ROOT, 'README.md'), 'utf8');
   const [, code] = /```js\n(import \{ Holdfast \}.*?)```/s.exec(readme)!;
-  // Below package.json, as people save it: there the package finds itself.
+  // Saved below package.json, as users would, so that the package can import itself by name.
   const folder = join(ROOT, 'build', `readme-${process.pid}`);
   await mkdir(folder, { recursive: true });
   try {

@@ -1,4 +1,4 @@
-/** A network between client and server that can be cut silently: it drops everything, and says nothing. */
+/** A relay between client and server that can be cut silently: it then drops all data without closing. */
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 
 export class Relay {
@@ -37,14 +37,14 @@ export class Relay {
     this.reset();
   }
 
-  /** Breaks all connections where both ends see it. */
+  /** Resets all connections, so that both ends notice. */
   reset(): void {
     for (const socket of this.sockets) socket.destroy();
   }
 
   private hand(from: Socket, to: Socket): void {
     this.sockets.add(from);
-    // What was dropped once is missing for ever: such a connection is never well again.
+    // Dropped bytes are gone for good, so such a connection never recovers.
     let isDead = false;
     from.on('data', (chunk) => {
       isDead ||= this.isCut;

@@ -1,4 +1,7 @@
-/** One real server with its embedded store for all tests of a file and of those that it imports, and clients of it. */
+/**
+ * One real server on the embedded store, and its clients, shared by a test file and the suites it
+ * imports.
+ */
 import { afterAll, beforeAll, vi } from 'vitest';
 import { Holdfast, type HoldfastOptions } from '../../../src/client/index.ts';
 import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
@@ -13,7 +16,7 @@ export class LiveServer {
     this.server = await startHoldfast({ folder: this.folder.path });
   }
 
-  /** On the same port, with the same data. */
+  /** Restarts the server on the same port, with the same data. */
   async startAgain(): Promise<void> {
     this.server = await startHoldfast({ folder: this.folder.path, port: this.server.port });
   }

@@ -1,4 +1,4 @@
-/** Programs written for redlock, with its own documented examples, on a real Holdfast. */
+/** Runs programs written for redlock, including its documented examples, against a real Holdfast. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { inspect } from 'node:util';
@@ -63,7 +63,7 @@ describeScenarios('holdfast/redlock', {
   takeAway: (resource) => live.client().forceRelease(resource, { reason: 'a test' }),
 });
 
-test('whoever may try again waits for the lock', async () => {
+test('a caller that allows retries waits for the lock', async () => {
   const redlock = redlockOf({ retryCount: -1 });
   const first = await redlock.acquire(['queue'], 60_000);
   const second = redlock.acquire(['queue'], 60_000);
@@ -74,7 +74,7 @@ test('whoever may try again waits for the lock', async () => {
   await lock.release();
 });
 
-test('using has the fencing tokens in the order of the resources, and the reason of a loss', async () => {
+test('using passes the fencing tokens in the order of the resources, and the reason for a loss', async () => {
   const client = live.client();
   let isChecked = false;
   const work = redlockOf().using(['token-2', 'token-1', 'token-2'], 60_000, async (signal, locks) => {

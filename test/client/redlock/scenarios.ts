@@ -1,4 +1,4 @@
-/** What programs can rely on, with the package redlock on Redis and with holdfast/redlock alike. */
+/** Behaviour that programs can rely on with both the package redlock on Redis and holdfast/redlock. */
 import { describe, expect, test, vi } from 'vitest';
 import type * as Wrapper from '../../../src/client/redlock/redlock.ts';
 import { pause } from '../../servers/holdfast.ts';
@@ -7,7 +7,7 @@ export interface Subject {
   readonly module: Pick<typeof Wrapper, 'Lock' | 'ExecutionError' | 'ResourceLockedError'>;
   /** An instance with a connection of its own. */
   create(settings?: object): Wrapper.default;
-  /** Ends the lock behind its holder's back. */
+  /** Ends the lock without notifying its holder. */
   takeAway(resource: string): Promise<unknown>;
 }
 
@@ -59,7 +59,7 @@ function waiting({ create, module }: Subject, isFree: IsFree): void {
     const second = await redlock.acquire([free], LONG_MS);
     await first.release();
     await pause(200);
-    // The waiter has found the other one taken now, and must have given this one back.
+    // The waiter has now found the other resource locked, and must have released this one.
     await (await redlock.acquire([busy], LONG_MS)).release();
     await second.release();
     expect((await both).resources).toEqual(names);
@@ -102,7 +102,7 @@ function holding({ create, module }: Subject, isFree: IsFree): void {
     expect([await isFree('quit-1'), await isFree('quit-2')]).toEqual([false, false]);
   });
 
-  test('with the value another program extends and releases the lock, and with no other', async () => {
+  test('another program can extend and release the lock with its value, and only with that value', async () => {
     const { resources, value, expiration } = await create().acquire(['value-2', 'value-1'], LONG_MS);
     const other = create(ONCE);
     const stranger = await other.acquire(['value-3', 'value-4'], LONG_MS);
@@ -137,7 +137,7 @@ function holding({ create, module }: Subject, isFree: IsFree): void {
     }
   });
 
-  test('a duration must be an integer, and no resources at all are a lock too', async () => {
+  test('a duration must be an integer, and an empty list of resources is a valid lock', async () => {
     const redlock = create(ONCE);
     for (const duration of [1_500.5, '5000' as unknown as number]) {
       await expect(redlock.acquire(['integer'], duration)).rejects.toThrow(/integer/);
@@ -158,7 +158,7 @@ function using({ create, module, takeAway }: Subject, isFree: IsFree): void {
     expect(await isFree('using')).toBe(true);
   });
 
-  test('using tells its routine of a loss, and then rejects', async () => {
+  test('using notifies its routine of a loss, and then rejects', async () => {
     let error: unknown;
     const work = create(ONCE).using(['lost'], 2_000, async (signal) => {
       await takeAway('lost');
@@ -177,7 +177,7 @@ function using({ create, module, takeAway }: Subject, isFree: IsFree): void {
 }
 
 function settings({ create, module }: Subject): void {
-  test('in the constructor a setting that is no number leaves the default', () => {
+  test('a constructor setting that is not a number keeps the default', () => {
     const given = { retryCount: undefined, retryDelay: '50', retryJitter: null, driftFactor: 0, other: 1 };
     expect(create(given).settings).toEqual({
       driftFactor: 0,

@@ -1,4 +1,7 @@
-/** A program with one client. It makes random calls, and checks each result against what the client promises. */
+/**
+ * A program with one client. It makes random calls, and checks each result against what the client
+ * promises.
+ */
 import { setMaxListeners } from 'node:events';
 import { http } from '../../../src/client/http-link.ts';
 import {
@@ -21,7 +24,7 @@ export const TRANSPORTS: Readonly<Record<'websocket' | 'http', OpenTransport>> =
 
 export const NAMES = ['one', 'two', 'three'];
 const TASKS = 3;
-/** What a call may reject with when its time is over. */
+/** The errors that a call may reject with when it times out. */
 const TIMEOUT_CODES = ['unavailable', 'moving', 'overloaded', 'outcome_unknown', 'draining'];
 /** A client notices the end of any fault within this time. */
 const RECOVERY_MS = 25_000;
@@ -62,7 +65,10 @@ export class Program {
     this.client = new Holdfast(options, this.machine.host());
   }
 
-  /** Works for this time. Then it closes the client in the middle of everything, or ends its calls and expects to exit. */
+  /**
+   * Runs for this long, then either closes the client with calls in flight, or ends its calls and
+   * expects to exit.
+   */
   async run(ms: number): Promise<void> {
     const scene = this.scene;
     const tasks = Promise.all(Array.from({ length: TASKS }, () => this.work()));

@@ -1,4 +1,4 @@
-/** The stage of one seed: a service with two servers, the faults that hit it, and the checks that watch it. */
+/** The environment of one seed: a service with two servers, the injected faults, and the checks. */
 import type { HttpResponse } from '../../../src/client/transport/http.ts';
 import type { Lock } from '../../../src/client/index.ts';
 import { CONTINUE_AFTER_MS, REQUEST_MS } from '../../../src/client/limits.ts';
@@ -72,7 +72,7 @@ export class Scene {
     const { world, service, servers } = this;
     const machine = world.pick(this.machines.slice(-2));
     const ms = world.between(100, world.pick([3_000, 3_000, 20_000, 100_000]));
-    // Each returns the function that ends it, if it does not end by itself.
+    // Each fault returns a function that ends it, unless it ends by itself.
     const faults: Record<string, () => (() => void) | void> = {
       block: () => machine.block(ms),
       sleep: () => machine.sleep(ms),
@@ -108,7 +108,10 @@ export class Scene {
     if (end) world.after(ms, end);
   }
 
-  /** Without a rejection, an acquire is sent again only on a new link, to continue it, or if HTTP has lost it. */
+  /**
+   * Without a rejection, an acquire is sent again only on a new link, to continue it, or if HTTP has
+   * lost it.
+   */
   private countCopies({ kind, token, waitMs }: ModelRequest): void {
     if (kind !== Kind.acquire || this.service.rejection) return;
     const { now } = this.world;

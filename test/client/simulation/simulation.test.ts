@@ -17,7 +17,7 @@ const RUN_MS = 30 * MINUTE_MS;
 const SETTLE_MS = 10 * MINUTE_MS;
 const PROGRAMS = 2;
 
-/** Each must happen, or the faults have missed what they are for. */
+/** Each of these must occur, or the faults did not exercise what they are meant to. */
 const EVENTS = [
   'grant',
   'loss',

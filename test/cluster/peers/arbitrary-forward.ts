@@ -109,7 +109,7 @@ function isVerifyByToken({ kind, fencingToken }: ForwardFields): boolean {
   return kind === Kind.verify && fencingToken === 0;
 }
 
-/** The op with these fields. Its texts are stored in another order than in a frame. */
+/** Builds an op with these fields. Its strings are stored in a different order than in a frame. */
 export function opOf(given: ForwardFields): Op {
   const op = new Op();
   const { id, kind, flags, slot, hash, ttlMs, fencingToken, key, token, owner, metadata } = given;
@@ -134,7 +134,7 @@ export function opOf(given: ForwardFields): Op {
   return op;
 }
 
-/** All fields of an op as text, to compare them. */
+/** All fields of an op in a comparable form. */
 export function textOf(op: Op): string {
   const hex = (at: number, length: number): string =>
     Buffer.from(op.bytes.slice(at, at + length)).toString('hex');

@@ -37,7 +37,7 @@ function frameOf(forwards: readonly ForwardFields[], wanted?: Uint16Array): Uint
   return Uint8Array.from(writer.seal(3, 12.5, wanted));
 }
 
-/** The forwards that a reader finds in a frame; undefined: the frame is malformed. */
+/** Returns the forwards in a frame, or undefined if the frame is malformed. */
 function readAll(
   frame: Uint8Array<ArrayBuffer>,
 ): { term: string; waitedMs: number; text: string }[] | undefined {
@@ -103,7 +103,7 @@ test('a waiting time is never rounded up', () => {
   expect([waited(1.99), waited(-5), waited(0xffff_ffff * 2)]).toEqual([1, 0, 0xffff_ffff]);
 });
 
-describe('a malformed frame is refused as a whole', () => {
+describe('a malformed frame is rejected as a whole', () => {
   test('every truncation, unless it ends where a group does', () => {
     fc.assert(
       fc.property(fc.array(anyForward, { minLength: 1, maxLength: 4 }), wantedSlots, (forwards, wanted) => {
@@ -122,7 +122,7 @@ describe('a malformed frame is refused as a whole', () => {
     );
   });
 
-  test('every bit flip is refused or gives ops that lie within the frame', () => {
+  test('every bit flip is rejected or gives ops that lie within the frame', () => {
     fc.assert(
       fc.property(fc.array(anyForward, { minLength: 1, maxLength: 3 }), wantedSlots, (forwards, wanted) => {
         const frame = frameOf(forwards, wanted);
@@ -225,8 +225,8 @@ describe('a malformed frame is refused as a whole', () => {
   });
 });
 
-describe('answers of the owner', () => {
-  test('not_owner brings the whole forward back', () => {
+describe('responses of the owner', () => {
+  test('not_owner returns the whole forward', () => {
     const source = new ResponseBytes();
     fc.assert(
       fc.property(anyForward, (one) => {
@@ -247,7 +247,7 @@ describe('answers of the owner', () => {
     );
   });
 
-  test('a damaged not_owner is refused, or still valid', () => {
+  test('a damaged not_owner is rejected, or still valid', () => {
     const source = new ResponseBytes();
     writeNotOwner(source, opOf(SIMPLE));
     const { length } = source;
@@ -260,7 +260,7 @@ describe('answers of the owner', () => {
     }
   });
 
-  test('the answer to a ping has the clock, and no other answer is mistaken for one', () => {
+  test('the response to a ping has the clock, and no other response is mistaken for one', () => {
     const source = new ResponseBytes();
     writePong(source, 1_234.5);
     expect(readPong(source, 0, source.length)).toBe(1_234.5);
@@ -295,7 +295,7 @@ describe('answers of the owner', () => {
     });
   });
 
-  test('frames of answers with wrong sizes are refused', () => {
+  test('frames of responses with wrong sizes are rejected', () => {
     const source = new ResponseBytes();
     expect(countResponses(source)).toBe(-1);
     writeRejection(source, 1, 'overloaded');

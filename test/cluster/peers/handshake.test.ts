@@ -49,22 +49,20 @@ describe('the handshake', () => {
     ['another cluster', { cluster: 'd' }, {}, 'b', /another cluster$/],
     ['another process than was meant', {}, {}, 'x', /another process/],
     ['this process itself', { process: 'b' }, {}, 'b', /itself/],
-  ])('is refused with %s', (_, a, b, meant, reason) => {
+  ])('is rejected with %s', (_, a, b, meant, reason) => {
     expect(shake({ ...A, ...a }, { ...B, ...b }, meant)).toMatch(reason);
   });
 
-  test('over TLS is refused if the opener saw another certificate than the acceptor has', () => {
+  test('over TLS is rejected if the opener saw another certificate than the acceptor has', () => {
     const own = Buffer.alloc(32, 1);
     expect(shake(A, B, 'b', { seen: own, own })).toHaveLength(4);
     for (const certificates of [{ seen: Buffer.alloc(32, 2), own }, { own }, { seen: own }]) {
       expect(shake(A, B, 'b', certificates)).toMatch(/the cluster keys differ/);
     }
-    expect(shake(A, B, 'b', { seen: Buffer.alloc(32, 2), own })).toMatch(
-      /something between the two processes/,
-    );
+    expect(shake(A, B, 'b', { seen: Buffer.alloc(32, 2), own })).toMatch(/a proxy between the two processes/);
   });
 
-  test('is refused with another version of the protocol, by its number', () => {
+  test('is rejected with another version of the protocol, by its number', () => {
     const hello = Buffer.from(new Opener(A, 'b', testRandom).hello());
     hello.writeUInt16LE(9, 1);
     expect(new Acceptor(B, testRandom).message(hello, 0)).toEqual({
@@ -81,7 +79,7 @@ describe('the handshake', () => {
 });
 
 describe('a process without the key', () => {
-  test('can not open a link by repeating messages of another handshake', () => {
+  test('cannot open a link by replaying messages of another handshake', () => {
     const [hello, , proof] = shake(A, B) as Uint8Array[];
     const acceptor = new Acceptor(B, testRandom);
     expect(acceptor.message(hello, 0).kind).toBe('send');
@@ -91,7 +89,7 @@ describe('a process without the key', () => {
     });
   });
 
-  test('can not accept a link by repeating messages of another handshake', () => {
+  test('cannot accept a link by replaying messages of another handshake', () => {
     const [, challenge, , welcome] = shake(A, B) as Uint8Array[];
     const opener = new Opener(A, 'b', testRandom);
     opener.hello();
@@ -99,7 +97,7 @@ describe('a process without the key', () => {
     expect(opener.message(welcome)).toMatchObject({ kind: 'refused', reason: 'the cluster keys differ' });
   });
 
-  test('can not accept with the proof that the opener gave, nor open with the welcome of the acceptor', () => {
+  test('cannot accept with the opener’s proof, nor open with the acceptor’s welcome', () => {
     const opener = new Opener(A, 'b', testRandom);
     opener.hello();
     const proof = Buffer.from(sent(opener.message(Buffer.concat([Uint8Array.of(2), new Uint8Array(32)]))));
@@ -107,7 +105,7 @@ describe('a process without the key', () => {
     expect(opener.message(reflected).kind).toBe('refused');
   });
 
-  test('gets no proof of the key from an acceptor that it has not proved it to', () => {
+  test('gets no proof from an acceptor before it has proved itself', () => {
     const acceptor = new Acceptor(B, testRandom);
     const challenge = sent(acceptor.message(new Opener(A, 'b', testRandom).hello(), 0));
     expect(challenge).toHaveLength(33);
@@ -115,7 +113,7 @@ describe('a process without the key', () => {
   });
 });
 
-test('every message that was cut, lengthened or flipped is refused', () => {
+test('every message that was cut, lengthened or flipped is rejected', () => {
   const steps = [0, 1, 2, 3] as const;
   fc.assert(
     fc.property(

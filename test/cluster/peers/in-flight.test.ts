@@ -7,7 +7,7 @@ import { InFlight } from '../../../src/cluster/peers/in-flight.ts';
 import { makeOp } from './rig.ts';
 
 test('finds each forward by its id until it is removed', () => {
-  // Each number is a step: 0–5 add a forward, others remove the one at that place.
+  // Each number is a step: 0–5 add a forward, others remove the forward at that position.
   fc.assert(
     fc.property(fc.array(fc.nat(9), { maxLength: 600, size: 'max' }), (steps) => {
       const inFlight = new InFlight();

@@ -10,8 +10,8 @@ const UNAVAILABLE = CODES.shard_unavailable.wire;
 
 const keysOf = (list: readonly { key: string }[]): string[] => list.map(({ key }) => key);
 
-describe('a forward and its answer', () => {
-  test('the forward arrives with all its fields, and the answer goes to the connection that asked', () => {
+describe('a forward and its response', () => {
+  test('the forward arrives with all its fields, and the response goes to the requesting connection', () => {
     const pair = Pair.up();
     const { sender, owner } = pair;
     expect([pair.state, sender.up]).toEqual(['up', ['b']]);
@@ -60,7 +60,7 @@ describe('a forward and its answer', () => {
     expect(pair.owner.taken.length).toBe(4_050);
   });
 
-  test('answers are grouped by connection, in their order', () => {
+  test('responses are grouped by connection, in their order', () => {
     const pair = Pair.up();
     for (let id = 0; id < 9; id++) pair.sender.forward(pair.op(id, { connection: 1 + (id % 3) }));
     pair.run();
@@ -74,7 +74,7 @@ describe('a forward and its answer', () => {
     );
   });
 
-  test('a rejection other than not_owner is passed on as the answer', () => {
+  test('a rejection other than not_owner is passed on as the response', () => {
     const pair = Pair.up();
     pair.sender.forward(pair.op(5));
     pair.run();
@@ -84,7 +84,7 @@ describe('a forward and its answer', () => {
     expect(pair.sender.done).toEqual([0]);
   });
 
-  test('a page of a listing is not counted for its slot', () => {
+  test('abandon affects only the forwards for the given slots', () => {
     const pair = Pair.up();
     pair.sender.forward(pair.op(5, { kind: Kind.list, token: '', ttlMs: 100 }));
     pair.run();
@@ -192,7 +192,7 @@ describe('a link that breaks', () => {
     ]);
   });
 
-  test('the link closes when the peer is silent, but not for single requests without an answer', () => {
+  test('the link closes when the peer is silent, but not for single requests without a response', () => {
     const pair = Pair.up();
     pair.sender.forward(pair.op(1));
     pair.pass(SILENCE_MS * 2);
@@ -204,26 +204,26 @@ describe('a link that breaks', () => {
     expect(pair.sender.logged).toEqual(['not connected to a peer: no message for too long']);
   });
 
-  test('requests for a worker that hangs are given up when their time is over', () => {
+  test('requests for a worker that hangs are abandoned when their time is over', () => {
     const pair = Pair.up();
     pair.sender.forward(pair.op(1));
     pair.pass(1_000);
     pair.sender.forward(pair.op(2));
     pair.pass(TIMEOUT_MS - 1_000);
     expect(pair.sender.told).toEqual([]);
-    // The owner has a short time to answer first.
+    // The owner gets a short grace period to respond first.
     pair.pass(600);
     expect(pair.sender.told).toMatchObject([{ id: 1, code: UNKNOWN }]);
     expect(pair.sender.done).toEqual([0]);
   });
 
-  test('an answer to a forward that was given up is ignored', () => {
+  test('a response to a forward that was abandoned is ignored', () => {
     const pair = Pair.up();
     pair.sender.forward(pair.op(1));
     pair.pass(TIMEOUT_MS + 600);
     const [late] = pair.owner.taken;
     pair.sender.told.length = 0;
-    // Uses the index of the forward that was given up.
+    // Uses the index of the forward that was abandoned.
     pair.sender.forward(pair.op(2));
     pair.run();
     pair.owner.respond(late.socket, [late.id]);
@@ -243,7 +243,7 @@ describe('a link that breaks', () => {
     const [message] = pair.cable.back;
     expect(message).toBeDefined();
     pair.cable.back.length = 0;
-    // Sends an answer that is cut off.
+    // Sends a response that is cut off.
     pair.owner.context.connections.open++;
     const writer = (socket as unknown as { writer: { send(bytes: Uint8Array, binary: boolean): void } })
       .writer;
@@ -252,7 +252,7 @@ describe('a link that breaks', () => {
     expect(pair.sender.logged).toEqual(['not connected to a peer: malformed responses']);
   });
 
-  test('forwards that stayed in the open frame while this process was paused are given up, and arrive too late to have an effect', () => {
+  test('forwards that stayed in the open frame while this process was paused are abandoned, and arrive too late to have an effect', () => {
     const pair = Pair.up();
     const { sender, owner } = pair;
     sender.forward(pair.op(1));
@@ -276,7 +276,7 @@ describe('a link that breaks', () => {
 });
 
 describe('bounds', () => {
-  test('too many forwards in flight are refused', () => {
+  test('too many forwards in flight are rejected', () => {
     const pair = Pair.up();
     pair.network.dead = true;
     for (let i = 0; i < LIMITS.peerRequestsMax; i++) {
@@ -288,7 +288,7 @@ describe('bounds', () => {
     expect(new Set(pair.sender.told.map(({ connection }) => connection)).size).toBe(pair.sender.told.length);
   });
 
-  test('forwards to a peer that does not read are refused, and other links are not affected', () => {
+  test('forwards to a peer that does not read are rejected, and other links are not affected', () => {
     const pair = Pair.up();
     const { sender, network } = pair;
     const other = new Owner({ cluster: 'c', process: 'x', key: KEY }, new FakeClock(9));
@@ -309,7 +309,7 @@ describe('bounds', () => {
     expect(keysOf(other.taken)).toEqual(['k2']);
   });
 
-  test('an overloaded owner refuses with `overloaded`', () => {
+  test('an overloaded owner rejects with `overloaded`', () => {
     const pair = Pair.up();
     pair.owner.full = true;
     pair.sender.forward(pair.op(1));

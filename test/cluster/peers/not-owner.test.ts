@@ -11,20 +11,23 @@ const SLOT = 5;
 
 const keysOf = (list: readonly { key: string }[]): string[] => list.map(({ key }) => key);
 
-const STEPS = ['send', 'send', 'send', 'turn', 'there', 'back', 'flip', 'refuseNotOwner', 'take'] as const;
+const STEPS = ['send', 'send', 'send', 'turn', 'there', 'back', 'flip', 'rejectNotOwner', 'take'] as const;
 
-/** Requests on one slot while its owner loses it and gets it back. Both processes have a model of cluster/routing/routing.ts. */
+/**
+ * Requests on one slot while its owner loses it and gets it back. Both processes have a model of
+ * cluster/routing/routing.ts.
+ */
 class Race {
   sent = 0;
   private readonly pair = Pair.up();
   private readonly effects: number[] = [];
-  /** Sender: ops that are not in flight, in order. The first `back` of them were refused. */
+  /** The sender's ops that are not in flight, in order. The first `back` of them were rejected. */
   private readonly waiting: number[] = [];
   private back = 0;
   private underWay = 0;
-  /** Owner: ops that it has taken and not answered. */
+  /** The ops that the owner has accepted and not completed. */
   private readonly undecided: Taken[] = [];
-  /** Owner: refused ops that wait for older ones, which a worker still has to send back. */
+  /** The ops that the owner rejected, waiting for older ones that a worker has yet to send back. */
   private owns: 'yes' | 'losing' | 'no' = 'yes';
 
   constructor() {
@@ -45,7 +48,7 @@ class Race {
     else if (what === 'back') this.arrive(cable.back);
     else if (what === 'flip' && this.owns !== 'losing') this.owns = this.owns === 'yes' ? 'losing' : 'yes';
     else if (what === 'take' && this.owns === 'yes') this.take();
-    else if (what === 'refuseNotOwner' && this.owns === 'losing') this.rejectNotOwner();
+    else if (what === 'rejectNotOwner' && this.owns === 'losing') this.rejectNotOwner();
   }
 
   /** Delivers and decides everything; returns the ops that took effect, in order. */
@@ -77,7 +80,7 @@ class Race {
     this.owns = 'no';
   }
 
-  /** After a rejection, sends nothing until all ops in flight are back or answered. */
+  /** After a rejection, sends nothing until all ops in flight have been returned or completed. */
   private react(): void {
     const { sender } = this.pair;
     for (const { id } of sender.returned.splice(0)) {
@@ -116,14 +119,14 @@ describe('not_owner', () => {
     expect(owner.context.connections.open).toBe(0);
   });
 
-  test('refuses all ops of the slot that were sent before the sender knew of the rejection', () => {
+  test('rejects all ops of the slot that were sent before the sender knew of the rejection', () => {
     const pair = Pair.up();
     const { sender, owner } = pair;
     owner.accept = () => false;
     sender.forward(pair.op(1, { slot: 5 }));
     sender.turn.end();
     for (const message of pair.cable.there.splice(0)) message.arrive();
-    // The owner could take them now, but the refused op is still on its way back.
+    // The owner could take them now, but the rejected op is still on its way back.
     owner.accept = () => true;
     sender.forward(pair.op(2, { slot: 5 }));
     sender.forward(pair.op(3, { slot: 6 }));
@@ -148,7 +151,7 @@ describe('not_owner', () => {
     expect(keysOf(sender.returned)).toEqual(['k1', 'k2']);
   });
 
-  test('requests on one slot take effect in the order in which they were sent, whatever is refused', () => {
+  test('requests on one slot take effect in the order in which they were sent, whatever is rejected', () => {
     const step = fc.constantFrom(...STEPS);
     fc.assert(
       fc.property(fc.array(step, { minLength: 40, maxLength: 150 }), (steps) => {

@@ -31,7 +31,7 @@ describe('opening a link', () => {
       'fe80:0000:0000:0000:0000:0000:0000:0001',
       /loopback/,
     ],
-  ])('not: %s', (_, options, from, reason) => {
+  ])('fails: %s', (_, options, from, reason) => {
     const pair = new Pair(options);
     pair.network.from = from;
     pair.run();
@@ -74,7 +74,7 @@ describe('opening a link', () => {
     expect(pair.state).toBe('up');
   });
 
-  test('is refused if another process uses the address now', () => {
+  test('is rejected if another process uses the address now', () => {
     const pair = Pair.up();
     pair.sender.peers.update([{ id: 'gone', address: '127.0.0.1:7420' }]);
     pair.run();
@@ -82,7 +82,7 @@ describe('opening a link', () => {
     expect(pair.sender.logged).toEqual(['not connected to a peer: another process uses this address now']);
   });
 
-  test('is refused if the messages are copies of an earlier handshake', () => {
+  test('is rejected if the messages are copies of an earlier handshake', () => {
     const pair = Pair.up();
     const [hello, proof] = pair.cable.sent;
     pair.network.open('127.0.0.1:7420', { opened() {}, message() {}, closed() {} });
@@ -95,7 +95,7 @@ describe('opening a link', () => {
     expect(pair.state).toBe('up');
   });
 
-  test('no forward is taken before the handshake is done', () => {
+  test('no forward is accepted before the handshake is done', () => {
     const pair = new Pair();
     pair.network.open('127.0.0.1:7420', { opened() {}, message() {}, closed() {} });
     const stranger = pair.network.cable;
@@ -116,13 +116,13 @@ describe('opening a link', () => {
   });
 });
 
-describe('a malformed frame closes the socket, and none of its forwards is taken', () => {
+describe('a malformed frame closes the socket, and none of its forwards is accepted', () => {
   test.each<[string, (pair: Pair) => Uint8Array, boolean, number]>([
     ['text', () => Buffer.from('{}'), false, 1003],
     ['too large', () => new Uint8Array(PEER_FRAME_BYTES_MAX + 1), true, 1009],
     ['cut off', (pair) => frameOf(0, pair.owner.clock.now(), 1, 2).subarray(0, -1), true, 1007],
     ['empty', () => new Uint8Array(0), true, 1007],
-    ['refusals that never were', (pair) => frameOf(1, pair.owner.clock.now(), 1), true, 1007],
+    ['more rejections than were sent', (pair) => frameOf(1, pair.owner.clock.now(), 1), true, 1007],
   ])('%s', (_, bytes, isBinary, code) => {
     const pair = Pair.up();
     const [socket] = pair.owner.sockets;
@@ -134,7 +134,7 @@ describe('a malformed frame closes the socket, and none of its forwards is taken
   });
 });
 
-describe('a forward that its sender may have given up has no effect', () => {
+describe('a forward that its sender may have abandoned has no effect', () => {
   test('when it was on its way for too long: it is returned, and so are the next ones', () => {
     const pair = Pair.up();
     const { sender, owner, cable } = pair;
@@ -234,7 +234,7 @@ describe('a forward that its sender may have given up has no effect', () => {
   });
 });
 
-describe('looking after sockets', () => {
+describe('socket maintenance', () => {
   test('the socket of a silent peer is closed', () => {
     const pair = Pair.up();
     pair.cable.holdThere = true;
@@ -257,7 +257,7 @@ describe('looking after sockets', () => {
     expect(pair.owner.peers.heardSince(heardAt + 1)).toEqual([]);
   });
 
-  test('the socket is closed when a worker leaves requests unanswered', () => {
+  test('the socket is closed when a worker does not respond to requests', () => {
     const pair = Pair.up();
     const { cable } = pair;
     pair.sender.forward(pair.op(1));
@@ -272,7 +272,7 @@ describe('looking after sockets', () => {
     expect(pair.owner.context.connections.open).toBe(0);
   });
 
-  test('shutdown closes it after all earlier answers', () => {
+  test('shutdown closes it after all earlier responses', () => {
     const pair = Pair.up();
     pair.sender.forward(pair.op(1));
     pair.run();

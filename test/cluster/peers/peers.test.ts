@@ -12,7 +12,7 @@ test('has no link to this process or to unknown processes', () => {
   expect(pair.sender.forward(pair.op(1), 'x')).toBe('noLink');
 });
 
-test('the link to a process that left closes after the last answer', () => {
+test('the link to a process that left closes after the last response', () => {
   const pair = Pair.up();
   const { sender, owner } = pair;
   sender.forward(pair.op(1));

@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { ResponseBytes } from '../../../src/protocol/binary/response.ts';
 import { ResponseGroups } from '../../../src/cluster/peers/response-groups.ts';
 
-test('each connection gets all of its answers with one call, in order', () => {
+test('each connection gets all of its responses with one call, in order', () => {
   const runs = new ResponseGroups();
   const piece = fc.record({
     connection: fc.nat(5),

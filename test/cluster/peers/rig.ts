@@ -79,7 +79,7 @@ export interface Told {
   readonly status: number;
   readonly code: number;
   readonly token: string;
-  /** How many answers came in the same call. */
+  /** How many responses came in the same call. */
   readonly together: number;
 }
 
@@ -185,7 +185,7 @@ export class Owner {
   readonly byNumber = new Map<number, PeerSocket>();
   sockets: PeerSocket[] = [];
   full = false;
-  /** Whether routing takes a forward. */
+  /** Whether routing accepts a forward. */
   accept: (op: Op, term: string) => boolean = () => true;
   private numbers = 100;
 
@@ -229,7 +229,7 @@ export class Owner {
     };
   }
 
-  /** Sends answers of a worker, in one group. */
+  /** Sends responses of a worker, in one group. */
   respond(socket: PeerSocket, ids: readonly number[], status = 201, code = 0): void {
     const out = new ResponseBytes();
     for (const id of ids) writeResponse(out, Object.assign(new OpResponse(), { id, status, code }));

@@ -1,4 +1,4 @@
-/** Waits and watches over a link: forwards that can have interim answers. */
+/** Waits and watches over a link: forwards that can have interim responses. */
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { CODES } from '../../../src/platform/errors.ts';
@@ -32,7 +32,7 @@ function responses(pair: Pair, taken: Taken, status: number, code = 0): void {
 const openAt = ({ owner }: Pair): number => owner.context.connections.open;
 
 describe('a wait', () => {
-  test('arrives whole, has interim answers, and one last one', () => {
+  test('arrives complete, and gets interim responses and one final response', () => {
     const pair = Pair.up();
     const taken = waits(pair, 7, waitOf(7, { slot: 3, mode: 1, origin: 44, flags: OpFlag.events }));
     expect(taken.op).toMatchObject({ waitMs: WAIT_MS, attempt: 7, mode: 1, origin: 44, kind: Kind.acquire });
@@ -55,7 +55,7 @@ describe('a wait', () => {
     expect(pair.sender.told.length).toBe(3);
   });
 
-  test('that is answered at once is like any other forward', () => {
+  test('that completes immediately is like any other forward', () => {
     const pair = Pair.up();
     responses(pair, waits(pair, 7, waitOf(7, { slot: 3 })), 201);
     expect([openAt(pair), pair.sender.done]).toEqual([0, [3]]);
@@ -67,13 +67,13 @@ describe('a wait', () => {
     pair.run();
     expect(pair.sender.returned).toMatchObject([{ id: 9, connection: 3, slot: 5 }]);
     expect([openAt(pair), pair.sender.done]).toEqual([0, [3, 4]]);
-    // The owner has no attached wait that its workers would have to be told of.
+    // The owner has no attached wait that its workers would need to be notified about.
     pair.cable.cut('gone');
     pair.run();
     expect(pair.owner.gone).toEqual([]);
   });
 
-  test('is not given up while its waiting time lasts, and does not close the owner’s socket', () => {
+  test('is not abandoned while its waiting time lasts, and does not close the owner’s socket', () => {
     const pair = Pair.up();
     const taken = waits(pair, 7, waitOf(7));
     responses(pair, taken, Event.queued);
@@ -85,7 +85,7 @@ describe('a wait', () => {
     expect(pair.state).toBe('up');
   });
 
-  test('that gets no answer at all is given up like any other forward', () => {
+  test('that gets no response at all is abandoned like any other forward', () => {
     const pair = Pair.up();
     waits(pair, 7, waitOf(7, { slot: 3, flags: MADE, token: 'sixteen bytes ..' }));
     pair.pass(TIMEOUT_MS + 700);
@@ -93,7 +93,7 @@ describe('a wait', () => {
     expect(pair.sender.done).toEqual([3]);
   });
 
-  test('does not close its socket when writing its place in the queue takes long', () => {
+  test('does not close its socket when storing its queue position takes long', () => {
     const pair = Pair.up();
     const { cable } = pair;
     const taken = waits(pair, 7, waitOf(7));
@@ -105,7 +105,7 @@ describe('a wait', () => {
     expect(cable.closedWith?.code).toBe(1011);
   });
 
-  test('is not sent again by routing once it has a place in the queue', () => {
+  test('is not sent again by routing once it has a position in the queue', () => {
     const pair = Pair.up();
     const taken = waits(pair, 7, waitOf(7));
     responses(pair, taken, Event.queued);
@@ -142,7 +142,7 @@ describe('when a link breaks', () => {
     expect(pair.sender.peers.report()[0].open).toBe(0);
   });
 
-  test('the owner’s workers are told that the connection closed, not that the clients cancelled', () => {
+  test('the owner’s workers are notified that the connection closed, not that the clients cancelled', () => {
     const pair = Pair.up();
     const wait = waits(pair, 7, waitOf(7, { slot: 1 }));
     responses(pair, wait, Event.queued);
@@ -150,7 +150,7 @@ describe('when a link breaks', () => {
     pair.run();
     expect(pair.owner.gone).toEqual([wait.connection]);
     expect(openAt(pair)).toBe(0);
-    // Also for waits without any answer yet, and never twice.
+    // This includes waits that have no response yet, and never happens twice.
     pair.pass(1_000);
     const watch = waits(pair, 8, watchOf(8));
     pair.cable.cut('gone again');
@@ -176,7 +176,7 @@ describe('when a link breaks', () => {
 });
 
 describe('when the slot has another owner', () => {
-  test('waits get an unknown outcome after a short time for the last answers', () => {
+  test('waits get an unknown outcome after a short time for the last responses', () => {
     const pair = Pair.up();
     const first = waits(pair, 7, waitOf(7, { slot: 1 }));
     const second = waits(pair, 8, waitOf(8, { slot: 2 }));
@@ -207,7 +207,7 @@ describe('when the slot has another owner', () => {
   });
 });
 
-test('an event of a claim goes to its socket, and is not taken for an answer', () => {
+test('an event of a claim goes to its socket, and is not mistaken for a response', () => {
   const pair = Pair.up();
   const taken = waits(pair, 7, { origin: 44, flags: OpFlag.events, slot: 3 });
   responses(pair, taken, 201);
@@ -242,7 +242,7 @@ test('attached waits don’t count towards the limit of forwards in flight', () 
   expect(inFlight.isFull).toBe(true);
 });
 
-test('each forward gets one final answer and is done once, whatever happens', () => {
+test('each forward gets one final response and is done once, whatever happens', () => {
   const step = fc.tuple(fc.nat(9), fc.nat(20));
   fc.assert(
     fc.property(fc.array(step, { maxLength: 80, size: 'max' }), (steps) => {

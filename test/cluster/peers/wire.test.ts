@@ -21,7 +21,7 @@ afterEach(() => {
   for (const step of CLEAN_UP.splice(0)) step();
 });
 
-/** Listens on a free port. `route`: what happens to links; undefined: none are accepted. */
+/** Listens on a free port. `route` handles links; without it, none are accepted. */
 async function listenWith(route?: Pick<SocketRoute<Data>, 'open' | 'message'>) {
   const listener = newListener();
   if (route !== undefined) {

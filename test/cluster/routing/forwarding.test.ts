@@ -12,7 +12,7 @@ beforeEach(() => {
 });
 
 describe('forwarding', () => {
-  test('goes only to the living term of another process that the map names', () => {
+  test('goes only to the live term of another process that the map names', () => {
     const slot = rig.submit('a', 1);
     rig.give(slot, FOREIGN);
     expect(rig.forwarded).toEqual([]);
@@ -62,7 +62,7 @@ describe('forwarding', () => {
     ]);
   });
 
-  test('ops wait for a link, and are refused when the link is full', () => {
+  test('ops wait for a link, and are rejected when the link is full', () => {
     rig.link = 'noLink';
     rig.terms(termOf(FOREIGN, 'other'));
     const slot = rig.submit('a', 1);
@@ -79,7 +79,7 @@ describe('forwarding', () => {
     expect(rig.rejected).toEqual([{ connection: 5, id: 3, code: 'overloaded' }]);
   });
 
-  test('refused ops are sent again first, after a delay, when all of them are back', () => {
+  test('rejected ops are sent again first, after a delay, when all of them are back', () => {
     rig.terms(termOf(FOREIGN, 'other'));
     const slot = rig.submit('a', 1);
     rig.give(slot, FOREIGN);
@@ -99,7 +99,7 @@ describe('forwarding', () => {
     expect(ids(rig.forwarded)).toEqual([1, 2, 3, 2, 3, 4]);
   });
 
-  test('the delay doubles while the owner keeps refusing, until something changes', () => {
+  test('the delay doubles while the owner keeps rejecting, until something changes', () => {
     rig.terms(termOf(FOREIGN, 'other'));
     const slot = rig.submit('a', 1);
     rig.give(slot, FOREIGN);
@@ -119,7 +119,7 @@ describe('forwarding', () => {
     expect(rig.forwarded.length).toBe(asked + 2);
   });
 
-  test('a new owner is asked without a delay', () => {
+  test('ops go to a new owner without a delay', () => {
     const second = 'eeeeeeeeeeeeeeee';
     rig.terms(termOf(FOREIGN, 'other'), termOf(second, 'third'));
     const slot = rig.submit('a', 1);
@@ -133,7 +133,7 @@ describe('forwarding', () => {
     expect(rig.forwarded.map(({ term }) => term)).toEqual([FOREIGN, second, FOREIGN]);
   });
 
-  test('forwards to a term that ended are given up after a short time', () => {
+  test('forwards to a term that ended are abandoned after a short time', () => {
     const second = 'eeeeeeeeeeeeeeee';
     rig.terms(termOf(FOREIGN, 'other'), termOf(second, 'other'));
     const slot = rig.submit('a', 1);
@@ -144,7 +144,7 @@ describe('forwarding', () => {
     expect(rig.abandoned).toEqual([]);
     rig.clock.advance(LIMITS.termPollMs);
     expect(rig.abandoned).toEqual([{ process: 'other', slots: [slot] }]);
-    // No forward is in flight to the term, or it lives again.
+    // No forward is in flight to the term, or the term is live again.
     rig.routing.forwardDone(slot);
     rig.terms();
     rig.terms(termOf(second, 'other'), termOf(FOREIGN, 'other'));
@@ -160,7 +160,7 @@ describe('forwarding', () => {
 });
 
 describe('an op that another process forwarded here', () => {
-  test('is taken if a worker serves the slot under the term that it names', async () => {
+  test('is admitted if a worker serves the slot under the term that it names', async () => {
     rig.own(1, ALL, 's0', MINE);
     expect(rig.submitForwarded(9, 1, MINE)).toBe(true);
     expect(rig.submitForwarded(9, 2, FOREIGN)).toBe(false);
@@ -216,7 +216,7 @@ describe('an op that another process forwarded here', () => {
     expect(ids(rig.sent)).toEqual([3]);
   });
 
-  // The sender gave it up when the term ended, and another owner may have answered newer ops since.
+  // The sender abandoned it when the term ended, and another owner may have completed newer ops since.
   test('never goes to a later term of this process', async () => {
     const later = 'bbbbbbbbbbbbbbbb';
     const guest = { slot: 9, connection: 77, flags: OpFlag.forwarded };
@@ -225,7 +225,7 @@ describe('an op that another process forwarded here', () => {
     rig.submitForwarded(9, 1, MINE);
     await turn();
     const lost = rig.lose(0, Uint16Array.of(9), 's0', false);
-    // Nothing is refused while older ops are on their way back: it would overtake them.
+    // Nothing is rejected while older ops are on their way back: it would overtake them.
     rig.submitForwarded(9, 2, MINE);
     rig.own(0, Uint16Array.of(9), 's0', later);
     rig.submitForwarded(9, 3, later);
@@ -239,7 +239,7 @@ describe('an op that another process forwarded here', () => {
     expect(ids(rig.sent)).toEqual([1, 5]);
   });
 
-  test('keeps its place when the next worker loses the slot before it could serve it', async () => {
+  test('keeps its position when the next worker loses the slot before it could serve it', async () => {
     const later = 'bbbbbbbbbbbbbbbb';
     rig.terms(termOf(MINE, 'me'), termOf(later, 'me'));
     rig.own(1, Uint16Array.of(9), 's0', MINE);
@@ -256,7 +256,7 @@ describe('an op that another process forwarded here', () => {
     ]);
   });
 
-  test('is refused when another term than the one it names gets the slot', async () => {
+  test('is rejected when another term than the one it names gets the slot', async () => {
     const later = 'bbbbbbbbbbbbbbbb';
     rig.terms(termOf(MINE, 'me'), termOf(later, 'me'));
     rig.give(9, MINE);
@@ -271,7 +271,7 @@ describe('an op that another process forwarded here', () => {
     expect(rig.sent).toEqual([]);
   });
 
-  test('is refused when its time is over, even if older ops are in front of it', () => {
+  test('is rejected when its time is over, even if older ops are in front of it', () => {
     rig.terms(termOf(MINE, 'me'));
     rig.give(9, MINE);
     rig.submitForwarded(9, 1, MINE, 600);
@@ -283,7 +283,7 @@ describe('an op that another process forwarded here', () => {
     expect(ids(rig.rejected)).toEqual([2, 1]);
   });
 
-  test('is refused when this process is about to stop', async () => {
+  test('is rejected when this process is about to stop', async () => {
     rig.terms(termOf(MINE, 'me'));
     rig.give(9, MINE);
     rig.submitForwarded(9, 1, MINE);
@@ -293,7 +293,7 @@ describe('an op that another process forwarded here', () => {
     expect(rig.submitForwarded(9, 2, MINE)).toBe(false);
   });
 
-  test('is refused at once after the drain, when no worker is left to send ops back', () => {
+  test('is rejected at once after the drain, when no worker is left to send ops back', () => {
     rig.terms(termOf(MINE, 'me'));
     rig.own(0, ALL, 's0', MINE);
     rig.routing.rejectForwarded();

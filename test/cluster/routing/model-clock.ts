@@ -1,4 +1,4 @@
-/** A clock that a test moves. */
+/** A clock that the test advances. */
 import type { Clock, Timer } from '../../../src/platform/clock.ts';
 
 export class ModelClock implements Clock {

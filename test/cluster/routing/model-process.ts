@@ -4,7 +4,7 @@
  *
  * The models do what routing relies on. A worker sends ops back by the value of
  * `seen`, and reports when it has sent back all of them (worker/loop.ts). A link
- * keeps the order, and its receiving end refuses ops that would overtake a refused
+ * keeps the order, and its receiving end rejects ops that would overtake a rejected
  * one (api/sockets/peer-socket.ts).
  */
 import { Collector, type WorkerGate } from '../../../src/worker/pool/collector.ts';
@@ -150,10 +150,10 @@ interface Forward {
 /** One connection from a process to another; a broken one is never used again. */
 export class ModelLink {
   up = true;
-  /** Forwards and answers on their way through the network. */
+  /** Forwards and responses on their way through the network. */
   readonly wire: Forward[] = [];
   readonly back: { forward: Op; outcome: string }[] = [];
-  /** By forward id: the ops whose answer the sender waits for. */
+  /** By forward id: the ops whose response the sender waits for. */
   readonly inFlight = new Map<number, Op>();
   seenRejections = 0;
   rejections = 0;

@@ -1,6 +1,6 @@
 /**
- * While slots move between workers and processes, the requests of a client on one
- * lock take effect in order, and each is answered once.
+ * While slots move between workers and processes, a client's requests on one lock take effect in order,
+ * and each gets exactly one response.
  */
 import { setImmediate as turn } from 'node:timers/promises';
 import fc from 'fast-check';
@@ -10,7 +10,7 @@ import { World } from './model-world.ts';
 
 const PROCESSES = 3;
 
-/** Pseudo-random choices that a seed repeats. */
+/** Seeded, reproducible random choices. */
 class Choices {
   private state: number;
 
@@ -55,7 +55,10 @@ async function step(world: World, choices: Choices): Promise<void> {
   process.sweep();
 }
 
-/** Connects all links, gives every slot an owner and delivers all messages. A request without an answer after that never gets one. */
+/**
+ * Connects all links, gives every slot an owner and delivers all messages. A request without a response
+ * after that never gets one.
+ */
 async function settle(world: World): Promise<void> {
   for (const process of world.processes) {
     for (const other of world.processes) world.connect(process, other);
@@ -94,7 +97,7 @@ function check(world: World): void {
   const last = new Map<string, number>();
   for (const id of world.effects) {
     const { process, slot, responses } = asked.get(id)!;
-    // An op that was given up with its link may take effect at any time.
+    // An op that was abandoned with its link may take effect at any time.
     if (responses[0] !== 'ok') continue;
     const line = `p${process}, slot ${slot}`;
     expect(id, `${line}: after ${last.get(line)} came ${id}`).toBeGreaterThan(last.get(line) ?? 0);
@@ -111,7 +114,7 @@ async function begin(): Promise<World> {
   return world;
 }
 
-test('requests on one lock take effect in order, and each is answered exactly once', async () => {
+test('requests on one lock take effect in order, and each gets exactly one response', async () => {
   const outcomes = new Map<string, number>();
   await fc.assert(
     fc.asyncProperty(fc.integer(), fc.integer({ min: 1, max: 1_200 }), async (seed, steps) => {

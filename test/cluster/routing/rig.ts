@@ -46,7 +46,10 @@ export class Rig {
   readonly cancelled = new Set<number>();
   readonly forwarded: (Seen & { term: string; receivedAt: number })[] = [];
   readonly abandoned: { process: string; slots: number[] }[] = [];
-  /** Closed connections that the workers were told of, and the ops that the workers had got before. */
+  /**
+   * The closed connections that were reported to the workers, with the ops that the workers had
+   * received before.
+   */
   readonly gone: { connection: number; behind: number[] }[] = [];
   readonly ended: { process: string; slots: number[] }[] = [];
   link: 'taken' | 'noLink' | 'full' = 'taken';
@@ -126,8 +129,8 @@ export class Rig {
   /** The slot's record names this term as the owner, or none. */
   give(slot: number, ...owner: string[]): void {
     const owners = Uint16Array.of(owner.length === 0 ? NO_TERM : 0);
-    const place = { slots: Uint16Array.of(slot), epochs: Uint32Array.of(1) };
-    this.routing.owners({ kind: 'owners', shard: 's0', ...place, owners, terms: owner });
+    const record = { slots: Uint16Array.of(slot), epochs: Uint32Array.of(1) };
+    this.routing.owners({ kind: 'owners', shard: 's0', ...record, owners, terms: owner });
   }
 
   private keep(worker: number, batch: BatchBytes): void {

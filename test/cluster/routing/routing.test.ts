@@ -52,7 +52,7 @@ test('ops wait while their slot has no owner, and are sent in order when it has 
   expect(rig.rejected).toEqual([]);
 });
 
-test('an op that waited for its whole timeout is refused with `moving`, newer ones stay', async () => {
+test('an op that waited for its whole timeout is rejected with `moving`, newer ones stay', async () => {
   rig.submit('old', 1, 0);
   rig.submit('old', 2, 500);
   rig.routing.sweep(TIMEOUT_MS);
@@ -83,7 +83,7 @@ test('an op that found no owner gets `shard_unavailable` if its shard is down', 
   expect(wait()).toEqual(['moving']);
 });
 
-test('ops over the limit of waiting ops are refused with `overloaded` at once', () => {
+test('ops over the limit of waiting ops are rejected with `overloaded` at once', () => {
   for (let id = 0; id < LIMITS.waitingOpsMax + 2; id++) rig.submit('a', id);
   expect(rig.rejected).toEqual([
     { connection: 5, id: LIMITS.waitingOpsMax, code: 'overloaded' },

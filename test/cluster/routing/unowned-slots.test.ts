@@ -1,4 +1,7 @@
-/** Slots that stay without an owner are reported with their cause: in the log, `/readyz`, `/v1/cluster` and the console. */
+/**
+ * Slots that stay without an owner are reported with their cause: in the log, `/readyz`, `/v1/cluster`
+ * and the console.
+ */
 import { expect, it } from 'vitest';
 import { Collector } from '../../../src/worker/pool/collector.ts';
 import { systemClock } from '../../../src/platform/clock.ts';
@@ -46,7 +49,7 @@ function start() {
     pass(ms: number, stepMs = 100): void {
       for (const end = now + ms; now < end;) routing.sweep((now += stepMs));
     },
-    /** The records of the shard's slots name a living term of `process`. */
+    /** The records of the shard's slots name a live term of `process`. */
     claim(shard: string, process: string): void {
       const id = `${process} in ${shard}`;
       const term = { id, process, address: '', version: '', worker: 0, state: 'serving' } as const;

@@ -112,7 +112,7 @@ describe('when the connection of another process closes', () => {
   const wait = (id: number, connection: number) =>
     Object.assign(opOf('abc', id), { slot, connection, kind: Kind.acquire, waitMs: 1_000, attempt: id });
 
-  test('the workers are told, after the ops that came over it', () => {
+  test('the workers are notified, after the ops that came over it', () => {
     const rig = new Rig();
     rig.own(0, ALL);
     rig.routing.submitForwarded(wait(1, 77), MINE);

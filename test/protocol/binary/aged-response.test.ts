@@ -17,7 +17,7 @@ import { ProtocolError } from '../../../src/protocol/bytes.ts';
 
 const LEAD = 7;
 
-/** A state as a worker writes it, behind some other bytes. */
+/** A state as a worker writes it, preceded by other bytes. */
 function stateOf(expiresInMs: readonly number[], delayMs: number, status = 200): ResponseBytes {
   const out = new ResponseBytes();
   out.length = LEAD;
@@ -39,7 +39,7 @@ function stateOf(expiresInMs: readonly number[], delayMs: number, status = 200):
   return out;
 }
 
-test('a state is given on with its age and the times that are left', () => {
+test('a state is relayed with its age and its remaining times', () => {
   const times = fc.array(fc.integer({ min: 1_000, max: 86_400_000 }), { maxLength: 4 });
   fc.assert(
     fc.property(times, fc.nat(2_000), fc.integer({ min: 1, max: 900 }), (expiresInMs, delayMs, ageMs) => {
@@ -59,7 +59,7 @@ test('a state is given on with its age and the times that are left', () => {
   );
 });
 
-test('a state that was written for a watcher becomes a final answer', () => {
+test('a state that was written for a watcher becomes a final response', () => {
   const out = new ResponseBytes();
   const response = new OpResponse();
   appendAged(out, stateOf([5_000], 0, Event.changed), LEAD, 1, 1);
@@ -67,13 +67,13 @@ test('a state that was written for a watcher becomes a final answer', () => {
   expect(response.status).toBe(200);
 });
 
-test('nothing is given on once the time of a holder is over', () => {
+test('nothing is relayed once a holder’s time has run out', () => {
   const out = new ResponseBytes();
   expect(appendAged(out, stateOf([5_000, 100], 0), LEAD, 1, 100)).toBe(false);
   expect(out.length).toBe(0);
 });
 
-test('bytes that are no answer are refused, and strong answers have no age', () => {
+test('malformed responses are rejected, and strong reads have no age', () => {
   const out = new ResponseBytes();
   const garbage = { bytes: new Uint8Array(64).fill(7), view: new DataView(new ArrayBuffer(64)), length: 64 };
   expect(() => appendAged(out, garbage, 0, 1, 1)).toThrow(ProtocolError);

@@ -41,7 +41,7 @@ test('the request of the example', () => {
   expect(text).toContain(`one frame of ${frame.length} bytes`);
 });
 
-test('the answers of the example', () => {
+test('the responses of the example', () => {
   const out = new ResponseBytes();
   const response = new OpResponse();
   const times = { fencingToken: 42, ttlMs: 30_000, waitedMs: 2, expiresInMs: 29_998 };

@@ -61,7 +61,7 @@ function pageOf(
   return out;
 }
 
-test('a page travels in an answer and comes out as it went in', () => {
+test('a page survives a round trip through a response', () => {
   fc.assert(
     fc.property(fc.array(entry, { maxLength: 20 }), fc.uniqueArray(slot), (entries, slots) => {
       const covered = slots.sort((a, b) => a - b);
@@ -87,7 +87,7 @@ test('a page travels in an answer and comes out as it went in', () => {
   );
 });
 
-test('a page that ends too early is refused', () => {
+test('a page that ends too early is rejected', () => {
   const out = pageOf([
     {
       slot: 1,
@@ -133,17 +133,17 @@ test('an entry may have many holders', () => {
       count,
       count,
     ]);
-    let place = response.entriesAt;
+    let entryAt = response.entriesAt;
     for (let i = 0; i < count; i++) {
-      place = readClaimEntry(out, place, end, response);
+      entryAt = readClaimEntry(out, entryAt, end, response);
       expect(response).toMatchObject({ fencingToken: 10 + i, mode: 1 });
     }
-    expect(place).toBe(at);
+    expect(entryAt).toBe(at);
   }
   expect(readListCover(out, at, end)).toEqual([5]);
 });
 
-test('an empty page answers no question for the activity of a process: an older version sent it', () => {
+test('an empty page from an older version is not mistaken for an activity report', () => {
   const out = pageOf([]);
   const response = new OpResponse();
   readResponse(out, 0, response);

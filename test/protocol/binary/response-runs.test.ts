@@ -4,11 +4,11 @@ import { ResponseRuns, NO_RUN } from '../../../src/protocol/binary/response-runs
 
 const RUN_BYTES_MAX = 3;
 
-it('gives each connection its own answers, in order and in bounded runs', () => {
+it('gives each connection its own responses, in order and in bounded runs', () => {
   const response = fc.record({ connection: fc.nat(1), source: fc.nat(1) });
   const runs = new ResponseRuns(RUN_BYTES_MAX);
   const property = fc.property(fc.array(response, { maxLength: 1_500, size: 'max' }), (responses) => {
-    // Each answer is one byte, at the offset of its index.
+    // Each response is one byte, at the offset of its index.
     const added = responses.map((one, at) => ({ ...one, at }));
     runs.clear();
     for (const { connection, source, at } of added) runs.add(connection, at, at + 1, source);

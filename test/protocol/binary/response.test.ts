@@ -77,27 +77,27 @@ const anyResponse = fc
   .map(({ token, owner, session, metadata, detail, ...fields }) => {
     const response = Object.assign(new OpResponse(), fields);
     const at = 3;
-    const place = (bytes: Uint8Array) => Uint8Array.from([9, 9, 9, ...bytes, 9]);
+    const padded = (bytes: Uint8Array) => Uint8Array.from([9, 9, 9, ...bytes, 9]);
     return Object.assign(response, {
-      tokenBytes: place(token),
+      tokenBytes: padded(token),
       tokenAt: at,
       tokenLength: token.length,
-      ownerBytes: place(owner),
+      ownerBytes: padded(owner),
       ownerAt: at,
       ownerLength: owner.length,
-      sessionBytes: place(session),
+      sessionBytes: padded(session),
       sessionAt: at,
       sessionLength: session.length,
-      metadataBytes: place(metadata),
+      metadataBytes: padded(metadata),
       metadataAt: at,
       metadataLength: metadata.length,
-      detailBytes: place(detail),
+      detailBytes: padded(detail),
       detailAt: at,
       detailLength: detail.length,
     });
   });
 
-/** The content of an answer, independent of the buffers of its texts. */
+/** The content of a response, independent of the buffers of its strings. */
 function meaning(response: OpResponse): object {
   const { sections } = response;
   const bytes = (all: Uint8Array, at: number, length: number) =>
@@ -128,7 +128,7 @@ function meaning(response: OpResponse): object {
     ...(sections & Section.state && {
       state: [mode, limit, queueLength, response.revision, response.holderCount],
       ...(response.holderCount > 0 && {
-        place: [
+        entry: [
           expiresInMs,
           fencingToken,
           owner(),
@@ -143,7 +143,7 @@ function meaning(response: OpResponse): object {
   };
 }
 
-test('answers that were written are read as they were, back to back', () => {
+test('consecutive responses survive a round trip', () => {
   fc.assert(
     fc.property(fc.array(anyResponse, { maxLength: 8 }), (responses) => {
       const out = new ResponseBytes(new ArrayBuffer(16));
@@ -160,7 +160,7 @@ test('answers that were written are read as they were, back to back', () => {
   );
 });
 
-test('every cut of an answer, and every byte behind it, is refused', () => {
+test('a truncated response, or one with trailing bytes, is rejected', () => {
   fc.assert(
     fc.property(anyResponse, fc.nat(), (response, cut) => {
       const out = new ResponseBytes();
@@ -180,7 +180,7 @@ test('every cut of an answer, and every byte behind it, is refused', () => {
   );
 });
 
-test('arbitrary bytes are an answer or a ProtocolError, never anything else', () => {
+test('arbitrary bytes are a response or a ProtocolError, never anything else', () => {
   fc.assert(
     fc.property(fc.uint8Array({ minLength: 12, maxLength: 200 }), fc.boolean(), (bytes, sized) => {
       const buffer = new ArrayBuffer(bytes.length);
@@ -200,7 +200,7 @@ test('arbitrary bytes are an answer or a ProtocolError, never anything else', ()
   );
 });
 
-test('the times stand where they are patched', () => {
+test('the times are at the offsets where they are patched', () => {
   const response = new OpResponse();
   const patched = (sections: number, at: number): OpResponse => {
     const out = new ResponseBytes();
@@ -242,19 +242,19 @@ function setHolder(response: OpResponse, { expiresInMs, fencingToken, owner, met
 }
 type HolderOf = typeof holder extends fc.Arbitrary<infer T> ? T : never;
 
-/** Appends a state with these holders; returns their places. */
+/** Appends a state with these holders. Returns the offsets of their entries. */
 function writeHolders(out: ResponseBytes, response: OpResponse, holders: readonly HolderOf[]): number[] {
   response.holderCount = holders.length;
   const start = beginStateResponse(out, response);
-  const places = holders.map((one) => {
+  const entries = holders.map((one) => {
     setHolder(response, one);
     return addClaimEntry(out, response);
   });
   expect(endResponse(out, start)).toBe(start);
-  return places;
+  return entries;
 }
 
-test('a state of any number of holders is read as it was written, one by one, between other answers', () => {
+test('a state of any number of holders is read as it was written, one by one, between other responses', () => {
   fc.assert(
     fc.property(fc.array(holder, { maxLength: 20 }), fc.integer({ min: 0, max: 2 }), (holders, mode) => {
       const out = new ResponseBytes(new ArrayBuffer(16));
@@ -267,9 +267,9 @@ test('a state of any number of holders is read as it was written, one by one, be
       });
       writeResponse(out, response);
       const start = out.length;
-      const places = writeHolders(out, Object.assign(response, { id: 5, status: Event.changed }), holders);
+      const entries = writeHolders(out, Object.assign(response, { id: 5, status: Event.changed }), holders);
       writeResponse(out, Object.assign(response, { id: 6, sections: 0 }));
-      for (const place of places) out.view.setUint32(entryExpiresAt(place), 77, true);
+      for (const entry of entries) out.view.setUint32(entryExpiresAt(entry), 77, true);
       const read = new OpResponse();
       const next = readResponse(out, start, read);
       expect(read).toMatchObject({
@@ -296,7 +296,7 @@ test('a state of any number of holders is read as it was written, one by one, be
   );
 });
 
-test('one holder is written the same by both ways', () => {
+test('both ways of writing a single holder give the same bytes', () => {
   fc.assert(
     fc.property(anyResponse, (given) => {
       const state = Object.assign(given, { sections: Section.state });
@@ -336,7 +336,7 @@ test('ten thousand holders fit, the last of them without metadata', () => {
   expect(lengths.length).toBe(LIMITS.holdersMax);
 });
 
-test('what is not final can be told unread', () => {
+test('interim responses can be recognized without parsing them', () => {
   const out = new ResponseBytes();
   for (const status of [...Object.values(Event), 200, 201, 409]) {
     const start = writeResponse(out, Object.assign(new OpResponse(), { id: status * 7, status }));

@@ -1,4 +1,4 @@
-/** Frequent answers that are written as bytes, compared with those that are rendered as strings. */
+/** Compares frequent responses that are written as bytes with those that are rendered as strings. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
@@ -46,7 +46,7 @@ function written(kept: KeptRequest, response: OpResponse): string {
   return Buffer.from(out.part(0)).toString();
 }
 
-test('a frequent answer is the same text as one that is rendered', () => {
+test('a frequent response is identical to the rendered one', () => {
   const id = fc.oneof(number, text(8));
   const property = fc.property(id, request, fields, text(8), (clientId, asked, more, owner) => {
     const kept = new KeptRequest(clientId, false, 0);
@@ -60,7 +60,7 @@ test('a frequent answer is the same text as one that is rendered', () => {
   fc.assert(property, { seed: 1, numRuns: 2_000 });
 });
 
-test('the longest answer has room', () => {
+test('the longest response fits the buffer', () => {
   const [id, name, owner] = [
     '\u0001'.repeat(64),
     '"'.repeat(LIMITS.nameBytesMax),
@@ -79,7 +79,7 @@ test('the longest answer has room', () => {
   expect(JSON.parse(written(kept, response))).toMatchObject({ id, name, owner, lockToken, sessionId: TOKEN });
 });
 
-test('a request keeps its name and token however many come after it', () => {
+test('a request keeps its name and token however many requests follow', () => {
   const requests = Array.from({ length: 10_000 }, (_, i) => {
     const kept = new KeptRequest(i, false, 0);
     kept.keep({

@@ -131,11 +131,11 @@ test('a verdict', () => {
   verdict.parse(yes);
 });
 
-test('a release says nothing', () => {
+test('a release has no body', () => {
   expect(rendered(Kind.release, { status: 204 })).toEqual({});
 });
 
-test('a held lock tells its holder and when to come back', () => {
+test('lock_held reports the holder and when to retry', () => {
   const sections = Section.holder | Section.queue;
   const { wire, status } = CODES.lock_held;
   const fields = { sections, code: wire, status, fencingToken: 5, expiresInMs: 100, retryAfterMs: 250 };
@@ -163,13 +163,13 @@ test('an unknown outcome carries the token or the id of the session, other error
   expect(unknown).toMatchObject({ code: 'outcome_unknown', retryable: true, sessionId: TOKEN });
 });
 
-test('every code says what happened in a sentence of its own', () => {
+test('every error code has its own message', () => {
   const details = (Object.keys(CODES) as ErrorCode[]).map(detailOf);
   expect(new Set(details).size).toBe(details.length);
   for (const detail of details) expect(detail).toMatch(/^[A-Z].*[.>]$/);
 });
 
-test('a wait that was too long tells what a held lock tells', () => {
+test('wait_timeout reports the same fields as lock_held', () => {
   const { wire, status } = CODES.wait_timeout;
   const fields = { code: wire, status, fencingToken: 5, expiresInMs: 100, mode: 1, queueLength: 3 };
   const held = { ...fields, sections: Section.holder | Section.queue, retryAfterMs: 250 };
@@ -186,7 +186,7 @@ test('a wait that was too long tells what a held lock tells', () => {
   expect(unheld).not.toHaveProperty('retryAfterMs');
 });
 
-test('a full queue tells its length; codes without a queue tell none', () => {
+test('queue_full reports the queue length, and unrelated codes do not', () => {
   const body = (code: ErrorCode) => {
     const { wire, status } = CODES[code];
     return rendered(Kind.acquire, { code: wire, status, sections: Section.queue, queueLength: 1_000 });
@@ -195,7 +195,7 @@ test('a full queue tells its length; codes without a queue tell none', () => {
   expect(body('overloaded')).not.toHaveProperty('queueLength');
 });
 
-test('a conflict of modes says what is in force', () => {
+test('mode_conflict reports the current mode', () => {
   const { wire, status } = CODES.mode_conflict;
   const detailBytes = Buffer.from('The lock is in use as a semaphore with limit 3.');
   const fields = { code: wire, status, sections: Section.holder | Section.detail, mode: 2, fencingToken: 1 };
@@ -269,12 +269,12 @@ test('a state of many holders', () => {
   expect(changed).toEqual({ event: 'changed', ...(body as object), name: 'a' });
 });
 
-test('a lock that only waiters use tells how', () => {
+test('a lock with only waiters reports their mode', () => {
   const state = rendered(Kind.get, { sections: Section.state, mode: 1, queueLength: 2 });
   expect(state).toMatchObject({ held: false, mode: 'shared', holders: [], queueLength: 2 });
 });
 
-test('a forced release tells how many claims it ended', () => {
+test('a forced release reports how many claims it ended', () => {
   const body = rendered(Kind.force, { sections: Section.queue, queueLength: 2 });
   expect(released.parse(body)).toEqual({ released: 2 });
 });
@@ -335,11 +335,11 @@ test('claims that are lost or contended', () => {
   expect(renderPush(Object.assign(new OpResponse(), { status: Event.expired }))).toBe('');
 });
 
-test('a code that was never given is a defect', () => {
+test('an unknown code is reported as an internal error', () => {
   expect(rendered(Kind.get, { code: 250, status: 999 })).toMatchObject({ code: 'internal' });
 });
 
-test('a detail that the answer brings is shown, whatever it holds', () => {
+test('a detail in the response is shown, whatever it contains', () => {
   const detailBytes = Buffer.from('a "quoted" \u2028 detail');
   const body = rendered(Kind.get, {
     code: 1,

@@ -24,7 +24,7 @@ const ordinary = fc.oneof(
   fc.record({ op: fc.constant('renew'), id, name, lockToken: token, ttlMs }),
   fc.record({ op: fc.constant('get'), id, name }),
 );
-/** Values that the general parser takes in another way, or refuses. */
+/** Values that the general parser reads differently, or rejects. */
 const odd = fc.constantFrom<unknown>(
   ...['', '.', '..', 'ü', 'a\\b', 'a"b', 'a\u007f', 'x'.repeat(600), 'x'.repeat(16), TOKEN.toUpperCase()],
   ...[0, -1, 1.5, 1e21, 999, 2 ** 53, null, true, [], {}, 'watch', 'ping', 'verify', 'acquire'],
@@ -35,7 +35,7 @@ const any = fc.oneof(
   fc.tuple(ordinary, field, odd).map(([request, key, value]) => ({ ...request, [key]: value })),
   fc.tuple(ordinary, field).map(([request, key]) => ({ ...request, [key]: undefined })),
 );
-/** Puts a piece of text into the frame, in place of some characters. */
+/** Replaces some characters of the frame with a fragment. */
 const damage = fc.record({
   at: fc.nat(400),
   length: fc.nat(2),
@@ -57,7 +57,7 @@ const damage = fc.record({
   ),
 });
 
-const texts = ({ bytes, ...op }: Op) => {
+const fieldsOf = ({ bytes, ...op }: Op) => {
   const text = (at: number, length: number) =>
     Buffer.from(bytes.subarray(at, at + length)).toString('latin1');
   const { kind, flags, ttlMs, namespaceLength, isPlain } = op as Op;
@@ -69,7 +69,7 @@ const texts = ({ bytes, ...op }: Op) => {
   ];
 };
 
-/** What the general parser makes of a request. */
+/** The general parser's result for a request. */
 function general(request: Fields): OpBuilder {
   const builder = new OpBuilder();
   const kind = SOCKET_OPS.get(request.op as string)!;
@@ -92,7 +92,7 @@ function compare(frame: string): boolean {
     builder.scanned(scan, i, SOMEBODY);
     expect(expected.problems).toEqual([]);
     expect(scan.id(i)).toBe((request as Fields).id);
-    expect(texts(builder.op)).toEqual(texts(expected.op));
+    expect(fieldsOf(builder.op)).toEqual(fieldsOf(expected.op));
     const kept = new KeptRequest(scan.id(i), scan.isArray, 0);
     kept.keepScanned(scan, i, frameAt, builder);
     const { kind, quotedName, lockToken, madeToken, sessionId } = kept;
@@ -102,7 +102,7 @@ function compare(frame: string): boolean {
   return true;
 }
 
-test('ordinary frames are scanned, and mean what the general parser makes of them', () => {
+test('ordinary frames are scanned, with the same result as the general parser', () => {
   const frames = fc.oneof(ordinary, fc.array(ordinary, { minLength: 1, maxLength: 9 }));
   fc.assert(
     fc.property(frames, fc.constantFrom(undefined, 1), (frame, space) => {
@@ -113,7 +113,7 @@ test('ordinary frames are scanned, and mean what the general parser makes of the
   );
 });
 
-test('other frames are left to the general parser, or mean the same', () => {
+test('other frames are left to the general parser, or give the same result', () => {
   const frames = fc.oneof(any, fc.array(any, { maxLength: 3 })).map((frame) => JSON.stringify(frame));
   fc.assert(
     fc.property(frames, fc.option(damage), (frame, change) => {
@@ -125,7 +125,7 @@ test('other frames are left to the general parser, or mean the same', () => {
   );
 });
 
-test('no frame that is cut short is scanned, or read past its end', () => {
+test('a truncated frame is never scanned or read past its end', () => {
   const property = fc.property(ordinary, (request) => {
     const frame = Buffer.from(JSON.stringify(request));
     // The rest of the frame is in the buffer of the scan from now on.
@@ -141,7 +141,7 @@ test('a frame of the largest size is scanned, and none that ends within a token'
   expect(compare(request.slice(0, -TOKEN.length - 2).padStart(LIMITS.frameBytesMax))).toBe(false);
 });
 
-test('a text is scanned if all its bytes need no escape and are printable ASCII, wherever they stand', () => {
+test('a string is scanned only if every byte is printable ASCII that needs no escape', () => {
   for (let byte = 0; byte < 256; byte++) {
     const character = String.fromCharCode(byte);
     for (let at = 0; at < 9; at++) {
@@ -163,12 +163,12 @@ function compareBody(kind: number, body: string): boolean {
   scanned.scannedBody(scan);
   expected.fields(body === '' ? {} : (JSON.parse(body) as Fields), Place.body, []);
   expect(expected.problems).toEqual([]);
-  expect(texts(scanned.op)).toEqual(texts(expected.op));
+  expect(fieldsOf(scanned.op)).toEqual(fieldsOf(expected.op));
   expect(scanned.request()).toEqual(expected.request());
   return true;
 }
 
-test('ordinary bodies are scanned, and mean what the general parser makes of them', () => {
+test('ordinary bodies are scanned, with the same result as the general parser', () => {
   const fields = fc.record({ lockToken: token, ttlMs, owner: name }, { requiredKeys: ['ttlMs'] });
   fc.assert(
     fc.property(fields, (body) => {
@@ -180,7 +180,7 @@ test('ordinary bodies are scanned, and mean what the general parser makes of the
   for (const kind of BODY_KINDS) expect(compareBody(kind, '')).toBe(true);
 });
 
-test('other bodies are left to the general parser, or mean the same', () => {
+test('other bodies are left to the general parser, or give the same result', () => {
   const without = (...left: string[]) =>
     any.map((request: Fields) =>
       Object.fromEntries(Object.entries(request).filter(([key]) => !left.includes(key))),

@@ -59,7 +59,7 @@ test('without a fence a late writer corrupts the data', async () => {
   expect(await owner()).toBe('late');
 });
 
-test('a guarded update refuses the late writer', async () => {
+test('a guarded update rejects the late writer', async () => {
   const update = (client: Client, name: string, fencingToken: number): Promise<boolean> =>
     fencedUpdate(client, { table: 'Account', where: { id: 1 }, set: { owner: name }, fencingToken });
   expect(await update(holder, 'new', 10)).toBe(true);
@@ -72,7 +72,7 @@ test('a guarded update refuses the late writer', async () => {
   expect(await owner()).toBe('same holder');
 });
 
-test('a guarded update tells a row that is not there, and never writes to all rows', async () => {
+test('a guarded update reports a missing row, and never writes to all rows', async () => {
   const update = { table: ['public', 'Account'], set: { owner: 'x' }, fencingToken: 1 };
   expect(await fencedUpdate(holder, { ...update, where: { id: 2 } })).toBe(false);
   await expect(fencedUpdate(holder, { ...update, where: {} })).rejects.toThrow(TypeError);
@@ -81,7 +81,7 @@ test('a guarded update tells a row that is not there, and never writes to all ro
   expect(await owner()).toBe('nobody');
 });
 
-test('a fenced transaction refuses the late writer', async () => {
+test('a fenced transaction rejects the late writer', async () => {
   await holder.query('BEGIN');
   await fenceTransaction(holder, 'account-1', 10);
   await write(holder, 'new');
@@ -104,7 +104,7 @@ test('a writer that passed the fence before it lost its lock commits first, not 
   expect(await owner()).toBe('new');
 });
 
-test('the fence refuses to work outside a transaction', async () => {
+test('the fence fails outside a transaction', async () => {
   await expect(fenceTransaction(holder, 'account-1', 1)).rejects.toThrow('transaction block');
 });
 

@@ -36,7 +36,7 @@ test('without the fence a late writer corrupts the data', async () => {
   expect(await redis.get('account')).toBe('late');
 });
 
-test('with it the late writer is refused', async () => {
+test('with the fence the late writer is rejected', async () => {
   const write = (token: number, name: string): Promise<unknown> =>
     fencedCommand(redis, 'fence:account', token, ['SET', 'account', name]);
   expect(await write(10, 'new')).toBe('OK');
@@ -45,13 +45,13 @@ test('with it the late writer is refused', async () => {
   expect(await write(10, 'same holder')).toBe('OK');
 });
 
-test('replies come back as those of the command', async () => {
+test('the reply is the command’s own reply', async () => {
   expect(await fencedCommand(redis, 'fence', 1, ['RPUSH', 'list', 'a', 'b'])).toBe(2);
   expect(await fencedCommand(redis, 'fence', 1, ['LPOP', 'nothing'])).toBeNull();
   await expect(fencedCommand(redis, 'fence', 1, ['INCR', 'list'])).rejects.toThrow('WRONGTYPE');
 });
 
-test('it keeps tokens for the HTTP middleware, to the last digit', async () => {
+test('it stores tokens for the HTTP middleware without losing precision', async () => {
   const tokens = new RedisTokens(redis);
   expect(await tokens.raise('account', Number.MAX_SAFE_INTEGER)).toBe(Number.MAX_SAFE_INTEGER);
   expect(await tokens.raise('account', Number.MAX_SAFE_INTEGER - 1)).toBe(Number.MAX_SAFE_INTEGER);
@@ -115,12 +115,12 @@ test.for<[string, (string | number)[], RegExp]>([
   ['SADD', numbers(100_001), /at most 100000 values/],
   ['HSET', [...FIELDS, 'odd'], /groups of 2/],
   ['ZADD', [...PAIRS, 'high', 'last'], /"high"/],
-])('a long %s that could not be written whole writes nothing', async ([name, values, message]) => {
+])('a long %s that cannot be written completely writes nothing', async ([name, values, message]) => {
   await expect(fencedCommand(redis, 'fence', 1, [name, 'key', ...values])).rejects.toThrow(message);
   expect(await redis.dbsize()).toBe(0);
 });
 
-test('a token that is a string is named as one', async () => {
+test('the error for a string token says that it is a string', async () => {
   const writing = fencedCommand(redis, 'fence', '7' as unknown as number, ['SET', 'key', 1]);
   await expect(writing).rejects.toThrow('not the string "7"');
 });

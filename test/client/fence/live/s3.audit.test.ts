@@ -61,7 +61,7 @@ test('without the fence a late writer corrupts the object', async () => {
   expect(await account()).toEqual({ owner: 'late' });
 });
 
-test('with it the late writer is refused, and the holder can go on', async () => {
+test('with the fence the late writer is rejected, and the holder can continue', async () => {
   await fencedPut(s3, ACCOUNT, 10, { owner: 'new' });
   const late = fencedPut(s3, ACCOUNT, 9, { owner: 'late' });
   await expect(late).rejects.toMatchObject({ code: 'stale_fencing_token', highestToken: 10 });
@@ -70,14 +70,14 @@ test('with it the late writer is refused, and the holder can go on', async () =>
   expect(await account()).toEqual({ owner: 'same holder', fencingToken: 10 });
 });
 
-test('a writer that stalls between its check and its write is refused too', async () => {
+test('a writer that stalls between its check and its write is rejected too', async () => {
   await fencedPut(s3, ACCOUNT, 8, { owner: 'nobody' });
   const client = stalled(() => fencedPut(s3, ACCOUNT, 10, { owner: 'new' }));
   await expect(fencedPut(client, ACCOUNT, 9, { owner: 'late' })).rejects.toMatchObject({ highestToken: 10 });
   expect(await account()).toEqual({ owner: 'new', fencingToken: 10 });
 });
 
-test('also when the state came back to what the late writer had read', async () => {
+test('the late writer is rejected even if the object has returned to the value that it read', async () => {
   await fencedPut(s3, ACCOUNT, 8, { owner: 'nobody' });
   const client = stalled(async () => {
     await fencedPut(s3, ACCOUNT, 10, { owner: 'new' });
@@ -87,7 +87,7 @@ test('also when the state came back to what the late writer had read', async () 
   expect(await account()).toEqual({ owner: 'nobody', fencingToken: 10 });
 });
 
-test('a holder that another write overtakes tries again, also where there was no object', async () => {
+test('a holder retries when another write comes first, even if the object did not exist', async () => {
   let tries = 0;
   const racing: S3Client = {
     async headObject(input) {
