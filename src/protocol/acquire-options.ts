@@ -16,11 +16,6 @@ interface Declaration {
   readonly default?: number;
   /** If set, JSON has `names[value]` instead of the number. */
   readonly names?: readonly string[];
-  /**
-   * The size in the fixed part of the binary formats. That part is released and cannot grow, so a new
-   * option leaves this out and is sent in the extension (binary/options.ts).
-   */
-  readonly fixedBytes?: 1 | 2 | 4;
   readonly isSemaphoreOnly?: true;
   readonly isNotInBatches?: true;
   /** Whether the journal and checkpoints store it with the claim. */
@@ -32,21 +27,19 @@ export interface AcquireOption extends Declaration {
   readonly name: OptionName;
 }
 
-/** The order is the order on the wire. */
+/** In their order on the wire (binary/options.ts), so a new option goes last. */
 const DECLARATIONS: Readonly<Record<OptionName, Declaration>> = {
   mode: {
     min: Mode.exclusive,
     max: Mode.semaphore,
     default: Mode.exclusive,
     names: MODE_NAMES,
-    fixedBytes: 1,
     isStored: true,
     description: 'exclusive allows one holder, shared any number, and semaphore up to limit',
   },
   limit: {
     min: 1,
     max: LIMITS.holdersMax,
-    fixedBytes: 2,
     isSemaphoreOnly: true,
     isStored: true,
     description: 'The maximum number of holders. Required in the mode semaphore, not allowed in other modes',
@@ -55,7 +48,6 @@ const DECLARATIONS: Readonly<Record<OptionName, Declaration>> = {
     min: 0,
     max: LIMITS.waitMsMax,
     default: 0,
-    fixedBytes: 4,
     isNotInBatches: true,
     isStored: false,
     description: 'How long to wait for the lock; 0 means do not wait. Not allowed in batches',
@@ -64,7 +56,6 @@ const DECLARATIONS: Readonly<Record<OptionName, Declaration>> = {
     min: 0,
     max: LIMITS.lockDelayMsMax,
     default: 0,
-    fixedBytes: 4,
     isStored: true,
     description: 'How long the lock stays unavailable after the claim ends without a release',
   },

@@ -33,7 +33,8 @@ class Op extends ReleasedOp {
 }
 
 const SESSION = 's'.repeat(22);
-const FIXED = '01' + '0000' + '00000000' + '05000000';
+/** mode 1, limit 0, waitMs 0, lockDelayMs 5. */
+const FIXED = '0100000000000005000000';
 
 function read(hex: string): number {
   const bytes = Uint8Array.from(Buffer.from(hex, 'hex'));

@@ -4,19 +4,19 @@
  *   options   := mode:u8 limit:u16 waitMs:u32 lockDelayMs:u32 extension?      little-endian
  *   extension := count:u8 value:u32*
  *
- * The extension holds the options that are declared without `fixedBytes`, in their order, up to the last
- * one that is not 0. The top bit of `mode` is set when it is present. An op that uses none of those
- * options therefore has the bytes that every version reads. A version that doesn't know an option rejects
- * the op instead of ignoring the option, so such an op must not be forwarded to that version.
+ * The fixed part is released and cannot grow. The extension holds all options that are declared after
+ * those four, up to the last one that is not 0, and the top bit of `mode` is set when it is present. An op
+ * that uses no later option therefore has the bytes that every version reads. A version that doesn't know
+ * an option rejects the op instead of ignoring the option, so the op must not be forwarded to that version.
  */
 import type { Op } from '../../platform/op.ts';
 import { ACQUIRE_OPTIONS } from '../acquire-options.ts';
 
-const FIXED = ACQUIRE_OPTIONS.flatMap(({ name, fixedBytes }) => (fixedBytes ? { name, fixedBytes } : []));
-const EXTENDED = ACQUIRE_OPTIONS.flatMap(({ name, fixedBytes }) => (fixedBytes ? [] : name));
+const FIXED_OPTIONS = 4;
+const EXTENDED = ACQUIRE_OPTIONS.slice(FIXED_OPTIONS).map(({ name }) => name);
 const HAS_EXTENSION = 0x80;
 
-export const OPTIONS_BYTES_MIN = FIXED.reduce((sum, { fixedBytes }) => sum + fixedBytes, 0);
+export const OPTIONS_BYTES_MIN = 11;
 export const OPTIONS_BYTES_MAX = OPTIONS_BYTES_MIN + extensionBytes(EXTENDED.length);
 
 function extensionBytes(count: number): number {
@@ -36,17 +36,12 @@ export function optionsBytes(op: Op): number {
 
 /** Writes the options at `start`, where the caller has reserved space. Returns their end. */
 export function writeOptions(view: DataView, start: number, op: Op): number {
-  // With API keys every op comes here, most of them without options. Access by name would be slower.
-  const { hasOptions } = op;
-  let at = start;
-  for (const { name, fixedBytes } of FIXED) {
-    const value = hasOptions ? op[name] : 0;
-    if (fixedBytes === 4) view.setUint32(at, value, true);
-    else if (fixedBytes === 2) view.setUint16(at, value, true);
-    else view.setUint8(at, value);
-    at += fixedBytes;
-  }
-  const count = hasOptions ? extensionCount(op) : 0;
+  view.setUint8(start, op.mode);
+  view.setUint16(start + 1, op.limit, true);
+  view.setUint32(start + 3, op.waitMs, true);
+  view.setUint32(start + 7, op.lockDelayMs, true);
+  let at = start + OPTIONS_BYTES_MIN;
+  const count = op.hasOptions ? extensionCount(op) : 0;
   if (count === 0) return at;
   view.setUint8(start, op.mode | HAS_EXTENSION);
   view.setUint8(at++, count);
@@ -61,21 +56,15 @@ export function writeOptions(view: DataView, start: number, op: Op): number {
 export function readOptions(view: DataView, start: number, end: number, op: Op): number {
   if (start + OPTIONS_BYTES_MIN > end) return -1;
   op.clearOptions();
-  let at = start;
-  for (const { name, fixedBytes } of FIXED) {
-    const value = readInteger(view, at, fixedBytes);
-    if (value !== 0) op[name] = value;
-    at += fixedBytes;
-  }
+  op.mode = view.getUint8(start);
+  op.limit = view.getUint16(start + 1, true);
+  op.waitMs = view.getUint32(start + 3, true);
+  op.lockDelayMs = view.getUint32(start + 7, true);
+  let at = start + OPTIONS_BYTES_MIN;
   if ((op.mode & HAS_EXTENSION) === 0) return at;
   op.mode &= ~HAS_EXTENSION;
   const count = at < end ? view.getUint8(at++) : 0;
   if (count === 0 || count > EXTENDED.length || at + 4 * count > end) return -1;
   for (let i = 0; i < count; i++, at += 4) op[EXTENDED[i]] = view.getUint32(at, true);
   return at;
-}
-
-function readInteger(view: DataView, at: number, bytes: number): number {
-  if (bytes === 4) return view.getUint32(at, true);
-  return bytes === 2 ? view.getUint16(at, true) : view.getUint8(at);
 }

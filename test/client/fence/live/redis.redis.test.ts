@@ -93,7 +93,7 @@ test.for<[name: string, values: (string | number)[], before: [string, ...(string
     for (const [command, ...rest] of before) await redis.call(command, [key, ...rest]);
   const reply = await redis.call(name, ['plain', ...values]);
   expect(await fencedCommand(redis, 'fence', 2, [name, 'fenced', ...values])).toEqual(reply);
-  await expect(fencedCommand(redis, 'fence', 1, [name, 'fenced', ...values])).rejects.toThrow('too late');
+  await expect(fencedCommand(redis, 'fence', 1, [name, 'fenced', ...values])).rejects.toThrow('is stale');
   expect(await contentOf('fenced')).toEqual(await contentOf('plain'));
 });
 
