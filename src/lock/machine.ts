@@ -89,7 +89,7 @@ export function apply(
 
 /** An acquire of an exclusive claim, without any other option. It may have a principal. */
 function isBare(op: Op): boolean {
-  return (op.mode | op.limit | op.waitMs | op.lockDelayMs | op.sessionLength | op.batchLength) === 0;
+  return !op.hasOptions && (op.sessionLength | op.batchLength) === 0;
 }
 
 /** The op has the claim's token and its principal. */

@@ -245,10 +245,7 @@ export class WaitsAndWatches implements Connection, Coordinator {
     op.attempt = kind === Kind.cancel ? request.lastAttempt : 0;
     op.receivedAt = now;
     op.ttlMs = 0;
-    op.mode = 0;
-    op.limit = 0;
-    op.waitMs = 0;
-    op.lockDelayMs = 0;
+    op.clearOptions();
     op.origin = 0;
     op.sessionLength = 0;
     op.ownerLength = 0;

@@ -13,13 +13,13 @@
  *   44 tokenLength u8 · 45 key, token, owner, metadata
  *
  * The top bit of the kind is set when the record has the fields in brackets, which most
- * ops don't have. `more` is described in protocol/binary/op-more.ts. Without it, events of the
+ * ops don't have. `more` is described in protocol/binary/optional-fields.ts. Without it, events of the
  * claim go to the connection that gets the answer. The next bit is set when the record
  * ends with the client's address for the audit trail, and its length (u8).
  */
 import { type Op, OpFlag } from '../../platform/op.ts';
 import { copyBytes } from '../../protocol/bytes.ts';
-import { OP_MORE_BYTES, readOpMore, writeOpMore } from '../../protocol/binary/op-more.ts';
+import { OP_MORE_BYTES, readOpMore, writeOpMore } from '../../protocol/binary/optional-fields.ts';
 import { copyWords, viewOf } from '../../platform/byte-ranges.ts';
 
 const RECORD_HEAD_BYTES = 45;
