@@ -1,14 +1,13 @@
 /**
- * Starts the load driver and the ceiling program as processes of their own, so
- * that they do not share an event loop with what they measure, and samples
- * CPU times while they run.
+ * Runs the load driver and the ceiling as separate processes, so that they do not share an event loop with
+ * the benchmark, and samples CPU times while they run.
  */
 import { spawn } from 'node:child_process';
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { killAtExit } from '../src/cli/dev/servers/children.ts';
-import type { ProfileName } from '../loadtest/profile.ts';
+import type { ProfileName } from '../loadtest/schedule/profile.ts';
 import type { LoadResult, Protocol } from '../loadtest/results/result.ts';
 import type { CeilingResult, CeilingSettings } from './ceiling/main.ts';
 import { CpuSampler, type ProcessCpu } from '../loadtest/cpu.ts';
@@ -24,9 +23,9 @@ export interface Measured<T> {
 
 export interface LoadRun {
   readonly url: string;
-  /** The name of a workload that comes with the driver, or a file. */
+  /** The name of a built-in workload, or a file. */
   readonly workload: string;
-  /** Ops a second. The workload decides about settings that are left out. */
+  /** In ops/s. The workload supplies the settings that are omitted. */
   readonly rate: number;
   readonly seconds: number;
   readonly warmupSeconds: number;
@@ -52,8 +51,8 @@ export interface LoadRun {
 /**
  * Runs the load driver.
  *
- * @param others pids by label, of processes whose cores are measured too
- * @param signal ends the driver; the reason is thrown
+ * @param others pids, by label, of other processes whose CPU usage is measured
+ * @param signal kills the driver; its reason is thrown
  */
 export async function runLoadDriver(
   run: LoadRun,
@@ -91,7 +90,7 @@ export async function runLoadDriver(
   return runProgram<LoadResult>(LOAD_DRIVER, args, others, window, signal);
 }
 
-/** Runs the ceiling program; `others` and `signal` as for the load driver. */
+/** Runs the ceiling. `others` and `signal` work as in `runLoadDriver`. */
 export async function runCeilingProgram(
   settings: CeilingSettings,
   others: ReadonlyMap<string, number>,
@@ -121,12 +120,12 @@ async function runProgram<T>(
   signal?.removeEventListener('abort', end);
   sampler.stop();
   signal?.throwIfAborted();
-  if (output === '') throw new Error(`${program} ended with ${code} and no result`);
+  if (output === '') throw new Error(`${program} exited with ${code} and no result`);
   const result = JSON.parse(output) as T;
   return { result, cpu: sampler.between(...windowOf(result)) };
 }
 
-/** Bytes of the files below a folder. */
+/** The total size of the files under a folder. */
 export function folderBytes(folder: string): number {
   let bytes = 0;
   for (const entry of readdirSync(folder, { withFileTypes: true, recursive: true })) {

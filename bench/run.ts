@@ -1,8 +1,7 @@
 /**
- * `npm run bench`: compares Holdfast with the ceiling, a program that does
- * nothing but commit the same bytes to the same etcd (bench/ceiling/main.ts), and
- * measures it on the embedded store. The load arrives by the clock (open model)
- * over binary WebSockets; etcd runs with fsync; everything shares this machine.
+ * `npm run bench`: compares Holdfast with the ceiling, a program that only commits the same bytes to the same
+ * etcd (bench/ceiling/main.ts), and also measures it on the embedded store. The load is an open model over
+ * binary WebSockets. etcd runs with fsync, and everything shares this machine.
  */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -47,17 +46,17 @@ function readOptions(): Options {
   const o = new Command('bench')
     .option('--rates <ops/s,…>', 'offered rates', numbers, [66_667, 600_000])
     .option('--seconds <s>', 'measured time of each run', Number, 30)
-    .option('--warmup <s>', 'time before it', Number, 3)
+    .option('--warmup <s>', 'warm-up before each run', Number, 3)
     .option('--shards <n>', 'etcd shards, one member each', Number, 1)
     .option('--workload <name>', 'acquire-release, renew or get', 'acquire-release')
-    .option('--ops-per-frame <n>', 'ops in one WebSocket frame', Number, 64)
-    .option('--names <n>', 'different locks', Number, 131_072)
+    .option('--ops-per-frame <n>', 'ops per WebSocket frame', Number, 64)
+    .option('--names <n>', 'distinct locks', Number, 131_072)
     .option('--only <what,…>', 'ceiling, etcd, embedded', 'ceiling,etcd,embedded')
-    .option('--json <file>', 'write the figures there')
-    .option('--workers <n>', "lanes of Holdfast instead of the default's")
+    .option('--json <file>', 'write the results to this file')
+    .option('--workers <n>', 'worker threads of Holdfast (default: chosen by Holdfast)')
     .option(
       '--node-args <flags>',
-      "flags for the server's Node, such as --cpu-prof",
+      'Node.js flags for the server, such as --cpu-prof',
       (text) => text.split(' '),
       [],
     )
@@ -218,7 +217,7 @@ function cores(row: Row): string {
     if (label !== 'holdfast') return `${label} ${short(total)}`;
     const busy = others.filter((value) => value >= 0.005).slice(0, 4);
     const rest = total - main - busy.reduce((sum, value) => sum + value, 0);
-    return `front ${short(main)}, its other threads ${[...busy, rest].map(short).join(' + ')}`;
+    return `main thread ${short(main)}, other threads ${[...busy, rest].map(short).join(' + ')}`;
   });
   return parts.join(', ');
 }
@@ -229,8 +228,8 @@ await runWithCluster('bench', async (cluster) => {
   await bench.run();
   const { workload, opsPerFrame, seconds } = options;
   const lines = [
-    `${workload}, frames of ${opsPerFrame} ops, 8 sockets, ${seconds} s a run, ${processors()}, Node ${process.version}`,
-    'Latency from the intended send time; of it the load driver itself: P50 ' +
+    `${workload}, frames of ${opsPerFrame} ops, 8 sockets, ${seconds} s per run, ${processors()}, Node ${process.version}`,
+    'Latency from the intended send time; it includes a driver lag with a P50 of ' +
       `${Math.max(0, ...bench.rows.map((row) => row.sendLagP50Ms)).toFixed(2)} ms at most (its timer counts whole milliseconds).`,
     table(bench.rows, options.rates),
     ...bench.disk,

@@ -1,6 +1,6 @@
-/** Figures from a server's own metrics. */
+/** Reads values from a server's Prometheus metrics. */
 
-/** The sum over all label sets of one sample name at /metrics; 0 where there is none. */
+/** The sum of one sample name over all label sets; 0 if it is absent. */
 export async function scrapeSum(url: string, sample: string): Promise<number> {
   const samples = await scrape(url, sample);
   return [...samples.values()].reduce((sum, value) => sum + value, 0);

@@ -1,11 +1,9 @@
 /**
- * `npm run load:http`: measures acquires and releases over plain HTTP/1.1 with
- * autocannon, beside a bare uWebSockets.js server that only says hello: the most
- * that HTTP can do on this machine.
+ * `npm run load:http`: measures acquires and releases over plain HTTP/1.1 with autocannon. For comparison it
+ * also measures a bare uWebSockets.js server, which shows the limit of HTTP on this machine.
  *
- * autocannon is a closed loop: a connection sends its next request when it has
- * the last answer, so the latencies leave out requests that a slow server kept
- * from being sent. `npm run load -- --protocol http` counts them.
+ * autocannon is a closed loop: a connection sends its next request only after the previous response, so the
+ * latencies omit requests that a slow server delayed. `npm run load -- --protocol http` includes them.
  */
 import { fork } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
@@ -34,32 +32,34 @@ interface Row {
   readonly p50Ms: number;
   readonly p97Ms: number;
   readonly p99Ms: number;
-  /** Connections that were closed or timed out, and answers that are not 2xx. */
+  /** Connections that were closed or timed out. */
   readonly errors: number;
   readonly not2xx: number;
-  /** Cores of the server; NaN: it is not ours. */
+  /** Cores used by the server; NaN for an external server. */
   readonly cores: number;
 }
 
 const NAMES = 65_536;
 const LOCKS = 'acquire and release';
-/** Of the rate without pipelining. */
+/** Below this share of the unpipelined rate, pipelining is reported as broken. */
 const HARDLY = 0.05;
 
 function readOptions(): Options {
   const options = new Command('load:http')
-    .description('Acquire and release over plain HTTP with autocannon, and a bare uWebSockets.js beside it.')
-    .option('--url <url>', 'a running server, instead of one that is started here (embedded store)')
+    .description(
+      'Measures acquires and releases over HTTP with autocannon, compared with a bare uWebSockets.js server.',
+    )
+    .option('--url <url>', 'use this running server instead of starting one with the embedded store')
     .option('--connections <n>', 'keep-alive connections', Number, 64)
-    .option('--pipelining <n>', 'open requests on a connection, in the second half of the runs', Number, 8)
-    .option('--seconds <s>', 'of each of the four runs', Number, 10)
-    .option('--warmup <s>', 'before each of them', Number, 2)
-    .option('--json <file>', 'write the figures there')
+    .option('--pipelining <n>', 'requests in flight per connection in the pipelined runs', Number, 8)
+    .option('--seconds <s>', 'duration of each of the four runs', Number, 10)
+    .option('--warmup <s>', 'warm-up before each run', Number, 2)
+    .option('--json <file>', 'write the results to this file')
     .parse();
   return options.opts<Options>();
 }
 
-/** The requests of a connection, in turn: a lock is taken with a token of its own and released. */
+/** The requests that each connection alternates: acquire a lock with a new token, then release it. */
 function lockRequests(): autocannon.Request[] {
   const run = `cannon-${randomUUID().slice(0, 8)}`;
   let next = 0;
@@ -122,7 +122,7 @@ async function startHello(cluster: Cluster): Promise<{ pid: number; url: string 
   cluster.stopLater({ stop: async () => child.kill('SIGKILL') });
   await new Promise<void>((resolve, reject) => {
     child.stdout!.once('data', () => resolve());
-    child.once('exit', (code) => reject(new Error(`the bare server ended with ${code}`)));
+    child.once('exit', (code) => reject(new Error(`the bare server exited with ${code}`)));
   });
   return { pid: child.pid!, url: `http://127.0.0.1:${port}` };
 }
@@ -137,12 +137,12 @@ function table(rows: readonly Row[]): string {
   return aligned([head, ...lines]);
 }
 
-/** What looks wrong in the figures. */
-function notes(rows: readonly Row[]): string[] {
+/** Warns about implausible results. */
+function warnings(rows: readonly Row[]): string[] {
   const locks = rows.filter(({ what }) => what === LOCKS);
   const [plain, pipelined] = locks.map(({ requestsPerSecond }) => requestsPerSecond);
   if (pipelined > plain * HARDLY) return [];
-  return ['Hardly any pipelined request was answered: the server closes connections that pipeline.'];
+  return ['Almost no pipelined request got a response: the server closes connections that pipeline.'];
 }
 
 const options = readOptions();
@@ -155,7 +155,11 @@ await runWithCluster('load-http', async (cluster) => {
     const locks = { url: options.url ?? server!.url, pid: server?.pid, requests: lockRequests() };
     rows.push(await measure(LOCKS, locks, pipelining, options));
   }
-  const lines = [table(rows), 'autocannon is a closed loop and counts whole milliseconds.', ...notes(rows)];
+  const lines = [
+    table(rows),
+    'autocannon is a closed loop and counts whole milliseconds.',
+    ...warnings(rows),
+  ];
   process.stdout.write(`\n${lines.join('\n')}\n`);
   if (options.json !== undefined) writeFileSync(options.json, JSON.stringify({ options, rows }, null, 2));
 });

@@ -1,21 +1,22 @@
 /**
- * Reads from /proc how many cores each process used: its main thread, and its
- * other threads, busiest first. Samples are taken all the time, and the measured
- * time is cut out of them afterwards.
+ * Reads from /proc how many cores each process used: its main thread, and its other threads, busiest first.
+ * Sampling is continuous, and the measured time is selected from the samples afterwards.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 
 const SAMPLE_MS = 250;
-/** Of nearly every Linux; the kernel reports times in these whatever its own tick is. */
+/**
+ * USER_HZ: the unit of CPU times in /proc on almost every Linux system, regardless of the kernel's tick rate.
+ */
 const TICKS_PER_SECOND = 100;
 
 interface Sample {
   readonly wallMs: number;
-  /** By whatever is told apart. */
+  /** CPU ticks by thread or process label. */
   readonly ticks: ReadonlyMap<string, number>;
 }
 
-/** Reads CPU times again and again, until it is stopped. */
+/** Samples CPU times periodically until it is stopped. */
 export class TickSampler {
   private readonly read: () => Map<string, number>;
   private readonly samples: Sample[] = [];
@@ -32,10 +33,10 @@ export class TickSampler {
     this.sample();
   }
 
-  /** Cores used between two wall-clock times, by the keys of what was read at the end. */
+  /** Cores used between two wall-clock times, for each key of the final sample. */
   between(fromWallMs: number, toWallMs: number): Map<string, number> {
     const from = this.samples.findLast((sample) => sample.wallMs <= fromWallMs) ?? this.samples[0];
-    // Not the first one after it: the load driver may have ended by then.
+    // Use the last sample before the end, because the load driver may have exited by the next one.
     const to = this.samples.findLast((sample) => sample.wallMs <= toWallMs) ?? this.samples.at(-1)!;
     const seconds = Math.max(SAMPLE_MS, to.wallMs - from.wallMs) / 1000;
     const cores = new Map<string, number>();
@@ -52,7 +53,7 @@ export class TickSampler {
 export interface ProcessCpu {
   readonly total: number;
   readonly main: number;
-  /** Cores of its other threads, busiest first. */
+  /** Cores used by each of the other threads, busiest first. */
   readonly others: readonly number[];
 }
 
@@ -88,7 +89,7 @@ export class CpuSampler {
     return usage;
   }
 
-  /** By "label thread id". */
+  /** Returns ticks keyed by "<label> <thread id>". */
   private read(): Map<string, number> {
     const ticks = new Map<string, number>();
     for (const [label, pid] of this.pids) {
@@ -109,7 +110,7 @@ function threadsOf(pid: number): string[] {
   }
 }
 
-/** User and system time in a stat file of /proc; undefined: whoever it was of has ended. */
+/** User plus system time from a /proc stat file; undefined if the process or thread has exited. */
 export function ticksOf(path: string): number | undefined {
   try {
     const stat = readFileSync(path, 'latin1');
@@ -125,7 +126,7 @@ export function residentBytes(pid: number): number {
   return statusBytes(pid, 'VmRSS');
 }
 
-/** The most it has had so far, in bytes. */
+/** Peak resident memory of a process, in bytes. */
 export function peakResidentBytes(pid: number): number {
   return statusBytes(pid, 'VmHWM');
 }

@@ -1,6 +1,7 @@
 /**
- * A bare uWebSockets.js server that says hello to every request, and yes to every binary frame of one
- * acquire or release: what HTTP and such frames can do at most on this machine. Its only argument is the port.
+ * A bare uWebSockets.js server that responds "hello" to every HTTP request and grants every binary frame with
+ * one acquire or release. It shows the limit of both transports on this machine. Its only argument is the
+ * port.
  */
 import type { WebSocket } from 'uWebSockets.js';
 import { loadUws } from '../src/api/server/load-uws.ts';
@@ -10,7 +11,7 @@ import { OpResponse, ResponseBytes, Section, writeResponse } from '../src/protoc
 const KIND_AT = 2;
 const ID_AT = 4;
 const response = new OpResponse();
-/** The answers of this event-loop turn. They leave in one frame for each socket, as Holdfast's do. */
+/** The responses of this event-loop turn. Like Holdfast, the server sends them in one frame per socket. */
 const unsent = new Map<WebSocket<unknown>, ResponseBytes>();
 
 function message(socket: WebSocket<unknown>, frame: ArrayBuffer): void {

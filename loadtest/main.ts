@@ -1,7 +1,7 @@
 /** The load driver: `npm run load`. */
 import { writeFileSync } from 'node:fs';
 import { ConfigError, EXIT_CONFIG } from '../src/platform/config/error.ts';
-import { Knee } from './knee.ts';
+import { Knee } from './schedule/knee.ts';
 import { readOptions, type Options } from './options.ts';
 import { kneeOf, reportOf } from './results/summary.ts';
 import { isSafe } from './results/result.ts';
@@ -17,7 +17,7 @@ async function main({ settings, processes, json, limits }: Options): Promise<voi
       return knee === undefined || second.atSeconds <= 0 || knee.see(second);
     },
   });
-  // The first signal ends the run in good order; a second one ends this process at once.
+  // The first signal stops the run gracefully; a second one kills this process.
   process.once('SIGINT', () => run.stop());
   process.once('SIGTERM', () => run.stop());
   const found = await run.result;
@@ -27,7 +27,7 @@ async function main({ settings, processes, json, limits }: Options): Promise<voi
   if (knee !== undefined && json !== '-') process.stdout.write(`${kneeOf(knee)}\n`);
   if (json !== undefined && json !== '-') writeFileSync(json, JSON.stringify(result, null, 2));
   if (!isSafe(result)) {
-    process.stderr.write(`load: locks were not safe: ${result.safety.examples.join('; ')}\n`);
+    process.stderr.write(`load: safety violation: ${result.safety.examples.join('; ')}\n`);
     process.exitCode = 1;
   }
 }

@@ -1,4 +1,4 @@
-/** The names of a run's locks. */
+/** Generates or reads the lock names of a run. */
 import { ConfigError } from '../src/platform/config/error.ts';
 import { readText } from '../src/platform/config/text-file.ts';
 import type { LoadSettings } from './settings.ts';
@@ -10,13 +10,13 @@ export interface Names {
 }
 
 const DIGITS = 8;
-/** A million names of some 250 bytes; a text can't be much longer. */
+/** Enough for a million names of about 250 bytes, and close to V8's maximum string length. */
 const FILE_BYTES_MAX = 256 * 1024 * 1024;
 
 /**
- * The place in `url` of the server that owns each name; undefined: not known.
+ * Returns, for each name, the index in `url` of the server that owns it; undefined without an owners file.
  *
- * @param count names of this process
+ * @param count the number of names of this process
  */
 export function ownersOf(settings: LoadSettings, count: number): number[] | undefined {
   const { ownersFile, process, areNamesShared } = settings;
@@ -26,7 +26,7 @@ export function ownersOf(settings: LoadSettings, count: number): number[] | unde
   return lines.slice(first, first + count).map(Number);
 }
 
-/** `count` names of this process. */
+/** Returns the `count` names of this process. */
 export function namesOf(settings: LoadSettings, count: number): Names {
   const { namesFile, run, process, areNamesShared } = settings;
   if (namesFile === undefined) {

@@ -1,9 +1,9 @@
 /** The load driver's command line. */
 import { Command, Option } from 'commander';
 import { ConfigError } from '../src/platform/config/error.ts';
-import type { StepLimits } from './knee.ts';
-import { PROFILES, stretchesOf, type ProfileName } from './profile.ts';
-import { secondsOf } from './rate.ts';
+import type { StepLimits } from './schedule/knee.ts';
+import { PROFILES, stretchesOf, type ProfileName } from './schedule/profile.ts';
+import { secondsOf } from './schedule/rate.ts';
 import type { Protocol } from './results/result.ts';
 import { isForFrames, newRunName, type LoadSettings } from './settings.ts';
 import { readWorkload, workloadNames, type Step, type Workload } from './workload.ts';
@@ -13,18 +13,18 @@ export interface Options {
   readonly processes: number;
   /** Where the result is written as JSON; `-` is standard output. */
   readonly json: string | undefined;
-  /** Of a run in steps. */
+  /** The criteria for sustaining a step of the step profile. */
   readonly limits: StepLimits;
 }
 
-/** Where neither a flag nor the workload's file says otherwise. */
+/** Defaults for settings that neither a flag nor the workload file specifies. */
 const RATE = 66_667;
 const NAMES = 131_072;
 const SOCKETS = 8;
-/** An HTTP connection has one open request, or a few. */
+/** HTTP needs more connections, because each carries only one or a few requests at a time. */
 const HTTP_SOCKETS = 128;
 const OPS_PER_FRAME = 64;
-/** Of the general engine. */
+/** The default number of clients of the general engine. */
 const CLIENTS = 4_096;
 
 interface Flags {
@@ -63,7 +63,7 @@ Examples:
   npm run load -- --workload mine.yaml --protocol http --pipelining 8
   npm run load -- --profile step --from 50000 --to 1000000 --steps 20 --p95 25
 
-It ends with 1 when a lock had two holders or a fencing token fell. docs/reference/load.md
+Exits with 1 if a lock had two holders or a fencing token did not rise. docs/reference/load.md
 explains the workload files, the profiles and the figures.`;
 
 function newProgram(): Command {
@@ -77,42 +77,50 @@ function newProgram(): Command {
     .description(`Open-model load for a Holdfast server.\n\nWorkloads:\n${about.join('\n')}`)
     .option(
       '--url <url>',
-      'server, or several with commas; ws://:KEY@host:port gives an API key',
+      'server URL, or several separated by commas; ws://:KEY@host:port sends an API key',
       'ws://127.0.0.1:7420',
     )
-    .option('--workload <name|file>', 'one of the above, or a YAML file', 'acquire-release')
+    .option('--workload <name|file>', 'a workload listed above, or a YAML file', 'acquire-release')
     .addOption(new Option('--protocol <p>', 'default: binary').choices(['binary', 'json', 'http']))
     .addOption(new Option('--profile <p>', 'rate over time, default: steady').choices([...PROFILES]))
-    .option('--rate <ops/s>', `all processes together (default: the workload's, or ${RATE})`, number)
-    .option('--from <ops/s>', 'ramp, step: where they begin (default: a tenth of where they end)', number)
-    .option('--to <ops/s>', 'ramp, step: where they end (default: the rate); peak: how high it is', number)
-    .option('--steps <n>', 'step: how many (default: 10)', number)
-    .option('--seconds <s>', 'measured time (default: 30; soak: an hour; step: 10 a step)', number)
-    .option('--warmup <s>', 'time before it, at the rate with which it begins', number, 2)
+    .option('--rate <ops/s>', `total over all processes (default: from the workload, or ${RATE})`, number)
+    .option('--from <ops/s>', 'ramp, step: initial rate (default: a tenth of the final rate)', number)
+    .option('--to <ops/s>', 'ramp, step: final rate (default: --rate); peak: rate during the peak', number)
+    .option('--steps <n>', 'step: number of steps (default: 10)', number)
+    .option('--seconds <s>', 'measured time (default: 30; soak: an hour; step: 10 per step)', number)
+    .option('--warmup <s>', 'warm-up at the initial rate, not measured', number, 2)
     .option(
       '--sockets <n>',
-      `connections (default: the workload's, or ${SOCKETS}; HTTP: ${HTTP_SOCKETS})`,
+      `connections (default: from the workload, or ${SOCKETS}; HTTP: ${HTTP_SOCKETS})`,
       number,
     )
-    .option('--ops-per-frame <n>', `ops in one frame (default: the workload's, or ${OPS_PER_FRAME})`, number)
-    .option('--names <n>', `different locks (default: the workload's, or ${NAMES})`, number)
-    .option('--names-file <file>', 'take them from there: one a line, all of one length')
-    .option('--owners-file <file>', 'tells reads of other owners apart: for each name, its place in --url')
-    .option('--share-names', 'several processes use the same locks, not each its own')
-    .option('--clients <n>', "clients of the general engine (default: the workload's)", number)
-    .option('--hold <ms>', 'time from grant to release, instead of what the workload says', number)
-    .option('--ttl <ms>', "TTL of the claims instead of the workload's", number)
-    .option('--pipelining <n>', 'HTTP: open requests on one connection', number, 1)
-    .option('--spin', 'look at the clock all the time: takes a core, and is never half a millisecond late')
-    .option('--drain <s>', 'how long the last answers are waited for', number, 10)
+    .option('--ops-per-frame <n>', `ops per frame (default: from the workload, or ${OPS_PER_FRAME})`, number)
+    .option('--names <n>', `distinct locks (default: from the workload, or ${NAMES})`, number)
+    .option('--names-file <file>', 'read the lock names from this file: one per line, all the same length')
+    .option(
+      '--owners-file <file>',
+      'report forwarded reads separately; one line per name: the index of its owner in --url',
+    )
+    .option('--share-names', 'make all driver processes use the same locks')
+    .option('--clients <n>', 'clients of the general engine (default: from the workload)', number)
+    .option('--hold <ms>', 'override the time from grant to release', number)
+    .option('--ttl <ms>', 'override the TTL of the locks', number)
+    .option('--pipelining <n>', 'HTTP: requests in flight per connection', number, 1)
+    .option('--spin', 'busy-poll the clock: uses a whole core, but avoids up to 1 ms of send lag')
+    .option('--drain <s>', 'how long to wait for outstanding responses at the end', number, 10)
     .option('--processes <n>', 'driver processes', number, 1)
-    .option('--p95 <ms>', 'step: a step with a higher one is not held', number, 25)
-    .option('--achieved <0–1>', 'step: a step with fewer of its ops answered is not held', number, 0.99)
-    .option('--json <file>', 'write the result there (- is standard output)')
+    .option('--p95 <ms>', 'step: maximum P95 for a step to count as sustained', number, 25)
+    .option(
+      '--achieved <0–1>',
+      'step: minimum share of completed ops for a step to count as sustained',
+      number,
+      0.99,
+    )
+    .option('--json <file>', 'write the result to this file (- for standard output)')
     .addHelpText('after', EXAMPLES);
 }
 
-/** @throws ConfigError for what is wrong in a flag or in the workload's file */
+/** @throws ConfigError if a flag or the workload file is invalid */
 export function readOptions(args: readonly string[]): Options {
   const flags = newProgram().parse(args, { from: 'user' }).opts<Flags>();
   const workload = withFlags(readWorkload(flags.workload), flags);
@@ -189,7 +197,7 @@ function checkSettings({ url, protocol, workload, areNamesShared }: LoadSettings
   }
 }
 
-/** The same workload with the times that flags give. */
+/** Applies `--hold` and `--ttl` to the workload. */
 function withFlags(workload: Workload, { hold, ttl }: Flags): Workload {
   const change = <T extends Step>(step: T): T => {
     if (step.call === 'hold') return hold === undefined ? step : { ...step, ms: [hold, hold] };

@@ -1,7 +1,7 @@
 /**
- * A run of one or several processes. Children get their settings in the
- * environment, start their clocks at the same instant, and send what they see;
- * here it becomes one timeline, one safety check and one result.
+ * Runs the load in one or several processes. Children receive their settings in the environment, start at the
+ * same instant, and send their observations to the parent, which merges them into one timeline, one safety
+ * check and one result.
  *
  *   child  ready ─► · ─► second, claims … ─► result
  *   parent        go ─►    (stop) ─►
@@ -11,15 +11,15 @@ import { fileURLToPath } from 'node:url';
 import { newEngine } from './engine.ts';
 import { namesOf } from './names.ts';
 import { mergeResults, mergeSafety, type LoadResult } from './results/result.ts';
-import { SafetyChecker } from './safety.ts';
-import { ClaimEventMerge, ClaimEventWriter, sharedClockOffset, type ClaimEvents } from './safety-stream.ts';
+import { SafetyChecker } from './safety/checker.ts';
+import { ClaimEventMerge, ClaimEventWriter, sharedClockOffset, type ClaimEvents } from './safety/stream.ts';
 import { share, type LoadSettings } from './settings.ts';
 import { mergeSideBySide, numberOf, type Second } from './results/timeline.ts';
 
 export const CHILD = 'HOLDFAST_LOAD_CHILD';
-/** From the moment at which all are ready until their clocks start. */
+/** The delay between all processes being ready and the start of the load. */
 const START_MS = 50;
-/** How often events of claims are sent; with it what waits for them is bounded. */
+/** How often a child sends its claim events. This bounds the events that the parent must buffer. */
 const CLAIMS_MS = 100;
 
 type FromChild =
@@ -30,13 +30,13 @@ type FromChild =
 type ToChild = { readonly type: 'go'; readonly atShared: number } | { readonly type: 'stop' };
 
 export interface RunHandlers {
-  /** Each second as it ends, of all processes together. Returns whether to go on. */
+  /** Called at the end of each second, with the figures of all processes. Returns whether to continue. */
   onSecond(second: Second, open: number, errors: number): boolean;
 }
 
 export interface Run {
   readonly result: Promise<LoadResult>;
-  /** The measured time ends now; `result` comes when the open answers have come. */
+  /** Ends the measured time now. `result` resolves once the outstanding responses have arrived. */
   stop(): void;
 }
 
@@ -82,7 +82,7 @@ class Parent implements Run {
   }
 
   stop(): void {
-    this.tell({ type: 'stop' });
+    this.broadcast({ type: 'stop' });
   }
 
   private listen(child: ChildProcess, process: number): Promise<LoadResult> {
@@ -98,7 +98,7 @@ class Parent implements Run {
       child.once('error', reject);
       child.once('exit', (code) => {
         this.claims.end(process);
-        if (result === undefined) reject(new Error(`a load process ended with ${code} and no result`));
+        if (result === undefined) reject(new Error(`a load process exited with ${code} and no result`));
         else resolve(result);
       });
     });
@@ -106,10 +106,10 @@ class Parent implements Run {
 
   private oneIsReady(): void {
     if (++this.ready < this.children.length) return;
-    this.tell({ type: 'go', atShared: performance.now() + sharedClockOffset() + START_MS });
+    this.broadcast({ type: 'go', atShared: performance.now() + sharedClockOffset() + START_MS });
   }
 
-  /** A second is shown when all processes have told of it. */
+  /** Reports a second once every process has sent its part. */
   private see(message: Extract<FromChild, { type: 'second' }>): void {
     const number = numberOf(message.second);
     const parts = [...(this.seconds.get(number) ?? []), message];
@@ -122,7 +122,7 @@ class Parent implements Run {
     if (!goOn) this.stop();
   }
 
-  private tell(message: ToChild): void {
+  private broadcast(message: ToChild): void {
     for (const child of this.children) if (child.connected) child.send(message);
   }
 }
@@ -133,10 +133,10 @@ function forkChild(settings: LoadSettings): ChildProcess {
   return fork(main, [], { env, serialization: 'advanced' });
 }
 
-/** What a child does. */
+/** The main function of a child process. */
 export async function runAsChild(settings: LoadSettings): Promise<void> {
   const send = (message: FromChild): void => void process.send!(message);
-  // The parent decides when it ends: also where a terminal interrupts both.
+  // The parent decides when to stop, even if the terminal sends SIGINT to both.
   process.on('SIGINT', () => {});
   process.on('disconnect', () => process.exit(1));
   const writer = settings.areNamesShared ? new ClaimEventWriter() : undefined;

@@ -1,7 +1,7 @@
-/** What a load run is made of, as its processes get it: plain data. */
+/** The settings of a load run. They are plain data, so that they can be passed to child processes. */
 import { randomBytes } from 'node:crypto';
-import type { ProfileName } from './profile.ts';
-import type { Stretch } from './rate.ts';
+import type { ProfileName } from './schedule/profile.ts';
+import type { Stretch } from './schedule/rate.ts';
 import type { Protocol } from './results/result.ts';
 import { opsOf, type Step, type Workload } from './workload.ts';
 
@@ -11,30 +11,33 @@ export interface LoadSettings {
   readonly workload: Workload;
   readonly protocol: Protocol;
   readonly profile: ProfileName;
-  /** The measured time. Ops a second of this process. */
+  /** The rate of this process during the measured time, in ops/s. */
   readonly stretches: readonly Stretch[];
   readonly seconds: number;
-  /** Runs before the measured time, at the rate with which that begins. */
+  /** The warm-up runs at the initial rate and is not measured. */
   readonly warmupSeconds: number;
   readonly sockets: number;
-  /** Of prepared frames: exactly so many; of the general engine: at most, and only of what is due at one time. */
+  /**
+   * Exact for prepared frames. The general engine treats it as a maximum and batches only ops that are due
+   * together.
+   */
   readonly opsPerFrame: number;
   readonly names: number;
-  /** A file with names to use, one a line, all of one length; undefined: the driver makes some up. */
+  /** A file of lock names, one per line and all the same length. If undefined, the driver generates names. */
   readonly namesFile: string | undefined;
-  /** A file with the owner of each of these names, one a line: its place in `url`, from 0 on. undefined: not known. */
+  /** A file with one line per name: the zero-based index in `url` of the server that owns it. */
   readonly ownersFile: string | undefined;
-  /** In front of made-up names, the same in all processes of a run. */
+  /** The prefix of generated names, shared by all processes of a run. */
   readonly run: string;
-  /** All processes use the same names; else each has names of its own. */
+  /** Whether all processes use the same names instead of their own. */
   readonly areNamesShared: boolean;
-  /** Of the general engine. */
+  /** The number of clients of the general engine. */
   readonly clients: number;
-  /** HTTP: requests on one connection that have no answer yet. */
+  /** HTTP only: requests in flight per connection. */
   readonly pipelining: number;
-  /** The clock is looked at all the time, not each millisecond: a whole core, for latencies far below one. */
+  /** Busy-polls the clock instead of using a 1 ms timer. This uses a whole core. */
   readonly isSpinning: boolean;
-  /** How long answers are waited for after the last request. */
+  /** How long to wait for responses after the last request. */
   readonly drainSeconds: number;
   readonly process: number;
   readonly processes: number;
@@ -44,7 +47,7 @@ export function newRunName(): string {
   return `load-${randomBytes(3).toString('hex')}`;
 }
 
-/** The parts that each of several processes does. */
+/** Divides the load among several processes. */
 export function share(settings: LoadSettings, processes: number): LoadSettings[] {
   const { areNamesShared, names, sockets, clients } = settings;
   return Array.from({ length: processes }, (_, process) => ({
@@ -63,8 +66,8 @@ export function share(settings: LoadSettings, processes: number): LoadSettings[]
 }
 
 /**
- * Whether prepared frames can do it: the fast engine, in which a client owns a
- * frame's worth of names and does one plain op on all of them at once.
+ * Whether the fast engine can run the workload. There, each client owns one frame's worth of names and sends
+ * the same plain op for all of them at once.
  */
 export function isForFrames({ protocol, workload }: Pick<LoadSettings, 'protocol' | 'workload'>): boolean {
   const isPlain = (step: Step): boolean =>
@@ -86,15 +89,15 @@ export function isForFrames({ protocol, workload }: Pick<LoadSettings, 'protocol
   );
 }
 
-/** Ops of one arrival, on average over the parts of the mix. */
+/** The average number of ops per arrival, over the parts of the mix. */
 export function opsOfArrival(workload: Workload): number {
   const weights = workload.parts.reduce((sum, part) => sum + part.weight, 0);
-  // A part's weight is its share of the ops, so that of the arrivals is weight / ops.
+  // A part's weight is its share of the ops, so its share of the arrivals is weight / ops.
   const arrivals = workload.parts.reduce((sum, part) => sum + part.weight / opsOf(part), 0);
   return weights / arrivals;
 }
 
-/** Which part each arrival is for: their shares are kept at any time, not only on average. */
+/** Assigns arrivals to the parts of the mix, keeping their shares at every moment and not only on average. */
 export class Mix {
   private readonly shares: number[];
   private readonly owed: number[];

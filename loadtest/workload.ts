@@ -1,12 +1,12 @@
 /**
- * A workload file: what the clients of a run do. Its grammar is on the user's
- * page, docs/reference/load.md; the files that come with the driver are in workloads/.
+ * Parses workload files, which describe what the clients of a run do. docs/reference/load.md documents the
+ * format, and workloads/ has the built-in files.
  *
- * A client walks its part's cycle, again and again:
+ * A client runs the cycle of its part once per arrival:
  *
- *   arrival (open model) ─► step 1 ─ answered ─► step 2 … ─► idle until its next arrival
+ *   arrival (open model) ─► step 1 ─ response ─► step 2 … ─► idle until its next arrival
  *
- * Arrivals come by the clock and never wait for answers.
+ * Arrivals follow the clock and never wait for responses.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -16,7 +16,7 @@ import { ConfigError } from '../src/platform/config/error.ts';
 import { strict } from '../src/platform/config/schema.ts';
 import { configErrorOf, readYaml } from '../src/platform/config/yaml.ts';
 import { LIMITS } from '../src/platform/limits.ts';
-import { PROFILES } from './profile.ts';
+import { PROFILES } from './schedule/profile.ts';
 
 const CALLS = [
   ...['acquire', 'renew', 'release', 'get', 'cached'],
@@ -27,20 +27,20 @@ export type Call =
 
 export interface Lock {
   readonly mode: 'exclusive' | 'shared' | 'semaphore';
-  /** Of a semaphore, else 0. */
+  /** The number of permits of a semaphore; otherwise 0. */
   readonly limit: number;
-  /** 0: a try. */
+  /** 0 fails at once if the lock is held. */
   readonly waitMs: number;
   readonly ttlMs: number;
 }
 
 export interface CallStep extends Lock {
   readonly call: Call;
-  /** How many names at once. */
+  /** The number of names on which the call is made at once. */
   readonly times: number;
 }
 
-/** A pause of that many ms, evenly spread between the two. */
+/** A pause whose length in ms is uniformly distributed between the two values. */
 export interface HoldStep {
   readonly call: 'hold';
   readonly ms: readonly [number, number];
@@ -50,13 +50,13 @@ export type Step = CallStep | HoldStep;
 
 export interface Part {
   readonly weight: number;
-  /** Done once for every name before the clock starts. */
+  /** The setup, which runs once for every name before the load starts. */
   readonly before: readonly CallStep[];
   readonly cycle: readonly Step[];
   readonly after: readonly CallStep[];
 }
 
-/** `own`: each client has names that no other has. */
+/** With `own`, each client has private names. */
 export type Popularity = 'own' | 'uniform' | { readonly zipf: number };
 
 export interface Workload {
@@ -64,9 +64,9 @@ export interface Workload {
   readonly about: string;
   readonly parts: readonly Part[];
   readonly popularity: Popularity;
-  /** Rejections that belong to it. */
+  /** The error codes that the workload expects and that do not count as errors. */
   readonly expect: readonly string[];
-  /** What flags may say otherwise. */
+  /** Settings that flags can override. */
   readonly defaults: Defaults;
 }
 
@@ -87,10 +87,10 @@ const lockShape = {
   ttlMs: ttl.optional(),
 };
 const timesShape = { times: count.max(1_000, 'at most 1000').optional() };
-const HOLD = 'milliseconds, or two numbers [least, most]';
+const HOLD = 'milliseconds, or two numbers [min, max]';
 const hold = z.union([ms, z.tuple([ms, ms]).refine(([least, most]) => least <= most)], HOLD);
 
-/** A step by its name, or by its name and settings, in one form. */
+/** Accepts a step as a bare name or as a name with settings, and normalises it to the second form. */
 const stepSchema = z.preprocess(
   (step) => (typeof step === 'string' ? { [step]: {} } : step),
   z
@@ -111,7 +111,7 @@ const partShape = {
   after: steps.default([]),
 };
 
-/** What a file says of the run's size, and flags say otherwise. */
+/** The size of the run. Flags override these settings. */
 const defaultsShape = {
   protocol: z.enum(['binary', 'json', 'http'], 'binary, json or http').optional(),
   profile: z.enum(PROFILES, PROFILES.join(', ')).optional(),
@@ -137,7 +137,7 @@ const fileSchema = strict({
       error: () => 'own, uniform, or zipf: 0–10',
     })
     .default('own'),
-  expect: z.array(z.string('codes of refusals'), 'a list of codes').default([]),
+  expect: z.array(z.string('error codes'), 'a list of codes').default([]),
   before: steps.optional(),
   cycle: partShape.cycle.optional(),
   after: steps.optional(),
@@ -150,7 +150,7 @@ const fileSchema = strict({
 type ParsedStep = z.infer<typeof stepSchema>;
 type ParsedFile = z.infer<typeof fileSchema>;
 
-/** The workloads that come with the driver; also seen from where this file is compiled to. */
+/** The folder of the built-in workloads. It is found from both the source and the compiled file. */
 export function workloadFolder(): string {
   let folder = dirname(fileURLToPath(import.meta.url));
   while (!existsSync(join(folder, 'package.json'))) folder = dirname(folder);
@@ -165,8 +165,8 @@ export function workloadNames(): string[] {
 }
 
 /**
- * @param nameOrFile one of those that come with the driver, or a file's path
- * @throws ConfigError that names the file and the place in it
+ * @param nameOrFile the name of a built-in workload, or the path of a file
+ * @throws ConfigError that names the file and the invalid setting
  */
 export function readWorkload(nameOrFile: string): Workload {
   const isFile = /[/\\.]/.test(nameOrFile);
@@ -191,7 +191,9 @@ export function parseWorkload(content: unknown, name: string, where = name): Wor
     after: toCalls(part.after),
   }));
   if (all.some((part) => opsOf(part) === 0)) {
-    throw new ConfigError(`${where}: a cycle that does nothing: nobody holds what it renews or releases`);
+    throw new ConfigError(
+      `${where}: a cycle that does nothing: it renews or releases without holding a lock`,
+    );
   }
   return {
     name,
@@ -222,8 +224,8 @@ function stepOf(step: ParsedStep, file: ParsedFile): Step {
 }
 
 /**
- * Ops of one arrival of the part. A renewal and a release are one op for each
- * lock that the client holds by then; the end of a session releases all with one.
+ * The number of ops per arrival of the part. A renewal or release counts once for each lock that the client
+ * holds at that point. Ending a session releases all its locks with one op.
  */
 export function opsOf({ before, cycle }: Pick<Part, 'before' | 'cycle'>): number {
   let held = before.reduce((sum, step) => sum + (step.call === 'acquire' ? step.times : 0), 0);

@@ -1,17 +1,16 @@
 /**
- * What every lock service that `npm run bench:peers` compares looks like to it.
- * An adapter has two halves. `Peer` runs in the process of the benchmark and
- * starts the servers; `LockClient` runs in the process of the load, so that
- * what the client library costs is seen apart.
+ * The interface of the lock services that `npm run bench:peers` compares. An adapter has two halves.
+ * `Alternative` runs in the benchmark's process and starts the servers. `LockClient` runs in the load
+ * process, so that the cost of the client library is measured separately.
  *
  *   benchmark: start ─► running ─┬─ load process: connect ─► acquire, release … ─► close
  *                                 └─ stop
  *
- * Names are taken and released a block at a time: a block is one name for most
- * peers, one frame, pipeline or transaction for those that can do several.
+ * Names are acquired and released one block at a time. For most alternatives a block is one name; for those
+ * that can batch, it is one frame, pipeline or transaction.
  */
 
-/** The clients: clients.ts knows where each is. */
+/** clients.ts maps these names to modules. */
 export type ClientName =
   | 'holdfast-binary'
   | 'holdfast-json'
@@ -27,7 +26,7 @@ export type ClientName =
   | 'postgres-advisory'
   | 'postgres-rows';
 
-/** Why a peer can't be measured on this machine: a loud line of the table, and a failure in CI. */
+/** An alternative cannot be measured on this machine. The table shows the reason, and CI fails. */
 export class Unavailable extends Error {
   constructor(why: string, cause?: unknown) {
     super(why, { cause });
@@ -35,63 +34,63 @@ export class Unavailable extends Error {
   }
 }
 
-export interface Promises {
-  /** What is on disk when a client is told that it holds the lock. */
+export interface Guarantees {
+  /** Whether the lock is on disk when the client receives the grant. */
   readonly durable: string;
-  /** A number that rises with every holder, for the protected resource to check. */
+  /** Whether each holder gets a rising number that the protected resource can check. */
   readonly fencing: string;
-  /** Whether a lock that was granted survives the loss of a node, deployed as its makers advise. */
+  /** Whether a granted lock survives the loss of a node in the recommended deployment. */
   readonly nodeLoss: string;
-  /** What ends the lock of a client that died. */
+  /** What releases the lock of a dead client. */
   readonly expiry: string;
 }
 
-export interface Peer extends Promises {
-  /** For --only, and in JSON. */
+export interface Alternative extends Guarantees {
+  /** The name for --only and in the JSON results. */
   readonly key: string;
   readonly name: string;
-  /** How it is driven and tuned, one sentence. */
+  /** One sentence on how the service is driven and tuned. */
   readonly how: string;
   readonly client: ClientName;
-  /** Names in one block while the saturation is measured; at the common rate it is one for everybody. */
+  /** Names per block at saturation. At the common rate, every alternative uses one. */
   readonly locksPerBlock: number;
-  /** Blocks in flight that are tried, ascending. */
+  /** The numbers of blocks in flight that the sweep tries, in ascending order. */
   readonly concurrencies: readonly number[];
-  /** Different names; left out: NAMES. */
+  /** The number of distinct names; NAMES by default. */
   readonly names?: number;
-  /** Holdfast must be at least so many times as fast. */
+  /** Holdfast must be at least this many times as fast. */
   readonly target?: number;
-  /** Starts the servers with their data in `folder`, which is there and empty. */
-  start(folder: string): Promise<RunningPeer>;
+  /** Starts the servers with their data in `folder`, which exists and is empty. */
+  start(folder: string): Promise<RunningAlternative>;
 }
 
-/** A peer whose servers run. */
-export interface RunningPeer {
-  /** By label; processes below these count as theirs. */
+/** The running servers of an alternative. */
+export interface RunningAlternative {
+  /** Process ids by label. Child processes count towards their parent. */
   readonly pids: ReadonlyMap<string, number>;
-  /** What its client needs to connect; passed on as JSON. */
+  /** What the client needs to connect. It is passed as JSON. */
   readonly target: unknown;
   stop(): Promise<void>;
 }
 
-/** Different names of a run: taken in turns, so a name comes again only when all others were taken. */
+/** The number of distinct names in a run. They are used round-robin. */
 export const NAMES = 131_072;
 
-/** What a load process is going to do, so that the client can prepare itself. */
+/** Describes the upcoming load, so that the client can prepare its requests. */
 export interface Shape {
   readonly blocks: number;
   readonly locksPerBlock: number;
-  /** Blocks in flight at most; block b is only used by worker b % concurrency while saturation is measured. */
+  /** The maximum number of blocks in flight. At saturation, only worker b % concurrency uses block b. */
   readonly concurrency: number;
-  /** Unlike those of any other run; all have NAME_BYTES characters, letters, digits and `-`. */
+  /** Names are unique to the run and have NAME_BYTES characters: letters, digits and `-`. */
   nameOf(index: number): string;
 }
 
 export const NAME_BYTES = 20;
 
-/** Rejects when a lock that nobody holds can't be taken, or the own one can't be released. */
+/** The methods reject if a free lock cannot be acquired or a held lock cannot be released. */
 export interface LockClient {
-  /** Takes every name of a block. */
+  /** Acquires every name of a block. */
   acquire(block: number): Promise<void>;
   release(block: number): Promise<void>;
   close(): Promise<void>;
@@ -99,7 +98,7 @@ export interface LockClient {
 
 export type Connect = (target: unknown, shape: Shape) => Promise<LockClient>;
 
-/** The server refused all acquires of a block because it is at its limit. Nothing was done. */
+/** The server rejected all acquires of a block because it is overloaded. They had no effect. */
 export class Overloaded extends Error {
   override readonly name = 'Overloaded';
 }

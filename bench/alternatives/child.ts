@@ -1,4 +1,4 @@
-/** One load in a process of its own, and who used how many cores meanwhile. */
+/** Runs one load in its own process and measures the CPU usage of the load and the servers. */
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { killAtExit } from '../../src/cli/dev/servers/children.ts';
@@ -11,13 +11,13 @@ export interface Measured extends LoopResult {
   readonly cores: Readonly<Record<string, number>>;
 }
 
-/** Beyond the time it measures: to connect, prepare its names and wait for the last answers. */
+/** Extra time for the load to connect, prepare its names and wait for outstanding responses. */
 const EXTRA_MS = 60_000;
 const OUTPUT_CHARACTERS_MAX = 2_000;
 
 /**
  * @param servers pids by label
- * @param signal ends it before its time; it is rejected then
+ * @param signal kills the load, which rejects the promise
  */
 export async function runLoad(
   order: LoadOrder,

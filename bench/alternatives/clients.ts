@@ -1,4 +1,6 @@
-/** The clients by name, each loaded only by the process that uses it: none pays for the libraries of the others. */
+/**
+ * The clients by name. Each is imported lazily, so that no load process pays for another client's libraries.
+ */
 import type { ClientName, Connect } from './alternative.ts';
 
 export const CLIENTS = {

@@ -1,4 +1,6 @@
-/** Cores used by each server with all processes below it: PostgreSQL has one for every connection. */
+/**
+ * Measures the cores used by each server including its child processes. PostgreSQL has one per connection.
+ */
 import { readFileSync } from 'node:fs';
 import { TickSampler, ticksOf } from '../../loadtest/cpu.ts';
 
@@ -19,12 +21,12 @@ export class CoresSampler {
   /** Cores by label between two wall-clock times. */
   between(fromWallMs: number, toWallMs: number): Record<string, number> {
     const used = this.ticks.between(fromWallMs, toWallMs);
-    // Less than before: a process below it has ended.
+    // The difference is negative if a child process has exited.
     return Object.fromEntries([...used].map(([label, cores]) => [label, Math.max(0, cores)]));
   }
 }
 
-/** User and system time of a process and of all that live below it. */
+/** User plus system time of a process and all its living descendants. */
 function ticksBelow(pid: number): number {
   const own = ticksOf(`/proc/${pid}/stat`);
   return own === undefined ? 0 : own + childrenOf(pid).reduce((sum, child) => sum + ticksBelow(child), 0);

@@ -1,18 +1,18 @@
 /**
- * `--fronts`: what HTTP and JSON cost, beside the binary protocol, the released version, `--front node`, a
- * bare server and a bare writer to etcd, all at the same P95.
+ * `--fronts`: measures the cost of HTTP and JSON, compared with the binary protocol, version 0.1.0, `--front
+ * node`, a bare server and a bare etcd writer, all at the same P95.
  */
 import { HELLO, HELLO_FRAMES } from './adapters/hello.ts';
 import { HOLDFAST, HOLDFAST_JSON, NODE_FRONT, RELEASED } from './adapters/holdfast/holdfast.ts';
 import { NESTED_TXN } from './adapters/nested-txn.ts';
-import type { Peer } from './alternative.ts';
+import type { Alternative } from './alternative.ts';
 import type { Times } from './session.ts';
 import type { Figures } from './table.ts';
 
-/** Fewer names than elsewhere: they are prepared for each of some fifty loads. */
+/** Fewer names than usual, because they are prepared again for each of about fifty loads. */
 const NAMES = 32_768;
 
-export const FRONTS: readonly Peer[] = [
+export const FRONTS: readonly Alternative[] = [
   ...HOLDFAST,
   HOLDFAST_JSON,
   ...NODE_FRONT,
@@ -22,7 +22,7 @@ export const FRONTS: readonly Peer[] = [
   NESTED_TXN,
 ].map((peer) => ({ ...peer, names: NAMES }));
 
-/** About five minutes on a quiet machine. */
+/** These settings take about five minutes on a quiet machine. */
 export const FRONT_TIMES = {
   runs: 2,
   seconds: 3,
@@ -32,7 +32,7 @@ export const FRONT_TIMES = {
 } as const;
 export const FRONT_P95_MS: NonNullable<Times['p95Ms']> = 25;
 
-/** The first must have so many times the rate of the second. */
+/** [row, factor, baseline]: the row must reach at least `factor` times the rate of the baseline. */
 const TARGETS: readonly (readonly [string, number, string])[] = [
   ['holdfast-http', 0.5, 'hello'],
   ['holdfast-http', 3, 'release-http'],
@@ -50,7 +50,7 @@ export function frontVerdicts(rows: readonly Figures[]): string[] {
       return `not judged  ${key} ≥ ${target} × ${than}`;
     const ratio = row.opsPerSecond / other.opsPerSecond;
     const verdict = ratio >= target ? 'met   ' : 'MISSED';
-    const costs = `${serverMicroseconds(row)} and ${serverMicroseconds(other)} µs of the servers an op`;
+    const costs = `${serverMicroseconds(row)} and ${serverMicroseconds(other)} µs of server CPU time per op`;
     return `${verdict}  ${row.name} ≥ ${target} × ${other.name}: ${ratio.toFixed(2)} × (${costs})`;
   });
 }

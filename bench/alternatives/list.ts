@@ -1,4 +1,4 @@
-/** Who is compared, in the order of the table. */
+/** The alternatives, in the order of the table. */
 import { ETCD3 } from './adapters/etcd3.ts';
 import { ETCD_LOCK } from './adapters/etcd-lock.ts';
 import { HOLDFAST } from './adapters/holdfast/holdfast.ts';
@@ -9,9 +9,9 @@ import { POSTGRES } from './adapters/postgres.ts';
 import { REDIS_PIPELINE } from './adapters/redis-pipeline.ts';
 import { REDLOCK } from './adapters/redlock.ts';
 import { ZOOKEEPER } from './adapters/zookeeper.ts';
-import type { Peer } from './alternative.ts';
+import type { Alternative } from './alternative.ts';
 
-export const PEERS: readonly Peer[] = [
+export const ALTERNATIVES: readonly Alternative[] = [
   ...HOLDFAST,
   JOURNAL,
   NESTED_TXN,
@@ -27,10 +27,10 @@ export const PEERS: readonly Peer[] = [
 /** The row that all others are compared with. */
 export const REFERENCE = 'holdfast';
 
-/** Those that would belong here and are never there. */
+/** Services that belong in the comparison but cannot be installed. */
 export const NOT_COMPARED: readonly { readonly name: string; readonly why: string }[] = [
   {
     name: 'Consul',
-    why: 'no server of it is in the package registries: none in Debian 12, and none on the Go module proxy',
+    why: 'no server is available from Debian 12 or the Go module proxy',
   },
 ];

@@ -1,5 +1,5 @@
 /**
- * One load of one peer, as a process of its own.
+ * Runs one load against one alternative, as a separate process.
  *
  *   node load.js '{"client": "redlock", "target": …, "concurrency": 8, …}'
  *
@@ -16,13 +16,13 @@ export interface LoadOrder extends LoopTime {
   readonly names: number;
   readonly locksPerBlock: number;
   readonly concurrency: number;
-  /** Lock ops a second of the open model; left out: the closed loop. */
+  /** The rate of the open model, in lock ops/s. If omitted, the load is a closed loop. */
   readonly opsPerSecond?: number;
 }
 
 const DIGITS = 7;
 
-/** Names that no other run has. */
+/** Generates names that are unique to this run. */
 function shapeOf({ names, locksPerBlock, concurrency }: LoadOrder): Shape {
   const prefix = `lock-${randomBytes(4)
     .toString('hex')
@@ -49,5 +49,5 @@ async function run(order: LoadOrder): Promise<LoopResult> {
 }
 
 await run(JSON.parse(process.argv[2]) as LoadOrder);
-// Some client libraries keep timers that would keep the process.
+// Some client libraries leave timers that would keep the process alive.
 process.exit(0);

@@ -1,10 +1,10 @@
 /**
- * `npm run bench:peers`: compares Holdfast with other lock services on this
- * machine. For each it measures the highest rate, in a closed loop with as many
- * open requests as suit it best, and the latency at a rate that all can hold.
- * All are real servers; one runs at a time, and the load shares its cores.
+ * `npm run bench:peers`: compares Holdfast with other lock services on this machine. For each service it
+ * measures the saturation rate, in a closed loop with the best number of requests in flight, and the latency
+ * at a rate that all can sustain. All servers are real. One runs at a time, and shares the cores with the
+ * load.
  *
- * It exits with 1 when requests failed, and in CI when a peer could not be had.
+ * It exits with 1 if requests failed, and in CI also if an alternative could not be measured.
  */
 import { mkdir, writeFile } from 'node:fs/promises';
 import { chmodSync } from 'node:fs';
@@ -14,17 +14,17 @@ import { machine } from '../../loadtest/report/machine.ts';
 import { sayOnStderr as say } from '../../src/cli/dev/programs/provide.ts';
 import { runWithCluster, type Cluster } from '../../test/servers/cluster.ts';
 import { FRONT_P95_MS, FRONT_TIMES, FRONTS, frontVerdicts } from './fronts.ts';
-import { NOT_COMPARED, PEERS, REFERENCE } from './list.ts';
-import type { Peer } from './alternative.ts';
+import { NOT_COMPARED, ALTERNATIVES, REFERENCE } from './list.ts';
+import type { Alternative } from './alternative.ts';
 import { reportPage, throughputChart } from './report.ts';
-import { Session, type PeerRuns, type Times } from './session.ts';
+import { Session, type AlternativeRuns, type Times } from './session.ts';
 import {
   aligned,
   exitCodeOf,
   figureCells,
   figuresOf,
   markdown,
-  promiseCells,
+  guaranteeCells,
   verdicts,
   type Figures,
 } from './table.ts';
@@ -38,24 +38,24 @@ interface Options extends Times {
 }
 
 function readOptions(): Options {
-  const keys = PEERS.map(({ key }) => key);
+  const keys = ALTERNATIVES.map(({ key }) => key);
   const command = new Command('peers')
-    .description(`Holdfast beside other lock services.\n\nPeers:\n  ${keys.join(', ')}`)
-    .option('--runs <n>', 'times that each peer is measured, in turns', Number, 3)
+    .description(`Compares Holdfast with other lock services.\n\nAlternatives:\n  ${keys.join(', ')}`)
+    .option('--runs <n>', 'runs of each alternative, interleaved', Number, 3)
     .option('--seconds <s>', 'measured time at saturation', Number, 10)
     .option(
       '--sweep-seconds <s>',
-      'measured time of each concurrency that is tried, once; 0: none is',
+      'measured time of each step of the concurrency sweep; 0 skips the sweep',
       Number,
       2,
     )
-    .option('--rate <ops/s>', 'rate that all are compared at', Number, 500)
-    .option('--rate-seconds <s>', 'measured time at that rate', Number, 5)
-    .option('--warmup-seconds <s>', 'time before each measurement', Number, 3)
-    .option('--only <peer,…>', 'which peers', (text) => text.split(','), keys)
-    .option('--fronts', 'HTTP and JSON beside others instead, by default in about five minutes', false)
-    .option('--out <folder>', 'for peers.json and the report', 'reports/peers')
-    .option('--markdown', 'print the tables as Markdown, too', false)
+    .option('--rate <ops/s>', 'common rate at which latencies are compared', Number, 500)
+    .option('--rate-seconds <s>', 'measured time at the common rate; 0 skips it', Number, 5)
+    .option('--warmup-seconds <s>', 'warm-up before each measurement', Number, 3)
+    .option('--only <name,…>', 'measure only these alternatives', (text) => text.split(','), keys)
+    .option('--fronts', 'compare the HTTP and JSON front ends instead (about five minutes)', false)
+    .option('--out <folder>', 'output folder for peers.json and the report', 'reports/peers')
+    .option('--markdown', 'also print the tables as Markdown', false)
     .parse();
   const options = command.opts<Options>();
   const known = options.fronts ? FRONTS.map(({ key }) => key) : keys;
@@ -63,17 +63,17 @@ function readOptions(): Options {
   const unset = defaults.filter(([name]) => command.getOptionValueSource(name) !== 'cli');
   const chosen = { ...options, ...Object.fromEntries(unset) };
   for (const key of chosen.only)
-    if (!known.includes(key)) command.error(`no peer is called ${key}; there are ${known.join(', ')}`);
+    if (!known.includes(key)) command.error(`unknown alternative ${key}; allowed: ${known.join(', ')}`);
   return chosen;
 }
 
 async function measure(
   options: Options,
-  peers: readonly Peer[],
+  alternatives: readonly Alternative[],
   session: Session,
   folder: string,
-): Promise<PeerRuns[]> {
-  const all = peers.map((peer): PeerRuns => ({
+): Promise<AlternativeRuns[]> {
+  const all = alternatives.map((peer): AlternativeRuns => ({
     peer,
     sweep: [],
     saturated: [],
@@ -91,38 +91,43 @@ async function measure(
 
 function methodOf({ seconds, runs, rate, p95Ms }: Options): string {
   return [
-    'An op is one acquire or one release of a name that nobody else wants.',
-    ...(p95Ms === undefined ? [] : [`As many ops are in flight as give a P95 of ${p95Ms} ms, by a sweep.`]),
-    'Saturation: a closed loop, with as many ops in flight as served each best in a sweep; ' +
-      `${seconds} s a run, median of ${runs} runs in turns.`,
+    'An op is one acquire or one release of an uncontended lock.',
+    ...(p95Ms === undefined ? [] : [`A sweep chooses the number of ops in flight for a P95 of ${p95Ms} ms.`]),
+    'Saturation: a closed loop, with the number of ops in flight chosen by a sweep; ' +
+      `${seconds} s per run, median of ${runs} interleaved runs.`,
     ...(p95Ms === undefined
-      ? [`At ${rate} ops/s: an open model, one name a request, latency from the intended time.`]
+      ? [`At ${rate} ops/s: an open model, one lock per request, latency from the intended send time.`]
       : []),
-    'Servers and load share this machine; one peer runs at a time.',
+    'Servers and load share this machine; one alternative runs at a time.',
   ].join('\n');
 }
 
-function textOf(options: Options, peers: readonly Peer[], rows: readonly Figures[], host: string): string {
+function textOf(
+  options: Options,
+  alternatives: readonly Alternative[],
+  rows: readonly Figures[],
+  host: string,
+): string {
   const figures = figureCells(rows, options.rate);
-  const promises = promiseCells(peers);
+  const guarantees = guaranteeCells(alternatives);
   const missing = rows.filter((row) => row.missing !== undefined);
   const failed = rows.filter((row) => row.failed > 0);
   const lines = [
-    ...[methodOf(options), host, '', aligned(figures), '', aligned(promises), ''],
+    ...[methodOf(options), host, '', aligned(figures), '', aligned(guarantees), ''],
     ...(options.fronts ? frontVerdicts(rows) : verdicts(rows)),
     ...missing.map((row) => `!! NOT MEASURED: ${row.name}: ${row.missing}`),
     ...failed.map((row) => `!! FAILED: ${row.name}: ${JSON.stringify(row.failures)}`),
     ...(options.fronts ? [] : NOT_COMPARED).map(({ name, why }) => `!! NOT COMPARED: ${name}: ${why}`),
-    ...(options.markdown ? ['', markdown(figures), '', markdown(promises)] : []),
+    ...(options.markdown ? ['', markdown(figures), '', markdown(guarantees)] : []),
   ];
   return lines.join('\n');
 }
 
-/** peers.json, peers.svg and peers.html. */
+/** Writes peers.json, peers.svg and peers.html. */
 async function writeReports(
   options: Options,
-  peers: readonly Peer[],
-  all: readonly PeerRuns[],
+  alternatives: readonly Alternative[],
+  all: readonly AlternativeRuns[],
   rows: readonly Figures[],
   host: readonly (readonly [string, string])[],
 ): Promise<void> {
@@ -132,25 +137,27 @@ async function writeReports(
   const json = { settings, machine: Object.fromEntries(host), rows, runs: all };
   await mkdir(out, { recursive: true });
   await writeFile(join(out, 'peers.json'), JSON.stringify(json, null, 2));
-  await writeFile(join(out, 'peers.svg'), throughputChart(rows, peers));
-  await writeFile(join(out, 'peers.html'), reportPage(rows, peers, method, rate, host));
+  await writeFile(join(out, 'peers.svg'), throughputChart(rows, alternatives));
+  await writeFile(join(out, 'peers.html'), reportPage(rows, alternatives, method, rate, host));
   say(`written to ${out}: peers.json, peers.svg, peers.html`);
 }
 
 async function run(options: Options, cluster: Cluster): Promise<void> {
-  const peers = (options.fronts ? FRONTS : PEERS).filter(({ key }) => options.only.includes(key));
+  const alternatives = (options.fronts ? FRONTS : ALTERNATIVES).filter(({ key }) =>
+    options.only.includes(key),
+  );
   const { folder } = cluster;
-  // PostgreSQL runs as another user and has its data below.
+  // PostgreSQL runs as another user and keeps its data under this folder.
   chmodSync(folder, 0o755);
   const host = machine(folder);
   const session = new Session(options, say);
   cluster.stopLater({ stop: () => session.end() });
-  const all = await measure(options, peers, session, folder);
+  const all = await measure(options, alternatives, session, folder);
   if (session.isEnded) return;
   const rows = figuresOf(all, REFERENCE);
   const line = host.map(([name, value]) => `${name}: ${value}`).join('; ');
-  process.stdout.write(`${textOf(options, peers, rows, line)}\n`);
-  await writeReports(options, peers, all, rows, host);
+  process.stdout.write(`${textOf(options, alternatives, rows, line)}\n`);
+  await writeReports(options, alternatives, all, rows, host);
   process.exitCode = exitCodeOf(rows, process.env['CI'] === 'true');
 }
 

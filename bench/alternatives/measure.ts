@@ -1,9 +1,9 @@
 /**
- * The two ways in which every peer is measured, alike for all of them.
+ * The two ways in which every alternative is measured.
  *
- *   closed loop   so many workers as chosen, each: acquire ─► release ─► its next block … without a pause.
- *                 Its rate is the highest that the peer has with so many requests open.
- *   open model    blocks arrive by the clock whether or not earlier ones were answered;
+ *   closed loop   each worker repeats acquire ─► release ─► next block, without pausing.
+ *                 This gives the highest rate for that number of requests in flight.
+ *   open model    blocks arrive on schedule, whether or not earlier blocks have completed;
  *                 an acquire's latency counts from its intended time, a release's from the grant.
  */
 import { setImmediate as turn, setTimeout as pause } from 'node:timers/promises';
@@ -11,17 +11,20 @@ import type { Histogram } from 'hdr-histogram-js';
 import { latencyOf, newHistogram, type Latency } from '../../loadtest/results/latency.ts';
 import { type LockClient, Overloaded, type Shape } from './alternative.ts';
 
-/** One acquire or one release of one name is an op. */
+/** An op is one acquire or one release of one name. */
 export interface LoopResult {
   readonly opsPerSecond: number;
-  /** Offered by the clock; in the closed loop the same as opsPerSecond. */
+  /** The scheduled rate. In the closed loop it equals opsPerSecond. */
   readonly offeredPerSecond: number;
   readonly latency: Omit<Latency, 'histogram'>;
-  /** By message; the ops of the whole run, warm-up included. */
+  /** Failures by message, including the warm-up. */
   readonly failures: Readonly<Record<string, number>>;
-  /** Acquires of the closed loop that were refused for overload, warm-up included: neither ops nor failures. */
+  /**
+   * Acquires of the closed loop that were rejected as overloaded, including the warm-up. They count as
+   * neither ops nor failures.
+   */
   readonly refused: number;
-  /** Blocks that arrived and were not answered in the time allowed. */
+  /** Blocks that got no response within the drain time. */
   readonly unanswered: number;
   /** The measured time, in ms since 1970. */
   readonly fromWallMs: number;
@@ -33,11 +36,11 @@ export interface LoopTime {
   readonly ms: number;
 }
 
-/** So many failures end a run: what is left would only be more of them. */
+/** A run stops after this many failures, because the rest would most likely fail too. */
 const FAILURES_MAX = 100;
 const MESSAGE_CHARACTERS_MAX = 160;
 const DRAIN_MS = 5_000;
-/** After a rejection a worker of the closed loop waits so long, and then tries the same block again. */
+/** After a rejection, a worker of the closed loop waits this long and then retries the block. */
 const REJECTED_PAUSE_MS = 20;
 
 class Measure {
@@ -61,8 +64,8 @@ class Measure {
     return performance.now() < this.to && this.failed < FAILURES_MAX;
   }
 
-  /** One block was answered now. `since`: its intended time. */
-  answered(since: number): void {
+  /** Records that a block completed now. `since` is its intended send time. */
+  responded(since: number): void {
     const now = performance.now();
     if (now >= this.from && now < this.to) this.onTime += this.locks;
     if (since < this.from || since >= this.to) return;
@@ -91,7 +94,7 @@ class Measure {
   }
 }
 
-/** As many blocks in flight as the shape says, all the time. */
+/** Keeps `shape.concurrency` blocks in flight at all times. */
 export async function closedLoop(client: LockClient, shape: Shape, time: LoopTime): Promise<LoopResult> {
   const measure = new Measure(time, shape.locksPerBlock);
   const workers = Array.from({ length: shape.concurrency }, (_, i) => worker(client, shape, measure, i));
@@ -99,17 +102,17 @@ export async function closedLoop(client: LockClient, shape: Shape, time: LoopTim
   return measure.result(undefined, 0);
 }
 
-/** Its own blocks in turn: `first`, `first` + concurrency, … */
+/** Cycles through this worker's blocks: `first`, `first` + concurrency, … */
 async function worker(client: LockClient, shape: Shape, measure: Measure, first: number): Promise<void> {
   const { blocks, concurrency } = shape;
   for (let block = first; measure.goesOn;) {
     const sentAt = performance.now();
     try {
       await client.acquire(block);
-      measure.answered(sentAt);
+      measure.responded(sentAt);
       const releasedAt = performance.now();
       await client.release(block);
-      measure.answered(releasedAt);
+      measure.responded(releasedAt);
     } catch (error) {
       if (error instanceof Overloaded) {
         measure.refused += shape.locksPerBlock;
@@ -117,7 +120,7 @@ async function worker(client: LockClient, shape: Shape, measure: Measure, first:
         continue;
       }
       measure.fail(error);
-      // A client that fails without I/O must not keep everybody else from running.
+      // Yield, so that a client that fails without I/O cannot starve the other workers.
       await turn();
     }
     block += concurrency;
@@ -127,7 +130,7 @@ async function worker(client: LockClient, shape: Shape, measure: Measure, first:
 
 /**
  * @param opsPerSecond acquires and releases together
- * @param drainMs how long the last answers are waited for
+ * @param drainMs how long to wait for outstanding responses
  */
 export async function openModel(
   client: LockClient,
@@ -142,14 +145,14 @@ export async function openModel(
   let offered = 0;
   const open = new Set<number>();
   const pair = async (block: number, dueAt: number): Promise<void> => {
-    if (open.has(block)) return measure.fail(new Error('all names are still open'));
+    if (open.has(block)) return measure.fail(new Error('all names are still in flight'));
     open.add(block);
     try {
       await client.acquire(block);
-      measure.answered(dueAt);
+      measure.responded(dueAt);
       const releasedAt = performance.now();
       await client.release(block);
-      measure.answered(releasedAt);
+      measure.responded(releasedAt);
     } catch (error) {
       measure.fail(error);
     }

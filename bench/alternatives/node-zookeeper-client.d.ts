@@ -1,13 +1,13 @@
-/** As much of node-zookeeper-client's types as the benchmark needs: the package has none. */
+/** The types that the benchmark needs from node-zookeeper-client, which ships none. */
 declare module 'node-zookeeper-client' {
   export interface Client {
     connect(): void;
     close(): void;
     once(event: 'connected', listener: () => void): this;
-    /** `done` is told the path, with its number when the node is sequential. */
+    /** `done` receives the path, including the sequence number of a sequential node. */
     create(path: string, data: Buffer, mode: number, done: (error: Error | null, path: string) => void): void;
     getChildren(path: string, done: (error: Error | null, names: string[]) => void): void;
-    /** @param version −1: any */
+    /** @param version −1 matches any version */
     remove(path: string, version: number, done: (error: Error | null) => void): void;
   }
   interface Package {

@@ -1,8 +1,8 @@
 /**
- * Server programs of peers as children of the benchmark: their output in a file
- * of their folder, ended by pid, killed when the benchmark exits.
+ * Runs the servers of alternatives as child processes. Their output goes to a file in their folder, and they
+ * are killed when the benchmark exits.
  *
- *   starting ─ answers on its port ─► running ─ stop: a signal, later SIGKILL ─► ended
+ *   starting ─ accepts connections ─► running ─ stop: a signal, later SIGKILL ─► ended
  */
 import { spawn } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
@@ -21,12 +21,12 @@ const STOP_MS = 10_000;
 export interface ProgramOptions {
   readonly command: string;
   readonly args: readonly string[];
-  /** For its output. */
+  /** The folder for the output file. */
   readonly folder: string;
-  /** On 127.0.0.1; it is ready when it takes connections there. */
+  /** The program is ready when it accepts connections on this port of 127.0.0.1. */
   readonly port: number;
   readonly user?: { readonly uid: number; readonly gid: number };
-  /** What ends it in good order; SIGTERM if left out. */
+  /** The signal for a graceful shutdown; SIGTERM by default. */
   readonly stopSignal?: NodeJS.Signals;
 }
 
@@ -39,7 +39,7 @@ export async function startProgram(options: ProgramOptions): Promise<Program> {
   const { command, args, folder, port, user } = options;
   const logPath = join(folder, 'output.log');
   const log = openSync(logPath, 'a');
-  // In a group of its own: Ctrl-C reaches the benchmark, which ends it.
+  // Use a separate process group, so that Ctrl-C reaches only the benchmark, which then stops the server.
   const child = spawn(command, args, { cwd: folder, stdio: ['ignore', log, log], detached: true, ...user });
   closeSync(log);
   killAtExit(child);
@@ -67,7 +67,7 @@ export async function startProgram(options: ProgramOptions): Promise<Program> {
     }
     await stop();
     const words = (await readFile(logPath, 'utf8').catch(() => '')).trim().split('\n').slice(-5).join(' · ');
-    throw new Error(`${command} does not answer on its port (${ended ?? 'in time'}). It said: ${words}`);
+    throw new Error(`${command} did not open its port (${ended ?? 'timed out'}). Its output: ${words}`);
   }
   return { pid: child.pid!, stop };
 }
@@ -84,14 +84,11 @@ function takesConnections(port: number): Promise<boolean> {
   });
 }
 
-/**
- * Installs a package of the system unless `isThere`. Throws Unavailable with
- * what was tried.
- */
+/** Installs a system package unless `isThere`. Throws Unavailable with the reason if that fails. */
 export async function providePackage(name: string, isThere: () => Promise<boolean>): Promise<void> {
   if (await isThere()) return;
   if (process.getuid?.() !== 0)
-    throw new Unavailable(`the package ${name} is not installed, and this is not root`);
+    throw new Unavailable(`the package ${name} is not installed, and installing it requires root`);
   if (!(await works('apt-get', ['--version'])))
     throw new Unavailable(`${name} is not installed, and there is no apt-get`);
   const failed = await oneAtATime(
@@ -109,6 +106,6 @@ export async function providePackage(name: string, isThere: () => Promise<boolea
   );
   if (!(await isThere()))
     throw new Unavailable(
-      `the package ${name} could not be installed: ${failed ?? 'it has no such program'}`,
+      `the package ${name} could not be installed: ${failed ?? 'it does not contain the program'}`,
     );
 }

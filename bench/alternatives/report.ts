@@ -1,18 +1,18 @@
-/** The report of a comparison: one chart, the tables and the machine, as one file that needs nothing else. */
+/** The report of a comparison: one self-contained file with a chart, the tables and the machine. */
 import { barChart } from '../../loadtest/report/charts.ts';
 import { figure, page, pairs, paragraphs, table } from '../../loadtest/report/page.ts';
 import { NOT_COMPARED } from './list.ts';
-import type { Peer } from './alternative.ts';
-import { figureCells, promiseCells, verdicts, type Cells, type Figures } from './table.ts';
+import type { Alternative } from './alternative.ts';
+import { figureCells, guaranteeCells, verdicts, type Cells, type Figures } from './table.ts';
 
-/** Throughput of all that were measured, fastest first, on a logarithmic axis. */
-export function throughputChart(rows: readonly Figures[], peers: readonly Peer[]): string {
-  const durable = new Map(peers.map((peer) => [peer.key, peer.durable.startsWith('yes')]));
+/** The throughput of all measured alternatives, fastest first, on a logarithmic axis. */
+export function throughputChart(rows: readonly Figures[], alternatives: readonly Alternative[]): string {
+  const durable = new Map(alternatives.map((peer) => [peer.key, peer.durable.startsWith('yes')]));
   const measured = rows.filter((row) => row.missing === undefined && row.opsPerSecond > 0);
   const lowest = Math.min(1_000, ...measured.map((row) => row.opsPerSecond));
   return barChart({
-    title: 'Acquires and releases a second, saturated',
-    // A bar that begins at its own value could not be seen.
+    title: 'Acquires and releases per second at saturation',
+    // Start the axis below the lowest value, or that bar would have no length.
     x: { label: 'lock ops/s (logarithmic)', log: true, min: 10 ** Math.floor(Math.log10(lowest / 2)) },
     bars: measured
       .toSorted((a, b) => b.opsPerSecond - a.opsPerSecond)
@@ -25,12 +25,12 @@ export function throughputChart(rows: readonly Figures[], peers: readonly Peer[]
 }
 
 /**
- * @param method how it was measured, for the reader
- * @param host names and values of the machine
+ * @param method a description of how the figures were measured
+ * @param host names and values that describe the machine
  */
 export function reportPage(
   rows: readonly Figures[],
-  peers: readonly Peer[],
+  alternatives: readonly Alternative[],
   method: string,
   rate: number,
   host: readonly (readonly [string, string])[],
@@ -46,23 +46,23 @@ export function reportPage(
       {
         heading: 'Throughput',
         html: figure(
-          throughputChart(rows, peers),
-          'Medians of all runs. Whether a lock is on disk before its holder is told is written beside it.',
+          throughputChart(rows, alternatives),
+          'Medians of all runs. Each label says whether a lock is on disk before the client receives the grant.',
         ),
       },
       { heading: 'Saturated', html: html(columns(figures, [0, 1, 2, 3, 4, 5, 6])) },
       { heading: `At ${rate} ops/s`, html: html(columns(figures, [0, 7, 8])) },
       { heading: 'Cores while saturated', html: html(columns(figures, [0, 9, 10])) },
-      { heading: 'What each promises', html: html(promiseCells(peers)) },
+      { heading: 'Guarantees', html: html(guaranteeCells(alternatives)) },
       { heading: 'Targets', html: paragraphs([...verdicts(rows), ...gaps].join('\n\n')) },
       { heading: 'Machine', html: pairs(host) },
     ],
   });
 }
 
-/** Some of the columns: all of them are too wide for a page. */
-function columns(cells: Cells, places: readonly number[]): Cells {
-  return cells.map((row) => places.map((place) => row[place]));
+/** Selects columns, because the full table is too wide for a page. */
+function columns(cells: Cells, indexes: readonly number[]): Cells {
+  return cells.map((row) => indexes.map((index) => row[index]));
 }
 
 function html([head, ...rows]: Cells): string {

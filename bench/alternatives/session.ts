@@ -1,23 +1,26 @@
 /**
- * One peer, once: its servers with fresh data, then
+ * One run of one alternative. It starts the servers with fresh data, and then:
  *
  *   (first time: the sweep) ─► saturation, closed loop ─► the common rate, open model ─► stopped, data removed
  */
 import { mkdir, rm } from 'node:fs/promises';
 import { runLoad, type Measured } from './child.ts';
 import type { LoadOrder } from './load.ts';
-import { NAMES, Unavailable, type Peer, type RunningPeer } from './alternative.ts';
+import { NAMES, Unavailable, type Alternative, type RunningAlternative } from './alternative.ts';
 
 export interface Times {
-  /** Measured time of a saturation run, of each step of the sweep (0: none, the second step of each is taken), of the common rate. */
+  /**
+   * The measured times at saturation, of each sweep step, and at the common rate. A `sweepSeconds` of 0 skips
+   * the sweep and uses each alternative's second concurrency.
+   */
   readonly seconds: number;
   readonly sweepSeconds: number;
   readonly rateSeconds: number;
-  /** Before each of them. */
+  /** The warm-up before each measurement. */
   readonly warmupSeconds: number;
-  /** Lock ops a second that all peers are compared at. */
+  /** The common rate at which latencies are compared, in lock ops/s. */
   readonly rate: number;
-  /** All are measured with so many blocks in flight that they have this P95; undefined: with the best rate. */
+  /** If set, the concurrency is chosen to give this P95 instead of the highest rate. */
   readonly p95Ms?: number;
 }
 
@@ -27,26 +30,26 @@ export interface SweepStep {
   readonly p95Ms: number;
 }
 
-/** All that was found out about a peer, run by run. */
-export interface PeerRuns {
-  readonly peer: Peer;
+/** All results of one alternative, run by run. */
+export interface AlternativeRuns {
+  readonly peer: Alternative;
   readonly sweep: SweepStep[];
-  /** Blocks in flight while it was saturated; undefined: it was not. */
+  /** Blocks in flight at saturation; undefined if saturation was not measured. */
   concurrency?: number;
   readonly saturated: Measured[];
   readonly paced: Measured[];
-  /** Why there is nothing, or no more. */
+  /** Why the results are missing or incomplete. */
   missing: string | undefined;
 }
 
-/** The smallest one whose rate is at least this part of the best. */
+/** The sweep picks the lowest concurrency that reaches this share of the best rate. */
 const NEARLY = 0.97;
-/** Blocks that the client of the open model is prepared for at a time. */
+/** The concurrency for which the client of the open model is prepared. */
 const PACED_CONCURRENCY = 64;
-/** Different names there: enough that none comes again within a minute at the usual rate. */
+/** Distinct names in the open model: enough that none is reused within a minute at the default rate. */
 const PACED_NAMES = 16_384;
 
-/** The number of blocks in flight to measure with: no more than the best rate needs. */
+/** Returns the lowest concurrency that nearly reaches the best rate. */
 export function bestConcurrency(sweep: readonly SweepStep[]): number {
   if (sweep.length === 1) return sweep[0].concurrency;
   const best = Math.max(...sweep.map((step) => step.opsPerSecond));
@@ -55,8 +58,8 @@ export function bestConcurrency(sweep: readonly SweepStep[]): number {
 }
 
 /**
- * The number of blocks in flight with this P95: in a saturated closed loop the latency
- * grows evenly with them. At least that of the first step, at most that of the last.
+ * Interpolates the concurrency that gives this P95, within the range of the sweep. In a saturated closed
+ * loop, latency grows linearly with concurrency.
  */
 export function concurrencyAt(p95Ms: number, sweep: readonly SweepStep[]): number {
   const above = sweep.findIndex((step) => step.p95Ms > p95Ms);
@@ -67,7 +70,7 @@ export function concurrencyAt(p95Ms: number, sweep: readonly SweepStep[]): numbe
 }
 
 function lineOf({ opsPerSecond, latency, refused: rejected }: Measured): string {
-  const overload = rejected === 0 ? '' : `, ${rejected} acquires refused for overload`;
+  const overload = rejected === 0 ? '' : `, ${rejected} acquires rejected as overloaded`;
   return `${opsPerSecond.toFixed(0)} ops/s, P50 ${latency.p50Ms.toFixed(2)} P95 ${latency.p95Ms.toFixed(2)} ms${overload}`;
 }
 
@@ -75,7 +78,7 @@ export class Session {
   private readonly times: Times;
   private readonly say: (line: string) => void;
   private readonly ending = new AbortController();
-  private running: RunningPeer | undefined;
+  private running: RunningAlternative | undefined;
   private folder = '';
 
   constructor(times: Times, say: (line: string) => void) {
@@ -83,8 +86,8 @@ export class Session {
     this.say = say;
   }
 
-  /** Adds a run to `runs`. What can't be had, or breaks, is noted there and not thrown. */
-  async run(runs: PeerRuns, folder: string): Promise<void> {
+  /** Adds a run to `runs`. A failure is recorded there instead of being thrown. */
+  async run(runs: AlternativeRuns, folder: string): Promise<void> {
     if (runs.missing !== undefined || this.isEnded) return;
     this.folder = folder;
     try {
@@ -106,13 +109,13 @@ export class Session {
     return this.ending.signal.aborted;
   }
 
-  /** Ends the run that is under way, load first; there is none after it. */
+  /** Aborts the current run, stopping the load first, and prevents further runs. */
   async end(): Promise<void> {
     this.ending.abort();
     await this.clear();
   }
 
-  /** Ends the servers and removes their data. */
+  /** Stops the servers and removes their data. */
   private async clear(): Promise<void> {
     const running = this.running;
     this.running = undefined;
@@ -120,7 +123,7 @@ export class Session {
     if (this.folder !== '') await rm(this.folder, { recursive: true, force: true, maxRetries: 3 });
   }
 
-  private async sweep({ peer, sweep }: PeerRuns): Promise<void> {
+  private async sweep({ peer, sweep }: AlternativeRuns): Promise<void> {
     if (this.times.sweepSeconds === 0) {
       sweep.push({ concurrency: peer.concurrencies[1], opsPerSecond: NaN, p95Ms: NaN });
       return;
@@ -133,7 +136,7 @@ export class Session {
     }
   }
 
-  private async measure(runs: PeerRuns): Promise<void> {
+  private async measure(runs: AlternativeRuns): Promise<void> {
     const { peer, sweep, saturated, paced } = runs;
     const { seconds, rate, rateSeconds, p95Ms } = this.times;
     const concurrency = p95Ms === undefined ? bestConcurrency(sweep) : concurrencyAt(p95Ms, sweep);
@@ -155,7 +158,7 @@ export class Session {
   }
 
   private load(
-    peer: Peer,
+    peer: Alternative,
     what: Partial<LoadOrder> & { concurrency: number; ms: number },
   ): Promise<Measured> {
     const order: LoadOrder = {

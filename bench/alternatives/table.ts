@@ -1,45 +1,45 @@
-/** From the runs of each peer to what is printed: medians, how many times as fast Holdfast is, and whether the targets are met. */
+/** Summarises the runs for printing: medians, Holdfast's lead over each alternative, and the targets. */
 import { median } from '../../loadtest/results/median.ts';
 import { aligned as alignedBy, markdownRow } from '../../loadtest/report/text.ts';
 import type { Measured } from './child.ts';
-import type { Peer } from './alternative.ts';
-import type { PeerRuns } from './session.ts';
+import type { Alternative } from './alternative.ts';
+import type { AlternativeRuns } from './session.ts';
 
-/** One row; of several runs each number is the median. */
+/** One row of the table. Each number is the median over the runs. */
 export interface Figures {
   readonly key: string;
   readonly name: string;
   /** Why there are no figures. */
   readonly missing?: string;
   readonly runs: number;
-  /** Of a saturation run: names in flight, lock ops a second with the slowest and the fastest run, latency. */
+  /** At saturation: the names in flight, lock ops/s (median, slowest and fastest run), and latency. */
   readonly inFlight: number;
   readonly opsPerSecond: number;
   readonly slowest: number;
   readonly fastest: number;
   readonly p50Ms: number;
   readonly p95Ms: number;
-  /** At the common rate: part of it that was achieved, latency from the intended time. */
+  /** At the common rate: the share that was achieved, and the latency from the intended send time. */
   readonly achieved: number;
   readonly pacedP50Ms: number;
   readonly pacedP95Ms: number;
-  /** While it was saturated, by process. */
+  /** Cores used at saturation, by process. */
   readonly cores: Readonly<Record<string, number>>;
-  /** Failed and unanswered, of all runs. */
+  /** Blocks that failed or got no response, over all runs. */
   readonly failed: number;
-  /** Messages of what failed. */
+  /** Failure counts by message. */
   readonly failures: Readonly<Record<string, number>>;
-  /** How many times as fast the reference is; undefined without one. */
+  /** The reference's rate divided by this row's rate; undefined if the reference was not measured. */
   readonly ratio?: number;
   readonly target?: number;
 }
 
-/** Below this part of the common rate its latencies say nothing. */
+/** Below this share of the common rate, the latencies are meaningless. */
 const HELD = 0.95;
 const NAN_MARK = '–';
 
 /** Rows in the order of `all`; `reference` is the key that the others are compared with. */
-export function figuresOf(all: readonly PeerRuns[], reference: string): Figures[] {
+export function figuresOf(all: readonly AlternativeRuns[], reference: string): Figures[] {
   const rows = all.map(summarize);
   const base = rows.find((row) => row.key === reference && row.missing === undefined);
   if (base === undefined) return rows;
@@ -48,7 +48,7 @@ export function figuresOf(all: readonly PeerRuns[], reference: string): Figures[
   );
 }
 
-function summarize({ peer, concurrency = NaN, saturated, paced, missing }: PeerRuns): Figures {
+function summarize({ peer, concurrency = NaN, saturated, paced, missing }: AlternativeRuns): Figures {
   const of = (runs: readonly Measured[], get: (run: Measured) => number): number => median(runs.map(get));
   const rates = saturated.map((run) => run.opsPerSecond);
   const failures: Record<string, number> = {};
@@ -82,7 +82,7 @@ function summarize({ peer, concurrency = NaN, saturated, paced, missing }: PeerR
   };
 }
 
-/** A head and rows of cells. */
+/** A header row followed by data rows. */
 export type Cells = readonly (readonly string[])[];
 
 export function figureCells(rows: readonly Figures[], rate: number): Cells {
@@ -98,7 +98,7 @@ function figureRow(row: Figures, cells: number): string[] {
     return [row.name, 'NOT MEASURED', row.missing, ...Array.from({ length: cells - 3 }, () => '')];
   const isHeld = row.achieved >= HELD;
   const paced = (value: number): string =>
-    isHeld || Number.isNaN(row.achieved) ? digits(value) : `not held (${percent(row.achieved)})`;
+    isHeld || Number.isNaN(row.achieved) ? digits(value) : `not sustained (${percent(row.achieved)})`;
   const cores = Object.entries(row.cores).map(([label, used]) => `${label} ${used.toFixed(2)}`);
   return [
     row.name,
@@ -115,19 +115,26 @@ function figureRow(row: Figures, cells: number): string[] {
   ];
 }
 
-/** What each of them promises, as it was run. */
-export function promiseCells(peers: readonly Peer[]): Cells {
+/** The guarantees of each alternative, in the configuration that was measured. */
+export function guaranteeCells(alternatives: readonly Alternative[]): Cells {
   const head = [
     '',
-    'on disk when it is told',
+    'on disk before the grant',
     'fencing token',
     'survives the loss of a node',
-    'a dead client',
+    'lock of a dead client ends by',
     'driven as',
   ];
   return [
     head,
-    ...peers.map((peer) => [peer.name, peer.durable, peer.fencing, peer.nodeLoss, peer.expiry, peer.how]),
+    ...alternatives.map((peer) => [
+      peer.name,
+      peer.durable,
+      peer.fencing,
+      peer.nodeLoss,
+      peer.expiry,
+      peer.how,
+    ]),
   ];
 }
 
@@ -142,13 +149,15 @@ export function verdicts(rows: readonly Figures[]): string[] {
   });
 }
 
-/** What the process ends with. `isComplete`: a peer that could not be measured is a failure, too. */
+/** Returns the exit code. With `isComplete`, an alternative that could not be measured is also a failure. */
 export function exitCodeOf(rows: readonly Figures[], isComplete: boolean): number {
   if (rows.some((row) => row.failed > 0)) return 1;
   return isComplete && rows.some((row) => row.missing !== undefined) ? 1 : 0;
 }
 
-/** Columns padded to their widest cell. Why a peer is missing may be longer than any column: it must not push the others away. */
+/**
+ * Pads columns to their widest cell. The reason for a missing row is excluded, because it can be very long.
+ */
 export function aligned(cells: Cells): string {
   return alignedBy(cells, (row, column) => row[1] !== 'NOT MEASURED' || column <= 1);
 }
@@ -161,7 +170,7 @@ function whole(value: number): string {
   return Number.isNaN(value) ? NAN_MARK : Math.round(value).toLocaleString('en-US');
 }
 
-/** Three that count. */
+/** Formats with three significant digits. */
 function digits(value: number): string {
   if (Number.isNaN(value)) return NAN_MARK;
   if (value >= 100) return value.toFixed(0);

@@ -1,9 +1,8 @@
 /**
- * `npm run bench:client`: the TypeScript client in one process, where 1,000 callers
- * take and release locks as fast as they can. First on a network that answers at once,
- * which shows what the client itself costs. Then against a server with its embedded
- * store on this machine, in turns with the load driver on the same server. At last what
- * 10,000 held locks cost in renewals.
+ * `npm run bench:client`: measures the TypeScript client in one process, with 1,000 callers that acquire and
+ * release locks as fast as they can. It first uses a fake network that responds at once, which shows the cost
+ * of the client itself. It then uses a local server with the embedded store, alternating with the load
+ * driver. Finally it measures the cost of renewing 10,000 held locks.
  */
 import { Command } from 'commander';
 import { Holdfast } from '../../src/client/index.ts';
@@ -21,20 +20,20 @@ interface Options {
 }
 
 const WARMUP_SECONDS = 2;
-/** Different locks of one caller, in turn. */
+/** The number of locks that each caller cycles through. */
 const NAMES = 64;
 
 const options: Options = new Command('bench:client')
-  .option('--callers <n>', 'callers at once, each with one lock at a time', Number, 1_000)
-  .option('--held <n>', 'locks that are held for the second figure', Number, 10_000)
-  .option('--ttl <ms>', 'their TTL', Number, 30_000)
+  .option('--callers <n>', 'concurrent callers, each holding one lock at a time', Number, 1_000)
+  .option('--held <n>', 'held locks in the renewal measurement', Number, 10_000)
+  .option('--ttl <ms>', 'TTL of the held locks', Number, 30_000)
   .option('--seconds <s>', 'measured time of each run', Number, 10)
-  .option('--runs <n>', 'runs, in turns with the load driver', Number, 3)
-  .option('--rate <ops/s>', 'that the load driver offers', Number, 200_000)
+  .option('--runs <n>', 'runs, alternating with the load driver', Number, 3)
+  .option('--rate <ops/s>', 'rate that the load driver offers', Number, 200_000)
   .parse()
   .opts();
 
-/** Of this process: what `work` used of a core, in microseconds of CPU time and in cores. */
+/** Measures this process's CPU usage during `work`, in microseconds and in cores. */
 async function measured(
   work: () => Promise<void>,
 ): Promise<{ cpuUs: number; cores: number; seconds: number }> {
@@ -65,7 +64,7 @@ async function takeAndRelease(who: string, holdfast: Holdfast): Promise<void> {
   await holdfast.close();
   say(
     `${who.padEnd(12)} ${perSecond(locks / seconds)} locks/s taken and released (${perSecond((2 * locks) / seconds)} ops/s), ` +
-      `${(cpuUs / locks).toFixed(1)} µs of processor time a lock, ${cores.toFixed(2)} cores`,
+      `${(cpuUs / locks).toFixed(1)} µs of CPU time per lock, ${cores.toFixed(2)} cores`,
   );
 }
 
@@ -89,7 +88,7 @@ async function hold({ url }: HoldfastServer): Promise<void> {
   await using holdfast = new Holdfast({ url, ttlMs: options.ttl });
   const names = Array.from({ length: options.held }, (_, i) => `held/${i}`);
   const locks = await Promise.all(names.map((name) => holdfast.acquire(name)));
-  // The first renewals come together, as the acquires did.
+  // The first renewals are all due at once, because the acquires were.
   await pause(options.ttl / 2);
   const { cores } = await measured(() => pause(Math.max(options.ttl, options.seconds * 1_000)));
   for (const lock of locks) lock.assertHeld();

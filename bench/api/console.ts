@@ -1,7 +1,6 @@
 /**
- * `npm run bench:console`: measures how much of a core a server with many held locks uses
- * while people look at a page of the console, the opening of the page included, and while
- * nobody looks, before and after.
+ * `npm run bench:console`: measures the CPU usage of a server with many held locks while viewers open and
+ * watch a console page, and without viewers before and after.
  */
 import { Command } from 'commander';
 import type { Browser, BrowserContext } from 'playwright-core';
@@ -28,10 +27,10 @@ async function run({ locks, viewers, seconds, only }: Options, cluster: Cluster)
   cluster.stopLater({ stop: () => browser.close() });
   const load = { url: server.wsUrl, workload: 'hold', rate: 100_000, seconds: 1, warmupSeconds: 0 };
   await runLoadDriver({ ...load, names: locks }, new Map());
-  // What it has just stored is tidied up meanwhile.
+  // Let the server finish the background work that the new locks cause.
   await pause(seconds * 250);
   const measureIdle = async (): Promise<void> =>
-    say('nobody looks', await coresDuring(server, () => pause(seconds * 500)));
+    say('no viewers', await coresDuring(server, () => pause(seconds * 500)));
   await measureIdle();
   for (const page of only) {
     const views: BrowserContext[] = [];
@@ -49,7 +48,7 @@ function say(what: string, cores: number): void {
   process.stdout.write(`${what}: ${(cores * 100).toFixed(2)} % of a core\n`);
 }
 
-/** Each in a context of its own, as if on a machine of its own. */
+/** Opens each page in its own browser context, as if on a separate machine. */
 function openViews(browser: Browser, count: number, url: string) {
   return Promise.all(
     Array.from({ length: count }, async () => {
@@ -71,7 +70,7 @@ async function coresDuring(server: HoldfastServer, work: () => Promise<void>): P
 const options = new Command('console')
   .option('--locks <n>', 'held locks', Number, 100_000)
   .option('--viewers <n>', 'pages that are open at once', Number, 10)
-  .option('--seconds <s>', 'for each page', Number, 50)
+  .option('--seconds <s>', 'measured time per page', Number, 50)
   .option('--only <page,…>', Object.keys(PAGES).join(', '), (text) => text.split(','), Object.keys(PAGES))
   .parse()
   .opts<Options>();

@@ -1,8 +1,7 @@
 /**
- * What a program within its rate notices of 1,000 principals that send too much: the
- * latency of its acquires and releases beside them, and alone, in turns.
- *
- *   npx tsc -p tsconfig.bench.json && node build/bench/api/neighbours.js [turns]
+ * `npm run bench:neighbours -- [turns]`: measures how 999 principals that exceed their rate limit affect the
+ * latency of one principal that stays within its limit. Turns with and without the noisy neighbours
+ * alternate.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -28,7 +27,7 @@ interface OpResponse {
   readonly lockToken?: string;
 }
 
-/** A socket with one frame of requests under way at a time. */
+/** A socket with one frame of requests in flight at a time. */
 class Caller {
   private readonly socket: WebSocket;
   private responses: OpResponse[] = [];
@@ -48,7 +47,7 @@ class Caller {
     return new Caller(socket);
   }
 
-  async ask(...requests: readonly object[]): Promise<readonly OpResponse[]> {
+  async request(...requests: readonly object[]): Promise<readonly OpResponse[]> {
     this.responses = [];
     this.socket.send(JSON.stringify(requests.map((request, id) => ({ id, ...request }))));
     while (this.responses.length < requests.length) {
@@ -68,13 +67,13 @@ await runWithCluster('neighbours', async (cluster) => {
   const sockets = [];
   for (const other of others) sockets.push(await Caller.open(server.wsUrl, other));
   const mine = await Caller.open(server.wsUrl, own);
-  let [asked, rejected] = [0, 0];
+  let [requests, rejected] = [0, 0];
   const flood = async (until: number, socket: Caller, i: number): Promise<void> => {
     await pause((i * FRAME_EVERY_MS) / NEIGHBOURS);
     while (performance.now() < until) {
       const frame = Array.from({ length: FRAME }, () => ({ op: 'get', name: `n${i}` }));
-      const responses = await socket.ask(...frame);
-      asked += FRAME;
+      const responses = await socket.request(...frame);
+      requests += FRAME;
       rejected += responses.filter(({ status }) => status === 429).length;
       await pause(FRAME_EVERY_MS);
     }
@@ -86,15 +85,15 @@ await runWithCluster('neighbours', async (cluster) => {
     const floods = kind === 'alone' ? [] : sockets.map((socket, i) => flood(until, socket, i));
     while (performance.now() < until) {
       const from = performance.now();
-      const [{ status, lockToken }] = await mine.ask({ op: 'acquire', name: 'mine' });
+      const [{ status, lockToken }] = await mine.request({ op: 'acquire', name: 'mine' });
       measured[kind].recordValue(Math.round((performance.now() - from) * 1_000));
-      if (status !== 201) throw new Error(`answered with ${status}`);
-      await mine.ask({ op: 'release', name: 'mine', lockToken });
+      if (status !== 201) throw new Error(`the acquire returned ${status}`);
+      await mine.request({ op: 'release', name: 'mine', lockToken });
       await pause(ASK_EVERY_MS);
     }
     await Promise.all(floods);
   }
-  console.log(`the others: ${asked} requests, ${rejected} refused`);
+  console.log(`the others: ${requests} requests, ${rejected} rejected`);
   for (const [kind, histogram] of Object.entries(measured)) {
     const { p50Ms, p95Ms, p99Ms } = latencyOf(histogram);
     console.log(`${kind}: P50 ${p50Ms.toFixed(2)}  P95 ${p95Ms.toFixed(2)}  P99 ${p99Ms.toFixed(2)} ms`);

@@ -1,7 +1,6 @@
 /**
- * What the rate limit of a principal costs for each request: alone, and in frames of 64.
- *
- *   node build/bench/api/rates.js
+ * `npm run bench:rates`: measures the cost of the per-principal rate limit, for single requests and frames of
+ * 64.
  */
 import { Identity } from '../../src/api/auth/identity.ts';
 import { TokenBucket } from '../../src/api/admission/token-bucket.ts';
@@ -31,5 +30,5 @@ function nsPerRequest(frame: number): number {
 
 for (const frame of [1, 64]) {
   const runs = Array.from({ length: RUNS }, () => nsPerRequest(frame)).sort((a, b) => a - b);
-  console.log(`${frame} requests a frame: ${runs[RUNS >> 1].toFixed(2)} ns a request`);
+  console.log(`${frame} requests per frame: ${runs[RUNS >> 1].toFixed(2)} ns per request`);
 }

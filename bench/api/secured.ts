@@ -1,8 +1,6 @@
 /**
- * What TLS, API keys, rate limits and quotas cost together: the load of the profile
- * `steady` of the service levels with all of them, and without, in turns.
- *
- *   npx tsc -p tsconfig.bench.json && node build/bench/api/secured.js [runs]
+ * `npm run bench:secured -- [runs]`: measures the combined cost of TLS, API keys, rate limits and quotas. It
+ * runs the load of the `steady` service level with and without them, alternately.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -25,7 +23,7 @@ const runs = Number(process.argv[2] ?? 3);
 await runWithCluster('secured', async (cluster) => {
   await cluster.startShards(1);
   const tls = await localTls(join(cluster.folder, 'tls'), Date.now());
-  // For the load driver, which inherits it.
+  // The load driver inherits this variable.
   process.env['NODE_EXTRA_CA_CERTS'] = tls.ca;
   const { key, id, hash } = makeKey();
   const keys = join(cluster.folder, 'keys.yaml');

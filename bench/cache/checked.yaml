@@ -1,4 +1,4 @@
-# As many cached reads as the driver can send, and enough changes that each lock is another one every second.
+# As many cached reads as the driver can send, and enough lock ops that every lock changes each second.
 about: cached reads, and 5 % acquires and releases of the same locks
 names: 4096
 mix:

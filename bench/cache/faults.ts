@@ -1,4 +1,4 @@
-/** What happens to a Redis, one after the other, while cached reads go on. */
+/** The faults that are injected into Redis, one after another, during cached reads. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { freePorts } from '../../src/cli/dev/servers/etcd.ts';
 import type { RedisServer } from '../../src/cli/dev/servers/redis.ts';
@@ -21,7 +21,7 @@ export interface FaultyRedis {
   stop(): Promise<unknown>;
 }
 
-/** One server. */
+/** A single Redis server. */
 async function startFaultyServer(folder: string): Promise<FaultyRedis> {
   const [server] = await startRedises(1, folder, ['--maxmemory', '64mb']);
   const { port } = server;
@@ -66,7 +66,7 @@ async function startFaultyServer(folder: string): Promise<FaultyRedis> {
   return { url: `redis://127.0.0.1:${port}`, faults, stop: () => server.stop() };
 }
 
-/** A cluster of three. */
+/** A Redis Cluster with three nodes. */
 async function startFaultyCluster(folder: string): Promise<FaultyRedis> {
   const servers = await startClusterNodes(3, folder);
   const { reshard, close } = await joinRedisCluster(servers);
@@ -84,7 +84,7 @@ async function startFaultyCluster(folder: string): Promise<FaultyRedis> {
   };
 }
 
-/** A master and a replica, which take turns: their sentinel replaces the one that dies. */
+/** A master and a replica that swap roles: the sentinel promotes the replica when the master dies. */
 async function startFaultyPair(folder: string): Promise<FaultyRedis> {
   const servers = await startRedises(2, folder, ['--maxmemory', '64mb']);
   let [master, replica] = servers;

@@ -1,11 +1,11 @@
 /**
- * Lock ops with and without a cache. Both halves get the same requests: acquires and releases of
- * many locks, and cached reads of some of them, again and again. Where there is no cache they are
- * answered as strong ones. Judged are only the acquires and releases.
+ * Compares lock ops with and without a cache. Both clusters get the same requests: acquires and releases of
+ * many locks, and repeated cached reads of some of them. Without a cache, those reads are served as strong
+ * reads. Only the acquires and releases are judged.
  *
- * Two clusters of three processes run side by side, and take the load in turns. So both are
- * warm, and what else the machine does meets both alike. After half of the turns two new ones
- * are started in the other order, because the first may have better places on the machine.
+ * Two clusters of three processes run side by side and take the load alternately, so both are warm and noise
+ * affects both equally. After half of the turns, two new clusters start in the opposite order, because the
+ * one that starts first may be placed better by the operating system.
  */
 import { randomBytes } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
@@ -37,15 +37,15 @@ const SOCKETS = 12;
 const NAMES = 32_768;
 const READS = join(ROOT, 'bench', 'cache', 'reads.yaml');
 const READS_PER_FRAME = 16;
-/** What a cache may cost. */
+/** The maximum slowdown that a cache may cause. */
 const PART = 0.05;
 
 interface Turn {
   readonly achieved: number;
-  /** Of acquires and releases. */
+  /** The latency of acquires and releases. */
   readonly p50Ms: number;
   readonly p95Ms: number;
-  /** CPU time of an op, in µs: main threads of Holdfast, its other threads, etcd, Redis. */
+  /** CPU time per op, in µs: Holdfast's main threads, its other threads, etcd, Redis. */
   readonly costs: readonly number[];
 }
 
@@ -92,7 +92,7 @@ class Half {
     return turnOf(result, cpu);
   }
 
-  /** Part of the cached reads that no owner answered. */
+  /** The share of cached reads served without querying the owner. */
   async hits(): Promise<number> {
     const sum = async (name: string): Promise<number> => {
       const counts = await Promise.all(this.processes.places.map(({ url }) => scrapeSum(url, name)));
@@ -118,7 +118,7 @@ function row(name: string, of: (value: (turn: Turn) => number) => number): strin
   return [name, of(({ achieved }) => achieved).toFixed(0), ...latencies, ...costs];
 }
 
-/** What one half did in one order of starting. */
+/** The results of one cluster in one start order. */
 interface Found {
   readonly name: 'off' | 'on';
   readonly started: 'first' | 'second';
@@ -126,7 +126,7 @@ interface Found {
   hits: number;
 }
 
-/** Starts both halves, the one without a cache first or second, and loads them in turns. */
+/** Starts both clusters in the given order and loads them alternately. */
 async function inOrder(cluster: Cluster, redis: RedisServer, options: LocksOptions, isOffFirst: boolean) {
   const both = await cluster.startAnother(isOffFirst ? 'off-first' : 'on-first');
   const args = ['--redis', `redis://127.0.0.1:${redis.port}`];
@@ -138,7 +138,7 @@ async function inOrder(cluster: Cluster, redis: RedisServer, options: LocksOptio
   }
   for (const { half } of halves) await half.load(options, options.warmup);
   for (let turn = 0; turn < options.turns / 2; turn++) {
-    // off on, on off, off on …: so that what grows during the run affects both alike.
+    // Reverse the order each turn (off on, on off, …), so that drift during the run affects both equally.
     for (const { half, turns } of turn % 2 === 0 ? halves : halves.toReversed()) {
       const found = await half.load(options, options.seconds);
       turns.push(found);
@@ -165,7 +165,7 @@ export async function locks(cluster: Cluster, options: LocksOptions): Promise<bo
       row(`${found.name}, started ${found.started}`, (value) => medianOf([found], value)),
     ),
   ];
-  // The machine gets faster and slower, so only turns that followed each other are compared.
+  // The machine's speed drifts, so compare only adjacent turns.
   const turnsOf = (name: string): Turn[] => of(name).flatMap(({ turns }) => turns);
   const without = turnsOf('off');
   const ratio = (value: (turn: Turn) => number): number =>

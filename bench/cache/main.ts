@@ -1,10 +1,10 @@
 /**
- * `npm run bench:cache`: what cached reads promise, over three processes on one etcd:
+ * `npm run bench:cache`: tests the guarantees of cached reads, with three processes on one etcd.
  *
- *   check   every answer is compared with that of the owner while Redis fails in turns
- *   locks   lock ops with and without a cache, in turns
+ *   check   compares every response with the owner's while faults are injected into Redis
+ *   locks   compares lock ops with and without a cache
  *
- * It ends with 1 if an answer was wrong or more than a second old, or if a cache makes locks slower.
+ * It exits with 1 if a response was wrong or more than a second old, or if the cache slows down lock ops.
  */
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -51,7 +51,7 @@ async function check(cluster: Cluster, options: CheckOptions): Promise<boolean> 
   const { result, cpu } = await load;
   await releases.stop();
   const cores = [...cpu].map(([name, { total }]) => `${name} ${total.toFixed(2)}`).join(', ');
-  say(`load: ${result.answered} answers, errors ${JSON.stringify(result.errors)}  cores: ${cores}`);
+  say(`load: ${result.answered} responses, errors ${JSON.stringify(result.errors)}  cores: ${cores}`);
   return report(urls, releases);
 }
 
@@ -93,26 +93,26 @@ async function drive(
   return runLoadDriver(run, pids);
 }
 
-const program = new Command('cache').description('Measures what cached reads promise.');
+const program = new Command('cache').description('Tests the guarantees and the cost of cached reads.');
 const run = (work: (cluster: Cluster) => Promise<boolean>) => async (): Promise<void> => {
   process.exitCode = (await runWithCluster('cache', work)) ? 0 : 1;
 };
 program
   .command('check')
-  .description('compare every cached read with the owner while Redis fails in turns')
-  .option('--rate <ops/s>', 'of which 95 % are cached reads', Number, 110_000)
-  .option('--seconds <s>', 'how long', Number, 60)
+  .description('compare every cached read with the owner while faults are injected into Redis')
+  .option('--rate <ops/s>', 'total rate; 95 % are cached reads', Number, 110_000)
+  .option('--seconds <s>', 'duration', Number, 60)
   .option('--every <s>', 'time between two faults', Number, 4)
-  .addOption(new Option('--redis <kind>', 'what fails').choices(Object.keys(FAULTY)).default('server'))
+  .addOption(new Option('--redis <kind>', 'Redis topology').choices(Object.keys(FAULTY)).default('server'))
   .action((options: CheckOptions) => run((cluster) => check(cluster, options))());
 program
   .command('locks')
-  .description('acquires and releases with and without a cache, in turns')
+  .description('compare acquires and releases with and without a cache')
   .option('--rate <ops/s>', 'acquires and releases', Number, 20_000)
-  .option('--reads <ops/s>', 'cached reads beside them; 0: none', Number, 2_000)
+  .option('--reads <ops/s>', 'concurrent cached reads; 0 for none', Number, 2_000)
   .option('--read-names <n>', 'how many of the locks are read', Number, 512)
-  .option('--seconds <s>', 'of each turn', Number, 3)
-  .option('--turns <n>', 'with each, half of them in each order of starting', Number, 24)
-  .option('--warmup <s>', 'of each', Number, 20)
+  .option('--seconds <s>', 'duration of each turn', Number, 3)
+  .option('--turns <n>', 'turns per cluster, half of them in each start order', Number, 24)
+  .option('--warmup <s>', 'warm-up of each cluster', Number, 20)
   .action((options: LocksOptions) => run((cluster) => locks(cluster, options))());
 await program.parseAsync();

@@ -1,3 +1,3 @@
-# Beside lock ops on the same locks and many others, so that a cache has something to do.
+# Runs alongside lock ops on the same locks and many others, so that the cache has changes to track.
 about: cached reads
 cycle: [cached]

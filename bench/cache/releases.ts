@@ -1,16 +1,16 @@
 /**
- * Measures staleness as clients see it: the time from the answer to a release to the
- * start of the last cached read, at any process, that still shows the old holder.
+ * Measures staleness as clients see it: the time from the response to a release until the start of the last
+ * cached read, at any process, that still shows the old holder.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 
-/** The reads after a release cost far more than those whose answers are checked. */
+/** The pause between releases. Polling over HTTP costs far more than the driver's checked reads. */
 const PAUSE_MS = 200;
 
 export class Releases {
-  /** In ms, one for each release. */
+  /** The staleness after each release, in ms. */
   readonly staleMs: number[] = [];
-  /** Requests that failed while servers did. */
+  /** Requests that failed during faults. */
   failures = 0;
   private isRunning = true;
   private readonly urls: readonly string[];
@@ -44,7 +44,7 @@ export class Releases {
     const body = JSON.stringify({ ttlMs: 10_000 });
     const headers = { 'content-type': 'application/json' };
     const lock = await json(urls[turn % urls.length], { method: 'POST', headers, body });
-    // Every process has a reason to keep the state with its holder.
+    // Make every process cache the held state.
     await Promise.all(urls.map((url) => isHeld(url)));
     const token = { 'holdfast-lock-token': String(lock['lockToken']) };
     await json(urls[(turn + 1) % urls.length], { method: 'DELETE', headers: token });
@@ -54,7 +54,7 @@ export class Releases {
   }
 }
 
-/** When the last read began that shows the old holder; `releasedAt`: none does. */
+/** Returns the start time of the last read that shows the old holder, or `releasedAt` if none does. */
 async function lastHeldAt(url: string, releasedAt: number): Promise<number> {
   let last = releasedAt;
   for (;;) {

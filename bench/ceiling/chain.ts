@@ -1,6 +1,6 @@
 /**
- * Commits entries of the size of Holdfast's journal entries to one etcd shard,
- * one after the other. What arrives during a commit forms the next entry.
+ * Commits entries of the size of Holdfast's journal entries to one etcd shard, one at a time. The ops that
+ * arrive during a commit form the next entry.
  *
  *   idle ─ arrived ─► committing ─ more has arrived ─► committing … ─► idle
  *                         └─ an error ─► failed
@@ -15,9 +15,9 @@ import { entryTemplate } from './entry.ts';
 const PREFIX = 'ceiling/';
 
 export interface Arrivals {
-  /** Ops that arrived as `tag` are on disk. */
+  /** The ops that arrived with `tag` are on disk. */
   committed(tag: number, now: number, ops: number): void;
-  /** One commit of so many bytes returned. */
+  /** A commit of `bytes` bytes returned. */
   wrote(now: number, bytes: number): void;
   failed(error: unknown): void;
 }
@@ -39,7 +39,7 @@ export class Chain {
   private seq = 0;
   private keptFrom = 1;
   private keptBytes = 0;
-  /** Arrivals in order: tag and ops of each. */
+  /** The tag and the number of ops of each waiting arrival, in order. */
   private waiting: number[] = [];
   private waitingOps: number[] = [];
   private isBusy = false;
@@ -110,7 +110,7 @@ export class Chain {
       entryEnd: COMMIT_HEADROOM + bytes,
       changes: this.truncation(bytes),
     });
-    if (!result.succeeded) throw new Error('the term of the ceiling was ended by somebody else');
+    if (!result.succeeded) throw new Error('another process ended the term of the ceiling');
     this.revision = result.revision;
     const now = performance.now();
     for (let i = 0; i < tags.length; i++) this.arrivals.committed(tags[i], now, ops[i]);
@@ -126,7 +126,7 @@ export class Chain {
     return { tags: this.waiting.splice(0, count), ops: this.waitingOps.splice(0, count), total };
   }
 
-  /** Deletes old entries once there is as much as Holdfast keeps in its journal. */
+  /** Deletes old entries once they reach the size at which Holdfast truncates its journal. */
   private truncation(bytes: number): Change[] {
     this.keptBytes += bytes;
     if (this.keptBytes < LIMITS.journalBytesMax) return [];

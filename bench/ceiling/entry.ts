@@ -1,6 +1,6 @@
 /**
- * Makes a journal entry as acquires and releases write it, with Holdfast's own
- * lock code, so that the ceiling commits the same bytes as Holdfast.
+ * Builds a journal entry of acquires and releases with Holdfast's own lock code, so that the ceiling commits
+ * the same bytes as Holdfast.
  */
 import { randomBytes } from 'node:crypto';
 import { EffectWriter } from '../../src/lock/journal/effects.ts';
@@ -11,12 +11,12 @@ import { Kind, Op } from '../../src/platform/op.ts';
 
 const LOCKS = 1_024;
 const CAPACITY_BYTES = 1024 * 1024;
-/** Slots of a run have long counters: each number takes three bytes. */
+/** A realistic fencing counter, which takes three bytes to encode. */
 const COUNTER = 100_000;
 const TTL_MS = 30_000;
 
 export interface EntryTemplate {
-  /** One entry: grants and releases of as many locks, in turn. */
+  /** One entry with alternating grants and releases. */
   readonly bytes: Uint8Array;
   readonly bytesPerOp: number;
 }
@@ -39,7 +39,7 @@ export function entryTemplate(): EntryTemplate {
     for (const kind of [Kind.acquire, Kind.release]) {
       op.kind = kind;
       apply(slot, op, 0, effects, outcome, DEAF);
-      if (!outcome.changed) throw new Error('the machine refused an op that it must accept');
+      if (!outcome.changed) throw new Error('the state machine rejected an op that it must accept');
     }
   }
   const bytes = effects.bytes.slice(0, effects.at);

@@ -1,13 +1,11 @@
 /**
- * The ceiling: the most that any lock service could do with this etcd. The
- * program commits journal entries as large as Holdfast's at the same offered
- * rate, without sockets, locks or decisions. Each shard has one commit in flight;
- * what arrives meanwhile forms the next entry. The difference between its
- * latencies and Holdfast's is what Holdfast itself costs.
+ * The ceiling: the best that any lock service could do with this etcd. This program commits Holdfast-sized
+ * journal entries at the offered rate, without sockets, locks or decisions. Each shard has one commit in
+ * flight, and the ops that arrive meanwhile form the next entry. The difference between its latency and
+ * Holdfast's is the cost of Holdfast itself.
  *
- *   node build/bench/ceiling/main.js '{"shards": [["http://127.0.0.1:2379"]], "rate": 66667, …}'
- *
- * It prints its result as one line of JSON.
+ * It is a child process of `npm run bench` and `npm run slo` (see children.ts). Its argument is a
+ * CeilingSettings as JSON, and it prints its result as one line of JSON.
  */
 import type { Histogram } from 'hdr-histogram-js';
 import { latencyOf, newHistogram, type Latency } from '../../loadtest/results/latency.ts';
@@ -17,7 +15,7 @@ import { Chain, type Arrivals } from './chain.ts';
 export interface CeilingSettings {
   /** Endpoints by shard. */
   readonly shards: readonly (readonly string[])[];
-  /** Ops a second over all shards, half of them acquires, half releases. */
+  /** The total rate over all shards, in ops/s. Half of the ops are acquires and half are releases. */
   readonly rate: number;
   readonly opsPerFrame: number;
   readonly warmupSeconds: number;
@@ -39,7 +37,7 @@ export interface CeilingResult {
 
 const LEASE_MARGIN_MS = 60_000;
 
-/** What all shards of a run measure together. */
+/** Collects the measurements of all shards of a run. */
 class Measure implements Arrivals {
   readonly latency: Histogram = newHistogram();
   readonly lag: Histogram = newHistogram();
@@ -101,7 +99,9 @@ async function runCeiling(settings: CeilingSettings): Promise<CeilingResult> {
   };
 }
 
-/** Frames by the clock, each spread over the shards as names are. Returns the CPU seconds of the measured time. */
+/**
+ * Offers frames on schedule, each split evenly over the shards. Returns the CPU seconds of the measured time.
+ */
 function offer(
   chains: Chain[],
   measure: Measure,

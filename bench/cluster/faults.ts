@@ -1,12 +1,10 @@
 /**
- * `npm run bench:faults`: measures how long locks are unavailable when something
- * fails. Three processes on two etcd clusters of three members serve load, while
- * processes and etcd members are killed, frozen and restarted one after the
- * other. For each event it reports the longest pauses, refused requests, unknown
- * outcomes and violations of the lock's promises. It exits with 1 when there was
- * a violation.
+ * `npm run bench:faults`: measures how long locks are unavailable during failures. Three processes on two
+ * three-member etcd clusters serve a load, while processes and etcd members are killed, frozen and restarted
+ * one after another. For each event it reports the longest pauses, rejected requests, unknown outcomes and
+ * safety violations. It exits with 1 if there was a violation.
  *
- * test/chaos/processes.etcd.test.ts runs a short form of it.
+ * test/chaos/processes.etcd.test.ts runs a short version of it.
  */
 import { writeFile } from 'node:fs/promises';
 import { Command } from 'commander';
@@ -31,7 +29,7 @@ interface Options {
 
 const CONTENDED = 60;
 
-/** The longest pause of a slot that is expected, by a part of the event's name. */
+/** The longest acceptable pause of a slot, keyed by a substring of the event's name. */
 const PAUSE_TARGETS_MS: Readonly<Record<string, number>> = {
   'kill -9 of': LIMITS.leaseTtlMs + 1_000,
   'frozen past its lease': LIMITS.leaseTtlMs + 1_000,
@@ -49,16 +47,16 @@ function slowLines({ event, slotPauseMs }: EventReport): string[] {
 
 function readOptions(): Options {
   return new Command('faults')
-    .option('--processes <n>', 'processes', Number, 3)
+    .option('--processes <n>', 'Holdfast processes', Number, 3)
     .option('--shards <n>', 'etcd clusters, each of three members', Number, 2)
-    .option('--rate <n>', 'locks a second that are taken and released in the background', Number, 500)
-    .option('--groups <n>', 'slots whose pauses are told apart', Number, 96)
-    .option('--contenders <n>', `clients that fight for ${CONTENDED} locks`, Number, 180)
-    .option('--down <s>', 'how long what was killed stays down', Number, 8)
-    .option('--away <s>', 'how long the etcd member is away', Number, 15)
-    .option('--calm <s>', 'before and after each event', Number, 3)
-    .option('--short', 'kill one process, not each in turn', false)
-    .option('--json <file>', 'write the figures there')
+    .option('--rate <n>', 'locks acquired and released per second in the background', Number, 500)
+    .option('--groups <n>', 'slots whose pauses are measured separately', Number, 96)
+    .option('--contenders <n>', `clients that compete for ${CONTENDED} locks`, Number, 180)
+    .option('--down <s>', 'how long a killed server stays down', Number, 8)
+    .option('--away <s>', 'how long the etcd member stays down', Number, 15)
+    .option('--calm <s>', 'quiet time before and after each event', Number, 3)
+    .option('--short', 'kill only one process instead of each in turn', false)
+    .option('--json <file>', 'write the results to this file')
     .parse()
     .opts<Options>();
 }
@@ -86,8 +84,8 @@ async function run(options: Options, cluster: Cluster): Promise<boolean> {
   const names = processes.places.map((place) => place.name);
   const lines = [
     `${options.processes} processes on ${options.shards} etcd ${cluster.shards[0].binary.version} clusters of 3 members, ${processors()}`,
-    `${2 * options.rate} ops/s in the background, a pause of ${Math.round((1_000 * options.groups) / options.rate)} ms a slot ` +
-      `between two of them; ${claims} contended claims`,
+    `${2 * options.rate} ops/s in the background, one lock per slot every ${Math.round((1_000 * options.groups) / options.rate)} ms; ` +
+      `${claims} contended claims`,
     faultTable(reports, names),
     ...reports.flatMap(slowLines),
     ...reports.flatMap(({ event, violations }) => violations.map((one) => `VIOLATION (${event}): ${one}`)),

@@ -1,7 +1,7 @@
 /**
- * `npm run bench:moves`: measures how long slots stand still while they move to another shard,
- * how long commits take at the same time, and what clients notice. A third shard gets its share of the slots, which take the load all
- * the time, and gives it back. Servers and load share this machine.
+ * `npm run bench:moves`: measures how long slots pause while they move to another shard, how long commits
+ * take meanwhile, and what clients notice. Under constant load, slots move to a third shard and back. The
+ * servers and the load share this machine.
  */
 import { Command } from 'commander';
 import { processors } from '../../loadtest/report/machine.ts';
@@ -18,15 +18,15 @@ interface Options {
   readonly seconds: number;
 }
 
-const STILL = /^holdfast_slot_move_seconds_bucket\{le="(.*?)"\} (\d+)$/gm;
-/** Of all shards. */
+const PAUSES = /^holdfast_slot_move_seconds_bucket\{le="(.*?)"\} (\d+)$/gm;
+/** Matches the commit buckets of all shards. */
 const COMMITS = /^holdfast_commit_duration_seconds_bucket\{.*?le="(.*?)".*?\} (\d+)$/gm;
 const WARMUP_SECONDS = 2;
 
-/** By upper bound in ms: how many slots stood still, or commits took, no longer. */
+/** A cumulative histogram of slot pauses or commit durations: counts by upper bound in ms. */
 type Times = ReadonlyMap<number, number>;
 
-async function timesOf(url: string): Promise<{ still: Times; commits: Times }> {
+async function timesOf(url: string): Promise<{ pauses: Times; commits: Times }> {
   const text = await (await fetch(`${url}/metrics`)).text();
   const read = (histogram: RegExp): Times => {
     const times = new Map<number, number>();
@@ -36,10 +36,10 @@ async function timesOf(url: string): Promise<{ still: Times; commits: Times }> {
     }
     return times;
   };
-  return { still: read(STILL), commits: read(COMMITS) };
+  return { pauses: read(PAUSES), commits: read(COMMITS) };
 }
 
-/** The lowest bounds that half of them kept to, 90 % and 99 %. */
+/** The bucket bounds of P50, P90 and P99. */
 function boundsOf(before: Times, after: Times): string {
   const all = after.get(Infinity)! - before.get(Infinity)!;
   const boundOf = (part: number): number => {
@@ -65,10 +65,10 @@ async function run({ rates, speed, seconds }: Options, cluster: Cluster): Promis
   await cluster.startShards(3);
   const { url } = await cluster.startHoldfast({ etcd: cluster.endpoints.slice(0, 2) });
   const rows: string[][] = [
-    ['ops/s', 'slots', 'still P50 / P90 / P99 ≤ ms', 'commits ≤ ms', 'answers P50', 'P99 ms', 'failed'],
+    ['ops/s', 'slots', 'pause P50 / P90 / P99 ≤ ms', 'commits ≤ ms', 'latency P50', 'P99 ms', 'failed'],
   ];
   for (const [i, rate] of rates.entries()) {
-    say(`${rate} ops/s, ${speed} slots a second`);
+    say(`${rate} ops/s, ${speed} slots/s`);
     const load = { url, workload: 'acquire-release', rate, seconds, warmupSeconds: WARMUP_SECONDS };
     const loaded = runLoadDriver(load, new Map());
     await pause(WARMUP_SECONDS * 1_000);
@@ -81,8 +81,8 @@ async function run({ rates, speed, seconds }: Options, cluster: Cluster): Promis
     const { p50Ms, p99Ms } = result.latency;
     while ((await call(url, '?brief=true')).slotsToMove > 0) await pause(100);
     const after = await timesOf(url);
-    const times = [boundsOf(before.still, after.still), boundsOf(before.commits, after.commits)];
-    const slots = String(after.still.get(Infinity)! - before.still.get(Infinity)!);
+    const times = [boundsOf(before.pauses, after.pauses), boundsOf(before.commits, after.commits)];
+    const slots = String(after.pauses.get(Infinity)! - before.pauses.get(Infinity)!);
     const responses = [p50Ms.toFixed(1), p99Ms.toFixed(1), String(failuresOf(result))];
     rows.push([String(rate), slots, ...times, ...responses]);
   }
@@ -91,9 +91,9 @@ async function run({ rates, speed, seconds }: Options, cluster: Cluster): Promis
 
 const numbers = (text: string): number[] => text.split(',').map(Number);
 const options = new Command('moves')
-  .option('--rates <ops/s,…>', 'load; the slots move once for each', numbers, [1_000, 10_000, 50_000])
-  .option('--speed <n>', 'slots a second that may move', Number, 200)
-  .option('--seconds <s>', 'time of each load', Number, 8)
+  .option('--rates <ops/s,…>', 'load rates; the slots move once per rate', numbers, [1_000, 10_000, 50_000])
+  .option('--speed <n>', 'maximum slots moved per second', Number, 200)
+  .option('--seconds <s>', 'duration of each load', Number, 8)
   .parse()
   .opts<Options>();
 await runWithCluster('moves', (cluster) => run(options, cluster));

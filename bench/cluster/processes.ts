@@ -1,9 +1,8 @@
 /**
- * `npm run bench:processes`: measures what more Holdfast processes bring, and
- * what it costs to forward a request from one to another. It runs 1, 2 and 3
- * processes on the same etcd shards, each with names that the contacted process
- * owns (local) and with names that another one owns (forwarded). Servers and load
- * share this machine.
+ * `npm run bench:processes`: measures the effect of more Holdfast processes and the cost of forwarding a
+ * request between them. It runs 1, 2 and 3 processes on the same etcd shards, each with names that the
+ * contacted process owns (local) and with names that another process owns (forwarded). The servers and the
+ * load share this machine.
  */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -41,7 +40,7 @@ interface Row {
   readonly p50Ms: number;
   readonly p95Ms: number;
   readonly p99Ms: number;
-  /** CPU time of an op, in µs: main threads, and all other threads, of all processes; etcd; the load itself. */
+  /** CPU time per op, in µs: Holdfast's main threads, its other threads, etcd, and the load driver. */
   readonly frontUs: number;
   readonly restUs: number;
   readonly etcdUs: number;
@@ -52,28 +51,28 @@ interface Row {
   readonly moved: number;
 }
 
-/** A rate counts as held when at least this part of it was achieved and nothing failed. */
+/** A rate counts as sustained if at least this share of it was achieved and nothing failed. */
 const HELD = 0.97;
 const SOCKETS = 8;
 
 function readOptions(): Options {
   const numbers = (text: string): number[] => (text === '' ? [] : text.split(',').map(Number));
   return new Command('processes')
-    .option('--processes <n,…>', 'how many', numbers, [1, 2, 3])
+    .option('--processes <n,…>', 'numbers of processes to measure', numbers, [1, 2, 3])
     .option('--shards <n>', 'etcd shards, one member each', Number, 2)
-    .option('--rate <ops/s>', 'the rate that all are compared at', Number, 66_667)
+    .option('--rate <ops/s>', 'common rate at which latencies are compared', Number, 66_667)
     .option(
       '--ladder <ops/s,…>',
-      'rates to find the highest that is held',
+      'rates to try, to find the highest sustained rate',
       numbers,
       [100_000, 150_000, 200_000, 300_000, 400_000, 600_000],
     )
-    .option('--seconds <s>', 'measured time at the rate', Number, 20)
+    .option('--seconds <s>', 'measured time at the common rate', Number, 20)
     .option('--ladder-seconds <s>', 'measured time at each rate of the ladder', Number, 6)
-    .option('--warmup <s>', 'time before each', Number, 3)
-    .option('--names <n>', 'different locks', Number, 131_072)
-    .option('--ops-per-frame <n>', 'ops in one WebSocket frame', Number, 64)
-    .option('--json <file>', 'write the figures there')
+    .option('--warmup <s>', 'warm-up before each run', Number, 3)
+    .option('--names <n>', 'distinct locks', Number, 131_072)
+    .option('--ops-per-frame <n>', 'ops per WebSocket frame', Number, 64)
+    .option('--json <file>', 'write the results to this file')
     .parse()
     .opts<Options>();
 }
@@ -119,7 +118,7 @@ class Bench {
       const name = `processes-${run}-${String(i).padStart(8, '0')}`;
       const owner = places.findIndex((place) => place.address === owners.addressOf(name));
       if (owner < 0) throw new Error('a slot has no owner among the processes that were started');
-      // A name of one process is forwarded by each of the others in turn.
+      // Spread the names of each owner over all other processes.
       const contacted = kind === 'local' ? owner : (owner + 1 + (i % (places.length - 1))) % places.length;
       if (lists[contacted].length < wanted) lists[contacted].push(name);
     }
@@ -201,7 +200,7 @@ class Bench {
 function table(rows: readonly Row[]): string {
   const head = [
     ...['processes', 'names', 'offered/s', 'achieved/s', 'P50 ms', 'P95 ms', 'P99 ms'],
-    ...['µs/op: fronts', 'their other threads', 'etcd', 'load', 'failed', 'slots moved'],
+    ...['µs/op: main threads', 'other threads', 'etcd', 'load', 'failed', 'slots moved'],
   ];
   const lines = rows.map((row) => [
     ...[String(row.processes), row.kind, row.offered.toFixed(0), row.achieved.toFixed(0)],
@@ -213,7 +212,7 @@ function table(rows: readonly Row[]): string {
   return aligned([head, ...lines]);
 }
 
-/** The highest rate that was held, and what forwarding costs at the common rate. */
+/** Describes the highest sustained rate, and the cost of forwarding at the common rate. */
 function conclusions(rows: readonly Row[]): string[] {
   const lines: string[] = [];
   for (const processes of new Set(rows.map((row) => row.processes))) {
@@ -228,7 +227,7 @@ function conclusions(rows: readonly Row[]): string[] {
       const best = held.toSorted((a, b) => b.offered - a.offered)[0];
       if (best !== undefined)
         lines.push(
-          `${processes} processes, ${kind}: held ${best.offered.toFixed(0)} ops/s (P50 ${best.p50Ms.toFixed(2)}, P95 ${best.p95Ms.toFixed(2)} ms)`,
+          `${processes} processes, ${kind}: sustained ${best.offered.toFixed(0)} ops/s (P50 ${best.p50Ms.toFixed(2)}, P95 ${best.p95Ms.toFixed(2)} ms)`,
         );
     }
     const [local] = rows.filter((row) => row.processes === processes && row.kind === 'local');
@@ -240,7 +239,7 @@ function conclusions(rows: readonly Row[]): string[] {
     };
     lines.push(
       `the hop at ${local.offered.toFixed(0)} ops/s over ${processes} processes: P50 ${more('p50Ms')} ms, ` +
-        `P95 ${more('p95Ms')} ms, fronts ${more('frontUs')} µs an op`,
+        `P95 ${more('p95Ms')} ms, main threads ${more('frontUs')} µs per op`,
     );
   }
   return lines;

@@ -15,7 +15,7 @@ export interface Graph extends Titled {
   readonly targets: readonly { readonly expr: string; readonly legendFormat: string }[];
 }
 
-/** Locks with figures, which Holdfast itself answers. */
+/** A table of locks, queried directly from Holdfast. */
 export interface Table extends Titled {
   readonly type: 'table';
   readonly targets: readonly {
@@ -30,11 +30,11 @@ export interface Span {
   /** Unix times in seconds. */
   readonly from: number;
   readonly to: number;
-  /** What stands for Grafana's `$__rate_interval`. */
+  /** The value of Grafana's `$__rate_interval`. */
   readonly window: string;
 }
 
-interface OpResponse {
+interface QueryResponse {
   readonly error?: string;
   readonly data?: {
     readonly result: readonly {
@@ -46,15 +46,15 @@ interface OpResponse {
 
 const POINTS = 60;
 const MINUTE = 60;
-/** Grafana's units as people read them. */
+/** Maps Grafana's units to an axis label and a factor. */
 const UNITS: Readonly<Record<string, readonly [label: string, factor: number]>> = {
-  ops: ['a second', 1],
+  ops: ['per second', 1],
   s: ['ms', 1_000],
   bytes: ['MiB', 1 / 2 ** 20],
   percentunit: ['%', 100],
 };
 
-/** Without the heat map, whose data is an hour. */
+/** Omits the heat map, which needs an hour of data. */
 export function readPanels(): (Graph | Table)[] {
   const folder = join(ROOT, 'deploy/grafana/dashboards');
   const boards = readdirSync(folder).map(
@@ -66,7 +66,7 @@ export function readPanels(): (Graph | Table)[] {
   return boards.flatMap(({ panels }) => panels.filter((panel) => panel.type !== 'heatmap'));
 }
 
-/** As bars of the first figure. */
+/** Draws the table's first numeric column as bars. */
 export async function drawTable(
   { title, targets: [{ url, columns }] }: Table,
   service: string,
@@ -86,7 +86,7 @@ export async function drawGraph({ title, fieldConfig, targets }: Graph, span: Sp
   const [label, factor] = UNITS[unit] ?? [/^suffix: ?(.*)$/.exec(unit)?.[1] ?? 'number', 1];
   const series: Series[] = [];
   for (const { expr, legendFormat } of targets) {
-    for (const { metric, values } of await ask(expr, span)) {
+    for (const { metric, values } of await queryRange(expr, span)) {
       const name = legendFormat.replaceAll(/\{\{(\w+)\}\}/g, (_, key: string) => metric[key] ?? '');
       const points = values.map(
         ([time, value]) => [(time - span.from) / MINUTE, Number(value) * factor] as const,
@@ -100,10 +100,10 @@ export async function drawGraph({ title, fieldConfig, targets }: Graph, span: Sp
   return lineChart({ title: `${title}${only}`, x, y: { label }, series, height: 300 });
 }
 
-async function ask(
+async function queryRange(
   query: string,
   { prometheus, from, to, window }: Span,
-): Promise<NonNullable<OpResponse['data']>['result']> {
+): Promise<NonNullable<QueryResponse['data']>['result']> {
   const form = new URLSearchParams({
     query: query.replaceAll('$__rate_interval', window),
     start: String(from),
@@ -111,7 +111,7 @@ async function ask(
     step: String(Math.max(1, Math.round((to - from) / POINTS))),
   });
   const response = await fetch(`${prometheus}/api/v1/query_range`, { method: 'POST', body: form });
-  const { data, error } = (await response.json()) as OpResponse;
+  const { data, error } = (await response.json()) as QueryResponse;
   if (data === undefined) throw new Error(`${query}: ${error}`);
   return data.result;
 }

@@ -1,4 +1,6 @@
-/** `npm run bench:panels` draws what the dashboards show of a service that runs, for pages without Grafana. */
+/**
+ * `npm run bench:panels`: draws the dashboard panels of a running service as SVG, for use without Grafana.
+ */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Command } from 'commander';
@@ -14,11 +16,15 @@ interface Flags {
 
 const { prometheus, url, minutes, window, out } = new Command('panels')
   .description('Draws the panels of deploy/grafana as SVG.')
-  .option('--prometheus <url>', 'of `holdfast up --observe`', 'http://127.0.0.1:9090')
-  .option('--url <url>', 'of Holdfast', 'http://127.0.0.1:7420')
-  .option('--minutes <number>', 'how much of the past', '5')
-  .option('--window <duration>', 'of rates: four times the scrape interval', '40s')
-  .option('--out <folder>', 'for the pictures', 'reports/panels')
+  .option(
+    '--prometheus <url>',
+    'URL of the Prometheus that `holdfast up --observe` starts',
+    'http://127.0.0.1:9090',
+  )
+  .option('--url <url>', 'URL of Holdfast', 'http://127.0.0.1:7420')
+  .option('--minutes <number>', 'time range to draw', '5')
+  .option('--window <duration>', 'window for rates: four times the scrape interval', '40s')
+  .option('--out <folder>', 'output folder', 'reports/panels')
   .parse()
   .opts<Flags>();
 

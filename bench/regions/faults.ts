@@ -1,4 +1,6 @@
-/** Regions and servers are lost and come back: the targets of docs/operating/regions.md that have seconds of slack. */
+/**
+ * Scenarios in which regions and servers fail and recover. Their targets are in docs/operating/regions.md.
+ */
 import { checkClaims } from '../../test/chaos/checker.ts';
 import { pause } from '../../test/servers/holdfast.ts';
 import { Offered } from './offered.ts';
@@ -7,11 +9,11 @@ import { REGIONS } from './network.ts';
 import { type Figure, fresh, type Scenario } from './scenario.ts';
 import { HOME, type RegionalService } from './service.ts';
 
-/** So many names that most of the 512 slots have one. */
+/** Enough names that most of the 512 slots get one. */
 const NAMES_OF_ALL_SLOTS = 2_000;
-/** What takes longer is reported with this time. */
+/** A recovery that takes longer is reported with this time. */
 const HOMECOMING_MS_MAX = 130_000;
-/** Assumed, and higher than what operators of large networks report. */
+/** Assumed failure rates, higher than those that operators of large networks report. */
 const TIMES_A_MONTH = {
   homeKilled: 0.5,
   homeCut: 2,
@@ -21,7 +23,7 @@ const TIMES_A_MONTH = {
 } as const;
 const PATIENT = { timeoutMs: 120_000 };
 
-/** Takes names of nearly all slots. Returns when the first and the last was granted, in ms from `from` on. */
+/** Acquires locks in nearly all slots. Returns the times of the first and last grant, in ms since `from`. */
 async function takeAllSlots(service: RegionalService, from: number): Promise<{ first: number; all: number }> {
   const client = service.client('us-west', PATIENT);
   const prefix = fresh('slots');
@@ -41,7 +43,9 @@ const takeOver = (what: string, { first, all }: { first: number; all: number }):
   { what: `${what}: all global slots served`, value: all / 1_000, unit: 's', max: 15 },
 ];
 
-/** After a repair: until the slots and the leader are home, and what clients notice of it. */
+/**
+ * Measures how long slots and the etcd leader take to return home after a repair, and what clients notice.
+ */
 async function homecoming(
   service: RegionalService,
   what: string,
@@ -92,7 +96,12 @@ async function homeKilled(service: RegionalService): Promise<Figure[]> {
   await Promise.all([holder, ...waiters].map((client) => client.close()));
   return [
     ...takeOver('home killed', slots),
-    { what: 'home killed: waiters that lost their place', value: order[0] === 0 ? 0 : 1, unit: '', max: 0 },
+    {
+      what: 'home killed: waiters that lost their position',
+      value: order[0] === 0 ? 0 : 1,
+      unit: '',
+      max: 0,
+    },
     ...(await homecoming(service, 'home back', () => service.bringBack(HOME))),
     ...(await offered.stop('home killed', TIMES_A_MONTH.homeKilled, HOME)),
   ];
@@ -136,7 +145,7 @@ async function otherLost(service: RegionalService): Promise<Figure[]> {
   ];
 }
 
-/** As if a bad release had ended them. They are started again at once, and their slots come home later. */
+/** Simulates a crash caused by a bad release. The processes restart at once, and their slots return later. */
 async function processesKilled(service: RegionalService): Promise<Figure[]> {
   const offered = new Offered(service);
   await service.killOne(HOME, 'holdfast');
@@ -154,7 +163,7 @@ async function leaderKilled(service: RegionalService): Promise<Figure[]> {
   return offered.stop("etcd's leader killed", TIMES_A_MONTH.leaderKilled);
 }
 
-/** A process that starts in a region that is cut off: its own place has all it needs. */
+/** A process that starts in an isolated region can still serve the locks of that region's place. */
 async function startedAlone(service: RegionalService): Promise<Figure[]> {
   const region = 'eu-west';
   await service.killOne(region, 'holdfast');
@@ -206,11 +215,11 @@ async function random(service: RegionalService, seconds: number): Promise<Figure
   ];
 }
 
-/** The longest first, so that those who run several at once end together. */
+/** Longest first, so that parallel services finish at about the same time. */
 export const FAULTS: readonly Scenario[] = [
   { name: 'random', about: 'random cuts and kills', run: random },
-  { name: 'home-killed', about: 'the home is killed, and comes back', run: homeKilled },
-  { name: 'home-cut', about: 'the home is cut off, and joined again', run: homeCut },
+  { name: 'home-killed', about: 'the home region is killed and comes back', run: homeKilled },
+  { name: 'home-cut', about: 'the home region is cut off and reconnected', run: homeCut },
   { name: 'processes-killed', about: 'all Holdfast processes at home are killed', run: processesKilled },
   { name: 'other-lost', about: 'a region that is not the home is killed', run: otherLost },
   { name: 'started-alone', about: 'a process starts in a region that is cut off', run: startedAlone },

@@ -1,8 +1,8 @@
 /**
- * `npm run bench:regions`: one lock service in three regions of this machine, with the
- * delays of real ones. Measures the targets of docs/operating/regions.md: first latencies, with nothing else
- * running, then several services side by side while regions are cut off, killed and
- * brought back. Needs root and Linux, see network.ts.
+ * `npm run bench:regions`: runs one lock service in three simulated regions on this machine, with realistic
+ * network delays, and measures the targets of docs/operating/regions.md. It first measures latencies with
+ * nothing else running. It then runs several services in parallel while regions are cut off, killed and
+ * restored. Needs root and Linux; see network.ts.
  */
 import { Command, Option } from 'commander';
 import { processors } from '../../loadtest/report/machine.ts';
@@ -26,30 +26,32 @@ interface Options {
 const GROUPS: Readonly<Record<string, readonly Scenario[]>> = { quiet: QUIET, faults: FAULTS };
 const names = [...Object.keys(GROUPS), ...[...QUIET, ...FAULTS].map(({ name }) => name)];
 const options = new Command('bench:regions')
-  .addOption(new Option('--only <names>', `some of ${names.join(', ')}`).default('quiet,faults'))
-  .option('--runs <n>', 'how often each is repeated', Number, 1)
-  .option('--seconds <s>', 'of random faults', Number, 600)
+  .addOption(
+    new Option('--only <names>', `scenarios or groups to run: ${names.join(', ')}`).default('quiet,faults'),
+  )
+  .option('--runs <n>', 'runs of each scenario', Number, 1)
+  .option('--seconds <s>', 'duration of the random faults', Number, 600)
   .option(
     '--at-once <n>',
-    'services that have faults side by side; with too many for the machine, times are missed',
+    'services that run fault scenarios in parallel; too many will miss the timing targets',
     Number,
     2,
   )
-  .option('--out <folder>', 'for regions.md and regions.json', 'reports/regions')
+  .option('--out <folder>', 'output folder for regions.md and regions.json', 'reports/regions')
   .parse()
   .opts<Options>();
 
 const figures: Figure[] = [];
 const failures: string[] = [];
 
-/** The scenarios of a group that were asked for, each as often as it has to run. */
+/** The selected scenarios of a group, each repeated `--runs` times. */
 function wanted(group: string): Scenario[] {
   const only = options.only.split(',');
   const scenarios = GROUPS[group].filter(({ name }) => only.includes(group) || only.includes(name));
   return scenarios.flatMap((scenario) => Array.from({ length: options.runs }, () => scenario));
 }
 
-/** Runs what is left of `scenarios` on a service of its own, one after the other. */
+/** Starts a service and runs scenarios from the shared queue on it until the queue is empty. */
 async function work(
   cluster: Cluster,
   scenarios: Scenario[],
@@ -68,7 +70,7 @@ async function work(
         process.stderr.write(`  ${what}: ${value.toFixed(1)} ${unit}\n`);
       figures.push(...measured);
     } catch (error) {
-      process.stderr.write(`  ${name} broke off: ${String(error)}\n`);
+      process.stderr.write(`  ${name} failed: ${String(error)}\n`);
       failures.push(`${name}: ${String(error)}`);
       await service.repair();
     }
@@ -101,7 +103,7 @@ async function measure(cluster: Cluster): Promise<Report> {
 
 const lacks = missing();
 if (lacks !== undefined) {
-  process.stderr.write(`this machine can't have several networks: ${lacks}\n`);
+  process.stderr.write(`cannot create network namespaces on this machine; missing: ${lacks}\n`);
   process.exit(Exit.unavailable);
 }
 const report = await runWithCluster('regions', measure);

@@ -1,9 +1,9 @@
-/** What clients of several regions see: latencies, pauses, and claims that can be checked. */
+/** Measures what clients in several regions see: latencies, pauses, and claims for the safety check. */
 import { type Holdfast, HoldfastError, LockHeldError } from '../../src/client/index.ts';
 import type { Held } from '../../test/chaos/checker.ts';
 import { pause } from '../../test/servers/holdfast.ts';
 
-/** Sorted, in ms. */
+/** @param sorted latencies in ascending order */
 export function percentile(sorted: readonly number[], share: number): number {
   return sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? Number.NaN;
 }
@@ -19,7 +19,7 @@ export async function acquireTimes(
     for (let i = 0; performance.now() < until; i++) {
       const from = performance.now();
       const lock = await holdfast.acquire(`${prefix}${caller}-${i % 64}`, { maxHoldMs: 0 });
-      // The first one opens the connection.
+      // The first acquire also opens the connection, so it is not counted.
       if (i > 0) times.push(performance.now() - from);
       await lock.release();
     }
@@ -28,11 +28,11 @@ export async function acquireTimes(
   return times.sort((a, b) => a - b);
 }
 
-/** Takes locks all the time, one after the other in each of a few callers, and remembers when it got them. */
+/** Acquires locks continuously with a few sequential callers, and records the time of each grant. */
 export class Steady {
   /** When locks were granted, on the clock of `performance.now()`. */
   readonly grants: number[] = [];
-  /** The longest time that one of them had to wait, in ms. */
+  /** The latency of the slowest acquire, in ms. */
   slowestMs = 0;
   readonly errors: string[] = [];
   private readonly over = new AbortController();
@@ -70,7 +70,7 @@ export class Steady {
   }
 }
 
-/** Clients that compete for a few locks. What they held can be checked afterwards. */
+/** Clients that compete for a few locks and record their claims for a later safety check. */
 export class Rivals {
   readonly held: Held[] = [];
   private isOver = false;

@@ -1,9 +1,8 @@
 /**
- * Three regions on one machine: network namespaces, joined by lines that are as slow as
- * those between real regions. `vde-wirefilter` delays the packets, because not every
- * kernel has netem.
+ * Three regions on one machine: network namespaces, connected by links with the delays of real regions.
+ * `vde-wirefilter` delays the packets, because not every kernel has netem.
  *
- *   line: up ─ cut: packets vanish, nobody is told ─► cut ─ heal ─► up
+ *   link: up ─ cut: packets are silently dropped ─► cut ─ heal ─► up
  *
  * Needs root, `ip` (package iproute2) and /dev/net/tun. Debian's package vde2 is unpacked once
  * into the cache.
@@ -28,7 +27,7 @@ const DISTANCES: readonly (readonly [Region, Region, number])[] = [
 ];
 
 const STOP_MS = 1_000;
-/** Connects to the etcd of another region a few times. */
+/** A script that times a few connections to the etcd of another region. */
 const PROBE = `
   const times = [];
   const next = () => {
@@ -43,7 +42,7 @@ const PROBE = `
   next();`;
 const READY_MS = 5_000;
 
-/** Of a region, as the other regions see it: a part of the network that is set aside for benchmarks. */
+/** The address at which other regions reach a region, from the range reserved for benchmarks. */
 export function addressOf(region: Region): string {
   return `198.19.${REGIONS.indexOf(region) + 1}.1`;
 }
@@ -52,7 +51,7 @@ export function roundTripMs(one: Region, other: Region): number {
   return DISTANCES.find((line) => line.includes(one) && line.includes(other) && one !== other)?.[2] ?? 0;
 }
 
-/** Says what this machine lacks for such a network, or undefined. */
+/** Returns what this machine lacks to build the network, or undefined. */
 export function missing(): string | undefined {
   if (process.getuid?.() !== 0) return 'root';
   try {
@@ -70,7 +69,7 @@ export class Network {
   private readonly programs: string;
   private readonly namespaces = new Map<Region, Namespace>();
   private readonly switches: Child[] = [];
-  /** By "us-east us-west". A line that is cut has no process. */
+  /** The delay process of each link, keyed like "us-east us-west". A cut link has none. */
   private readonly lines = new Map<string, Child>();
 
   private constructor(folder: string, programs: string) {
@@ -78,7 +77,7 @@ export class Network {
     this.programs = programs;
   }
 
-  /** @param folder for the sockets of the lines */
+  /** @param folder holds the sockets of the links */
   static async make(folder: string): Promise<Network> {
     const network = new Network(folder, await provideVde());
     for (const region of REGIONS) {
@@ -93,12 +92,12 @@ export class Network {
     return network;
   }
 
-  /** Where this machine reaches a region at once, whatever is cut. */
+  /** The address at which the host reaches a region without delay, even while it is cut off. */
   nearAddress(region: Region): string {
     return this.namespaces.get(region)!.address;
   }
 
-  /** The command that runs another one in a region. */
+  /** The command prefix that runs a program inside a region. */
   inside(region: Region): readonly string[] {
     return this.namespaces.get(region)!.command;
   }
@@ -117,7 +116,7 @@ export class Network {
     }
   }
 
-  /** Joins all regions again. */
+  /** Reconnects all regions. */
   heal(): void {
     for (const [one, other, ms] of DISTANCES) {
       const key = `${one} ${other}`;
@@ -140,7 +139,7 @@ export class Network {
     for (const namespace of this.namespaces.values()) namespace.remove();
   }
 
-  /** Gives `region` its end of the line to `other`. */
+  /** Creates the end of the link to `other` inside `region`. */
   private async plug(region: Region, other: Region): Promise<void> {
     const device = `to-${other}`;
     const socket = this.socket(region, other);
@@ -148,7 +147,8 @@ export class Network {
     this.switches.push(this.start(['vde_switch', '-s', socket, '-tap', device], command));
     const until = Date.now() + READY_MS;
     while (!existsSync(join(socket, 'ctl'))) {
-      if (Date.now() > until) throw new Error(`vde_switch made no device ${device}: is there /dev/net/tun?`);
+      if (Date.now() > until)
+        throw new Error(`vde_switch did not create ${device}; is /dev/net/tun available?`);
       await new Promise((resolve) => setTimeout(resolve, 10));
     }
     this.run(region, `ip link set ${device} up`);
@@ -159,7 +159,7 @@ export class Network {
     return join(this.folder, `${region}-${other}`);
   }
 
-  /** These programs end when their standard input does, so they never outlive this process. */
+  /** These programs exit when their standard input closes, so they never outlive this process. */
   private start([name, ...args]: readonly string[], prefix: readonly string[] = []): Child {
     const [command, ...rest] = [...prefix, join(this.programs, 'usr/bin', name), ...args];
     const libraries = join(

@@ -1,7 +1,7 @@
 /**
- * How long clients can't work because of a fault. In each region a client asks for a free global
- * lock every 100 ms, whatever became of the requests before. One is good when it has its
- * final answer, repeats included, within 2 s. Each other one counts as 100 ms lost.
+ * Measures how much working time clients lose to a fault. In each region, a client requests a free global
+ * lock every 100 ms, regardless of earlier requests. A request is good if its final response arrives within 2
+ * s, including retries. Every other request counts as 100 ms lost.
  */
 import type { Holdfast } from '../../src/client/index.ts';
 import { REGIONS, type Region } from './network.ts';
@@ -18,19 +18,19 @@ export class Offered {
   private readonly lost = new Map<Region, number>(REGIONS.map((region) => [region, 0]));
   private readonly timer: NodeJS.Timeout;
   private readonly prefix = fresh('offered');
-  private asked = 0;
+  private requests = 0;
 
   constructor(service: RegionalService) {
     this.clients = REGIONS.map((region) => [region, service.client(region, PATIENT)]);
     this.timer = setInterval(() => {
-      for (const [region, client] of this.clients) void this.ask(region, client);
+      for (const [region, client] of this.clients) void this.request(region, client);
     }, EVERY_MS);
   }
 
   /**
-   * @param fault in words
-   * @param timesAMonth how often it is assumed to happen
-   * @param lost the region whose clients are listed apart, because the region itself is gone
+   * @param fault a description of the fault
+   * @param timesAMonth how often per month it is assumed to happen
+   * @param lost a region that failed entirely, whose clients are reported separately
    */
   async stop(fault: string, timesAMonth: number, lost?: Region): Promise<Figure[]> {
     clearInterval(this.timer);
@@ -49,14 +49,14 @@ export class Offered {
     return figures;
   }
 
-  private async ask(region: Region, client: Holdfast): Promise<void> {
+  private async request(region: Region, client: Holdfast): Promise<void> {
     const late = setTimeout(() => this.lost.set(region, this.lost.get(region)! + 1), GOOD_MS);
     try {
-      const lock = await client.acquire(`${this.prefix}${this.asked++}`, { maxHoldMs: 0 });
+      const lock = await client.acquire(`${this.prefix}${this.requests++}`, { maxHoldMs: 0 });
       clearTimeout(late);
       void lock.release().catch(() => {});
     } catch {
-      // No final answer: it counts when its time is over.
+      // No final response: the timer counts the request as lost.
     }
   }
 }

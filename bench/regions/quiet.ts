@@ -1,4 +1,6 @@
-/** Latencies, and what else needs few seconds: the targets of docs/operating/regions.md while little is wrong. */
+/**
+ * Short scenarios with few or no faults, mostly latencies. Their targets are in docs/operating/regions.md.
+ */
 import { LockHeldError } from '../../src/client/index.ts';
 import { pause } from '../../test/servers/holdfast.ts';
 import { acquireTimes, percentile, Steady } from './measure.ts';
@@ -23,7 +25,7 @@ async function agree(service: RegionalService): Promise<Figure[]> {
   await Promise.all(clients.map((client) => client.close()));
   return [
     {
-      what: 'names that are asked for in three regions and have not one holder',
+      what: 'names requested in three regions that did not get exactly one holder',
       value: wrong,
       unit: '',
       max: 0,
@@ -47,7 +49,7 @@ async function regional(service: RegionalService): Promise<Figure[]> {
   await Promise.all([plain.close(), placed.close()]);
   return [
     {
-      what: 'regional acquire at home, P50, beyond a cluster without places',
+      what: 'regional acquire at home, P50, compared with a cluster without places',
       value: percentile(
         differences.sort((a, b) => a - b),
         0.5,
@@ -55,9 +57,9 @@ async function regional(service: RegionalService): Promise<Figure[]> {
       unit: 'ms',
       max: 1,
     },
-    { what: 'its errors while the region is cut off', value: steady.errors.length, unit: '', max: 0 },
+    { what: 'regional errors while the region is cut off', value: steady.errors.length, unit: '', max: 0 },
     {
-      what: 'its longest pause meanwhile',
+      what: 'longest regional pause meanwhile',
       value: steady.longestPauseMs(steady.grants[0]),
       unit: 'ms',
       max: 1_000,
@@ -112,7 +114,7 @@ async function session(service: RegionalService): Promise<Figure[]> {
   const isRight = cut.status === 503 && cut.body.expiresInMs !== undefined;
   return [
     { what: 'keep-alive over two places: not 200', value: kept.status === 200 ? 0 : 1, unit: '', max: 0 },
-    { what: 'one of them cut off: not 503 with the earliest end', value: isRight ? 0 : 1, unit: '', max: 0 },
+    { what: 'one place cut off: not 503 with the earliest expiry', value: isRight ? 0 : 1, unit: '', max: 0 },
   ];
 }
 
@@ -128,7 +130,7 @@ async function silentServer(service: RegionalService): Promise<Figure[]> {
   const next = times.find((at) => at > from + 500) ?? Infinity;
   return [
     {
-      what: 'client with three URLs, its nearest server silent: next success',
+      what: 'client with three URLs, nearest server frozen: next success',
       value: (next - from) / 1_000,
       unit: 's',
       max: 3,
@@ -137,10 +139,10 @@ async function silentServer(service: RegionalService): Promise<Figure[]> {
 }
 
 export const QUIET: readonly Scenario[] = [
-  { name: 'agree', about: 'one name, asked for in three regions at once', run: agree },
+  { name: 'agree', about: 'one name, requested in three regions at once', run: agree },
   { name: 'latency', about: 'global acquires', run: latency },
   { name: 'remote', about: "acquires in another region's place", run: remote },
-  { name: 'regional', about: 'a place of one region, also alone', run: regional },
+  { name: 'regional', about: 'a single-region place, also while cut off', run: regional },
   { name: 'session', about: 'a session over two places', run: session },
-  { name: 'client', about: 'the nearest server of a client falls silent', run: silentServer },
+  { name: 'client', about: 'the nearest server of a client stops responding', run: silentServer },
 ];

@@ -7,32 +7,32 @@ export interface Report {
   readonly at: string;
   readonly machine: string;
   readonly runs: number;
-  /** Between regions, in ms, as measured. */
+  /** The measured round trips between regions, in ms. */
   readonly roundTrips: Readonly<Record<string, number>>;
   readonly figures: readonly Figure[];
-  /** Scenarios that broke off, and why. */
+  /** The scenarios that failed, with the reasons. */
   readonly failures: readonly string[];
 }
 
 /** 99.99 % of 30 days. */
 const LOST_SECONDS_MAX = 259;
 
-/** A row for each figure: the median of the runs, and the worst one, which decides. */
+/** One row per figure, with the median and the worst run. The worst run decides the verdict. */
 export function markdown({ machine, runs, roundTrips, figures, failures }: Report): string {
   const distances = Object.entries(roundTrips).map(([key, ms]) => `${key} ${rounded(ms)} ms`);
   return [
-    `${machine}. Runs of each: ${runs}. Round trips: ${distances.join(', ')}.`,
+    `${machine}. Runs per scenario: ${runs}. Round trips: ${distances.join(', ')}.`,
     '',
     '| what | target | median | worst | |',
     '| --- | --- | --- | --- | --- |',
     ...byWhat(figures).map(row),
     ...month(figures),
-    ...failures.map((failure) => `\nBroke off: ${failure}`),
+    ...failures.map((failure) => `\nFailed: ${failure}`),
     '',
   ].join('\n');
 }
 
-/** The figures of all runs, the best first. */
+/** Groups the figures of all runs, best first. */
 function byWhat(figures: readonly Figure[]): Figure[][] {
   const rows = new Map<string, Figure[]>();
   for (const figure of figures) {
@@ -50,7 +50,9 @@ function row(all: readonly Figure[]): string {
   return `| ${what} | ≤ ${max} ${unit} | ${shown} | ${worst <= max ? 'met' : '**missed**'} |`;
 }
 
-/** What the faults cost clients of global names in a month, if each is as bad as the worst one that was measured. */
+/**
+ * The time that clients of global locks lose per month, if every fault is as bad as the worst one measured.
+ */
 function month(figures: readonly Figure[]): string[] {
   const faults = byWhat(figures.filter(({ timesAMonth }) => timesAMonth !== undefined)).map((all) => {
     const { what, value, timesAMonth = 0 } = all.at(-1)!;
@@ -60,7 +62,7 @@ function month(figures: readonly Figure[]): string[] {
   const sum = faults.reduce((all, { seconds }) => all + seconds, 0);
   return [
     '',
-    '| global names, clients outside a lost region | s each time | times a month (assumed) | s a month |',
+    '| global names, clients outside a lost region | s per fault | faults per month (assumed) | s per month |',
     '| --- | --- | --- | --- |',
     ...faults.map(
       ({ what, value, timesAMonth, seconds }) =>

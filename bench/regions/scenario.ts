@@ -1,13 +1,13 @@
-/** What a scenario is, and what it finds out. */
+/** The types of a scenario and of its results. */
 import type { RegionalService } from './service.ts';
 
 export interface Figure {
   readonly what: string;
   readonly value: number;
   readonly unit: string;
-  /** The target: the value must not be higher. Infinity: there is none. */
+  /** The target, as an upper bound. Infinity means no target. */
   readonly max: number;
-  /** The seconds that clients lose with a fault: how often it is assumed to happen in a month. */
+  /** Set if the value is time lost to a fault: how often per month that fault is assumed to happen. */
   readonly timesAMonth?: number;
 }
 
@@ -17,6 +17,6 @@ export interface Scenario {
   run(service: RegionalService, seconds: number): Promise<Figure[]>;
 }
 
-/** A name that no other step of this run has used. */
+/** Makes `fresh` return a name prefix that no other step of this run has used. */
 let step = 0;
 export const fresh = (what: string): string => `${what}-${step++}-`;

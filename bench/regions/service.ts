@@ -1,8 +1,8 @@
 /**
- * One lock service in three regions: an etcd cluster over all of them for the global
- * place, and for each region an etcd and a place of its own.
+ * One lock service in three regions: an etcd cluster across all regions for the global place, and a separate
+ * etcd and place for each region.
  *
- *   region: up ─ lose: all its processes are killed, its lines cut ─► lost ─ bring back ─► up
+ *   region: up ─ lose: all its processes are killed, its links cut ─► lost ─ bring back ─► up
  */
 import { execFileSync } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs';
@@ -16,7 +16,7 @@ import { pause, ROOT } from '../../test/servers/holdfast.ts';
 import { addressOf, Network, REGIONS, type Region } from './network.ts';
 
 export const HOME: Region = 'us-east';
-/** Of the global place; `src/storage/slots` gives a place of several regions so many. */
+/** The number of slots that `src/storage/slots` gives a multi-region place. */
 const GLOBAL_SLOTS = 512;
 const GLOBAL_PORT = 2379;
 const REGIONAL_PORT = 2479;
@@ -39,7 +39,7 @@ export class RegionalService {
   readonly apiKey: string;
   private readonly folder: string;
   private readonly etcd: Binary;
-  /** By "us-east holdfast". */
+  /** Keyed like "us-east holdfast". */
   private readonly children = new Map<string, Child>();
 
   private constructor(folder: string, network: Network, etcd: Binary) {
@@ -73,7 +73,7 @@ export class RegionalService {
     return new Holdfast({ url: this.url(region), apiKey: this.apiKey, ...options });
   }
 
-  /** Kills all that runs in a region, as if its power had failed. */
+  /** Kills everything in a region, as in a power failure. */
   async lose(region: Region): Promise<void> {
     const inside = [...this.children].filter(([key]) => key.startsWith(region));
     for (const [key, child] of inside) {
@@ -92,7 +92,7 @@ export class RegionalService {
     await child.ended;
   }
 
-  /** Starts what is not running there. */
+  /** Starts the region's programs that are not running. */
   start(region: Region): void {
     this.startEtcds(region);
     if (!this.children.has(`${region} holdfast`)) this.startHoldfast(region);
@@ -104,12 +104,12 @@ export class RegionalService {
     await this.serving(region);
   }
 
-  /** Stops a process in the middle of everything: it accepts connections and says nothing. */
+  /** Freezes or resumes a process. A frozen process accepts connections but does not respond. */
   freeze(region: Region, signal: 'SIGSTOP' | 'SIGCONT'): void {
     this.children.get(`${region} holdfast`)!.process.kill(signal);
   }
 
-  /** The address of a process without places, on an etcd of its own, to compare with. It is started on first use. */
+  /** The URL of a baseline process without places, on its own etcd. It is started on first use. */
   async plainUrl(region: Region): Promise<string> {
     const url = `http://${this.network.nearAddress(region)}:${PLAIN_HTTP_PORT}`;
     if (this.children.has(`${region} plain`)) return url;
@@ -117,13 +117,13 @@ export class RegionalService {
     writeFileSync(this.path('plain.yaml'), JSON.stringify({ shards }));
     this.startEtcd(region, 'plain etcd', PLAIN_PORT, [region]);
     this.startProcess(region, 'plain', ['--shards', this.path('plain.yaml')], PLAIN_HTTP_PORT);
-    await this.answering(url, `${region} plain`);
+    await this.untilReady(url, `${region} plain`);
     return url;
   }
 
   /**
-   * Starts a client inside a region that knows all servers. `granted` is called for each lock
-   * it gets. Returns a function that ends it.
+   * Starts a client inside a region, with the URLs of all servers. `granted` is called for each lock that it
+   * acquires. Returns a function that stops the client.
    */
   startTraveller(region: Region, granted: () => void): () => void {
     const url = [region, ...REGIONS.filter((other) => other !== region)].map(
@@ -145,19 +145,21 @@ export class RegionalService {
     }
   }
 
-  /** Resolves when the region's process says that it can be used. */
+  /** Resolves when the region's process reports ready. */
   async serving(region: Region): Promise<void> {
-    await this.answering(this.url(region), `${region} holdfast`);
+    await this.untilReady(this.url(region), `${region} holdfast`);
   }
 
-  /** Resolves when the home owns all global slots and has the leader, which is moved if need be. */
+  /**
+   * Resolves when the home region owns all global slots and has the etcd leader, which is moved if necessary.
+   */
   async settled(): Promise<void> {
     await waitFor('the slots to be home', 180_000, async () => (await this.ownerOfGlobal()) === HOME);
     await this.moveLeaderHome();
     await waitFor('the leader to be home', 30_000, async () => (await this.leader()) === HOME);
   }
 
-  /** The region that owns all global slots, or undefined while several do, none, or regions disagree. */
+  /** The region that owns all global slots; undefined if there is no single owner or the regions disagree. */
   async ownerOfGlobal(): Promise<Region | undefined> {
     const owners = await Promise.all(REGIONS.map((region) => this.ownerSeenFrom(region)));
     return owners.every((owner) => owner === owners[0]) ? owners[0] : undefined;
@@ -170,7 +172,7 @@ export class RegionalService {
     return REGIONS.find((region) => global.owners[0].address.startsWith(`${addressOf(region)}:`));
   }
 
-  /** Where the leader of the global etcd is. */
+  /** The region of the global etcd's leader. */
   async leader(): Promise<Region | undefined> {
     for (const region of REGIONS) {
       const status = await this.status(region);
@@ -179,7 +181,7 @@ export class RegionalService {
     return undefined;
   }
 
-  /** As an operator does it with `etcdctl move-leader`. */
+  /** Does what `etcdctl move-leader` does. */
   private async moveLeaderHome(): Promise<void> {
     const [from, home] = [await this.leader(), await this.status(HOME)];
     if (from === undefined || from === HOME || home === undefined) return;
@@ -209,12 +211,12 @@ export class RegionalService {
     }
   }
 
-  private async answering(url: string, name: string): Promise<void> {
+  private async untilReady(url: string, name: string): Promise<void> {
     const until = Date.now() + READY_MS;
     while ((await this.json(`${url}/readyz`, {})) === undefined) {
       if (!this.children.get(name)!.isRunning || Date.now() > until) {
         throw new Error(
-          `${name} does not serve: ${readFileSync(this.path(`${name}.log`), 'utf8').slice(-4_000)}`,
+          `${name} is not ready: ${readFileSync(this.path(`${name}.log`), 'utf8').slice(-4_000)}`,
         );
       }
       await pause(50);

@@ -1,6 +1,6 @@
 /**
- * A client inside one region that knows the addresses of all. It takes and releases locks,
- * and prints a line for each.
+ * A client inside one region, with the addresses of all regions. It acquires and releases locks and prints a
+ * line for each.
  *
  *   node traveller.js '{"url":["http://198.19.3.1:7420"],"apiKey":"…"}'
  */

@@ -1,4 +1,4 @@
-/** The model's coefficients from measured points, and how well they tell the points they were not made from. Pure. */
+/** Fits the model's coefficients to measured points, and cross-validates the fit. Pure. */
 import { fitNonNegative, type Equation } from './least-squares.ts';
 import {
   chainsOf,
@@ -12,7 +12,7 @@ import {
   type Setting,
 } from '../../src/cli/capacity/model.ts';
 
-/** What was measured at a setting. */
+/** The measurement at one setting. */
 export interface Observation {
   readonly setting: Setting;
   readonly commitsPerSecond: number;
@@ -22,21 +22,21 @@ export interface Observation {
   readonly cores: Cores;
 }
 
-/** An observation beside what the model makes of it. */
+/** An observation with the model's predictions for it. */
 export interface Checked<T extends Observation> {
   readonly observation: T;
-  /** From coefficients that were fitted with this point. */
+  /** Predicted by a fit that includes this point. */
   readonly fitted: Prediction;
-  /** From coefficients that were fitted with all other points. */
+  /** Predicted by a fit to all other points. */
   readonly unseen: Prediction;
 }
 
-/** In µs: so little CPU time that its relative error says nothing. */
+/** Floors for relative errors: below these values a relative error is meaningless. */
 const CORES_MIN = 0.02;
 const MS_MIN = 0.2;
 const MICRO = 1e6;
 
-/** Throws when there is no observation. */
+/** Throws if there are no observations. */
 export function fit(observations: readonly Observation[]): Coefficients {
   if (observations.length === 0) throw new Error('there is no measured point to fit the model to');
   const cost = (part: keyof Cores, features: (o: Observation) => number[]): number[] =>
@@ -58,7 +58,7 @@ export function fit(observations: readonly Observation[]): Coefficients {
     etcd: { op: etcd[0], commit: etcd[1], second: etcd[2] },
     load: { op: load[0], frame: load[1], second: load[2] },
     roundTrip: fitRoundTrip(observations),
-    answering: fitAnswering(observations),
+    answering: fitResponseTime(observations),
   };
 }
 
@@ -76,11 +76,11 @@ function fitRoundTrip(observations: readonly Observation[]): Coefficients['round
   return { baseMs, perOpMs, perNeighbourMs, queueMs };
 }
 
-function fitAnswering(observations: readonly Observation[]): Coefficients['answering'] {
+function fitResponseTime(observations: readonly Observation[]): Coefficients['answering'] {
   const equations = observations.map(({ setting, commitMs, commitsPerSecond, p50Ms, cores }) => {
     const known = commitLatencyMs(commitMs, commitsPerSecond / chainsOf(setting), setting.wait);
     const queue = queueing(utilizationOf(setting, cores, 1));
-    // Relative to the whole latency: what is left of it beside the commits may be next to nothing.
+    // Weight by the whole latency, because the remainder after the commits may be close to zero.
     const weight = 1 / Math.max(MS_MIN, p50Ms) ** 2;
     return { features: [1, queue, setting.forwarded], value: p50Ms - known, weight };
   });
@@ -89,12 +89,12 @@ function fitAnswering(observations: readonly Observation[]): Coefficients['answe
   return { overheadMs, queueMs, hopMs, p95OfP50 };
 }
 
-/** Deviations count by their part of the value. */
+/** An equation whose error is weighted relative to its value. */
 function relative(features: readonly number[], value: number, least: number): Equation {
   return { features, value, weight: 1 / Math.max(least, Math.abs(value)) ** 2 };
 }
 
-/** Each point beside the model's prediction, with and without having seen it. */
+/** Leave-one-out validation: predicts each point with and without including it in the fit. */
 export function check<T extends Observation>(observations: readonly T[]): Checked<T>[] {
   const all = fit(observations);
   return observations.map((observation, i) => {
@@ -105,7 +105,7 @@ export function check<T extends Observation>(observations: readonly T[]): Checke
   });
 }
 
-/** How far off the model is: medians of |model / measured − 1|. */
+/** The model's errors: medians of |model / measured − 1|. */
 export interface Errors {
   readonly points: number;
   readonly p50: number;
@@ -113,7 +113,7 @@ export interface Errors {
   readonly cores: number;
 }
 
-/** @param of with the point, or without having seen it */
+/** @param of whether the predictions come from a fit with or without the point */
 export function errorsOf(checked: readonly Checked<Observation>[], of: 'fitted' | 'unseen'): Errors {
   const median = (error: (one: Checked<Observation>) => [model: number, measured: number]): number => {
     const errors = checked.map((one) => {
@@ -130,7 +130,7 @@ export function errorsOf(checked: readonly Checked<Observation>[], of: 'fitted' 
   };
 }
 
-/** Without the load. */
+/** The cores of Holdfast and etcd, excluding the load driver. */
 export function productCores({ front, lanes: workers, other, etcd }: Cores): number {
   return front + workers + other + etcd;
 }

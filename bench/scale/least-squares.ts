@@ -1,14 +1,13 @@
 /**
- * Least squares with coefficients that are never negative: a cost below zero
- * has no meaning, and would make every extrapolation worthless. Coordinate
- * descent, for the handful of features that the model has.
+ * Non-negative least squares. A negative cost is meaningless and would ruin any extrapolation. Coordinate
+ * descent is enough for the model's few features.
  */
 
 const ROUNDS = 20_000;
 const SMALL = 1e-12;
 
 export interface Equation {
-  /** One value a feature. */
+  /** One value per feature. */
   readonly features: readonly number[];
   readonly value: number;
   /** How much a deviation counts; 1 / value² makes deviations relative. */
@@ -18,7 +17,7 @@ export interface Equation {
 /** The coefficients ≥ 0 that minimize Σ weight · (features · coefficients − value)². A feature that is zero everywhere gets 0. */
 export function fitNonNegative(equations: readonly Equation[]): number[] {
   const count = equations[0]?.features.length ?? 0;
-  // Features differ by many orders of magnitude (ops a second beside a constant): each is brought to a norm of 1.
+  // Features differ by many orders of magnitude (ops/s next to a constant), so normalise each to a norm of 1.
   const norms = Array.from({ length: count }, (_, j) =>
     Math.sqrt(equations.reduce((sum, { features, weight }) => sum + weight * features[j] ** 2, 0)),
   );

@@ -1,12 +1,11 @@
 /**
- * `npm run bench:scale`: measures how rate, latency, CPU time and memory
- * change with the number of shards, workers, processes, clients, held names, ops in
- * a frame and waiters, and with the distance to etcd. A model is fitted to the
- * figures, which tells how many servers a rate needs.
+ * `npm run bench:scale`: measures how rate, latency, CPU time and memory change with the number of shards,
+ * workers, processes, clients, held locks, ops per frame and waiters, and with the distance to etcd. It fits
+ * a model to the results, which estimates how many servers a given rate needs.
  *
- *   npm run bench:scale -- --quick                  everything, tiny: to see that it works
- *   npm run bench:scale -- --only batch,distance    some of it
- *   npm run bench:scale -- --plan 10000000          how much so many ops a second need, from the last run
+ *   npm run bench:scale -- --quick                  a smoke test of all dimensions
+ *   npm run bench:scale -- --only batch,distance    selected dimensions
+ *   npm run bench:scale -- --plan 10000000          size a deployment for this rate, from the last run
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { cpus } from 'node:os';
@@ -42,11 +41,11 @@ interface Options {
   readonly keepReference?: boolean;
 }
 
-/** Points that plans are made from where nothing has been measured yet. */
+/** Stored measurements, used for plans if there is no local run. */
 const REFERENCE = join(ROOT, 'bench', 'scale', 'reference.json');
 const SECONDS = 20;
 const QUICK_SECONDS = 1;
-/** Until compilers are done with a fresh process. */
+/** Long enough for the JIT compiler to finish with a fresh process. */
 const WARMUP_SECONDS = 5;
 
 function readOptions(): Options {
@@ -55,21 +54,29 @@ function readOptions(): Options {
   const program = new Command('bench:scale')
     .option('--only <dimension,…>', names.join(', '), list, names)
     .option('--seconds <s>', `measured time of a point (default ${SECONDS}, quick ${QUICK_SECONDS})`, Number)
-    .option('--warmup <s>', `time before it at the same rate (default ${WARMUP_SECONDS}, quick 0.5)`, Number)
-    .option('--runs <n>', 'how often everything is measured, in turns; medians are printed', Number, 1)
-    .option('--quick', 'few points, low rates, short: to see that it works')
-    .option('--held <names>', 'the most that are held; 10,000,000 takes minutes and 6 GB', Number, 1_000_000)
-    .option('--out <folder>', 'for the report', join('reports', 'scale'))
+    .option('--warmup <s>', `warm-up at the same rate (default ${WARMUP_SECONDS}, quick 0.5)`, Number)
+    .option('--runs <n>', 'interleaved runs of each point; medians are printed', Number, 1)
+    .option('--quick', 'smoke test: few points, low rates, short runs')
+    .option(
+      '--held <names>',
+      'maximum number of held locks; 10,000,000 takes minutes and 6 GB',
+      Number,
+      1_000_000,
+    )
+    .option('--out <folder>', 'output folder for the report', join('reports', 'scale'))
     .option('--markdown', 'print tables as Markdown')
-    .option('--plan <ops/s,…>', 'measure nothing; say what so many need', (t) => list(t).map(Number))
-    .option('--shards <n>', 'with --plan: also all of it in one cluster of so many shards', Number)
-    .option('--p50 <ms>', 'with --plan: the most that is wanted', Number, DEFAULT_LIMITS.p50Ms)
-    .option('--from <file>', 'measure nothing; report, or plan from, what the scale.json of a run says')
-    .option('--keep-reference', `keep the points in ${REFERENCE}`)
+    .option('--plan <ops/s,…>', 'size a deployment for these rates, without measuring', (t) =>
+      list(t).map(Number),
+    )
+    .option('--shards <n>', 'with --plan: also size a single cluster with this many shards', Number)
+    .option('--p50 <ms>', 'with --plan: the maximum P50', Number, DEFAULT_LIMITS.p50Ms)
+    .option('--from <file>', 'report or plan from this scale.json, without measuring')
+    .option('--keep-reference', `store the results in ${REFERENCE}`)
     .parse();
   const options = program.opts<Options>();
   const unknown = options.only.filter((name) => !names.includes(name));
-  if (unknown.length > 0) program.error(`there is no dimension ${unknown.join(', ')}: ${names.join(', ')}`);
+  if (unknown.length > 0)
+    program.error(`unknown dimension ${unknown.join(', ')}; allowed: ${names.join(', ')}`);
   return options;
 }
 
@@ -97,7 +104,7 @@ function readRun(path: string): Measured {
   return JSON.parse(readFileSync(path, 'utf8')) as Measured;
 }
 
-/** What a run measured: the named one, else the last one, else the one that is kept. */
+/** Reads the file given with --from, or else the last full run, or else the stored reference. */
 function measuredBefore({ from, out }: Options): { measured: Measured; path: string } {
   if (from !== undefined) return { measured: readRun(from), path: from };
   const last = join(out, 'scale.json');
@@ -120,8 +127,10 @@ function plan(options: Options, rates: readonly number[]): void {
   const shown = (table: Table): string => (options.markdown ? markdown(table) : text(table));
   const lines = [
     shown(planTable(plans, limits)),
-    ...(single.includes(undefined) ? [`One cluster of ${shards} shards can't do it within the limits.`] : []),
-    `\nFrom ${points.length} points of ${measured.at} (${path}). What is taken for granted:`,
+    ...(single.includes(undefined)
+      ? [`One cluster of ${shards} shards cannot sustain the rate within the limits.`]
+      : []),
+    `\nFrom ${points.length} points of ${measured.at} (${path}). Assumptions:`,
     ...assumptions(limits).map((line) => `- ${line}`),
     `\n${shown(coefficientTable(costs))}`,
   ];

@@ -1,8 +1,8 @@
-/** Several runs of a point as one: the median of each figure. Pure. */
+/** Combines the runs of a point by taking the median of each figure. Pure. */
 import { median } from '../../loadtest/results/median.ts';
 import type { CoresByPart, LoadSample, Memory, QueueSample, Sample, IdleSample } from './point.ts';
 
-/** One sample for each point, in the order in which the points came first. Failures add up. */
+/** Returns one sample per point, in order of first appearance. Failures are summed. */
 export function medians(samples: readonly Sample[]): Sample[] {
   const byPoint = new Map<string, Sample[]>();
   for (const sample of samples) {
@@ -21,7 +21,7 @@ function combine(samples: readonly Sample[]): Sample {
   const common = { cores, memory };
   if ('threads' in first) {
     const idle = samples as readonly IdleSample[];
-    // A thread is not the same one in another run: those of the first run stand for all.
+    // Threads cannot be matched between runs, so use those of the first run.
     return { ...first, ...common, before: median(idle.map(({ before }) => before)) };
   }
   const measured = samples as readonly (LoadSample | QueueSample)[];

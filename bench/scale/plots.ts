@@ -1,27 +1,27 @@
-/** What a dimension's figures look like: latency, and CPU time of an op, over its axis. */
+/** Plots a dimension's latency and CPU usage over its axis. */
 import { lineChart, type Series } from '../../loadtest/report/charts.ts';
 import type { Checked } from './fit.ts';
 import type { ModelPoint } from './measure/observe.ts';
 import { isIdleSample, isLoadSample, isQueueSample, type Dimension, type Sample } from './point.ts';
 
 export interface Plot {
-  /** For the SVG's file. */
+  /** The name of the SVG file. */
   readonly name: string;
   readonly svg: string;
   readonly caption: string;
 }
 
 const CAPTIONS = {
-  latency: 'From the time at which an op was meant to be sent: P50, and P95 dashed.',
+  latency: 'From the intended send time: P50, and P95 dashed.',
   cores: 'Holdfast and etcd together, without the load.',
 } as const;
 
-/** Drawn at this place on a logarithmic axis, which has no 0. */
+/** Where 0 is drawn on a logarithmic axis. */
 const ZERO_ON_LOG = 0.5;
 
 export function plotsOf(dimension: Dimension, samples: readonly Sample[]): Plot[] {
   const own = samples.filter((sample) => sample.dimension === dimension.name);
-  // Without an axis there is nothing to plot over.
+  // A plot needs at least two different x values.
   if (new Set(own.map(({ point }) => point.x)).size < 2 || own.some(isIdleSample)) return [];
   const timed = own.filter((sample) => isLoadSample(sample) || isQueueSample(sample));
   const latency = [
@@ -33,11 +33,11 @@ export function plotsOf(dimension: Dimension, samples: readonly Sample[]): Plot[
   });
   return [
     plot(dimension, 'latency', `${dimension.title}: latency`, 'ms', latency),
-    plot(dimension, 'cores', `${dimension.title}: processor time`, 'cores', used),
+    plot(dimension, 'cores', `${dimension.title}: CPU time`, 'cores', used),
   ];
 }
 
-/** Every point once: where the model is right, it lies on the line. */
+/** Plots predicted against measured values. A correct prediction lies on the diagonal. */
 export function modelPlots(checked: readonly Checked<ModelPoint>[]): Plot[] {
   if (checked.length < 2) return [];
   const of = (
@@ -54,7 +54,7 @@ export function modelPlots(checked: readonly Checked<ModelPoint>[]): Plot[] {
       x: { label: `measured ${label}`, log: true },
       y: { label: `predicted ${label}`, log: true },
       series: [
-        { name: 'predicted without having seen the point', points, dots: true },
+        { name: 'predicted from all other points', points, dots: true },
         { name: 'as measured', points: ends.map((end): [number, number] => [end, end]), dashed: true },
       ],
     });

@@ -1,17 +1,19 @@
-/** What a dimension lists, and what measuring one of its points gives. */
+/** The points of a dimension, and the samples that measuring them produces. */
 import type { ThreadUse } from './measure/threads.ts';
 
-/** How the system is built. Points of one dimension with the same system share one start. */
+/**
+ * The system under test. Consecutive points of a dimension with the same system reuse the running servers.
+ */
 export interface System {
   readonly store: 'etcd' | 'embedded';
   /** One etcd member each. */
   readonly shards: number;
   readonly processes: number;
-  /** Of each process. */
+  /** Workers per process. */
   readonly lanes: number;
   /** Added to each round trip to etcd, ms. */
   readonly distanceMs: number;
-  /** Of etcd, instead of what `holdfast up` gives it. */
+  /** Overrides the etcd settings of `holdfast up`. */
   readonly etcd?: EtcdVariant;
 }
 
@@ -22,41 +24,41 @@ export interface EtcdVariant {
 }
 
 export interface Load {
-  /** One that comes with the load driver. */
+  /** A built-in workload of the load driver. */
   readonly workload: string;
-  /** How uneven names are asked for: the n-th n^−zipf times as often as the first; 0: all alike. */
+  /** The Zipf exponent: the n-th name is requested n^−zipf times as often as the first. 0 is uniform. */
   readonly zipf?: number;
   readonly rate: number;
   readonly sockets: number;
   readonly opsPerFrame: number;
   readonly names: number;
-  /** Whose slots the names of a process's frames are in: its own, those of others, or anybody's. */
+  /** Who owns the names that are sent to a process: that process, other processes, or any process. */
   readonly owner: 'own' | 'others' | 'any';
 }
 
 interface PointBase {
-  /** On the dimension's axis. */
+  /** The position on the dimension's axis. */
   readonly x: number;
   /** Points with the same series are joined in the plot. */
   readonly series: string;
   readonly system: System;
 }
 
-/** Open-model load for as long as was asked. */
+/** A point that is measured under open-model load. */
 export interface LoadPoint extends PointBase {
   readonly kind: 'load';
   readonly load: Load;
-  /** Names that are held by others all the time. */
+  /** The number of other locks that stay held throughout. */
   readonly held?: number;
 }
 
-/** Nothing is asked of it, and so many sockets are open. */
+/** A point with open sockets but no requests. */
 export interface IdlePoint extends PointBase {
   readonly kind: 'idle';
   readonly sockets: number;
 }
 
-/** So many clients stand in one name's queue, and each holds it for a moment. */
+/** A point at which clients queue for one lock and each holds it briefly. */
 export interface QueuePoint extends PointBase {
   readonly kind: 'queue';
   readonly waiters: number;
@@ -69,7 +71,7 @@ export interface Settings {
   /** Measured time of a point, s. */
   readonly seconds: number;
   readonly warmupSeconds: number;
-  /** Few points and low rates: to see that it works. */
+  /** A smoke test with few points and low rates. */
   readonly isQuick: boolean;
   /** The largest number of held names. */
   readonly heldMax: number;
@@ -97,7 +99,7 @@ export interface CoresByPart {
   readonly other: number;
   readonly etcd: number;
   readonly load: number;
-  /** What adds the distance, where the kernel can't. */
+  /** The relay that simulates distance if the kernel has no netem. */
   readonly relay: number;
 }
 
@@ -116,24 +118,24 @@ export interface LoadSample extends SampleBase {
   readonly p95Ms: number;
   readonly p99Ms: number;
   readonly maxMs: number;
-  /** How late the driver itself was. */
+  /** The driver's own send delay. */
   readonly sendLagP50Ms: number;
-  /** Of all workers and shards together. */
+  /** The total over all workers and shards. */
   readonly commitsPerSecond: number;
   /** Mean round trip of a commit. */
   readonly commitMs: number;
-  /** As measured on the way to etcd; 0 where nothing was added. */
+  /** The measured delay added on the way to etcd; 0 if there is none. */
   readonly distanceMs: number;
-  /** Errors, unanswered, cut and unsent ops, and falling fencing tokens. */
+  /** Ops that failed, got no response, were lost or were never sent, plus safety violations. */
   readonly failed: number;
   readonly errors: Readonly<Record<string, number>>;
-  /** Part of the answers that are rejections, where those belong to the workload. */
+  /** The share of responses that are expected rejections. */
   readonly refused: number;
 }
 
 export interface IdleSample extends SampleBase {
   readonly point: IdlePoint;
-  /** Of one process, busiest first. */
+  /** The threads of one process, busiest first. */
   readonly threads: readonly ThreadUse[];
   /** Resident bytes of one process before its sockets were opened. */
   readonly before: number;
@@ -142,11 +144,11 @@ export interface IdleSample extends SampleBase {
 export interface QueueSample extends SampleBase {
   readonly point: QueuePoint;
   readonly handOffsPerSecond: number;
-  /** From the release being sent to the next grant being heard. */
+  /** The time from sending a release to receiving the next grant. */
   readonly p50Ms: number;
   readonly p95Ms: number;
   readonly isInOrder: boolean;
-  /** Clients that were not served, or held it at the same time as another. */
+  /** Clients that never got the lock or held it at the same time as another client. */
   readonly failed: number;
 }
 

@@ -1,4 +1,4 @@
-/** Writes what was measured: JSON, SVGs and one self-contained page; and the same as text or Markdown. */
+/** Writes the results as JSON, SVGs and one self-contained page, or prints them as text or Markdown. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { figure, page, pairs, paragraphs, table } from '../../loadtest/report/page.ts';
@@ -20,20 +20,20 @@ import {
   type Table,
 } from './tables.ts';
 
-/** What docs/reference/performance.md gives examples for. */
+/** The rates for which docs/reference/performance.md gives sizing examples. */
 export const EXAMPLES = [66_667, 600_000, 1_000_000, 10_000_000];
-/** Fewer can't tell the costs apart. */
+/** Fewer points cannot separate the costs. */
 const MODEL_POINTS_MIN = 4;
 const SIZING = 'Sizing, by the model';
 
-/** What is kept of a run, and what the model is fitted to again later. */
+/** The saved results of a run, to which the model can be fitted again later. */
 export interface Measured {
   readonly at: string;
   readonly machine: readonly (readonly [string, string])[];
   readonly cores: number;
   readonly seconds: number;
   readonly runs: number;
-  /** To see that it works: the figures mean nothing. */
+  /** A smoke test, whose figures are meaningless. */
   readonly isQuick: boolean;
   readonly samples: readonly Sample[];
   readonly failures: readonly Failure[];
@@ -59,7 +59,7 @@ export function sectionsOf(measured: Measured, dimensions: readonly Dimension[])
   const points = modelPoints(samples, measured.cores);
   if (points.length < MODEL_POINTS_MIN) return sections;
   const all = modelSections(points);
-  // What a quick run would say about large systems could be taken for true.
+  // Omit the sizing from a quick run, because a reader might mistake it for a real result.
   return [...sections, ...(measured.isQuick ? all.filter(({ heading }) => heading !== SIZING) : all)];
 }
 
@@ -70,19 +70,19 @@ function modelSections(points: readonly ModelPoint[]): Section[] {
   return [
     {
       heading: 'The model: costs',
-      about: `fitted to ${points.length} points by least squares of the relative deviations, none below 0`,
+      about: `fitted to ${points.length} points by non-negative least squares of the relative errors`,
       table: coefficientTable(costs),
       plots: [],
     },
     {
-      heading: 'The model: how far off',
-      about: 'medians of the relative errors; «unseen»: predicted from all points but the one in question',
+      heading: 'The model: errors',
+      about: 'medians of the relative errors; "unseen" is predicted from all other points',
       table: errorTable(checked),
       plots: [],
     },
     {
       heading: 'The model against what was measured',
-      about: '«unseen»: predicted from all points but this one',
+      about: '"unseen" is predicted from all other points',
       table: modelTable(checked),
       plots: modelPlots(checked),
     },
@@ -104,21 +104,21 @@ export function plansOf(
   return rates.map((opsPerSecond) => planFor(costs, opsPerSecond, limits));
 }
 
-/** What a plan takes for granted, one sentence each. */
+/** The assumptions of a plan, one sentence each. */
 export function assumptions(limits = DEFAULT_LIMITS): string[] {
   const percent = (part: number): string => `${(100 * part).toFixed(0)} %`;
   return [
     'Extrapolated from one small machine that also ran etcd and the load; no plan of several machines was measured.',
-    `Fronts and lanes are used up to ${percent(limits.threadUtilization)} of a core each.`,
+    `Main threads and workers are used up to ${percent(limits.threadUtilization)} of a core each.`,
     `An etcd member has ${limits.memberCores} cores, used up to ${percent(limits.memberUtilization)}; its costs grow with the work and not with the cores.`,
     `A shard has ${limits.membersPerShard} members, each of which costs what the single one that was measured costs.`,
-    `A member's disk syncs up to ${limits.diskBytesPerSecond / 1e6} MB/s of journal at ${limits.bytesPerOp} bytes an op (assumed, not measured here).`,
-    `Frames of ${limits.opsPerFrame} ops, names that any process may own, ${limits.distanceMs} ms of round trip to etcd on top, P50 up to ${limits.p50Ms} ms.`,
-    `At least ${limits.processesMin} processes in a cell; a cell is a Holdfast cluster of its own with its part of the names.`,
+    `A member's disk syncs up to ${limits.diskBytesPerSecond / 1e6} MB/s of journal at ${limits.bytesPerOp} bytes per op (assumed, not measured here).`,
+    `Frames of ${limits.opsPerFrame} ops, names that any process may own, ${limits.distanceMs} ms added to the round trip to etcd, P50 up to ${limits.p50Ms} ms.`,
+    `At least ${limits.processesMin} processes in a cell; a cell is a separate Holdfast cluster that serves a share of the names.`,
   ];
 }
 
-/** For the terminal, or with Markdown tables. */
+/** Formats the sections for the terminal or as Markdown. */
 export function printed(sections: readonly Section[], isMarkdown: boolean): string {
   return sections
     .map(({ heading, about, table: of }) =>
@@ -135,9 +135,9 @@ export function writeReport(measured: Measured, sections: readonly Section[], fo
     writeFileSync(join(folder, `${name}.svg`), svg);
   }
   const intro =
-    (measured.isQuick ? 'A quick run, to see that it works: the figures mean nothing. ' : '') +
-    `${measured.runs} run(s) of ${measured.seconds} s a point, medians; real etcd with fsync, ` +
-    'open model: latency counts from the time at which an op was meant to be sent. Everything on one machine, the load too.';
+    (measured.isQuick ? 'This is a smoke test, so the figures are meaningless. ' : '') +
+    `${measured.runs} run(s) of ${measured.seconds} s per point, medians; real etcd with fsync, ` +
+    'open model: latency counts from the intended send time. The servers and the load share one machine.';
   const html = page({
     title: 'Holdfast: the cost of scale',
     intro,

@@ -1,4 +1,7 @@
-/** Measures the points of dimensions, one after another, and starts a system only when the next point wants another one. */
+/**
+ * Measures the points of each dimension in order, and restarts the system only if a point needs a different
+ * one.
+ */
 import type { Cluster } from '../../test/servers/cluster.ts';
 import { fill, measureLoad } from './measure/load.ts';
 import { measureIdle } from './measure/idle.ts';
@@ -16,7 +19,7 @@ export interface Failure {
 export interface RunnerOptions {
   readonly settings: Settings;
   readonly runs: number;
-  /** Each system is started in one of its own below this one. */
+  /** Each system is started in a child of this cluster. */
   readonly cluster: Cluster;
   readonly say: (line: string) => void;
 }
@@ -27,7 +30,7 @@ export class Runner {
   private readonly options: RunnerOptions;
   private running: RunningSystem | undefined;
   private cluster: Cluster | undefined;
-  /** Names that are held in the one that runs. */
+  /** The number of locks held in the running system. */
   private held = 0;
   private started = 0;
 
@@ -35,7 +38,7 @@ export class Runner {
     this.options = options;
   }
 
-  /** All points once, then all again: what changes on the machine meanwhile meets all of them. */
+  /** Interleaves the runs, so that a slow phase of the machine affects all points. */
   async run(dimensions: readonly Dimension[]): Promise<void> {
     for (let run = 0; run < this.options.runs; run++) {
       for (const dimension of dimensions) {
@@ -52,7 +55,7 @@ export class Runner {
     await cluster?.stop();
   }
 
-  /** Reports a point that can't be measured; the others are measured all the same. */
+  /** Records a point that cannot be measured as a failure, and continues with the others. */
   private async try(dimension: Dimension, point: Point, run: number): Promise<void> {
     const { say } = this.options;
     say(`${dimension.title}: ${point.x} ${dimension.axis.label}, ${point.series} (run ${run + 1})`);
@@ -85,7 +88,7 @@ export class Runner {
   private async systemFor(point: Point): Promise<RunningSystem> {
     const isSame = JSON.stringify(this.running?.system) === JSON.stringify(point.system);
     const held = point.kind === 'load' ? (point.held ?? 0) : 0;
-    // Idle is what it is after a start, not after load.
+    // Measure idle usage after a fresh start, not after load.
     const isFresh = point.kind !== 'idle' || point.sockets > 0;
     if (this.running !== undefined && isSame && isFresh && this.held <= held) return this.running;
     await this.stop();

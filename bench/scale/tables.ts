@@ -1,4 +1,4 @@
-/** The figures of a run as tables, the same ones for the terminal, Markdown and HTML. Pure. */
+/** Builds the result tables, shared by the terminal, Markdown and HTML. Pure. */
 import { aligned, markdownRow } from '../../loadtest/report/text.ts';
 import { errorsOf, productCores, type Checked } from './fit.ts';
 import { utilizationOf, type Coefficients } from '../../src/cli/capacity/model.ts';
@@ -22,8 +22,8 @@ export interface Table {
 }
 
 const IDLE_THREADS = 5;
-/** Part of the busiest thread, or of the machine, up to which a point has room. */
-const ROOMY = 0.65;
+/** Up to this utilisation of the busiest thread or the machine, a point has spare capacity. */
+const MODERATE_LOAD = 0.65;
 
 export function tableOf(dimension: Dimension, samples: readonly Sample[]): Table {
   const own = samples.filter((sample) => sample.dimension === dimension.name);
@@ -41,11 +41,11 @@ function loadTable(dimension: Dimension, samples: readonly LoadSample[]): Table 
     head: [
       ...[dimension.axis.label, '', 'offered/s', 'achieved/s', 'P50 / P95 / P99 ms', 'commits/s'],
       ...[
-        'ops a commit',
+        'ops/commit',
         'commit ms',
-        `cores: front / lanes / other / etcd / load${hasRelay ? ' / relay' : ''}`,
+        `cores: main / workers / other / etcd / load${hasRelay ? ' / relay' : ''}`,
       ],
-      ...['Holdfast MB', 'etcd MB', 'failed', ...(hasRejections ? ['refused %'] : [])],
+      ...['Holdfast MB', 'etcd MB', 'failed', ...(hasRejections ? ['rejected %'] : [])],
       ...(hasDistance ? ['ms added, as measured'] : []),
     ],
     rows: samples.map((sample) => [
@@ -66,7 +66,7 @@ function queueTable(dimension: Dimension, samples: readonly QueueSample[]): Tabl
   return {
     head: [
       ...[dimension.axis.label, '', 'hand-offs/s', 'P50 / P95 ms', 'in order'],
-      ...['cores: front / lanes / other / etcd / load', 'Holdfast MB', 'failed'],
+      ...['cores: main / workers / other / etcd / load', 'Holdfast MB', 'failed'],
     ],
     rows: samples.map((sample) => [
       ...[whole(sample.point.x), sample.point.series, whole(sample.handOffsPerSecond)],
@@ -81,7 +81,7 @@ function idleTable(dimension: Dimension, samples: readonly IdleSample[]): Table 
   const percent = (used: number): string => (100 * used).toFixed(2);
   return {
     head: [
-      ...[dimension.axis.label, '', '% of a core', 'etcd %', 'MB', 'MB before the sockets', 'KB a socket'],
+      ...[dimension.axis.label, '', '% of a core', 'etcd %', 'MB', 'MB before the sockets', 'KB/socket'],
       'busiest threads: % of a core (wakes/s)',
     ],
     rows: samples.map((sample) => {
@@ -98,7 +98,7 @@ function idleTable(dimension: Dimension, samples: readonly IdleSample[]): Table 
   };
 }
 
-/** Predictions from all points, and from all points but that one. */
+/** Compares each point with the predictions of fits with and without it. */
 export function modelTable(checked: readonly Checked<ModelPoint>[]): Table {
   return {
     head: [
@@ -119,19 +119,21 @@ export function modelTable(checked: readonly Checked<ModelPoint>[]): Table {
   };
 }
 
-/** Apart for points with room and for those near the limit, where a little more load is a lot more latency. */
+/**
+ * Separates points with spare capacity from those near saturation, where latency is very sensitive to load.
+ */
 export function errorTable(checked: readonly Checked<ModelPoint>[]): Table {
-  const isRoomy = ({ observation }: Checked<ModelPoint>): boolean =>
-    utilizationOf(observation.setting, observation.cores, 1) <= ROOMY;
+  const hasCapacity = ({ observation }: Checked<ModelPoint>): boolean =>
+    utilizationOf(observation.setting, observation.cores, 1) <= MODERATE_LOAD;
   const percent = (part: number): string => `${(100 * part).toFixed(0)} %`;
   const groups = [
-    { name: `up to ${percent(ROOMY)} in use`, of: checked.filter(isRoomy) },
-    { name: 'nearer to the limit', of: checked.filter((one) => !isRoomy(one)) },
+    { name: `up to ${percent(MODERATE_LOAD)} in use`, of: checked.filter(hasCapacity) },
+    { name: 'nearer to the limit', of: checked.filter((one) => !hasCapacity(one)) },
   ];
   return {
     head: [
       'points',
-      'how many',
+      'count',
       'P50: fitted',
       'unseen',
       'commits/s: fitted',
@@ -154,24 +156,27 @@ export function coefficientTable(costs: Coefficients): Table {
   const percent = (value: number): string => `${(value / 1e4).toFixed(2)} % of a core`;
   const { front, lanes: workers, other, etcd, load, roundTrip, answering } = costs;
   return {
-    head: ['cost', 'an op', 'a frame', 'a commit', 'more', 'all the time'],
+    head: ['cost', 'per op', 'per frame', 'per commit', 'other', 'constant'],
     rows: [
       [
-        ...['front', us(front.op), us(front.frame), us(front.round)],
-        ...[`${us(front.forward)} a forwarded op (both fronts)`, `${percent(front.second)} a process`],
+        ...['main thread', us(front.op), us(front.frame), us(front.round)],
+        ...[
+          `${us(front.forward)} per forwarded op (both main threads)`,
+          `${percent(front.second)} per process`,
+        ],
       ],
-      ['lane', us(workers.op), '', us(workers.commit), '', `${percent(workers.second)} a lane`],
-      ['other threads', us(other.op), '', '', '', `${percent(other.second)} a process`],
-      ['etcd', us(etcd.op), '', us(etcd.commit), '', `${percent(etcd.second)} a shard`],
+      ['worker', us(workers.op), '', us(workers.commit), '', `${percent(workers.second)} per worker`],
+      ['other threads', us(other.op), '', '', '', `${percent(other.second)} per process`],
+      ['etcd', us(etcd.op), '', us(etcd.commit), '', `${percent(etcd.second)} per shard`],
       ['load driver', us(load.op), us(load.frame), '', '', percent(load.second)],
       [
         ...['commit round trip', `${roundTrip.perOpMs.toPrecision(3)} ms`, '', `${ms(roundTrip.baseMs)} ms`],
-        `${ms(roundTrip.perNeighbourMs)} ms a further lane on the shard; ${ms(roundTrip.queueMs)} ms × u/(1−u)`,
+        `${ms(roundTrip.perNeighbourMs)} ms per additional worker on the shard; ${ms(roundTrip.queueMs)} ms × u/(1−u)`,
         '',
       ],
       [
-        ...['P50 beside it', '', '', `${ms(answering.overheadMs)} ms`],
-        `${ms(answering.hopMs)} ms a hop; ${ms(answering.queueMs)} ms × u/(1−u); P95 = ${two(answering.p95OfP50)} × P50`,
+        ...['rest of the P50', '', '', `${ms(answering.overheadMs)} ms`],
+        `${ms(answering.hopMs)} ms per hop; ${ms(answering.queueMs)} ms × u/(1−u); P95 = ${two(answering.p95OfP50)} × P50`,
         '',
       ],
     ],
@@ -181,9 +186,9 @@ export function coefficientTable(costs: Coefficients): Table {
 export function planTable(plans: readonly Plan[], limits: PlanLimits): Table {
   return {
     head: [
-      ...['ops/s', 'cells', 'shards / processes / lanes of a cell', 'shards in all', 'processes in all'],
-      ...['P50 / P95 ms', 'ops a commit', 'commits/s a shard', 'cores: Holdfast', 'cores: etcd'],
-      ...['ops/s a core', 'first limit'],
+      ...['ops/s', 'cells', 'shards / processes / workers per cell', 'total shards', 'total processes'],
+      ...['P50 / P95 ms', 'ops/commit', 'commits/s per shard', 'cores: Holdfast', 'cores: etcd'],
+      ...['ops/s per core', 'first limit'],
     ],
     rows: plans.map((plan) => [
       ...[whole(plan.opsPerSecond), whole(plan.cells)],

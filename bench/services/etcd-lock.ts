@@ -10,7 +10,7 @@ import { framed, type GrpcConnection } from './grpc.ts';
 
 const encoder = new TextEncoder();
 
-/** Resolves with the key that unlocks it, once it is held. */
+/** Resolves once the lock is held, with the key that unlocks it. */
 export async function etcdLock(connection: GrpcConnection, name: string, lease: number): Promise<Uint8Array> {
   const bytes = encoder.encode(name);
   const request = framed(fieldBytes(bytes.length) + 1 + varintBytes(lease));
@@ -21,7 +21,7 @@ export async function etcdLock(connection: GrpcConnection, name: string, lease: 
     const { at, end } = response.span();
     if (response.number === 2) return response.bytes.slice(at, end);
   }
-  throw new Error('a lock without a key');
+  throw new Error('the Lock response has no key');
 }
 
 export async function etcdUnlock(connection: GrpcConnection, key: Uint8Array): Promise<void> {
@@ -30,7 +30,7 @@ export async function etcdUnlock(connection: GrpcConnection, key: Uint8Array): P
   await connection.call('/v3lockpb.Lock/Unlock', request.bytes);
 }
 
-/** A lease of its own for each client: two waits of one lease for one name would be the same waiter. */
+/** Each client needs its own lease, because etcd treats waits with the same lease and name as one waiter. */
 export async function etcdLease(etcd: Etcd3, ttlSeconds: number): Promise<number> {
   const id = Math.floor(Math.random() * 2 ** 40) + 1;
   await etcd.leaseClient.leaseGrant({ ID: String(id), TTL: ttlSeconds });

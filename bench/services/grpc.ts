@@ -1,14 +1,13 @@
 /**
- * Unary gRPC calls over one HTTP/2 connection with as little work as possible,
- * for benchmarks that must not measure a client library. Calls have no deadline:
- * the program that uses them is ended instead.
+ * Minimal unary gRPC calls over one HTTP/2 connection, for benchmarks that must not measure a client library.
+ * Calls have no deadline; a benchmark that hangs is killed instead.
  */
 import { connect, constants, type ClientHttp2Session } from 'node:http2';
 import { WireWriter } from '../../src/storage/etcd/grpc/wire.ts';
 
 const PREFIX_BYTES = 5;
 
-/** Room for a message behind its gRPC prefix. */
+/** Allocates a buffer for a message and writes its gRPC prefix. */
 export function framed(messageBytes: number): WireWriter {
   const bytes = new Uint8Array(PREFIX_BYTES + messageBytes);
   new DataView(bytes.buffer).setUint32(1, messageBytes);
@@ -20,11 +19,14 @@ export class GrpcConnection {
 
   constructor(endpoint: string) {
     this.session = connect(endpoint);
-    // Every call that is under way tells its own error.
+    // Each call in flight reports the error itself.
     this.session.on('error', () => {});
   }
 
-  /** `request` is a message behind its prefix. Resolves with the answer without it; rejects on any other status than OK. */
+  /**
+   * `request` includes the prefix. Resolves with the response without its prefix; rejects unless the status
+   * is OK.
+   */
   call(path: string, request: Uint8Array): Promise<Uint8Array> {
     const stream = this.session.request({
       [constants.HTTP2_HEADER_METHOD]: 'POST',

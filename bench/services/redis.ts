@@ -1,7 +1,4 @@
-/**
- * Starts a real redis-server for benchmarks on a free port. Where there is none
- * in PATH, Debian's package is installed.
- */
+/** Starts a real redis-server on a free port. If there is none in PATH, it installs Debian's package. */
 import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { Redis } from 'ioredis';
@@ -17,7 +14,7 @@ export interface RedisServer {
   stop(): Promise<void>;
 }
 
-/** @param appendfsync `always`: on disk before it answers; `everysec`: not */
+/** @param appendfsync with `always`, Redis syncs to disk before it responds; with `everysec` it does not */
 export async function startRedis(folder: string, appendfsync: 'always' | 'everysec'): Promise<RedisServer> {
   await provideRedis();
   const [port] = await freePorts(1);
@@ -26,7 +23,7 @@ export async function startRedis(folder: string, appendfsync: 'always' | 'everys
     stdio: 'ignore',
   });
   killAtExit(child);
-  await answering(port, child);
+  await untilReady(port, child);
   return {
     port,
     pid: child.pid!,
@@ -42,13 +39,15 @@ async function provideRedis(): Promise<void> {
   sayOnStderr('installing the package redis-server');
   const failed =
     (await command('apt-get', ['update'])) ?? (await command('apt-get', ['install', '-y', PROGRAM]));
-  if (failed !== undefined) throw new Error(`no redis-server could be had: ${failed}`);
+  if (failed !== undefined) throw new Error(`redis-server could not be installed: ${failed}`);
 }
 
-async function answering(port: number, child: ChildProcess): Promise<void> {
+async function untilReady(port: number, child: ChildProcess): Promise<void> {
   const redis = new Redis({ port, host: '127.0.0.1', retryStrategy: () => 20, maxRetriesPerRequest: null });
   redis.on('error', () => {});
-  const died = once(child, 'exit').then(() => Promise.reject(new Error('redis-server ended while starting')));
+  const died = once(child, 'exit').then(() =>
+    Promise.reject(new Error('redis-server exited while starting')),
+  );
   await Promise.race([redis.ping(), died]);
   died.catch(() => {});
   redis.disconnect();

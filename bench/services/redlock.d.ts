@@ -1,10 +1,10 @@
-/** As much of redlock's types as the benchmark needs: the package has some, but its exports hide them. */
+/** The types that the benchmarks need from redlock. The package has types, but its exports hide them. */
 declare module 'redlock' {
   interface Lock {
     release(): Promise<unknown>;
   }
   interface Settings {
-    /** −1: for ever. */
+    /** −1 retries forever. */
     readonly retryCount: number;
     readonly automaticExtensionThreshold: number;
   }

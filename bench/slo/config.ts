@@ -15,28 +15,28 @@ const part = z.number(PART).min(0, PART).max(1, PART);
 const seconds = z.number('0 or more seconds').min(0, '0 or more seconds').max(3_600, 'at most 3600 seconds');
 
 const targetsShape = {
-  /** Least part of the offered ops that are answered as expected in the measured time. */
+  /** Minimum share of the offered ops that get the expected response within the measured time. */
   achieved: part.optional(),
-  /** Most failed, lost or unanswered ops, as a part of all. */
+  /** Maximum share of the ops of the measured time that fail, are lost or get no response. */
   errorRate: part.optional(),
-  /** Highest latencies, in ms from the intended send. */
+  /** Maximum latencies, in ms from the intended send time. */
   p50Ms: positive.optional(),
   p95Ms: positive.optional(),
   p99Ms: positive.optional(),
-  /** Highest times from the release of a lock that is waited for to the next grant, in ms. */
+  /** Maximum time from the release of a lock with waiters to the next grant, in ms. */
   handOffP50Ms: positive.optional(),
   handOffP95Ms: positive.optional(),
-  /** How far P50 may lie above that of the bare ceiling at the same rate, in ms. */
+  /** Maximum difference between Holdfast's P50 and the ceiling's P50 at the same rate, in ms. */
   overCeilingP50Ms: positive.optional(),
-  /** Highest P50 of cached reads. */
+  /** Maximum P50 of cached reads. */
   cachedP50Ms: positive.optional(),
-  /** Least P50 of strong reads, in P50s of cached reads of the same run. */
+  /** Minimum ratio of the P50 of strong reads to the P50 of cached reads in the same run. */
   strongOverCached: positive.optional(),
-  /** Least part of the cached reads that needed no owner. */
+  /** Minimum share of cached reads that are served without querying the lock's owner. */
   cacheHits: part.optional(),
 };
 
-/** How the load driver is run; what is not given is as the workload says. */
+/** Settings of the load driver. The workload supplies the defaults. */
 const sizeShape = {
   protocol: z.enum(['binary', 'json', 'http'], 'binary, json or http').optional(),
   sockets: count.optional(),
@@ -46,7 +46,7 @@ const sizeShape = {
   processes: count.max(64, 'at most 64').optional(),
   holdMs: z.number('0 or more ms').min(0, '0 or more ms').optional(),
   ttlMs: count.optional(),
-  /** Whether the driver looks at its clock all the time, for latencies far below a millisecond. */
+  /** Whether the driver busy-polls its clock, to measure latencies far below a millisecond. */
   spin: z.boolean('true or false').optional(),
 };
 
@@ -57,13 +57,13 @@ const profileSchema = strict({
   ...sizeShape,
   seconds: seconds.optional(),
   warmupSeconds: seconds.optional(),
-  /** Workers of Holdfast, `--workers`; without it as many as it takes by itself. */
+  /** Holdfast's `--workers`. If omitted, Holdfast chooses the number. */
   workers: count.max(LIMITS.workersMax, `at most ${LIMITS.workersMax}`).optional(),
-  /** Holdfast processes on the same etcd, which share the sockets of the load; without it one. */
+  /** Number of Holdfast processes on the same etcd. The load's sockets are spread over them. */
   servers: count.max(9, 'at most 9').default(1),
   /** Whether Holdfast has a Redis for cached reads. */
   redis: z.boolean('true or false').default(false),
-  /** Whether the bare ceiling is run at the same rate, too. */
+  /** Whether to measure the ceiling (the bare journal) at the same rate too. */
   ceiling: z.boolean('true or false').default(false),
   targets: strict(targetsShape),
 }).superRefine((profile, context) => {
@@ -98,7 +98,7 @@ export type TargetName = keyof typeof targetsShape;
 type ParsedProfile = z.infer<typeof profileSchema>;
 export type QuickSettings = z.infer<typeof fileSchema>['quick'];
 
-/** With everything filled in that the file says for all. */
+/** A profile with the file's defaults filled in. */
 export interface Profile extends Omit<ParsedProfile, 'seconds' | 'warmupSeconds' | 'targets'> {
   readonly name: string;
   readonly seconds: number;
@@ -112,7 +112,7 @@ export interface SloConfig {
   readonly profiles: readonly Profile[];
 }
 
-/** @throws ConfigError that names the file and the place in it */
+/** @throws ConfigError that names the file and the invalid setting */
 export function readSloConfig(path: string): SloConfig {
   return parseSloConfig(readYaml(path, 'the SLO file'), path);
 }

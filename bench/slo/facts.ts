@@ -1,4 +1,4 @@
-/** Which Holdfast was measured, and with what. */
+/** The versions that were measured. */
 import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -6,13 +6,13 @@ import { promisify } from 'node:util';
 
 export interface Versions {
   readonly holdfast: string;
-  /** Of git, with "+ changes" where files differ from it; "unknown" outside of a repository. */
+  /** The git commit, with "+ changes" if the working tree is modified; "unknown" outside a repository. */
   readonly commit: string;
   readonly node: string;
   readonly etcd: string;
 }
 
-/** @param root the folder that package.json is in */
+/** @param root the folder that contains package.json */
 export async function versionsOf(root: string, etcd: string): Promise<Versions> {
   const { version } = JSON.parse(await readFile(join(root, 'package.json'), 'utf8')) as { version: string };
   return { holdfast: version, commit: await commitOf(root), node: process.version, etcd };

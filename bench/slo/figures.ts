@@ -23,28 +23,28 @@ import {
 import { grouped, targetText } from './words.ts';
 
 export interface Figure {
-  /** Of its file, without `.svg`. */
+  /** The file name, without `.svg`. */
   readonly name: string;
   readonly svg: string;
   readonly caption: string;
 }
 
-/** Points of a percentile plot for every nine. */
+/** Points of a percentile plot per nine (90 %, 99 %, 99.9 %, ...). */
 const POINTS_A_NINE = 12;
-/** A percentile is shown while so many ops of a run lie beyond it. */
+/** A percentile is plotted only if at least this many ops of a run lie beyond it. */
 const OPS_BEYOND_MIN = 10;
-/** Columns of a histogram for every tenfold of latency. */
+/** Histogram columns per factor of ten in latency. */
 const COLUMNS_A_DECADE = 25;
-const PARTS = ['Holdfast: front', 'Holdfast: lane', 'Holdfast: other threads', 'etcd', 'load'];
+const PARTS = ['Holdfast: main thread', 'Holdfast: worker', 'Holdfast: other threads', 'etcd', 'load'];
 
-/** @param cores of the machine */
+/** @param cores the machine's number of cores */
 export function profileFigures(found: ProfileRuns, cores: number): Figure[] {
   const runs = found.runs.filter(isMeasured);
   const middle = middleRun(runs);
   if (middle === undefined) return [];
   const { name } = found.profile;
   const of = runs.length === 1 ? '' : ` of ${runs.length} runs`;
-  const shown = runs.length === 1 ? '' : ` of run ${middle.run}, whose P95 is the middle one`;
+  const shown = runs.length === 1 ? '' : ` of run ${middle.run}, which has the median P95`;
   return [
     {
       name: `${name}-percentiles`,
@@ -54,23 +54,23 @@ export function profileFigures(found: ProfileRuns, cores: number): Figure[] {
     {
       name: `${name}-histogram`,
       svg: histogram(found, runs),
-      caption: `All ops${of}, in columns that are each a tenth wider than the one before.`,
+      caption: `All ops${of}, on a logarithmic scale.`,
     },
     { name: `${name}-throughput`, svg: throughput(found, middle), caption: `Each second${shown}.` },
     {
       name: `${name}-latency`,
       svg: latency(found, middle),
-      caption: `Of the answers that came in each second${shown}.`,
+      caption: `Responses received in each second${shown}.`,
     },
     {
       name: `${name}-cpu`,
-      svg: processors(`Processor time by process: ${name}`, rowsOfCpu(found), cores),
-      caption: `${of === '' ? '' : `Medians${of}. `}The lane is the busiest of Holdfast's threads beside the main one.`,
+      svg: processors(`CPU time by process: ${name}`, rowsOfCpu(found), cores),
+      caption: `${of === '' ? '' : `Medians${of}. `}"Worker" is Holdfast's busiest thread other than the main thread.`,
     },
   ];
 }
 
-/** What stands for all profiles together. */
+/** The charts that compare all profiles. */
 export function overviewFigures(profiles: readonly ProfileRuns[], cores: number): Figure[] {
   const measured = profiles.filter(({ runs }) => runs.some(isMeasured));
   if (measured.length === 0) return [];
@@ -97,13 +97,13 @@ export function overviewFigures(profiles: readonly ProfileRuns[], cores: number)
     },
     {
       name: 'cpu',
-      svg: processors('Processor time by process', rows, cores),
-      caption: "Medians of the runs. The lane is the busiest of Holdfast's threads beside the main one.",
+      svg: processors('CPU time by process', rows, cores),
+      caption: 'Medians of the runs. "Worker" is the busiest Holdfast thread other than the main thread.',
     },
     {
       name: 'footprint',
       svg: footprint(profiles),
-      caption: 'At the end of each run, in the order they were made.',
+      caption: 'At the end of each run, in chronological order.',
     },
   ];
 }
@@ -140,7 +140,10 @@ function percentiles(found: ProfileRuns, runs: readonly Measurement[]): string {
   });
 }
 
-/** For each percentile, the median over the runs: so that P50, P95 and P99 are those that are judged. */
+/**
+ * Takes the median over the runs at each percentile, so that the curve passes through the judged P50, P95 and
+ * P99.
+ */
 export function medianPercentiles(latencies: readonly Latency[]): [number, number][] {
   const histograms = latencies.filter(({ count }) => count > 0).map(({ histogram }) => addUp([histogram]));
   const least = Math.min(...histograms.map(({ totalCount }) => totalCount));
@@ -169,7 +172,9 @@ function histogram(found: ProfileRuns, runs: readonly Measurement[]): string {
   });
 }
 
-/** [where a column begins in ms, per cent of all ops in it]; a last one of 0 ends it. */
+/**
+ * Returns [start of the column in ms, percentage of all ops in it]. A final column of 0 closes the outline.
+ */
 function columnsOf(latencies: readonly Latency[]): [number, number][] {
   const all = addUp(latencies.map((latency) => latency.histogram));
   if (!(all instanceof JsHistogram) || all.totalCount === 0) return [];
@@ -199,13 +204,13 @@ function throughput(found: ProfileRuns, { result }: Measurement): string {
     y: { label: 'ops/s' },
     series: [
       { name: 'sent', points: rate('sent'), dashed: true },
-      { name: 'answered as expected', points: rate('answered') },
+      { name: 'expected responses', points: rate('answered') },
       { name: 'errors', points: failed },
     ],
   });
 }
 
-/** The seconds of the measured time, each with how long it lasted: the last one may be shorter. */
+/** The seconds of the measured time with their durations. The last one may be shorter. */
 function secondsOf({ timeline }: LoadResult) {
   const measured = timeline.filter(({ atSeconds }) => atSeconds > 0);
   return measured.map((second, i) => ({
@@ -224,7 +229,7 @@ function latency(found: ProfileRuns, { result }: Measurement): string {
     title: `Latency over time: ${titleOf(found)}`,
     x: { label: 'measured time, s', min: 0 },
     y: { label: 'latency, ms', log: true },
-    series: [line('P50', 'p50Ms'), line('P95', 'p95Ms'), line('P99', 'p99Ms'), line('highest', 'maxMs')],
+    series: [line('P50', 'p50Ms'), line('P95', 'p95Ms'), line('P99', 'p99Ms'), line('max', 'maxMs')],
     marks: latencyMarks(found).map((mark) => ({ ...mark, axis: 'y' })),
   });
 }
@@ -246,7 +251,7 @@ function processors(title: string, rows: readonly CpuRow[], cores: number): stri
   return stackedBarChart({ title, x: { label: 'cores' }, parts: PARTS, rows, marks });
 }
 
-/** Holdfast, and below it the ceiling. */
+/** One row for Holdfast and one for the ceiling. */
 function rowsOfCpu({ runs, ceilings }: ProfileRuns): CpuRow[] {
   const row = (name: string, all: readonly (Measurement | CeilingMeasurement)[]): CpuRow[] => {
     const parts = all.map(({ cpu, result }) => partsOf(cpu, result.cpuSeconds, result));
@@ -267,7 +272,7 @@ function partsOf(
 ): number[] {
   const { main = 0, others = [], total = 0 } = cpu['holdfast'] ?? {};
   const worker = others[0] ?? 0;
-  // The driver knows that of all its processes.
+  // The driver reports the CPU time of all its processes, including children that are not sampled.
   const load = loadCpuSeconds / ((toWallMs - fromWallMs) / 1000);
   return [main, worker, Math.max(0, total - main - worker), cpu['etcd']?.total ?? 0, load];
 }
@@ -288,13 +293,13 @@ function footprint(profiles: readonly ProfileRuns[]): string {
   });
   return lineChart({
     title: 'Disk and memory',
-    x: { label: 'runs so far, ceilings too', min: 0 },
+    x: { label: 'run, including ceiling runs', min: 0 },
     y: { label: 'MiB' },
     series: [
       line("etcd's database", 'databaseBytes'),
       line("etcd's write-ahead log", 'logBytes'),
       line("etcd's memory", 'etcdMemoryBytes'),
-      line("Holdfast's memory, at most", 'holdfastMemoryBytes'),
+      line("Holdfast's peak memory", 'holdfastMemoryBytes'),
     ],
   });
 }

@@ -1,14 +1,14 @@
 /**
- * Decides whether a profile met its targets. Latencies and the achieved rate are
- * judged by their medians over the runs, and errors by all runs together. A run
- * that died or broke a promise of the locks fails the profile in any case.
+ * Decides whether a profile met its targets. Latencies and the achieved rate are judged by their medians over
+ * the runs, and errors over all runs together. A run that died or violated lock safety always fails the
+ * profile.
  */
 import { errorsOf, mergeLatencies, type LoadResult } from '../../loadtest/results/result.ts';
 import type { TargetName, Targets } from './config.ts';
 import { isMeasured, type Measurement, type ProfileRuns } from './records.ts';
 import { median as medianOf } from '../../loadtest/results/median.ts';
 
-/** Of a profile or of a ceiling: medians over its runs. */
+/** Medians over the runs of a profile or of its ceiling. */
 export interface Figures {
   readonly runs: number;
   readonly offered: number;
@@ -20,7 +20,7 @@ export interface Figures {
 
 export interface Check {
   readonly target: TargetName;
-  /** The bound, and what was measured; undefined: nothing was. */
+  /** `measured` is undefined if there was nothing to measure. */
   readonly bound: number;
   readonly measured: number | undefined;
   readonly met: boolean;
@@ -31,19 +31,19 @@ export interface Verdict {
   readonly figures: Figures | undefined;
   readonly ceiling: Figures | undefined;
   readonly checks: readonly Check[];
-  /** Runs that died, their ceilings' too. */
+  /** Descriptions of the runs that died, including ceiling runs. */
   readonly died: readonly string[];
   readonly errors: number;
   readonly errorRate: number;
-  /** Of all runs: two holders of a lock, falling fencing tokens. */
+  /** Safety violations in all runs: two holders of a lock, or a fencing token that did not rise. */
   readonly unsafe: number;
-  /** Every target, no run died, and nothing was unsafe. */
+  /** Every target was met, no run died, and there was no safety violation. */
   readonly met: boolean;
-  /** Without targets: nothing died or was unsafe, and whatever was sent got an answer as expected. */
+  /** Ignores the targets: no run died or was unsafe, and every op that was sent got the expected response. */
   readonly worked: boolean;
 }
 
-/** undefined of nothing. Of an even number, the mean of the middle two. */
+/** Returns undefined for an empty list, and the mean of the middle two for an even count. */
 export function median(values: readonly number[]): number | undefined {
   return values.length === 0 ? undefined : medianOf(values);
 }
@@ -72,17 +72,17 @@ export function judge({ profile, runs, ceilings }: ProfileRuns): Verdict {
     errorRate,
     unsafe,
     met: isSound && checks.every((check) => check.met),
-    // Ops that found no free client in time only say that the machine is slow.
+    // Ops that found no free client in time only show that the machine is slow.
     worked: isSound && measured.every(({ result }) => errorsOf(result) === result.unsent),
   };
 }
 
-/** The run that stands for the others in plots over time: that with the middle P95. */
+/** The run with the median P95, which represents the profile in plots over time. */
 export function middleRun(runs: readonly Measurement[]): Measurement | undefined {
   return runs.toSorted((a, b) => a.result.latency.p95Ms - b.result.latency.p95Ms)[(runs.length - 1) >> 1];
 }
 
-/** Whether more is better. */
+/** Whether the target is a lower bound. */
 export function isLeast(target: TargetName): boolean {
   return target === 'achieved' || target === 'strongOverCached' || target === 'cacheHits';
 }
@@ -116,7 +116,7 @@ function cachedReadsOf(
   const reads = runs.flatMap(({ result }) => {
     const { byOp } = result;
     const cached = [byOp['cached'], byOp['cached, other owner']].filter((latency) => latency !== undefined);
-    // Without one that tells the owners apart, strong reads are all that are known.
+    // If the driver did not know the owners, it could not separate forwarded reads, so use all strong reads.
     const strong = byOp['get, other owner'] ?? byOp['get'];
     return cached.length === 0 ? [] : [{ cached: mergeLatencies(cached).p50Ms, strong: strong?.p50Ms }];
   });
@@ -134,7 +134,7 @@ function checksOf(targets: Targets, measured: Measured): Check[] {
     const bound = targets[target];
     if (bound === undefined) return [];
     const value = measured[target];
-    // A figure that is not a number meets nothing.
+    // NaN fails both comparisons.
     const met = value !== undefined && (isLeast(target) ? value >= bound : value <= bound);
     return [{ target, bound, measured: value, met }];
   });

@@ -64,9 +64,9 @@ function summaryOf(outcome: Outcome): string {
   const table = tableText(verdicts, isQuick);
   const met = verdicts.filter((verdict) => verdict.met).length;
   const verdict = isQuick
-    ? `A smoke test of the machinery: nothing was judged on time. ${passed ? 'It works.' : 'SOMETHING IS BROKEN.'}`
+    ? `Smoke test only: no target was judged. ${passed ? 'It works.' : 'SOMETHING IS BROKEN.'}`
     : `${met} of ${verdicts.length} profiles met their targets${passed ? '' : ': FAILED'}.`;
-  return [table, '', ...(isInterrupted ? ['Interrupted: not all runs were made.'] : []), verdict].join('\n');
+  return [table, '', ...(isInterrupted ? ['Interrupted: some runs are missing.'] : []), verdict].join('\n');
 }
 
 try {

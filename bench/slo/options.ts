@@ -1,22 +1,22 @@
-/** The gate's command line and slo.yaml, as the plan of one run. */
+/** Turns the command line and slo.yaml into a plan. */
 import { relative, resolve } from 'node:path';
 import { Command, CommanderError } from 'commander';
 import { ConfigError } from '../../src/platform/config/error.ts';
 import { readSloConfig, type Profile, type QuickSettings } from './config.ts';
 
 export interface Plan {
-  /** The file's path from the folder that package.json is in. */
+  /** The path of the configuration file, relative to the repository root. */
   readonly config: string;
   readonly runs: number;
   readonly profiles: readonly Profile[];
-  /** The machinery is tried: low rates, a few seconds, no target is judged. */
+  /** A smoke test: low rates, a few seconds, and no target is judged. */
   readonly isQuick: boolean;
   readonly out: string;
-  /** Node's own flags for Holdfast. */
+  /** Node.js flags for the Holdfast processes. */
   readonly nodeArgs: readonly string[];
 }
 
-/** Either a plan, or the slo.json whose report is to be drawn again. */
+/** Either a plan to run, or an existing slo.json whose report is to be regenerated. */
 export type Task = { readonly plan: Plan } | { readonly redraw: string; readonly out: string };
 
 interface Flags {
@@ -53,23 +53,27 @@ function newProgram(root: string): Command {
   return new Command('slo')
     .description('Runs the profiles of slo.yaml against etcd and Holdfast, judges them, and writes a report.')
     .option('--config <file>', 'profiles and targets', resolve(root, 'loadtest', 'slo.yaml'))
-    .option('--only <profile,…>', 'these profiles alone', words)
-    .option('--runs <n>', "runs of each profile, interleaved (default: the file's)", number(1, true))
-    .option('--seconds <s>', "measured time of a run (default: the file's)", number(1, false))
-    .option('--warmup <s>', "time before it (default: the file's)", number(0, false))
-    .option('--quick', 'try the machinery at low rates, once and shortly; no target is judged')
-    .option('--out <folder>', 'for slo.json, slo.html and figures', resolve(root, 'reports', 'slo'))
-    .option('--node-args <flags>', "flags for Holdfast's Node, such as --cpu-prof", words, [])
-    .option('--redraw <slo.json>', 'run nothing: draw the report of these figures again')
+    .option('--only <profile,…>', 'run only these profiles', words)
+    .option('--runs <n>', 'runs of each profile, interleaved (default: from the file)', number(1, true))
+    .option('--seconds <s>', 'measured time of a run (default: from the file)', number(1, false))
+    .option('--warmup <s>', 'warm-up before each run (default: from the file)', number(0, false))
+    .option('--quick', 'smoke test: one short run at a low rate; no target is judged')
+    .option(
+      '--out <folder>',
+      'output folder for slo.json, slo.html and figures',
+      resolve(root, 'reports', 'slo'),
+    )
+    .option('--node-args <flags>', 'Node.js flags for Holdfast, such as --cpu-prof', words, [])
+    .option('--redraw <slo.json>', 'regenerate the report from saved results, without measuring')
     .allowExcessArguments(false)
     .addHelpText('after', EXAMPLES)
     .exitOverride();
 }
 
 /**
- * @param root the folder that package.json is in
- * @returns undefined when all that was asked for was help
- * @throws ConfigError for what is wrong in a flag or in the file
+ * @param root the folder that contains package.json
+ * @returns undefined if only the help was requested
+ * @throws ConfigError if a flag or the file is invalid
  */
 export function readArguments(args: readonly string[], root: string): Task | undefined {
   const program = newProgram(root).configureOutput({ writeErr: () => {} });
@@ -94,7 +98,7 @@ export function readArguments(args: readonly string[], root: string): Task | und
       warmupSeconds: warmup ?? profile.warmupSeconds,
     }));
   const runs = flags.runs ?? (isQuick ? 1 : config.runs);
-  // A report is for others: it names files as they do.
+  // Reports are shared, so they must not contain absolute paths.
   const shown = relative(root, resolve(flags.config));
   return { plan: { config: shown, runs, profiles, isQuick, out, nodeArgs } };
 }
@@ -114,7 +118,7 @@ function chosen(
   return profiles.filter(({ name }) => only.includes(name));
 }
 
-/** `spin` would take a core from a machine that tests run on. */
+/** Turns `spin` off, because it would take a whole core from other tests. */
 function quick(profile: Profile, settings: QuickSettings): Profile {
   const { rate, seconds, warmupSeconds, sockets, names, clients } = settings;
   return {

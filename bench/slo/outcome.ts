@@ -1,4 +1,4 @@
-/** Everything that a run of the gate found: what slo.json holds, and what the report is drawn from. */
+/** The results of the gate: the content of slo.json, from which the report is generated. */
 import { readFile } from 'node:fs/promises';
 import { ConfigError } from '../../src/platform/config/error.ts';
 import type { Versions } from './facts.ts';
@@ -11,12 +11,12 @@ export interface Outcome {
   readonly format: typeof FORMAT;
   readonly startedAt: string;
   readonly endedAt: string;
-  /** What the gate said: every profile met its targets; of a quick run: the machinery worked. */
+  /** Every profile met its targets. For a quick run: nothing was broken. */
   readonly passed: boolean;
   readonly isQuick: boolean;
-  /** It was stopped before its end. */
+  /** A signal stopped the gate before it finished. */
   readonly isInterrupted: boolean;
-  /** Runs of each profile that were asked for. */
+  /** The requested number of runs per profile. */
   readonly runs: number;
   readonly config: string;
   readonly nodeArgs: readonly string[];
@@ -36,7 +36,7 @@ export function outcomeOf(circumstances: Circumstances): Outcome {
   return { format: FORMAT, passed, verdicts, ...circumstances };
 }
 
-/** @throws ConfigError where it is not a file of the gate */
+/** @throws ConfigError if the file is not a slo.json */
 export async function readOutcome(path: string): Promise<Outcome> {
   let content: unknown;
   try {

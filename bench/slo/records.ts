@@ -1,32 +1,32 @@
-/** What a run of the gate keeps of each thing it ran; all of it goes into slo.json. */
+/** What the gate records about each run. All of it is written to slo.json. */
 import type { CeilingResult } from '../ceiling/main.ts';
 import type { ProcessCpu } from '../../loadtest/cpu.ts';
 import type { LoadResult } from '../../loadtest/results/result.ts';
 import type { Profile } from './config.ts';
 
-/** Bytes of etcd's data folder, and of memory. */
+/** Disk and memory usage. */
 export interface Footprint {
   readonly databaseBytes: number;
   readonly logBytes: number;
   readonly etcdMemoryBytes: number;
-  /** The most that Holdfast's process had; undefined: it did not run. */
+  /** Holdfast's peak resident memory; undefined for a ceiling run. */
   readonly holdfastMemoryBytes?: number;
 }
 
-/** From the servers' own metrics, over warm-up and measured time. */
+/** Read from the servers' metrics. They cover the warm-up and the measured time. */
 export interface Counters {
   readonly commitsPerSecond: number;
-  /** Mean of the fsyncs of etcd's log. */
+  /** Mean fsync duration of etcd's write-ahead log. */
   readonly fsyncMs: number;
-  /** Of Holdfast's main thread: collections, and how long they stopped it in all. */
+  /** Garbage collections on Holdfast's main thread: their number and total pause time. */
   readonly collections: number;
   readonly collectionMs: number;
-  /** The part of the cached reads that needed no owner; undefined: there was no Redis. */
+  /** The share of cached reads served without querying the owner; undefined without Redis. */
   readonly cacheHits?: number;
 }
 
 interface RunOf {
-  /** From 1. */
+  /** Counts from 1. */
   readonly run: number;
   readonly startedAt: string;
 }

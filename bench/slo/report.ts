@@ -1,4 +1,4 @@
-/** slo.json, slo.html and the figures as files of their own. */
+/** Writes slo.json, slo.html and one SVG file per chart. */
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import {
@@ -30,7 +30,7 @@ import {
   verdictText,
 } from './words.ts';
 
-/** Writes all of it; what a run before left in `out` is replaced. Returns the path of the page. */
+/** Replaces an earlier report in `out`. Returns the path of the HTML page. */
 export async function writeReport(outcome: Outcome, out: string): Promise<string> {
   const cores = Number(new Map(outcome.machine).get('cores'));
   const overview = overviewFigures(outcome.profiles, cores);
@@ -68,15 +68,17 @@ function introOf({ isQuick, isInterrupted, passed, verdicts, runs, startedAt }: 
     ? `All ${verdicts.length} profiles met their targets.`
     : `${met} of ${verdicts.length} profiles met their targets.`;
   const quick =
-    'This is a smoke test of the machinery (--quick): rates and times are far below those of the profiles, and ' +
-    `nothing here is a measurement. No target was judged. ${passed ? 'The machinery works.' : 'SOMETHING IS BROKEN.'}`;
+    'This is a smoke test (--quick): rates and durations are far below those of the profiles, so ' +
+    `nothing here is a measurement. No target was judged. ${passed ? 'Everything works.' : 'SOMETHING IS BROKEN.'}`;
   const repeated = runs === 1 ? 'Each profile ran once.' : `Figures are medians of ${runs} interleaved runs.`;
   return [
     isQuick ? quick : summary,
-    ...(isInterrupted ? ['It was interrupted: not all runs were made, and it counts as failed.'] : []),
+    ...(isInterrupted
+      ? ['The gate was interrupted, so some runs are missing and the result counts as failed.']
+      : []),
     `${repeated} etcd (with fsync), Holdfast with every feature on, and the load all ran on this one machine. ` +
-      'Latency counts from the time at which an op was meant to be sent (open model): a server that stalls is ' +
-      `charged for all that should have been sent meanwhile. Started ${timeText(startedAt)}.`,
+      'Latency counts from the time at which an op was meant to be sent (open model): a stall delays every op ' +
+      `that was due during it. Started ${timeText(startedAt)}.`,
   ].join('\n\n');
 }
 
@@ -158,7 +160,7 @@ function everyRun({ runs, ceilings }: ProfileRuns): string {
     'P95 ms',
     'P99 ms',
     'P99.9 ms',
-    'highest ms',
+    'max ms',
     'commits/s',
   ];
   const row = (name: string, run: ProfileRuns['runs'][number] | ProfileRuns['ceilings'][number]): Cell[] => {
@@ -220,11 +222,11 @@ function byOp(runs: readonly Measurement[]): string {
       .join(', ');
   const lag = median(runs.map(({ result }) => result.sendLag.p95Ms))!;
   return [
-    table(['op', 'of all runs', 'P50 ms', 'P95 ms', 'P99 ms', 'highest ms'], rows),
+    table(['op', 'count, all runs', 'P50 ms', 'P95 ms', 'P99 ms', 'max ms'], rows),
     pairs([
       ['errors', counts('errors') || 'none'],
-      ['refusals that the workload expects', counts('refusals') || 'none'],
-      ['of it the driver itself, P95', `${ms(lag)} ms`],
+      ['expected rejections', counts('refusals') || 'none'],
+      ['send lag of the driver, P95', `${ms(lag)} ms`],
     ]),
   ].join('\n');
 }
@@ -275,22 +277,22 @@ function resources({ profiles }: Outcome): string {
     mebibytes(Math.max(0, ...all.map((one) => one[of])));
   return [
     paragraphs(
-      `All runs used one etcd, one after the other. At the end of a run its database had at most ${most('databaseBytes')} ` +
-        `and its write-ahead log ${most('logBytes')}. Holdfast compacts all the time and cuts its journal at 64 MB ` +
-        'or the size of its state; etcd keeps at most five files of 64 MB of a log that a snapshot has made needless, ' +
-        'and those written since. Neither grows with the time that a service runs.',
+      `All runs used the same etcd. At the end of a run its database held at most ${most('databaseBytes')} ` +
+        `and its write-ahead log ${most('logBytes')}. Holdfast compacts continuously and truncates its journal at 64 MB ` +
+        'or the size of its state. etcd retains at most five obsolete 64 MB log files, ' +
+        'plus those written since its last snapshot. Neither grows with uptime.',
     ),
     table(
       [
         'profile',
-        'database, at most',
-        'log, at most',
-        'memory of etcd',
-        'memory of Holdfast, at most',
+        'max database',
+        'max log',
+        'etcd memory',
+        'Holdfast peak memory',
         'fsync, mean ms',
         'commits/s',
-        'pause of the front, mean ms',
-        'pauses a run',
+        'main thread GC pause, mean ms',
+        'GC pauses per run',
       ],
       rows,
     ),
@@ -302,9 +304,9 @@ function settings({ config, runs, nodeArgs, versions, startedAt, endedAt }: Outc
     ['Holdfast', `${versions.holdfast}, commit ${versions.commit}`],
     ['etcd', `${versions.etcd}, one member, fsync on`],
     ['Node', versions.node],
-    ["flags of Holdfast's Node", nodeArgs.length === 0 ? 'none' : nodeArgs.join(' ')],
+    ['Node.js flags', nodeArgs.length === 0 ? 'none' : nodeArgs.join(' ')],
     ['profiles', config],
-    ['runs of each', runs],
+    ['runs per profile', runs],
     ['started', timeText(startedAt)],
     ['ended', timeText(endedAt)],
   ]);

@@ -1,7 +1,6 @@
 /**
- * Runs the profiles in turns: all of them once, then all of them again, so that
- * a bad minute of the machine affects all alike. A run that dies is recorded as
- * failed, and the others go on.
+ * Interleaves the profiles: each runs once, then each runs again, so that a slow phase of the machine affects
+ * all of them. A run that dies is recorded as failed, and the remaining runs continue.
  *
  *   for each run ─► for each profile ─► (ceiling) ─► new Holdfast ─► load ─► stop
  */
@@ -12,9 +11,9 @@ import type { Plan } from './options.ts';
 import type { CeilingMeasurement, Failure, Measurement, ProfileRuns } from './records.ts';
 import type { Servers } from './servers.ts';
 
-/** How long the last answers are waited for. */
+/** How long to wait for outstanding responses. */
 const DRAIN_SECONDS = 10;
-/** On top of a run's own time: taking the first claims, and releasing them. */
+/** Extra time per run for the driver's setup and teardown. */
 const SLACK_SECONDS = 60;
 
 export class Runner {
@@ -25,7 +24,7 @@ export class Runner {
   private readonly runs = new Map<Profile, (Measurement | Failure)[]>();
   private readonly ceilings = new Map<Profile, (CeilingMeasurement | Failure)[]>();
 
-  /** @param stopped ends the run under way, which is then not kept */
+  /** @param stopped aborts the current run, whose result is discarded */
   constructor(plan: Plan, servers: Servers, stopped: AbortSignal, say: (line: string) => void) {
     this.plan = plan;
     this.servers = servers;
@@ -75,7 +74,7 @@ export class Runner {
       const failure = error instanceof Error ? error.message : String(error);
       this.say(`  DIED: ${failure}`);
       kept.get(profile)!.push({ run, startedAt, failure });
-      await this.servers.mend().catch((mending: unknown) => this.say(`  etcd: ${String(mending)}`));
+      await this.servers.restartEtcd().catch((cause: unknown) => this.say(`  etcd: ${String(cause)}`));
     }
   }
 
@@ -99,7 +98,7 @@ export class Runner {
       this.servers.checkAlive(holdfasts);
       return { run, startedAt, ...measured };
     } catch (error) {
-      // What the driver said about it comes second.
+      // If a server died, report that instead of the driver's error.
       this.servers.checkAlive(holdfasts);
       throw error;
     } finally {
@@ -131,22 +130,22 @@ export class Runner {
     );
     const counters = await countersUntilNow();
     const footprint = this.servers.footprint(holdfast);
-    // Only merging needs those of the seconds, and they are most of the bytes.
+    // The per-second histograms are only needed for merging, and they make up most of the file.
     const timeline = result.timeline.map((second) => ({ ...second, histogram: '' }));
     return { result: { ...result, timeline }, cpu: Object.fromEntries(cpu), footprint, counters };
   }
 
-  /** Ends a program that hangs, and every program when the gate is stopped. */
+  /** Aborts a program that hangs, and any program when the gate is interrupted. */
   private deadline({ warmupSeconds, seconds }: Profile): AbortSignal {
     const most = warmupSeconds + seconds + DRAIN_SECONDS + SLACK_SECONDS;
     const late = new AbortController();
-    const end = (): void => late.abort(new Error(`it was not over after ${most} s`));
+    const end = (): void => late.abort(new Error(`the run did not finish within ${most} s`));
     setTimeout(end, most * 1000).unref();
     return AbortSignal.any([this.stopped, late.signal]);
   }
 }
 
-/** The settings of the driver that a profile gives. */
+/** The driver settings that a profile specifies. */
 function sizeOf(profile: Profile) {
   const given = Object.entries({
     protocol: profile.protocol,

@@ -29,7 +29,7 @@ export class Servers {
     this.nodeArgs = nodeArgs;
   }
 
-  /** Starts etcd in `cluster`, which ends everything. */
+  /** Starts etcd. Stopping `cluster` stops all servers. */
   static async start(
     cluster: Cluster,
     nodeArgs: readonly string[],
@@ -54,7 +54,7 @@ export class Servers {
     return pid;
   }
 
-  /** Throws when one of them has ended, with its last words. */
+  /** Throws if etcd or a Holdfast process has exited, and includes Holdfast's last lines of output. */
   checkAlive(holdfasts: readonly HoldfastServer[]): void {
     if (this.etcd.members[0].pid === undefined) throw new Error('etcd ended during the run');
     const ended = holdfasts.find((holdfast) => !holdfast.isRunning);
@@ -63,12 +63,12 @@ export class Servers {
     throw new Error(`Holdfast ended during the run${words === '' ? '' : `: ${words}`}`);
   }
 
-  /** A member that died is started again, so that one bad run does not end all that follow. */
-  async mend(): Promise<void> {
+  /** Restarts members that died, so that one bad run does not fail all later runs. */
+  async restartEtcd(): Promise<void> {
     await this.etcd.members[0].start();
   }
 
-  /** The first of them has the figures of the report. */
+  /** The report takes its counters and memory usage from the first process. */
   async startHoldfasts({ workers, servers, redis }: Profile): Promise<HoldfastServer[]> {
     const env: Record<string, string> = {};
     if (workers !== undefined) env['HOLDFAST_WORKERS'] = String(workers);
@@ -86,8 +86,8 @@ export class Servers {
   }
 
   /**
-   * Chooses names, and writes them and their owners into files for the driver, so that it can
-   * tell reads apart that the asked process has to forward.
+   * Generates lock names and writes them and their owners to files, so that the driver can report forwarded
+   * reads separately.
    */
   async writeNames(
     holdfasts: readonly HoldfastServer[],
@@ -100,10 +100,10 @@ export class Servers {
     const [namesFile, ownersFile] = ['names', 'owners'].map((what) =>
       join(this.cluster.folder, `${what}-${run}.txt`),
     );
-    const places = names.map((name) => addresses.indexOf(owners.addressOf(name)));
-    if (places.includes(-1)) throw new Error('a name has no owner among the processes that were started');
+    const indexes = names.map((name) => addresses.indexOf(owners.addressOf(name)));
+    if (indexes.includes(-1)) throw new Error('a name has no owner among the processes that were started');
     await writeFile(namesFile, names.join('\n'));
-    await writeFile(ownersFile, places.join('\n'));
+    await writeFile(ownersFile, indexes.join('\n'));
     return { namesFile, ownersFile };
   }
 
@@ -117,7 +117,7 @@ export class Servers {
     };
   }
 
-  /** Counts from now on; call the result when the run is over. */
+  /** Starts counting. Call the returned function when the run has finished. */
   async countersFromNow(
     holdfasts: readonly HoldfastServer[],
     hasCache: boolean,

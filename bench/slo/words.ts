@@ -1,4 +1,4 @@
-/** Figures and verdicts in words, for the terminal and the report alike. */
+/** Formats figures and verdicts for the terminal and the report. */
 import type { TargetName } from './config.ts';
 import { isLeast, type Check, type Figures, type Verdict } from './judge.ts';
 
@@ -38,10 +38,12 @@ export function targetText({ target, bound }: Pick<Check, 'target' | 'bound'>): 
   return `${NAMES[target]} ${sign} ${value}`;
 }
 
-/** What was missed, each with its figure; empty: everything was met. */
+/** Describes each missed target with its measured value. */
 export function missedText({ checks, died, unsafe }: Verdict): string[] {
   return [
-    ...(unsafe > 0 ? [`NOT SAFE: ${unsafe} times two holders or a falling fencing token`] : []),
+    ...(unsafe > 0
+      ? [`NOT SAFE: ${unsafe} violations (two holders, or a fencing token that did not rise)`]
+      : []),
     ...died.map((how) => `died: ${how}`),
     ...checks
       .filter((check) => !check.met)
@@ -49,7 +51,7 @@ export function missedText({ checks, died, unsafe }: Verdict): string[] {
   ];
 }
 
-/** "met", "MISSED"; of a quick run "works", "BROKEN". */
+/** "met" or "MISSED"; for a quick run, "works" or "BROKEN". */
 export function verdictText(verdict: Verdict, isQuick: boolean): string {
   if (isQuick) return verdict.worked ? 'works' : 'BROKEN';
   return verdict.met ? 'met' : 'MISSED';
@@ -57,7 +59,7 @@ export function verdictText(verdict: Verdict, isQuick: boolean): string {
 
 const HEAD = ['profile', 'offered/s', 'achieved', 'P50 ms', 'P95 ms', 'P99 ms', 'verdict'];
 
-/** The table of the terminal. Below a profile that missed something stands what. */
+/** The table for the terminal, followed by the missed targets. */
 export function tableText(verdicts: readonly Verdict[], isQuick: boolean): string {
   const lines = verdicts.flatMap((verdict) => {
     const { profile, figures, ceiling } = verdict;
@@ -81,11 +83,7 @@ export function tableText(verdicts: readonly Verdict[], isQuick: boolean): strin
     ...all.map(text),
     ...(missed.length === 0
       ? []
-      : [
-          '',
-          isQuick ? 'Targets missed, which a quick run does not judge:' : 'Missed:',
-          ...missed.map((m) => `  ${m}`),
-        ]),
+      : ['', isQuick ? 'Missed, but not judged in a quick run:' : 'Missed:', ...missed.map((m) => `  ${m}`)]),
   ].join('\n');
 }
 
@@ -110,7 +108,7 @@ export function grouped(value: number): string {
   return Math.round(value).toLocaleString('en-US');
 }
 
-/** With as many digits as it takes to tell it from all or nothing. */
+/** Uses enough digits that a small share is not printed as 0. */
 export function percent(part: number): string {
   const value = part * 100;
   return `${value > 0 && value < 0.01 ? value.toPrecision(1) : Number(value.toFixed(2))} %`;

@@ -1,4 +1,6 @@
-/** etcd's own lock service in `npm run bench:waiters`: one Lock call a client over one HTTP/2 connection. */
+/**
+ * etcd's own lock service in `npm run bench:waiters`: one Lock call per client, over one HTTP/2 connection.
+ */
 import { Etcd3 } from 'etcd3';
 import { etcdLease, etcdLock, etcdUnlock } from '../services/etcd-lock.ts';
 import { GrpcConnection } from '../services/grpc.ts';
@@ -22,10 +24,10 @@ export class EtcdLockService implements LockService {
     const first = await this.lock();
     const turns: Promise<Turn>[] = [];
     for (let i = 0; i < clients; i++) {
-      const place = i + 1;
+      const position = i + 1;
       const lease = await etcdLease(this.etcd, LEASE_SECONDS);
       const locked = etcdLock(this.connection, NAME, lease);
-      turns.push(locked.then((key) => this.turn(key, place, holdMs)));
+      turns.push(locked.then((key) => this.turn(key, position, holdMs)));
       await this.waiters(i + 2);
     }
     await etcdUnlock(this.connection, first);
@@ -41,16 +43,16 @@ export class EtcdLockService implements LockService {
     return etcdLock(this.connection, NAME, await etcdLease(this.etcd, LEASE_SECONDS));
   }
 
-  /** Waits until so many clients are in the queue, the holder included. */
+  /** Waits until the queue has `count` clients, including the holder. */
   private async waiters(count: number): Promise<void> {
     while (Number(await this.etcd.getAll().prefix(`${NAME}/`).count()) < count);
   }
 
-  private async turn(key: Uint8Array, place: number, holdMs: number): Promise<Turn> {
+  private async turn(key: Uint8Array, position: number, holdMs: number): Promise<Turn> {
     const grantedAt = performance.now();
     await hold(holdMs);
     const releasedAt = performance.now();
     await etcdUnlock(this.connection, key);
-    return { place, grantedAt, releasedAt };
+    return { position, grantedAt, releasedAt };
   }
 }

@@ -6,7 +6,7 @@ const SOCKETS_A_PROCESS = 10;
 const NAME = 'the-one-lock';
 const WAIT_MS = 300_000;
 
-/** The fields of answers and events that are used here. */
+/** The fields of responses and events that this benchmark reads. */
 interface Message {
   readonly id: number;
   readonly event?: string;
@@ -38,8 +38,8 @@ class SharedSocket {
     return new SharedSocket(socket);
   }
 
-  /** `queued` resolves with the client's place once the request waits in the queue. */
-  ask(request: object): { readonly response: Promise<Message>; readonly queued: Promise<number> } {
+  /** `queued` resolves with the client's position once the request is in the queue. */
+  request(request: object): { readonly response: Promise<Message>; readonly queued: Promise<number> } {
     const id = this.next++;
     const response = new Promise<Message>((resolve) => this.responses.set(id, resolve));
     const queued = new Promise<number>((resolve) =>
@@ -66,7 +66,7 @@ export class HoldfastService implements LockService {
   readonly durability = 'yes (etcd, fsync)';
   private readonly wsUrls: readonly string[];
 
-  /** @param wsUrls of the processes that the clients are spread over */
+  /** @param wsUrls the URLs of the processes that the clients are spread over */
   constructor(wsUrls: readonly string[]) {
     this.wsUrls = wsUrls;
     this.name = `Holdfast, ${wsUrls.length === 1 ? 'one process' : `${wsUrls.length} processes`}`;
@@ -76,26 +76,26 @@ export class HoldfastService implements LockService {
     const sockets: SharedSocket[] = [];
     for (let i = 0; i < SOCKETS_A_PROCESS; i++)
       for (const wsUrl of this.wsUrls) sockets.push(await SharedSocket.open(wsUrl));
-    const first = await sockets[0].ask({ op: 'acquire', name: NAME }).response;
+    const first = await sockets[0].request({ op: 'acquire', name: NAME }).response;
     const turns: Promise<Turn>[] = [];
     for (let i = 0; i < clients; i++) {
       const socket = sockets[i % sockets.length];
-      const { response, queued } = socket.ask({ op: 'acquire', name: NAME, waitMs: WAIT_MS });
-      const place = await queued;
-      turns.push(response.then((claim) => this.turn(socket, claim, place, holdMs)));
+      const { response, queued } = socket.request({ op: 'acquire', name: NAME, waitMs: WAIT_MS });
+      const position = await queued;
+      turns.push(response.then((claim) => this.turn(socket, claim, position, holdMs)));
     }
-    await sockets[0].ask({ op: 'release', name: NAME, lockToken: first.lockToken }).response;
+    await sockets[0].request({ op: 'release', name: NAME, lockToken: first.lockToken }).response;
     const ended = await Promise.all(turns);
     for (const socket of sockets) socket.close();
     return ended;
   }
 
-  private async turn(socket: SharedSocket, claim: Message, place: number, holdMs: number): Promise<Turn> {
+  private async turn(socket: SharedSocket, claim: Message, position: number, holdMs: number): Promise<Turn> {
     if (claim.status !== 201) throw new Error(`a wait ended with ${JSON.stringify(claim)}`);
     const grantedAt = performance.now();
     await hold(holdMs);
     const releasedAt = performance.now();
-    await socket.ask({ op: 'release', name: NAME, lockToken: claim.lockToken }).response;
-    return { place, grantedAt, releasedAt };
+    await socket.request({ op: 'release', name: NAME, lockToken: claim.lockToken }).response;
+    return { position, grantedAt, releasedAt };
   }
 }

@@ -1,8 +1,7 @@
 /**
- * `npm run bench:waiters`: measures how fast one lock passes through a queue. A
- * thousand clients wait for it and each holds it for a millisecond. It compares
- * Holdfast over two processes and in one, etcd's own lock service and redlock, and reports
- * the time between a release and the next grant, and whether the order was kept.
+ * `npm run bench:waiters`: measures how fast one lock passes through a queue. A thousand clients wait for it,
+ * and each holds it for a millisecond. It compares Holdfast (with one and two processes), etcd's own lock
+ * service and redlock, and reports the time from a release to the next grant and whether the order was kept.
  */
 import { writeFile } from 'node:fs/promises';
 import { Command } from 'commander';
@@ -24,21 +23,21 @@ interface Options {
 
 function readOptions(): Options {
   return new Command('waiters')
-    .option('--clients <n>', 'clients that wait', Number, 1_000)
-    .option('--hold <ms>', 'how long each holds it', Number, 1)
-    .option('--runs <n>', 'times that each service is measured, in turns', Number, 3)
+    .option('--clients <n>', 'waiting clients', Number, 1_000)
+    .option('--hold <ms>', 'how long each client holds the lock', Number, 1)
+    .option('--runs <n>', 'runs of each service, interleaved', Number, 3)
     .option('--only <service,…>', 'holdfast, holdfast-alone, etcd, redlock', (text) => text.split(','), [
       'holdfast',
       'holdfast-alone',
       'etcd',
       'redlock',
     ])
-    .option('--json <file>', 'write the figures there')
+    .option('--json <file>', 'write the results to this file')
     .parse()
     .opts<Options>();
 }
 
-/** Starts the servers that a service needs in `cluster`, which ends all of it. */
+/** Starts the servers that a service needs. Stopping `cluster` stops them. */
 async function start(name: string, cluster: Cluster): Promise<LockService> {
   if (name === 'redlock') return cluster.stopLater(await RedlockService.start(cluster.folder));
   await cluster.startShards(1);

@@ -1,7 +1,7 @@
 /**
- * redlock in `npm run bench:waiters`. Its clients poll, by default every 200 ms
- * with as much jitter. It has a single Redis, which writes to disk before it
- * answers: with three or five of them each hand-off would take longer.
+ * redlock in `npm run bench:waiters`. Its clients poll, by default every 200 ms with up to 200 ms of jitter.
+ * It uses a single Redis that syncs to disk before it responds. With three or five, each hand-off would take
+ * longer.
  */
 import { Redis } from 'ioredis';
 import Redlock from 'redlock';
@@ -36,7 +36,7 @@ export class RedlockService implements LockService {
       await hold(holdMs);
       const releasedAt = performance.now();
       await lock.release();
-      return { place: i + 1, grantedAt, releasedAt };
+      return { position: i + 1, grantedAt, releasedAt };
     });
     await first.release();
     return Promise.all(turns);

@@ -6,8 +6,8 @@ import { aligned } from '../../loadtest/report/text.ts';
 
 /** When one client held the lock, in ms of the monotonic clock. */
 export interface Turn {
-  /** The client's place in the queue, from 1. */
-  readonly place: number;
+  /** The client's position in the queue, from 1. */
+  readonly position: number;
   readonly grantedAt: number;
   /** When its release was sent. */
   readonly releasedAt: number;
@@ -15,7 +15,7 @@ export interface Turn {
 
 export interface LockService {
   readonly name: string;
-  /** What is on disk, or said to be, when a client is told that it holds the lock. */
+  /** Whether the lock is on disk when the client receives the grant. */
   readonly durability: string;
   /** Lets `clients` clients queue for the lock, until each has held it once. */
   run(clients: number, holdMs: number): Promise<readonly Turn[]>;
@@ -26,11 +26,11 @@ export interface ServiceResult {
   readonly durability: string;
   readonly served: number;
   readonly inOrder: boolean;
-  /** Two clients held it at the same time. */
+  /** How often two clients held the lock at the same time. */
   readonly overlaps: number;
   readonly seconds: number;
   readonly handOffsPerSecond: number;
-  /** From the release being sent to the next grant being heard, ms. */
+  /** The time from sending a release to receiving the next grant, in ms. */
   readonly p50Ms: number;
   readonly p95Ms: number;
 }
@@ -45,7 +45,7 @@ export function judge(service: LockService, turns: readonly Turn[]): ServiceResu
     const pause = byTime[i].grantedAt - byTime[i - 1].releasedAt;
     if (pause < 0) overlaps++;
     pauses.push(pause);
-    if (byTime[i].place < byTime[i - 1].place) inOrder = false;
+    if (byTime[i].position < byTime[i - 1].position) inOrder = false;
   }
   pauses.sort((a, b) => a - b);
   const at = (share: number): number =>
@@ -54,7 +54,7 @@ export function judge(service: LockService, turns: readonly Turn[]): ServiceResu
   return {
     name: service.name,
     durability: service.durability,
-    served: new Set(turns.map(({ place }) => place)).size,
+    served: new Set(turns.map(({ position }) => position)).size,
     inOrder,
     overlaps,
     seconds,
@@ -80,7 +80,7 @@ export function hold(holdMs: number): Promise<void> {
 export function turnsTable(results: readonly ServiceResult[]): string {
   const head = [
     '',
-    'on disk before it is told',
+    'on disk before the grant',
     'served',
     'in order',
     'seconds',

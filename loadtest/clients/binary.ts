@@ -1,4 +1,4 @@
-/** Calls in holdfast.v1.bin. */
+/** Encodes calls and decodes responses in holdfast.v1.bin. */
 import { codeOfWire } from '../../src/platform/errors.ts';
 import { Kind, Op, OpFlag, SESSION_KEY } from '../../src/platform/op.ts';
 import {
@@ -47,7 +47,7 @@ export class BinaryCodec implements Codec {
     op.bytes = this.bytes;
     const { session, name } = call;
     if (call.kind.startsWith('session.')) {
-      // The key of a session is its id behind one byte.
+      // A session's key is a one-byte prefix followed by its id.
       op.keyLength = this.put(0, Buffer.concat([SESSION_PREFIX, session!]));
       op.ttlMs = call.kind === 'session.open' ? call.ttlMs : 0;
     } else {
@@ -96,7 +96,7 @@ export class BinaryCodec implements Codec {
     }
   }
 
-  /** Returns its length. */
+  /** Returns the number of bytes copied. */
   private put(at: number, bytes: Buffer): number {
     return bytes.copy(this.bytes, at);
   }

@@ -1,4 +1,4 @@
-/** One op of a client on its way: what is asked, and what was answered. */
+/** One op of a client: the request and its response. */
 import { makeToken } from '../../src/protocol/token.ts';
 import { tokenText as textOf, UUID_BYTES } from '../../src/protocol/field-checks.ts';
 import type { Call as CallKind } from '../workload.ts';
@@ -10,7 +10,7 @@ export function newToken(): Buffer {
   return token;
 }
 
-/** The same token as text. */
+/** Formats a token as a string. */
 export function tokenText(token: Buffer): string {
   return textOf(token, 0, token.length);
 }
@@ -18,9 +18,9 @@ export function tokenText(token: Buffer): string {
 export interface Call {
   readonly kind: CallKind;
   readonly socket: number;
-  /** Of the lock; '' in calls about a session. */
+  /** The lock name; '' for session calls. */
   readonly name: string;
-  /** Of the claim: acquire, renew, release. */
+  /** The lock token of an acquire, renew or release. */
   readonly token: Buffer | undefined;
   readonly session: Buffer | undefined;
   readonly ttlMs: number;
@@ -29,24 +29,24 @@ export interface Call {
   readonly waitMs: number;
   readonly dueAt: number;
 
-  // ---- the answer; a status of 0: the connection was cut before it came
+  // ---- the response; status 0 means that the connection was lost before it arrived
   status: number;
-  /** '' is none. */
+  /** The error code; '' on success. */
   code: string;
   fencingToken: number;
   waitedMs: number;
   expiresInMs: number;
-  /** It took a place in the lock's queue. */
+  /** The acquire waited in the lock's queue. */
   wasQueued: boolean;
 }
 
 export interface Transport {
   open(): Promise<void>;
-  /** Leaves with the next flush at the latest. */
+  /** The call is sent by the next flush at the latest. */
   send(call: Call): void;
   flush(): void;
   end(): void;
 }
 
-/** Hears of each call's end once. */
+/** Called exactly once per call, when it completes. */
 export type OnResponse = (call: Call) => void;

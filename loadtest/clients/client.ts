@@ -1,10 +1,10 @@
-/** A client of the general engine: where it is in its cycle, and what it holds. */
+/** A client of the general engine: its position in its cycle and the locks it holds. */
 import type { Part } from '../workload.ts';
 
 export interface Held {
-  /** Its own among all claims of all processes. */
+  /** Unique among the claims of all driver processes. */
   readonly number: number;
-  /** Number of the lock's name. */
+  /** The index of the lock name. */
   readonly name: number;
   readonly token: Buffer;
 }
@@ -12,20 +12,20 @@ export interface Held {
 export class Client {
   readonly number: number;
   readonly socket: number;
-  /** Names that are its own, and how many of them it has used. */
+  /** The first of this client's private names, and how many of them it has used. */
   readonly firstName: number;
   usedNames = 0;
   part: Part;
-  /** Steps to do: of the cycle, or of what comes before and after. */
+  /** The current steps: the cycle, the setup (`before`) or the teardown (`after`). */
   steps: Part['cycle'] = [];
-  place = 0;
-  /** When the step at `place` is due. */
+  position = 0;
+  /** When the step at `position` is due. */
   dueAt = 0;
-  /** Calls without answer. */
+  /** Calls without a response yet. */
   pending = 0;
   readonly held = new Map<number, Held>();
   session: Buffer | undefined;
-  /** The rest of the cycle makes no sense any more. */
+  /** A session call failed, so the rest of the cycle is skipped. */
   hasFailed = false;
 
   constructor(number: number, socket: number, firstName: number, part: Part) {

@@ -1,4 +1,4 @@
-/** What is due later, the earliest first: a binary heap. */
+/** A binary min-heap of items, ordered by due time. */
 export class Due<T> {
   private readonly times: number[] = [];
   private readonly items: T[] = [];
@@ -17,12 +17,12 @@ export class Due<T> {
     this.items[i] = item;
   }
 
-  /** When the first is due; Infinity when there is none. */
+  /** When the earliest item is due; Infinity if the heap is empty. */
   get nextAt(): number {
     return this.times[0] ?? Infinity;
   }
 
-  /** Takes the first out; there must be one. */
+  /** Removes and returns the earliest item. The heap must not be empty. */
   shift(): T {
     const first = this.items[0];
     const at = this.times.pop()!;

@@ -1,23 +1,22 @@
 /**
- * The general engine: what prepared frames cannot do. Many clients share some
- * sockets; each does its steps one after the other, all calls of a step at
- * once. It costs several microseconds an op, and knows all modes, waits,
- * sessions and protocols.
+ * The general engine, for workloads that prepared frames cannot express. Many clients share a few sockets.
+ * Each client runs its steps in order and sends all calls of a step at once. The engine costs several
+ * microseconds per op and supports all modes, waits, sessions and protocols.
  *
- *   free ─arrival─► calling(step) ─answered─► calling(next step) … ─► free
+ *   free ─arrival─► calling(step) ─response─► calling(next step) … ─► free
  *                      │  ▲
- *              answered▼  │due
+ *              response▼  │due
  *                     holding
  *
- * An acquire that may have taken effect though its answer is an error, or never
- * came, is followed by a release, so that the next client finds the lock free.
+ * An acquire whose outcome is unknown (a server error or no response) is followed by a release, so that the
+ * next client finds the lock free.
  */
 import { MODE_NAMES } from '../../src/platform/op.ts';
-import { Clock, type EngineHooks } from '../clock.ts';
+import { Clock, type EngineHooks } from '../schedule/clock.ts';
 import { namesOf, ownersOf, type Names } from '../names.ts';
 import { Recorder } from '../results/recorder.ts';
 import type { LoadResult, Safety } from '../results/result.ts';
-import { SafetyChecker, type ClaimObserver } from '../safety.ts';
+import { SafetyChecker, type ClaimObserver } from '../safety/checker.ts';
 import { Mix, type LoadSettings } from '../settings.ts';
 import type { Second } from '../results/timeline.ts';
 import type { CallStep, Part } from '../workload.ts';
@@ -32,11 +31,11 @@ import { Labels } from './labels.ts';
 import { Picker } from './picker.ts';
 import { WebSocketTransport } from './web-socket.ts';
 
-/** Clients at a time that do what comes before and after the measured time. */
+/** How many clients run their setup or teardown concurrently. */
 const QUIET_CLIENTS = 256;
-/** Claims of one process: their numbers must be exact as doubles. */
+/** The range of claim numbers per process. The numbers must be exact as doubles. */
 const CLAIMS_OF_A_PROCESS = 2 ** 40;
-/** The status that is expected; a 200 to an acquire is that of a repeat. */
+/** The expected status of each call. An acquire returns 200 only for a retry. */
 const EXPECTED: Readonly<Record<Call['kind'], number>> = {
   acquire: 201,
   renew: 200,
@@ -48,9 +47,9 @@ const EXPECTED: Readonly<Record<Call['kind'], number>> = {
   'session.end': 204,
 };
 
-/** A call and whose it is; without a client it only cleans up. */
+/** A call with its client. A cleanup release has no client. */
 interface OpenCall extends Call {
-  /** A read of a lock that another server owns than the one that is asked. */
+  /** A read that is sent to a server that does not own the lock. */
   readonly isOfOther: boolean;
   readonly client: Client | undefined;
   readonly held: Held | undefined;
@@ -64,7 +63,7 @@ export class ClientsEngine {
   private readonly clock: Clock;
   private readonly mix: Mix;
   private readonly names: Names;
-  /** By name: its place among the servers. undefined: not known. */
+  /** For each name, the index of the server that owns it; undefined if the owners are unknown. */
   private readonly owners: number[] | undefined;
   private readonly servers: number;
   private readonly picker: Picker;
@@ -73,20 +72,20 @@ export class ClientsEngine {
   private readonly observer: ClaimObserver;
   private readonly handOffs: HandOffs;
   private readonly clients: Client[];
-  /** First in, first out, from `#firstFree` on. */
+  /** A FIFO queue whose head is at `firstFree`. */
   private free: Client[] = [];
   private firstFree = 0;
   private readonly holding = new Due<Client>();
   private claims = 0;
   private open = 0;
   private isMeasuring = false;
-  /** A code of what failed outside of the measured time. */
+  /** The error code of a call that failed during setup or teardown. */
   private failedBefore = '';
   private onFree: (client: Client) => void = (client) => this.free.push(client);
 
   /**
-   * @param onSecond hears of each second as it ends, with the ops that are open and the errors so far
-   * @param observer hears of claims instead of a checker of this process
+   * @param onSecond called at the end of each second, with the ops in flight and the errors so far
+   * @param observer receives the claim events instead of a local checker
    */
   constructor(
     settings: LoadSettings,
@@ -116,12 +115,12 @@ export class ClientsEngine {
     );
   }
 
-  /** Connects, sets claims up, runs the clock, takes claims down. */
+  /** Connects, runs the setup, generates the load, and runs the teardown. */
   async run(hooks: EngineHooks): Promise<LoadResult> {
     await this.transport.open();
     await this.everyClient((part) => part.before);
     if (this.failedBefore !== '') {
-      throw new Error(`what comes before the measured time failed: ${this.failedBefore}`);
+      throw new Error(`the workload's setup failed: ${this.failedBefore}`);
     }
     const startAt = await hooks.ready();
     this.free = [...this.clients];
@@ -140,14 +139,14 @@ export class ClientsEngine {
     return result;
   }
 
-  /** The measured time ends now. */
+  /** Ends the measured time now. */
   stop(): void {
     this.clock.stop();
   }
 
   private newTransport(): Transport {
     const { protocol, url, sockets, opsPerFrame, pipelining } = this.settings;
-    const onResponse = (call: Call): void => this.answered(call as OpenCall);
+    const onResponse = (call: Call): void => this.responded(call as OpenCall);
     if (protocol === 'http') return new HttpTransport(url, sockets, pipelining, onResponse);
     const codec = protocol === 'json' ? new JsonCodec() : new BinaryCodec();
     return new WebSocketTransport(url, sockets, opsPerFrame, codec, onResponse);
@@ -170,7 +169,7 @@ export class ClientsEngine {
   private turn(now: number): void {
     while (this.holding.nextAt <= now) {
       const client = this.holding.shift();
-      client.place++;
+      client.position++;
       this.go(client);
     }
     this.transport.flush();
@@ -184,7 +183,7 @@ export class ClientsEngine {
     }
   }
 
-  /** What comes before or after, for all clients, some at a time; nothing of it is measured. */
+  /** Runs the setup or teardown of all clients with limited concurrency. It is not measured. */
   private async everyClient(stepsOf: (part: Part) => Part['cycle']): Promise<void> {
     const [part] = this.settings.workload.parts;
     const steps = stepsOf(part);
@@ -209,16 +208,16 @@ export class ClientsEngine {
 
   private start(client: Client, steps: Part['cycle'], dueAt: number): void {
     client.steps = steps;
-    client.place = 0;
+    client.position = 0;
     client.dueAt = dueAt;
     client.hasFailed = false;
     this.go(client);
   }
 
-  /** Does the client's step, and those after it that need no answer. */
+  /** Advances the client until a step has to wait for a response or a hold time. */
   private go(client: Client): void {
-    for (; client.place < client.steps.length && !client.hasFailed; client.place++) {
-      const step = client.steps[client.place];
+    for (; client.position < client.steps.length && !client.hasFailed; client.position++) {
+      const step = client.steps[client.position];
       if (step.call !== 'hold') {
         this.call(client, step);
         if (client.pending > 0) return;
@@ -232,7 +231,7 @@ export class ClientsEngine {
     this.onFree(client);
   }
 
-  /** All calls of a step at once. */
+  /** Sends all calls of a step at once. */
   private call(client: Client, step: CallStep): void {
     switch (step.call) {
       case 'acquire': {
@@ -266,8 +265,8 @@ export class ClientsEngine {
 
   private acquire(client: Client, step: CallStep, name: number): void {
     const held = { number: ++this.claims, name, token: newToken() };
-    this.observer.asked(performance.now(), held.number, name, MODE_NAMES.indexOf(step.mode), step.limit);
-    if (step.waitMs > 0) this.handOffs.asked(name);
+    this.observer.requested(performance.now(), held.number, name, MODE_NAMES.indexOf(step.mode), step.limit);
+    if (step.waitMs > 0) this.handOffs.requested(name);
     this.send(client, step, name, held);
   }
 
@@ -322,30 +321,30 @@ export class ClientsEngine {
     return this.owners[name] !== socket % this.servers;
   }
 
-  /** From now on the client does not believe any more that it holds the lock. */
+  /** Records that the client no longer believes it holds the lock. */
   private letGo(client: Client, held: Held, now: number): void {
     this.observer.ended(now, held.number);
     this.handOffs.released(held.name, now);
     client.held.delete(held.number);
   }
 
-  private answered(call: OpenCall): void {
+  private responded(call: OpenCall): void {
     const { client } = call;
-    // What only cleaned up: nobody waits for it.
+    // No client waits for a cleanup release.
     if (client === undefined) return;
     const now = performance.now();
     const isGood = call.status === EXPECTED[call.kind];
     const wasPassedOn = this.recordClaim(client, call, isGood, now);
-    if (this.isMeasuring) this.note(call, isGood, wasPassedOn, now);
+    if (this.isMeasuring) this.record(call, isGood, wasPassedOn, now);
     else if (!isGood) this.failedBefore = call.code;
     if (!isGood && call.kind.startsWith('session.')) client.hasFailed = true;
     if (--client.pending > 0) return;
     client.dueAt = now;
-    client.place++;
+    client.position++;
     this.go(client);
   }
 
-  private note(call: OpenCall, isGood: boolean, wasPassedOn: boolean, now: number): void {
+  private record(call: OpenCall, isGood: boolean, wasPassedOn: boolean, now: number): void {
     this.open--;
     const { kind, dueAt, status, code } = call;
     const isExpected = this.settings.workload.expect.includes(code);
@@ -353,13 +352,13 @@ export class ClientsEngine {
     const label = call.isOfOther
       ? this.labels.ofOthers(kind as 'get' | 'cached')
       : this.labels.of(kind, isGood, hasWaited);
-    if (isGood) this.recorder.answered(label, dueAt, now, 1);
-    else if (isExpected) this.recorder.refused(label, code, dueAt, now);
+    if (isGood) this.recorder.responded(label, dueAt, now, 1);
+    else if (isExpected) this.recorder.rejected(label, code, dueAt, now);
     else if (status === 0) this.recorder.cut(dueAt, 1);
     else this.recorder.failed(code, dueAt, now);
   }
 
-  /** Returns whether a lock was passed on to the client. */
+  /** Returns whether the lock was handed off to the client. */
   private recordClaim(client: Client, call: OpenCall, isGood: boolean, now: number): boolean {
     const { kind, held } = call;
     const until = call.sentAt + call.waitedMs + call.expiresInMs;
@@ -380,15 +379,15 @@ export class ClientsEngine {
       this.observer.ended(now, held.number);
       if (call.status === 0 || call.status >= 500) this.cleanUp(call);
     }
-    return call.waitMs > 0 && this.handOffs.answered(held.name, call.sentAt, now, isGood);
+    return call.waitMs > 0 && this.handOffs.responded(held.name, call.sentAt, now, isGood);
   }
 
-  /** Nobody knows whether it took effect. */
+  /** Releases an acquire whose outcome is unknown. */
   private cleanUp(call: OpenCall): void {
     this.transport.send({ ...call, kind: 'release', client: undefined } as OpenCall);
   }
 
-  /** A session that has failed takes its locks with it. */
+  /** Forgets a failed session and all its locks. */
   private abandon(client: Client): void {
     const now = performance.now();
     for (const held of [...client.held.values()]) this.letGo(client, held, now);

@@ -1,11 +1,11 @@
-/** Times from the release of a lock that somebody waits for to the next grant. */
+/** Measures the time from the release of a lock with waiters to the next grant. */
 import type { Recorder } from '../results/recorder.ts';
 
 export class HandOffs {
   private readonly recorder: Recorder;
-  /** By name: when its release was sent; 0 when it was followed by a grant. */
+  /** For each name, when its release was sent; 0 once a grant has followed. */
   private readonly releasedAt: Float64Array;
-  /** By name: acquires that may wait, without answer. */
+  /** For each name, the number of outstanding acquires that may wait. */
   private readonly waiting: Int32Array;
 
   constructor(names: number, recorder: Recorder) {
@@ -14,7 +14,7 @@ export class HandOffs {
     this.waiting = new Int32Array(names);
   }
 
-  asked(name: number): void {
+  requested(name: number): void {
     this.waiting[name]++;
   }
 
@@ -22,11 +22,11 @@ export class HandOffs {
     this.releasedAt[name] = this.waiting[name] > 0 ? now : 0;
   }
 
-  /** The acquire of `askedAt` has its last answer. Returns whether the lock was passed on to it. */
-  answered(name: number, askedAt: number, now: number, isGranted: boolean): boolean {
+  /** The acquire sent at `sentAt` got its final response. Returns whether the lock was handed off to it. */
+  responded(name: number, sentAt: number, now: number, isGranted: boolean): boolean {
     this.waiting[name]--;
     const releasedAt = this.releasedAt[name];
-    if (!isGranted || releasedAt <= askedAt) return false;
+    if (!isGranted || releasedAt <= sentAt) return false;
     this.releasedAt[name] = 0;
     this.recorder.handedOff(releasedAt, now);
     return true;

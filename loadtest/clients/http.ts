@@ -1,15 +1,14 @@
 /**
- * Calls over HTTP/1.1: keep-alive connections, each with up to `pipelining`
- * requests that have no answer yet. Acquires name their lock token, so that all
- * of them may be sent again and pipelined.
+ * Sends calls over HTTP/1.1 keep-alive connections, each with up to `pipelining` requests in flight. Acquires
+ * supply their own lock token, so every request is idempotent and can be pipelined.
  *
- * undici's dispatch costs 20 µs of CPU time a request, node:http's agent 43.
+ * undici's dispatch costs 20 µs of CPU time per request; the agent of node:http costs 43 µs.
  */
 import { Client, type Dispatcher } from 'undici';
 import { tokenText, type Call, type OnResponse, type Transport } from './call.ts';
 import { acquireFields, recordResponse } from './json.ts';
 
-/** An answer that takes longer than a wait may is none. */
+/** The response timeout, longer than the longest allowed wait. */
 const RESPONSE_MS = 320_000;
 
 interface Request {
@@ -33,7 +32,7 @@ export class HttpTransport implements Transport {
     this.clients = Array.from({ length: sockets }, () => new Client(origin, { pipelining, ...times }));
   }
 
-  /** Connections open when they are first used; whether the server is there is asked once. */
+  /** Checks that the server is reachable. The other connections open on first use. */
   async open(): Promise<void> {
     const { body } = await this.clients[0].request({ method: 'GET', path: '/readyz' });
     await body.dump();
@@ -46,7 +45,7 @@ export class HttpTransport implements Transport {
     if (token !== undefined) headers.push('holdfast-lock-token', token);
     if (this.authorization !== undefined) headers.push('authorization', this.authorization);
     const options = { method, path, headers, body: body ?? null, idempotent: true, blocking: false };
-    this.clients[call.socket].dispatch(options, new OpResponse(call, this.onResponse));
+    this.clients[call.socket].dispatch(options, new ResponseHandler(call, this.onResponse));
   }
 
   flush(): void {}
@@ -56,7 +55,7 @@ export class HttpTransport implements Transport {
   }
 }
 
-class OpResponse implements Dispatcher.DispatchHandler {
+class ResponseHandler implements Dispatcher.DispatchHandler {
   private readonly call: Call;
   private readonly onResponse: OnResponse;
   private status = 0;

@@ -1,4 +1,4 @@
-/** Calls in holdfast.v1.json. */
+/** Encodes calls and decodes responses in holdfast.v1.json. */
 import { MODE_NAMES } from '../../src/platform/op.ts';
 import type { GrowingBytes } from '../../src/protocol/bytes.ts';
 import { TEXT } from '../transport/masked.ts';
@@ -19,7 +19,7 @@ const OPEN = '['.charCodeAt(0);
 const COMMA = ','.charCodeAt(0);
 const CLOSE = ']'.charCodeAt(0);
 
-/** What the fields of a call are called in JSON, over HTTP too. */
+/** The JSON fields of an acquire, shared with the HTTP transport. */
 export function acquireFields(call: Call): Record<string, unknown> {
   const fields: Record<string, unknown> = { lockToken: tokenText(call.token!) };
   if (call.session === undefined) fields['ttlMs'] = call.ttlMs;
@@ -30,7 +30,7 @@ export function acquireFields(call: Call): Record<string, unknown> {
   return fields;
 }
 
-/** Notes what an answer in JSON says. */
+/** Copies the fields of a JSON response into the call. */
 export function recordResponse(call: Call, status: number, response: Message): void {
   call.status = status;
   call.code = response.code ?? (status >= 400 ? `status ${status}` : '');
@@ -43,12 +43,12 @@ export class JsonCodec implements Codec {
   readonly subprotocol = 'holdfast.v1.json';
   readonly opcode = TEXT;
 
-  /** A list, also of one: its bytes are appended to as to any other. */
+  /** Always writes an array, even for one request, so that more requests can be appended. */
   write(payload: GrowingBytes, id: number, call: Call, isFirst: boolean): void {
     const text = JSON.stringify({ id, ...requestOf(call) });
     payload.ensure(text.length + 2);
     payload.bytes[payload.length++] = isFirst ? OPEN : COMMA;
-    // Only ASCII: names are the driver's own, or a file's of one length.
+    // The request is ASCII: the driver generates the names or reads fixed-length names from a file.
     const bytes = Buffer.from(payload.bytes.buffer);
     payload.length += bytes.write(text, payload.length, 'latin1');
   }

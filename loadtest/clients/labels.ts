@@ -1,17 +1,17 @@
-/** What the general engine's latencies are told apart by. */
+/** The labels by which the general engine groups latencies. */
 import type { Call, Workload } from '../workload.ts';
 
 const REJECTED = 'acquire, refused';
-/** It was granted, or given up, after it had waited for another client: how long that takes is not the service's doing. */
+/** An acquire that waited for another client. Its latency depends on that client, not on the service. */
 const WAITED = 'acquire, waited';
-/** A read of a lock that another server owns than the one that was asked. */
+/** A read that was sent to a server that does not own the lock. */
 const OF_OTHERS = ', other owner';
 
 export class Labels {
   readonly labels: readonly string[];
   readonly apart: readonly string[] = [WAITED];
 
-  /** @param areOwnersKnown reads of locks that another server owns are told apart */
+  /** @param areOwnersKnown gives forwarded reads their own labels */
   constructor({ parts, expect }: Workload, areOwnersKnown = false) {
     const steps = parts.flatMap(({ cycle }) => cycle);
     const calls = new Set<string>(steps.map(({ call }) => call).filter((call) => call !== 'hold'));

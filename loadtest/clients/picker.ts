@@ -1,17 +1,17 @@
-/** Which names a client asks for. */
+/** Chooses the lock names that a client uses. */
 import type { Popularity } from '../workload.ts';
 import type { Client } from './client.ts';
 import { Zipf } from './popularity.ts';
 
-/** How often another name is tried when one is held or picked already. */
+/** How many times to draw again if a name is already held or picked. */
 const TRIES = 64;
 
 export class Picker {
-  /** Undefined: each client has names of its own. */
+  /** Undefined if each client has private names. */
   private readonly zipf: Zipf | undefined;
   private readonly namesEach: number;
 
-  /** @param names at least as many as clients, if each has its own */
+  /** @param names with private names, at least one per client */
   constructor(popularity: Popularity, names: number, clients: number) {
     if (popularity === 'own') {
       this.namesEach = Math.floor(names / clients);
@@ -25,7 +25,9 @@ export class Picker {
     return client * this.namesEach;
   }
 
-  /** Different ones, none of which it holds; fewer than `times` when chance finds no more. */
+  /**
+   * Picks distinct names that the client does not hold. Returns fewer than `times` if it runs out of tries.
+   */
   pick(client: Client, times: number): number[] {
     const names: number[] = [];
     const isTaken = (name: number): boolean =>

@@ -1,9 +1,9 @@
-/** How often which of `count` names is asked for: the n-th 1 / n^exponent as often as the first. */
+/** A Zipf distribution over `count` names: the n-th is picked 1 / n^exponent as often as the first. */
 export class Zipf {
-  /** By name: the probability that it or one before it is meant. */
+  /** The cumulative probability up to each name. */
   private readonly upTo: Float64Array;
 
-  /** @param exponent 0: all alike */
+  /** @param exponent 0 gives a uniform distribution */
   constructor(count: number, exponent: number) {
     this.upTo = new Float64Array(count);
     let sum = 0;
@@ -14,7 +14,7 @@ export class Zipf {
     for (let i = 0; i < count; i++) this.upTo[i] /= sum;
   }
 
-  /** @param random 0 up to 1 */
+  /** @param random a number in [0, 1) */
   pick(random: number): number {
     let low = 0;
     let high = this.upTo.length - 1;

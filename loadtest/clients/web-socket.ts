@@ -1,6 +1,6 @@
 /**
- * Calls over WebSockets: what is sent between two flushes on one socket goes
- * out as one frame, up to a number of ops.
+ * Sends calls over WebSockets. The calls on one socket between two flushes are combined into one frame, up to
+ * `opsPerFrame`.
  */
 import { GrowingBytes } from '../../src/protocol/bytes.ts';
 import type { Subprotocol } from '../transport/connection.ts';
@@ -14,9 +14,12 @@ export interface Codec {
   readonly opcode: number;
   /** Appends the request to a frame's payload. */
   write(payload: GrowingBytes, id: number, call: Call, isFirst: boolean): void;
-  /** What a frame of more than one request ends with. */
+  /** Completes the payload of a frame. */
   finish(payload: GrowingBytes, ops: number): void;
-  /** Reads view[at, end); `find` gives the open call of an id, `done` is to be called when its answer was final. */
+  /**
+   * Decodes view[at, end). `find` returns the pending call for an id; `done` is called for each final
+   * response.
+   */
   read(view: DataView, at: number, end: number, find: (id: number) => Call | undefined, done: OnDone): void;
 }
 
@@ -34,9 +37,9 @@ export class WebSocketTransport implements Transport {
   private readonly onResponse: OnResponse;
   private readonly sockets: Sockets;
   private readonly outgoing: Outgoing[] = [];
-  /** Sockets with a frame that is not sent yet. */
+  /** Sockets with an unsent frame. */
   private touched: number[] = [];
-  /** Open calls by id, and ids that are free. */
+  /** Pending calls by id, and the ids that can be reused. */
   private readonly calls: (Call | undefined)[] = [];
   private readonly free: number[] = [];
   private readonly find = (id: number): Call | undefined => this.calls[id];
@@ -101,7 +104,7 @@ export class WebSocketTransport implements Transport {
     this.sockets.send(socket, frame);
   }
 
-  /** What was asked on it is not answered any more; what was about to be is not asked. */
+  /** Fails all pending calls of a lost socket and drops its unsent frame. */
   private cut(socket: number): void {
     const outgoing = this.outgoing[socket];
     if (outgoing !== undefined) {

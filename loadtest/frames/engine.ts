@@ -1,21 +1,19 @@
 /**
- * The fast engine: one process's load over binary WebSockets in prepared
- * frames. Latency counts from the time an op was meant to be sent, so a stalled
- * server is charged for everything that should have been sent meanwhile.
+ * The fast engine: generates one process's load as prepared frames over binary WebSockets. Latency counts
+ * from the intended send time, so a server stall delays every op that was due during it.
  *
  * A block (opsPerFrame names, always the same) is in one of these states:
- *   idle ─arrival─► open(step) ─answered─► holding ─due─► open(next step) … ─► idle
+ *   idle ─arrival─► open(step) ─response─► holding ─due─► open(next step) … ─► idle
  *   open ─connection cut─► recovering (its claims are released) ─► idle
  *
- * Each part of the workload's mix has blocks of its own, over the same names.
+ * Each part of the workload's mix has its own blocks, over the same names.
  *
- * While it runs it checks that the fencing token of every name only rises, that
- * a renewal leaves it as it is, and that no read shows two holders. Each lock
- * has one client here, which does one thing at a time: whether two clients
- * believe that they hold a lock is a question for the other engine.
+ * The engine checks that the fencing token of every name only rises, that a renewal does not change it, and
+ * that no read shows two holders. Each lock has one sequential client here, so only the general engine can
+ * detect two clients that both believe they hold a lock.
  */
 import { randomBytes } from 'node:crypto';
-import { Clock, type EngineHooks } from '../clock.ts';
+import { Clock, type EngineHooks } from '../schedule/clock.ts';
 import { codeOfWire } from '../../src/platform/errors.ts';
 import { Kind } from '../../src/platform/op.ts';
 import { RESPONSE_HEAD_BYTES } from '../../src/protocol/binary/response.ts';
@@ -30,23 +28,23 @@ import type { CallStep, Part } from '../workload.ts';
 import { Frames, type FrameKind } from './frames.ts';
 import { Ring } from './ring.ts';
 
-/** Beside the kinds of op.ts: releases what a cut connection left; cached reads. */
+/** Steps in addition to the kinds in op.ts: the release after a lost connection, and a cached read. */
 const RECOVER = 7;
 const CACHED = 5;
-/** The status that is expected, by kind. */
+/** The expected status, by kind. */
 const EXPECTED = Uint16Array.from([0, 201, 200, 204, 200, 200, 0, 0]);
 const LABELS: readonly string[] = ['', 'acquire', 'renew', 'release', 'get', 'cached'];
 const NOT_HELD_STATUS = 410;
-/** In the answer to a get: how many holders the lock has. */
+/** The offset of the number of holders in the response to a get. */
 const HOLDERS_AT = RESPONSE_HEAD_BYTES + 16;
-/** Blocks open at a time while claims are set up or taken down. */
+/** Blocks in flight during setup and teardown. */
 const QUIET_BLOCKS = 64;
 
-/** A step of a cycle: an op, that long after the answers of the one before. */
+/** A step of a cycle: an op that is sent `holdMs` after the responses to the previous step. */
 interface CycleStep {
   readonly kind: number;
   readonly holdMs: number;
-  /** Blocks that wait for it. */
+  /** The blocks that are waiting for this step. */
   readonly holding: Ring;
 }
 
@@ -60,7 +58,7 @@ export class FramesEngine {
   private readonly mix: Mix;
   private readonly cycles: readonly (readonly CycleStep[])[];
   private readonly ops: number;
-  /** Of one part, and of all. */
+  /** The number of blocks per part; `blocks` is the total. */
   private readonly blocksEach: number;
   private readonly blocks: number;
   /** By part and kind. */
@@ -71,14 +69,14 @@ export class FramesEngine {
 
   // ---- by block
   private readonly step: Uint8Array;
-  private readonly place: Uint8Array;
+  private readonly position: Uint8Array;
   private readonly pending: Int32Array;
   private readonly intendedAt: Float64Array;
-  /** Acquires of the open frame that were refused because of too much load: nothing was done. */
-  private readonly refused: Int32Array;
+  /** How many acquires of the frame in flight were rejected as overloaded, and so had no effect. */
+  private readonly rejected: Int32Array;
   // ---- by name
   private readonly fence: Float64Array;
-  /** 1: its acquire failed or nobody knows, so its release may find nothing. */
+  /** 1 if the acquire failed or its outcome is unknown, so the release may find the lock not held. */
   private readonly doubt: Uint8Array;
 
   /** By part. */
@@ -86,13 +84,13 @@ export class FramesEngine {
   private nextPart = 0;
   private claims = 0;
   private open = 0;
-  /** Claims are being set up or taken down: a cut connection ends the run. */
+  /** Setup or teardown is in progress, during which a lost connection ends the run. */
   private quiet = false;
   private onDone: (block: number, now: number) => void = () => {};
   private fallingFences = 0;
   private twoHolders = 0;
 
-  /** @param onSecond hears of each second as it ends, with the ops that are open and the errors so far */
+  /** @param onSecond called at the end of each second, with the ops in flight and the errors so far */
   constructor(settings: LoadSettings, onSecond: (second: Second, open: number, errors: number) => void) {
     this.settings = settings;
     this.ops = settings.opsPerFrame;
@@ -101,10 +99,10 @@ export class FramesEngine {
     this.blocksEach = Math.max(1, Math.ceil(settings.names / this.ops));
     this.blocks = this.blocksEach * this.parts.length;
     this.step = new Uint8Array(this.blocks);
-    this.place = new Uint8Array(this.blocks);
+    this.position = new Uint8Array(this.blocks);
     this.pending = new Int32Array(this.blocks);
     this.intendedAt = new Float64Array(this.blocks);
-    this.refused = new Int32Array(this.blocks);
+    this.rejected = new Int32Array(this.blocks);
     this.fence = new Float64Array(this.blocks * this.ops);
     this.doubt = new Uint8Array(this.blocks * this.ops);
     this.idle = this.parts.map(() => new Ring(this.blocksEach));
@@ -123,7 +121,7 @@ export class FramesEngine {
     for (const [i, part] of this.parts.entries()) this.prepare(i, part);
   }
 
-  /** Connects, sets claims up, runs the clock, takes claims down. */
+  /** Connects, runs the setup, generates the load, and runs the teardown. */
   async run(hooks: EngineHooks): Promise<LoadResult> {
     await this.sockets.open(this.settings.sockets);
     for (const [i, part] of this.parts.entries()) {
@@ -139,7 +137,7 @@ export class FramesEngine {
     return result;
   }
 
-  /** The measured time ends now. */
+  /** Ends the measured time now. */
   stop(): void {
     this.clock.stop();
   }
@@ -158,7 +156,7 @@ export class FramesEngine {
     return cycle;
   }
 
-  /** All frames of one part; those of its claims get a token for each name. */
+  /** Prepares all frames of one part, with a random token for each name. */
   private prepare(partNumber: number, part: Part): void {
     const blocks = this.blocksEach;
     const steps = [...part.before, ...part.cycle, ...part.after];
@@ -174,7 +172,8 @@ export class FramesEngine {
     };
     const frames: (Frames | undefined)[] = [];
     for (const kind of kinds) frames[kindOf(kind)] = new Frames(kind, shape);
-    // What a cut connection left is released; where nothing is claimed, a read does as well.
+    // After a lost connection the block's locks are released. A workload without acquires sends a read
+    // instead.
     frames[RECOVER] = frames[Kind.release] ?? frames[Kind.get] ?? frames[CACHED];
     this.frames.push(frames);
     for (let block = 0; block < blocks; block++) {
@@ -190,7 +189,7 @@ export class FramesEngine {
     if (step === Kind.acquire) this.freshTokens(block);
     this.step[block] = step;
     this.pending[block] = this.ops;
-    this.refused[block] = 0;
+    this.rejected[block] = 0;
     this.intendedAt[block] = intendedAt;
     this.open += this.ops;
     const part = this.partOf(block);
@@ -211,7 +210,7 @@ export class FramesEngine {
     return (block / this.blocksEach) | 0;
   }
 
-  /** Hot: no object, no closure; a run of answers of one block is recorded once. */
+  /** Hot path: allocates nothing, and records consecutive responses of one block together. */
   private responses(view: DataView, at: number, end: number): void {
     const now = performance.now();
     const ops = this.ops;
@@ -221,27 +220,27 @@ export class FramesEngine {
       const id = view.getUint32(at + 4, true);
       const of = (id / ops) | 0;
       if (of !== block) {
-        if (block >= 0) this.answered(block, good, now);
+        if (block >= 0) this.responded(block, good, now);
         block = of;
         good = 0;
       }
       if (this.check(view, at, id, of, now)) good++;
       if (--this.pending[of] === 0) {
-        this.answered(of, good, now);
+        this.responded(of, good, now);
         block = -1;
         this.done(of, now);
       }
       this.open--;
       at += view.getUint32(at, true);
     }
-    if (block >= 0) this.answered(block, good, now);
+    if (block >= 0) this.responded(block, good, now);
   }
 
-  private answered(block: number, good: number, now: number): void {
-    if (good > 0) this.recorder.answered(this.step[block], this.intendedAt[block], now, good);
+  private responded(block: number, good: number, now: number): void {
+    if (good > 0) this.recorder.responded(this.step[block], this.intendedAt[block], now, good);
   }
 
-  /** Whether the answer is the one that was expected. */
+  /** Returns whether the response is the expected one. */
   private check(view: DataView, at: number, id: number, block: number, now: number): boolean {
     const step = this.step[block];
     const status = view.getUint16(at + 8, true);
@@ -272,7 +271,7 @@ export class FramesEngine {
     if (step === Kind.acquire) this.doubt[id] = 1;
     if (status === NOT_HELD_STATUS && this.doubt[id] === 1) return false;
     const code = codeOfWire(view.getUint8(at + 10)) ?? `status ${status}`;
-    if (step === Kind.acquire && code === 'overloaded') this.refused[block]++;
+    if (step === Kind.acquire && code === 'overloaded') this.rejected[block]++;
     this.recorder.failed(code, this.intendedAt[block], now);
     return false;
   }
@@ -283,19 +282,19 @@ export class FramesEngine {
   }
 
   private toIdle(block: number): void {
-    this.place[block] = 0;
+    this.position[block] = 0;
     this.step[block] = 0;
     this.idle[this.partOf(block)].push(block);
   }
 
-  /** In the cycle: on to the next step, or idle. */
+  /** Moves the block to the next step of its cycle, or makes it idle. */
   private advance(block: number, now: number): void {
     const cycle = this.cycles[this.partOf(block)];
-    const place = this.place[block] + 1;
-    const hasNothing = this.refused[block] === this.ops;
-    if (place >= cycle.length || hasNothing) return this.toIdle(block);
-    const { kind, holdMs, holding } = cycle[place];
-    this.place[block] = place;
+    const position = this.position[block] + 1;
+    const hasNothing = this.rejected[block] === this.ops;
+    if (position >= cycle.length || hasNothing) return this.toIdle(block);
+    const { kind, holdMs, holding } = cycle[position];
+    this.position[block] = position;
     if (holdMs === 0) {
       this.recorder.offered(now, this.ops);
       this.send(block, kind, now);
@@ -320,7 +319,7 @@ export class FramesEngine {
     }
   }
 
-  /** The measured time. */
+  /** Generates the load of the warm-up and the measured time. */
   private async measure(startAt: number): Promise<void> {
     this.onDone = (block, now) => this.advance(block, now);
     this.nextPart = this.mix.next();
@@ -351,12 +350,12 @@ export class FramesEngine {
 
   private safety(): Safety {
     const examples: string[] = [];
-    if (this.fallingFences > 0) examples.push('a fencing token of a lock was not above the one before it');
+    if (this.fallingFences > 0) examples.push("a lock's fencing token did not rise");
     if (this.twoHolders > 0) examples.push('a read of an exclusive lock showed two holders');
     return { twoHolders: this.twoHolders, fallingFences: this.fallingFences, examples };
   }
 
-  /** One step over every block of a part, a few blocks at a time; nothing of it is measured. */
+  /** Runs one setup or teardown step on every block of a part, a few blocks at a time. It is not measured. */
   private async everyBlock(part: number, step: CallStep): Promise<void> {
     this.recorder.pause();
     this.quiet = true;
@@ -391,7 +390,7 @@ export class FramesEngine {
   }
 
   private cut(socket: number): void {
-    if (this.quiet) throw new Error('a connection was cut while claims were set up or taken down');
+    if (this.quiet) throw new Error('a connection was lost during setup or teardown');
     for (let block = socket; block < this.blocks; block += this.sockets.count) {
       const lost = this.pending[block];
       if (lost === 0) continue;

@@ -1,8 +1,7 @@
 /**
- * Prepared frames: the driver must cost little next to what it measures, so
- * every frame it will ever send is written once, and only the lock tokens in
- * it change. All names of a run have one length, so a token's place is
- * arithmetic.
+ * Prepared frames. The driver must cost little compared with the server, so every frame is encoded once and
+ * only its lock tokens change. All names of a run have the same length, so the offset of each token can be
+ * computed.
  */
 import { Kind, Op, OpFlag } from '../../src/platform/op.ts';
 import { GrowingBytes } from '../../src/protocol/bytes.ts';
@@ -12,7 +11,7 @@ import type { Names } from '../names.ts';
 
 const TOKEN_BYTES = 16;
 
-/** The kinds that frames are prepared of. */
+/** The ops for which frames can be prepared. */
 export type FrameKind = 'acquire' | 'renew' | 'release' | 'get' | 'cached';
 
 export interface FrameSettings {
@@ -24,7 +23,7 @@ export interface FrameSettings {
   readonly firstId: number;
 }
 
-/** The frames of one kind, one a block. */
+/** The frames of one kind, one per block. */
 export class Frames {
   private readonly bytes: Buffer;
   private readonly frameBytes: number;
@@ -72,7 +71,7 @@ export class Frames {
     this.bytes.writeUInt32LE(count, at + seed.length);
   }
 
-  /** Only the counted part of every token of `block`. */
+  /** Updates only the counter in every token of `block`. */
   countTokens(block: number, opsPerFrame: number, count: number): void {
     if (this.tokenAt < 0) return;
     const bytes = this.bytes;
@@ -86,7 +85,7 @@ export class Frames {
   }
 }
 
-/** Moves `op` to the request for the name `index`; the token's place is there, its bytes come later. */
+/** Sets `op` to the request for name `index`, with a zeroed token that is filled in later. */
 function fillOp(op: Op, kind: FrameKind, index: number, settings: FrameSettings): void {
   const { nameBytes, nameOf } = settings.names;
   op.kind = kind === 'cached' ? Kind.get : Kind[kind];

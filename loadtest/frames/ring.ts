@@ -12,7 +12,7 @@ export class Ring {
     this.blocks[(this.first + this.size++) % this.blocks.length] = block;
   }
 
-  /** -1 when it is empty. */
+  /** Returns -1 if the queue is empty. */
   peek(): number {
     return this.size === 0 ? -1 : this.blocks[this.first];
   }

@@ -3,17 +3,16 @@
  *
  *   k6 run loadtest/k6/http.js -e URL=http://127.0.0.1:7420 -e RATE=500 -e SECONDS=30
  *
- * An open model: RATE locks a second are taken, whatever the server does; each
- * is an acquire and a release. It fails when a threshold is missed, or when a
- * lock's fencing token did not rise.
+ * An open model: RATE locks per second are acquired and released, regardless of the server's responses. The
+ * test fails if a threshold is missed or a lock's fencing token does not rise.
  *
  *   URL      http://127.0.0.1:7420
  *   API_KEY  none
- *   RATE     500 locks a second
+ *   RATE     500 locks per second
  *   SECONDS  30
  *   HOLD_MS  0
- *   VUS      200 at first, ten times as many at most
- *   P50_MS, P95_MS   20, 60: what requests may take
+ *   VUS      200 preallocated, up to ten times as many
+ *   P50_MS, P95_MS   20, 60: latency thresholds
  */
 import { check, sleep } from 'k6';
 import exec from 'k6/execution';
@@ -28,7 +27,7 @@ const VUS = number('VUS', 200);
 const HOLD_MS = number('HOLD_MS', 0);
 const P50_MS = number('P50_MS', 20);
 const P95_MS = number('P95_MS', 60);
-/** Runs leave nothing behind that another would meet. */
+/** A unique prefix keeps the names of different runs apart. */
 const RUN = `k6-${Date.now().toString(36)}`;
 
 const failed = new Rate('holdfast_failed');
@@ -57,7 +56,7 @@ export const options = {
   discardResponseBodies: false,
 };
 
-/** Each VU has names of its own, so that their fencing tokens come in order. */
+/** Each VU has its own names, so that it sees their fencing tokens in order. */
 const highest = new Map();
 const NAMES_EACH = 8;
 

@@ -3,15 +3,14 @@
  *
  *   k6 run loadtest/k6/websocket.js -e URL=ws://127.0.0.1:7420 -e SOCKETS=100 -e RATE=2000
  *
- * SOCKETS programs with a socket each take RATE locks a second together,
- * whatever the server does; latencies count from the time at which a lock
- * should have been asked for. It fails when a threshold is missed, when a
- * request stayed without answer, or when a lock's fencing token did not rise.
+ * SOCKETS clients, each with its own socket, together acquire RATE locks per second, regardless of the
+ * server's responses. Latencies count from the intended send time. The test fails if a threshold is missed, a
+ * request gets no response, or a lock's fencing token does not rise.
  *
  *   URL      ws://127.0.0.1:7420
  *   API_KEY  none
  *   SOCKETS  50
- *   RATE     1000 locks a second, all sockets together
+ *   RATE     1000 locks per second, over all sockets
  *   SECONDS  30
  *   HOLD_MS  0
  *   P50_MS, P95_MS   20, 60
@@ -30,12 +29,12 @@ const SECONDS = number('SECONDS', 30);
 const HOLD_MS = number('HOLD_MS', 0);
 const P50_MS = number('P50_MS', 20);
 const P95_MS = number('P95_MS', 60);
-/** How long the last answers are waited for. */
+/** How long to wait for outstanding responses. */
 const DRAIN_MS = 10000;
-/** Names of a socket; one that is not free again is passed over. */
+/** Names per socket. A name that is still in use is skipped. */
 const NAMES_EACH = 256;
 const EVERY_MS = (1000 * SOCKETS) / RATE;
-/** Its timers are late by some milliseconds: this often it is looked what is due. */
+/** How often to check for due acquires. k6's timers can be a few milliseconds late. */
 const TICK_MS = Math.max(1, Math.min(EVERY_MS, 4));
 
 const acquire = new Trend('holdfast_acquire', true);
@@ -84,7 +83,7 @@ class Client {
   constructor(socket, prefix) {
     this.socket = socket;
     this.prefix = prefix;
-    /** Open requests by id, names that are in use, and the highest fencing token of each. */
+    /** Pending requests by id, the names in use, and the highest fencing token of each name. */
     this.open = new Map();
     this.busy = new Set();
     this.highest = new Map();
@@ -96,9 +95,9 @@ class Client {
     const { socket } = this;
     socket.addEventListener('message', ({ data }) => {
       const parsed = JSON.parse(data);
-      for (const response of Array.isArray(parsed) ? parsed : [parsed]) this.answered(response);
+      for (const response of Array.isArray(parsed) ? parsed : [parsed]) this.responded(response);
     });
-    // Sockets begin one after the other, evenly spread.
+    // Spread the sockets' start times evenly.
     this.dueAt = Date.now() + EVERY_MS * Math.random();
     const endAt = this.dueAt + SECONDS * 1000;
     const timer = setInterval(() => {
@@ -137,7 +136,7 @@ class Client {
     failed.add(true);
   }
 
-  answered(response) {
+  responded(response) {
     const request = this.open.get(response.id);
     if (request === undefined || response.event !== undefined) return;
     this.open.delete(response.id);

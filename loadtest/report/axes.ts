@@ -1,14 +1,14 @@
-/** Axes of charts: where they begin and end, where their ticks stand, and what is written there. */
+/** Chart axes: their ranges, ticks and tick labels. */
 
 export interface Axis {
-  /** With its unit: "latency, ms". */
+  /** Includes the unit: "latency, ms". */
   readonly label: string;
   readonly log?: boolean;
   readonly min?: number;
   readonly max?: number;
-  /** Instead of the ticks that fit. */
+  /** Overrides the computed ticks. */
   readonly ticks?: readonly number[];
-  /** Of a tick; 66,700 is "66.7 k" without it. */
+  /** Formats a tick. By default, 66,700 is "66.7 k". */
   readonly format?: (value: number) => string;
 }
 
@@ -19,11 +19,11 @@ export interface Range {
 }
 
 const TICKS = 7;
-/** More decades than this get ticks at powers of ten alone. */
+/** An axis that spans more decades than this has ticks only at powers of ten. */
 const FINE_DECADES_MAX = 3.2;
 const DECADES_MAX = 8;
 
-/** @param ends `tight`: the axis ends at the figures, otherwise at the tick beyond them. */
+/** @param ends `tight` ends the axis at the extreme values, `ticks` at the next tick beyond them */
 export function rangeOf(axis: Axis, values: readonly number[], ends: 'tight' | 'ticks'): Range {
   const usable = values.filter((value) => Number.isFinite(value) && (!axis.log || value > 0));
   let min = axis.min ?? Math.min(...usable);
@@ -39,18 +39,18 @@ export function rangeOf(axis: Axis, values: readonly number[], ends: 'tight' | '
     min = axis.min ?? steps.findLast((step) => step <= min * (1 + 1e-9)) ?? min;
     max = axis.max ?? steps.find((step) => step >= max * (1 - 1e-9)) ?? max;
   }
-  const room = (max - min) * 1e-9;
-  const ticks = (axis.ticks ?? steps).filter((tick) => tick >= min - room && tick <= max + room);
+  const tolerance = (max - min) * 1e-9;
+  const ticks = (axis.ticks ?? steps).filter((tick) => tick >= min - tolerance && tick <= max + tolerance);
   return { min, max, ticks };
 }
 
-/** Where `value` stands on the axis, from 0 to 1. */
-export function placeOn(axis: Axis, { min, max }: Range, value: number): number {
+/** The relative position of `value` on the axis, from 0 to 1. */
+export function positionOn(axis: Axis, { min, max }: Range, value: number): number {
   const scale = axis.log ? Math.log : (number: number): number => number;
   return (scale(value) - scale(min)) / (scale(max) - scale(min));
 }
 
-/** Round numbers from one at or below `min` to one at or above `max`. */
+/** Round numbers that cover the range from `min` to `max`. */
 function linearSteps(min: number, max: number): number[] {
   const rough = (max - min) / TICKS;
   const power = 10 ** Math.floor(Math.log10(rough));
@@ -72,7 +72,7 @@ function logSteps(min: number, max: number): number[] {
   return steps;
 }
 
-/** Three digits and the unit's prefix: 66,667 is "66.7 k", 1,000,000 "1 M". */
+/** Three significant digits and an SI prefix: 66,667 is "66.7 k", and 1,000,000 is "1 M". */
 export function shortNumber(value: number): string {
   const units: readonly [number, string][] = [
     [1e9, ' G'],

@@ -1,10 +1,9 @@
 /**
- * Charts of reports as SVG text: drawn by ECharts without a browser, the same
- * bytes for the same figures, and readable on a light and on a dark page.
+ * Renders report charts as SVG with ECharts, without a browser. The output is deterministic and readable on
+ * light and dark pages.
  *
- * Pure functions. Text from outside is escaped, and every chart has a `<title>`
- * for those who can't see it. Widths and heights are pixels; a page scales the
- * chart to its own width.
+ * All functions are pure. Text is escaped, and every chart has a `<title>` for screen readers. Widths and
+ * heights are in pixels; a page scales the chart to its own width.
  */
 import { rangeOf, shortNumber, type Axis } from './axes.ts';
 import {
@@ -15,7 +14,7 @@ import {
   literal,
   markLines,
   nameAxis,
-  placeBy,
+  positionBy,
   rowHeight,
   TEXT,
   valueAxis,
@@ -39,9 +38,9 @@ export interface Series {
   readonly name: string;
   readonly points: readonly (readonly [x: number, y: number])[];
   readonly dashed?: boolean;
-  /** In steps, filled down to the axis: for histograms. */
+  /** Drawn as steps and filled down to the axis, for histograms. */
   readonly filled?: boolean;
-  /** A dot at each point: for few points that were measured one by one. */
+  /** Draws a dot at each point, for series with few measurements. */
   readonly dots?: boolean;
 }
 
@@ -62,9 +61,9 @@ export interface LineChart extends Size {
 
 export interface PercentileChart extends Size {
   readonly title: string;
-  /** Of the latency; logarithmic unless it says otherwise. */
+  /** The latency axis; logarithmic by default. */
   readonly y: Axis;
-  /** Points are [percentile, latency]; 100 has no place on the axis and is left out. */
+  /** Points are [percentile, latency]. The 100th percentile cannot be plotted and is omitted. */
   readonly series: readonly Series[];
   readonly marks?: readonly Omit<Mark, 'axis'>[];
 }
@@ -72,7 +71,7 @@ export interface PercentileChart extends Size {
 export interface Bar {
   readonly name: string;
   readonly value: number;
-  /** Stands after the value. */
+  /** Printed after the value. */
   readonly note?: string;
 }
 
@@ -85,24 +84,24 @@ export interface BarChart extends Size {
 export interface StackedBarChart extends Size {
   readonly title: string;
   readonly x: Axis;
-  /** What every row is made of, in the order it is stacked. */
+  /** The names of the segments of each row, in stacking order. */
   readonly parts: readonly string[];
   readonly rows: readonly { readonly name: string; readonly values: readonly number[] }[];
   readonly marks?: readonly Omit<Mark, 'axis'>[];
 }
 
-/** Lines over two axes. On a log axis, points that are not above 0 are left out. */
+/** A line chart. On a logarithmic axis, points at or below 0 are omitted. */
 export function lineChart(chart: LineChart): string {
   const { title, x, marks = [], width = WIDTH, height = HEIGHT } = chart;
   const series = chart.series.map((one) => ({ ...one, name: clean(one.name), points: drawable(one, chart) }));
   const y = chart.y.log ? chart.y : { min: 0, ...chart.y };
-  const values = (place: 0 | 1): number[] => [
-    ...series.flatMap((one) => one.points.map((point) => point[place])),
-    ...marks.filter((mark) => mark.axis === 'xy'[place]).map((mark) => mark.at),
+  const values = (position: 0 | 1): number[] => [
+    ...series.flatMap((one) => one.points.map((point) => point[position])),
+    ...marks.filter((mark) => mark.axis === 'xy'[position]).map((mark) => mark.at),
   ];
   const [xRange, yRange] = [rangeOf(x, values(0), 'tight'), rangeOf(y, values(1), 'ticks')];
   const [head, top] = heading(title, series.map(inLegend), width);
-  const places = { x: placeBy(x, xRange), y: placeBy(y, yRange) };
+  const positions = { x: positionBy(x, xRange), y: positionBy(y, yRange) };
   return draw(title, width, height, {
     ...head,
     grid: gridBelow(top + 22),
@@ -110,19 +109,22 @@ export function lineChart(chart: LineChart): string {
     yAxis: valueAxis(y, yRange, 'y'),
     series: series.map((one, i) => ({
       ...lineOf(one, i),
-      ...(i === 0 ? { markLine: markLines(marks, places) } : {}),
+      ...(i === 0 ? { markLine: markLines(marks, positions) } : {}),
     })),
   });
 }
 
-/** Latency by percentile, every further nine as wide as the one before it: the axis is 1 / (1 − p), logarithmic. */
+/**
+ * Latency by percentile. The axis is 1 / (1 − p) on a logarithmic scale, so each additional nine has the same
+ * width.
+ */
 export function percentileChart(chart: PercentileChart): string {
-  const place = (percentile: number): number => 100 / (100 - percentile);
+  const position = (percentile: number): number => 100 / (100 - percentile);
   const series = chart.series.map((one) => ({
     ...one,
     points: one.points
       .filter(([percentile]) => percentile < 100)
-      .map(([percentile, value]): [number, number] => [place(percentile), value]),
+      .map(([percentile, value]): [number, number] => [position(percentile), value]),
   }));
   const farthest = Math.max(100, ...series.flatMap((one) => one.points.map((point) => point[0])));
   const shown = PERCENTILES.filter((percentile) => percentile !== 75 || farthest < 20_000);
@@ -133,7 +135,7 @@ export function percentileChart(chart: PercentileChart): string {
       log: true,
       min: 1,
       max: farthest,
-      ticks: shown.map(place),
+      ticks: shown.map(position),
       format: (at) => `${Number((100 - 100 / at).toPrecision(7))} %`,
     },
     y: { log: true, ...chart.y },
@@ -142,7 +144,7 @@ export function percentileChart(chart: PercentileChart): string {
   });
 }
 
-/** Horizontal bars, the first on top, each with its value and note after it. On a log axis a value of 0 has no bar. */
+/** Horizontal bars from top to bottom, each followed by its value and note. On a log axis, 0 has no bar. */
 export function barChart(chart: BarChart): string {
   const { title, bars, width = WIDTH } = chart;
   const names = bars.map((bar) => bar.name);
@@ -159,7 +161,7 @@ export function barChart(chart: BarChart): string {
   const [head, top] = heading(title, [], width);
   return draw(title, width, chart.height ?? top + 60 + bars.length * rowHeight(names), {
     ...head,
-    // The longest bar leaves room for what stands after it.
+    // Leave space for the label after the longest bar.
     grid: { ...gridBelow(top), right: 24 + Math.max(0, ...labels.map((label) => widthOf(label, 12))) },
     xAxis: valueAxis(x, range, 'x'),
     yAxis: nameAxis(names),
@@ -206,7 +208,7 @@ export function stackedBarChart(chart: StackedBarChart): string {
       ),
       name,
       stack: 'all',
-      ...(i === 0 ? { markLine: markLines(placed, { x: placeBy(x, range), y: () => 0 }, true) } : {}),
+      ...(i === 0 ? { markLine: markLines(placed, { x: positionBy(x, range), y: () => 0 }, true) } : {}),
     })),
   });
 }

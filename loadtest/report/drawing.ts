@@ -1,6 +1,6 @@
 /**
- * What all charts share: ECharts without a browser, colours for light and dark
- * pages, legend and marks, and SVG whose bytes depend on nothing but the chart.
+ * Shared by all charts: server-side ECharts, colours for light and dark pages, legends, marks, and
+ * deterministic SVG output.
  */
 import { createHash } from 'node:crypto';
 import { BarChart, LineChart } from 'echarts/charts';
@@ -9,7 +9,7 @@ import { init, setPlatformAPI, use } from 'echarts/core';
 import type { EChartsCoreOption } from 'echarts/core';
 import { SVGRenderer } from 'echarts/renderers';
 import { clean, escapeXml } from './escape.ts';
-import { placeOn, shortNumber, type Axis, type Range } from './axes.ts';
+import { positionOn, shortNumber, type Axis, type Range } from './axes.ts';
 
 use([BarChart, LineChart, GridComponent, LegendComponent, MarkLineComponent, TitleComponent, SVGRenderer]);
 
@@ -17,16 +17,20 @@ export const FONT = 'system-ui, sans-serif';
 const TITLE_HEIGHT = 38;
 const LEGEND_ROW_HEIGHT = 20;
 const LINE_HEIGHT = 15;
-/** Of a line of a name at an axis. */
+/** The maximum line length of a name on an axis. */
 const NAME_CHARACTERS = 34;
 const LEGEND_ICON = 20;
 const LEGEND_GAP = 14;
-/** Of a character, in parts of the font's size: that of wide fonts, as nobody knows the reader's. */
+/**
+ * Character width relative to the font size. It assumes a wide font, because the reader's font is unknown.
+ */
 const CHARACTER_WIDTH = 0.6;
-/** Marks closer than this part of the axis have their labels at opposite ends. */
+/** Marks that are closer than this share of the axis get their labels at opposite ends. */
 const MARKS_APART = 0.07;
 
-/** [on a light page, on a dark page]; each is used for one thing, as the dark one is found by the light one. */
+/**
+ * [on a light page, on a dark page]. Light colours must be unique, because the dark theme selects by them.
+ */
 const INK = {
   paper: ['#ffffff', '#11161d'],
   text: ['#24292f', '#e6edf3'],
@@ -54,7 +58,7 @@ setPlatformAPI({
   }),
 });
 
-/** In pixels, and rather too much. ECharts takes the height of a line from the width of a wide character. */
+/** A generous estimate, in pixels. ECharts derives the line height from the width of a wide character. */
 export function widthOf(text: string, fontSize: number): number {
   let width = 0;
   for (const character of text) width += fontSize * (character < '\u2e80' ? CHARACTER_WIDTH : 1);
@@ -64,12 +68,12 @@ export function widthOf(text: string, fontSize: number): number {
 export const PAPER = INK.paper[0];
 export const TEXT = INK.text[0];
 
-/** The n-th series' colour; the eleventh has the first one's again. */
+/** The colour of series `i`. Colours repeat after ten series. */
 export function colourOf(i: number): string {
   return COLOURS[i % COLOURS.length][0];
 }
 
-/** In a field of 20 × 8. */
+/** Legend icons, each 20 × 8. */
 const ICONS = {
   box: 'path://M0,0 L20,0 L20,8 L0,8 Z',
   line: 'path://M0,0 M20,8 M0,3 L20,3 L20,5 L0,5 Z',
@@ -79,17 +83,17 @@ const ICON_HEIGHT = 8;
 
 export interface Named {
   readonly name: string;
-  /** In the legend; a box where nothing is said. */
+  /** The legend icon; a box by default. */
   readonly icon?: keyof typeof ICONS;
 }
 
-/** A string that ECharts draws as it stands: its braces are no template. */
+/** Makes ECharts draw a string literally, instead of treating braces as a template. */
 export function literal(text: string): () => string {
   const drawn = clean(text);
   return () => drawn;
 }
 
-/** Title and legend, and how far down they reach. */
+/** Returns the options for title and legend, and their total height. */
 export function heading(title: string, series: readonly Named[], width: number): [EChartsCoreOption, number] {
   const titleOption = {
     text: clean(title),
@@ -107,7 +111,7 @@ export function heading(title: string, series: readonly Named[], width: number):
   };
   if (series.length < 2) return [{ title: titleOption }, TITLE_HEIGHT + 8];
   const rows = legendRows(series, width);
-  // A legend a row: ECharts would break them by widths of a font that is not the reader's.
+  // Use one legend per row, because ECharts would wrap by the widths of a font that the reader may not have.
   const legend = rows.map((data, row) => ({
     data: data.map(({ name, icon }) => ({ name, icon: ICONS[icon ?? 'box'] })),
     left: 16,
@@ -122,7 +126,7 @@ export function heading(title: string, series: readonly Named[], width: number):
   return [{ title: titleOption, legend }, TITLE_HEIGHT + rows.length * LEGEND_ROW_HEIGHT + 10];
 }
 
-/** Breaks before a row is full. */
+/** Splits the legend into rows that fit the width. */
 function legendRows(series: readonly Named[], width: number): Named[][] {
   const rows: Named[][] = [[]];
   let used = 0;
@@ -165,7 +169,7 @@ export function valueAxis(axis: Axis, range: Range, direction: 'x' | 'y'): EChar
   };
 }
 
-/** How high a row of `nameAxis` must be. */
+/** The height that a row of `nameAxis` needs. */
 export function rowHeight(names: readonly string[]): number {
   return Math.max(34, ...names.map((name) => brokenName(name).length * LINE_HEIGHT + 8));
 }
@@ -180,7 +184,7 @@ function brokenName(name: string): string[] {
   return lines;
 }
 
-/** Names from top to bottom; long ones are broken into lines. */
+/** A category axis from top to bottom. Long names are wrapped. */
 export function nameAxis(names: readonly string[]): EChartsCoreOption {
   return {
     type: 'category',
@@ -206,9 +210,9 @@ export interface PlacedMark {
 }
 
 /**
- * Dashed lines with their labels, those of neighbours at opposite ends.
+ * Dashed lines with labels. Adjacent lines get their labels at opposite ends.
  *
- * @param above labels of vertical lines stand above them, and not along them
+ * @param above puts the labels of vertical lines above the lines instead of along them
  */
 export function markLines(
   marks: readonly PlacedMark[],
@@ -223,14 +227,14 @@ export function markLines(
     symbol: 'none',
     lineStyle: { color: INK.mark[0], type: [5, 4], width: 1.2 },
     data: placed.map(({ axis, at, label }) => {
-      const place = axes[axis](at);
-      atStart[axis] = place - last[axis] < MARKS_APART && !atStart[axis];
-      last[axis] = place;
+      const position = axes[axis](at);
+      atStart[axis] = position - last[axis] < MARKS_APART && !atStart[axis];
+      last[axis] = position;
       return {
         [axis === 'x' ? 'xAxis' : 'yAxis']: at,
         label: {
           formatter: literal(label),
-          // Where names run from top to bottom, lines do so, too.
+          // The category axis is inverted, so a vertical line starts at the top.
           position: above ? 'start' : atStart[axis] ? 'insideStartTop' : 'insideEndTop',
           color: INK.mark[0],
           fontFamily: FONT,
@@ -243,11 +247,11 @@ export function markLines(
   };
 }
 
-export function placeBy(axis: Axis, range: Range): (value: number) => number {
-  return (value) => placeOn(axis, range, value);
+export function positionBy(axis: Axis, range: Range): (value: number) => number {
+  return (value) => positionOn(axis, range, value);
 }
 
-/** The chart as one SVG element that says its title and adapts to dark pages. */
+/** Renders the chart as one SVG element that has a title and adapts to dark pages. */
 export function draw(title: string, width: number, height: number, option: EChartsCoreOption): string {
   const chart = init(null, null, { renderer: 'svg', ssr: true, width, height });
   try {
@@ -258,11 +262,11 @@ export function draw(title: string, width: number, height: number, option: EChar
   }
 }
 
-/** ECharts numbers its ids by the charts drawn so far, and styles for a pointer that isn't there. */
+/** Replaces ECharts' ids, which depend on how many charts were drawn before, and removes its hover styles. */
 function finished(svg: string, title: string): string {
   const plain = svg
     .replace(/<style[^]*?<\/style>/g, '')
-    // Boxes that nobody sees.
+    // Remove invisible boxes.
     .replace(/<path [^>]*fill-opacity="0"[^>]*stroke-width="0"[^>]*><\/path>\n?/g, '')
     .replace(/ (?:class|ecmeta_\w+|pointer-events)="[^"]*"/g, '')
     .replace(/\bzr\d+-(\w+)/g, '@@-$1')

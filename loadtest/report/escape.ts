@@ -1,6 +1,6 @@
-/** Text from outside, made harmless for HTML and XML. */
+/** Escapes untrusted text for HTML and XML. */
 
-/** XML has no control characters, and a line break is part of no name. */
+/** Collapses whitespace and control characters, which XML does not allow, into single spaces. */
 export function clean(text: string): string {
   // eslint-disable-next-line no-control-regex
   return text.replace(/[\s\u0000-\u001f\u007f\ufffe\uffff]+/gu, ' ').trim();

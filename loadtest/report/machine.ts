@@ -1,9 +1,9 @@
-/** What a measurement was made on, as names and values for people. */
+/** Describes the machine on which a measurement ran. */
 import { readFileSync, statfsSync } from 'node:fs';
 import { arch, cpus, loadavg, release, totalmem, type } from 'node:os';
 import { resolve, sep } from 'node:path';
 
-/** @param folder the filesystem it lies on is named: where the data was written */
+/** @param folder the data folder, whose filesystem is reported */
 export function machine(folder: string): [name: string, value: string][] {
   const models = new Set(cpus().map((cpu) => cpu.model.trim()));
   const { bsize, blocks, bavail } = statfsSync(folder);
@@ -16,7 +16,7 @@ export function machine(folder: string): [name: string, value: string][] {
     ['filesystem of the data', filesystemOf(folder)],
     ['disk', `${gibibytes(bsize * bavail)} free of ${gibibytes(bsize * blocks)}`],
     ['Node', `${process.version} (V8 ${process.versions.v8}, libuv ${process.versions.uv})`],
-    ['load before it (1 min)', loadavg()[0].toFixed(2)],
+    ['load average at start (1 min)', loadavg()[0].toFixed(2)],
   ];
 }
 
@@ -25,7 +25,7 @@ export function processors(): string {
   return `${cpus().length} cores of ${cpus()[0].model.trim()}`;
 }
 
-/** "ext4 on /dev/vda, relatime": the mount that the folder lies below, and how it is mounted. */
+/** Describes the mount that contains the folder: "ext4 on /dev/vda, relatime". */
 function filesystemOf(folder: string): string {
   const path = resolve(folder);
   let best = { at: '', shown: 'not known' };
@@ -45,7 +45,7 @@ function distribution(): string {
   return /^PRETTY_NAME="?([^"\n]*)/m.exec(textOf('/etc/os-release'))?.[1] ?? '';
 }
 
-/** Empty where there is no such file, as on other systems than Linux. */
+/** Returns '' if the file does not exist, as on systems other than Linux. */
 function textOf(path: string): string {
   try {
     return readFileSync(path, 'utf8');

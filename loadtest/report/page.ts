@@ -1,14 +1,13 @@
 /**
- * A report as one HTML file that needs nothing else: styles inline, charts
- * inline, no scripts, no network. It follows the reader's light or dark page.
+ * Builds a report as one self-contained HTML file: inline styles and charts, no scripts, no network requests.
+ * It follows the reader's light or dark theme.
  *
- * Text is escaped by every function here; only `html` of a section and the SVG
- * of a figure go in as they are, and both come from these functions and from
- * charts.ts.
+ * Every function here escapes its text. Only a section's `html` and a figure's SVG are inserted verbatim, and
+ * both come from these functions or from charts.ts.
  */
 import { clean, escapeXml } from './escape.ts';
 
-/** A cell is text; a number is set to the right, a tone sets its colour. */
+/** Numbers are right-aligned, and a tone sets the colour. */
 export type Cell = string | number | { readonly text: string; readonly tone: Tone };
 export type Tone = 'good' | 'bad' | 'quiet';
 
@@ -24,7 +23,7 @@ export interface Page {
   readonly sections: readonly Section[];
 }
 
-/** The whole file. With more than three sections it begins with links to them. */
+/** Returns the whole file. A page with more than three sections starts with links to them. */
 export function page({ title, intro, sections }: Page): string {
   const links = sections.map(({ heading }, i) => `<a href="#s${i}">${escapeText(heading)}</a>`);
   const bodies = sections.map(
@@ -51,7 +50,7 @@ export function page({ title, intro, sections }: Page): string {
   ].join('\n');
 }
 
-/** @param rows each with one cell a column; missing ones stay empty */
+/** @param rows one cell per column; missing cells stay empty */
 export function table(head: readonly string[], rows: readonly (readonly Cell[])[]): string {
   const right = head.map((_, column) => rows.length > 0 && rows.every((row) => isFigure(row[column])));
   const align = (column: number): string => (right[column] ? ' class="right"' : '');
@@ -66,18 +65,18 @@ export function table(head: readonly string[], rows: readonly (readonly Cell[])[
   ].join('\n');
 }
 
-/** A chart of charts.ts, as it is, and what it shows. */
+/** A chart from charts.ts, inserted verbatim, with its caption. */
 export function figure(svg: string, caption: string): string {
-  const said = caption === '' ? '' : `<figcaption>${escapeText(caption)}</figcaption>`;
-  return `<figure>\n${svg}\n${said}</figure>`;
+  const captionHtml = caption === '' ? '' : `<figcaption>${escapeText(caption)}</figcaption>`;
+  return `<figure>\n${svg}\n${captionHtml}</figure>`;
 }
 
-/** Figures beside each other where the page is wide enough. */
+/** Places figures side by side if the page is wide enough. */
 export function gallery(figures: readonly string[]): string {
   return `<div class="gallery">\n${figures.join('\n')}\n</div>`;
 }
 
-/** Settings and the like: names and values. */
+/** A list of names and values, such as settings. */
 export function pairs(rows: readonly (readonly [name: string, value: string | number])[]): string {
   const lines = rows.map(
     ([name, value]) => `<dt>${escapeText(name)}</dt><dd>${escapeText(String(value))}</dd>`,
@@ -94,7 +93,7 @@ export function paragraphs(text: string): string {
     .join('\n');
 }
 
-/** Shown when it is opened. */
+/** A collapsed section. */
 export function details(summary: string, html: string): string {
   return `<details><summary>${escapeText(summary)}</summary>\n${html}\n</details>`;
 }

@@ -1,9 +1,9 @@
 /** Tables and sizes, for the terminal and for documents. */
 
 /**
- * Columns padded to their widest cell, two spaces apart. The first row is the head.
+ * Pads each column to its widest cell, with two spaces between columns. The first row is the header.
  *
- * @param counts false for a cell that may be longer than its column
+ * @param counts returns false for a cell that may overflow its column
  */
 export function aligned(
   cells: readonly (readonly string[])[],

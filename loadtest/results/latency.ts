@@ -19,7 +19,7 @@ export interface Latency {
   readonly histogram: string;
 }
 
-/** @param digits significant decimal digits: 3 for results, 2 where there are many */
+/** @param digits significant decimal digits: 3 for results, 2 for the many per-second histograms */
 export function newHistogram(digits: 2 | 3 = 3): Histogram {
   return build({
     bitBucketSize: 32,
@@ -28,7 +28,7 @@ export function newHistogram(digits: 2 | 3 = 3): Histogram {
   });
 }
 
-/** What a histogram can hold. */
+/** Converts to microseconds, clamped to the histogram's range. */
 export function microseconds(ms: number): number {
   return Math.min(HIGHEST_US, Math.max(0, Math.round(ms * 1000)));
 }
@@ -57,7 +57,7 @@ export function encode(histogram: Histogram): string {
   return encodeIntoCompressedBase64(histogram);
 }
 
-/** All of them in one; each is what `encode` returned, of the same number of digits. */
+/** Merges histograms that were produced by `encode` with the same number of digits. */
 export function addUp(histograms: readonly string[], digits: 2 | 3 = 3): Histogram {
   const all = newHistogram(digits);
   for (const one of histograms) all.add(decodeFromCompressedBase64(one));

@@ -1,4 +1,4 @@
-/** The middle value; of an even number, the mean of the middle two; NaN of nothing. */
+/** Returns NaN for an empty list, and the mean of the middle two for an even count. */
 export function median(values: readonly number[]): number {
   if (values.length === 0) return NaN;
   const sorted = values.toSorted((a, b) => a - b);

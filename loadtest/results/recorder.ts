@@ -1,4 +1,4 @@
-/** Records what one process of the load driver sends and receives, and makes the result of it. */
+/** Records what one driver process sends and receives, and builds its result. */
 import type { Histogram } from 'hdr-histogram-js';
 import { latencyOf, microseconds, newHistogram, type Latency } from './latency.ts';
 import type { LoadResult, Protocol, Safety } from './result.ts';
@@ -7,13 +7,16 @@ import { mergeSeconds, RunningSecond, secondsEach, type Second } from './timelin
 export interface Recorded {
   readonly workload: string;
   readonly protocol: Protocol;
-  /** As planned; the result has the time that was really measured. */
+  /** The planned duration. The result contains the actual one. */
   readonly seconds: number;
   readonly sockets: number;
   readonly opsPerFrame: number;
-  /** What latencies are told apart by, by the number that the engine calls them; '' is none. */
+  /** The labels by which latencies are grouped, indexed by the engine's label number; '' is unused. */
   readonly labels: readonly string[];
-  /** Labels whose latency depends on other clients, such as the time until a lock is passed on: not part of the total. */
+  /**
+   * Labels whose latency depends on other clients, such as waiting acquires. They are excluded from the
+   * total.
+   */
   readonly apart?: readonly string[];
 }
 
@@ -25,7 +28,7 @@ export class Recorder {
   private readonly totalFailures = newHistogram();
   private readonly lag = newHistogram();
   private readonly errors = new Map<string, number>();
-  private readonly refusals = new Map<string, number>();
+  private readonly rejections = new Map<string, number>();
   private readonly second = new RunningSecond();
   private readonly timeline: Second[] = [];
   private together: Second[] = [];
@@ -38,12 +41,14 @@ export class Recorder {
   private cpu: NodeJS.CpuUsage | undefined;
   private totalOffered = 0;
   private onTime = 0;
-  private totalAnswered = 0;
+  private totalResponses = 0;
   private totalCut = 0;
   private totalUnsent = 0;
   private totalFailed = 0;
 
-  /** @param onSecond hears of every second as it ends, those of the warm-up included (their `atSeconds` is 0 or less) */
+  /**
+   * @param onSecond called at the end of every second, including the warm-up, where `atSeconds` is 0 or less
+   */
   constructor(what: Recorded, onSecond: (second: Second) => void = () => {}) {
     this.what = what;
     this.byLabel = what.labels.map((label) => (label === '' ? undefined : newHistogram()));
@@ -51,7 +56,7 @@ export class Recorder {
     this.onSecond = onSecond;
   }
 
-  /** The clock starts at `startMs`; measured is what is intended in [fromMs, toMs). */
+  /** The load starts at `startMs`. Ops whose intended time is in [fromMs, toMs) are measured. */
   start(startMs: number, fromMs: number, toMs: number): void {
     this.from = fromMs;
     this.to = toMs;
@@ -60,7 +65,7 @@ export class Recorder {
     this.secondEnd = fromMs - (secondsBefore - 1) * 1000;
   }
 
-  /** The measured time ends at `now` already. */
+  /** Ends the measured time early, at `now`. */
   stop(now: number): void {
     this.turn(now);
     if (now >= this.to || this.from === Infinity) return;
@@ -69,13 +74,13 @@ export class Recorder {
     this.turn(this.to);
   }
 
-  /** What follows is not measured. */
+  /** Stops measuring, for setup and teardown. */
   pause(): void {
     this.isRunning = false;
     this.from = Infinity;
   }
 
-  /** Ends the seconds that are over; to be called often. */
+  /** Closes the seconds that have passed. Call it frequently. */
   turn(now: number): void {
     if (this.cpuAtStart === undefined && now >= this.from) this.cpuAtStart = process.cpuUsage();
     while (now >= this.secondEnd) {
@@ -86,41 +91,41 @@ export class Recorder {
     }
   }
 
-  /** What was due at `dueAt` is sent at `now` only, for no other reason than the driver itself. */
+  /** Records the driver's own delay in sending an op that was due at `dueAt`. */
   lagged(dueAt: number, now: number): void {
     if (dueAt >= this.from) this.lag.recordValueWithCount(microseconds(now - dueAt), 1);
   }
 
-  /** They are sent now. */
+  /** Records ops that are being sent. */
   offered(intendedAt: number, ops: number): void {
     if (!this.isRunning) return;
     this.second.sent += ops;
     if (this.isMeasured(intendedAt)) this.totalOffered += ops;
   }
 
-  /** Never sent though it was due at `intendedAt`: no client was free until the end. */
+  /** Records ops that were due at `intendedAt` but never sent, because no client became free. */
   unsent(intendedAt: number, ops: number): void {
     if (!this.isMeasured(intendedAt)) return;
     this.totalOffered += ops;
     this.totalUnsent += ops;
   }
 
-  /** `ops` expected answers came at `now`. */
-  answered(label: number, intendedAt: number, now: number, ops: number): void {
+  /** Records `ops` expected responses that arrived at `now`. */
+  responded(label: number, intendedAt: number, now: number, ops: number): void {
     if (!this.isRunning) return;
     if (now >= this.secondEnd) this.turn(now);
     if (now >= this.from && now < this.to) this.onTime += ops;
     const us = microseconds(now - intendedAt);
-    if (now < this.to) this.second.answered(us, ops, this.isApart[label]);
+    if (now < this.to) this.second.responded(us, ops, this.isApart[label]);
     if (!this.isMeasured(intendedAt)) return;
-    this.totalAnswered += ops;
+    this.totalResponses += ops;
     this.byLabel[label]!.recordValueWithCount(us, ops);
   }
 
-  /** A rejection that the workload expects: an answer like any other, and counted by its code. */
-  refused(label: number, code: string, intendedAt: number, now: number): void {
-    this.answered(label, intendedAt, now, 1);
-    if (this.isMeasured(intendedAt)) this.refusals.set(code, (this.refusals.get(code) ?? 0) + 1);
+  /** Records a rejection that the workload expects. It counts as a response, and also by its code. */
+  rejected(label: number, code: string, intendedAt: number, now: number): void {
+    this.responded(label, intendedAt, now, 1);
+    if (this.isMeasured(intendedAt)) this.rejections.set(code, (this.rejections.get(code) ?? 0) + 1);
   }
 
   failed(code: string, intendedAt: number, now: number): void {
@@ -131,7 +136,7 @@ export class Recorder {
     this.errors.set(code, (this.errors.get(code) ?? 0) + 1);
   }
 
-  /** A lock that somebody waited for was passed on: released at `releasedAt`, granted at `now`. */
+  /** Records the hand-off of a lock that was released at `releasedAt` and granted to a waiter at `now`. */
   handedOff(releasedAt: number, now: number): void {
     if (this.isMeasured(releasedAt)) this.handOff.recordValueWithCount(microseconds(now - releasedAt), 1);
   }
@@ -165,12 +170,12 @@ export class Recorder {
       opsPerFrame,
       offered: this.totalOffered / seconds,
       achieved: this.onTime / seconds,
-      answered: this.totalAnswered,
+      answered: this.totalResponses,
       unanswered: open,
       cut: this.totalCut,
       unsent: this.totalUnsent,
       errors: Object.fromEntries(this.errors),
-      refusals: Object.fromEntries(this.refusals),
+      refusals: Object.fromEntries(this.rejections),
       safety,
       latency: latencyOf(all),
       byOp,

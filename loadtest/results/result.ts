@@ -1,5 +1,5 @@
-/** The result of a load run, and how the results of several processes become one. */
-import type { StepFound } from '../knee.ts';
+/** The result of a load run, and the merging of results from several processes. */
+import type { StepFound } from '../schedule/knee.ts';
 import { mergeLatencies, type Latency } from './latency.ts';
 import { mergeTimelines, type Second } from './timeline.ts';
 
@@ -8,47 +8,53 @@ export type { Second } from './timeline.ts';
 
 export type Protocol = 'binary' | 'json' | 'http';
 
-/** What must not be: all 0, or the run has failed. */
+/** Safety violations. The run fails unless all counts are 0. */
 export interface Safety {
-  /** Two clients believed at one time that they held a lock which only one of them may hold; more than `limit` a semaphore. */
+  /**
+   * Times that two clients believed they held an exclusive lock at once, or more than `limit` a semaphore.
+   */
   readonly twoHolders: number;
-  /** Grants whose fencing token was not above that of an exclusive grant known before they were asked for. */
+  /**
+   * Grants whose fencing token was not above that of an exclusive grant known before the request was sent.
+   */
   readonly fallingFences: number;
-  /** The first of them in words, at most ten. */
+  /** Descriptions of the first ten violations. */
   readonly examples: readonly string[];
 }
 
 export interface LoadResult {
   readonly workload: string;
   readonly protocol: Protocol;
-  /** The measured time; shorter than asked for if the run was stopped. */
+  /** The measured time. It is shorter than requested if the run was stopped. */
   readonly seconds: number;
   readonly processes: number;
   readonly sockets: number;
   readonly opsPerFrame: number;
-  /** Ops a second that were meant to be sent, and that got an expected answer, in the measured time. */
+  /** In ops/s over the measured time: ops that were due, and ops that got the expected response. */
   readonly offered: number;
   readonly achieved: number;
   readonly answered: number;
-  /** Never answered though the connection stood, lost with a cut connection, never sent for want of an idle client. */
+  /**
+   * Ops that got no response on a live connection, were lost with a connection, or never found a free client.
+   */
   readonly unanswered: number;
   readonly cut: number;
   readonly unsent: number;
   readonly errors: Readonly<Record<string, number>>;
-  /** Rejections that the workload expects, such as `lock_held`, by code: part of `answered`. */
+  /** Expected rejections, such as `lock_held`, by code. They are included in `answered`. */
   readonly refusals: Readonly<Record<string, number>>;
   readonly safety: Safety;
   readonly latency: Latency;
   readonly byOp: Readonly<Record<string, Latency>>;
-  /** From the release of a lock that was waited for to the grant. */
+  /** The time from the release of a lock with waiters to the next grant. */
   readonly handOff: Latency;
-  /** Of the answers that count as errors. */
+  /** The latency of error responses. */
   readonly failures: Latency;
-  /** How late the driver itself was: part of the latency above. */
+  /** The driver's own send delay, which is included in `latency`. */
   readonly sendLag: Latency;
   /** The measured time second by second. */
   readonly timeline: readonly Second[];
-  /** Of a run in steps: each step, and the highest rate that was held (0: none). */
+  /** For the step profile: the result of each step, and the highest sustained rate (0 if none). */
   readonly steps?: readonly StepFound[];
   readonly knee?: number;
   readonly cpuSeconds: number;
@@ -59,7 +65,7 @@ export interface LoadResult {
 
 const EXAMPLES_MAX = 10;
 
-/** The results of processes that ran side by side, as one. */
+/** Merges the results of processes that ran concurrently. */
 export function mergeResults(results: readonly LoadResult[]): LoadResult {
   const sum = (of: (result: LoadResult) => number): number =>
     results.reduce((n, result) => n + of(result), 0);
@@ -101,18 +107,17 @@ export function mergeSafety(parts: readonly Safety[]): Safety {
   };
 }
 
-/** Ops that failed, or were never answered as they should have been. */
+/** The number of ops that failed, were lost or got no response. */
 export function errorsOf({ errors, unanswered, cut, unsent }: LoadResult): number {
   return Object.values(errors).reduce((sum, count) => sum + count, unanswered + cut + unsent);
 }
 
-/** The same, and whatever was unsafe. */
+/** The number of errors plus safety violations. */
 export function failuresOf(result: LoadResult): number {
   const { twoHolders, fallingFences } = result.safety;
   return errorsOf(result) + twoHolders + fallingFences;
 }
 
-/** Nothing that must not be has been seen. */
 export function isSafe({ safety }: Pick<LoadResult, 'safety'>): boolean {
   return safety.twoHolders === 0 && safety.fallingFences === 0;
 }

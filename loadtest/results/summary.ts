@@ -1,5 +1,5 @@
 /** The text that a load run prints at its end. */
-import type { Knee } from '../knee.ts';
+import type { Knee } from '../schedule/knee.ts';
 import { isSafe, type LoadResult } from './result.ts';
 
 const ms = (value: number): string => value.toFixed(2);
@@ -10,19 +10,19 @@ export function reportOf(result: LoadResult): string {
   const lines = [
     `offered ${whole(result.offered)} ops/s, achieved ${whole(result.achieved)} ops/s over ${result.seconds} s ` +
       `(${result.workload}, ${result.protocol}, ${result.sockets} sockets, ${opsText(result)})`,
-    `latency from the intended send: p50 ${ms(latency.p50Ms)}  p95 ${ms(latency.p95Ms)}  p99 ${ms(latency.p99Ms)}  ` +
-      `p99.9 ${ms(latency.p999Ms)}  max ${ms(latency.maxMs)} ms (of it the driver: p50 ${ms(sendLag.p50Ms)}, ` +
+    `latency from the intended send time: p50 ${ms(latency.p50Ms)}  p95 ${ms(latency.p95Ms)}  p99 ${ms(latency.p99Ms)}  ` +
+      `p99.9 ${ms(latency.p999Ms)}  max ${ms(latency.maxMs)} ms (includes driver lag: p50 ${ms(sendLag.p50Ms)}, ` +
       `p95 ${ms(sendLag.p95Ms)})`,
     ...byOp(result),
-    `unanswered ${result.unanswered}, cut ${result.cut}, unsent ${result.unsent}, ` +
+    `no response ${result.unanswered}, connection lost ${result.cut}, unsent ${result.unsent}, ` +
       `falling fencing tokens ${safety.fallingFences}, two holders ${safety.twoHolders}, ` +
       `errors ${JSON.stringify(result.errors)}`,
   ];
   if (failures.count > 0)
     lines.push(
-      `errors took p50 ${ms(failures.p50Ms)}  p95 ${ms(failures.p95Ms)}  p99 ${ms(failures.p99Ms)} ms`,
+      `latency of errors: p50 ${ms(failures.p50Ms)}  p95 ${ms(failures.p95Ms)}  p99 ${ms(failures.p99Ms)} ms`,
     );
-  if (Object.keys(rejections).length > 0) lines.push(`refusals, as expected: ${JSON.stringify(rejections)}`);
+  if (Object.keys(rejections).length > 0) lines.push(`expected rejections: ${JSON.stringify(rejections)}`);
   if (handOff.count > 0) {
     lines.push(
       `${handOff.count} hand-offs, from a release to the next grant: p50 ${ms(handOff.p50Ms)}  ` +
@@ -35,8 +35,8 @@ export function reportOf(result: LoadResult): string {
 }
 
 function opsText({ opsPerFrame, protocol }: LoadResult): string {
-  if (protocol === 'http') return 'one op a request';
-  return opsPerFrame === 1 ? 'one op a frame' : `${opsPerFrame} ops a frame`;
+  if (protocol === 'http') return 'one op per request';
+  return opsPerFrame === 1 ? 'one op per frame' : `${opsPerFrame} ops per frame`;
 }
 
 function byOp({ byOp }: LoadResult): string[] {
@@ -60,6 +60,7 @@ export function kneeOf({ found, rate }: Knee): string {
     ].join('  '),
   );
   const head = '    offered    achieved       P50       P95       P99   errors';
-  const knee = rate === 0 ? 'not even the first step was held' : `the knee: ${whole(rate)} ops/s were held`;
+  const knee =
+    rate === 0 ? 'the first step was not sustained' : `the knee: ${whole(rate)} ops/s were sustained`;
   return [head, ...rows, knee].join('\n');
 }

@@ -1,67 +1,67 @@
 /**
- * What happened in each second of a run. A second's latencies are those of the
- * answers that came in it, so that it is complete when it ends: it can be
- * shown while the run goes on, and a long run keeps about 1 KB of it.
+ * What happened in each second of a run. A second's latencies are those of the responses that arrived in it,
+ * so it is complete when it ends and can be printed during the run. Each second takes about 1 KB.
  */
 import type { Histogram } from 'hdr-histogram-js';
 import { addUp, encode, millisecondsAt, newHistogram } from './latency.ts';
 
-/** A run keeps at most about this many; longer ones put several seconds into one. */
+/** The approximate maximum length of a timeline. Longer runs merge several seconds into one entry. */
 const SECONDS_KEPT = 3_600;
 const DIGITS = 2;
 
 export interface Second {
   /**
-   * The end of that second since the start of the measured time. Of runs over
-   * an hour, and of the last one of a run that was stopped, more or less than
-   * a second after the one before it.
+   * The end of this entry, counted from the start of the measured time. Entries are one second apart, except
+   * in runs of over an hour and at the end of a run that was stopped.
    */
   readonly atSeconds: number;
-  /** Ops that were sent in it. */
+  /** Ops sent in this second. */
   readonly sent: number;
-  /** Expected answers that came in it. */
+  /** Expected responses received in this second. */
   readonly answered: number;
   readonly errors: number;
-  /** Of the answers that came in it, from the intended time of their ops; 0 without any. */
+  /**
+   * Latencies of the responses received in this second, from the intended send time; 0 if there were none.
+   */
   readonly p50Ms: number;
   readonly p95Ms: number;
   readonly p99Ms: number;
   readonly maxMs: number;
-  /** HdrHistogram of two digits, compressed, base64: the seconds of several processes are merged from these. */
+  /** An HdrHistogram with two digits, compressed, in base64. It is used to merge seconds. */
   readonly histogram: string;
 }
 
-/** How many seconds one entry of the timeline stands for. */
+/** How many seconds each entry of the timeline covers. */
 export function secondsEach(seconds: number): number {
   return Math.max(1, Math.ceil(seconds / SECONDS_KEPT));
 }
 
-/** The second that is running. */
+/** Collects the figures of the current second. */
 export class RunningSecond {
   private readonly histogram = newHistogram(DIGITS);
   sent = 0;
   errors = 0;
-  private currentAnswered = 0;
+  private responses = 0;
 
-  /** `isApart`: their latency does not count. */
-  answered(us: number, ops: number, isApart = false): void {
-    this.currentAnswered += ops;
+  /** @param isApart counts the ops but excludes their latency */
+  responded(us: number, ops: number, isApart = false): void {
+    this.responses += ops;
     if (!isApart) this.histogram.recordValueWithCount(us, ops);
   }
 
-  /** What it was, and starts the next one. */
+  /** Returns the finished second and starts the next one. */
   end(atSeconds: number): Second {
-    const counts = { sent: this.sent, answered: this.currentAnswered, errors: this.errors };
+    const counts = { sent: this.sent, answered: this.responses, errors: this.errors };
     const second = secondOf(atSeconds, counts, this.histogram);
     this.histogram.reset();
     this.sent = 0;
-    this.currentAnswered = 0;
+    this.responses = 0;
     this.errors = 0;
     return second;
   }
 }
 
-/** Parts of one time, or of times that follow each other, as one that ends at `atSeconds`. */
+/** Merges concurrent or consecutive seconds into one entry that ends at `atSeconds`. */
 export function mergeSeconds(parts: readonly Second[], atSeconds: number): Second {
   const sum = (of: 'sent' | 'answered' | 'errors'): number => parts.reduce((n, part) => n + part[of], 0);
   const all = addUp(
@@ -72,7 +72,7 @@ export function mergeSeconds(parts: readonly Second[], atSeconds: number): Secon
   return secondOf(atSeconds, counts, all);
 }
 
-/** Timelines of processes that ran side by side, second by second. */
+/** Merges the timelines of concurrent processes, second by second. */
 export function mergeTimelines(timelines: readonly (readonly Second[])[]): Second[] {
   const bySecond = new Map<number, Second[]>();
   for (const second of timelines.flat()) {
@@ -82,7 +82,7 @@ export function mergeTimelines(timelines: readonly (readonly Second[])[]): Secon
   return [...bySecond.values()].map(mergeSideBySide).sort((a, b) => a.atSeconds - b.atSeconds);
 }
 
-/** Which second it is: processes that are stopped end their last one at slightly different times. */
+/** The index of a second. Rounding is needed because stopped processes end at slightly different times. */
 export function numberOf({ atSeconds }: Second): number {
   return Math.ceil(atSeconds - 1e-6);
 }
@@ -109,12 +109,12 @@ function secondOf(
   };
 }
 
-/** One line for people, while it runs. */
+/** The progress line that is printed during a run. */
 export function progressLine(second: Second, open: number, errorsSoFar: number): string {
   const at = second.atSeconds;
   const ms = (value: number): string => value.toFixed(1);
   return (
-    `${at.toFixed(0).padStart(4)} s  sent ${second.sent}  answered ${second.answered}  ` +
+    `${at.toFixed(0).padStart(4)} s  sent ${second.sent}  responses ${second.answered}  ` +
     `p50 ${ms(second.p50Ms)} p95 ${ms(second.p95Ms)} p99 ${ms(second.p99Ms)} max ${ms(second.maxMs)} ms  ` +
     `open ${open}  errors ${errorsSoFar}`
   );

@@ -1,11 +1,10 @@
 /**
- * One WebSocket over a plain socket, for a driver that must be cheap: prepared
- * frames go out untouched (one writev a turn), and answers are read where the
- * kernel put them.
+ * A minimal WebSocket client on a plain socket, for a driver that must be cheap. Prepared frames are written
+ * unchanged (one writev per turn), and responses are parsed in the read buffer.
  *
  *   connecting ─► open ─► closed ─► connecting … (until end())
  *
- * Frames sent while it is not open leave as soon as it is.
+ * Frames that are sent before the connection is open are queued until it is.
  */
 import { createHash, randomBytes } from 'node:crypto';
 import { connect, type Socket } from 'node:net';
@@ -14,9 +13,8 @@ import { BINARY, TEXT } from './masked.ts';
 
 const READ_BYTES = 256 * 1024;
 /**
- * What the kernel's bytes are read into: by all connections in turn, because a
- * read is handled before the next one begins. Ten thousand sockets need no
- * memory of their own for it.
+ * The read buffer. All connections share it, because each read is handled before the next one begins, so ten
+ * thousand sockets need no buffers of their own.
  */
 const CHUNK = Buffer.allocUnsafeSlow(READ_BYTES);
 const CHUNK_VIEW = viewOf(CHUNK);
@@ -28,7 +26,7 @@ export interface ConnectionHandlers {
   /** One frame's payload: view[at, end), binary or text. Valid during the call only. */
   onResponses(view: DataView, at: number, end: number): void;
   onOpen(): void;
-  /** An open connection was cut: nothing that was asked on it will be answered. */
+  /** An open connection was lost. Its pending requests will get no response. */
   onCut(reason: string): void;
 }
 
@@ -38,7 +36,7 @@ export class Connection {
   private readonly url: URL;
   private readonly subprotocol: Subprotocol;
   private readonly handlers: ConnectionHandlers;
-  /** What is left of a frame whose end has not come yet. */
+  /** The start of a frame that has not been received completely. */
   private rest = NOTHING;
   private restView = viewOf(this.rest);
   private restEnd = 0;
@@ -59,8 +57,8 @@ export class Connection {
   }
 
   /**
-   * `frame` must stay as it is until its answers have come. Returns whether it
-   * is the first one since the last flush.
+   * `frame` must not change until its responses have arrived. Returns whether it is the first frame since the
+   * last flush.
    */
   send(frame: Buffer): boolean {
     if (!this.open || this.socket === undefined) {
@@ -143,7 +141,7 @@ export class Connection {
     this.restEnd = needed;
   }
 
-  /** Returns how many bytes were whole frames. */
+  /** Returns the number of bytes consumed as complete frames. */
   private consume(bytes: Buffer, view: DataView, end: number): number {
     let at = 0;
     if (!this.open) {
@@ -179,7 +177,7 @@ export class Connection {
     if (headEnd < 0) return 0;
     const head = bytes.subarray(0, headEnd).toString('latin1');
     if (!head.startsWith('HTTP/1.1 101') || !head.includes(this.accept)) {
-      throw new Error(`the server refused the WebSocket: ${head.split('\r\n')[0]}`);
+      throw new Error(`the server rejected the WebSocket upgrade: ${head.split('\r\n')[0]}`);
     }
     this.open = true;
     this.handlers.onOpen();

@@ -1,7 +1,6 @@
 /**
- * Heads of a client's WebSocket frames. A client must mask (RFC 6455 §5.3).
- * The mask here is zero, which is legal, costs the server its unmasking all the
- * same and the driver nothing.
+ * Headers of a client's WebSocket frames. A client must mask its frames (RFC 6455 §5.3). The mask here is
+ * zero, which is valid: the server still pays for unmasking, and the driver pays nothing.
  */
 
 /** Opcodes. */
@@ -12,7 +11,7 @@ export function maskedHeaderBytes(payloadBytes: number): number {
   return payloadBytes < 126 ? 6 : payloadBytes < 65_536 ? 8 : 14;
 }
 
-/** FIN, masked with zero; the frame's bytes behind the head's are not touched. */
+/** Writes a header with FIN set and a zero mask. The payload is not touched. */
 export function writeMaskedHeader(frame: Buffer, payloadBytes: number, opcode: number): void {
   frame[0] = 0x80 | opcode;
   if (payloadBytes < 126) {

@@ -1,15 +1,15 @@
 /** The WebSockets of a run. */
 import { Connection, type Subprotocol } from './connection.ts';
 
-/** Handshakes at a time: a server's queue of new connections is short. */
+/** The limit on concurrent handshakes, because a server's accept queue is short. */
 const OPENING_MAX = 128;
-/** Without any new socket for so long the server is not there. */
+/** If no socket opens for this long, the server is considered unreachable. */
 const OPEN_MS = 10_000;
 
 export interface SocketHandlers {
   /** Payload of one frame: view[at, end), valid during the call only. */
   onResponses(view: DataView, at: number, end: number): void;
-  /** An open socket was cut: nothing that was asked on it will be answered. It opens again by itself. */
+  /** An open socket was lost. Its pending requests will get no response. It reconnects automatically. */
   onCut(socket: number): void;
 }
 
@@ -21,7 +21,7 @@ export class Sockets {
   private touched: Connection[] = [];
   private opened = 0;
 
-  /** @param urls of servers, with commas between them: each gets its share of the sockets */
+  /** @param urls comma-separated server URLs, over which the sockets are spread evenly */
   constructor(urls: string, subprotocol: Subprotocol, handlers: SocketHandlers) {
     this.urls = urls.split(',').map((url) => new URL(url));
     this.subprotocol = subprotocol;
@@ -32,12 +32,12 @@ export class Sockets {
     return this.connections.length;
   }
 
-  /** Resolves when `count` of them are open. */
+  /** Resolves when `count` sockets are open. */
   open(count: number): Promise<void> {
     return new Promise((resolve, reject) => {
       const late = (): void => {
         this.end();
-        reject(new Error(`nobody answers at ${this.hosts}: ${this.opened} of ${count} sockets are open`));
+        reject(new Error(`cannot connect to ${this.hosts}: ${this.opened} of ${count} sockets are open`));
       };
       let timer = setTimeout(late, OPEN_MS);
       const onOpen = (): void => {
@@ -51,7 +51,7 @@ export class Sockets {
     });
   }
 
-  /** `frame` must stay as it is until its answers have come. */
+  /** `frame` must not change until its responses have arrived. */
   send(socket: number, frame: Buffer): void {
     const connection = this.connections[socket];
     if (connection.send(frame)) this.touched.push(connection);

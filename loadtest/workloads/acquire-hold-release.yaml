@@ -1,4 +1,4 @@
-# The same with hold times as programs have them: 20 to 200 ms, evenly spread.
+# Like acquire-release, but with realistic hold times: uniformly distributed from 20 to 200 ms.
 about: take locks, hold them for 20 to 200 ms, release them
 rate: 20000
 clients: 20000

@@ -1,5 +1,5 @@
-# Locks are taken, held for as long as --hold says, and released.
-about: take locks, hold them, release them; each op is one lock op
+# Acquires locks, holds them for the time given by --hold, and releases them.
+about: acquire and release locks; each counts as one op
 cycle:
   - acquire
   - hold: 0

@@ -1,5 +1,5 @@
-# What a cache is for: many reads of few names that change now and then. A tenth of the reads are strong ones, to
-# compare with.
+# The typical use of a cache: many reads of a few locks that change occasionally. A tenth of the reads are
+# strong, for comparison.
 about: 80 % reads, mostly cached, and 20 % lock ops on names of Zipf popularity
 rate: 3000
 names: 1000

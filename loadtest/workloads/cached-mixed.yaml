@@ -1,4 +1,4 @@
-# As fast as the driver can, to check many answers of a cache.
+# Cheap enough for the fast engine, so that many cached responses can be checked.
 about: 80 % cached reads, 20 % acquires and releases of the same locks
 names: 4096
 mix:

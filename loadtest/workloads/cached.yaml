@@ -1,4 +1,4 @@
-# Reads that may be answered from memory, in the protocol that most clients of other languages speak.
+# Reads that may be served from memory, in the protocol that most clients in other languages use.
 about: cached reads of held locks
 protocol: json
 rate: 20000

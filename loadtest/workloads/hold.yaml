@@ -1,4 +1,4 @@
-# What is left behind is read again by whoever comes next: for measuring many held locks.
+# Leaves its locks held, so that later measurements can run against a server with many held locks.
 about: take locks, read them, and leave them held
 ttlMs: 86400000
 before: [acquire]

@@ -1,6 +1,6 @@
-# Tries on names of very different popularity (Zipf: the n-th is asked for 1/n as often as the first). Being
-# refused belongs to it and is counted apart from errors.
-about: tries on hot names; refusals (lock_held) are expected
+# Acquires without waiting, on names with Zipf popularity: the n-th is requested 1/n as often as the first.
+# Rejections are expected and do not count as errors.
+about: non-waiting acquires of hot names; rejections (lock_held) are expected
 rate: 10000
 names: 1000
 clients: 4096

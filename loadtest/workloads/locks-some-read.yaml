@@ -1,4 +1,4 @@
-# Lock ops, and now and then a cached read of the same locks, so that a cache learns of their changes.
+# Lock ops with occasional cached reads of the same locks, so that a cache has to track their changes.
 about: acquires and releases, and one cached read for every nine of them
 names: 32768
 mix:

@@ -1,5 +1,5 @@
-# Four reads for each lock op, of the same names at the same time: frames of reads go out between frames of
-# lock ops, so that a server has both in hand at any instant.
+# Four reads per lock op, on the same names. Frames of reads are interleaved with frames of lock ops, so the
+# server always has both in progress.
 about: 80 % strong reads, 20 % acquires and releases of the same locks
 mix:
   - weight: 80

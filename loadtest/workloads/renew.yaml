@@ -1,4 +1,4 @@
-# Held locks are renewed. The TTL is long so that none of them runs out while the run goes on.
+# Renews held locks. The TTL is long, so that no lock expires during the run.
 about: renew locks that are held
 ttlMs: 3600000
 before: [acquire]

@@ -1,4 +1,4 @@
-# A worker that takes a lock, keeps it for five renewals of 200 ms each, and lets it go.
+# A job that acquires a lock, renews it five times at intervals of 200 ms, and releases it.
 about: take a lock, renew it five times, release it
 rate: 20000
 clients: 20000

@@ -1,5 +1,5 @@
-# Places of semaphores: up to eight clients at once hold one of them.
-about: places of semaphores of eight, waited for
+# Semaphores with eight permits each.
+about: wait for permits of semaphores with a limit of eight
 rate: 8000
 names: 64
 clients: 4096

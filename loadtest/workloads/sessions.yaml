@@ -1,4 +1,4 @@
-# A program that opens a session, takes twenty locks under it, keeps all alive with one call, and ends it.
+# A client that opens a session, acquires twenty locks in it, renews them all with one keepalive, and ends it.
 about: sessions with twenty locks each, kept alive once, then ended
 rate: 10000
 names: 20000

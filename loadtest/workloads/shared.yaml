@@ -1,4 +1,4 @@
-# Readers and writers of the same locks: nine shared claims for each exclusive one, all of them wait.
+# Readers and writers of the same locks: nine shared claims per exclusive claim. All acquires wait.
 about: 90 % shared claims, 10 % exclusive ones, of the same locks
 rate: 8000
 names: 64

@@ -1,4 +1,4 @@
-# Ten thousand programs with a socket and one op a second each, none of them batching.
+# Ten thousand clients, each with its own socket, one op per second and no batching.
 about: 10,000 sockets, frames of one op
 rate: 10000
 sockets: 10000

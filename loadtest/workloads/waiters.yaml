@@ -1,5 +1,5 @@
-# A few names that many want: all wait in the queue of a lock, and each release passes it on. What counts is
-# the time of a hand-off: from a release to the next one's grant.
+# Many clients wait for a few locks, and each release hands the lock to the next waiter. The main result is
+# the hand-off time, from a release to the next grant.
 about: wait for contended locks, hold them for 5 ms, pass them on
 rate: 3000
 names: 32

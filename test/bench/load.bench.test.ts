@@ -1,4 +1,4 @@
-/** The load driver against a real server, briefly: what it measures here means nothing. */
+/** Short runs of the load driver against a real server. The measured figures are ignored. */
 import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -28,7 +28,7 @@ async function load(...args: string[]): Promise<LoadResult & { progress: string 
   return { ...(JSON.parse(await readFile(json, 'utf8')) as LoadResult), progress: stderr };
 }
 
-// Side by side: they mostly wait for the clock.
+// These run concurrently, because they mostly wait for the clock.
 test.concurrent.each([
   ['mixed-80-20', ['--rate', '4000', '--names', '1024', '--processes', '2'], 'binary'],
   ['waiters', ['--rate', '400', '--processes', '2', '--share-names', '--names', '4'], 'binary'],
@@ -41,11 +41,11 @@ test.concurrent.each([
   expect(result.answered).toBeGreaterThan(0);
   expect(result.timeline).toHaveLength(1);
   expect(result.timeline[0].sent).toBeGreaterThan(0);
-  expect(result.progress).toMatch(/^ +1 s {2}sent \d+ {2}answered \d+/m);
+  expect(result.progress).toMatch(/^ +1 s {2}sent \d+ {2}responses \d+/m);
   if (workload === 'hot-names') expect(result.refusals['lock_held']).toBeGreaterThan(0);
 });
 
-test.concurrent('rates up in steps', async () => {
+test.concurrent('the step profile raises the rate in steps', async () => {
   const steps = ['--profile', 'step', '--from', '500', '--to', '1000', '--steps', '2', '--seconds', '4'];
   const result = await load('--names', '1024', '--p95', '10000', '--achieved', '0.1', ...steps);
   expect(result.steps!.map(({ rate }) => rate)).toEqual([500, 1000]);

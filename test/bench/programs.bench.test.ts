@@ -1,4 +1,4 @@
-/** The benchmarks, tiny, so that they can't rot. What they measure here means nothing. */
+/** Tiny runs of the benchmarks, to keep them working. The measured figures are ignored. */
 import { execFile, spawn } from 'node:child_process';
 import { mkdir, readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -10,7 +10,7 @@ import { etcdMissing } from '../servers/missing/etcd.ts';
 import { redisMissing } from '../servers/missing/redis.ts';
 
 const run = promisify(execFile);
-/** Each test has servers of its own, and no figure counts. */
+/** The tests can run concurrently, because each has its own servers and none depends on speed. */
 const SIDE_BY_SIDE = { concurrent: true, timeout: 180_000 };
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 
@@ -23,7 +23,7 @@ function program(name: string, args: readonly string[]) {
   return run(process.execPath, [join(ROOT, 'build', name), ...args], { cwd: folder.path });
 }
 
-/** Command lines of running processes that name `path`. */
+/** The command lines of running processes that contain `path`. */
 async function commandsWith(path: string): Promise<string[]> {
   const pids = (await readdir('/proc')).filter((name) => /^\d+$/.test(name));
   const commands = await Promise.all(
@@ -37,7 +37,7 @@ test.skipIf(etcdMissing)(
   SIDE_BY_SIDE,
   async () => {
     const json = join(folder.path, 'bench.json');
-    // So many names that all can be sent in time, however slowly this machine answers.
+    // Enough names that every op can be sent on time, however slow the machine is.
     const rates = ['--rates', '1000', '--seconds', '1', '--warmup', '0.5', '--names', '8192'];
     const { stdout } = await program('bench/run.js', [...rates, '--json', json]);
     const { rows } = JSON.parse(await readFile(json, 'utf8'));
@@ -57,7 +57,7 @@ test.skipIf(etcdMissing)(
 );
 
 test.skipIf(etcdMissing)('held locks and their takeover', SIDE_BY_SIDE, async () => {
-  const { stdout } = await program('bench/held.js', [
+  const { stdout } = await program('bench/worker/held.js', [
     '--locks',
     '5000',
     '--shards',
@@ -79,7 +79,7 @@ test.skipIf(etcdMissing)(
       env: { ...process.env, TMPDIR },
       stdio: ['ignore', 'pipe', 'ignore'],
     });
-    // Its first line comes when all servers run.
+    // The benchmark prints its first line when all servers are running.
     child.stdout.once('data', () => child.kill('SIGINT'));
     const code = await new Promise((resolve) => child.once('exit', resolve));
     expect(code).toBe(130);
@@ -90,7 +90,7 @@ test.skipIf(etcdMissing)(
 
 // Fewer ops than `LIMITS.overloadWarmOps`, so none is rejected, however slow this machine is.
 test.skipIf(etcdMissing)('many locks over two shards', SIDE_BY_SIDE, async () => {
-  const { stdout } = await program('bench/hundred-thousand.js', ['--locks', '50000']);
+  const { stdout } = await program('bench/worker/hundred-thousand.js', ['--locks', '50000']);
   expect(stdout).toContain('50000 different locks taken, all released, 0 failures');
 });
 
@@ -98,7 +98,13 @@ test.skipIf(etcdMissing)('one and two processes, local and forwarded', SIDE_BY_S
   const json = join(folder.path, 'processes.json');
   // Enough names for every op of the run, so that none waits for the response to an earlier one.
   const args = ['--processes', '1,2', '--rate', '4000', '--ladder', '', '--names', '8192', '--json', json];
-  const { stdout } = await program('bench/processes.js', [...args, '--seconds', '1', '--warmup', '0.5']);
+  const { stdout } = await program('bench/cluster/processes.js', [
+    ...args,
+    '--seconds',
+    '1',
+    '--warmup',
+    '0.5',
+  ]);
   const { rows } = JSON.parse(await readFile(json, 'utf8'));
   expect(rows.map((row: { processes: number; kind: string }) => [row.processes, row.kind])).toEqual([
     [1, 'local'],
@@ -112,7 +118,7 @@ test.skipIf(etcdMissing)('one and two processes, local and forwarded', SIDE_BY_S
   expect(stdout).toMatch(/the hop at \d+ ops\/s over 2 processes: P50 [+-]/);
 });
 
-test.skipIf(etcdMissing)('Holdfast beside a nested Txn per batch', SIDE_BY_SIDE, async () => {
+test.skipIf(etcdMissing)('Holdfast compared with a nested Txn per batch', SIDE_BY_SIDE, async () => {
   const out = join(folder.path, 'peers');
   const times = ['--seconds', '2', '--sweep-seconds', '0', '--rate-seconds', '1', '--warmup-seconds', '0.1'];
   const args = ['--runs', '1', '--only', 'holdfast,nested-txn', '--out', out, '--markdown', ...times];
@@ -129,7 +135,7 @@ test.skipIf(etcdMissing)('Holdfast beside a nested Txn per batch', SIDE_BY_SIDE,
   expect(await readFile(join(out, 'peers.html'), 'utf8')).toContain('<svg');
 });
 
-test.skipIf(etcdMissing)('what grows how: points, a page and a plan', SIDE_BY_SIDE, async () => {
+test.skipIf(etcdMissing)('the scale benchmark writes samples, a page and a plan', SIDE_BY_SIDE, async () => {
   const out = join(folder.path, 'scale');
   const only = ['--only', 'rate', '--seconds', '1.5', '--warmup', '0.5', '--quick'];
   const { stdout } = await program('bench/scale/main.js', [...only, '--out', out]);
@@ -144,7 +150,7 @@ test.skipIf(etcdMissing)('what grows how: points, a page and a plan', SIDE_BY_SI
   }
   expect(stdout).toContain('Offered rate');
   expect(await readFile(join(out, 'scale.html'), 'utf8')).toContain('<svg');
-  // From the points that are kept with the source.
+  // This plan uses the stored reference points.
   const plan = await program('bench/scale/main.js', ['--plan', '66667,10000000']);
   expect(plan.stdout).toMatch(/^10,000,000 +\d+ /m);
 });
@@ -171,7 +177,7 @@ test('viewers of the console', SIDE_BY_SIDE, async ({ skip }) => {
   if (browser === undefined) return skip('no browser');
   await browser.close();
   const args = ['--locks', '1000', '--viewers', '2', '--seconds', '1'];
-  const { stdout } = await program('bench/console.js', args);
-  expect(stdout.match(/^nobody looks: .* % of a core$/gm)).toHaveLength(2);
+  const { stdout } = await program('bench/api/console.js', args);
+  expect(stdout.match(/^no viewers: .* % of a core$/gm)).toHaveLength(2);
   expect(stdout.match(/^2 viewers of .* % of a core$/gm)).toHaveLength(4);
 });

@@ -1,4 +1,4 @@
-/** The gate itself, against real servers. What it measures here means nothing. */
+/** Runs the gate against real servers. The measured figures are ignored. */
 import { execFile, spawn } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
@@ -10,7 +10,7 @@ import { ROOT, temporaryFolder } from '../servers/holdfast.ts';
 
 const GATE = join(ROOT, 'build', 'bench', 'slo', 'main.js');
 const QUICK = 'quick: { rate: 2000, seconds: 1, warmupSeconds: 0.2, sockets: 4, names: 4096, clients: 64 }';
-/** No server answers in a microsecond. */
+/** No server responds within a microsecond. */
 const IMPOSSIBLE = `
 seconds: 1
 warmupSeconds: 0
@@ -26,7 +26,7 @@ profiles:
 `;
 
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
-/** For the gate alone: what is left in it, the gate has left. */
+/** Gives the gate its own temporary folder, so that its leftovers can be detected. */
 let env: NodeJS.ProcessEnv;
 
 beforeAll(async () => {
@@ -61,7 +61,7 @@ test.skipIf(etcdMissing)(
     expect(code, stderr + stdout).toBe(0);
     expect(stdout).toMatch(/^steady .* works$/m);
     expect(stdout).toMatch(/^ {2}its ceiling /m);
-    expect(stdout).toContain('nothing was judged on time');
+    expect(stdout).toContain('no target was judged');
 
     const found = JSON.parse(await readFile(join(folder.path, 'slo.json'), 'utf8'));
     expect(found).toMatchObject({
@@ -120,7 +120,7 @@ test.skipIf(etcdMissing)(
     expect(code).toBe(1);
     expect(stdout).toMatch(/^hopeless .* MISSED$/m);
     expect(stdout).toMatch(/hopeless: P50 ≤ 0\.001 ms \(\d+\.\d\d ms\)/);
-    // What it met is not named.
+    // Targets that were met are not listed.
     expect(stdout).not.toContain('hand-off');
     expect(stdout).toContain('0 of 1 profiles met their targets: FAILED');
     expect(await readFile(join(out, 'slo.html'), 'utf8')).toContain('hopeless: MISSED');
@@ -136,13 +136,13 @@ test.skipIf(etcdMissing)(
       env,
       stdio: ['ignore', 'ignore', 'pipe'],
     });
-    let said = '';
+    let output = '';
     child.stderr.setEncoding('utf8').on('data', (text: string) => {
-      if (!said.includes('the ceiling') && (said + text).includes('the ceiling')) child.kill('SIGINT');
-      said += text;
+      if (!output.includes('the ceiling') && (output + text).includes('the ceiling')) child.kill('SIGINT');
+      output += text;
     });
     const code = await new Promise((resolve) => child.once('exit', resolve));
-    expect(code, said).toBe(130);
+    expect(code, output).toBe(130);
     expect(foldersLeft()).toEqual([]);
     expect(JSON.parse(await readFile(join(out, 'slo.json'), 'utf8'))).toMatchObject({
       isInterrupted: true,
@@ -152,7 +152,7 @@ test.skipIf(etcdMissing)(
   180_000,
 );
 
-test('wrong settings have an exit code of their own', async () => {
+test('invalid settings exit with their own code', async () => {
   const { code, stderr } = await gate('--only', 'nothing');
   expect(code).toBe(EXIT_CONFIG);
   expect(stderr).toContain('has no profile nothing; allowed: steady, peak');

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { Knee } from '../../loadtest/knee.ts';
-import type { Stretch } from '../../loadtest/rate.ts';
+import { Knee } from '../../loadtest/schedule/knee.ts';
+import type { Stretch } from '../../loadtest/schedule/rate.ts';
 import { RunningSecond, type Second } from '../../loadtest/results/timeline.ts';
 
 const LIMITS = { p95Ms: 25, achieved: 0.99, isRejectable: false };
@@ -9,11 +9,11 @@ const STEPS: Stretch[] = [100, 200, 300].map((rate) => ({ seconds: 3, from: rate
 function second(atSeconds: number, sent: number, responded: number, latencyMs: number): Second {
   const running = new RunningSecond();
   running.sent = sent;
-  running.answered(latencyMs * 1000, responded);
+  running.responded(latencyMs * 1000, responded);
   return running.end(atSeconds);
 }
 
-test('goes on while steps are held, and stops at the first that is not', () => {
+test('continues while steps are sustained, and stops at the first that is not', () => {
   const knee = new Knee(STEPS, LIMITS);
   for (let at = 1; at <= 3; at++) expect(knee.see(second(at, 100, 100, 5))).toBe(true);
   for (let at = 4; at <= 6; at++) expect(knee.see(second(at, 200, 200, at === 4 ? 500 : 24))).toBe(true);
@@ -25,7 +25,7 @@ test('goes on while steps are held, and stops at the first that is not', () => {
   expect(knee.found[1].p95Ms).toBeCloseTo(24, 0);
 });
 
-test('a step in which too few are answered is not held, however fast they were', () => {
+test('a step with too few responses is not sustained, however fast they were', () => {
   const knee = new Knee(STEPS, LIMITS);
   knee.see(second(1, 100, 100, 5));
   knee.see(second(2, 100, 98, 5));
@@ -34,13 +34,13 @@ test('a step in which too few are answered is not held, however fast they were',
   expect(knee.found[0].achieved).toBe(98);
 });
 
-test('where acquires may be refused, what was sent counts', () => {
+test('if acquires may be rejected, a step is judged by the ops that were sent', () => {
   const knee = new Knee(STEPS, { ...LIMITS, isRejectable: true });
   for (let at = 1; at <= 3; at++) expect(knee.see(second(at, 60, 60, 5))).toBe(true);
   expect(knee.rate).toBe(100);
 });
 
-test('a run that is stopped in the middle of a step has the steps before it', () => {
+test('a run that is stopped during a step reports the earlier steps', () => {
   const knee = new Knee(STEPS, LIMITS);
   for (let at = 1; at <= 4; at++) knee.see(second(at, 100, 100, 5));
   expect(knee.found).toHaveLength(1);

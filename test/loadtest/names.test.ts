@@ -20,7 +20,7 @@ function read(content: string | Uint8Array, count: number, process = 0): string[
   return Array.from({ length: count }, (_, i) => nameOf(i));
 }
 
-test('names are the same however their file was saved', () => {
+test('names are the same in every encoding and line ending', () => {
   const text = '\ufeffgröße-1\r\ngröße-2\r\ngröße-3\r\ngröße-4\r\n\r\n';
   for (const bytes of [Buffer.from(text), Buffer.from(text, 'utf16le')]) {
     expect(read(bytes, 2)).toEqual(['größe-1', 'größe-2']);
@@ -28,7 +28,7 @@ test('names are the same however their file was saved', () => {
   }
 });
 
-test('a names file that does not do is refused with the reason', () => {
+test('an invalid names file is rejected with the reason', () => {
   expect(() => read('a\nb\n', 2, 1)).toThrow(`${file}: the names file has 2 names; needed: 4`);
   expect(() => read('a\nb\nc\ndd\n', 2, 1)).toThrow(`${file}: line 4 is not as long as the others; allowed`);
   expect(() => read(Buffer.from('a\nü\n', 'latin1'), 2)).toThrow('is not valid UTF-8 in line 2; save it as');

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { stretchesOf, type ProfileName } from '../../loadtest/profile.ts';
-import { Arrivals, opsUntil, secondsOf, type Stretch } from '../../loadtest/rate.ts';
+import { stretchesOf, type ProfileName } from '../../loadtest/schedule/profile.ts';
+import { Arrivals, opsUntil, secondsOf, type Stretch } from '../../loadtest/schedule/rate.ts';
 
 const stretch = fc.record({
   seconds: fc.double({ min: 0.05, max: 5, noNaN: true }),
@@ -18,7 +18,7 @@ function timesOf(all: readonly Stretch[], opsEach: number, startMs: number, phas
   return times;
 }
 
-test('at any time as many arrivals have been due as the integral of the rate says', () => {
+test('the number of arrivals always equals the integral of the rate', () => {
   fc.assert(
     fc.property(stretches, fc.integer({ min: 1, max: 7 }), phase, (all, opsEach, phase) => {
       const times = timesOf(all, opsEach, 1_000, phase);
@@ -29,7 +29,7 @@ test('at any time as many arrivals have been due as the integral of the rate say
   );
 });
 
-test('arrivals come one after the other, within the time of the run', () => {
+test('arrival times increase and lie within the run', () => {
   fc.assert(
     fc.property(stretches, phase, (all, phase) => {
       const times = timesOf(all, 1, 0, phase);
@@ -40,7 +40,7 @@ test('arrivals come one after the other, within the time of the run', () => {
   );
 });
 
-test('the processes of a run together have the arrivals of one', () => {
+test('the arrivals of several processes combine to those of a single process', () => {
   const of = (rate: number): Stretch[] => [{ seconds: 2, from: rate, to: rate }];
   const parts = [0, 1, 2, 3].flatMap((process) => timesOf(of(25), 1, 0, process / 4));
   const alone = timesOf(of(100), 1, 0, 0);

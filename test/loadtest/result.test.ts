@@ -10,11 +10,11 @@ function recorder(seconds = 2, onSecond?: (second: Second) => void): Recorder {
   return new Recorder({ ...what, labels: ['', 'acquire', 'release'] }, onSecond);
 }
 
-/** `ops` at `at`, answered `latencyMs` later. */
-function note(one: Recorder, label: number, at: number, latencyMs: number, ops: number): void {
+/** Records `ops` ops that are sent at `at` and get their responses `latencyMs` later. */
+function record(one: Recorder, label: number, at: number, latencyMs: number, ops: number): void {
   one.turn(at);
   one.offered(at, ops);
-  one.answered(label, at, at + latencyMs, ops);
+  one.responded(label, at, at + latencyMs, ops);
 }
 
 test('merged latencies are those of all processes together', () => {
@@ -29,24 +29,24 @@ test('merged latencies are those of all processes together', () => {
   expect(merged.maxMs).toBeCloseTo(50, 0);
 });
 
-test('what belongs to the warm-up or comes too late is told apart from the measured time', () => {
-  const heard: number[] = [];
-  const one = recorder(2, (second) => heard.push(second.atSeconds));
+test('the warm-up and late responses are kept out of the measured time', () => {
+  const reported: number[] = [];
+  const one = recorder(2, (second) => reported.push(second.atSeconds));
   one.start(1_000, 2_500, 4_500);
-  note(one, 1, 1_200, 5, 7);
+  record(one, 1, 1_200, 5, 7);
   one.turn(2_500);
-  note(one, 1, 2_600, 10, 100);
-  note(one, 2, 3_600, 20, 50);
-  note(one, 1, 4_490, 30, 3);
+  record(one, 1, 2_600, 10, 100);
+  record(one, 2, 3_600, 20, 50);
+  record(one, 1, 4_490, 30, 3);
   one.turn(4_600);
-  note(one, 1, 4_600, 5, 9);
+  record(one, 1, 4_600, 5, 9);
   one.unsent(4_499, 2);
   one.unsent(4_500, 2);
   const result = one.result(4, SAFE);
-  expect(heard).toEqual([-1, 0, 1, 2]);
+  expect(reported).toEqual([-1, 0, 1, 2]);
   expect(result.timeline.map((second) => second.atSeconds)).toEqual([1, 2]);
   expect(result.timeline.map((second) => second.sent)).toEqual([100, 53]);
-  // The answers that came after the end are in the latencies but not in a second.
+  // Responses after the end count towards the latencies, but not towards the timeline.
   expect(result.timeline.map((second) => second.answered)).toEqual([100, 50]);
   expect(result).toMatchObject({
     offered: 155 / 2,
@@ -67,7 +67,7 @@ test('seconds of several processes are merged by their histograms, not by their 
   ].map(({ ops, latencyMs }) => {
     const one = recorder();
     one.start(0, 0, 2_000);
-    note(one, 1, 100, latencyMs, ops);
+    record(one, 1, 100, latencyMs, ops);
     one.failed('overloaded', 100, 103);
     one.turn(2_000);
     return one.result(0, { ...SAFE, twoHolders: 1, examples: [`of ${ops}`] });
@@ -82,7 +82,7 @@ test('seconds of several processes are merged by their histograms, not by their 
   expect(merged.safety).toEqual({ twoHolders: 2, fallingFences: 0, examples: ['of 990', 'of 10'] });
 });
 
-test('processes that are stopped in the same second have one last second', () => {
+test('processes that are stopped in the same second share their last timeline entry', () => {
   const results = [1_300, 1_302].map((at) => {
     const one = recorder();
     one.start(0, 0, 2_000);
@@ -98,10 +98,10 @@ test('processes that are stopped in the same second have one last second', () =>
   ]);
 });
 
-test('a run that is stopped has the time until then', () => {
+test('a stopped run reports the time until it was stopped', () => {
   const one = recorder(60);
   one.start(0, 1_000, 61_000);
-  note(one, 1, 1_500, 1, 10);
+  record(one, 1, 1_500, 1, 10);
   one.stop(3_500);
   one.stop(4_000);
   const result = one.result(0, SAFE);
@@ -110,10 +110,10 @@ test('a run that is stopped has the time until then', () => {
   expect(result.offered).toBe(4);
 });
 
-test('a long run puts several seconds into one, and loses none', () => {
+test('a long run merges seconds without losing any', () => {
   const one = recorder(7_300);
   one.start(0, 0, 7_300_000);
-  for (let s = 0; s < 7_300; s += 2) note(one, 1, s * 1000, 2, 3);
+  for (let s = 0; s < 7_300; s += 2) record(one, 1, s * 1000, 2, 3);
   one.turn(7_300_000);
   const { timeline } = one.result(0, SAFE);
   expect(timeline).toHaveLength(Math.ceil(7_300 / 3));
@@ -121,11 +121,11 @@ test('a long run puts several seconds into one, and loses none', () => {
   expect(timeline.at(-1)!.atSeconds).toBe(7_300);
 });
 
-test('an expected rejection is an answer, and counted by its code', () => {
+test('an expected rejection counts as a response, and by its code', () => {
   const one = recorder();
   one.start(0, 0, 2_000);
   one.offered(10, 1);
-  one.refused(1, 'lock_held', 10, 12);
+  one.rejected(1, 'lock_held', 10, 12);
   one.handedOff(100, 103);
   one.turn(2_000);
   const result = one.result(0, SAFE);

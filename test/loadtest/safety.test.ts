@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { SafetyChecker, SafetyMode, type ClaimObserver } from '../../loadtest/safety.ts';
-import { ClaimEventMerge, ClaimEventWriter, sharedClockOffset } from '../../loadtest/safety-stream.ts';
+import { SafetyChecker, SafetyMode, type ClaimObserver } from '../../loadtest/safety/checker.ts';
+import { ClaimEventMerge, ClaimEventWriter, sharedClockOffset } from '../../loadtest/safety/stream.ts';
 
 const { exclusive, shared, semaphore } = SafetyMode;
 
@@ -15,11 +15,11 @@ function grant(
     name?: number;
     mode?: number;
     limit?: number;
-    askedAt?: number;
+    requestedAt?: number;
   },
 ): void {
-  const { at, until, token, name = 1, mode = exclusive, limit = 0, askedAt = at } = of;
-  checker.asked(askedAt, claim, name, mode, limit);
+  const { at, until, token, name = 1, mode = exclusive, limit = 0, requestedAt = at } = of;
+  checker.requested(requestedAt, claim, name, mode, limit);
   checker.granted(at, claim, until, token);
 }
 
@@ -33,7 +33,7 @@ test('one holder after the other is fine', () => {
   expect(checker.safety).toEqual({ twoHolders: 0, fallingFences: 0, examples: [] });
 });
 
-test('two holders at a time are found, also when the first was renewed', () => {
+test('two simultaneous holders are detected, including after a renewal', () => {
   const checker = new SafetyChecker((name) => `order-${name}`);
   grant(checker, 1, { at: 10, until: 100, token: 5 });
   checker.renewed(60, 1, 200, 5);
@@ -44,7 +44,7 @@ test('two holders at a time are found, also when the first was renewed', () => {
   );
 });
 
-test('a renewal that comes after the lock was given to another is found', () => {
+test('a renewal after the lock was granted to another client is detected', () => {
   const checker = new SafetyChecker();
   grant(checker, 1, { at: 10, until: 100, token: 5 });
   grant(checker, 2, { at: 120, until: 300, token: 6 });
@@ -52,15 +52,15 @@ test('a renewal that comes after the lock was given to another is found', () => 
   expect(checker.safety.twoHolders).toBe(1);
 });
 
-test('a grant whose answer came after its deadline is not believed', () => {
+test('a grant that arrives after its deadline is not relied on', () => {
   const checker = new SafetyChecker();
   grant(checker, 1, { at: 10, until: 100, token: 5 });
-  grant(checker, 2, { at: 60, until: 59, token: 6, askedAt: 20 });
+  grant(checker, 2, { at: 60, until: 59, token: 6, requestedAt: 20 });
   expect(checker.safety.twoHolders).toBe(0);
   expect(checker.size).toBe(1);
 });
 
-test('shared claims go together, but not with an exclusive one', () => {
+test('shared claims are compatible with each other, but not with an exclusive claim', () => {
   const checker = new SafetyChecker();
   grant(checker, 1, { at: 10, until: 100, token: 5, mode: shared });
   grant(checker, 2, { at: 11, until: 100, token: 6, mode: shared });
@@ -91,15 +91,15 @@ test('a fencing token that is not above one that was known before is found', () 
   expect(checker.safety.fallingFences).toBe(2);
 });
 
-test('answers of requests that were open together may come in either order', () => {
+test('responses to concurrent requests may arrive in either order', () => {
   const checker = new SafetyChecker();
-  checker.asked(10, 1, 1, exclusive, 0);
-  checker.asked(11, 2, 1, exclusive, 0);
-  // The grant of 1 ran out before its answer came.
+  checker.requested(10, 1, 1, exclusive, 0);
+  checker.requested(11, 2, 1, exclusive, 0);
+  // The grant of claim 1 expired before its response arrived.
   checker.granted(20, 2, 100, 6);
   checker.granted(21, 1, 15, 5);
   expect(checker.safety).toMatchObject({ twoHolders: 0, fallingFences: 0 });
-  checker.asked(22, 3, 1, exclusive, 0);
+  checker.requested(22, 3, 1, exclusive, 0);
   checker.ended(23, 2);
   checker.granted(24, 3, 100, 6);
   expect(checker.safety.fallingFences).toBe(1);
@@ -107,8 +107,8 @@ test('answers of requests that were open together may come in either order', () 
 
 test('one fencing token for two exclusive grants is found', () => {
   const checker = new SafetyChecker();
-  checker.asked(10, 1, 1, exclusive, 0);
-  checker.asked(10, 2, 1, exclusive, 0);
+  checker.requested(10, 1, 1, exclusive, 0);
+  checker.requested(10, 2, 1, exclusive, 0);
   checker.granted(20, 1, 30, 5);
   checker.ended(21, 1);
   checker.granted(22, 2, 40, 5);
@@ -123,7 +123,7 @@ test('a renewal that changes the fencing token is found', () => {
   expect(checker.safety.fallingFences).toBe(1);
 });
 
-test('it keeps nothing of what is over, and few examples', () => {
+test('the checker forgets ended claims and keeps only a few examples', () => {
   const checker = new SafetyChecker();
   for (let i = 0; i < 10_000; i++) {
     grant(checker, i, { at: i, until: i + 10, token: 1, name: i % 10 });
@@ -136,7 +136,8 @@ test('it keeps nothing of what is over, and few examples', () => {
 test('events of several processes are seen in the order of their times', () => {
   const seen: string[] = [];
   const merge = new ClaimEventMerge(2, {
-    asked: (at, claim, name, mode, limit) => seen.push(`asked ${at} ${claim} ${name} ${mode} ${limit}`),
+    requested: (at, claim, name, mode, limit) =>
+      seen.push(`requested ${at} ${claim} ${name} ${mode} ${limit}`),
     granted: (at, claim, until, token) => seen.push(`granted ${at} ${claim} ${until} ${token}`),
     renewed: (at, claim) => seen.push(`renewed ${at} ${claim}`),
     ended: (at, claim) => seen.push(`ended ${at} ${claim}`),
@@ -145,7 +146,7 @@ test('events of several processes are seen in the order of their times', () => {
   merge.add(0, { upTo: 30, events: events([10, 1, 1, 7, 2, 3], [30, 2, 1, 90, 5, 0]) });
   expect(seen).toEqual([]);
   merge.add(1, { upTo: 25, events: events([20, 1, 2, 7, 0, 0]) });
-  expect(seen).toEqual(['asked 10 1 7 2 3', 'asked 20 2 7 0 0']);
+  expect(seen).toEqual(['requested 10 1 7 2 3', 'requested 20 2 7 0 0']);
   merge.add(1, { upTo: 40, events: events([35, 4, 2, 0, 0, 0]) });
   expect(seen.at(-1)).toBe('granted 30 1 90 5');
   merge.end(0);
@@ -164,11 +165,11 @@ test('two holders in two processes are found', () => {
   expect(checker.safety).toMatchObject({ twoHolders: 1, fallingFences: 0 });
 });
 
-test('a process that is held up while it compares the clocks still knows their difference', () => {
+test('the clock offset is accurate even if the process is preempted while reading it', () => {
   let now = 1000;
   let readings = 0;
   const read = (): number => {
-    // Held up for 16 ms before three readings of four.
+    // Delay three readings out of four by 16 ms.
     now += readings++ % 8 < 6 ? 16 : 0.001;
     return now;
   };

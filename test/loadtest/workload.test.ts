@@ -9,7 +9,7 @@ import { opsOf, parseWorkload, readWorkload, workloadNames } from '../../loadtes
 
 const about = 'a test';
 
-describe('the workloads that come with the driver', () => {
+describe('the built-in workloads', () => {
   test.each(workloadNames())('%s', (name) => {
     const workload = readWorkload(name);
     expect(workload.about).not.toBe('');
@@ -18,7 +18,7 @@ describe('the workloads that come with the driver', () => {
     expect(share(settings, 3)).toHaveLength(3);
   });
 
-  test('the fast engine does those that it can', () => {
+  test('the fast engine runs those that it supports', () => {
     const fast = workloadNames().filter((name) => {
       const workload = readWorkload(name);
       return isForFrames({ protocol: workload.defaults.protocol ?? 'binary', workload });
@@ -36,7 +36,7 @@ describe('the grammar', () => {
   beforeAll(async () => void (folder = await mkdtemp(join(tmpdir(), 'holdfast-load-'))));
   afterAll(() => rm(folder, { recursive: true }));
 
-  test('steps have what the file says, and what they say themselves', () => {
+  test('steps inherit the settings of the file and can override them', () => {
     const { parts, popularity } = parseWorkload(
       {
         about,
@@ -76,13 +76,13 @@ describe('the grammar', () => {
     [{ mix: [{ weight: 0, cycle: ['get'] }] }, /mix\[0\]\.weight is 0; allowed: a number above 0/],
     [{ cycle: ['get'], rate: 'fast' }, /rate is "fast"; allowed: a number above 0/],
     [{ cycle: ['get'], tempo: 3 }, /tempo is not a setting; allowed: about, protocol/],
-    [{ cycle: ['renew'] }, /nobody holds what it renews or releases/],
-  ])('%j is refused with its place', (content, message) => {
+    [{ cycle: ['renew'] }, /renews or releases without holding a lock/],
+  ])('%j is rejected with the location of the error', (content, message) => {
     expect(() => parseWorkload({ about, ...content }, 'test', 'test.yaml')).toThrow(message);
     expect(() => parseWorkload({ about, ...content }, 'test', 'test.yaml')).toThrow(/^test\.yaml: /);
   });
 
-  test('flags beat the file, the file beats what is usual', () => {
+  test('flags override the file, and the file overrides the defaults', () => {
     const path = join(folder, 'mine.yaml');
     writeFileSync(
       path,
@@ -102,7 +102,7 @@ describe('the grammar', () => {
     [['--protocol', 'http', '--url', 'ws://a:1,ws://b:2'], /several servers need WebSockets/],
     [['--share-names'], /popularity is uniform or zipf/],
     [['--rate', '0'], /above 0/],
-  ])('%j is refused', (args, message) => {
+  ])('%j is rejected', (args, message) => {
     expect(() => readOptions(args)).toThrow(message);
   });
 });
@@ -118,7 +118,7 @@ test('a mix keeps the shares of its ops at any time', () => {
   }
 });
 
-test('a share of a run', () => {
+test('a run is divided among processes', () => {
   const { settings } = readOptions(['--rate', '1000', '--sockets', '9', '--names', '101']);
   const parts = share(settings, 2);
   expect(parts.map(({ process, stretches }) => [process, stretches[0].from])).toEqual([

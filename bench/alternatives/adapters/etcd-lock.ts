@@ -1,20 +1,20 @@
-/** etcd's own lock service: Lock and Unlock calls, each worker with a lease of its own that lasts longer than the run. */
+/** etcd's own lock service (Lock and Unlock). Each worker has its own lease, which outlasts the run. */
 import { Etcd3 } from 'etcd3';
 import { etcdLease, etcdLock, etcdUnlock } from '../../services/etcd-lock.ts';
 import { GrpcConnection } from '../../services/grpc.ts';
-import type { LockClient, Peer, Shape } from '../alternative.ts';
+import type { LockClient, Alternative, Shape } from '../alternative.ts';
 import { startOneEtcd } from './journal.ts';
 
 const LEASE_SECONDS = 600;
 const CONNECTIONS_MAX = 8;
 
-export const ETCD_LOCK: Peer = {
+export const ETCD_LOCK: Alternative = {
   key: 'etcd-lock',
   name: "etcd's lock service",
-  how: 'v3lock Lock and Unlock over up to 8 HTTP/2 connections, one long lease a worker',
-  durable: 'yes: etcd, fsync before the answer',
+  how: 'v3lock Lock and Unlock over up to 8 HTTP/2 connections, one long lease per worker',
+  durable: 'yes: etcd, fsync before the response',
   fencing: "yes (the key's create revision)",
-  nodeLoss: 'yes: etcd of three',
+  nodeLoss: 'yes: three etcd members',
   expiry: 'lease of the client',
   client: 'etcd-lock',
   locksPerBlock: 1,

@@ -1,17 +1,17 @@
-/** The Lock of the npm package etcd3: a lease granted for every acquire, and revoked by its release. */
+/** The Lock class of the npm package etcd3. Every acquire grants a lease, and the release revokes it. */
 import { Etcd3, type Lock } from 'etcd3';
-import type { LockClient, Peer, Shape } from '../alternative.ts';
+import type { LockClient, Alternative, Shape } from '../alternative.ts';
 import { startOneEtcd } from './journal.ts';
 
 const TTL_SECONDS = 30;
 
-export const ETCD3: Peer = {
+export const ETCD3: Alternative = {
   key: 'etcd3',
   name: 'etcd3 Lock (npm)',
   how: 'lock(name).acquire and release of etcd3 1.1 over its connection',
-  durable: 'yes: etcd, fsync before the answer',
-  fencing: 'not told by the library',
-  nodeLoss: 'yes: etcd of three',
+  durable: 'yes: etcd, fsync before the response',
+  fencing: 'not exposed by the library',
+  nodeLoss: 'yes: three etcd members',
   expiry: 'lease of each lock',
   client: 'etcd3',
   locksPerBlock: 1,

@@ -1,14 +1,17 @@
-/** A bare uWebSockets.js server that stores nothing: the most that HTTP and frames of one op can do on this machine. */
+/**
+ * A bare uWebSockets.js server that stores nothing: the limit of HTTP and of single-op frames on this
+ * machine.
+ */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { freePorts } from '../../../src/cli/dev/servers/etcd.ts';
-import type { Peer, RunningPeer } from '../alternative.ts';
+import type { Alternative, RunningAlternative } from '../alternative.ts';
 
-export const HELLO: Peer = {
+export const HELLO: Alternative = {
   key: 'hello',
   name: 'bare uWebSockets.js, HTTP',
-  how: 'no lock service: says hello',
+  how: 'no lock service: returns a constant',
   durable: 'nothing is stored',
   fencing: 'no',
   nodeLoss: 'no',
@@ -19,16 +22,16 @@ export const HELLO: Peer = {
   start,
 };
 
-export const HELLO_FRAMES: Peer = {
+export const HELLO_FRAMES: Alternative = {
   ...HELLO,
   key: 'hello-1',
-  name: 'bare uWebSockets.js, one op a frame',
-  how: 'no lock service: says yes',
+  name: 'bare uWebSockets.js, one op per frame',
+  how: 'no lock service: grants every request',
   client: 'holdfast-binary',
   concurrencies: [64, 512, 2_048],
 };
 
-async function start(): Promise<RunningPeer> {
+async function start(): Promise<RunningAlternative> {
   const [port] = await freePorts(1);
   const path = fileURLToPath(new URL('../../../loadtest/hello.js', import.meta.url));
   const child = fork(path, [String(port)], { stdio: ['ignore', 'pipe', 'inherit', 'ipc'] });

@@ -1,8 +1,11 @@
-/** The ceiling: nothing but commits of journal entries of Holdfast's bytes, from the load process straight to etcd. No sockets, no locks, no decisions. */
+/**
+ * The ceiling: the load process commits Holdfast-sized journal entries directly to etcd, without sockets,
+ * locks or decisions.
+ */
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
 import { Cluster } from '../../../test/servers/cluster.ts';
 import { Chain, type Arrivals } from '../../ceiling/chain.ts';
-import type { LockClient, Peer, Shape, RunningPeer } from '../alternative.ts';
+import type { LockClient, Alternative, Shape, RunningAlternative } from '../alternative.ts';
 
 const LEASE_MS = 600_000;
 
@@ -14,7 +17,7 @@ interface Target {
 export async function startOneEtcd(
   folder: string,
   settings: readonly (readonly [string, string])[] = [],
-): Promise<RunningPeer> {
+): Promise<RunningAlternative> {
   const cluster = new Cluster(folder);
   await cluster.startShards(1, { settings });
   const [etcd] = cluster.shards;
@@ -22,11 +25,11 @@ export async function startOneEtcd(
   return { pids: new Map([['etcd', etcd.members[0].pid!]]), target, stop: () => cluster.stop() };
 }
 
-export const JOURNAL: Peer = {
+export const JOURNAL: Alternative = {
   key: 'ceiling',
   name: 'bare journal (ceiling)',
-  how: "Holdfast's journal bytes, one commit in flight, 64 ops a block; no lock service",
-  durable: 'yes: etcd, fsync before the answer',
+  how: "Holdfast's journal bytes, one commit in flight, 64 ops per block; no lock service",
+  durable: 'yes: etcd, fsync before the response',
   fencing: 'no locks',
   nodeLoss: 'no locks',
   expiry: 'no locks',
@@ -36,7 +39,7 @@ export const JOURNAL: Peer = {
   start: startOneEtcd,
 };
 
-/** What waits for a block's commit, by block. */
+/** Completes each block when its commit returns. */
 class JournalClient implements LockClient, Arrivals {
   private readonly chain: Chain;
   private readonly locks: number;

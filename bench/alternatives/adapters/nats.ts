@@ -1,7 +1,6 @@
 /**
- * A lock on a key-value bucket of NATS JetStream: create the key, delete it at
- * the revision that the create told. Its file store answers before the fsync
- * unless `sync_interval` is `always`.
+ * A lock on a NATS JetStream key-value bucket: create the key, then delete it at the revision that the create
+ * returned. The file store responds before the fsync unless `sync_interval` is `always`.
  */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -9,7 +8,7 @@ import { Kvm } from '@nats-io/kv';
 import { connect as connectTo } from '@nats-io/transport-node';
 import { freePorts } from '../../../src/cli/dev/servers/etcd.ts';
 import { provideTool } from '../../../test/servers/programs/table.ts';
-import { Unavailable, type LockClient, type Peer, type Shape, type RunningPeer } from '../alternative.ts';
+import { Unavailable, type LockClient, type Alternative, type Shape, type RunningAlternative } from '../alternative.ts';
 import { startProgram } from '../program.ts';
 
 const TTL_MS = 60_000;
@@ -20,7 +19,7 @@ interface Target {
   readonly port: number;
 }
 
-function nats(sync: SyncInterval): Peer {
+function nats(sync: SyncInterval): Alternative {
   return {
     key: `nats-${sync}`,
     name: `NATS KV create, ${sync === 'always' ? 'sync always' : 'sync every 2 min'}`,
@@ -32,15 +31,15 @@ function nats(sync: SyncInterval): Peer {
     client: 'nats',
     locksPerBlock: 1,
     concurrencies: [1, 8, 64, 256],
-    // A create of a name that was deleted needs three round trips instead of one.
+    // Use fresh names, because creating a deleted key takes three round trips instead of one.
     names: 4_000_000,
     start: (folder) => start(folder, sync),
   };
 }
 
-export const NATS: readonly Peer[] = [nats('always'), nats('2m')];
+export const NATS: readonly Alternative[] = [nats('always'), nats('2m')];
 
-async function start(folder: string, sync: SyncInterval): Promise<RunningPeer> {
+async function start(folder: string, sync: SyncInterval): Promise<RunningAlternative> {
   const { path: command } = await provideTool('nats').catch((error: Error) => {
     throw new Unavailable(error.message, error);
   });

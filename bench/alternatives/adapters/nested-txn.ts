@@ -1,7 +1,6 @@
 /**
- * The other way to batch on etcd: a key for every lock, and one Txn for a batch
- * of them, with a nested Txn each that takes the key if it is free, or deletes
- * it if it is still one's own.
+ * The other way to batch on etcd: one key per lock and one Txn per batch. Each op is a nested Txn that
+ * creates the key if it is free, or deletes it if it still holds the caller's token.
  *
  *   acquire: version(key) = 0   → put key token
  *   release: value(key) = token → delete key
@@ -10,15 +9,15 @@
  *   RequestOp   { put=2 delete=3 txn=4 }    PutRequest { key=1 value=2 }   DeleteRangeRequest { key=1 }
  *   TxnResponse { header=1 succeeded=2 responses=3* }   ResponseOp { txn=4 }
  *
- * The batches are written straight from the load process, without a front, a
- * lease or anything that would end the lock of a dead client.
+ * The load process writes the batches directly. There is no server in between, and no lease or other
+ * mechanism that would release the locks of a dead client.
  */
 import { randomBytes } from 'node:crypto';
 import { Etcd3 } from 'etcd3';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { fieldBytes, WireReader, WireWriter } from '../../../src/storage/etcd/grpc/wire.ts';
 import { framed, GrpcConnection } from '../../services/grpc.ts';
-import type { LockClient, Peer, Shape } from '../alternative.ts';
+import type { LockClient, Alternative, Shape } from '../alternative.ts';
 import { startOneEtcd } from './journal.ts';
 
 const LOCKS_PER_TXN = 512;
@@ -26,20 +25,20 @@ const TOKEN_BYTES = 16;
 const VERSION_TARGET = 0;
 const VALUE_TARGET = 3;
 
-/** With a key for each op, compactions in short steps would not keep up. */
+/** With one key per op, compaction in small batches would not keep up. */
 const SETTINGS = [
   ['max-txn-ops', '4096'],
   ['compaction-batch-limit', '10000'],
   ['compaction-sleep-interval', '1ms'],
 ] as const;
 
-export const NESTED_TXN: Peer = {
+export const NESTED_TXN: Alternative = {
   key: 'nested-txn',
   name: 'nested Txn per batch',
-  how: `own writer, ${LOCKS_PER_TXN} ops a Txn with a nested Txn each, --max-txn-ops raised`,
-  durable: 'yes: etcd, fsync before the answer',
+  how: `own writer, ${LOCKS_PER_TXN} ops per Txn with a nested Txn each, --max-txn-ops raised`,
+  durable: 'yes: etcd, fsync before the response',
   fencing: 'yes (revision)',
-  nodeLoss: 'yes: etcd of three',
+  nodeLoss: 'yes: three etcd members',
   expiry: 'none here: a lease or a sweep costs more',
   client: 'nested-txn',
   locksPerBlock: LOCKS_PER_TXN,
@@ -71,7 +70,7 @@ class NestedTxnClient implements LockClient {
     this.tokens.set(block, tokens);
     await this.commit(block, (out, name, i) => {
       const token = tokens.subarray(i * TOKEN_BYTES, (i + 1) * TOKEN_BYTES);
-      // result EQUAL and version 0 are proto3's defaults, but a oneof must be there.
+      // Result EQUAL and version 0 are proto3 defaults, but a oneof field must always be encoded.
       const compare = 4 + fieldBytes(name.length);
       const put = fieldBytes(name.length) + fieldBytes(TOKEN_BYTES);
       out.head(0x0a, compare);
@@ -127,7 +126,7 @@ class NestedTxnClient implements LockClient {
       throw new Error(`${locksPerBlock - done} of ${locksPerBlock} names were not as expected`);
   }
 
-  /** How many of the nested transactions found what they compared with. */
+  /** Counts the nested transactions whose comparison succeeded. */
   private succeeded(bytes: Uint8Array): number {
     const response = new WireReader(bytes);
     let count = 0;
@@ -161,7 +160,7 @@ class NestedTxnClient implements LockClient {
     }
   }
 
-  /** Forgets history as Holdfast does, so that etcd's file stays as small. */
+  /** Compacts as often as Holdfast does, so that etcd's database stays equally small. */
   private async compact(): Promise<void> {
     if (this.revision === 0) return;
     await this.etcd.kv.compact({ revision: String(this.revision) }).catch(() => {});

@@ -1,7 +1,7 @@
 /**
- * Two locks on PostgreSQL over `pg`: advisory locks, which live in the server's
- * memory and end with the session; and a row for each lock, written with
- * synchronous_commit, with a fence and an end of its time.
+ * Two kinds of lock on PostgreSQL, through `pg`. Advisory locks live in the server's memory and end with the
+ * session. Row locks are one row per lock, written with synchronous_commit, with a fencing token and an
+ * expiry time.
  */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -12,15 +12,15 @@ import { promisify } from 'node:util';
 import { Client } from 'pg';
 import { freePorts } from '../../../src/cli/dev/servers/etcd.ts';
 import { works } from '../../../src/cli/dev/programs/provide.ts';
-import type { LockClient, Peer, Shape, RunningPeer } from '../alternative.ts';
+import type { LockClient, Alternative, Shape, RunningAlternative } from '../alternative.ts';
 import { providePackage, startProgram } from '../program.ts';
 
 const run = promisify(execFile);
 const VERSIONS = '/usr/lib/postgresql';
 const USER = 'postgres';
-/** PostgreSQL's code while it starts. */
+/** The error code that PostgreSQL returns while it is starting. */
 const CANNOT_CONNECT_NOW = '57P03';
-/** In the open model. */
+/** The minimum number of connections, which matters in the open model. */
 const CONNECTIONS_MIN = 8;
 const TTL_SECONDS = 30;
 
@@ -30,7 +30,7 @@ const TABLE = `CREATE TABLE IF NOT EXISTS locks
 const TAKE = `INSERT INTO locks VALUES ($1, $2, nextval('fences'), now() + interval '${TTL_SECONDS} s')
   ON CONFLICT (name) DO UPDATE SET token = $2, fence = nextval('fences'), until = EXCLUDED.until
   WHERE locks.until < now() RETURNING fence`;
-const GIVE_BACK = 'DELETE FROM locks WHERE name = $1 AND token = $2';
+const RELEASE = 'DELETE FROM locks WHERE name = $1 AND token = $2';
 
 interface Target {
   readonly port: number;
@@ -38,7 +38,7 @@ interface Target {
 
 const COMMON = { locksPerBlock: 1, concurrencies: [1, 8, 32, 128], start } as const;
 
-export const POSTGRES: readonly Peer[] = [
+export const POSTGRES: readonly Alternative[] = [
   {
     ...COMMON,
     key: 'postgres-advisory',
@@ -53,7 +53,7 @@ export const POSTGRES: readonly Peer[] = [
   {
     ...COMMON,
     key: 'postgres-rows',
-    name: 'PostgreSQL, a row a lock',
+    name: 'PostgreSQL, one row per lock',
     how: 'INSERT … ON CONFLICT and DELETE, pg, prepared, one query at a time on each connection',
     durable: 'yes: synchronous_commit, fsync',
     fencing: 'yes (a sequence)',
@@ -63,7 +63,7 @@ export const POSTGRES: readonly Peer[] = [
   },
 ];
 
-async function start(folder: string): Promise<RunningPeer> {
+async function start(folder: string): Promise<RunningAlternative> {
   const programs = await providePostgres();
   const data = join(folder, 'data');
   await mkdir(data, { mode: 0o700 });
@@ -101,7 +101,7 @@ async function start(folder: string): Promise<RunningPeer> {
   return { pids: new Map([['postgres', program.pid]]), target, stop: () => program.stop() };
 }
 
-/** It takes connections before it has started, and refuses them with a code. */
+/** PostgreSQL accepts connections before it is ready, and rejects them with an error code. */
 async function untilStarted(port: number): Promise<void> {
   for (;;) {
     const client = new Client({ port, host: '127.0.0.1', user: USER, database: USER });
@@ -131,13 +131,13 @@ async function providePostgres(): Promise<string> {
   return (await newest())!;
 }
 
-/** PostgreSQL refuses to run as root. */
+/** PostgreSQL does not run as root. */
 async function idsOf(user: string): Promise<{ uid: number; gid: number }> {
   const id = async (flag: string): Promise<number> => Number((await run('id', [flag, user])).stdout);
   return { uid: await id('-u'), gid: await id('-g') };
 }
 
-/** As many connections as blocks are in flight; a block keeps its connection, as a session's lock must. */
+/** Opens one connection per block in flight. A block always uses the same one, as a session lock requires. */
 async function connectAll(target: unknown, shape: Shape): Promise<Client[]> {
   const { port } = target as Target;
   const count = Math.max(CONNECTIONS_MIN, shape.concurrency);
@@ -151,7 +151,7 @@ async function connectAll(target: unknown, shape: Shape): Promise<Client[]> {
 
 export async function connectAdvisory(target: unknown, shape: Shape): Promise<LockClient> {
   const clients = await connectAll(target, shape);
-  const ask = async (name: string, block: number): Promise<void> => {
+  const query = async (name: string, block: number): Promise<void> => {
     const text =
       name === 'take' ? 'SELECT pg_try_advisory_lock($1) AS done' : 'SELECT pg_advisory_unlock($1) AS done';
     const values = [keyOf(shape.nameOf(block))];
@@ -159,13 +159,13 @@ export async function connectAdvisory(target: unknown, shape: Shape): Promise<Lo
     if (!rows[0].done) throw new Error(`${name}: not done`);
   };
   return {
-    acquire: (block) => ask('take', block),
-    release: (block) => ask('give back', block),
+    acquire: (block) => query('take', block),
+    release: (block) => query('release', block),
     close: () => closeAll(clients),
   };
 }
 
-/** Advisory locks have 64-bit numbers for names. */
+/** Advisory locks are named by 64-bit integers. */
 function keyOf(name: string): string {
   return createHash('sha1').update(name).digest().readBigInt64LE(0).toString();
 }
@@ -175,7 +175,7 @@ export async function connectRows(target: unknown, shape: Shape): Promise<LockCl
   await clients[0].query(TABLE);
   const tokens = new Map<number, string>();
   let claims = 0;
-  const ask = async (name: string, text: string, block: number): Promise<void> => {
+  const query = async (name: string, text: string, block: number): Promise<void> => {
     const values = [shape.nameOf(block), tokens.get(block)];
     const { rowCount } = await clients[block % clients.length].query({ name, text, values });
     if (rowCount !== 1) throw new Error(`${name}: ${rowCount} rows`);
@@ -183,9 +183,9 @@ export async function connectRows(target: unknown, shape: Shape): Promise<LockCl
   return {
     async acquire(block) {
       tokens.set(block, `token-${++claims}`);
-      await ask('take', TAKE, block);
+      await query('take', TAKE, block);
     },
-    release: (block) => ask('give back', GIVE_BACK, block),
+    release: (block) => query('release', RELEASE, block),
     close: () => closeAll(clients),
   };
 }

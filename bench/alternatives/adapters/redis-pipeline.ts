@@ -1,14 +1,13 @@
 /**
- * The least that a lock on Redis can be: `SET name token NX PX ttl`, and a
- * script that deletes the key if it still has the token; 64 of them in one
- * pipeline. Written by hand with prepared commands, as Holdfast's load is.
+ * The simplest lock on Redis: `SET name token NX PX ttl`, and a script that deletes the key if it still holds
+ * the token, with 64 commands per pipeline. Like Holdfast's load, it uses prepared commands on raw sockets.
  *
  *   acquire: SET ─► +OK | $-1 (held)       release: EVALSHA ─► :1 | :0 (not held)
  */
 import { createHash, randomBytes } from 'node:crypto';
 import { connect as connectTo, type Socket } from 'node:net';
 import { Redis } from 'ioredis';
-import type { LockClient, Peer, Shape } from '../alternative.ts';
+import type { LockClient, Alternative, Shape } from '../alternative.ts';
 import { DURABLE, startRedises, type Appendfsync, type RedisTarget } from './redis.ts';
 
 const SOCKETS = 8;
@@ -18,11 +17,11 @@ const COUNT_CHARACTERS = 8;
 const DELETE_IF_OWN =
   "if redis.call('get', KEYS[1]) == ARGV[1] then return redis.call('del', KEYS[1]) else return 0 end";
 
-function pipeline(appendfsync: Appendfsync): Peer {
+function pipeline(appendfsync: Appendfsync): Alternative {
   return {
     key: `redis-${appendfsync}`,
     name: `SET NX PX pipeline, ${appendfsync}`,
-    how: `raw RESP over ${SOCKETS} sockets, 64 commands a pipeline, delete by script`,
+    how: `raw RESP over ${SOCKETS} sockets, 64 commands per pipeline, delete by script`,
     durable: DURABLE[appendfsync],
     fencing: 'no',
     nodeLoss: 'no: replication is asynchronous',
@@ -35,9 +34,9 @@ function pipeline(appendfsync: Appendfsync): Peer {
   };
 }
 
-export const REDIS_PIPELINE: readonly Peer[] = [pipeline('always'), pipeline('everysec')];
+export const REDIS_PIPELINE: readonly Alternative[] = [pipeline('always'), pipeline('everysec')];
 
-/** The commands of a block, and where its tokens' counts are. */
+/** The commands of a block, and the offsets of the counters in their tokens. */
 interface Prepared {
   readonly bytes: Buffer;
   readonly countsAt: readonly number[];
@@ -53,7 +52,7 @@ interface Waiting {
 
 const LINE_FEED = 10;
 
-/** Replies come in the order of commands; each of those that are asked for is one line. */
+/** Replies arrive in the order of the commands, and each reply used here is one line. */
 class RedisSocket {
   private readonly socket: Socket;
   private waiting: Waiting[] = [];
@@ -67,7 +66,7 @@ class RedisSocket {
     this.socket.on('close', () => this.lost(new Error('Redis closed the connection')));
   }
 
-  /** @param good the first character of every reply that is expected; `:0` never is */
+  /** @param good the first character of every expected reply; `:0` is always a failure */
   send(bytes: Buffer, replies: number, good: string): Promise<void> {
     return new Promise((resolve, reject) => {
       this.waiting.push({ left: replies, good: good.charCodeAt(0), bad: '', resolve, reject });
@@ -100,7 +99,7 @@ class RedisSocket {
       this.first = 0;
     }
     if (waiting.bad === '') waiting.resolve();
-    else waiting.reject(new Error(`Redis answered ${waiting.bad}`));
+    else waiting.reject(new Error(`Redis returned ${waiting.bad}`));
   }
 
   private lost(error: Error): void {
@@ -116,7 +115,7 @@ function command(...words: readonly string[]): string {
   return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
 }
 
-/** Each token ends with a count that is written into it for every claim. */
+/** Each token ends with a counter that is overwritten for every claim. */
 function prepare(
   shape: Shape,
   block: number,

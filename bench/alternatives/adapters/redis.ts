@@ -2,7 +2,7 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { startRedis, type RedisServer } from '../../services/redis.ts';
-import { Unavailable, type RunningPeer } from '../alternative.ts';
+import { Unavailable, type RunningAlternative } from '../alternative.ts';
 
 export type Appendfsync = 'always' | 'everysec';
 
@@ -10,12 +10,12 @@ export interface RedisTarget {
   readonly ports: readonly number[];
 }
 
-/** So many Redis that know nothing of each other, as redlock wants them. */
+/** Starts `count` independent Redis servers, as Redlock requires. */
 export async function startRedises(
   folder: string,
   count: number,
   appendfsync: Appendfsync,
-): Promise<RunningPeer> {
+): Promise<RunningAlternative> {
   const servers: RedisServer[] = [];
   const stop = async (): Promise<void> => void (await Promise.all(servers.map((server) => server.stop())));
   try {

@@ -1,16 +1,16 @@
-/** The npm package redlock over ioredis: on one Redis, and on five, as the algorithm is meant. */
+/** The npm package redlock over ioredis: on one Redis, and on five as the algorithm intends. */
 import { Redis } from 'ioredis';
 import Redlock, { type Lock } from 'redlock';
-import type { LockClient, Peer, Shape } from '../alternative.ts';
+import type { LockClient, Alternative, Shape } from '../alternative.ts';
 import { DURABLE, startRedises, type Appendfsync, type RedisTarget } from './redis.ts';
 
 const TTL_MS = 30_000;
 
-function redlock(nodes: number, appendfsync: Appendfsync): Peer {
+function redlock(nodes: number, appendfsync: Appendfsync): Alternative {
   return {
     key: `redlock${nodes === 1 ? '' : `-${nodes}`}-${appendfsync}`,
     name: `redlock, ${nodes === 1 ? 'one Redis' : `${nodes} Redis`}, ${appendfsync}`,
-    how: 'redlock 5 over ioredis, one connection a Redis',
+    how: 'redlock 5 over ioredis, one connection per Redis',
     durable: DURABLE[appendfsync],
     fencing: 'no',
     nodeLoss: nodes === 1 ? 'no: only with five Redis' : 'a minority of them, if clocks behave',
@@ -23,7 +23,11 @@ function redlock(nodes: number, appendfsync: Appendfsync): Peer {
   };
 }
 
-export const REDLOCK: readonly Peer[] = [redlock(1, 'always'), redlock(1, 'everysec'), redlock(5, 'always')];
+export const REDLOCK: readonly Alternative[] = [
+  redlock(1, 'always'),
+  redlock(1, 'everysec'),
+  redlock(5, 'always'),
+];
 
 export async function connect(target: unknown, shape: Shape): Promise<LockClient> {
   const clients = (target as RedisTarget).ports.map((port) => new Redis({ port, host: '127.0.0.1' }));

@@ -1,9 +1,9 @@
 /**
- * ZooKeeper's lock recipe: an ephemeral sequential node under the lock's node,
- * held by whoever has the lowest number. The locks' own nodes are made before
- * the clock starts, as those of locks in use are there.
+ * ZooKeeper's lock recipe: each client creates an ephemeral sequential node under the lock's node, and the
+ * lowest number holds the lock. The locks' nodes are created before the measurement, as they would exist in
+ * steady use.
  *
- *   acquire: create /locks/name/lock- ─► children of /locks/name: the own one is the lowest ─► held
+ *   acquire: create /locks/name/lock- ─► children of /locks/name: ours is the lowest ─► held
  *   release: remove it
  */
 import { access, writeFile } from 'node:fs/promises';
@@ -11,13 +11,13 @@ import { join } from 'node:path';
 import zookeeper, { type Client } from 'node-zookeeper-client';
 import { freePorts } from '../../../src/cli/dev/servers/etcd.ts';
 import { works } from '../../../src/cli/dev/programs/provide.ts';
-import type { LockClient, Peer, Shape, RunningPeer } from '../alternative.ts';
+import type { LockClient, Alternative, Shape, RunningAlternative } from '../alternative.ts';
 import { providePackage, startProgram } from '../program.ts';
 
 const JAR = '/usr/share/java/zookeeper.jar';
 const MAIN = 'org.apache.zookeeper.server.quorum.QuorumPeerMain';
 const SESSION_TIMEOUT_MS = 30_000;
-/** A session is a connection, and the server works on one request of each at a time. */
+/** Each session is one connection, and the server processes one request per session at a time. */
 const SESSIONS_MAX = 8;
 const ROOT = '/locks';
 
@@ -25,12 +25,12 @@ interface Target {
   readonly port: number;
 }
 
-export const ZOOKEEPER: Peer = {
+export const ZOOKEEPER: Alternative = {
   key: 'zookeeper',
   name: "ZooKeeper's lock recipe",
   how: `ephemeral sequential nodes, node-zookeeper-client, up to ${SESSIONS_MAX} sessions, requests pipelined`,
   durable: 'yes: forceSync',
-  fencing: 'yes (zxid, if asked for)',
+  fencing: 'yes (zxid, on request)',
   nodeLoss: 'yes: ensemble of three',
   expiry: 'session of the client',
   client: 'zookeeper',
@@ -40,7 +40,7 @@ export const ZOOKEEPER: Peer = {
   start,
 };
 
-async function start(folder: string): Promise<RunningPeer> {
+async function start(folder: string): Promise<RunningAlternative> {
   const isThere = async (): Promise<boolean> =>
     (await works('java', ['-version'])) &&
     (await access(JAR).then(
@@ -96,8 +96,7 @@ class RecipeClient implements LockClient {
     const children = await new Promise<string[]>((resolve, reject) => {
       this.session(block).getChildren(folder, (error, names) => (error ? reject(error) : resolve(names)));
     });
-    if (children.toSorted()[0] !== path.slice(folder.length + 1))
-      throw new Error('a lock that somebody holds');
+    if (children.toSorted()[0] !== path.slice(folder.length + 1)) throw new Error('the lock is already held');
     this.held.set(block, path);
   }
 

@@ -1,4 +1,4 @@
-/** Everything that can be measured, in the order in which it is. */
+/** All dimensions, in the order in which they are measured. */
 import { batch } from './batch.ts';
 import { clients } from './clients.ts';
 import { contention } from './contention.ts';

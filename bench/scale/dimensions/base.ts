@@ -1,13 +1,13 @@
-/** What every dimension starts from, and changes one thing of. */
+/** The baseline configuration. Each dimension varies one of its settings. */
 import type { Load, System } from '../point.ts';
 
 export const BASE_SYSTEM: System = { store: 'etcd', shards: 1, processes: 1, lanes: 1, distanceMs: 0 };
 
-/** The rate of the published design: 66,667 lock ops a second. */
+/** The rate of the `steady` service level, in lock ops/s. */
 export const BASE_RATE = 66_667;
-/** Well above it, and still within what two cores hold. */
+/** Well above the base rate, but still sustainable on two cores. */
 export const HIGH_RATE = 200_000;
-/** To see that it works. */
+/** The rate of a smoke test. */
 export const QUICK_RATE = 4_000;
 
 export const BASE_LOAD: Load = {
@@ -23,7 +23,7 @@ export function perSecond(rate: number): string {
   return `${rate.toLocaleString('en-US')} ops/s`;
 }
 
-/** Rates that a dimension is measured at: one series each. */
+/** The rates at which a dimension is measured, one series each. */
 export function ratesOf({ isQuick }: { readonly isQuick: boolean }): number[] {
   return isQuick ? [QUICK_RATE] : [BASE_RATE, HIGH_RATE];
 }

@@ -3,9 +3,9 @@ import type { Dimension } from '../point.ts';
 
 export const batch: Dimension = {
   name: 'batch',
-  title: 'Ops in a frame',
-  about: 'one etcd shard, one process with one lane, 8 sockets',
-  axis: { label: 'ops in a frame', isLog: true },
+  title: 'Ops per frame',
+  about: 'one etcd shard, one process with one worker, 8 sockets',
+  axis: { label: 'ops per frame', isLog: true },
   points: ({ isQuick }) => {
     const rate = isQuick ? QUICK_RATE : BASE_RATE;
     return (isQuick ? [1, 64] : [1, 4, 16, 64, 256]).map((opsPerFrame) => ({

@@ -18,9 +18,9 @@ export const clients: Dimension = {
     const each = isQuick ? [100] : [1_000, 10_000];
     return [
       ...(isQuick ? [1, 100] : SOCKETS).map((sockets) =>
-        point(`${perSecond(together)} in all`, sockets, together),
+        point(`${perSecond(together)} in total`, sockets, together),
       ),
-      ...each.map((sockets) => point('one op a second each', sockets, sockets)),
+      ...each.map((sockets) => point('one op/s per socket', sockets, sockets)),
     ];
   },
 };

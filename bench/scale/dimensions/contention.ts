@@ -3,10 +3,10 @@ import type { Dimension } from '../point.ts';
 
 export const contention: Dimension = {
   name: 'contention',
-  title: 'Waiters of one name',
+  title: 'Waiters for one lock',
   about:
-    'each waits its turn, holds the lock for 1 ms and releases it; JSON WebSockets, 10 a process; one etcd shard',
-  axis: { label: 'clients that wait', isLog: true },
+    'each client waits, holds the lock for 1 ms and releases it; 10 JSON WebSockets per process; one etcd shard',
+  axis: { label: 'waiting clients', isLog: true },
   points: ({ isQuick }) =>
     [1, 2].flatMap((processes) =>
       (isQuick ? [10] : [10, 100, 900]).map((waiters) => ({

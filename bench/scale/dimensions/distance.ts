@@ -5,7 +5,7 @@ export const distance: Dimension = {
   name: 'distance',
   title: 'Distance to etcd',
   about:
-    'so much is added to each round trip between Holdfast and etcd; one shard, one process with one lane',
+    'a delay is added to each round trip between Holdfast and etcd; one shard, one process with one worker',
   axis: { label: 'ms added to a round trip', isLog: false },
   points: (settings) =>
     ratesOf(settings).flatMap((rate) =>

@@ -17,8 +17,8 @@ const VARIANTS: readonly { readonly series: string; readonly etcd: EtcdVariant }
 
 export const etcdSettings: Dimension = {
   name: 'etcd-settings',
-  title: 'Settings of etcd',
-  about: 'one etcd shard, one process with one lane; frames of 64 ops, 8 sockets',
+  title: 'etcd settings',
+  about: 'one etcd shard, one process with one worker; frames of 64 ops, 8 sockets',
   axis: { label: 'shards', isLog: false },
   points: ({ isQuick }) =>
     (isQuick ? VARIANTS.slice(0, 2) : VARIANTS).map(({ series, etcd }) => ({

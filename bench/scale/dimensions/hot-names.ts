@@ -7,8 +7,8 @@ export const hotNames: Dimension = {
   name: 'hot-names',
   title: 'Hot names',
   about:
-    'tries on 1,000 names, the n-th n^−s times as popular as the first; held for 5 ms; refusals are answers',
-  axis: { label: 's (0: all alike)', isLog: false },
+    'non-waiting acquires of 1,000 names with Zipf exponent s; held for 5 ms; rejections count as responses',
+  axis: { label: 's (0: uniform)', isLog: false },
   points: ({ isQuick }) => {
     const rate = isQuick ? 2_000 : 10_000;
     return (isQuick ? [0, 1] : [0, 0.5, 1, 1.5]).map((zipf) => ({

@@ -5,7 +5,7 @@ export const idle: Dimension = {
   name: 'idle',
   title: 'Idle',
   about:
-    'nothing is asked of one process with one lane; wanted: < 1 % of a core, < 150 MB, and < 300 MB with 10,000 sockets',
+    'one process with one worker and no requests; targets: < 1 % of a core, < 150 MB, and < 300 MB with 10,000 sockets',
   axis: { label: 'open sockets', isLog: false },
   points: ({ isQuick }) =>
     (['etcd', 'embedded'] as const).flatMap((store) =>

@@ -10,11 +10,12 @@ const SERIES: readonly { readonly series: string; readonly owner: Load['owner'] 
 export const processes: Dimension = {
   name: 'processes',
   title: 'Processes',
-  about: 'one etcd shard; a driver for each process, whose names it owns, others own, or anybody owns',
+  about:
+    'one etcd shard; one driver per process, using names that this process, other processes or any process owns',
   axis: { label: 'processes', isLog: false },
   points: ({ isQuick }) =>
     (isQuick ? [1, 2] : [1, 2, 3]).flatMap((count) =>
-      // One process owns everything: the series begin at the same point.
+      // A single process owns everything, so all series share that point.
       (count === 1 ? SERIES.slice(0, 1) : SERIES).map(({ series, owner }) => ({
         ...{ kind: 'load', x: count, series },
         system: { ...BASE_SYSTEM, processes: count },

@@ -3,8 +3,8 @@ import type { Dimension } from '../point.ts';
 
 export const shards: Dimension = {
   name: 'shards',
-  title: 'Etcd shards',
-  about: 'one member each, all on this machine; one process with one lane, which commits to every shard',
+  title: 'etcd shards',
+  about: 'one member each, all on this machine; one process with one worker, which commits to every shard',
   axis: { label: 'shards', isLog: false },
   points: (settings) =>
     ratesOf(settings).flatMap((rate) =>

@@ -3,9 +3,9 @@ import type { Dimension } from '../point.ts';
 
 export const workers: Dimension = {
   name: 'lanes',
-  title: 'Lanes of a process',
-  about: 'one etcd shard, one process; each lane commits for itself',
-  axis: { label: 'lanes', isLog: false },
+  title: 'Workers per process',
+  about: 'one etcd shard, one process; each worker commits independently',
+  axis: { label: 'workers', isLog: false },
   points: (settings) =>
     ratesOf(settings).flatMap((rate) =>
       [1, 2].map((count) => ({

@@ -1,8 +1,7 @@
 /**
- * One etcd member (fsync on) that answers as if it were further away: in a
- * network namespace behind netem where the kernel has it, else behind a relay
- * that holds its answers back. Either way the whole distance is on the way
- * back, so `distanceMs` is what a round trip takes longer.
+ * One etcd member (fsync on) with simulated network distance. It runs in a network namespace behind netem if
+ * the kernel supports that, and otherwise behind a relay. Both delay only the responses, so `distanceMs` is
+ * the time added to a round trip.
  */
 import { fork, type ChildProcess } from 'node:child_process';
 import { mkdirSync, openSync, closeSync } from 'node:fs';
@@ -19,22 +18,22 @@ const READY_MS = 30_000;
 const STOP_MS = 5_000;
 const PROBES = 40;
 const CLIENT_PORT = 2379;
-/** As docs/operating/etcd.md asks for; older versions have other names for it, or none. */
+/** The settings that docs/operating/etcd.md recommends. Older etcd versions lack these flags. */
 const COMPACTION = ['--compaction-batch-limit=500', '--compaction-sleep-interval=5ms'];
 
-/** The one etcd member of a shard that runs. */
+/** The single running etcd member of a shard. */
 export interface ShardServer {
   readonly endpoints: readonly string[];
   readonly pid: number;
-  /** Undefined behind netem, whose work is the kernel's. */
+  /** Undefined with netem, which runs in the kernel. */
   readonly relayPid: number | undefined;
-  /** As measured: the median of what a small request takes longer. */
+  /** The measured median delay that is added to a small request. */
   readonly distanceMs: number;
 }
 
 let isNetemThere: boolean | undefined;
 
-/** Starts shard `i` of `cluster`, which ends it. */
+/** Starts shard `i` of `cluster`. Stopping the cluster stops it. */
 export async function startFarEtcd(cluster: Cluster, i: number, distanceMs: number): Promise<ShardServer> {
   isNetemThere ??= hasNetem();
   return isNetemThere ? behindNetem(cluster, i, distanceMs) : behindRelay(cluster, i, distanceMs);
@@ -78,7 +77,7 @@ async function behindNetem(cluster: Cluster, i: number, distanceMs: number): Pro
   };
 }
 
-/** `ip netns exec` becomes the program itself, so its pid is etcd's. */
+/** `ip netns exec` replaces itself with the program, so the child's pid is etcd's. */
 async function launchInside(namespace: Namespace, { path, version }: Binary, folder: string): Promise<Child> {
   const [peerPort] = await freePorts(1);
   const client = `http://${namespace.address}:${CLIENT_PORT}`;
@@ -110,13 +109,13 @@ async function healthy(endpoint: string, etcd: Child): Promise<void> {
   throw new Error(`etcd at ${endpoint} did not become healthy`);
 }
 
-/** Median time of a small request over a connection that stands, ms. */
+/** The median time of a small request on an open connection, in ms. */
 async function probe(endpoint: string): Promise<number> {
   const times: number[] = [];
   for (let i = 0; i <= PROBES; i++) {
     const from = performance.now();
     await (await fetch(`${endpoint}/version`)).text();
-    // The first one opens the connection.
+    // The first request also opens the connection, so it is not counted.
     if (i > 0) times.push(performance.now() - from);
   }
   return times.sort((a, b) => a - b)[PROBES >>> 1];
@@ -125,6 +124,6 @@ async function probe(endpoint: string): Promise<number> {
 function firstLine(child: ChildProcess): Promise<string> {
   return new Promise((resolve, reject) => {
     child.stdout!.setEncoding('utf8').once('data', (text: string) => resolve(text.trim()));
-    child.once('exit', (code) => reject(new Error(`the relay ended with ${code}`)));
+    child.once('exit', (code) => reject(new Error(`the relay exited with ${code}`)));
   });
 }

@@ -1,12 +1,12 @@
 /**
- * A program that opens WebSockets and leaves them alone; it answers pings, as
- * any client does. Says `open` when all are there, and ends with its parent.
+ * Opens WebSockets and leaves them idle, except for responding to pings. It sends `open` to its parent when
+ * all are connected, and exits with the parent.
  *
  *   node idle-sockets.js '{"url":"ws://…","count":10000}'
  */
 import { WebSocket } from 'ws';
 
-/** Handshakes under way at a time. */
+/** Concurrent handshakes. */
 const AT_ONCE = 100;
 
 const { url, count } = JSON.parse(process.argv[2]) as { url: string; count: number };

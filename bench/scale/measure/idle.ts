@@ -1,4 +1,4 @@
-/** Measures a system of which nothing is asked: CPU time by thread, and memory, with and without open sockets. */
+/** Measures an idle system: CPU time by thread, and memory, with and without open sockets. */
 import { fork, type ChildProcess } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { killAtExit } from '../../../src/cli/dev/servers/children.ts';
@@ -8,9 +8,9 @@ import type { IdlePoint, IdleSample, Settings } from '../point.ts';
 import type { RunningSystem } from './system.ts';
 import { Threads, type ThreadUse } from './threads.ts';
 
-/** Until what its start left to do is done. */
+/** Time for the background work after startup to finish. */
 const SETTLE_MS = 5_000;
-/** Nothing happens in a short time; a longer one is needed than under load. */
+/** An idle process does so little that it needs a longer measurement than one under load. */
 const SECONDS_MIN = 20;
 
 export async function measureIdle(
@@ -56,6 +56,6 @@ function openSockets(url: string, count: number): Promise<ChildProcess> {
   killAtExit(child);
   return new Promise((resolve, reject) => {
     child.once('message', () => resolve(child));
-    child.once('exit', (code) => reject(new Error(`the client of the idle sockets ended with ${code}`)));
+    child.once('exit', (code) => reject(new Error(`the client of the idle sockets exited with ${code}`)));
   });
 }

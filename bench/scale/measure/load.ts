@@ -1,4 +1,4 @@
-/** Measures a system under open-model load: one load driver for each process of Holdfast, side by side. */
+/** Measures a system under open-model load, with one concurrent load driver per Holdfast process. */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { failuresOf, mergeResults, type LoadResult } from '../../../loadtest/results/result.ts';
@@ -8,13 +8,13 @@ import { CpuSampler, type ProcessCpu } from '../../../loadtest/cpu.ts';
 import type { CoresByPart, LoadPoint, LoadSample, Settings } from '../point.ts';
 import type { RunningSystem } from './system.ts';
 
-/** Locks that are taken in one go while names are filled up: the driver keeps all of a go's frames in memory. */
+/** Locks acquired per driver run while filling. The driver keeps all frames of a run in memory. */
 const FILL_NAMES = 1_000_000;
 const FILL_OPS_PER_FRAME = 64;
 
 type Measurements = Omit<LoadSample, 'dimension' | 'run'>;
 
-/** Takes `names` locks more and leaves them held. */
+/** Acquires `names` more locks and leaves them held. */
 export async function fill(running: RunningSystem, names: number): Promise<void> {
   for (let left = names; left > 0; left -= FILL_NAMES) {
     const { result } = await runLoadDriver(
@@ -24,7 +24,8 @@ export async function fill(running: RunningSystem, names: number): Promise<void>
       },
       new Map(),
     );
-    if (failuresOf(result) > 0) throw new Error(`filling up failed: ${JSON.stringify(result.errors)}`);
+    if (failuresOf(result) > 0)
+      throw new Error(`acquiring the held locks failed: ${JSON.stringify(result.errors)}`);
   }
 }
 
@@ -56,7 +57,7 @@ export async function measureLoad(
     ...{ point, offered, achieved, p50Ms, p95Ms, p99Ms, maxMs, errors, memory },
     sendLagP50Ms: sendLag.p50Ms,
     refused: Object.values(result.refusals).reduce((sum, count) => sum + count, 0) / result.answered,
-    // The driver starts and drains for a while, in which next to nothing is committed.
+    // Exclude the driver's startup and drain, during which almost nothing is committed.
     commitsPerSecond: commits / Math.min(seconds, settings.seconds + settings.warmupSeconds),
     commitMs: commits === 0 ? 0 : ((after.seconds - before.seconds) * 1000) / commits,
     distanceMs: running.distanceMs,
@@ -89,13 +90,13 @@ async function drive(
   return mergeResults(ended.flatMap((run) => (run.status === 'fulfilled' ? [run.value.result] : [])));
 }
 
-/** A name or a file, for the driver: tries on names of which some are hot, where the point wants that. */
+/** Returns the driver's workload: its name, or a generated file if the point has a Zipf distribution. */
 async function workloadOf({ load }: LoadPoint, folder: string): Promise<string> {
   if (load.zipf === undefined) return load.workload;
   const path = join(folder, `zipf-${load.zipf}.yaml`);
   const popularity = load.zipf === 0 ? 'uniform' : `{ zipf: ${load.zipf} }`;
   const lines = [
-    ...['about: tries on hot names', `rate: ${load.rate}`, `names: ${load.names}`],
+    ...['about: non-waiting acquires of hot names', `rate: ${load.rate}`, `names: ${load.names}`],
     ...[
       `popularity: ${popularity}`,
       'expect: [lock_held]',
@@ -109,12 +110,12 @@ async function workloadOf({ load }: LoadPoint, folder: string): Promise<string> 
   return path;
 }
 
-/** Whole frames. */
+/** Names per process, rounded up to whole frames. */
 function namesEach({ names, opsPerFrame }: LoadPoint['load'], processes: number): number {
   return Math.ceil(names / processes / opsPerFrame) * opsPerFrame;
 }
 
-/** A file of names for the driver of each process, when it matters who owns them. */
+/** Writes a names file for each process's driver, if the point depends on who owns the names. */
 async function namesFiles(
   running: RunningSystem,
   { load }: LoadPoint,
@@ -146,14 +147,15 @@ function namesByOwner(
     const name = `scale-${run}-${String(i).padStart(8, '0')}`;
     const owning = addresses.indexOf(owners.addressOf(name));
     if (owning < 0) throw new Error('a slot has no owner among the processes that were started');
-    // A name of one process is forwarded by each of the others in turn.
-    const asked = owner === 'own' ? owning : (owning + 1 + (i % (addresses.length - 1))) % addresses.length;
-    if (lists[asked].length < wanted) lists[asked].push(name);
+    // Spread the names of each owner over all other processes.
+    const contacted =
+      owner === 'own' ? owning : (owning + 1 + (i % (addresses.length - 1))) % addresses.length;
+    if (lists[contacted].length < wanted) lists[contacted].push(name);
   }
   return lists;
 }
 
-/** @param workers of each process: its busiest threads beside the main one */
+/** @param workers workers per process, which are assumed to be its busiest threads besides the main thread */
 export function coresByPart(cpu: ReadonlyMap<string, ProcessCpu>, workers: number): CoresByPart {
   const cores = { front: 0, lanes: 0, other: 0, etcd: 0, relay: 0, load: 0 };
   for (const [label, { total, main, others }] of cpu) {

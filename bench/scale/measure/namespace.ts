@@ -1,14 +1,13 @@
 /**
- * A network namespace that etcd can run in, joined to this machine by a veth
- * pair, with the delay of a longer way put on by netem.
+ * A network namespace for etcd, connected to the host by a veth pair, with a delay added by netem.
  *
- *   none ─ make ─► there ─ remove, or the end of this process ─► none
+ *   absent ─ make ─► present ─ remove, or exit of this process ─► absent
  *
  * Needs root, `ip` and `tc` (package iproute2), and a kernel with netem.
  */
 import { execFileSync } from 'node:child_process';
 
-/** Set aside for benchmarks of networks (RFC 2544): a /30 for each namespace of a process. */
+/** The range reserved for network benchmarks (RFC 2544). Each namespace of a process gets a /30. */
 const NETWORK = '198.18';
 
 const made = new Set<Namespace>();
@@ -20,20 +19,20 @@ process.on('exit', () => {
 
 export class Namespace {
   readonly name: string;
-  /** Of its end. */
+  /** The address inside the namespace. */
   readonly address: string;
   private readonly outside: string;
   private readonly inside: string;
 
   private constructor(number: number) {
     this.name = `holdfast-${process.pid}-${number}`;
-    // Names of links have at most 15 characters.
+    // Interface names have at most 15 characters.
     this.outside = `hf${process.pid}o${number}`;
     this.inside = `hf${process.pid}i${number}`;
     this.address = `${NETWORK}.${process.pid % 256}.${4 * number + 2}`;
   }
 
-  /** Throws an Error with what `ip` said. */
+  /** Throws an Error that contains the output of `ip`. */
   static make(): Namespace {
     const namespace = new Namespace(count++ % 60);
     made.add(namespace);
@@ -46,26 +45,26 @@ export class Namespace {
     return namespace;
   }
 
-  /** The command that runs another one inside. */
+  /** The command prefix that runs a program inside the namespace. */
   get command(): readonly string[] {
     return ['ip', 'netns', 'exec', this.name];
   }
 
-  /** Everything that leaves it is `ms` late from now on: so much is added to each round trip. */
+  /** Delays all outgoing packets by `ms`, which adds that time to each round trip. */
   delay(ms: number): void {
     this.runInside(
       `tc qdisc replace dev ${this.inside} root netem delay ${Math.round(ms * 1000)}us limit 100000`,
     );
   }
 
-  /** Whatever still runs inside keeps it alive, out of reach: end that first. */
+  /** Stop the programs inside first: they would keep the namespace alive but unreachable. */
   remove(): void {
     if (!made.delete(this)) return;
     for (const command of [`ip link del ${this.outside}`, `ip netns del ${this.name}`]) {
       try {
         run(command);
       } catch {
-        // It was not made, or the other end of the pair took it along.
+        // It was never created, or it was deleted together with the other end of the pair.
       }
     }
   }

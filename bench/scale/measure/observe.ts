@@ -1,12 +1,14 @@
-/** Measured points in the model's words. Pure. */
+/** Converts measured points to the model's inputs. Pure. */
 import type { Observation } from '../fit.ts';
 import type { Setting } from '../../../src/cli/capacity/model.ts';
 import type { LoadPoint, LoadSample, Sample } from '../point.ts';
 import { isLoadSample } from '../point.ts';
 
-/** The load driver's timer wakes it so often; what became due meanwhile is sent at once. */
+/** How often per second the load driver's timer fires. Everything that is due is then sent at once. */
 const TICKS_PER_SECOND = 900;
-/** Of what was offered: less is a system that is over its limit, where queues grow without end. */
+/**
+ * A system that achieves less than this share of the offered rate is overloaded, and its queues keep growing.
+ */
 const HELD = 0.97;
 
 export interface ModelPoint extends Observation {
@@ -23,12 +25,12 @@ export function settingOf(point: LoadPoint, cores: number): Setting {
     forwarded: isLocal ? 0 : load.owner === 'others' ? 1 : others,
     ...{ isLocal, distanceMs: system.distanceMs, sharedCores: cores, extraCores: 0 },
     sendTicks: TICKS_PER_SECOND * (isLocal ? 1 : system.processes),
-    // The driver releases as soon as it holds.
+    // The driver releases each lock as soon as it is granted.
     wait: 1,
   };
 }
 
-/** Those that the model speaks about: on etcd, acquire and release, and within the limits of the machine. */
+/** Selects the points that the model covers: on etcd, acquires and releases only, and not overloaded. */
 export function modelPoints(samples: readonly Sample[], cores: number): ModelPoint[] {
   return samples
     .filter(isLoadSample)

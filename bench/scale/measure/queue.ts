@@ -1,4 +1,4 @@
-/** Measures how a lock goes from hand to hand through a queue of clients that wait for it. */
+/** Measures the hand-offs of one lock through a queue of waiting clients. */
 import { CpuSampler } from '../../../loadtest/cpu.ts';
 import { judge, type ServiceResult } from '../../waiters/turns.ts';
 import { HoldfastService } from '../../waiters/holdfast.ts';
@@ -17,7 +17,7 @@ export async function measureQueue(
   // The clients are part of this process.
   const sampler = new CpuSampler(new Map([...running.pids, ['load', process.pid]]));
   const fromWallMs = performance.timeOrigin + performance.now();
-  // A short queue is over soon: again and again, for as long as other points take.
+  // A short queue drains quickly, so repeat it for as long as other points are measured.
   const rounds: ServiceResult[] = [];
   const until = performance.now() + settings.seconds * 1000;
   do rounds.push(judge(service, await service.run(point.waiters, point.holdMs)));

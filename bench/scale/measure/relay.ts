@@ -1,9 +1,8 @@
 /**
- * A program that stands between Holdfast and one etcd, and hands on what etcd
- * answers so much later: the distance, on a kernel without netem. A process of
- * its own, so that its delays do not depend on what is measured.
+ * A TCP relay between Holdfast and one etcd that delays etcd's responses. It simulates distance on kernels
+ * without netem. It is a separate process, so that its timing does not depend on what is measured.
  *
- *   node relay.js '{"delayMs":5,"toPort":2379}'     prints the port it listens at
+ *   node relay.js '{"delayMs":5,"toPort":2379}'     prints the port it listens on
  */
 import { createServer, connect, type AddressInfo, type Socket } from 'node:net';
 
@@ -12,7 +11,7 @@ interface RelaySettings {
   readonly toPort: number;
 }
 
-/** Hands on in order what is due; one timer for all that waits. */
+/** Forwards chunks in order after the delay, with one timer for all of them. */
 class DelayLine {
   private readonly to: Socket;
   private readonly delayMs: number;
@@ -24,7 +23,7 @@ class DelayLine {
     this.delayMs = delayMs;
   }
 
-  /** @param chunk undefined: the end */
+  /** @param chunk undefined marks the end of the stream */
   push(chunk: Buffer | undefined): void {
     this.waiting.push({ dueAt: performance.now() + this.delayMs, chunk });
     this.arm();

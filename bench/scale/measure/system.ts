@@ -1,6 +1,6 @@
 /**
- * Starts Holdfast as a point describes it: real processes on etcd members with
- * fsync or on the embedded store. The cluster that they are started in ends them.
+ * Starts the system that a point describes: real Holdfast processes on etcd with fsync or on the embedded
+ * store. Stopping the cluster stops them.
  */
 import type { Cluster } from '../../../test/servers/cluster.ts';
 import { Owners } from '../../../test/servers/owners.ts';
@@ -9,9 +9,9 @@ import { scrapeSum } from '../../scrape.ts';
 import { startFarEtcd, type ShardServer } from './far-etcd.ts';
 import type { Memory, System } from '../point.ts';
 
-/** One process of Holdfast that runs. */
+/** A running Holdfast process. */
 export interface Running {
-  /** HOST:PORT, as its terms give it. */
+  /** HOST:PORT, as advertised in its terms. */
   readonly address: string;
   readonly url: string;
   readonly wsUrl: string;
@@ -29,7 +29,7 @@ export class RunningSystem {
     this.processes = processes;
   }
 
-  /** @param cluster nothing runs in it yet */
+  /** @param cluster an empty cluster */
   static async start(system: System, cluster: Cluster): Promise<RunningSystem> {
     const etcd: ShardServer[] = [];
     for (let i = 0; system.store === 'etcd' && i < system.shards; i++) {
@@ -42,7 +42,7 @@ export class RunningSystem {
     return this.etcd.map(({ endpoints }) => endpoints);
   }
 
-  /** Mean over the shards, as measured. */
+  /** The mean measured distance of the shards. */
   get distanceMs(): number {
     return this.etcd.reduce((sum, { distanceMs }) => sum + distanceMs, 0) / Math.max(1, this.etcd.length);
   }
@@ -65,7 +65,7 @@ export class RunningSystem {
     };
   }
 
-  /** Of all processes and shards, since each started. */
+  /** Totals over all processes and shards since they started. */
   async commits(): Promise<{ count: number; seconds: number }> {
     let count = 0;
     let seconds = 0;

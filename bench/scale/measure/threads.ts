@@ -1,11 +1,14 @@
-/** What each thread of a process uses, read from /proc: for a process that does next to nothing, where 10 ms ticks are too coarse. */
+/**
+ * Reads each thread's CPU usage from schedstat in /proc. For an almost idle process, 10 ms ticks are too
+ * coarse.
+ */
 import { readdirSync, readFileSync } from 'node:fs';
 
 export interface ThreadUse {
-  /** "main", or what the kernel calls it. */
+  /** "main", or the kernel's name for the thread. */
   readonly name: string;
   readonly cores: number;
-  /** How often a second it went to sleep and was woken. */
+  /** Wake-ups per second. */
   readonly wakes: number;
 }
 
@@ -20,13 +23,13 @@ export class Threads {
   private readonly before: ReadonlyMap<string, Reading>;
   private readonly startedAt = performance.now();
 
-  /** Counts from now on. */
+  /** Starts counting. */
   constructor(pid: number) {
     this.pid = pid;
     this.before = readThreads(pid);
   }
 
-  /** Since it was made, busiest first. */
+  /** The usage since construction, busiest thread first. */
   use(): ThreadUse[] {
     const seconds = (performance.now() - this.startedAt) / 1000;
     const used = [...readThreads(this.pid)].map(([id, { name, runNs, wakes }]): ThreadUse => {
@@ -46,7 +49,7 @@ function readThreads(pid: number): Map<string, Reading> {
   return readings;
 }
 
-/** undefined: it ended meanwhile. */
+/** Returns undefined if the thread has exited. */
 function readThread(pid: number, id: string): Reading | undefined {
   const path = `/proc/${pid}/task/${id}`;
   try {

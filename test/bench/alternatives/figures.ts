@@ -1,9 +1,9 @@
-/** Made-up runs for the tests of tables and reports. */
+/** Synthetic runs for the tests of tables and reports. */
 import type { Measured } from '../../../bench/alternatives/child.ts';
-import { PEERS } from '../../../bench/alternatives/list.ts';
-import type { PeerRuns } from '../../../bench/alternatives/session.ts';
+import { ALTERNATIVES } from '../../../bench/alternatives/list.ts';
+import type { AlternativeRuns } from '../../../bench/alternatives/session.ts';
 
-/** A run as a load process tells it. */
+/** A run as a load process reports it. */
 export function measured(opsPerSecond: number, extra: Partial<Measured> = {}): Measured {
   const latency = { count: 1, p50Ms: 1, p95Ms: 2, p99Ms: 3, p999Ms: 4, maxMs: 5 };
   const window = { fromWallMs: 0, toWallMs: 1_000 };
@@ -12,10 +12,14 @@ export function measured(opsPerSecond: number, extra: Partial<Measured> = {}): M
   return { opsPerSecond, latency, ...window, ...common, ...extra };
 }
 
-/** The runs of a real peer with made-up rates. */
-export function runs(key: string, rates: readonly number[], extra: Partial<PeerRuns> = {}): PeerRuns {
+/** Runs of a real alternative with synthetic rates. */
+export function runs(
+  key: string,
+  rates: readonly number[],
+  extra: Partial<AlternativeRuns> = {},
+): AlternativeRuns {
   return {
-    peer: PEERS.find((peer) => peer.key === key)!,
+    peer: ALTERNATIVES.find((peer) => peer.key === key)!,
     sweep: [{ concurrency: 8, opsPerSecond: 10, p95Ms: 2 }],
     concurrency: 8,
     saturated: rates.map((rate) => measured(rate)),

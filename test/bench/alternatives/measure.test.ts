@@ -20,7 +20,7 @@ function shape(blocks: number, concurrency: number, locksPerBlock = 1): Shape {
   return { blocks, concurrency, locksPerBlock, nameOf: String };
 }
 
-/** Locks in memory that answer after `delayMs`, and see whether they are used as locks are. */
+/** In-memory locks that respond after `delayMs` and count misuse. */
 class Memory implements LockClient {
   readonly held = new Set<number>();
   readonly used = new Set<number>();
@@ -55,7 +55,7 @@ class Memory implements LockClient {
   }
 }
 
-test('the closed loop has as many blocks in flight as it was told, each in one hand', async () => {
+test('the closed loop keeps the given number of blocks in flight, each used by one worker', async () => {
   const memory = new Memory(5);
   const result = await virtual(closedLoop(memory, shape(12, 4), { warmupMs: 50, ms: 400 }));
   expect(memory.openMax).toBe(4);
@@ -66,7 +66,7 @@ test('the closed loop has as many blocks in flight as it was told, each in one h
   expect(result.toWallMs - result.fromWallMs).toBeCloseTo(400, 3);
 });
 
-test('the rate of the closed loop follows from the time of an answer, and counts names, not blocks', async () => {
+test('the rate of the closed loop follows from the response time, and counts names, not blocks', async () => {
   const result = await virtual(closedLoop(new Memory(20), shape(100, 5, 64), { warmupMs: 0, ms: 600 }));
   const ideal = (5 * 64 * 1000) / 20;
   expect(result.opsPerSecond).toBeLessThanOrEqual(ideal * 1.05);
@@ -75,7 +75,7 @@ test('the rate of the closed loop follows from the time of an answer, and counts
   expect(result.latency.count % 64).toBe(0);
 });
 
-test('what is answered in the warm-up does not count', async () => {
+test('responses during the warm-up are not counted', async () => {
   const memory = new Memory(1);
   const started = performance.now();
   memory.delayMs = 0;
@@ -87,7 +87,7 @@ test('what is answered in the warm-up does not count', async () => {
   expect(result.opsPerSecond).toBeLessThanOrEqual(2 / 0.4);
 });
 
-test('failures are counted by message, end the run when they are many, and are not released', async () => {
+test('failed acquires are counted by message and not released, and many of them end the run', async () => {
   let released = 0;
   const failing: LockClient = {
     acquire: () => Promise.reject(new Error('it is held')),
@@ -104,7 +104,7 @@ test('failures are counted by message, end the run when they are many, and are n
   expect(count).toBeLessThan(110);
 });
 
-test('rejections for overload are neither ops nor failures, and the closed loop goes on', async () => {
+test('overload rejections are neither ops nor failures, and the closed loop continues', async () => {
   const memory = new Memory(50);
   let rejections = 200;
   const full: LockClient = {
@@ -119,7 +119,7 @@ test('rejections for overload are neither ops nor failures, and the closed loop 
   expect(memory.wrong).toBe(0);
 });
 
-test('the open model sends by the clock while nothing is answered, and counts from the intended time', async () => {
+test('the open model sends on schedule without waiting for responses, and measures from the intended time', async () => {
   const memory = new Memory(250);
   const result = await virtual(openModel(memory, shape(1_000, 1), { warmupMs: 0, ms: 500 }, 200));
   expect(memory.openMax).toBeGreaterThan(15);
@@ -129,7 +129,7 @@ test('the open model sends by the clock while nothing is answered, and counts fr
   expect(result.unanswered).toBe(0);
 });
 
-test('a stalled process is charged for what it should have sent meanwhile', async () => {
+test('a stall counts towards the latency of every op that was due during it', async () => {
   const memory = new Memory(0);
   const stall = setTimeout(() => vi.advanceTimersByTime(200), 250);
   const result = await virtual(openModel(memory, shape(1_000, 1), { warmupMs: 0, ms: 400 }, 400));
@@ -138,7 +138,7 @@ test('a stalled process is charged for what it should have sent meanwhile', asyn
   expect(result.latency.maxMs).toBeGreaterThan(150);
 });
 
-test('the open model tells what was never answered, and refuses a name that is still open', async () => {
+test('the open model reports ops without a response, and does not reuse a name that is in flight', async () => {
   const deaf: LockClient = {
     acquire: () => new Promise(() => {}),
     release: async () => {},
@@ -146,6 +146,6 @@ test('the open model tells what was never answered, and refuses a name that is s
   };
   const result = await virtual(openModel(deaf, shape(10, 1), { warmupMs: 0, ms: 200 }, 200, 20));
   expect(result.unanswered).toBe(10);
-  expect(result.failures).toEqual({ 'all names are still open': 10 });
+  expect(result.failures).toEqual({ 'all names are still in flight': 10 });
   expect(result.opsPerSecond).toBe(0);
 });

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { PEERS, REFERENCE } from '../../../bench/alternatives/list.ts';
+import { ALTERNATIVES, REFERENCE } from '../../../bench/alternatives/list.ts';
 import { reportPage, throughputChart } from '../../../bench/alternatives/report.ts';
 import { figuresOf } from '../../../bench/alternatives/table.ts';
 import { measured, runs } from './figures.ts';
@@ -10,8 +10,8 @@ const rows = figuresOf(
   REFERENCE,
 );
 
-test('the chart has a bar for each that was measured, fastest first, and says what is on disk', () => {
-  const svg = throughputChart(rows.toReversed(), PEERS);
+test('the chart has one bar per measured alternative, fastest first, labelled with its durability', () => {
+  const svg = throughputChart(rows.toReversed(), ALTERNATIVES);
   expect(svg).toMatch(/^<svg/);
   expect(svg.indexOf('500 k')).toBeGreaterThan(0);
   expect(svg).toContain('on disk first');
@@ -21,15 +21,17 @@ test('the chart has a bar for each that was measured, fastest first, and says wh
 
 test('a lock that is only in memory is marked as such', () => {
   const one = figuresOf([runs('postgres-advisory', [20_000])], REFERENCE);
-  expect(throughputChart(one, PEERS)).toContain('not on disk');
+  expect(throughputChart(one, ALTERNATIVES)).toContain('not on disk');
 });
 
 test('there is a chart even when nothing could be measured', () => {
-  expect(throughputChart(figuresOf([runs('nats-always', [], missing)], REFERENCE), PEERS)).toMatch(/^<svg/);
+  expect(throughputChart(figuresOf([runs('nats-always', [], missing)], REFERENCE), ALTERNATIVES)).toMatch(
+    /^<svg/,
+  );
 });
 
-test('the page needs nothing from elsewhere, and tells who is missing and why', () => {
-  const html = reportPage(rows, PEERS, 'How it was done.', 500, [['cores', '2']]);
+test('the page is self-contained, and lists missing alternatives with the reason', () => {
+  const html = reportPage(rows, ALTERNATIVES, 'How it was done.', 500, [['cores', '2']]);
   expect(html).not.toMatch(/(src|href)="http/);
   expect(html).toContain('there is no &lt;Go&gt;');
   expect(html).toContain('Not measured: Consul');
@@ -37,7 +39,9 @@ test('the page needs nothing from elsewhere, and tells who is missing and why', 
   expect(html).toContain('How it was done.');
 });
 
-test('what failed is in the table', () => {
+test('failures appear in the table', () => {
   const bad = runs('etcd3', [10], { saturated: [measured(10, { failures: { 'it is held': 7 } })] });
-  expect(reportPage(figuresOf([bad], REFERENCE), PEERS, '', 500, [])).toMatch(/<td class="right">7<\/td>/);
+  expect(reportPage(figuresOf([bad], REFERENCE), ALTERNATIVES, '', 500, [])).toMatch(
+    /<td class="right">7<\/td>/,
+  );
 });

@@ -4,13 +4,13 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { CoresSampler } from '../../../bench/alternatives/cores.ts';
-import { PEERS } from '../../../bench/alternatives/list.ts';
-import { Unavailable, type Peer } from '../../../bench/alternatives/alternative.ts';
+import { ALTERNATIVES } from '../../../bench/alternatives/list.ts';
+import { Unavailable, type Alternative } from '../../../bench/alternatives/alternative.ts';
 import {
   bestConcurrency,
   concurrencyAt,
   Session,
-  type PeerRuns,
+  type AlternativeRuns,
 } from '../../../bench/alternatives/session.ts';
 import { temporaryFolder } from '../../servers/holdfast.ts';
 
@@ -30,20 +30,20 @@ test('the concurrency for a P95 lies between two steps of the sweep', () => {
   expect(at).toEqual([1, 1, 8, 36, 64, 64]);
 });
 
-test('a peer that can not be had, or fails, is noted, tried no more, and leaves no folder', async () => {
+test('an alternative that is unavailable or fails is recorded, not retried, and leaves no folder', async () => {
   const root = await temporaryFolder();
-  const said: string[] = [];
+  const lines: string[] = [];
   let starts = 0;
-  const peerWith = (error: Error): Peer => ({
-    ...PEERS[0],
+  const alternativeWith = (error: Error): Alternative => ({
+    ...ALTERNATIVES[0],
     start() {
       starts++;
       return Promise.reject(error);
     },
   });
-  const session = new Session(TIMES, (line) => said.push(line));
-  const runsOf = (error: Error): PeerRuns => ({
-    ...{ peer: peerWith(error), sweep: [], saturated: [], paced: [] },
+  const session = new Session(TIMES, (line) => lines.push(line));
+  const runsOf = (error: Error): AlternativeRuns => ({
+    ...{ peer: alternativeWith(error), sweep: [], saturated: [], paced: [] },
     missing: undefined,
   });
   const unavailable = runsOf(new Unavailable('there is no Go'));
@@ -52,12 +52,12 @@ test('a peer that can not be had, or fails, is noted, tried no more, and leaves 
   expect(unavailable.missing).toBe('there is no Go');
   expect(broken.missing).toBe('it failed: the port is taken');
   expect(starts).toBe(2);
-  expect(said).toHaveLength(2);
+  expect(lines).toHaveLength(2);
   expect(existsSync(join(root.path, 'data'))).toBe(false);
   await root.remove();
 });
 
-test('what the processes below a server use counts as its own', async () => {
+test('the CPU time of child processes counts towards their server', async () => {
   const busy = 'while (process.cpuUsage().user < 500_000); console.log(); process.stdin.resume();';
   const shell = spawn('sh', ['-c', `"${process.execPath}" -e '${busy}'; true`]);
   const sampler = new CoresSampler(new Map([['shell', shell.pid!]]));

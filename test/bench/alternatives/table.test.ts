@@ -1,19 +1,19 @@
 import { expect, test } from 'vitest';
 import { FRONTS, frontVerdicts } from '../../../bench/alternatives/fronts.ts';
-import { NOT_COMPARED, PEERS, REFERENCE } from '../../../bench/alternatives/list.ts';
+import { NOT_COMPARED, ALTERNATIVES, REFERENCE } from '../../../bench/alternatives/list.ts';
 import {
   aligned,
   exitCodeOf,
   figureCells,
   figuresOf,
   markdown,
-  promiseCells,
+  guaranteeCells,
   verdicts,
 } from '../../../bench/alternatives/table.ts';
 import { measured, runs } from './figures.ts';
 import { median } from '../../../loadtest/results/median.ts';
 
-test('the median of runs is not moved by one bad one', () => {
+test('one outlier does not move the median', () => {
   expect(median([5, 1, 900])).toBe(5);
   expect(median([4, 1])).toBe(2.5);
   expect(median([])).toBeNaN();
@@ -37,14 +37,14 @@ test('targets are met, missed, or not judged without the row to compare with', (
   ]);
 });
 
-test('to be ahead of the raw pipeline is to be faster, not as fast', () => {
+test('being ahead of the raw pipeline requires a higher rate, not an equal one', () => {
   const judge = (own: number): string[] =>
     verdicts(figuresOf([runs('holdfast', [own]), runs('redis-always', [100])], REFERENCE));
   expect(judge(100)[0]).toMatch(/^MISSED {2}ahead of SET NX PX pipeline, always/);
   expect(judge(101)[0]).toMatch(/^met/);
 });
 
-test('a peer that could not be had is a loud row, and a failure where all must be there', () => {
+test('an unavailable alternative gets a prominent row, and fails the run if all are required', () => {
   const missing = { sweep: [], saturated: [], paced: [], missing: 'there is no Go to build one' };
   const rows = figuresOf([runs('holdfast', [100]), runs('nats-always', [], missing)], REFERENCE);
   const text = aligned(figureCells(rows, 500));
@@ -55,7 +55,7 @@ test('a peer that could not be had is a loud row, and a failure where all must b
   expect(exitCodeOf(rows, false)).toBe(0);
 });
 
-test('failed and unanswered requests of all runs are counted, and end it with 1', () => {
+test('requests that failed or got no response are counted over all runs, and give exit code 1', () => {
   const bad = { failures: { 'it is held': 2 }, unanswered: 3 };
   const one = runs('redlock-always', [10, 10]);
   const rows = figuresOf([{ ...one, saturated: [measured(10, bad), measured(10, bad)] }], REFERENCE);
@@ -65,14 +65,14 @@ test('failed and unanswered requests of all runs are counted, and end it with 1'
   expect(exitCodeOf(figuresOf([one], REFERENCE), true)).toBe(0);
 });
 
-test('latencies at a rate that was not held are not shown', () => {
+test('latencies at a rate that was not sustained are not shown', () => {
   const half = { offeredPerSecond: 500 };
   const one = runs('etcd3', [100], { paced: [measured(250, half)] });
   const [, row] = figureCells(figuresOf([one], REFERENCE), 500);
-  expect(row.filter((cell) => cell === 'not held (50 %)')).toHaveLength(2);
+  expect(row.filter((cell) => cell === 'not sustained (50 %)')).toHaveLength(2);
 });
 
-test('columns are aligned, and Markdown keeps its cells apart', () => {
+test('columns are aligned, and Markdown cells are escaped', () => {
   expect(
     aligned([
       ['', 'a', 'b'],
@@ -87,16 +87,16 @@ test('columns are aligned, and Markdown keeps its cells apart', () => {
   ).toBe('|  | a\\|b |\n|---|---|\n| x | 1 |');
 });
 
-test('every peer has a key of its own and says what it promises', () => {
-  expect(new Set(PEERS.map(({ key }) => key)).size).toBe(PEERS.length);
-  expect(PEERS.some(({ key }) => key === REFERENCE)).toBe(true);
-  for (const row of promiseCells(PEERS)) for (const cell of row.slice(1)) expect(cell).not.toBe('');
-  for (const { concurrencies } of PEERS)
+test('every alternative has a unique key and lists its guarantees', () => {
+  expect(new Set(ALTERNATIVES.map(({ key }) => key)).size).toBe(ALTERNATIVES.length);
+  expect(ALTERNATIVES.some(({ key }) => key === REFERENCE)).toBe(true);
+  for (const row of guaranteeCells(ALTERNATIVES)) for (const cell of row.slice(1)) expect(cell).not.toBe('');
+  for (const { concurrencies } of ALTERNATIVES)
     expect([...concurrencies].sort((a, b) => a - b)).toEqual(concurrencies);
   expect(NOT_COMPARED.map(({ name }) => name)).toEqual(['Consul']);
 });
 
-test('the fronts are judged by pairs, with what an op costs their servers', () => {
+test('the front ends are compared in pairs, with the server CPU time per op', () => {
   const of = (key: string, rate: number) => {
     const peer = FRONTS.find((one) => one.key === key)!;
     return { ...runs('holdfast', [rate]), peer };

@@ -34,7 +34,7 @@ test('runs of a point become one sample, field by field; failures add up', () =>
   expect(two.point.x).toBe(2);
 });
 
-test('the model is told nothing of points that failed or were not held, nor of the embedded store', () => {
+test('the model excludes points that failed, were not sustained or used the embedded store', () => {
   const embedded = { ...POINT, system: { ...BASE_SYSTEM, store: 'embedded' as const } };
   const points = modelPoints(
     [sample(), sample({ failed: 1 }), sample({ achieved: 60_000 }), sample({ point: embedded })],
@@ -44,7 +44,7 @@ test('the model is told nothing of points that failed or were not held, nor of t
   expect(points[0].setting).toMatchObject({ sharedCores: 2, forwarded: 0, isLocal: true });
 });
 
-test('how much is forwarded follows from whose names are used', () => {
+test('the forwarded share follows from who owns the names', () => {
   const of = (processes: number, owner: 'own' | 'others' | 'any') =>
     settingOf({ ...POINT, system: { ...BASE_SYSTEM, processes }, load: { ...BASE_LOAD, owner } }, 2)
       .forwarded;
@@ -54,7 +54,7 @@ test('how much is forwarded follows from whose names are used', () => {
   expect(of(3, 'any')).toBeCloseTo(2 / 3, 9);
 });
 
-test('a table has its figures in every form', () => {
+test('a table shows its figures as text and as Markdown', () => {
   const shards = DIMENSIONS.find(({ name }) => name === 'shards')!;
   const table = tableOf(shards, [sample(), sample({ dimension: 'lanes' })]);
   expect(table.rows).toHaveLength(1);
@@ -63,7 +63,7 @@ test('a table has its figures in every form', () => {
   expect(markdown(table)).toContain('0.10 / 0.40 / 0.05 / 0.50 / 0.20');
 });
 
-test('every dimension has points that differ, quick or not', () => {
+test('every dimension has distinct points, in quick and full runs', () => {
   for (const isQuick of [true, false]) {
     for (const dimension of DIMENSIONS) {
       const points = dimension.points({ isQuick, seconds: 1, warmupSeconds: 1, heldMax: 10_000_000 });

@@ -26,7 +26,7 @@ const SETTING: Setting = {
   extraCores: 0,
 };
 
-/** Differ in everything, so that every cost can be told from the others. */
+/** The settings vary every input, so that the fit can separate all costs. */
 const SETTINGS: readonly Setting[] = [
   ...[10_000, 33_333, 66_667, 133_333, 200_000].map((opsPerSecond) => ({ ...SETTING, opsPerSecond })),
   ...[1, 4, 16, 256].map((opsPerFrame) => ({ ...SETTING, opsPerSecond: 20_000, opsPerFrame })),
@@ -58,7 +58,7 @@ describe('least squares', () => {
     expect(found[2]).toBeCloseTo(known[2], 3);
   });
 
-  test('never goes below zero, and leaves a feature that is always zero alone', () => {
+  test('never returns a negative coefficient, and gives 0 to a feature that is always zero', () => {
     const equations = [1, 2, 3].map((x) => ({ features: [x, 1, 0], value: 2 * x - 1, weight: 1 }));
     const found = fitNonNegative(equations);
     expect(Math.min(...found)).toBe(0);
@@ -79,7 +79,7 @@ describe('least squares', () => {
 describe('the fit', () => {
   const found = fit(SETTINGS.map((setting) => observed(setting)));
 
-  test('recovers the costs that points were made from', () => {
+  test('recovers the costs from which the points were generated', () => {
     for (const part of ['front', 'lanes', 'other', 'etcd', 'load', 'roundTrip', 'answering'] as const) {
       for (const [name, known] of Object.entries(COSTS[part])) {
         const value = (found[part] as unknown as Record<string, number>)[name];
@@ -97,12 +97,12 @@ describe('the fit', () => {
     }
   });
 
-  test('does not let a point tell what it is checked against', () => {
+  test('leaves a point out of the fit that predicts it', () => {
     const hop = { ...SETTING, processes: 2, forwarded: 1 };
     const points = [...SETTINGS.filter(({ forwarded }) => forwarded === 0), hop].map((s) => observed(s));
     const { observation, fitted, unseen } = check(points).at(-1)!;
     expect(fitted.p50Ms / observation.p50Ms).toBeGreaterThan(0.95);
-    // What a hop takes is in no other point.
+    // No other point contains the cost of a hop.
     expect(unseen.p50Ms).toBeLessThan(fitted.p50Ms - 0.9 * COSTS.answering.hopMs);
   });
 
@@ -123,14 +123,14 @@ describe('the model', () => {
     for (let i = 1; i < results.length; i++) expect(results[i]).toBeGreaterThan(results[i - 1]);
   };
 
-  test('one commit in flight: never more than one a round trip, and one an arrival when those are rare', () => {
+  test('a chain commits at most once per round trip, and once per arrival if arrivals are rare', () => {
     expect(commitsOfChain(0.002, 1e6)).toBeCloseTo(500, 6);
     expect(commitsOfChain(0.002, 10)).toBeCloseTo(10, 0);
     expect(commitsOfChain(0.002, 0)).toBe(0);
     growing([1, 10, 100, 1_000, 10_000], (arrivals) => commitsOfChain(0.002, arrivals));
   });
 
-  test('a busy chain adds its part of the commit that is under way', () => {
+  test('a busy chain adds the remaining time of the commit in flight', () => {
     expect(commitLatencyMs(4, 250, 0.5)).toBeCloseTo(6, 9);
     expect(commitLatencyMs(4, 125, 1)).toBeCloseTo(6, 9);
     expect(commitLatencyMs(4, 0, 1)).toBe(4);
@@ -159,14 +159,14 @@ describe('the model', () => {
     expect(far.cores.etcd).toBeLessThan(near.cores.etcd);
   });
 
-  test('says when the processors do not suffice', () => {
+  test('reports when the CPUs are saturated', () => {
     expect(predict(COSTS, SETTING).isSaturated).toBe(false);
     expect(predict(COSTS, { ...SETTING, opsPerSecond: 5_000_000 }).isSaturated).toBe(true);
   });
 });
 
 describe('a plan', () => {
-  test('keeps its limits', () => {
+  test('stays within its limits', () => {
     const {
       cells,
       processes,
@@ -194,7 +194,7 @@ describe('a plan', () => {
     ["etcd's disk", COSTS, { diskBytesPerSecond: 1e6 }],
     ["an entry's size", COSTS, { entryBytes: 1_000 }],
     ['P50', COSTS, { p50Ms: 4 }],
-  ])('ends where %s would break', (limit, costs, change) => {
+  ])('stops growing a cell at the limit of %s', (limit, costs, change) => {
     const limits = { ...DEFAULT_LIMITS, p50Ms: 1_000, ...change };
     const plan = planFor(costs, 10_000_000, limits);
     expect(plan.limit).toBe(limit);
@@ -208,7 +208,7 @@ describe('a plan', () => {
     expect(coresOf(planFor(costlier, 1_000_000))).toBeGreaterThan(coresOf(plans[2]));
   });
 
-  test('is refused when a single op breaks a limit', () => {
+  test('is rejected if a single op exceeds a limit', () => {
     expect(() => planFor(COSTS, 1_000, { ...DEFAULT_LIMITS, p50Ms: 0.1 })).toThrow(
       'no cell stays within the limits',
     );

@@ -1,4 +1,4 @@
-/** What a run of the gate would have found, made up for tests of judging and reporting. */
+/** Synthetic results for the tests of verdicts and reports. */
 import type { CeilingResult } from '../../../bench/ceiling/main.ts';
 import { latencyOf, newHistogram, type Latency, type LoadResult } from '../../../loadtest/results/result.ts';
 import type { Profile } from '../../../bench/slo/config.ts';
@@ -17,7 +17,7 @@ const CPU = {
   load: { total: 0.2, main: 0.2, others: [] },
 };
 
-/** 1,000 ops, of which each percentile has the latency given. */
+/** 1,000 ops with the given percentiles. */
 export function latencies(p50Ms: number, p95Ms: number, p99Ms: number): Latency {
   const histogram = newHistogram();
   histogram.recordValueWithCount(Math.round(p50Ms * 1000), 600);

@@ -15,14 +15,14 @@ test.each([
   expect(median(values)).toBe(expected);
 });
 
-test('the middle run is that with the middle P95, whatever the order', () => {
+test('the middle run is the one with the median P95, in any order', () => {
   const runs = [7, 3, 99, 5, 1].map((p95, i) => newRun({ latency: latencies(1, p95, 100) }, i + 1));
   expect(middleRun(runs)!.run).toBe(4);
   expect(middleRun([])).toBeUndefined();
 });
 
 describe('a profile', () => {
-  test('that meets everything is met', () => {
+  test('passes if it meets every target', () => {
     const verdict = judge(newFound());
     expect(verdict.met).toBe(true);
     expect(verdict.checks.map(({ target, met }) => [target, met])).toEqual([
@@ -54,7 +54,7 @@ describe('a profile', () => {
     ['p99Ms', newRun({ latency: latencies(2, 5, 21) }), 'P99 ≤ 20 ms (21.01 ms)'],
     ['handOffP50Ms', newRun(handOff), 'hand-off P50 ≤ 3 ms (4.00 ms)'],
     ['handOffP95Ms', newRun(handOff), 'hand-off P95 ≤ 8 ms (9.01 ms)'],
-  ] as const)('that misses %s says so, and only that', (target, run, text) => {
+  ] as const)('that misses %s reports that target and no other', (target, run, text) => {
     const { targets } = newProfile();
     const bounds = {
       ...targets,
@@ -87,7 +87,7 @@ describe('a profile', () => {
     ]);
   });
 
-  test('compares cached reads with those strong ones that were forwarded, where owners are known', () => {
+  test('compares cached reads with forwarded strong reads if the owners are known', () => {
     const byOp = {
       cached: latencies(0.2, 9, 9),
       'cached, other owner': latencies(1, 9, 9),
@@ -109,7 +109,7 @@ describe('a profile', () => {
     expect(checks.find(({ target }) => target === 'p95Ms')).toMatchObject({ met: false });
   });
 
-  test('has the errors of all its runs together', () => {
+  test('counts the errors of all runs together', () => {
     const runs = [newRun(), newRun({ errors: { overloaded: 3 } }, 2), newRun({}, 3)];
     expect(judge(newFound({ runs }))).toMatchObject({
       errors: 3,
@@ -135,7 +135,7 @@ describe('a profile', () => {
     expect(missedText(near)).toEqual(['P50 over the ceiling ≤ 1 ms (1.20 ms)']);
   });
 
-  test('misses what was not measured', () => {
+  test('misses a target that was not measured', () => {
     const profile = newProfile({ targets: { handOffP95Ms: 8, overCeilingP50Ms: 1 } });
     expect(missedText(judge(newFound({ profile })))).toEqual([
       'hand-off P95 ≤ 8 ms (not measured)',
@@ -143,7 +143,7 @@ describe('a profile', () => {
     ]);
   });
 
-  test('of which a run died has failed, and names it', () => {
+  test('fails if a run died, and names the run', () => {
     const verdict = judge(newFound({ runs: [newRun(), DIED] }));
     expect(verdict).toMatchObject({ met: false, worked: false, died: ['run 2: Holdfast ended'] });
     expect(verdict.checks.every(({ met }) => met)).toBe(true);
@@ -158,19 +158,19 @@ describe('a profile', () => {
   test.each([
     { twoHolders: 1, fallingFences: 0, examples: [] },
     { twoHolders: 0, fallingFences: 1, examples: [] },
-  ])('that was not safe once has failed: %j', (safety) => {
+  ])('fails after a single safety violation: %j', (safety) => {
     const verdict = judge(newFound({ runs: [newRun({ safety }), newRun({}, 2), newRun({}, 3)] }));
     expect(verdict).toMatchObject({ unsafe: 1, met: false, worked: false });
     expect(missedText(verdict)[0]).toContain('NOT SAFE');
   });
 
-  test('whose figures are no numbers meets nothing', () => {
+  test('misses a target whose measured value is NaN', () => {
     const verdict = judge(newFound({ runs: [newRun({ offered: 0, achieved: 0 })] }));
     expect(verdict.checks.find(({ target }) => target === 'achieved')).toMatchObject({ met: false });
   });
 });
 
-test('a quick run works where it misses targets, and does not where ops failed', () => {
+test('a quick run tolerates missed targets, but not failed ops', () => {
   const slow = judge(newFound({ runs: [newRun({ latency: latencies(50, 60, 70) })] }));
   expect([slow.met, slow.worked, verdictText(slow, true), verdictText(slow, false)]).toEqual([
     false,

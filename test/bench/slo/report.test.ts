@@ -40,7 +40,7 @@ async function reportOf(outcome: Outcome): Promise<string> {
   return readFile(await writeReport(outcome, folder), 'utf8');
 }
 
-test('everything that was found is in the report, as text and not as markup', async () => {
+test('the report contains all results, escaped', async () => {
   const steady = newFound({
     profile: newProfile({ about: HOSTILE, ceiling: true, targets: { p95Ms: 6, overCeilingP50Ms: 1 } }),
     runs: [newRun({ errors: { overloaded: 3 } }), DIED, newRun({ latency: latencies(2, 9, 30) }, 3)],
@@ -67,7 +67,7 @@ test('everything that was found is in the report, as text and not as markup', as
       'the bare ceiling at the same rate',
       'Holdfast, the run with the highest P95',
     ],
-    ...['run 1, whose P95 is the middle one', '763 MiB', '2026-01-31 12:00:00 UTC'],
+    ...['run 1, which has the median P95', '763 MiB', '2026-01-31 12:00:00 UTC'],
   ]) {
     expect(text).toContain(part);
   }
@@ -77,7 +77,7 @@ test('everything that was found is in the report, as text and not as markup', as
   expect(JSON.parse(await readFile(join(folder, 'slo.json'), 'utf8'))).toMatchObject({ passed: false });
 });
 
-test('figures of a run before are not left beside those of this one', async () => {
+test('the charts of an earlier run are removed', async () => {
   await reportOf(newOutcome([newFound({ profile: newProfile({ name: 'old' }) })]));
   await reportOf(newOutcome([newFound({ profile: newProfile({ name: 'new' }) })]));
   const files = await readdir(join(folder, 'figures'));
@@ -88,7 +88,7 @@ test('figures of a run before are not left beside those of this one', async () =
 test('a quick run says that nothing was judged, and whether it works', async () => {
   const slow = newFound({ runs: [newRun({ latency: latencies(90, 95, 99) })] });
   const html = await reportOf(newOutcome([slow], true));
-  expect(html).toContain('No target was judged. The machinery works.');
+  expect(html).toContain('No target was judged. Everything works.');
   expect(html).toContain('not judged');
   expect(html).not.toContain('MISSED');
   const broken = newOutcome([newFound({ runs: [newRun({ errors: { internal: 1 } })] })], true);
@@ -96,19 +96,19 @@ test('a quick run says that nothing was judged, and whether it works', async () 
   expect(await reportOf(broken)).toContain('SOMETHING IS BROKEN');
 });
 
-test('what was interrupted has not passed, whatever it measured', () => {
+test('an interrupted run fails, whatever it measured', () => {
   const { verdicts: _, passed, ...rest } = newOutcome([newFound()]);
   expect(passed).toBe(true);
   expect(outcomeOf({ ...rest, isInterrupted: true }).passed).toBe(false);
 });
 
-test('the curve of percentiles has the medians that are judged, and ends where too few ops lie beyond', () => {
+test('the percentile curve passes through the judged medians and ends where too few ops remain', () => {
   const curve = medianPercentiles([2, 30, 4].map((p50) => latencies(p50, 50, 90)));
   const at = (percentile: number): number => curve.findLast(([from]) => from <= percentile)![1];
   expect(at(50)).toBeCloseTo(4, 1);
   expect(at(95)).toBeCloseTo(50, 1);
   expect(at(98)).toBeCloseTo(90, 0);
-  // Of 1,000 ops.
+  // Ten of the 1,000 ops lie beyond P99.
   expect(curve.at(-1)![0]).toBeCloseTo(99, 0);
   expect(medianPercentiles([])).toEqual([]);
 });

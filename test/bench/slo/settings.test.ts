@@ -91,11 +91,11 @@ describe('a file', () => {
     ['f: profiles.one.ceiling is', (c) => (c.profiles.one.targets.overCeilingP50Ms = 1)],
     ['f: runs is missing; allowed: a whole number above 0', (c) => delete c.runs],
     ['f: one is measured for less than a second', (c) => (c.profiles.one.seconds = 0.5)],
-  ])('that is wrong is refused: %s', (message, change) => {
+  ])('that is invalid is rejected: %s', (message, change) => {
     expect(() => parseSloConfig(changed(change), 'f')).toThrow(message);
   });
 
-  test('says for all profiles what they do not say themselves', () => {
+  test('supplies defaults for its profiles', () => {
     const [one, two] = parseSloConfig(parse(SMALL), 'f').profiles;
     expect(one).toMatchObject({
       seconds: 20,
@@ -108,7 +108,7 @@ describe('a file', () => {
 });
 
 describe('the command line', () => {
-  test('changes what the file says', () => {
+  test('overrides the file', () => {
     expect(planOf()).toMatchObject({ runs: 5, isQuick: false, out: join(ROOT, 'reports', 'slo') });
     expect(readArguments([], ROOT)).toMatchObject({ plan: { config: 'loadtest/slo.yaml' } });
     const plan = planOf('--only', 'two', '--runs', '2', '--seconds', '7', '--warmup', '0', '--out', folder);
@@ -134,12 +134,12 @@ describe('the command line', () => {
     [['--fast'], "unknown option '--fast'"],
     [['--config', '/nowhere/slo.yaml'], '/nowhere/slo.yaml: the SLO file cannot be read'],
     [['extra'], 'too many arguments'],
-  ])('%j is refused', (args, message) => {
+  ])('%j is rejected', (args, message) => {
     expect(() => planOf(...args)).toThrow(message);
   });
 });
 
-test('only a report of the gate can be drawn again', async () => {
+test('--redraw accepts only a slo.json', async () => {
   await expect(readOutcome(file)).rejects.toThrow('cannot be read');
   const other = join(folder, 'other.json');
   await writeFile(other, '{"format":"something else"}');

@@ -10,7 +10,7 @@ import { Zipf } from '../../../loadtest/clients/popularity.ts';
 import { Recorder } from '../../../loadtest/results/recorder.ts';
 import { readWorkload } from '../../../loadtest/workload.ts';
 
-test('what is due comes out by its time', () => {
+test('items leave the heap in order of their due time', () => {
   const at = fc.integer({ min: 0, max: 50 });
   fc.assert(
     fc.property(fc.array(fc.option(at)), (steps) => {
@@ -32,7 +32,7 @@ test('what is due comes out by its time', () => {
   );
 });
 
-test('names are as popular as Zipf says', () => {
+test('names follow the Zipf distribution', () => {
   const zipf = new Zipf(100, 1);
   const counts = new Array<number>(100).fill(0);
   const draws = 100_000;
@@ -42,12 +42,12 @@ test('names are as popular as Zipf says', () => {
   expect(counts.reduce((sum, n) => sum + n, 0)).toBe(draws);
 });
 
-test('an exponent of 0 makes all names alike', () => {
+test('an exponent of 0 gives a uniform distribution', () => {
   const zipf = new Zipf(4, 0);
   expect([0, 0.249, 0.251, 0.5, 0.999].map((random) => zipf.pick(random))).toEqual([0, 0, 1, 2, 3]);
 });
 
-test('clients with names of their own never ask for the same', () => {
+test('clients with private names never request the same name', () => {
   const [part] = readWorkload('sessions').parts;
   const picker = new Picker('own', 60, 3);
   const clients = [0, 1, 2].map((i) => new Client(i, 0, picker.firstNameOf(i), part));
@@ -55,7 +55,7 @@ test('clients with names of their own never ask for the same', () => {
   expect(new Set(names).size).toBe(60);
 });
 
-test('a client does not ask for a name that it holds, and does not try for ever', () => {
+test('a client does not request a name that it holds, and gives up after a few tries', () => {
   const [part] = readWorkload('hot-names').parts;
   const picker = new Picker('uniform', 3, 1);
   const client = new Client(0, 0, 0, part);
@@ -64,30 +64,30 @@ test('a client does not ask for a name that it holds, and does not try for ever'
   expect(picker.pick(client, 3)).toHaveLength(2);
 });
 
-test('a hand-off counts from the release to the grant of who waited for it', () => {
+test('a hand-off is measured from the release to the grant of a client that was waiting', () => {
   const what = { workload: 'test', protocol: 'binary', seconds: 1, sockets: 1, opsPerFrame: 1 } as const;
   const recorder = new Recorder({ ...what, labels: ['acquire'] });
   recorder.start(0, 0, 1_000);
   const handOffs = new HandOffs(2, recorder);
-  handOffs.asked(1);
+  handOffs.requested(1);
   handOffs.released(1, 100);
-  expect(handOffs.answered(1, 50, 104, true)).toBe(true);
+  expect(handOffs.responded(1, 50, 104, true)).toBe(true);
   // Nobody waited when it was released.
   handOffs.released(1, 200);
-  handOffs.asked(1);
-  expect(handOffs.answered(1, 210, 214, true)).toBe(false);
-  // It was asked for only after the release.
-  handOffs.asked(1);
+  handOffs.requested(1);
+  expect(handOffs.responded(1, 210, 214, true)).toBe(false);
+  // This acquire was sent only after the release.
+  handOffs.requested(1);
   handOffs.released(1, 300);
-  handOffs.asked(1);
-  expect(handOffs.answered(1, 310, 315, true)).toBe(false);
+  handOffs.requested(1);
+  expect(handOffs.responded(1, 310, 315, true)).toBe(false);
   recorder.turn(1_000);
   const { handOff } = recorder.result(0, { twoHolders: 0, fallingFences: 0, examples: [] });
   expect(handOff.count).toBe(1);
   expect(handOff.maxMs).toBeCloseTo(4, 1);
 });
 
-test('latencies of waits are told apart', () => {
+test('waiting acquires have their own latency label', () => {
   const waiters = new Labels(readWorkload('waiters'));
   expect(waiters.labels).toEqual(['acquire', 'release', 'acquire, waited']);
   expect(waiters.of('acquire', true, false)).toBe(0);
@@ -97,13 +97,13 @@ test('latencies of waits are told apart', () => {
   expect(hot.labels[hot.of('acquire', false, false)]).toBe('acquire, refused');
 });
 
-test('tokens differ, and have the text of a UUID', () => {
+test('tokens are unique and formatted as UUIDs', () => {
   const texts = Array.from({ length: 10_000 }, () => tokenText(newToken()));
   expect(new Set(texts).size).toBe(10_000);
   expect(texts[0]).toMatch(/^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/);
 });
 
-test('reads of locks that another server owns are told apart where owners are known', () => {
+test('forwarded reads have their own label if the owners are known', () => {
   const labels = new Labels(readWorkload('cached-hot'), true);
   expect(labels.labels[labels.ofOthers('get')]).toBe('get, other owner');
   expect(labels.labels[labels.of('get', true, false)]).toBe('get');

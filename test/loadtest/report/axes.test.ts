@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { placeOn, rangeOf, shortNumber } from '../../../loadtest/report/axes.ts';
+import { positionOn, rangeOf, shortNumber } from '../../../loadtest/report/axes.ts';
 
 test('a linear axis ends at round numbers around its figures', () => {
   const { min, max, ticks } = rangeOf({ label: '' }, [0, 66_667], 'ticks');
@@ -20,7 +20,7 @@ test('a log axis has ticks at 1, 2 and 5, and at powers of ten alone when it is 
   expect(rangeOf({ label: '', log: true }, [1, 1e20], 'tight').ticks.length).toBeLessThan(10);
 });
 
-test('what was asked for stands, and figures decide the rest', () => {
+test('explicit settings win, and the values decide the rest', () => {
   expect(rangeOf({ label: '', min: 3 }, [5, 9], 'tight')).toMatchObject({ min: 3, max: 9 });
   expect(rangeOf({ label: '', ticks: [1, 5, 50] }, [1, 10], 'tight').ticks).toEqual([1, 5]);
   expect(rangeOf({ label: '', log: true }, [0, -1, Number.NaN, 2, 8], 'tight')).toMatchObject({
@@ -38,10 +38,10 @@ test.each([[[]], [[7]], [[0]], [[Number.NaN]], [[-2, -2]]])('there is an axis fo
   }
 });
 
-test('places run from 0 to 1', () => {
+test('positions run from 0 to 1', () => {
   const range = { min: 1, max: 100, ticks: [] };
-  expect(placeOn({ label: '', log: true }, range, 10)).toBeCloseTo(0.5);
-  expect(placeOn({ label: '' }, range, 100)).toBe(1);
+  expect(positionOn({ label: '', log: true }, range, 10)).toBeCloseTo(0.5);
+  expect(positionOn({ label: '' }, range, 100)).toBe(1);
 });
 
 test.each([

@@ -33,7 +33,7 @@ function texts(svg: string): string[] {
   return [...parse(svg).getElementsByTagName('text')].map((node) => node.textContent ?? '');
 }
 
-/** The vertical places at which the paths of a colour begin and end. */
+/** The path data of the lines drawn in `colour`. */
 function pathsOf(svg: string, colour: string): string[] {
   return [...parse(svg).getElementsByTagName('path')]
     .filter((node) => node.getAttribute('stroke') === colour && node.getAttribute('fill') === 'none')
@@ -49,7 +49,7 @@ describe('a line chart', () => {
     expect(parse(lineChart(LATENCY)).getElementsByTagName('title')[0].textContent).toBe('Latency over time');
   });
 
-  test('is the same text every time, whatever was drawn before', () => {
+  test('is deterministic, whatever was drawn before', () => {
     const first = lineChart(LATENCY);
     lineChart({ ...LATENCY, title: 'another' });
     expect(lineChart(LATENCY)).toBe(first);
@@ -80,7 +80,7 @@ describe('a line chart', () => {
     expect(texts(svg).filter((text) => text === SEEN)).toHaveLength(4);
   });
 
-  test('draws higher values higher up, and leaves out what a log axis has no place for', () => {
+  test('draws higher values higher up, and omits values that a log axis cannot show', () => {
     const y = (points: [number, number][]): number[] => {
       const [path] = pathsOf(
         lineChart({ ...LATENCY, marks: [], series: [{ name: 'a', points }] }),
@@ -108,21 +108,21 @@ describe('a line chart', () => {
     expect(texts(lineChart({ ...LATENCY, series: [{ name: 'a', points: [[5, 5]] }] }))).toContain('5');
   });
 
-  test('has a row of the legend for as many names as fit', () => {
+  test('wraps the legend into rows that fit', () => {
     const names = Array.from({ length: 9 }, (_, i) => `a rather long name of a series ${i}`);
     const svg = lineChart({ ...LATENCY, series: names.map((name) => ({ name, points: [[1, 1]] })) });
-    const places = [...parse(svg).getElementsByTagName('text')]
+    const positions = [...parse(svg).getElementsByTagName('text')]
       .filter((node) => names.includes(node.textContent ?? ''))
       .map((node) =>
         /translate\(([\d.]+) ([\d.]+)\)/.exec(node.getAttribute('transform')!)!.slice(1).map(Number),
       );
-    expect(places).toHaveLength(names.length);
-    expect(new Set(places.map(([, y]) => y)).size).toBeGreaterThan(2);
-    expect(Math.max(...places.map(([x]) => x))).toBeLessThan(760 - 200);
+    expect(positions).toHaveLength(names.length);
+    expect(new Set(positions.map(([, y]) => y)).size).toBeGreaterThan(2);
+    expect(Math.max(...positions.map(([x]) => x))).toBeLessThan(760 - 200);
   });
 });
 
-test('colours of a dark page are those of a light one, each replaced', () => {
+test('every colour has a replacement for dark pages', () => {
   const svg = lineChart(LATENCY);
   const used = new Set([...svg.matchAll(/(?:fill|stroke)="(#[0-9a-f]+)"/gi)].map((match) => match[1]));
   const replaced = new Set([...svg.matchAll(/\[(?:fill|stroke)="(#[0-9a-f]+)"\]/g)].map((match) => match[1]));
@@ -145,7 +145,7 @@ test('a percentile chart gives every nine the same width', () => {
   for (const text of ['50 %', '90 %', '99 %', '99.9 %']) expect(shown).toContain(text);
   const [path] = pathsOf(svg, '#0b66d0');
   const x = [...path.matchAll(/[ML]([\d.]+) /g)].map((match) => Number(match[1]));
-  // The point of 100 % is not there.
+  // The point at 100 % is omitted.
   expect(x).toHaveLength(5);
   expect(x[4] - x[3]).toBeCloseTo(x[3] - x[2], 0);
   expect(x[3] - x[2]).toBeCloseTo(x[2] - x[0], 0);
@@ -176,9 +176,9 @@ test('bars are labelled with name, value and note, from top to bottom', () => {
 test('stacked bars show every part and its mark', () => {
   const shown = texts(
     stackedBarChart({
-      title: 'Processor time',
+      title: 'CPU time',
       x: { label: 'cores' },
-      parts: ['front', 'lane', 'etcd'],
+      parts: ['main', 'worker', 'etcd'],
       rows: [
         { name: 'steady', values: [0.1, 0.4, 0.6] },
         { name: 'peak', values: [0.1, 0.5] },
@@ -186,6 +186,6 @@ test('stacked bars show every part and its mark', () => {
       marks: [{ at: 2, label: '2 cores' }],
     }),
   );
-  for (const text of ['front', 'lane', 'etcd', 'steady', 'peak', '2 cores', '2'])
+  for (const text of ['main', 'worker', 'etcd', 'steady', 'peak', '2 cores', '2'])
     expect(shown).toContain(text);
 });

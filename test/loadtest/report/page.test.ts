@@ -32,7 +32,7 @@ function report(): string {
   return page({ title: HOSTILE, intro: `${HOSTILE}\n\nsecond`, sections });
 }
 
-/** The pages of this module are well-formed XML, too, but for their first line. */
+/** Apart from the doctype, the pages are also well-formed XML. */
 function parse(html: string): Document {
   const onError = (level: string, message: string): never => {
     throw new Error(`${level}: ${message}`);
@@ -40,7 +40,7 @@ function parse(html: string): Document {
   return new DOMParser({ onError }).parseFromString(html.replace('<!doctype html>', ''), 'text/xml');
 }
 
-test('hostile text stays text, wherever it comes in', () => {
+test('hostile text is escaped everywhere', () => {
   const html = report();
   expect(html).not.toMatch(/<script|<img/i);
   const document = parse(html);
@@ -52,7 +52,7 @@ test('hostile text stays text, wherever it comes in', () => {
   }
 });
 
-test('a page needs nothing but itself', () => {
+test('a page is self-contained', () => {
   const html = report();
   const document = parse(html);
   for (const node of document.getElementsByTagName('*')) {
@@ -70,7 +70,7 @@ test('links lead to their sections', () => {
   expect(page({ title: 'short', sections: [{ heading: 'one', html: '' }] })).not.toContain('<nav>');
 });
 
-test('columns of figures stand to the right, and verdicts have their colour', () => {
+test('numeric columns are right-aligned, and verdicts are coloured', () => {
   const html = table(
     ['profile', 'P95', 'verdict'],
     [
@@ -83,7 +83,7 @@ test('columns of figures stand to the right, and verdicts have their colour', ()
   expect(html).toContain('<td class="bad">missed</td>');
 });
 
-test('the machine is named by what a reader asks for', () => {
+test('the machine description has the facts that a reader needs', () => {
   const facts = new Map(machine('.'));
   for (const name of ['processor', 'cores', 'memory', 'system', 'filesystem of the data', 'disk', 'Node']) {
     expect(facts.get(name), name).toMatch(/\w/);

@@ -1,20 +1,20 @@
-/** Holdfast over one etcd shard with fsync, as one process, started as its users start it: the servers of the three Holdfast rows. */
+/** Holdfast as one process with default settings, on one etcd shard with fsync. */
 import { Cluster } from '../../../../test/servers/cluster.ts';
 import type { ServerOptions } from '../../../../test/servers/holdfast.ts';
 import { provideRelease, RELEASE } from '../../../../test/servers/release.ts';
-import type { Peer, Promises, RunningPeer } from '../../alternative.ts';
+import type { Alternative, Guarantees, RunningAlternative } from '../../alternative.ts';
 
-const PROMISES: Promises = {
-  durable: 'yes: etcd, fsync before the answer',
+const GUARANTEES: Guarantees = {
+  durable: 'yes: etcd, fsync before the response',
   fencing: 'yes',
-  nodeLoss: 'yes: etcd of three, any Holdfast process takes over',
+  nodeLoss: 'yes: three etcd members, any Holdfast process takes over',
   expiry: 'TTL of each claim',
 };
 
 async function startVersion(
   folder: string,
   options: Pick<ServerOptions, 'program' | 'args'> = {},
-): Promise<RunningPeer> {
+): Promise<RunningAlternative> {
   const cluster = new Cluster(folder);
   try {
     await cluster.startShards(1);
@@ -33,35 +33,35 @@ async function startVersion(
   }
 }
 
-const start = (folder: string): Promise<RunningPeer> => startVersion(folder);
-const startRelease = async (folder: string): Promise<RunningPeer> =>
+const start = (folder: string): Promise<RunningAlternative> => startVersion(folder);
+const startRelease = async (folder: string): Promise<RunningAlternative> =>
   startVersion(folder, { program: (await provideRelease()).path });
 
 const SOCKETS = 'binary WebSocket, 8 sockets';
 
-export const HOLDFAST: readonly Peer[] = [
+export const HOLDFAST: readonly Alternative[] = [
   {
-    ...PROMISES,
+    ...GUARANTEES,
     key: 'holdfast',
     name: 'Holdfast, frames of 64',
-    how: `${SOCKETS}, 64 ops a frame`,
+    how: `${SOCKETS}, 64 ops per frame`,
     client: 'holdfast-binary',
     locksPerBlock: 64,
     concurrencies: [8, 64, 256, 512],
     start,
   },
   {
-    ...PROMISES,
+    ...GUARANTEES,
     key: 'holdfast-1',
-    name: 'Holdfast, one op a frame',
-    how: `${SOCKETS}, one op a frame, many frames open`,
+    name: 'Holdfast, one op per frame',
+    how: `${SOCKETS}, one op per frame, many frames in flight`,
     client: 'holdfast-binary',
     locksPerBlock: 1,
     concurrencies: [1, 64, 512, 2_048],
     start,
   },
   {
-    ...PROMISES,
+    ...GUARANTEES,
     key: 'holdfast-http',
     name: 'Holdfast, HTTP',
     how: 'HTTP/1.1 keep-alive, one request at a time on each connection',
@@ -72,31 +72,31 @@ export const HOLDFAST: readonly Peer[] = [
   },
 ];
 
-export const HOLDFAST_JSON: Peer = {
-  ...PROMISES,
+export const HOLDFAST_JSON: Alternative = {
+  ...GUARANTEES,
   key: 'holdfast-json',
   name: 'Holdfast, JSON, frames of 64',
-  how: 'JSON WebSocket, 8 sockets, 64 ops a frame',
+  how: 'JSON WebSocket, 8 sockets, 64 ops per frame',
   client: 'holdfast-json',
   locksPerBlock: 64,
   concurrencies: [8, 32, 128, 512],
   start,
 };
 
-/** The same with `node:http` and `ws` instead of uWebSockets.js. */
-export const NODE_FRONT: readonly Peer[] = HOLDFAST.map((peer) => ({
+/** Holdfast with `node:http` and `ws` instead of uWebSockets.js. */
+export const NODE_FRONT: readonly Alternative[] = HOLDFAST.map((peer) => ({
   ...peer,
   key: peer.key.replace('holdfast', 'node'),
   name: peer.name.replace('Holdfast', '--front node'),
   start: (folder) => startVersion(folder, { args: ['--front', 'node'] }),
 }));
 
-/** The released version, as it is driven here. */
-export const RELEASED: readonly Peer[] = HOLDFAST.filter(({ locksPerBlock }) => locksPerBlock === 1).map(
-  (peer) => ({
-    ...peer,
-    key: peer.key.replace('holdfast', 'release'),
-    name: peer.name.replace('Holdfast', `release ${RELEASE}`),
-    start: startRelease,
-  }),
-);
+/** Version 0.1.0, as the baseline of `--fronts`. */
+export const RELEASED: readonly Alternative[] = HOLDFAST.filter(
+  ({ locksPerBlock }) => locksPerBlock === 1,
+).map((peer) => ({
+  ...peer,
+  key: peer.key.replace('holdfast', 'release'),
+  name: peer.name.replace('Holdfast', `release ${RELEASE}`),
+  start: startRelease,
+}));

@@ -1,13 +1,13 @@
 /**
- * Holdfast's HTTP API over keep-alive connections, one request at a time on
- * each, written by hand: what is compared is the server, not an HTTP client.
+ * A client for Holdfast's HTTP API, with one request at a time on each keep-alive connection. It uses raw
+ * sockets, so that the benchmark measures the server and not an HTTP library.
  */
 import { randomUUID } from 'node:crypto';
 import { connect as connectTo, type Socket } from 'node:net';
 import type { LockClient, Shape } from '../../alternative.ts';
 
 const TTL_MS = 30_000;
-/** In the open model. */
+/** The minimum number of connections, which matters in the open model. */
 const CONNECTIONS_MIN = 8;
 
 interface Target {
@@ -71,7 +71,7 @@ class HttpClient implements LockClient {
   private readonly queue: Waiting[] = [];
   private readonly tokens: string[] = [];
 
-  /** What every answer must have instead of the status of a lock. */
+  /** If set, the status that every response must have, instead of the lock API's statuses. */
   private readonly status: string | undefined;
 
   constructor({ url, status }: Target, shape: Shape) {
@@ -89,18 +89,18 @@ class HttpClient implements LockClient {
     const token = (this.tokens[block] = randomUUID());
     const body = `{"ttlMs":${TTL_MS},"lockToken":"${token}"}`;
     const head = `Content-Type: application/json\r\nContent-Length: ${body.length}`;
-    return this.ask('POST', block, `${head}\r\n\r\n${body}`, '201');
+    return this.request('POST', block, `${head}\r\n\r\n${body}`, '201');
   }
 
   release(block: number): Promise<void> {
-    return this.ask('DELETE', block, `Holdfast-Lock-Token: ${this.tokens[block]}\r\n\r\n`, '204');
+    return this.request('DELETE', block, `Holdfast-Lock-Token: ${this.tokens[block]}\r\n\r\n`, '204');
   }
 
   async close(): Promise<void> {
     for (const connection of this.connections) connection.close();
   }
 
-  private ask(method: string, block: number, rest: string, expected: string): Promise<void> {
+  private request(method: string, block: number, rest: string, expected: string): Promise<void> {
     const path = `/v1/locks/${this.shape.nameOf(block)}`;
     const request = `${method} ${path} HTTP/1.1\r\nHost: ${this.host}\r\n${rest}`;
     return new Promise((resolve, reject) => {

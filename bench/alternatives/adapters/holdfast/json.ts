@@ -1,6 +1,6 @@
 /**
- * Holdfast's JSON WebSocket. Frames are prepared, and of the answers only what is checked
- * is read: `JSON.parse` would make this program the slower half.
+ * A client for Holdfast's JSON WebSocket. Frames are prepared, and only the checked fields of a response are
+ * parsed, because `JSON.parse` would make the client the bottleneck.
  *
  *   [{"id":1000000,"op":"acquire","name":"…","ttlMs":30000,"lockToken":"xxxxxxxx-xxxx-4xxx-8xxx-xxxxxxxxxxxx"},…]
  *   [{"id":1000000,"status":201,"name":"…","lockToken":"…","fencingToken":7,…},…]
@@ -10,13 +10,13 @@ import { maskedHeaderBytes, TEXT, writeMaskedHeader } from '../../../../loadtest
 import { NAME_BYTES, type LockClient, type Shape } from '../../alternative.ts';
 import { SocketClient, TTL_MS, type Codec, type OnResponse } from './socket.ts';
 
-/** All ids have seven digits, so that all requests have one length. */
+/** All ids have seven digits, so that all requests have the same length. */
 const FIRST_ID = 1_000_000;
 const ID_AT = '{"id":'.length;
 const STATUS_AT = '{"id":1000000,"status":'.length;
 const FENCE_AT = STATUS_AT + '201,"name":"","lockToken":"","fencingToken":'.length + NAME_BYTES + 36;
 const GRANT_BYTES_MIN = FENCE_AT + '1,"mode":"exclusive","ttlMs":30000,"expiresInMs":1,"waitedMs":0'.length;
-/** Digits at the end of a token that count the claims of the run; the others are random. */
+/** The number of trailing digits of a token that hold a claim counter. The other digits are random. */
 const COUNTED = 8;
 const AFTER_TOKEN = '"}'.length;
 const BETWEEN = ','.length;
@@ -29,7 +29,7 @@ class JsonFrames implements Codec {
   private readonly acquires: Buffer[] = [];
   private readonly releases: Buffer[] = [];
   private readonly locks: number;
-  /** All requests of a kind have one length. */
+  /** All requests of one kind have the same length. */
   private acquireBytes = 0;
   private releaseBytes = 0;
   private claims = 0;
@@ -92,7 +92,7 @@ function frameOf(requests: readonly string[]): Buffer {
   return frame;
 }
 
-/** Puts `claim` at the end of every token: the last field of each request. */
+/** Writes `claim` to the end of every token, which is the last field of each request. */
 function count(frame: Buffer, requests: number, requestBytes: number, claim: Buffer): void {
   const inArray = requests === 1 ? 0 : 1;
   const last = frame.length - inArray - AFTER_TOKEN - COUNTED;
@@ -100,7 +100,7 @@ function count(frame: Buffer, requests: number, requestBytes: number, claim: Buf
     for (let digit = 0; digit < COUNTED; digit++) frame[at + digit] = claim[digit];
 }
 
-/** Where an answer ends that has no object in it. */
+/** Finds the end of a response that has no nested object. */
 function braceAfter(bytes: Uint8Array, from: number): number {
   let at = from;
   while (at < bytes.length && bytes[at++] !== BRACE);

@@ -1,6 +1,6 @@
 /**
- * Holdfast over WebSockets: a block is one frame, prepared by a codec of either protocol.
- * Each grant must have a higher fencing token than the one before it.
+ * A WebSocket client for Holdfast. A block is one frame, prepared by the codec of either protocol. The client
+ * checks that the fencing token of each name rises with every grant.
  */
 import { Connection, type Subprotocol } from '../../../../loadtest/transport/connection.ts';
 import { type LockClient, Overloaded } from '../../alternative.ts';
@@ -10,26 +10,28 @@ export const TTL_MS = 30_000;
 const GRANTED = 201;
 const RELEASED = 204;
 
-/** `fence` is that of a grant, `code` that of an error. */
+/** `fence` is the fencing token of a grant, and `code` is the code of an error. */
 export type OnResponse = (id: number, status: number, fence: number, code: string) => void;
 
-/** The frames of all blocks, and what is in the answers. The op `i` of a block has the id `block * locks + i`. */
+/**
+ * Prepares the frames of all blocks and decodes responses. Op `i` of a block has the id `block * locks + i`.
+ */
 export interface Codec {
   readonly subprotocol: Subprotocol;
-  /** The frame that takes the names of a block, with new tokens. */
+  /** The frame that acquires the names of a block, with new tokens. */
   acquire(block: number): Buffer;
   /** The frame that releases them. */
   release(block: number): Buffer;
   read(view: DataView, at: number, end: number, onResponse: OnResponse): void;
 }
 
-/** A block whose frame is open. */
+/** A block whose frame is in flight. */
 interface Open {
   left: number;
   expected: number;
   wrong: string;
-  /** Acquires that were answered with `overloaded`. */
-  refused: number;
+  /** The number of acquires that were rejected as `overloaded`. */
+  rejected: number;
   resolve(): void;
   reject(error: Error): void;
 }
@@ -43,7 +45,7 @@ export class SocketClient implements LockClient {
   private readonly fences: Float64Array;
   private flushing = false;
   private readonly onResponse: OnResponse = (id, status, fence, code) =>
-    this.answered(id, status, fence, code);
+    this.responded(id, status, fence, code);
 
   constructor(codec: Codec, blocks: number, locks: number) {
     this.codec = codec;
@@ -82,7 +84,7 @@ export class SocketClient implements LockClient {
 
   private send(block: number, frame: Buffer, expected: number): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.open.set(block, { left: this.locks, expected, wrong: '', refused: 0, resolve, reject });
+      this.open.set(block, { left: this.locks, expected, wrong: '', rejected: 0, resolve, reject });
       this.connections[block % SOCKETS].send(frame);
       if (this.flushing) return;
       this.flushing = true;
@@ -90,26 +92,26 @@ export class SocketClient implements LockClient {
     });
   }
 
-  /** One write a socket and turn, whatever the number of frames. */
+  /** Makes one write per socket and turn, regardless of the number of frames. */
   private flush(): void {
     this.flushing = false;
     for (const connection of this.connections) connection.flush();
   }
 
-  private answered(id: number, status: number, fence: number, code: string): void {
+  private responded(id: number, status: number, fence: number, code: string): void {
     const block = Math.floor(id / this.locks);
     const open = this.open.get(block);
-    if (open === undefined) throw new Error(`an answer to request ${id}, which is not open`);
+    if (open === undefined) throw new Error(`received a response to request ${id}, which is not pending`);
     if (status !== open.expected) open.wrong = code || `status ${status}`;
     else if (status === GRANTED) {
       if (!(fence > this.fences[id])) open.wrong = 'a fencing token that did not rise';
       this.fences[id] = fence;
     }
-    if (code === 'overloaded' && open.expected === GRANTED) open.refused++;
+    if (code === 'overloaded' && open.expected === GRANTED) open.rejected++;
     if (--open.left > 0) return;
     this.open.delete(block);
     if (open.wrong === '') open.resolve();
-    else open.reject(open.refused === this.locks ? new Overloaded(open.wrong) : new Error(open.wrong));
+    else open.reject(open.rejected === this.locks ? new Overloaded(open.wrong) : new Error(open.wrong));
   }
 
   private cut(reason: string): void {

@@ -1,31 +1,30 @@
 /**
- * The safety check over several processes that share names: each streams its
- * events to the one that started them, which puts them in the order of their
- * times before one checker sees them. The clock is CLOCK_MONOTONIC, which is
- * one for all processes of a machine.
+ * The safety check across several processes that share lock names. Each process streams its events to the
+ * parent, which sorts them by time and feeds them to one checker. The clock is CLOCK_MONOTONIC, which all
+ * processes of a machine share.
  *
- * A message says up to which time it is complete, so that what waits for the
- * other processes is at most what they did since their last messages.
+ * Each message states up to what time it is complete, so the parent buffers only the events since the slowest
+ * process's last message.
  */
-import type { ClaimObserver } from './safety.ts';
+import type { ClaimObserver } from './checker.ts';
 
-/** at, what, claim, and three numbers that depend on what it is. */
+/** The time, the event type, the claim, and three numbers that depend on the type. */
 const NUMBERS_EACH = 6;
-const ASKED = 1;
+const REQUESTED = 1;
 const GRANTED = 2;
 const RENEWED = 3;
 const ENDED = 4;
 
 export interface ClaimEvents {
-  /** There is no earlier event that was not sent. */
+  /** All events before this time have been sent. */
   readonly upTo: number;
   readonly events: Float64Array;
 }
 
-/** A process may be held up between reading two clocks: the tightest of so many readings counts. */
+/** A process may be preempted between reading two clocks, so the tightest of this many readings is used. */
 const CLOCK_READINGS = 20;
 
-/** `performance.now` of this process plus this is the clock of all. */
+/** The offset to add to this process's `performance.now` to get the shared clock. */
 export function sharedClockOffset(
   ownNow = (): number => performance.now(),
   sharedNow = (): number => Number(process.hrtime.bigint()) / 1e6,
@@ -48,8 +47,8 @@ export class ClaimEventWriter implements ClaimObserver {
   private readonly offset = sharedClockOffset();
   private numbers: number[] = [];
 
-  asked(at: number, claim: number, name: number, mode: number, limit: number): void {
-    this.numbers.push(at + this.offset, ASKED, claim, name, mode, limit);
+  requested(at: number, claim: number, name: number, mode: number, limit: number): void {
+    this.numbers.push(at + this.offset, REQUESTED, claim, name, mode, limit);
   }
 
   granted(at: number, claim: number, until: number, fencingToken: number): void {
@@ -73,7 +72,7 @@ export class ClaimEventWriter implements ClaimObserver {
 
 interface Stream {
   readonly parts: Float64Array[];
-  /** Number of the next event in the first part. */
+  /** The index of the next event in the first part. */
   next: number;
   upTo: number;
 }
@@ -94,7 +93,7 @@ export class ClaimEventMerge {
     this.flush();
   }
 
-  /** The process has ended: nobody waits for it any more. */
+  /** The process has exited, so the merge no longer waits for its events. */
   end(process: number): void {
     this.streams[process].upTo = Infinity;
     this.flush();
@@ -106,7 +105,7 @@ export class ClaimEventMerge {
       const [events] = first.parts;
       const at = first.next * NUMBERS_EACH;
       if (events[at] > until) return;
-      this.tell(events, at);
+      this.deliver(events, at);
       if (++first.next * NUMBERS_EACH >= events.length) {
         first.parts.shift();
         first.next = 0;
@@ -127,9 +126,9 @@ export class ClaimEventMerge {
     return earliest;
   }
 
-  private tell(events: Float64Array, i: number): void {
+  private deliver(events: Float64Array, i: number): void {
     const [at, what, claim, a, b, c] = events.subarray(i, i + NUMBERS_EACH);
-    if (what === ASKED) this.observer.asked(at, claim, a, b, c);
+    if (what === REQUESTED) this.observer.requested(at, claim, a, b, c);
     else if (what === GRANTED) this.observer.granted(at, claim, a, b);
     else if (what === RENEWED) this.observer.renewed(at, claim, a, b);
     else this.observer.ended(at, claim);

@@ -1,11 +1,11 @@
 /**
- * Profiles: what the rate of a run does over time.
+ * Profiles: how the rate of a run changes over time.
  *
- *   steady   the rate, all the time
- *   soak     the same for an hour, if no time is given
- *   ramp     from one rate to another, evenly
- *   peak     the rate, a third of the time another, the rate again
- *   step     from one rate to another in steps, until one is not held: the last one that was is the knee
+ *   steady   a constant rate
+ *   soak     a constant rate, for an hour by default
+ *   ramp     a linear change from one rate to another
+ *   peak     the base rate, with a higher rate during the middle third
+ *   step     rises in steps until one is not sustained; the last sustained step is the knee
  */
 import type { Stretch } from './rate.ts';
 
@@ -16,15 +16,15 @@ const SECONDS = 30;
 const SOAK_SECONDS = 3_600;
 const STEPS = 10;
 const STEP_SECONDS = 10;
-/** In the first second of a step the rate changes; the others are judged. */
+/** The rate changes in the first second of a step, so only the later seconds are judged. */
 const STEP_SECONDS_MIN = 2;
-/** Of the rate: where a ramp and steps begin, and how high a peak is, if nothing else is said. */
+/** Defaults, as multiples of the rate: where a ramp or steps begin, and the height of a peak. */
 const LOW = 0.1;
 const HIGH = 3;
 
 export interface ProfileTargets {
   readonly profile: ProfileName;
-  /** Ops a second. Of ramp and step it is where they end, unless `to` is given. */
+  /** In ops/s. For ramp and step it is the final rate, unless `to` is given. */
   readonly rate: number;
   readonly seconds?: number | undefined;
   readonly from?: number | undefined;
@@ -32,7 +32,7 @@ export interface ProfileTargets {
   readonly steps?: number | undefined;
 }
 
-/** The measured time of a run. */
+/** Returns the stretches that make up the measured time. */
 export function stretchesOf(targets: ProfileTargets): Stretch[] {
   const { profile, rate, steps = STEPS } = targets;
   const seconds = targets.seconds ?? (profile === 'soak' ? SOAK_SECONDS : SECONDS);

@@ -1,30 +1,29 @@
 /**
- * The open model: arrivals come by the clock, whatever the server does. An
- * arrival that finds no free client waits for one, and its latency counts from
- * the time at which it was due.
+ * Generates arrivals in an open model: on schedule, regardless of the server's responses. An arrival that
+ * finds no free client waits for one, and its latency counts from the time at which it was due.
  */
-import type { Recorder } from './results/recorder.ts';
+import type { Recorder } from '../results/recorder.ts';
 import { Arrivals, type Stretch } from './rate.ts';
-import { opsOfArrival, type LoadSettings } from './settings.ts';
+import { opsOfArrival, type LoadSettings } from '../settings.ts';
 
 export interface ClockHandlers {
-  /** A client is free for an arrival. */
+  /** Whether a client is free for the next arrival. */
   hasFree(): boolean;
   arrive(dueAt: number): void;
-  /** Each millisecond or so, after the arrivals: what else is due, and what is to be flushed. */
+  /** Called about once per millisecond, after the arrivals, to send other due ops and flush. */
   turn(now: number): void;
 }
 
-/** An engine runs from start to end in these steps; `ready` is where the processes of a run wait for each other. */
+/** Lets the processes of a run wait for each other after their setup. */
 export interface EngineHooks {
-  /** Resolves to when the clock shall start, in ms of `performance.now`. */
+  /** Resolves to the start time, on the `performance.now` clock. */
   ready(): Promise<number>;
 }
 
 export class Clock {
   private readonly settings: LoadSettings;
   private readonly recorder: Recorder;
-  /** Ops that start with an arrival: in a frame there are many. */
+  /** The number of ops that one arrival starts: a whole frame in the fast engine. */
   private readonly opsAtOnce: number;
   private endAt = Infinity;
 
@@ -34,7 +33,7 @@ export class Clock {
     this.opsAtOnce = opsAtOnce;
   }
 
-  /** The measured time ends now. */
+  /** Ends the measured time now. */
   stop(): void {
     const now = performance.now();
     this.recorder.stop(now);
@@ -54,7 +53,7 @@ export class Clock {
     if (this.endAt !== Infinity) this.recorder.stop(performance.now());
     this.endAt = Math.min(this.endAt, measuredAt + seconds * 1000);
     return new Promise((resolve) => {
-      // What was due while every client waited for the server was not late because of the driver.
+      // An arrival that was due while all clients were busy does not count as driver lag.
       let starvedAt = -Infinity;
       const tick = (): void => {
         const now = performance.now();
@@ -74,7 +73,7 @@ export class Clock {
     });
   }
 
-  /** Arrivals that found no free client to the end are unanswered, not forgotten. */
+  /** Counts the arrivals that never found a free client as unsent. */
   private unsent(arrivals: Arrivals): void {
     for (; arrivals.nextAt < this.endAt; arrivals.shift()) {
       this.recorder.unsent(arrivals.nextAt, this.opsAtOnce);

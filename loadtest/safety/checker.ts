@@ -1,28 +1,27 @@
 /**
- * Watches who believes to hold what. A client believes it from the grant's
- * answer until it sends the release, at most until the deadline: send time +
- * waitedMs + expiresInMs, all on one clock. Two beliefs that must not be at one
- * time, or a fencing token that is not above that of an exclusive grant known
- * before this one was asked for, is a violation.
+ * Tracks which clients believe they hold which locks. A client believes it from the response that grants the
+ * lock until it sends the release, or at most until its deadline: send time + waitedMs + expiresInMs, all on
+ * one clock. There are two violations: conflicting beliefs that overlap in time, and a fencing token that is
+ * not above that of an exclusive grant known before the request was sent.
  *
- * It is told of events in the order of their times, and keeps what is believed
- * now and one number per name: it can run along for hours.
+ * Events must arrive in time order. The checker stores only the current beliefs and one number per name, so
+ * it can run for hours.
  *
- *   asked ─► granted ─ renewed … ─► ended
- *     └─ refused, unanswered ─► ended
+ *   requested ─► granted ─ renewed … ─► ended
+ *     └─ rejected, no response ─► ended
  */
-import type { Safety } from './results/result.ts';
+import type { Safety } from '../results/result.ts';
 
 /** As in src/platform/op.ts. */
 export const SafetyMode = { exclusive: 0, shared: 1, semaphore: 2 } as const;
 
-/** Times are ms of one monotonic clock; a claim's number is its own among all processes. */
+/** Times are in ms on one monotonic clock. Claim numbers are unique across all processes. */
 export interface ClaimObserver {
-  asked(at: number, claim: number, name: number, mode: number, limit: number): void;
+  requested(at: number, claim: number, name: number, mode: number, limit: number): void;
   granted(at: number, claim: number, until: number, fencingToken: number): void;
-  /** It is believed until then, from now on; `fencingToken` is 0 where the answer does not tell it. */
+  /** Extends the belief to `until`. `fencingToken` is 0 if the response does not include it. */
   renewed(at: number, claim: number, until: number, fencingToken: number): void;
-  /** Nobody believes in it any more, or ever did. */
+  /** The client no longer believes it holds the claim, or the claim was never granted. */
   ended(at: number, claim: number): void;
 }
 
@@ -31,7 +30,7 @@ interface Claim {
   readonly name: number;
   readonly mode: number;
   readonly limit: number;
-  /** The highest exclusive token known when it was asked for. */
+  /** The highest exclusive fencing token that was known when the claim was requested. */
   readonly floor: number;
   fencingToken: number;
   until: number;
@@ -61,12 +60,12 @@ export class SafetyChecker implements ClaimObserver {
     };
   }
 
-  /** Claims that are believed or asked for. */
+  /** The number of claims that are held or requested. */
   get size(): number {
     return this.claims.size;
   }
 
-  asked(_at: number, claim: number, name: number, mode: number, limit: number): void {
+  requested(_at: number, claim: number, name: number, mode: number, limit: number): void {
     const floor = this.highest.get(name) ?? 0;
     this.claims.set(claim, { number: claim, name, mode, limit, floor, fencingToken: 0, until: 0 });
   }
@@ -80,7 +79,7 @@ export class SafetyChecker implements ClaimObserver {
     if (claim.mode === SafetyMode.exclusive) {
       this.highest.set(claim.name, Math.max(fencingToken, this.highest.get(claim.name) ?? 0));
     }
-    // An answer that came too late is not believed.
+    // A client does not rely on a grant that arrives after its deadline.
     if (until > at) this.addHolder(at, claim);
     else this.claims.delete(number);
   }
@@ -90,9 +89,9 @@ export class SafetyChecker implements ClaimObserver {
     if (claim === undefined) return;
     if (fencingToken !== 0 && fencingToken !== claim.fencingToken) {
       this.fallingFences++;
-      this.tell(`a renewal of ${this.shown(claim)} answered the fencing token ${fencingToken}`);
+      this.addExample(`a renewal of ${this.shown(claim)} returned the fencing token ${fencingToken}`);
     }
-    // What had run out may be another's by now: the renewal says that it is not.
+    // A renewal revives a belief that had expired, so check it again against the current holders.
     const wasOver = claim.until <= at;
     claim.until = Math.max(claim.until, until);
     if (wasOver && until > at) {
@@ -113,19 +112,23 @@ export class SafetyChecker implements ClaimObserver {
     const isTwice = claim.mode === SafetyMode.exclusive && claim.fencingToken === highest;
     if (claim.fencingToken > claim.floor && !isTwice) return;
     this.fallingFences++;
-    this.tell(`${this.shown(claim)} was asked for after the fencing token ${claim.floor} was known`);
+    this.addExample(`${this.shown(claim)} was requested after the fencing token ${claim.floor} was known`);
   }
 
   private addHolder(at: number, claim: Claim): void {
     const holders = (this.holders.get(claim.name) ?? []).filter((holder) => holder.until > at);
     const inConflict = holders.filter((other) => isConflict(claim, other));
-    const places = claim.mode === SafetyMode.semaphore ? holders.length + 1 : 0;
+    const permits = claim.mode === SafetyMode.semaphore ? holders.length + 1 : 0;
     if (inConflict.length > 0) {
       this.twoHolders++;
-      this.tell(`two holders at ${at.toFixed(1)} ms: ${this.shown(inConflict[0])} and ${this.shown(claim)}`);
-    } else if (places > claim.limit) {
+      this.addExample(
+        `two holders at ${at.toFixed(1)} ms: ${this.shown(inConflict[0])} and ${this.shown(claim)}`,
+      );
+    } else if (permits > claim.limit) {
       this.twoHolders++;
-      this.tell(`${places} holders of a semaphore of ${claim.limit}: the last is ${this.shown(claim)}`);
+      this.addExample(
+        `${permits} holders of a semaphore of ${claim.limit}: the last is ${this.shown(claim)}`,
+      );
     }
     holders.push(claim);
     this.holders.set(claim.name, holders);
@@ -143,12 +146,12 @@ export class SafetyChecker implements ClaimObserver {
     return `claim ${claim.number} of ${this.nameOf(claim.name)} (token ${claim.fencingToken}, until ${claim.until.toFixed(1)} ms)`;
   }
 
-  private tell(example: string): void {
+  private addExample(example: string): void {
     if (this.examples.length < EXAMPLES_MAX) this.examples.push(example);
   }
 }
 
-/** The two may not hold the lock together, whatever the number of holders. */
+/** Whether the two claims exclude each other, regardless of the number of holders. */
 function isConflict(one: Claim, other: Claim): boolean {
   if (one.mode !== other.mode) return true;
   return one.mode === SafetyMode.exclusive;

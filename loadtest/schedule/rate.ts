@@ -1,12 +1,12 @@
 /**
- * The rate as a function of time: stretches that follow each other, in each of
- * which it changes evenly. Arrivals come where its integral reaches the next
- * whole number, so that they depend on nothing but the clock.
+ * The rate as a function of time: a sequence of stretches, in each of which it changes linearly. An arrival
+ * is due whenever the integral of the rate reaches the next whole number, so arrivals depend only on the
+ * clock.
  */
 
 export interface Stretch {
   readonly seconds: number;
-  /** Ops a second at its begin and its end. */
+  /** The rate at the start and at the end, in ops/s. */
   readonly from: number;
   readonly to: number;
 }
@@ -29,21 +29,21 @@ export function opsUntil(stretches: readonly Stretch[], seconds: number): number
   return ops;
 }
 
-/** The times at which clients arrive, one after the other. */
+/** Iterates over the arrival times. */
 export class Arrivals {
   private readonly stretches: readonly Stretch[];
   private readonly opsEach: number;
   private stretch = 0;
-  /** When the stretch began (ms), and the arrivals that were due by then. */
+  /** When the current stretch began (ms), and how many arrivals were due before it. */
   private beganAt: number;
   private before = 0;
   private next: number;
-  /** The next one, in ms; Infinity when there are no more. */
+  /** The time of the next arrival, in ms; Infinity after the last one. */
   nextAt = 0;
 
   /**
-   * @param opsEach ops that an arrival stands for
-   * @param phase 0 up to 1: shifts the arrivals between those of other processes of the same rate
+   * @param opsEach the number of ops per arrival
+   * @param phase in [0, 1): offsets the arrivals so that they interleave with those of other processes
    */
   constructor(stretches: readonly Stretch[], opsEach: number, startMs: number, phase = 0) {
     this.stretches = stretches;
@@ -70,7 +70,7 @@ export class Arrivals {
     return Infinity;
   }
 
-  /** Seconds into the stretch at which `ops` are due. */
+  /** Returns how many seconds into the stretch `ops` ops are due. */
   private within(ops: number): number {
     const { seconds, from, to } = this.stretches[this.stretch];
     const slope = (to - from) / seconds;

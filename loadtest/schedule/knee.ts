@@ -1,21 +1,24 @@
 /**
- * Watches a run whose rate rises in steps, and ends it when the server can't hold
- * a step. The first second of a step is not judged, because the rate changes in it.
+ * Watches a run whose rate rises in steps, and stops it when the server cannot sustain a step. The first
+ * second of a step is not judged, because the rate changes during it.
  */
-import { addUp, millisecondsAt } from './results/latency.ts';
+import { addUp, millisecondsAt } from '../results/latency.ts';
 import { opsUntil, type Stretch } from './rate.ts';
-import type { Second } from './results/timeline.ts';
+import type { Second } from '../results/timeline.ts';
 
 export interface StepLimits {
   readonly p95Ms: number;
-  /** Answers of the ops that were due, 0–1. */
+  /** The minimum share of due ops that must get a response, from 0 to 1. */
   readonly achieved: number;
-  /** Refused acquires have no release, so that fewer ops are due than the rate says: those that were sent count. */
+  /**
+   * A rejected acquire is not followed by a release, so compare with the ops actually sent, not the nominal
+   * rate.
+   */
   readonly isRejectable: boolean;
 }
 
 export interface StepFound {
-  /** Ops a second that were due. */
+  /** The offered rate, in ops/s. */
   readonly rate: number;
   readonly achieved: number;
   readonly p50Ms: number;
@@ -39,12 +42,12 @@ export class Knee {
     this.limits = limits;
   }
 
-  /** The highest rate that was held, 0 if none. */
+  /** The highest sustained rate; 0 if no step was sustained. */
   get rate(): number {
     return this.found.findLast((step) => step.held)?.rate ?? 0;
   }
 
-  /** The next second of the measured time, of all processes; returns whether to go on. */
+  /** Adds the next second of the measured time, merged over all processes. Returns whether to continue. */
   see(second: Second): boolean {
     const stretch = this.stretches[this.found.length];
     if (stretch === undefined) return false;
