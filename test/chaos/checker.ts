@@ -5,7 +5,7 @@
  * server.
  */
 
-/** A claim that a client was told it holds. */
+/** A claim that was granted to a client. */
 export interface Held {
   readonly name: string;
   readonly client: string;
@@ -75,5 +75,5 @@ function checkFencing(claims: readonly Held[], wrong: string[]): void {
 function shown(claim: Held): string {
   const { name, client, fencingToken, askedAt, grantedAt, believedUntil } = claim;
   const times = [askedAt, grantedAt, believedUntil].map((at) => at.toFixed(1));
-  return `${client} held ${name} (${fencingToken}): asked ${times[0]}, granted ${times[1]}, believed until ${times[2]}`;
+  return `${client} held ${name} (${fencingToken}): requested ${times[0]}, granted ${times[1]}, believed until ${times[2]}`;
 }

@@ -1,7 +1,6 @@
 /**
- * Many clients that compete for a few locks, through lost connections, restarts
- * and takeovers. Each works like a careful client: it repeats a request with an
- * unknown outcome with the same token.
+ * Many clients that compete for a few locks, through lost connections, restarts and takeovers. Each behaves
+ * like a careful client: it retries a request with an unknown outcome with the same token.
  *
  *   idle ─acquire─► held ─hold, sometimes renew─► released ─► idle
  */
@@ -18,7 +17,7 @@ export interface ContenderSettings {
   readonly sockets: number;
   readonly clientsPerSocket: number;
   readonly ttlMs: number;
-  /** If an answer takes longer, the client connects again. */
+  /** If a response takes longer, the client connects again. */
   readonly responseMs?: number;
 }
 
@@ -27,7 +26,7 @@ const GIVE_UP_MS = 30_000;
 
 interface Settled {
   readonly response: BinaryResponse;
-  /** When the answered attempt was sent. */
+  /** When the attempt that got the response was sent. */
   readonly sentAt: number;
   readonly attempts: number;
 }
@@ -36,9 +35,9 @@ export class Contenders {
   readonly held: Held[] = [];
   /** Violations that the clients saw. */
   readonly wrong: string[] = [];
-  /** Number of answers to acquires, by status. */
+  /** The number of responses to acquires, by status. */
   readonly statuses = new Map<number, number>();
-  /** The longest time from the first attempt to the final answer. */
+  /** The longest time from the first attempt to the final response. */
   longestMs = 0;
   private readonly settings: ContenderSettings;
   private readonly lines: Line[];
@@ -100,7 +99,7 @@ export class Contenders {
     if (response.status === 410 && attempts > 1) return;
     if (response.status !== 201 && !(response.status === 200 && attempts > 1)) {
       this.wrong.push(
-        `${client}: acquire of ${name} answered ${response.status} at attempt ${attempts}: ${response.detail}`,
+        `${client}: acquire of ${name} returned ${response.status} at attempt ${attempts}: ${response.detail}`,
       );
       return;
     }
@@ -146,10 +145,10 @@ export class Contenders {
     const { response, attempts } = await this.settle(line, { op: 'release', name, token });
     if (response.status === 204 || response.status === 503) return;
     if (response.status === 410 && (attempts > 1 || performance.now() > deadline)) return;
-    this.wrong.push(`${client}: release of ${name} answered ${response.status}`);
+    this.wrong.push(`${client}: release of ${name} returned ${response.status}`);
   }
 
-  /** Repeats a request until its outcome is known. */
+  /** Retries a request until its outcome is known. */
   private async settle(line: Line, request: BinaryRequest): Promise<Settled> {
     const startedAt = performance.now();
     for (let attempts = 1; ; attempts++) {
@@ -158,7 +157,7 @@ export class Contenders {
         const { response } = await line.ask(request);
         if (response.status !== 504) {
           this.longestMs = Math.max(this.longestMs, performance.now() - startedAt);
-          // A 503 is the answer to this attempt only; an earlier one may have taken effect.
+          // A 503 is the response to this attempt only; an earlier one may have taken effect.
           if (response.status !== 503 || attempts === 1) return { response, sentAt, attempts };
         }
       } catch (error) {

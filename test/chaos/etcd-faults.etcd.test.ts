@@ -1,7 +1,7 @@
 /**
- * Tests an etcd that is killed, frozen or without a quorum. Requests to it must
- * end while it is away, the other shard must keep working, and once etcd is
- * back everything must work without a restart of Holdfast.
+ * Tests an etcd that is killed, frozen or without a quorum. Requests to it must complete during the outage,
+ * the other shard must keep working, and once etcd is back everything must work without a restart of
+ * Holdfast.
  */
 import { randomBytes } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -19,14 +19,14 @@ const REQUEST_TIMEOUT_MS = 2_000;
 const OUTAGE_MS = 6_000;
 const LONG_TIMEOUT_MS = 60_000;
 
-interface Asked {
+interface Attempt {
   readonly name: string;
   readonly token: Buffer;
   readonly response: BinaryResponse;
 }
 
 /** Acquires each name. */
-async function acquireEach(socket: BinarySocket, names: readonly string[]): Promise<Asked[]> {
+async function acquireEach(socket: BinarySocket, names: readonly string[]): Promise<Attempt[]> {
   return Promise.all(
     names.map(async (name) => {
       const token = randomBytes(16);
@@ -41,17 +41,17 @@ function namesOf(round: string): string[] {
 }
 
 /** Separates served from failed requests, and checks the errors of the failed ones. */
-function judge(asked: readonly Asked[]): { served: Asked[]; failed: Asked[] } {
-  const served = asked.filter(({ response }) => response.status === 201);
-  const failed = asked.filter(({ response }) => response.status !== 201);
+function judge(results: readonly Attempt[]): { served: Attempt[]; failed: Attempt[] } {
+  const served = results.filter(({ response }) => response.status === 201);
+  const failed = results.filter(({ response }) => response.status !== 201);
   for (const { response } of failed) {
     expect([CODES.shard_unavailable.wire, CODES.outcome_unknown.wire]).toContain(response.code);
   }
   return { served, failed };
 }
 
-/** Repeats each request with the same token until every name is acquired. */
-async function retryUntilAcquired(socket: BinarySocket, failed: readonly Asked[]): Promise<number> {
+/** Retries each request with the same token until every name is acquired. */
+async function retryUntilAcquired(socket: BinarySocket, failed: readonly Attempt[]): Promise<number> {
   const startedAt = performance.now();
   for (const { name, token } of failed) {
     for (;;) {
@@ -87,7 +87,7 @@ describe.skipIf(etcdMissing)('one of two shards', () => {
       () => stage.etcd[1].members[0].kill(),
       () => stage.etcd[1].members[0].start(),
     ],
-    ['frozen and woken', () => stage.etcd[1].members[0].pause(), () => stage.etcd[1].members[0].resume()],
+    ['frozen and resumed', () => stage.etcd[1].members[0].pause(), () => stage.etcd[1].members[0].resume()],
   ];
   test.each(faults)(
     '%s',
@@ -97,8 +97,8 @@ describe.skipIf(etcdMissing)('one of two shards', () => {
       const first = await acquireEach(socket, namesOf(`${title}/1`));
       await pause(OUTAGE_MS / 2);
       const second = await acquireEach(socket, namesOf(`${title}/2`));
-      for (const asked of [first, second]) {
-        const { served, failed } = judge(asked);
+      for (const results of [first, second]) {
+        const { served, failed } = judge(results);
         expect(served.length).toBeGreaterThan(10);
         expect(failed.length).toBeGreaterThan(10);
       }
@@ -112,7 +112,7 @@ describe.skipIf(etcdMissing)('one of two shards', () => {
       const failed = [...judge(first).failed, ...judge(second).failed];
       const tookMs = await retryUntilAcquired(socket, failed);
       console.log(
-        `shard ${title}: ${failed.length} requests refused, all taken ${tookMs.toFixed(0)} ms after it was back`,
+        `shard ${title}: ${failed.length} requests rejected, all acquired ${tookMs.toFixed(0)} ms after it was back`,
       );
       for (const { response } of await acquireEach(socket, namesOf(`${title}/3`)))
         expect(response.status).toBe(201);
@@ -124,14 +124,14 @@ describe.skipIf(etcdMissing)('one of two shards', () => {
   test('frozen for a moment: requests wait, none fails', async () => {
     const socket = await BinarySocket.open(stage.server.wsUrl);
     stage.etcd[1].members[0].pause();
-    const asked = acquireEach(socket, namesOf('moment'));
+    const results = acquireEach(socket, namesOf('moment'));
     await pause(600);
     stage.etcd[1].members[0].resume();
-    expect(judge(await asked).failed).toEqual([]);
+    expect(judge(await results).failed).toEqual([]);
     socket.close();
   });
 
-  test('frozen again and again under load: one holder, rising tokens, nothing acknowledged lost', async () => {
+  test('frozen repeatedly under load: one holder, rising tokens, nothing acknowledged lost', async () => {
     const contenders = new Contenders({
       wsUrl: () => stage.server.wsUrl,
       names: Array.from({ length: 40 }, (_, i) => `fault/load/${i}`),
@@ -159,16 +159,16 @@ describe.skipIf(etcdMissing)('one of two shards', () => {
   }, 120_000);
 });
 
-describe.skipIf(etcdMissing)('a process that is to stop while its etcd is away', () => {
+describe.skipIf(etcdMissing)('a process that is stopped while its etcd is down', () => {
   const stage = new Stage('etcd', [1]);
   beforeAll(() => stage.open(), PROVISION_MS);
   afterAll(() => stage.close());
 
-  test.each(['kill', 'pause'] as const)('does not wait for it for long (%s)', async (fault) => {
+  test.each(['kill', 'pause'] as const)('does not wait long for etcd (%s)', async (fault) => {
     const server = await stage.start({ args: ['--request-timeout-ms', String(LONG_TIMEOUT_MS)] });
     const [member] = stage.etcd[0].members;
     await member[fault]();
-    // It is killed if it waits for as long as a request may take.
+    // `stop` kills the process if it waits for a full request timeout.
     expect(await server.stop(LONG_TIMEOUT_MS)).toMatchObject({ code: 0 });
     if (fault === 'kill') await member.start();
     else member.resume();
@@ -183,29 +183,27 @@ describe.skipIf(etcdMissing)('a shard of three members', () => {
   }, PROVISION_MS);
   afterAll(() => stage.close());
 
-  test('goes on when any one of them is killed, and serves again when a quorum is back', async () => {
+  test('keeps serving when any one member is killed, and recovers when a lost quorum returns', async () => {
     const socket = await BinarySocket.open(stage.server.wsUrl);
     const { members } = stage.etcd[0];
     for (const [i, member] of members.entries()) {
       await member.kill();
-      const asked = await acquireEach(socket, namesOf(`one/${i}`));
-      const tookMs = await retryUntilAcquired(socket, judge(asked).failed);
-      console.log(`member ${i} of three killed: everything taken after ${tookMs.toFixed(0)} ms`);
+      const results = await acquireEach(socket, namesOf(`one/${i}`));
+      const tookMs = await retryUntilAcquired(socket, judge(results).failed);
+      console.log(`member ${i} of three killed: all acquired after ${tookMs.toFixed(0)} ms`);
       await member.start();
     }
     await members[0].kill();
     await members[1].kill();
     await pause(1_000);
-    const asked = await acquireEach(socket, namesOf('quorum'));
-    const { served, failed } = judge(asked);
+    const results = await acquireEach(socket, namesOf('quorum'));
+    const { served, failed } = judge(results);
     expect(served.length).toBeGreaterThan(10);
     expect(failed.length).toBeGreaterThan(10);
     await pause(OUTAGE_MS);
     await members[1].start();
     const tookMs = await retryUntilAcquired(socket, failed);
-    console.log(
-      `quorum lost for ${OUTAGE_MS} ms: everything taken ${tookMs.toFixed(0)} ms after it was back`,
-    );
+    console.log(`quorum lost for ${OUTAGE_MS} ms: all acquired ${tookMs.toFixed(0)} ms after it was back`);
     await members[0].start();
     socket.close();
   }, 180_000);

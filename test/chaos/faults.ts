@@ -2,7 +2,7 @@
  * Kills, freezes and restarts parts of a cluster of several processes and etcd
  * clusters, one after the other and under load. Contenders check exclusion and
  * fencing tokens, and a steady load measures every pause. `npm run bench:faults`
- * is the long run, processes.test.ts the short one.
+ * is the long run, and processes.etcd.test.ts the short one.
  *
  *   for each event: calm ─► fault ─► healed ─► all own their slots again ─► calm
  */
@@ -25,7 +25,7 @@ export interface FaultSettings {
   /** Groups of slots whose pauses are measured separately. Each group is one slot. */
   readonly groups: number;
   readonly contenders: number;
-  /** Locks that they fight for. */
+  /** The number of locks that the contenders compete for. */
   readonly contended: number;
   /** How long a process stays dead, and how long an etcd member stays stopped. */
   readonly downMs: number;
@@ -41,17 +41,17 @@ export interface EventReport {
   readonly event: string;
   readonly seconds: number;
   readonly ops: number;
-  /** The longest time without any answer. */
+  /** The longest time without any response. */
   readonly pauseMs: number;
   /**
-   * Time without an answer for the slots of the load: the longest on the worst
-   * slot, on the median slot, and the number of slots over 1 s.
+   * The longest time without a response per slot: its maximum and its median over the slots, and the number
+   * of slots over 1 s.
    */
   readonly slotPauseMs: number;
   readonly slotPauseP50Ms: number;
   readonly slotsPausedOver1s: number;
   readonly slots: number;
-  /** The longest time without an answer from each process, whichever process owned the slot. */
+  /** The longest time without a response from each process, whichever process owned the slot. */
   readonly processPauseMs: readonly number[];
   readonly rejected: Readonly<Record<string, number>>;
   /** Rejections by process. */
@@ -59,7 +59,7 @@ export interface EventReport {
   readonly unknown: number;
   readonly cut: number;
   readonly closed: number;
-  /** Violations: two holders, falling tokens, refused requests that took effect, lost grants. */
+  /** Violations: two holders, falling tokens, rejected requests that took effect, lost grants. */
   readonly violations: readonly string[];
   readonly p50Ms: number;
   readonly p99Ms: number;
@@ -78,7 +78,7 @@ export class Faults {
   private readonly settings: FaultSettings;
   private readonly steady: Steady;
   private readonly contenders: Contenders;
-  private violationsTold = 0;
+  private violationsReported = 0;
   private steps: { name: string; ms: number }[] = [];
 
   constructor(settings: FaultSettings) {
@@ -166,12 +166,12 @@ export class Faults {
   private newViolations(): string[] {
     const { wrong, held } = this.contenders;
     const all = [...this.steady.wrong, ...wrong, ...checkClaims(held)];
-    const fresh = all.slice(this.violationsTold);
-    this.violationsTold = all.length;
+    const fresh = all.slice(this.violationsReported);
+    this.violationsReported = all.length;
     return fresh;
   }
 
-  /** Adds violations that were found when the last requests ended to the last event. */
+  /** Attributes violations that were found during shutdown to the last event. */
   private addViolationsOfTheEnd(): void {
     const last = this.reports.at(-1);
     if (last === undefined) return;
@@ -188,7 +188,7 @@ export class Faults {
 
   /** Waits until the running processes own all slots again, each its share. */
   private settled(): Promise<void> {
-    return this.step('all slots in place', () => this.settings.processes.settled());
+    return this.step('all slots owned', () => this.settings.processes.settled());
   }
 
   private started(place: Place): Promise<void> {
@@ -239,13 +239,13 @@ export function faultTable(reports: readonly EventReport[], processNames: readon
   const head = [
     'event',
     'ops',
-    'pause of all',
-    'of the worst slot',
-    'of half the slots',
+    'pause: all slots',
+    'worst slot',
+    'median slot',
     'slots > 1 s',
     ...processNames.map((name) => `of ${name}`),
     'P50 / P99 / max ms',
-    'refused',
+    'rejected',
     'unknown',
     'cut',
     '1012',

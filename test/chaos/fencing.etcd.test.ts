@@ -1,7 +1,7 @@
 /**
  * Tests an owner that hangs longer than its lease (process frozen, main thread
  * blocked, or workers blocked) while others take over its slots. When it
- * continues, it must commit nothing, return no stale answers, and own slots
+ * continues, it must commit nothing, return no stale responses, and own slots
  * again. Also tests clocks that jump: no lock may be freed early, and nothing
  * may stall.
  */
@@ -32,11 +32,11 @@ const PRELOAD = pathToFileURL(join(ROOT, 'test/chaos/thread-faults.js')).href;
 type Case = [string, (place: Place) => Promise<void>, (place: Place) => Promise<void>];
 
 // Renewals and reads need no commit, only the round trip that proves the term. This case tests them alone.
-const READS_ONLY = 'frozen, asked to renew and read only';
+const READS_ONLY = 'frozen, with only renewals and reads';
 
 /**
- * Sends each request with its token until the status is one of `wanted`. Repeats
- * refused and unknown ones.
+ * Sends each request with its token until the status is one of `wanted`. Retries after a rejection or an
+ * unknown outcome.
  */
 async function insist(
   socket: BinarySocket,
@@ -50,12 +50,12 @@ async function insist(
     else expect(wanted, `${requests[i].op} of ${requests[i].name}`).toContain(status);
   }
   if (again.length === 0) return responses;
-  const repeated = await insist(
+  const retried = await insist(
     socket,
     again.map((i) => requests[i]),
     [...wanted, 200, 410],
   );
-  for (const [n, i] of again.entries()) responses[i] = repeated[n];
+  for (const [n, i] of again.entries()) responses[i] = retried[n];
   return responses;
 }
 
@@ -114,12 +114,12 @@ async function expectNew(
 type Late = readonly [BinaryResponse, BinaryResponse, BinaryResponse, BinaryResponse | undefined];
 
 /**
- * The server closes a socket with 1011 if requests stay unanswered far beyond
- * their timeout. That is a correct answer, too.
+ * The server closes a socket with 1011 if requests get no response long after their timeout. That outcome is
+ * correct too.
  */
 const UNANSWERED = 1_011;
 
-async function askOne(socket: BinarySocket, request: BinaryRequest): Promise<BinaryResponse> {
+async function sendOne(socket: BinarySocket, request: BinaryRequest): Promise<BinaryResponse> {
   try {
     return await socket.ask(request);
   } catch (error) {
@@ -143,28 +143,28 @@ const UNKNOWN: BinaryResponse = {
 };
 
 /** Sends requests of the former holder and of a new client to the hanging owner. */
-function askOld(
+function sendToOldOwner(
   socket: BinarySocket,
   pairs: readonly Pair[],
   tokens: readonly Uint8Array[],
   old: readonly BinaryResponse[],
   withAcquires: boolean,
 ): Promise<Late[]> {
-  const asked = pairs.map(({ name, other }, i) =>
+  const pending = pairs.map(({ name, other }, i) =>
     Promise.all([
-      askOne(socket, { op: 'renew', name, token: tokens[i] }),
-      askOne(socket, { op: 'get', name }),
-      askOne(socket, { op: 'verify', name, fencingToken: old[i].fencingToken }),
-      withAcquires ? askOne(socket, { op: 'acquire', name: other, owner: 'late' }) : undefined,
+      sendOne(socket, { op: 'renew', name, token: tokens[i] }),
+      sendOne(socket, { op: 'get', name }),
+      sendOne(socket, { op: 'verify', name, fencingToken: old[i].fencingToken }),
+      withAcquires ? sendOne(socket, { op: 'acquire', name: other, owner: 'late' }) : undefined,
     ]),
   );
-  const all = Promise.all(asked);
+  const all = Promise.all(pending);
   // Prevents an unhandled rejection; the result is checked later.
   all.catch(() => undefined);
   return all;
 }
 
-/** Checks that the answers match the current state: the other owner has both locks. */
+/** Checks that the responses match the current state: the other owner has both locks. */
 function judge(pairs: readonly Pair[], claims: readonly BinaryResponse[], responses: readonly Late[]): void {
   for (const [i, [renewed, shown, verified, acquired]] of responses.entries()) {
     const { name } = pairs[i];
@@ -178,7 +178,7 @@ function judge(pairs: readonly Pair[], claims: readonly BinaryResponse[], respon
   }
 }
 
-describe.skipIf(etcdMissing)('an owner that stood still', () => {
+describe.skipIf(etcdMissing)('an owner that stalled', () => {
   let folder: Awaited<ReturnType<typeof temporaryFolder>>;
   let shards: EtcdCluster[] = [];
   let processes: Processes;
@@ -203,7 +203,7 @@ describe.skipIf(etcdMissing)('an owner that stood still', () => {
     place.server.signal('SIGUSR2');
   }
 
-  function said(place: Place, words: string): Promise<void> {
+  function logged(place: Place, words: string): Promise<void> {
     return vi.waitFor(() => expect(place.server.output).toContain(words), { interval: 10 });
   }
 
@@ -232,45 +232,45 @@ describe.skipIf(etcdMissing)('an owner that stood still', () => {
     async (place) => place.freeze(),
     async (place) => place.wake(),
   ];
-  const blocked = (threads: 'main' | 'lanes'): Case => [
+  const blocked = (threads: 'main' | 'workers'): Case => [
     `its ${threads} blocked`,
     async (place) => {
       fault(place, { fault: 'block', threads });
-      await said(place, `fault begins: block in ${threads}`);
+      await logged(place, `fault begins: block in ${threads}`);
     },
     (place) => {
       rmSync(join(place.folder, 'fault.json'));
-      return said(place, `fault done: block in ${threads}`);
+      return logged(place, `fault done: block in ${threads}`);
     },
   ];
 
-  test.each([frozen('frozen'), frozen(READS_ONLY), blocked('main'), blocked('lanes')])(
-    '%s: commits nothing, tells nothing stale, takes part again',
+  test.each([frozen('frozen'), frozen(READS_ONLY), blocked('main'), blocked('workers')])(
+    '%s: commits nothing, returns nothing stale, and rejoins',
     async (title, stop, goOn) => {
-      const [still, other, third] = processes.places;
+      const [stalled, other, third] = processes.places;
       const isLoaded = title !== READS_ONLY;
       if (isLoaded) contend(title);
-      const pairs = await pairsOf(still, title);
+      const pairs = await pairsOf(stalled, title);
       const tokens = pairs.map(() => randomBytes(16));
-      const before = await BinarySocket.open(still.wsUrl);
+      const before = await BinarySocket.open(stalled.wsUrl);
       const old = await before.askAll(
         pairs.map(({ name }, i) => ({ op: 'acquire', name, token: tokens[i], ttlMs: 60_000, owner: 'old' })),
       );
       expect(new Set(old.map(({ status }) => status))).toEqual(new Set([201]));
 
-      await stop(still);
-      const asked = askOld(before, pairs, tokens, old, isLoaded);
+      await stop(stalled);
+      const pending = sendToOldOwner(before, pairs, tokens, old, isLoaded);
       const { claims, tookMs } = await takeAll(other, pairs, tokens);
       console.log(`${title}: every slot served by the others after ${tookMs.toFixed(0)} ms`);
       for (const [i, { fencingToken }] of claims.entries())
         expect(fencingToken).toBeGreaterThan(old[i].fencingToken);
 
-      await goOn(still);
-      judge(pairs, claims, await asked);
+      await goOn(stalled);
+      judge(pairs, claims, await pending);
       before.close();
       await expectNew(third, pairs, claims);
       await processes.settled();
-      await expectNew(still, pairs, claims);
+      await expectNew(stalled, pairs, claims);
       await expectSound(isLoaded ? 100 : 0);
     },
     120_000,
@@ -319,7 +319,7 @@ describe.skipIf(etcdMissing)('an owner that stood still', () => {
       const grantedAt = performance.now();
       const until = Math.min(...claims.map(({ waitedMs, expiresInMs }) => sentAt + waitedMs + expiresInMs));
       for (const place of places) fault(place, { fault: 'clock', ms });
-      for (const place of places) await saidTimes(place, 'fault done: clock in lanes', i + 1);
+      for (const place of places) await loggedTimes(place, 'fault done: clock in workers', i + 1);
       await expectHeld(socket, names, until);
       await expectFreeAt(socket, names, grantedAt + TTL_MS + FREED_LATE_MS);
       socket.close();
@@ -332,7 +332,7 @@ describe.skipIf(etcdMissing)('an owner that stood still', () => {
     await expectSound(100);
   }, 60_000);
 
-  function saidTimes(place: Place, words: string, times: number): Promise<void> {
+  function loggedTimes(place: Place, words: string, times: number): Promise<void> {
     const count = (): number => place.server.output.split(words).length - 1;
     return vi.waitFor(() => expect(count()).toBeGreaterThanOrEqual(times), { interval: 10 });
   }

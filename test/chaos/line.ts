@@ -2,8 +2,8 @@
  * A client connection that reconnects, to any of several processes, like that of
  * a careful client.
  *
- *   none ─ask─► connecting ─► up ─ cut, or no answer in time ─► none
- *                               └─ left (the server drains): answers still come, new requests go elsewhere
+ *   none ─ask─► connecting ─► up ─ cut, or response timeout  ─► none
+ *                               └─ left (the server drains): responses still arrive, new requests go elsewhere
  */
 import { BinarySocket, type BinaryResponse, type BinaryRequest } from '../e2e/sockets.ts';
 import { CODES } from '../../src/platform/errors.ts';
@@ -15,13 +15,13 @@ const GIVE_UP_MS = 30_000;
 export interface LineSettings {
   /** Returns the URL for the n-th try since the last successful connection. */
   readonly wsUrl: (tries: number) => string;
-  /** If an answer takes longer, the connection is closed. */
+  /** If a response takes longer, the connection is closed. */
   readonly responseMs?: number;
 }
 
 export interface Reply {
   readonly response: BinaryResponse;
-  /** The URL of the process that answered. */
+  /** The URL of the process that responded. */
   readonly url: string;
 }
 
@@ -36,7 +36,7 @@ export class Line {
     this.settings = settings;
   }
 
-  /** Sends a request. Rejects with a CutError if the connection ends before the answer. */
+  /** Sends a request. Rejects with a CutError if the connection ends before the response. */
   async ask(request: BinaryRequest): Promise<Reply> {
     const mine = (this.socket ??= this.connect());
     const socket = await mine.catch((error: unknown) => {
@@ -48,7 +48,7 @@ export class Line {
     return { response, url: socket.socket.url };
   }
 
-  /** Uses a new connection for later requests. Open ones still get their answers. */
+  /** Uses a new connection for later requests. Open ones still get their responses. */
   leave(): void {
     const left = this.socket;
     this.socket = undefined;

@@ -1,4 +1,4 @@
-/** For how long a lost shard is not served when nobody says how long the TTLs of its locks were. */
+/** Tests how long a lost shard stays unserved if the operator does not specify the longest TTL. */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -11,7 +11,7 @@ import { etcdMissing } from '../servers/missing/etcd.ts';
 import { temporaryFolder } from '../servers/holdfast.ts';
 import { Processes } from '../servers/processes.ts';
 
-/** So many that each shard has some. */
+/** Enough names that each shard has some. */
 const NAMES = Array.from({ length: 16 }, (_, i) => `lock-${i}`);
 const HOUR_MS = 3_600_000;
 
@@ -58,7 +58,7 @@ describe.skipIf(etcdMissing)('the locks of a lost shard', () => {
     return holdfast(command, folder.path, { HOLDFAST_URL: client.url });
   }
 
-  it('are waited for a minute if all TTLs were shorter', async () => {
+  it('cause a wait of one minute if all TTLs were shorter', async () => {
     await takeAll(10_000);
     await lose();
     const declared = await declare('--json');
@@ -69,14 +69,14 @@ describe.skipIf(etcdMissing)('the locks of a lost shard', () => {
     expect(waitMs).toBeLessThan(LIMITS.ttlUnnotedMs + 100);
   });
 
-  it('are waited for as briefly as the operator says, also if he says it later', async () => {
+  it('cause a shorter wait if the operator specifies one, even later', async () => {
     const declared = await declare('--longest-ttl', '1s');
     expect(declared, declared.stderr).toMatchObject({ code: 0 });
     expect(declared.stdout).toContain('They will be served in 1');
     await takeAll(10_000);
   });
 
-  it('are waited for an hour after one was taken for so long', async () => {
+  it('cause a wait of an hour once a lock has had a TTL of an hour', async () => {
     await takeAll(HOUR_MS);
     await lose();
     const declared = await declare('--json');
@@ -89,7 +89,7 @@ describe.skipIf(etcdMissing)('the locks of a lost shard', () => {
     await takeAll(HOUR_MS);
   });
 
-  it('need not be asked for when a process starts: one shard alone knows the long TTLs', async () => {
+  it('need not be queried when a process starts, because the other shard has recorded the long TTLs', async () => {
     const [place] = processes.places;
     await place.stop();
     await shards[1].members[0].kill();
@@ -97,7 +97,7 @@ describe.skipIf(etcdMissing)('the locks of a lost shard', () => {
     const statuses = new Set<number>();
     const responses = NAMES.map((name) => client.acquire(name, { ttlMs: HOUR_MS }));
     for (const { status } of await Promise.all(responses)) statuses.add(status);
-    // Those in the other shard are refused.
+    // Acquires of locks in the stopped shard are rejected.
     expect(statuses).toEqual(new Set([201, 503]));
     const longer = NAMES.map((name) => client.acquire(`${name}-longer`, { ttlMs: 5 * HOUR_MS }));
     for (const { status, body } of await Promise.all(longer))

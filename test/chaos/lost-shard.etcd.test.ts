@@ -1,4 +1,6 @@
-/** One of two shards loses all its members and data for good, and an operator declares it lost, under load. */
+/**
+ * One of two shards permanently loses all its members and data under load, and an operator declares it lost.
+ */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -14,7 +16,7 @@ import { checkClaims } from './checker.ts';
 import { Contenders } from './contenders.ts';
 
 const LOCKS = 16;
-/** What the clients use: each lock that was lost is over then. */
+/** The clients' TTL. After this time every lost lock has expired. */
 const TTL_MS = 2_000;
 
 describe.skipIf(etcdMissing)('a shard that lost everything', () => {
@@ -47,7 +49,7 @@ describe.skipIf(etcdMissing)('a shard that lost everything', () => {
     const command = (url: string, ...args: readonly string[]): Promise<Ran> =>
       holdfast(['shards', 'apply', '--lost', 's1', ...args], folder.path, { HOLDFAST_URL: url });
     const confirmed = ['--yes', 's1', '--longest-ttl', `${TTL_MS}ms`];
-    // Nobody relies on these. They show which shard a lock was in.
+    // No client relies on these locks. They only show which shard each name was in.
     const names = Array.from({ length: LOCKS }, (_, i) => `held/${i}`);
     for (const name of names) expect((await client.acquire(name, { ttlMs: 600_000 })).status).toBe(201);
     expect((await command(second.url, ...confirmed)).stderr).toContain('s1 has data');
@@ -58,7 +60,7 @@ describe.skipIf(etcdMissing)('a shard that lost everything', () => {
     await member.start();
     expect((await command(second.url)).stderr).toContain('nothing was done');
 
-    // The frozen process keeps the first command from going on, until both it and its process die.
+    // The frozen process blocks the first command until the process that runs the command is killed.
     second.freeze();
     const cut = command(first.url, ...confirmed);
     while (!(await hasKey(shards[0], LOST_KEY))) await pause(20);

@@ -29,7 +29,7 @@ describe.skipIf(etcdMissing)('an etcd that went back in time', () => {
     await folder?.remove();
   });
 
-  it('is not served by anybody until an operator says so, and grants no lock that is held', async () => {
+  it('is not served until an operator accepts it, and grants no lock that is held', async () => {
     const [member] = etcd.members;
     const clients = processes.places.map(({ url }) => new HttpClient(url));
     const data = join(folder.path, 'm0', 'data');
@@ -75,7 +75,7 @@ describe.skipIf(etcdMissing)('an etcd that went back in time', () => {
     }
   });
 
-  it('is accepted although nobody noticed, and at once if its operator wants that', async () => {
+  it('can be accepted even if the rollback went unnoticed, and at once on request', async () => {
     const [member] = etcd.members;
     const [place, other] = processes.places;
     await Promise.all([place.stop(), other.stop()]);
@@ -83,7 +83,7 @@ describe.skipIf(etcdMissing)('an etcd that went back in time', () => {
     await rm(join(folder.path, 'm0', 'data'), { recursive: true });
     await cp(join(folder.path, 'copy'), join(folder.path, 'm0', 'data'), { recursive: true });
     await member.start();
-    // Nothing is left that remembers how far the shard was.
+    // Remove the last record of the revision that the shard had reached.
     await rm(join(place.folder, 'data'), { recursive: true });
     await place.start();
     const client = new HttpClient(place.url);
@@ -96,7 +96,8 @@ describe.skipIf(etcdMissing)('an etcd that went back in time', () => {
     });
     expect(accepted, accepted.stderr).toMatchObject({ code: 0 });
     expect(accepted.stdout).toContain('served again immediately');
-    // An idle worker looks at its term once a second. If the command was faster, this commit tells it of the end.
+    // An idle worker checks its term once per second. If the command was faster, this commit is how it learns
+    // that the term ended.
     const first = await client.acquire('held-1');
     const after = first.body.code === 'shard_unavailable' ? await client.acquire('held-1') : first;
     expect([after.status, after.body.fencingToken > 2 ** 32]).toEqual([201, true]);

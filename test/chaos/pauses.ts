@@ -1,6 +1,6 @@
-/** Measures pauses: the gaps between answers, by process and by group of slots. Times in ms. */
+/** Measures pauses: the gaps between responses, by process and by group of slots. Times are in ms. */
 
-/** The answers in the order of their arrival. */
+/** The responses in the order of their arrival. */
 export class ResponseLog {
   private readonly at: number[] = [];
   private readonly group: number[] = [];
@@ -12,7 +12,7 @@ export class ResponseLog {
     this.process.push(process);
   }
 
-  /** The longest gaps between two answers, or between an answer and an end of [from, to). */
+  /** The longest gaps between two responses, or between a response and either end of [from, to). */
   pauses(from: number, to: number, groups: number, processes: number): Pauses {
     const all = new Gaps(1, from);
     const byGroup = new Gaps(groups, from);
@@ -35,30 +35,30 @@ export class ResponseLog {
 
 export interface Pauses {
   readonly responses: number;
-  /** The longest time without any answer. */
+  /** The longest time without any response. */
   readonly allMs: number;
-  /** The longest time without an answer on each group of slots. */
+  /** The longest time without a response on each group of slots. */
   readonly byGroupMs: readonly number[];
-  /** The longest time without an answer from each process. */
+  /** The longest time without a response from each process. */
   readonly byProcessMs: readonly number[];
 }
 
 class Gaps {
   private readonly last: number[];
-  private readonly currentLongest: number[];
+  private readonly longestGaps: number[];
 
   constructor(count: number, from: number) {
     this.last = Array.from({ length: count }, () => from);
-    this.currentLongest = Array.from({ length: count }, () => 0);
+    this.longestGaps = Array.from({ length: count }, () => 0);
   }
 
   responded(series: number, at: number): void {
-    this.currentLongest[series] = Math.max(this.currentLongest[series], at - this.last[series]);
+    this.longestGaps[series] = Math.max(this.longestGaps[series], at - this.last[series]);
     this.last[series] = at;
   }
 
   longest(to: number): number[] {
-    return this.currentLongest.map((gap, series) => Math.max(gap, to - this.last[series]));
+    return this.longestGaps.map((gap, series) => Math.max(gap, to - this.last[series]));
   }
 }
 

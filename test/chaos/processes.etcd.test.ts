@@ -58,11 +58,11 @@ describe.skipIf(etcdMissing)('three processes on two shards of three members', (
 
   const report = (words: string): EventReport => {
     const found = reports.find(({ event }) => event.includes(words));
-    if (found === undefined) throw new Error(`no event «${words}»`);
+    if (found === undefined) throw new Error(`no event "${words}"`);
     return found;
   };
 
-  test('no two holders, no falling token, no grant lost, no rejection that was none', () => {
+  test('no two holders, no falling token, no lost grant, and no rejected request that took effect', () => {
     expect(reports.flatMap(({ violations }) => violations)).toEqual([]);
     expect(reports).toHaveLength(6);
   });
@@ -83,14 +83,14 @@ describe.skipIf(etcdMissing)('three processes on two shards of three members', (
     expect([report('leader of s0').rejected, report('a member of s1 away').rejected]).toEqual([{}, {}]);
   });
 
-  test('a rolling restart: only `draining` and 1012, and nothing in doubt', () => {
+  test('a rolling restart causes only `draining` and 1012, and no unknown outcome', () => {
     const { rejected, unknown, cut } = report('rolling restart');
     expect(Object.keys(rejected).filter((code) => code !== 'draining')).toEqual([]);
     expect([unknown, cut]).toEqual([0, 0]);
   });
 });
 
-describe('what it is judged by', () => {
+describe('the measurements', () => {
   test('pauses are found at the beginning, in the middle and at the end, by group and process', () => {
     const log = new ResponseLog();
     for (const [at, group, process] of [

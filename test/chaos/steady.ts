@@ -1,8 +1,7 @@
 /**
- * A steady load on all processes. It sends at fixed times and does not wait for
- * answers. Each arrival acquires a new lock and releases it. The load measures
- * how long each slot and each process gave no answer, and checks that the
- * answers are true: a refused request had no effect, and a granted lock is kept.
+ * A steady load on all processes. It sends at fixed times and does not wait for responses. Each arrival
+ * acquires a new lock and releases it. The load measures how long each slot and each process did not respond,
+ * and checks that the responses are true: a rejected request had no effect, and a granted lock is kept.
  *
  *   arrival ─acquire─► 201 ─release─► 204
  *      └─ 503, closed with 1012: nothing was done, sent again
@@ -32,17 +31,17 @@ export interface SteadySettings {
 
 /** Results of requests since the last call of `take`. */
 export interface SteadyCounts {
-  /** Requests that got a final answer. */
+  /** Requests that got a final response. */
   readonly settled: number;
-  /** Refused attempts, by code. */
+  /** Rejected attempts, by code. */
   readonly rejected: Readonly<Record<string, number>>;
-  /** Refused attempts, by process. */
+  /** Rejected attempts, by process. */
   readonly rejectedBy: readonly number[];
-  /** Attempts that were answered `outcome_unknown`, lost their connection, or were closed with 1012. */
+  /** Attempts that returned `outcome_unknown`, lost their connection, or were closed with 1012. */
   readonly unknown: number;
   readonly cut: number;
   readonly closed: number;
-  /** Time from the planned sending to the final answer, in ms. */
+  /** The time from the intended send to the final response, in ms. */
   readonly tookMs: readonly number[];
 }
 
@@ -126,7 +125,10 @@ export class Steady {
     await this.settle(line, { op: 'release', name, token }, group, performance.now(), 204, 410);
   }
 
-  /** @param fresh the status when nothing had been done before; @param again when an earlier attempt had done it */
+  /**
+   * @param fresh the expected status if no earlier attempt took effect
+   * @param again the expected status if one did
+   */
   private async settle(
     line: Line,
     request: BinaryRequest,
@@ -160,7 +162,7 @@ export class Steady {
       const word = codeOfWire(response.code) ?? `status ${response.status}`;
       if (response.status === 504) counts.unknown++;
       else this.rejected(counts, word, url);
-      return { kind: response.status === 504 ? 'unknown' : 'refused', word, url };
+      return { kind: response.status === 504 ? 'unknown' : 'rejected', word, url };
     } catch (error) {
       if (!(error instanceof CutError)) throw error;
       const kind = error.closeCode === GOING_AWAY ? 'closed' : 'cut';
@@ -194,8 +196,8 @@ export class Steady {
 }
 
 interface Attempt {
-  readonly kind: 'status' | 'refused' | 'unknown' | 'cut' | 'closed';
-  /** Returns the status, the code, or how the connection ended. */
+  readonly kind: 'status' | 'rejected' | 'unknown' | 'cut' | 'closed';
+  /** The status, the error code, or how the connection ended. */
   readonly word: string;
   readonly url: string;
 }

@@ -39,7 +39,7 @@ afterEach(() => stage.close());
 
 /**
  * Waits until every name can be acquired at `server`. Returns the time, and how
- * many requests were refused or had an unknown outcome before.
+ * many requests were rejected or had an unknown outcome before.
  */
 async function timeToServe(
   server: HoldfastServer,
@@ -94,7 +94,7 @@ test.skipIf(etcdMissing)(
     await until(() => contenders.held.length > claims + NAMES.length);
     await contenders.stop();
     console.log(
-      `take-over after kill -9: every slot served after ${tookMs.toFixed(0)} ms (lease ${LIMITS.leaseTtlMs} ms)`,
+      `takeover after kill -9: every slot served after ${tookMs.toFixed(0)} ms (lease ${LIMITS.leaseTtlMs} ms)`,
     );
     // A failover causes a delay but no errors, except for requests that were on their way to the killed
     // process.
@@ -134,7 +134,7 @@ test.skipIf(etcdMissing)(
     const ended = first.stop();
     const { tookMs, rejected, unknown } = await timeToServe(second, 'stopped');
     expect((await ended).code).toBe(0);
-    console.log(`take-over after SIGTERM: every slot served after ${tookMs.toFixed(0)} ms`);
+    console.log(`takeover after SIGTERM: every slot served after ${tookMs.toFixed(0)} ms`);
     expect([rejected, unknown]).toEqual([0, 0]);
     const verified = await new HttpClient(second.url).verify('handed-over', { lockToken });
     expect(verified.body).toMatchObject({ current: true, fencingToken });
@@ -143,7 +143,7 @@ test.skipIf(etcdMissing)(
 );
 
 // A forward that crosses the closing of its link has an unknown outcome.
-test.skipIf(etcdMissing)('a process that stops leaves it to the other to close their link', async () => {
+test.skipIf(etcdMissing)('a stopping process lets its peer close their link', async () => {
   first = await stage.start();
   second = await stage.start();
   await expect.poll(() => second.output).toContain('connected to a peer');

@@ -2,8 +2,8 @@
  * Loaded into every thread of a tested server (NODE_OPTIONS=--import …). On
  * SIGUSR2 it runs the fault that fault.json in the working directory describes.
  *
- *   {"fault": "block", "threads": "main" | "lanes" | "keeper"}   the event loop stalls until fault.json is removed
- *   {"fault": "clock", "ms": -3600000}                          the wall clock jumps, in all threads
+ *   {"fault": "block", "threads": "main" | "workers" | "keeper"}   the event loop stalls until fault.json is removed
+ *   {"fault": "clock", "ms": -3600000}                            the wall clock jumps, in all threads
  *
  * Each thread writes "fault begins" and "fault done" to standard error.
  */
@@ -24,7 +24,7 @@ globalThis.Date = class extends RealDate {
   }
 };
 
-const threads = isMainThread ? 'main' : process.argv[1].includes('keeper') ? 'keeper' : 'lanes';
+const threads = isMainThread ? 'main' : process.argv[1].includes('keeper') ? 'keeper' : 'workers';
 
 function say(word, fault) {
   writeSync(2, `fault ${word}: ${fault} in ${threads}\n`);

@@ -24,7 +24,7 @@ function contextPaths(): string[] {
   return exceptions.map((rule) => rule.slice(1));
 }
 
-/** Stands for `npm ci` and `npm prune`, which need a registry. */
+/** Replaces `npm ci` and `npm prune`, which need a registry. */
 function linkPackages(target: string, withDevelopment: boolean): void {
   const { packages } = JSON.parse(textOf('package-lock.json')) as {
     packages: Record<string, { dev?: true }>;
@@ -53,7 +53,7 @@ beforeAll(async () => {
 });
 afterAll(() => folder.remove());
 
-it('serves, and has a check that tells whether it does', async () => {
+it('serves, and has a working health check', async () => {
   const server = await startHoldfast({ folder: folder.path, program: image });
   const check = (path: string) =>
     run(process.execPath, [join(image, 'deploy/container/health.js'), path], {

@@ -9,9 +9,9 @@ import { ROOT, temporaryFolder } from '../servers/holdfast.ts';
 import { type Kustomize, provideKustomize } from './kustomize.ts';
 import { provideSchemas, type Validate } from './schemas.ts';
 
-/** What users create themselves: docs/operating/deploy.md. */
+/** The secrets that users create themselves, as docs/operating/deploy.md describes. */
 const SECRETS = ['holdfast', 'holdfast-tls'];
-/** A request that is open when a process stops, its slots, and its audit thread. */
+/** The time that a stopping process needs for its open requests, its slots and its audit thread. */
 const DRAIN_SECONDS = 15;
 
 const deployed = (path: string): string => readFileSync(join(ROOT, 'deploy', path), 'utf8');
@@ -27,12 +27,12 @@ beforeAll(async () => {
 });
 afterAll(() => folder.remove());
 
-/** An overlay beside the others, with components, as a user would write it. */
+/** Builds an overlay with components, as a user would write it. */
 async function overlay(base: string, components: readonly string[]): Promise<any[]> {
   const own = join(folder.path, 'overlay');
   mkdirSync(own, { recursive: true });
-  const place = (name: string): string => relative(own, join(ROOT, 'deploy/kubernetes', name));
-  const lines = { resources: [place(base)], components: components.map(place) };
+  const pathTo = (name: string): string => relative(own, join(ROOT, 'deploy/kubernetes', name));
+  const lines = { resources: [pathTo(base)], components: components.map(pathTo) };
   writeFileSync(join(own, 'kustomization.yaml'), JSON.stringify(lines));
   return build(own);
 }
@@ -67,7 +67,7 @@ describe.each([
     manifests = await overlay(base, components);
   });
 
-  it('has fields and values that Kubernetes knows', async ({ skip }) => {
+  it('matches the Kubernetes schemas', async ({ skip }) => {
     if (validate === undefined) return skip('there is no pip');
     const files = manifests.map((manifest, i) => {
       const file = join(folder.path, `manifest-${i}.json`);
@@ -92,7 +92,7 @@ describe.each([
     for (const [, selector] of own) expect(labels.filter((one) => matches(selector, one))).toHaveLength(1);
   });
 
-  it('mounts only what is there', () => {
+  it('mounts only volumes that exist', () => {
     for (const { spec } of podsOf(manifests)) {
       for (const { configMap, secret } of spec.template.spec.volumes ?? []) {
         if (configMap !== undefined) expect(find(manifests, 'ConfigMap', configMap.name)).toBeDefined();
@@ -161,7 +161,7 @@ describe.each([
   });
 });
 
-it('starts members of etcd that know each other', async () => {
+it('starts etcd members with matching peer URLs', async () => {
   const manifests = await build('deploy/kubernetes/with-etcd');
   for (const { metadata, spec } of manifests.filter(({ kind }) => kind === 'StatefulSet')) {
     const [container] = spec.template.spec.containers;

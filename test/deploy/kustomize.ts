@@ -11,7 +11,7 @@ const run = promisify(execFile);
 
 export type Kustomize = (folder: string) => Promise<any[]>;
 
-/** Returns a function from a folder to its manifests. Neither program asks a cluster for them. */
+/** Returns a function that builds the manifests of a folder. Neither program contacts a cluster. */
 export async function provideKustomize(): Promise<Kustomize> {
   const command = (await works('kubectl', ['kustomize', '--help']))
     ? ['kubectl', 'kustomize']

@@ -15,7 +15,7 @@ describe('the files of Docker Compose', () => {
   const services = Object.assign({}, ...files.toReversed().map((file) => file.services));
   const volumes = Object.assign({}, ...files.map((file) => file.volumes));
 
-  it('mounts files that are there, and volumes that it lists', () => {
+  it('mounts only existing files and declared volumes', () => {
     const sources = Object.values<any>(services)
       .flatMap((service) => service.volumes ?? [])
       .map((volume: string) => volume.split(':')[0]);

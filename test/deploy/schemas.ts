@@ -1,11 +1,11 @@
-/** Checks manifests with the JSON schemas of Kubernetes, which the Python package kubernetes-validate has. */
+/** Validates manifests against the Kubernetes JSON schemas in the Python package kubernetes-validate. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { providePython } from '../servers/programs/python.ts';
 
 export type Validate = (files: readonly string[]) => Promise<void>;
 
-/** undefined: this machine has no pip, which is an error in CI. */
+/** Returns undefined if this machine has no pip, which is an error in CI. */
 export async function provideSchemas(): Promise<Validate | undefined> {
   const env = await providePython('kubernetes-validate==1.37.0');
   if (env === undefined) return undefined;

@@ -1,4 +1,4 @@
-/** No request ends the process or gets an unbounded response, and the OpenAPI document tells the truth. */
+/** No request crashes the process or gets an unbounded response, and the OpenAPI document is accurate. */
 import { request } from 'node:http';
 import fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
@@ -73,7 +73,7 @@ function isAllowedByDocument(operation: Operation, { parameters, body }: Call): 
   return fits && violation(operation.body!, body) === '';
 }
 
-/** The rules that docs/reference/api.md lists as beyond what OpenAPI can say. */
+/** The rules that docs/reference/api.md lists because OpenAPI cannot express them. */
 function breaksUnwrittenRule({ route }: Operation, { parameters, body }: Call): boolean {
   const has = (name: string): boolean => name in parameters;
   const { lockToken, atomic, ops, shards } = (body ?? {}) as Record<string, any>;
@@ -119,13 +119,13 @@ describe('a lock with many holders', () => {
     expect((await client.get('large')).body.holders).toHaveLength(HOLDERS);
   });
 
-  test('many such batches at once fit into the heap, and give their share back', async () => {
+  test('many such batches at once fit into the heap, and release their budget', async () => {
     const replies = await Promise.all(Array.from({ length: 12 }, () => client.batch(gets.slice(0, 50))));
     expect(replies.map(({ status }) => status)).toEqual(replies.map(() => 200));
     expect((await client.batch(gets.slice(0, 10))).body.results.at(-1).status).toBe(200);
   });
 
-  test('a frame gets a response to each read, but only so many states', async () => {
+  test('a frame gets a response to each read, but only a limited number of states', async () => {
     const [json, binary] = [await JsonSocket.open(server.wsUrl), await BinarySocket.open(server.wsUrl)];
     const results = [
       await json.askAll(gets),

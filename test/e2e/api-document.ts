@@ -19,7 +19,7 @@ export interface Operation {
   readonly parameters: readonly Parameter[];
   readonly body: Schema | undefined;
   readonly isBodyRequired: boolean;
-  /** The schema of the response with this status and type; undefined: the document does not list it. */
+  /** The schema of the response with this status and type; undefined if the document does not list it. */
   response(status: number, contentType: string): Schema | undefined;
 }
 
@@ -46,7 +46,7 @@ export const OPERATIONS: readonly Operation[] = Object.entries<Schema>(document.
     })),
 );
 
-/** What is wrong with `value`; '': nothing. */
+/** Describes why `value` is invalid; '' if it is valid. */
 export function violation(schema: Schema, value: unknown): string {
   return ajv.validate(schema, value) ? '' : ajv.errorsText();
 }

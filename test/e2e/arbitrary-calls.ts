@@ -1,14 +1,14 @@
-/** Generates HTTP requests from the OpenAPI document: ones that follow it, and ones with junk in any place. */
+/** Generates HTTP requests from the OpenAPI document: valid requests, and requests with junk in any field. */
 import fc from 'fast-check';
 import type { Operation, Schema } from './api-document.ts';
 
 export interface Call {
   readonly parameters: Readonly<Record<string, unknown>>;
-  /** undefined: there is none. */
+  /** Undefined for a request without a body. */
   readonly body: unknown;
 }
 
-/** Stands for arrays nested too deeply to build as a value. */
+/** A placeholder for arrays that are nested too deeply to build as a value. */
 const DEEP = '<deep>';
 
 const junk = fc.oneof(
@@ -110,12 +110,12 @@ export function encode(operation: Operation, { parameters, body }: Call): Encode
   let { path } = operation;
   const query = new URLSearchParams();
   const headers: Record<string, string> = {};
-  for (const { name, in: place } of operation.parameters) {
+  for (const { name, in: location } of operation.parameters) {
     if (!(name in parameters)) continue;
     const value = parameters[name];
     const text = Buffer.from(typeof value === 'string' ? value : JSON.stringify(value)).toString();
-    if (place === 'query') query.set(name, text);
-    else if (place === 'header') headers[name] = text.replaceAll(/[^ -~]/g, '?');
+    if (location === 'query') query.set(name, text);
+    else if (location === 'header') headers[name] = text.replaceAll(/[^ -~]/g, '?');
     else path = path.replace(`{${name}}`, encodeURIComponent(text));
   }
   const deep = '['.repeat(10_000) + ']'.repeat(10_000);

@@ -53,7 +53,7 @@ describe.skipIf(etcdMissing || redisMissing)('two processes with one Redis', () 
 
   test('a second read comes from the cache, with its age and the times that are left', async () => {
     const [http] = https;
-    // An entry may be too old by the time of the second read, so this goes on until ten were not.
+    // An entry may be too old by the second read, so continue until ten reads have come from the cache.
     for (let i = 0, fromCache = 0; fromCache < 10; i++) {
       expect(i, 'reads do not come from the cache').toBeLessThan(200);
       const name = `read-${i}`;
@@ -76,7 +76,7 @@ describe.skipIf(etcdMissing || redisMissing)('two processes with one Redis', () 
   });
 
   test('a release is seen by all processes long before the entry is too old', async () => {
-    // Only a round that is over before its entries are too old proves it, so the others are not counted.
+    // Only a round that ends before its entries expire proves invalidation, so other rounds are not counted.
     for (let i = 0, proofs = 0; proofs < 12; i++) {
       expect(i, 'entries are not invalidated').toBeLessThan(100);
       const name = `released-${i}`;
@@ -112,7 +112,7 @@ describe.skipIf(etcdMissing || redisMissing)('two processes with one Redis', () 
   test('a frozen Redis delays nothing but the first reads', async () => {
     const [http] = https;
     redis.pause();
-    // Redis stays frozen until all of these have their response, so none can have waited for it.
+    // Redis stays frozen until all of these requests have responses, so none of them can have waited for it.
     for (let i = 0; i < 40; i++) {
       const name = `frozen-${i}`;
       const { status, body } = await http.acquire(name);
@@ -125,7 +125,7 @@ describe.skipIf(etcdMissing || redisMissing)('two processes with one Redis', () 
     await vi.waitFor(async () => expect(await metric(http, 'holdfast_cache_up')).toBe(1));
   });
 
-  test('every answer was compared with that of the owner', async () => {
+  test("every cached response was compared with the owner's", async () => {
     const counts = { same: 0, newer: 0, different: 0, old: 0 };
     for (const http of https) {
       for (const result of Object.keys(counts) as (keyof typeof counts)[])
@@ -144,7 +144,7 @@ describe.skipIf(etcdMissing || redisMissing)('two processes with one Redis', () 
   });
 });
 
-test.skipIf(redisMissing)('one process with a Redis that asks for TLS and a password', async () => {
+test.skipIf(redisMissing)('one process with a Redis that requires TLS and a password', async () => {
   const own = await temporaryFolder();
   const { ca, cert, key } = await localTls(join(own.path, 'tls'), Date.now());
   const [port] = await freePorts(1);

@@ -1,4 +1,7 @@
-/** A certificate authority, the files of a server's certificate, and HTTPS calls, for the test file that imports this. */
+/**
+ * A certificate authority, server certificate files and HTTPS calls, set up for each test file that imports
+ * this one.
+ */
 import { writeFileSync } from 'node:fs';
 import * as https from 'node:https';
 import { join } from 'node:path';
@@ -29,13 +32,13 @@ export async function saveCertificate(): Promise<void> {
   writeFileSync(fileOf('key.pem'), key);
 }
 
-interface OpResponse {
+interface HttpsResponse {
   readonly status: number;
   readonly body: any;
   readonly shown: string;
 }
 
-export function call(port: number, method: string, path: string, body = ''): Promise<OpResponse> {
+export function call(port: number, method: string, path: string, body = ''): Promise<HttpsResponse> {
   const headers = body === '' ? {} : { 'content-type': 'application/json' };
   const options = { port, path, method, headers, ca: authority.cert, agent: false } as const;
   return new Promise((resolve, reject) => {

@@ -1,4 +1,4 @@
-/** The lock console in a real browser, at a real server that works. */
+/** Tests the lock console in a real browser, against a real server under load. */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import axe, { type AxeResults } from 'axe-core';
@@ -11,7 +11,7 @@ import { openChromium } from '../servers/programs/chromium.ts';
 import { type HoldfastServer, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
 
 const PROVISION_MS = 10 * 60_000;
-/** All files together, compressed. */
+/** The size limit of all files together, compressed. */
 const BYTES_MAX = 150_000;
 const EVIL = '<img src=x onerror=alert(1)>';
 const BUSY = 'report/nightly';
@@ -21,7 +21,7 @@ const PHONE = { width: 360, height: 740 };
 
 const keys = { admin: makeKey(), reader: makeKey(), worker: makeKey() };
 
-/** What an identity provider gives to a visitor. */
+/** An access token from an identity provider. */
 let token = '';
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 let server: HoldfastServer;
@@ -31,7 +31,7 @@ let held: Lock;
 let waits: Promise<Lock>[];
 let isOver = false;
 let load: Promise<void>;
-/** What pages did that they should not do. */
+/** Unexpected behaviour of the pages: dialogs, errors and external requests. */
 const surprises: string[] = [];
 
 beforeAll(async () => {
@@ -111,7 +111,7 @@ async function signIn(page: Page, { key }: { key: string }): Promise<void> {
   await page.getByRole('button', { name: 'Sign in' }).click();
 }
 
-/** Serious faults for people who can't see well, have no mouse or look at a phone, in both colour schemes. */
+/** Returns serious accessibility violations in both colour schemes, and any overflow on a phone screen. */
 async function barriersOn(page: Page): Promise<string[]> {
   await page.evaluate(axe.source);
   const found: string[] = [];
@@ -130,7 +130,7 @@ async function barriersOn(page: Page): Promise<string[]> {
   return found;
 }
 
-test('it is small, can be kept, and allows nothing from elsewhere', async () => {
+test('the console is small, cacheable, and allows no external resources', async () => {
   let bytes = 0;
   for (const path of ['/console', '/console/main.js', '/console/main.css', '/console/icon.svg']) {
     const response = await fetch(server.url + path, { headers: { 'accept-encoding': 'gzip' } });
@@ -153,7 +153,7 @@ test('it is small, can be kept, and allows nothing from elsewhere', async () => 
   expect(bytes).toBeLessThan(BYTES_MAX);
 });
 
-test('/ leads browsers to it, and tells programs that there is nothing', async () => {
+test('/ redirects browsers to the console, and returns 404 to other clients', async () => {
   const home = await fetch(server.url, { headers: { accept: 'text/html,*/*' }, redirect: 'manual' });
   expect(home.headers.get('location')).toBe('/console');
   expect(await home.text()).toContain('href="/console"');
@@ -171,7 +171,7 @@ test('an admin looks around, and releases a lock by force', async ({ skip }) => 
   await signIn(page, keys.admin);
   await page.getByText('All is well').waitFor();
   await page.getByText('in the only process').waitFor();
-  // The figure of the requests in the last second.
+  // The number of requests in the last second.
   await page
     .locator('figcaption b', { hasText: /^[1-9]/ })
     .first()
@@ -206,7 +206,7 @@ test('an admin looks around, and releases a lock by force', async ({ skip }) => 
 
   await page.getByRole('link', { name: 'Contention' }).click();
   await page.getByRole('gridcell', { selected: true }).waitFor();
-  // The minute in which they began to wait.
+  // The minute in which the waiters began to wait.
   await page.getByRole('row', { name: BUSY }).locator('[role=gridcell]:not(.level-0)').first().click();
   await page.getByRole('table', { name: 'Locks at' }).getByRole('link', { name: BUSY }).waitFor();
   expect(await barriersOn(page)).toEqual([]);

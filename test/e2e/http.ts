@@ -1,4 +1,4 @@
-/** An HTTP client for tests. It returns answers as data. */
+/** An HTTP client for tests. It returns responses as data, whatever their status. */
 export interface HttpResponse {
   readonly status: number;
   readonly headers: Headers;
@@ -6,7 +6,7 @@ export interface HttpResponse {
   readonly body: any;
 }
 
-/** What an acquire tells about a claim, as far as tests keep it. */
+/** The fields of a granted claim that tests keep. */
 export interface Claim {
   readonly name: string;
   readonly lockToken: string;

@@ -1,6 +1,6 @@
 /**
- * A line of the log on its way to Elasticsearch: a real Holdfast writes it, a real rsyslog
- * sends it with the configuration of deploy/elk, and this test takes its place there.
+ * Tests the path of a log line to Elasticsearch. A real Holdfast writes it, a real rsyslog ships it with the
+ * configuration in deploy/elk, and this test stands in for Elasticsearch.
  */
 import { type ChildProcess } from 'node:child_process';
 import { appendFile, mkdir, readFile, truncate, writeFile } from 'node:fs/promises';
@@ -16,7 +16,7 @@ const SOON = { timeout: 60_000, interval: 20 };
 
 type Line = Record<string, unknown>;
 
-/** What Elasticsearch was asked to store: pairs of an action and a line. */
+/** What the stand-in received: pairs of a bulk action and a log line. */
 const stored: [Line, Line][] = [];
 const elasticsearch = createServer(async (request, response) => {
   let text = '';
@@ -32,7 +32,7 @@ const elasticsearch = createServer(async (request, response) => {
 let folder: Awaited<ReturnType<typeof temporaryFolder>>;
 let rsyslog: Rsyslog | undefined;
 let shipper: ChildProcess | undefined;
-let said = '';
+let shipperOutput = '';
 
 beforeAll(async () => {
   folder = await temporaryFolder();
@@ -51,7 +51,7 @@ afterAll(async () => {
   await folder.remove();
 });
 
-/** The configuration of deploy/elk, with the places of this test. */
+/** The configuration in deploy/elk, with this test's paths and port. */
 async function configure(port: number): Promise<string> {
   const text = await readFile(join(ROOT, 'deploy/elk/rsyslog.conf'), 'utf8');
   const own = text
@@ -75,7 +75,7 @@ function typesOf(properties: Readonly<Record<string, any>>, above = ''): Map<str
   return new Map(types.flat());
 }
 
-/** The type that Elasticsearch has for this value. */
+/** Whether the value matches the Elasticsearch field type. */
 function fits(type: string | undefined, value: unknown): boolean {
   if (type === 'long') return Number.isInteger(value);
   if (type === 'date') return typeof value === 'string' && !Number.isNaN(Date.parse(value));
@@ -83,7 +83,7 @@ function fits(type: string | undefined, value: unknown): boolean {
   return type !== undefined && typeof value === 'string';
 }
 
-test('a line arrives whole, and the index has a field for all that is in it', async (context) => {
+test('a line arrives intact, and the index template covers all its fields', async (context) => {
   if (rsyslog === undefined) return context.skip();
   await new Promise<void>((resolve) => elasticsearch.listen(0, '127.0.0.1', resolve));
   const config = await configure((elasticsearch.address() as AddressInfo).port);
@@ -94,23 +94,24 @@ test('a line arrives whole, and the index has a field for all that is in it', as
   await appendFile(log, `${server.output}${odd}\n`);
   shipper = startRsyslog(rsyslog, config, join(folder.path, 'pid'));
   killAtExit(shipper);
-  for (const out of [shipper.stdout!, shipper.stderr!]) out.on('data', (text) => (said += String(text)));
+  for (const out of [shipper.stdout!, shipper.stderr!])
+    out.on('data', (text) => (shipperOutput += String(text)));
 
   const written = server.output
     .trim()
     .split('\n')
     .map((line) => JSON.parse(line) as Line);
-  await vi.waitFor(() => expect(stored.length, said).toBeGreaterThan(written.length), SOON);
+  await vi.waitFor(() => expect(stored.length, shipperOutput).toBeGreaterThan(written.length), SOON);
   const lines = stored.map(([, line]) => line);
   expect(lines.slice(0, -1)).toEqual(written);
   expect(written.map(({ message }) => message)).toContain('listening');
   expect(lines.at(-1)).toMatchObject({ message: odd, 'log.level': 'error', 'service.name': 'holdfast' });
   const ids = stored.map(([{ create }]) => (create as Line)['_id']);
   expect(new Set(ids).size).toBe(stored.length);
-  // Elasticsearch 8 refuses a `_type`.
+  // Elasticsearch 8 rejects a `_type`.
   expect(stored[0][0]).toEqual({ create: { _index: 'logs-holdfast-default', _id: ids[0] } });
 
-  // As logrotate does it.
+  // Truncate the file as logrotate does.
   await truncate(log);
   await appendFile(log, 'after the rotation\n');
   await vi.waitFor(() => expect(stored.at(-1)![1]).toMatchObject({ message: 'after the rotation' }), SOON);

@@ -9,7 +9,7 @@ import { Stage } from './stores.ts';
 
 const START_MS = 60_000;
 
-describe('a wrong start', () => {
+describe('a failed start', () => {
   const stage = new Stage('embedded');
   beforeAll(() => stage.open(), PROVISION_MS);
   afterAll(() => stage.close());
@@ -21,10 +21,10 @@ describe('a wrong start', () => {
   }
 
   test.each([
-    ['a time-out', ['--request-timeout-ms', '5'], {}, /request-timeout-ms/],
+    ['a timeout', ['--request-timeout-ms', '5'], {}, /request-timeout-ms/],
     ['a log format', ['--log', 'xml'], {}, /log/],
     ['workers by environment', [], { HOLDFAST_WORKERS: 'many' }, /workers/i],
-    ['a shards file that is not there', ['--shards', 'nowhere.yaml'], {}, /nowhere\.yaml/],
+    ['a shards file that does not exist', ['--shards', 'nowhere.yaml'], {}, /nowhere\.yaml/],
     ['a host without keys', ['--host', '0.0.0.0'], {}, /host/],
   ])('%s: exit 78 and one line', async (_, args, env, words) => {
     const { code, lines } = await rejected(args, env as Record<string, string>);
@@ -42,7 +42,7 @@ describe('a wrong start', () => {
   });
 
   test(
-    'a second process on the same embedded data is refused, the first serves on',
+    'a second process on the same embedded data is rejected, and the first keeps serving',
     async () => {
       await stage.start();
       const second = await stage.spawn();
@@ -56,7 +56,7 @@ describe('a wrong start', () => {
   );
 
   test(
-    'a port that is taken ends it with a line that names it',
+    'a port that is in use causes an exit with one line that names the port',
     async () => {
       const taken = createServer().listen(0, '127.0.0.1');
       await once(taken, 'listening');

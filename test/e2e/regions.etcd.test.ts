@@ -1,7 +1,7 @@
 /**
- * Tests three regions that serve one lock service: a place over all of them, and one in the last
- * region only. It begins as a cluster without places, whose locks stay. The regions differ in
- * nothing but their names: there is no distance between them.
+ * Tests one lock service in three regions, with one place across all of them and one place in the last region
+ * only. It starts as a cluster without places, whose locks must survive. The regions differ only in name:
+ * there is no network delay between them.
  */
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -15,13 +15,13 @@ import { HttpClient } from './http.ts';
 const REGIONS = ['us-east', 'us-west', 'eu-west'] as const;
 type Region = (typeof REGIONS)[number];
 
-/** On a busy machine the home may have lost its lease, and gets the slots back. */
+/** On a busy machine the home region may lose its lease, and needs this long to regain its slots. */
 const HOME_MS = LIMITS.homecomingMs + 30_000;
 
 const names = (prefix: string, count = 20): string[] =>
   Array.from({ length: count }, (_, i) => `${prefix}${i}`);
 
-/** A process, and a client that asks it. */
+/** A process and a client for it. */
 interface Site {
   readonly server: HoldfastServer;
   readonly http: HttpClient;
@@ -41,9 +41,9 @@ describe.skipIf(etcdMissing)('three regions', () => {
   const sites = {} as Record<Region, Site>;
   /** The shards file. */
   let file: { readonly places: readonly object[]; readonly shards: readonly object[] };
-  /** The address of the home's member. */
+  /** The address of the etcd member in the home region. */
   let home: string;
-  /** A lock from before there were places. */
+  /** The fencing token of a lock that was acquired before places were configured. */
   let kept: number;
 
   const start = async (region: Region, ...more: string[]): Promise<Site> => {
@@ -81,7 +81,7 @@ describe.skipIf(etcdMissing)('three regions', () => {
       { name: 'global', regions: REGIONS },
       { name: 'eu-west', regions: ['eu-west'] },
     ];
-    // Each region has a member, and the home not the one that leads.
+    // Give each region a member, and give the home region one that is not the leader.
     const { url } = await leaderOf(etcds[0]);
     const members = [...global].sort((a, b) => Number(a === url) - Number(b === url));
     const everywhere = Object.fromEntries(REGIONS.map((region, i) => [region, [members[i]]]));
@@ -106,7 +106,7 @@ describe.skipIf(etcdMissing)('three regions', () => {
     await folder.remove();
   });
 
-  test('each place is served where it lives: the first one at its home', async () => {
+  test('each place is served in its home region', async () => {
     const expected = {
       s0: [4_096, addressOf(sites['us-east'])],
       e0: [4_096, addressOf(sites['eu-west'])],
@@ -129,7 +129,7 @@ describe.skipIf(etcdMissing)('three regions', () => {
   });
 
   test.each([[''], ['@eu-west:']])(
-    'a name %sorder-… asked in three regions at once is one lock',
+    'a name %sorder-… requested in three regions at once is one lock',
     async (place) => {
       for (const name of names(`${place}order-`)) {
         const responses = await Promise.all(REGIONS.map((region) => sites[region].http.acquire(name)));
@@ -140,7 +140,7 @@ describe.skipIf(etcdMissing)('three regions', () => {
     },
   );
 
-  test('an unknown place is refused, and a listing has the locks of all places', async () => {
+  test('an unknown place is rejected, and a listing has the locks of all places', async () => {
     const { http } = sites['us-east'];
     const { status, body } = await http.acquire('@mars:order-7');
     expect([status, body.code]).toEqual([400, 'bad_request']);
@@ -153,7 +153,7 @@ describe.skipIf(etcdMissing)('three regions', () => {
     expect((await http.batch(batch, { atomic: true })).status).toBe(200);
   });
 
-  test('a shard that is added gets slots of its place alone, wherever an operator asks for it', async () => {
+  test('an added shard gets only slots of its own place, whichever region receives the request', async () => {
     const { http } = sites['us-west'];
     const endpoints = { 'eu-west': etcds[2].endpoints };
     const added = { name: 'e1', place: 'eu-west', engine: 'etcd', endpoints };
@@ -169,7 +169,7 @@ describe.skipIf(etcdMissing)('three regions', () => {
       expect(await owners(sites['us-east'])).toEqual({ ...expected, e1: [slotsToMove, eu] });
     }, HOME_MS);
     expect((await http.acquire('@eu-west:list-1')).status).toBe(409);
-    // Each place is balanced by itself: a shard that is alone in one has nothing to share.
+    // Each place is balanced separately, so a shard that is alone in its place keeps its slots.
     const balanced = (await http.call('POST', '/v1/shards/plan', { body: { balance: true } })).body;
     expect(balanced).toMatchObject({ weights: { s0: 100, e0: expect.any(Number), e1: expect.any(Number) } });
     for (const { from, to } of balanced.moves) expect([from, to].sort()).toEqual(['e0', 'e1']);
@@ -184,7 +184,7 @@ describe.skipIf(etcdMissing)('three regions', () => {
     const { http } = sites['eu-west'];
     for (const [i, name] of names('kept-').entries()) {
       let response = await http.acquire(name);
-      // Until another process has taken over, a client asks again.
+      // Retry until another process has taken over.
       while (response.status >= 503) response = await http.acquire(name);
       expect(response).toMatchObject({ status: 409 });
       const { lockToken, fencingToken } = held[i].body;

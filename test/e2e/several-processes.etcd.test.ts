@@ -1,4 +1,7 @@
-/** Four processes that serve together: first all of them, then without one that is stopped, then without another one that is killed. */
+/**
+ * Tests four processes that serve together: first all four, then after one is stopped, then after another is
+ * killed.
+ */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { etcdMissing } from '../servers/missing/etcd.ts';
 import { PROVISION_MS } from '../servers/etcd.ts';

@@ -24,11 +24,11 @@ function open(url: string, protocols: string[], headers: Record<string, string>)
   });
 }
 
-/** Returns `answers`, or rejects if they take too long. */
+/** Resolves like `responses`, or rejects if they take too long. */
 async function inTime<T>(responses: Promise<T>, what: string, responseMs = RESPONSE_MS): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error(`${what}: no answer within ${responseMs} ms`)), responseMs);
+    timer = setTimeout(() => reject(new Error(`${what}: no response within ${responseMs} ms`)), responseMs);
   });
   try {
     return await Promise.race([responses, late]);
@@ -40,7 +40,7 @@ async function inTime<T>(responses: Promise<T>, what: string, responseMs = RESPO
 export class JsonSocket {
   readonly socket: WebSocket;
   readonly closed: Promise<Closed>;
-  /** All received messages that answer no open request, including events. */
+  /** All received messages that are not a response to a pending request, including events. */
   readonly others: any[] = [];
   private readonly waiting = new Map<number, (response: any) => void>();
   private readonly listeners = new Set<() => void>();
@@ -69,7 +69,7 @@ export class JsonSocket {
     return inTime(Promise.all(responses), JSON.stringify(numbered[0]));
   }
 
-  /** Sends one request. Returns its id and a promise of its answer. */
+  /** Sends one request. Returns its id and a promise of its response. */
   begin(request: object, responseMs?: number): { readonly id: number; readonly response: Promise<any> } {
     const id = this.next++;
     const response = new Promise<any>((resolve) => this.waiting.set(id, resolve));
@@ -80,7 +80,7 @@ export class JsonSocket {
     return { id, response: timed };
   }
 
-  /** Sends a frame that may get no answer. */
+  /** Sends a frame that may get no response. */
   send(request: object): void {
     this.socket.send(JSON.stringify(request));
   }
@@ -139,7 +139,7 @@ export interface BinaryRequest {
   readonly flags?: number;
 }
 
-/** The fields of an answer that tests use. */
+/** The fields of a response that tests use. */
 export interface BinaryResponse {
   readonly status: number;
   readonly code: number;
@@ -156,7 +156,7 @@ export interface BinaryResponse {
 
 const PING = 7;
 
-/** The connection ended before the answer arrived, so the outcome is unknown. */
+/** The connection ended before the response arrived, so the outcome is unknown. */
 export class CutError extends Error {
   /** The close code: 1012 means that the server is stopping, 1006 that the connection broke. */
   readonly closeCode: number;

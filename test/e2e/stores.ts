@@ -21,8 +21,8 @@ export class Stage {
   readonly store: StoreName;
   server!: HoldfastServer;
   private readonly servers: HoldfastServer[] = [];
-  private currentFolder: Awaited<ReturnType<typeof temporaryFolder>> | undefined;
-  private currentEtcd: EtcdCluster[] = [];
+  private temporary: Awaited<ReturnType<typeof temporaryFolder>> | undefined;
+  private clusters: EtcdCluster[] = [];
 
   private readonly shards: readonly (1 | 3)[];
 
@@ -36,16 +36,16 @@ export class Stage {
   }
 
   get etcd(): readonly EtcdCluster[] {
-    return this.currentEtcd;
+    return this.clusters;
   }
 
   get folder(): string {
-    return this.currentFolder!.path;
+    return this.temporary!.path;
   }
 
   async open(): Promise<void> {
-    this.currentFolder = await temporaryFolder();
-    if (this.store === 'etcd') this.currentEtcd = await startTestShards(this.shards);
+    this.temporary = await temporaryFolder();
+    if (this.store === 'etcd') this.clusters = await startTestShards(this.shards);
   }
 
   /** Starts the server for `server` and `http`, and waits until it serves. */
@@ -64,12 +64,12 @@ export class Stage {
 
   async close(): Promise<void> {
     await Promise.all(this.servers.map((server) => server.kill()));
-    await Promise.all(this.currentEtcd.map((cluster) => cluster.stop()));
-    await this.currentFolder?.remove();
+    await Promise.all(this.clusters.map((cluster) => cluster.stop()));
+    await this.temporary?.remove();
   }
 
   private where() {
-    const etcd = this.currentEtcd.map((cluster) => cluster.endpoints);
+    const etcd = this.clusters.map((cluster) => cluster.endpoints);
     return { folder: this.folder, ...(this.store === 'etcd' ? { etcd } : {}) };
   }
 }

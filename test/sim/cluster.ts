@@ -44,8 +44,8 @@ export const CALM_CLIENTS: ClientNetwork = {
   astray: 0.05,
 };
 
-/** The longest time until a process knows new weights. */
-const HEARS_MS_MAX = 300;
+/** The longest time until a process learns of new weights. */
+const PROPAGATION_MS_MAX = 300;
 /** How long a client uses the same process, in ms. */
 const STAYS_MS = 4_000;
 
@@ -66,11 +66,11 @@ export interface ClusterOptions {
   readonly slowHop: number;
   /** No clock jumps or stops. */
   readonly honestClocks: boolean;
-  /** By store name. Each machine is a region of its own. undefined: there are no places. */
+  /** By store name. Each machine is its own region. Undefined if there are no places. */
   readonly places: ReadonlyMap<string, PlaceRegions> | undefined;
 }
 
-/** Begins a cluster on two stores, with a process of one worker on each machine, in which nothing fails. */
+/** Starts a fault-free cluster on two stores, with one single-worker process on each machine. */
 export async function beginCalm(random: Random, machines: number, slots: number): Promise<Cluster> {
   const cluster = new Cluster(new Scheduler(random.fork('scheduler')), random, {
     shards: 2,
@@ -101,7 +101,7 @@ interface ClientWire {
   readonly process: SimProcess | undefined;
   connection: ClientConnection | undefined;
   arrivesAt: number;
-  /** The same for answers. */
+  /** When the last response arrives. Responses keep their order too. */
   responsesAt: number;
 }
 
@@ -123,13 +123,13 @@ export class Cluster {
   clientNetwork: ClientNetwork;
   private hashKey: HashKey = { k0: 0, k1: 0 };
   private id = '';
-  /** In which stores slots should be. */
+  /** The target assignment of slots to stores. */
   private targets: HomeTargets;
   private incarnations = 0;
   private lastWire = 0;
   private readonly wires = new Set<ClientWire>();
   /** Number of forwards by processes that are gone. */
-  private currentForwards = 0;
+  private pastForwards = 0;
 
   constructor(scheduler: Scheduler, random: Random, options: ClusterOptions) {
     this.scheduler = scheduler;
@@ -149,7 +149,7 @@ export class Cluster {
 
   /** Creates the cluster's records, without faults, and starts a process on each machine. */
   async begin(): Promise<void> {
-    const domain = new Domain('birth');
+    const domain = new Domain('bootstrap');
     const host = {
       domain,
       clock: new SimClock(this.scheduler, this.random.fork('birth clock'), 1).for(domain),
@@ -159,7 +159,7 @@ export class Cluster {
         this.scheduler,
         this.random.fork(`birth ${store.name}`),
         store,
-        'birth',
+        'bootstrap',
         host,
         CALM,
       );
@@ -171,18 +171,18 @@ export class Cluster {
       endpoints: [],
       weight: 1,
     }));
-    let born: ClusterRecord | undefined;
+    let bootstrapped: ClusterRecord | undefined;
     const opened = openCluster(connections, { slots: this.options.slots, shards }, (bytes) =>
       random.hex(bytes),
     );
     opened.then(
-      (record) => (born = record),
-      (error: unknown) => this.violate('defect', `the cluster was not born: ${String(error)}`),
+      (record) => (bootstrapped = record),
+      (error: unknown) => this.violate('defect', `the bootstrap of the cluster failed: ${String(error)}`),
     );
     await this.scheduler.run(this.scheduler.now + 1_000);
-    if (born === undefined) throw new Error('the cluster was not born');
-    this.hashKey = parseHashKey(born.hashKey);
-    this.id = born.id;
+    if (bootstrapped === undefined) throw new Error('the bootstrap of the cluster did not finish');
+    this.hashKey = parseHashKey(bootstrapped.hashKey);
+    this.id = bootstrapped.id;
     for (let machine = 0; machine < this.options.machines; machine++) {
       if (machine < this.options.machinesAtFirst) this.start(machine);
       else this.machines[machine] = undefined;
@@ -215,18 +215,21 @@ export class Cluster {
       honestClocks: this.options.honestClocks,
       complain: (text) => {
         if (this.lost !== undefined && text.includes('the shard is halted')) return;
-        this.violate(/answer|forward|sent|served|stopped with/.test(text) ? 'answered' : 'defect', text);
+        this.violate(
+          /answer|respon|forward|sent|served|stopped with/.test(text) ? 'answered' : 'defect',
+          text,
+        );
       },
     });
     this.machines[machine] = process;
     this.setTargets(process);
   }
 
-  /** An operator gives the stores other weights. Processes hear of it one after the other. */
+  /** An operator changes the weights of the stores. The processes learn of it at different times. */
   reweigh(weights: readonly number[], movesPerSecond: number): void {
     const shards = this.stores.map(({ name }, i) => ({ name, weight: weights[i] }));
     this.targets = { shards, movesPerSecond };
-    this.scheduler.note(`weights ${weights.join()} at ${movesPerSecond} slots a second`);
+    this.scheduler.note(`weights ${weights.join()} at ${movesPerSecond} slots/s`);
     for (const process of this.processes) this.setTargets(process);
   }
 
@@ -238,9 +241,13 @@ export class Cluster {
   private setTargets(process: SimProcess): void {
     const targets = this.targets;
     if (targets.movesPerSecond === 0) return;
-    this.scheduler.after(this.random.between(0, HEARS_MS_MAX), `${process.id} hears of new weights`, () => {
-      if (process.alive && targets === this.targets) process.setHomes(targets);
-    });
+    this.scheduler.after(
+      this.random.between(0, PROPAGATION_MS_MAX),
+      `${process.id} receives new weights`,
+      () => {
+        if (process.alive && targets === this.targets) process.setHomes(targets);
+      },
+    );
   }
 
   kill(machine: number): void {
@@ -281,8 +288,8 @@ export class Cluster {
   }
 
   /**
-   * Ends every lasting fault: stores work and have room, nothing is cut off, and all
-   * paused threads continue.
+   * Ends every lasting fault: stores work and have free space, nothing is cut off, and all paused threads
+   * resume.
    */
   heal(): void {
     for (const store of this.stores) {
@@ -306,7 +313,7 @@ export class Cluster {
 
   /** Number of forwards by all processes, including those that are gone. */
   get forwards(): number {
-    return this.processes.reduce((sum, { front }) => sum + front.audit.forwards, this.currentForwards);
+    return this.processes.reduce((sum, { front }) => sum + front.audit.forwards, this.pastForwards);
   }
 
   /** Creates the transport for `client`. It mostly uses one process and changes it now and then. */
@@ -379,7 +386,7 @@ export class Cluster {
     const sent = isLost ? undefined : this.carry(random, client, wire, frame, extraMs);
     const cancel = (index: number) => {
       if (sent === undefined || random.chance(loseRequest)) return;
-      const label = `${client} takes back a wait from ${wire.process?.id}`;
+      const label = `${client} cancels a wait at ${wire.process?.id}`;
       this.reach(random, wire, label, 0, () => wire.connection?.cancel(sent, index));
     };
     if (!random.chance(duplicate)) return { wire: isLost ? 0 : wire.number, copies: 0, cancel };
@@ -394,14 +401,16 @@ export class Cluster {
     const { process } = wire;
     const { delayMs, loseReply } = this.clientNetwork;
     const { requests } = sent;
-    const reply = (index: number, told: Reply, isCut = this.closedAt.has(wire.number)) => {
+    const reply = (index: number, response: Reply, isCut = this.closedAt.has(wire.number)) => {
       const isLost = random.chance(loseReply) || isCut;
-      if (isLost && told.status >= 200) sent.lost(index);
+      if (isLost && response.status >= 200) sent.lost(index);
       if (isLost) return;
       wire.responsesAt = Math.max(wire.responsesAt, scheduler.now + random.delay(delayMs));
-      scheduler.after(wire.responsesAt - scheduler.now, `answer to ${client}`, () => sent.reply(index, told));
+      scheduler.after(wire.responsesAt - scheduler.now, `response to ${client}`, () =>
+        sent.reply(index, response),
+      );
     };
-    const frame: Frame = { requests, reply: (index, told) => reply(index, told) };
+    const frame: Frame = { requests, reply: (index, response) => reply(index, response) };
     const label = `front receives ${requests.length} ops of ${client} on ${wire.number}`;
     this.reach(random, wire, label, extraMs, (alive) => {
       // No process is listening there. A load balancer reports that at once.
@@ -424,7 +433,7 @@ export class Cluster {
     const { process } = wire;
     const delay = random.delay(this.clientNetwork.delayMs) + extraMs;
     wire.arrivesAt = Math.max(wire.arrivesAt, scheduler.now + delay);
-    scheduler.after(wire.arrivesAt - scheduler.now, `something comes to ${process?.id ?? 'nobody'}`, () => {
+    scheduler.after(wire.arrivesAt - scheduler.now, `a message arrives at ${process?.id ?? 'nobody'}`, () => {
       if (process === undefined || !process.alive) return arrive(false);
       scheduler.after(0, `${process.id} ${label}`, () => arrive(true), process.domain);
     });
@@ -436,7 +445,7 @@ export class Cluster {
   }
 
   private collect(process: SimProcess): void {
-    this.currentForwards += process.front.audit.forwards;
+    this.pastForwards += process.front.audit.forwards;
     for (const { misuses } of process.connections) for (const text of misuses) this.violate('defect', text);
   }
 }

@@ -58,7 +58,7 @@ export interface FrontHost {
   recordTtl(ttlMs: number): void;
   reach(reachable: boolean, place: string | undefined): void;
   silent(processes: readonly string[]): void;
-  /** The end of the last pause. Answers may be late because of a pause, so lateness counts only from here. */
+  /** The end of the last pause. Responses may be late because of a pause, so lateness counts only from here. */
   undisturbedSince(): number;
   note(text: string): void;
   complain(text: string): void;
@@ -186,12 +186,12 @@ export class Front implements ConnectionHost {
     return this.routing.lacksOwner();
   }
 
-  /** Ops of clients without an answer so far. */
+  /** Ops of clients without a response so far. */
   get unanswered(): readonly string[] {
     return this.clients.flatMap((client) => client.unanswered);
   }
 
-  /** Number of forwards without an answer so far. */
+  /** Number of forwards without a response so far. */
   get underWay(): number {
     return this.peers.report().reduce((sum, { open }) => sum + open, 0);
   }
@@ -241,7 +241,7 @@ export class Front implements ConnectionHost {
     };
   }
 
-  /** After SIGTERM: refuses clients, but still accepts forwards from other processes. */
+  /** After SIGTERM: rejects clients, but still accepts forwards from other processes. */
   rejectClients(): void {
     this.restriction = DRAINING;
     this.waits.drain();
@@ -355,13 +355,15 @@ export class Front implements ConnectionHost {
   }
 
   /**
-   * Processes of one version send valid frames, and every op gets an answer. So a
+   * Processes of one version send valid frames, and every op gets a response. So a
    * connection must not end for either reason.
    */
   private judgeEnd(code: number, reason: string): void {
     const wedged = code === 1011 && this.now() - this.undisturbedSince() > this.requestTimeoutMs + WEDGED_MS;
     if (wedged || code === 1003 || code === 1007 || code === 1009) {
-      this.complain(`the socket of a peer was ended with ${code}, no answer or no sense: ${reason}`);
+      this.complain(
+        `the socket of a peer was ended with ${code}, after a missing response or an invalid frame: ${reason}`,
+      );
     }
   }
 

@@ -9,17 +9,18 @@ import { type Faults, type Profile, STORM } from './profiles.ts';
 import type { Random } from './world/random.ts';
 
 /**
- * Time from the cut until a process has no slots, in addition to `isolatedAfterMs`.
- * The other processes miss its answers and close their links. Then it misses their
- * answers too, because the close of a link may not arrive. Then it hands its slots
- * over.
+ * The time from the cut until a process has no slots, in addition to `isolatedAfterMs`. The other processes
+ * stop getting its responses and close their links. It then stops getting theirs, which it must detect by
+ * timeout because the close may not arrive. Finally it hands over its slots.
  */
 const HANDED_MS = 2 * LIMITS.peerSilenceMs + 1_500;
 
 const isPut = ({ key, value }: WatchEvent, prefix: string): boolean =>
   value !== undefined && key.startsWith(prefix);
 
-/** The writes of a move of a slot between stores, in their order. The second and third only if its owner died. */
+/**
+ * The writes that move a slot between stores, in order. The second and third happen only if its owner died.
+ */
 const MOVE_STEPS = {
   decided: (event: WatchEvent) =>
     isPut(event, 'holdfast/slot-moved/') && Buffer.from(event.value!).includes('"pending":true'),
@@ -32,7 +33,7 @@ const MOVE_STEPS = {
     isPut(event, 'holdfast/slot-moved/') && Buffer.from(event.value!).includes('"pending":false'),
 } as const;
 
-/** Starts faults until `until`. Those that last may end a little later. */
+/** Starts faults until `until`. Lasting faults may end a little later. */
 export class Nemesis {
   private readonly cluster: Cluster;
   private readonly random: Random;
@@ -138,7 +139,7 @@ export class Nemesis {
         return this.later(100, 7_000, `${store.name} up`, () => this.up(store.name));
       case 'full':
         store.full = true;
-        return this.later(100, 5_000, `${store.name} has room`, () => void (store.full = false));
+        return this.later(100, 5_000, `${store.name} has free space`, () => void (store.full = false));
       case 'slowDisk':
         return this.slowDisk(machine, store);
       case 'storm':
@@ -230,8 +231,8 @@ export class Nemesis {
         const writer = store.log.at(-1)!.by;
         const machine = machines.findIndex((process) => process && writer.startsWith(`${process.id}.`));
         if (this.over || machine < 0) return;
-        scheduler.note(`${writer} is killed at the step «${step}» of a move`);
-        // Not within the write: it goes on after this call.
+        scheduler.note(`${writer} is killed at the step "${step}" of a move`);
+        // Defer the kill, because the write continues after this callback.
         scheduler.after(0, 'kill', () => this.cluster.kill(machine));
         this.restartLater(machine);
       };
@@ -239,7 +240,7 @@ export class Nemesis {
       return () => store.watchers.delete(watcher);
     });
     const stop = (): void => void watchers.forEach((remove) => remove());
-    this.later(500, 5_000, `no move came to «${step}»`, stop);
+    this.later(500, 5_000, `no move reached "${step}"`, stop);
   }
 
   private cutPeers(machine: number): void {
@@ -280,8 +281,8 @@ export class Nemesis {
   }
 
   /**
-   * The other regions keep the quorum of every store that has members there. A store of only two
-   * regions is taken to be in the first one.
+   * The other regions keep the quorum of every store that has members in the cut-off region. A store with
+   * only two regions is assumed to have its quorum in the first.
    */
   private cutRegion(machine: number): void {
     const { processes, options, network, machines } = this.cluster;
@@ -302,8 +303,8 @@ export class Nemesis {
     for (const other of others) network.cut(other, machine);
     this.later(ms, ms, `region ${own} is back`, () => {
       for (const connection of lost) connection.heal();
-      for (const other of others) network.mend(machine, other);
-      for (const other of others) network.mend(other, machine);
+      for (const other of others) network.reconnect(machine, other);
+      for (const other of others) network.reconnect(other, machine);
     });
   }
 
@@ -315,8 +316,8 @@ export class Nemesis {
     const { network } = this.cluster;
     for (const [from, to] of ways) network.cut(from, to);
     const text = ways.map(([from, to]) => `${from}>${to}`).join(' ');
-    this.later(ms, ms, `mended: ${text}`, () => {
-      for (const [from, to] of ways) network.mend(from, to);
+    this.later(ms, ms, `healed: ${text}`, () => {
+      for (const [from, to] of ways) network.reconnect(from, to);
     });
   }
 
@@ -340,7 +341,7 @@ export class Nemesis {
     const deaf = workers.filter(({ name }) => name === store.name);
     const keepsReplies = this.random.pick([0, 0.5]);
     for (const connection of deaf) Object.assign(connection, { keepsReplies, deaf: true });
-    this.later(50, 2_500, `${process.id} hears ${store.name}`, () => {
+    this.later(50, 2_500, `${process.id} receives from ${store.name}`, () => {
       for (const connection of deaf) connection.deaf = false;
     });
     if (this.random.chance(0.6))
@@ -348,10 +349,9 @@ export class Nemesis {
   }
 
   /**
-   * After the worker's next commit its connection goes deaf, and its term ends. It
-   * hears again just before or just after it asks for the result of the commit. In
-   * the second case it may learn that its term has ended while that question is
-   * still open.
+   * After the worker's next commit, its connection stops receiving replies and its term ends. Replies resume
+   * just before or just after it queries the outcome of the commit. In the second case it may learn that its
+   * term has ended while that query is still pending.
    */
   private forget(machine: number, store: ModelStore): void {
     for (const { connections } of this.cluster.machines[machine]?.workers ?? []) {
@@ -359,13 +359,13 @@ export class Nemesis {
       connection.committed = (termKey) => {
         connection.committed = undefined;
         if (this.over) return;
-        const asks = this.random.chance(0.5);
-        Object.assign(connection, { keepsReplies: asks ? 0.5 : 0, deaf: true });
+        const isAfterQuery = this.random.chance(0.5);
+        Object.assign(connection, { keepsReplies: isAfterQuery ? 0.5 : 0, deaf: true });
         const endLease = () => store.endLease(store.leaseOf(termKey), 'nemesis');
         this.later(20, 200, `lease of ${termKey} ends`, endLease);
         const at = LIMITS.commitTimeoutMs;
-        const [low, high] = asks ? [at, at + 600] : [at - 400, at];
-        this.later(low, high, `${termKey} hears`, () => (connection.deaf = false));
+        const [low, high] = isAfterQuery ? [at, at + 600] : [at - 400, at];
+        this.later(low, high, `${termKey} receives again`, () => (connection.deaf = false));
       };
     }
   }

@@ -55,7 +55,7 @@ const SLOW_HOP_MS_MAX = 40;
 /** The longest turn of the front's event loop. */
 const TURN_MS_MAX = 0.4;
 /** After this number of beats without progress of a worker or the front, its leases are no longer renewed. */
-const STILL_BEATS_MAX = 2;
+const STALLED_BEATS_MAX = 2;
 /** Same value as in src/worker/pool/pool.ts. */
 const TASK_SLACK_MS = 7_000;
 
@@ -93,7 +93,7 @@ export class SimProcess implements Station {
   private disturbedAt = -Infinity;
   /** The keeper's view of the front's thread: its last progress, and the number of beats since then. */
   private frontSeen = -1;
-  private frontStill = 0;
+  private frontStalledBeats = 0;
 
   constructor(scheduler: Scheduler, random: Random, options: ProcessOptions) {
     this.scheduler = scheduler;
@@ -148,9 +148,9 @@ export class SimProcess implements Station {
     this.disturbed();
   }
 
-  /** Tells the workers in which stores slots should be. */
+  /** Sends the workers the target assignment of slots to stores. */
   setHomes(targets: HomeTargets): void {
-    for (const to of this.workers) this.tell(to, 'hears of new homes', () => to.worker.setHomes(targets));
+    for (const to of this.workers) this.post(to, 'receives new homes', () => to.worker.setHomes(targets));
   }
 
   /** True while a thread is paused. */
@@ -158,7 +158,7 @@ export class SimProcess implements Station {
     return this.domain.paused || this.workers.some(({ domain }) => domain.paused);
   }
 
-  /** Restarts the time within which answers must arrive. */
+  /** Restarts the time within which responses must arrive. */
   disturbed(): void {
     this.disturbedAt = this.clock.now();
   }
@@ -179,7 +179,7 @@ export class SimProcess implements Station {
     await this.onWorkers('leaves', (worker) => worker.leave());
     await front.drain(this.options.requestTimeoutMs + LIMITS.stallMs);
     await this.onWorkers('stops', (worker) => worker.stop());
-    // The last answers are still travelling between the threads.
+    // The last responses are still travelling between the threads.
     await new Promise<void>((resolve) => this.inFront(50 * THREAD_HOP_MS, `${this.id} closes`, resolve));
     front.close();
     await new Promise<void>((resolve) => this.inFront(TURN_MS_MAX, `${this.id} exits`, resolve));
@@ -190,7 +190,7 @@ export class SimProcess implements Station {
     const { unanswered, connections } = this.front;
     if (unanswered.length > 0) {
       this.options.complain(
-        `${this.id}: stopped with ${unanswered.length} requests unanswered: ${unanswered.join(', ')}`,
+        `${this.id}: stopped with ${unanswered.length} requests pending: ${unanswered.join(', ')}`,
       );
     }
     if (connections.open < 0) this.options.complain(`${this.id}: ${connections.open} requests are open`);
@@ -202,7 +202,7 @@ export class SimProcess implements Station {
   private async onWorkers(what: string, task: (worker: WorkerLoop) => Promise<void>): Promise<void> {
     const ended = this.workers.map((to) => {
       return new Promise<void>((resolve, reject) => {
-        this.tell(to, what, () => {
+        this.post(to, what, () => {
           task(to.worker).then(() => this.inFront(this.hop(), `${to.domain.name} ${what}`, resolve), reject);
         });
       });
@@ -295,21 +295,25 @@ export class SimProcess implements Station {
         submit: (worker, buffer, length, seen, taken) => this.submit(worker, buffer, length, seen, taken),
         gone: (connection) =>
           this.workers.forEach((to) =>
-            this.tell(to, 'hears who is gone', () => to.worker.disconnected(connection)),
+            this.post(to, 'learns of a closed connection', () => to.worker.disconnected(connection)),
           ),
         want: (wanted) =>
-          this.workers.forEach((to) => this.tell(to, 'hears what is wanted', () => to.worker.want(wanted))),
+          this.workers.forEach((to) =>
+            this.post(to, 'receives the wanted slots', () => to.worker.want(wanted)),
+          ),
         recordTtl: (ttlMs) => {
           const [to] = this.workers;
-          this.tell(to, `notes a TTL of ${ttlMs} ms`, () => void to.worker.ttls.note(ttlMs));
+          this.post(to, `records a TTL of ${ttlMs} ms`, () => void to.worker.ttls.note(ttlMs));
         },
         reach: (reachable, place) =>
           this.workers.forEach((to) =>
-            this.tell(to, `hears reach ${reachable}`, () => to.worker.setReachable(reachable, place)),
+            this.post(to, `receives reachable = ${reachable}`, () =>
+              to.worker.setReachable(reachable, place),
+            ),
           ),
         silent: (processes) =>
           this.workers.forEach((to) =>
-            this.tell(to, 'hears who is silent', () => to.worker.setSilent(processes)),
+            this.post(to, 'receives the silent processes', () => to.worker.setSilent(processes)),
           ),
         undisturbedSince: () => (this.isDisturbed ? this.clock.now() : this.disturbedAt),
         note: (text) => this.scheduler.note(text),
@@ -321,19 +325,19 @@ export class SimProcess implements Station {
   private submit(index: number, buffer: ArrayBuffer, length: number, seen: number, taken: () => void): void {
     const to = this.workers[index];
     const moved = structuredClone(buffer, { transfer: [buffer] });
-    this.tell(to, `batch of ${length} bytes`, () => {
+    this.post(to, `batch of ${length} bytes`, () => {
       to.worker.submit(moved, length, seen);
       this.inFront(this.hop(), `${to.domain.name} took a batch`, taken);
     });
   }
 
   /** Sends a task to the thread of a worker. Tasks arrive in the order in which they were sent. */
-  private tell(to: SimWorker, what: string, run: () => void): void {
+  private post(to: SimWorker, what: string, run: () => void): void {
     to.inboxAt = Math.max(to.inboxAt, this.scheduler.now + this.hop());
     this.scheduler.after(to.inboxAt - this.scheduler.now, `${to.domain.name} ${what}`, run, to.domain);
   }
 
-  /** The worker loses the buffers of answers: between real threads they are used again at once. */
+  /** Transfers response buffers away from the worker, because real threads reuse them at once. */
   private emit(index: number, message: WorkerMessage): void {
     const transfer = message.kind === 'responses' ? [message.buffer] : [];
     const moved = structuredClone(message, { transfer });
@@ -341,21 +345,21 @@ export class SimProcess implements Station {
     from.outboxAt = Math.max(from.outboxAt, this.scheduler.now + this.hop());
     const run = () => this.front.hear(index, moved);
     const wait = from.outboxAt - this.scheduler.now;
-    this.scheduler.after(wait, `${from.domain.name} says ${describe(moved)}`, run, this.domain);
+    this.scheduler.after(wait, `${from.domain.name} sends ${describe(moved)}`, run, this.domain);
   }
 
   // ---- keeper
 
   private keeperOf(worker: number, keepers: readonly ModelConnection[]): LeaseKeeper {
-    const tell = (run: () => void) => {
-      this.scheduler.after(this.hop(), `${this.id}.${worker} tells the keeper`, run, this.keeperDomain);
+    const post = (run: () => void) => {
+      this.scheduler.after(this.hop(), `${this.id}.${worker} messages the keeper`, run, this.keeperDomain);
     };
     return {
       keep: (shard, lease) => {
         const connection = keepers.find(({ name }) => name === shard)!;
-        tell(() => this.leases.set(`${shard} ${lease}`, { worker, connection, lease, seen: -1, still: 0 }));
+        post(() => this.leases.set(`${shard} ${lease}`, { worker, connection, lease, seen: -1, still: 0 }));
       },
-      drop: (shard, lease) => tell(() => this.leases.delete(`${shard} ${lease}`)),
+      drop: (shard, lease) => post(() => this.leases.delete(`${shard} ${lease}`)),
     };
   }
 
@@ -363,13 +367,13 @@ export class SimProcess implements Station {
   private beat(): void {
     this.clock.for(this.keeperDomain).after(LIMITS.leaseTtlMs / 4, () => {
       const { sweeps } = this.front;
-      this.frontStill = sweeps === this.frontSeen ? this.frontStill + 1 : 0;
+      this.frontStalledBeats = sweeps === this.frontSeen ? this.frontStalledBeats + 1 : 0;
       this.frontSeen = sweeps;
       for (const [key, entry] of this.leases) {
         const { progress } = this.workers[entry.worker];
         entry.still = progress === entry.seen ? entry.still + 1 : 0;
         entry.seen = progress;
-        if (entry.still > STILL_BEATS_MAX || this.frontStill > STILL_BEATS_MAX) continue;
+        if (entry.still > STALLED_BEATS_MAX || this.frontStalledBeats > STALLED_BEATS_MAX) continue;
         entry.connection.keepAlive(entry.lease).then(
           (there) => void (there || this.leases.delete(key)),
           () => undefined,
@@ -402,7 +406,7 @@ function describe(message: WorkerMessage): string {
     case 'plan':
       return `plan ${message.plan.version}`;
     case 'noted':
-      return `noted ${message.ttlMs} ms`;
+      return `recorded ${message.ttlMs} ms`;
     case 'log':
       return `${message.level} ${message.message}`;
   }

@@ -21,9 +21,8 @@ export interface Faults {
   /** Replies of a store do not arrive. Often the lease ends meanwhile. */
   readonly deaf?: number;
   /**
-   * Like `deaf`, from the next commit on. The lease of the term ends, so others take
-   * over its slots. They delete what it wrote before it gets an answer about that
-   * commit.
+   * Like `deaf`, starting at the next commit. The term's lease ends, so other terms take over its slots and
+   * delete what it wrote before it learns the outcome of that commit.
    */
   readonly forget?: number;
   readonly outage?: number;
@@ -33,7 +32,10 @@ export interface Faults {
   readonly slowDisk?: number;
   /** Nothing passes between two processes, in one direction or both. */
   readonly cutPeers?: number;
-  /** Nothing passes between a region and all others. Its process reaches only the stores of places that are there alone. */
+  /**
+   * Nothing passes between one region and all others. Its process reaches only the stores of that region's
+   * own places.
+   */
   readonly cutRegion?: number;
   /** Nothing passes between one process and all others, but every store can be reached. */
   readonly isolate?: number;
@@ -41,11 +43,11 @@ export interface Faults {
   readonly breakPeers?: number;
   /** Frames between one process and all others are slow. */
   readonly slowPeers?: number;
-  /** Stores get other weights, so slots move between them. */
+  /** The weights of the stores change, so slots move between them. */
   readonly reweigh?: number;
   /** Kills the process that writes the next step of a move, before it gets the reply. */
   readonly killMover?: number;
-  /** Once in a run: a store loses everything, and an operator declares it lost. */
+  /** At most once per run: a store loses everything, and an operator declares it lost. */
   readonly lose?: number;
   readonly stopClock?: number;
   readonly jumpWall?: number;
@@ -59,7 +61,7 @@ export interface Profile {
   readonly store: NetworkFaults;
   readonly clients: ClientNetwork;
   readonly peers: PeerFaults;
-  /** The faults of this profile are no excuse for late answers. */
+  /** Responses must be on time despite this profile's faults. */
   readonly prompt?: boolean;
   /** Number of machines with a process from the start. */
   readonly machinesAtFirst?: number;
@@ -67,7 +69,7 @@ export interface Profile {
   readonly embedded?: boolean;
   /** Number of stores, 2 if not set. */
   readonly stores?: number;
-  /** By store: its place. Each machine is a region of its own, r0, r1, …. */
+  /** The place of each store. Each machine is its own region: r0, r1, …. */
   readonly places?: Readonly<Record<string, PlaceRegions>>;
   /** Probability per message between two threads of a process that it is slow. */
   readonly slowHop?: number;
@@ -80,13 +82,13 @@ export interface Profile {
   /** Replaces the default. */
   readonly requestTimeoutMs?: number;
   readonly reattachMs?: number;
-  /** How long it may take until a wait has its place in the queue again, in ms. */
+  /** How long a wait may take to regain its queue position, in ms. */
   readonly resumedMs?: number;
   /** How often the remains of dead terms are deleted, in ms. */
   readonly sweepEveryMs?: number;
   /** Replaces the default, which is longer than any run. */
   readonly isolatedAfterMs?: number;
-  /** After how long without a link successors read ahead, in ms. If not set, they never do. */
+  /** How long a link must be down before successors read ahead, in ms. If not set, they never do. */
   readonly silentAfterMs?: number;
 }
 
@@ -223,7 +225,7 @@ export const PROFILES = {
     clients: CALM_CLIENTS,
     peers: CALM_PEERS,
   },
-  /** Only links between processes break, and waits have enough time to get their places again. */
+  /** Only links between processes break, and waits have enough time to regain their positions. */
   links: {
     faults: { breakPeers: 1 },
     everyMs: 1_500,
@@ -259,7 +261,7 @@ export const PROFILES = {
     waits: 0.5,
     sessions: 1,
   },
-  /** The same while workers and stores fail. */
+  /** Like `homes`, but workers and stores fail. */
   lostHomes: {
     faults: {
       reweigh: 12,
@@ -295,7 +297,7 @@ export const PROFILES = {
       s1: { name: 'west', regions: ['r1', 'r0'] },
     },
   },
-  /** The same, and one store loses everything. */
+  /** Like `lostHomes`, and one store loses everything. */
   lostStore: {
     faults: {
       lose: 8,
@@ -316,7 +318,9 @@ export const PROFILES = {
     stores: 3,
     sweepEveryMs: 300,
   },
-  /** Successors read ahead, for processes that have died and for those that go on writing before their terms end. */
+  /**
+   * Successors read ahead, both for dead processes and for processes that keep writing until their terms end.
+   */
   successors: {
     faults: { kill: 3, isolate: 4, cutPeers: 3, endLease: 4, pauseProcess: 2, partition: 1, join: 1 },
     everyMs: 900,
@@ -333,7 +337,7 @@ export const PROFILES = {
     clients: CALM_CLIENTS,
     peers: CALM_PEERS,
   },
-  /** The same on embedded shards, where no lease ends a term. */
+  /** Like `slowEtcd`, but on embedded shards, where no lease ends a term. */
   slowEmbedded: {
     faults: { slowDisk: 6, kill: 1, stop: 1, full: 1, pauseWorker: 1, reweigh: 1 },
     everyMs: 2_000,

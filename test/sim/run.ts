@@ -1,8 +1,8 @@
 /**
  * Runs one seed:
  *
- *   birth ─► faults and load ─► all healed, load goes on ─► clients stop
- *     ─► every process is killed, one new one reads all back ─► judged
+ *   bootstrap ─► faults and load ─► all healed, load continues ─► clients stop
+ *     ─► every process is killed, a new process reads everything back ─► checks
  */
 import { Buffer } from 'node:buffer';
 import { LIMITS } from '../../src/platform/limits.ts';
@@ -56,7 +56,7 @@ export interface RunResult {
   readonly commits: number;
   readonly terms: number;
   readonly handovers: number;
-  /** How often a slot came to another store. */
+  /** How often a slot moved to another store. */
   readonly moves: number;
   readonly forwards: number;
   readonly history: History;
@@ -101,7 +101,7 @@ const EVENTS_MAX = 2_000_000;
 
 export const PROFILE_NAMES = Object.keys(PROFILES) as ProfileName[];
 
-/** Faults during which every living thread makes progress and every store answers. */
+/** Faults during which every living thread makes progress and every store responds. */
 const ATTENTIVE: ReadonlySet<string> = new Set<keyof Faults>([
   'kill',
   'stop',
@@ -155,8 +155,8 @@ function drawLimits(
 }
 
 /**
- * Raises the limits at which requests are refused, because no request may be refused
- * when there are no faults.
+ * Raises the limits at which requests are rejected, because no request may be rejected when there are no
+ * faults.
  */
 function widenLimits(): void {
   limits.peerRequestsMax = 131_072;
@@ -346,8 +346,8 @@ function checkServed(cluster: Cluster, op: OpRecord): void {
 }
 
 /**
- * The client let the session expire, and was told in time that the outcome is
- * unknown. A grant in the last moments of a session can't be promised any more.
+ * Whether the client let the session expire and promptly got an unknown outcome. A grant in the last moments
+ * of a session can no longer be guaranteed.
  */
 function isOfLapsed(history: History, { target, unheardAt, sentAt: askedAt }: OpRecord): boolean {
   if (target.session === '' || unheardAt - askedAt > target.waitMs + SERVED_MS) return false;
@@ -384,7 +384,7 @@ async function readAllBack(cluster: Cluster, random: Random, history: History): 
     client.ask({ op: 'get', name }, (reply) => void (responded += reply?.status === 200 ? 1 : 0));
   await go(cluster, scheduler.now + SERVED_MS);
   if (responded === NAMES.length) return [];
-  return [{ rule: 'liveness', text: `a new process answers for ${responded} of ${NAMES.length} locks` }];
+  return [{ rule: 'liveness', text: `a new process responded for ${responded} of ${NAMES.length} locks` }];
 }
 
 async function go(cluster: Cluster, until: number): Promise<void> {

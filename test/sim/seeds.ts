@@ -7,7 +7,7 @@ const TAIL_LINES = 80;
 
 function failureText({ seed, profile: name, violations, tail }: RunResult, isWhole: boolean): string {
   const lines = violations.slice(0, 10).map(({ rule, text }) => `  ${rule}: ${text}`);
-  const more = violations.length > lines.length ? [`  … ${violations.length} in all`] : [];
+  const more = violations.length > lines.length ? [`  … ${violations.length} in total`] : [];
   return [
     `seed ${seed} (${name}) broke the contract:`,
     ...lines,

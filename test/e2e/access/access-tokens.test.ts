@@ -1,4 +1,4 @@
-/** Tests access tokens of a real identity provider (npm `oidc-provider`), which runs here. */
+/** Tests access tokens from a real identity provider (npm `oidc-provider`) that runs in this process. */
 import { writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -19,7 +19,7 @@ async function signingKey(kid: string): Promise<JWK> {
   return { ...(await exportJWK(privateKey)), kid, alg: 'ES256', use: 'sig' };
 }
 
-/** An identity provider for programs that log in with a secret. Their group is in the name of the client. */
+/** An identity provider for the client credentials flow. A client's group is derived from its name. */
 function provider(issuer: string, key: JWK): Provider {
   const client = (name: string) => ({
     client_id: name,
@@ -103,7 +103,7 @@ issuers:
     return body.access_token!;
   }
 
-  test('takes its tokens over HTTP and WebSocket, by the rules, until they expire', async () => {
+  test('accepts its tokens over HTTP and WebSocket, according to the rules, until they expire', async () => {
     const token = await logIn('billing');
     const http = new HttpClient(server.url, token);
     expect((await http.acquire('billing/1')).status).toBe(201);
@@ -117,7 +117,7 @@ issuers:
     expect([late.status, late.body.detail]).toEqual([401, 'This access token was rejected: it has expired.']);
   });
 
-  test('refuses who has no rule', async () => {
+  test('rejects a token that matches no rule', async () => {
     const { status, body } = await new HttpClient(server.url, await logIn('stranger')).acquire('stranger/1');
     expect([status, body.detail]).toEqual([
       401,
@@ -125,13 +125,13 @@ issuers:
     ]);
   });
 
-  test('takes a new token for old claims: they belong to the principal', async () => {
+  test('accepts a new token for existing claims, which belong to the principal', async () => {
     const taken = await new HttpClient(server.url, await logIn('billing')).acquire('billing/kept');
     const again = new HttpClient(server.url, await logIn('billing'));
     expect((await again.release('billing/kept', taken.body.lockToken)).status).toBe(204);
   });
 
-  test('goes on while the provider is down', async () => {
+  test('keeps working while the provider is down', async () => {
     const token = await logIn('billing');
     identities.removeAllListeners('request');
     identities.on('request', (_, response) => void response.writeHead(503).end());

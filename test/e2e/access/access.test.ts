@@ -3,8 +3,8 @@
  * requests by random callers over HTTP and both WebSocket protocols. What is allowed is
  * computed here from the keys alone.
  *
- * Each lock is held from the start by an admin of its namespace. Its name and its owner
- * have a mark, so that any answer that tells of it is found, also in cursors and events.
+ * Each lock is held from the start by an admin of its namespace. Its name and its owner contain a marker, so
+ * that any response that reveals the lock is detected, even in cursors and events.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -33,7 +33,7 @@ const TOKEN = '11112222-3333-4444-8555-666677778888';
 
 interface Caller {
   readonly key: string;
-  /** Its entry in the keys file, without what it allows. */
+  /** The caller's entry in the keys file, without its permissions. */
   readonly entry: { readonly id: string; readonly hash: string; readonly principal: string };
   readonly namespace: string;
   readonly prefixes: readonly string[] | undefined;
@@ -43,7 +43,7 @@ interface Caller {
 interface Lock {
   readonly namespace: string;
   readonly name: string;
-  /** Is in the owner of its claim, and nowhere else. */
+  /** Appears in the owner of the lock's claim and nowhere else. */
   readonly mark: string;
 }
 
@@ -59,7 +59,7 @@ const locks: readonly Lock[] = NAMESPACES.flatMap((namespace, n) =>
   BEGINNINGS.map((beginning, i) => ({ namespace, name: `${beginning}~${i}~`, mark: `<${n}.${i}>` })),
 );
 
-/** What the keys mean, in other words than the service's own. */
+/** The meaning of the rights, written independently of the service's code. */
 const may = {
   see: ({ rights }: Caller) => !rights.includes('operate'),
   take: ({ rights }: Caller) => rights.includes('lock') || rights.includes('admin'),
@@ -74,21 +74,21 @@ const hasPrefix = ({ prefixes }: Caller, name: string): boolean =>
 const isAllowed = (caller: Caller, what: May, name: string): boolean =>
   may[what](caller) && hasPrefix(caller, name);
 
-/** Finds marks and names in `text` that the caller must not learn of. `asked`: names that it sent itself. */
-function leaks(caller: Caller, text: string, asked: readonly string[]): string[] {
+/**
+ * Finds markers and names in `text` that the caller must not see. `sent` lists the names that it sent itself.
+ */
+function leaks(caller: Caller, text: string, sent: readonly string[]): string[] {
   const known = locks.filter((lock) => lock.namespace === caller.namespace && hasPrefix(caller, lock.name));
-  const told = [...text.matchAll(/<\d\.\d>/g)].map(([mark]) => mark);
+  const marks = [...text.matchAll(/<\d\.\d>/g)].map(([mark]) => mark);
   const names = [...text.matchAll(/~\d~/g)].map(([end]) => end);
   return [
-    ...told.filter((mark) => !known.some((lock) => lock.mark === mark)),
-    ...names.filter(
-      (end) => ![...asked, ...known.map(({ name }) => name)].some((name) => name.endsWith(end)),
-    ),
+    ...marks.filter((mark) => !known.some((lock) => lock.mark === mark)),
+    ...names.filter((end) => ![...sent, ...known.map(({ name }) => name)].some((name) => name.endsWith(end))),
   ];
 }
 
 interface Outcome {
-  /** By name: the status of its part of the answer. */
+  /** The status for each name. */
   readonly statuses: readonly number[];
   readonly text: string;
 }
@@ -192,7 +192,7 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
     return { statuses: responses.map(({ status }) => status), text };
   }
 
-  /** All ways to ask about names, with what the caller must be able to do for it. */
+  /** Every way to access a name, with the capability that it requires. */
   const WAYS: Readonly<
     Record<string, [May, (caller: Caller, names: readonly string[]) => Promise<Outcome>]>
   > = {
@@ -206,7 +206,7 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
       'see',
       (caller, [name]) => http(caller, 'POST', `${lockPath(name)}/verify`, { fencingToken: 1 }),
     ],
-    // No claim has this fencing token, so that those who may do it change nothing.
+    // No claim has this fencing token, so even a permitted call changes nothing.
     force: [
       'force',
       (caller, [name]) =>
@@ -266,11 +266,11 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
     maxLength: 4,
   });
 
-  test('one process without others is not asked for a cluster key', () => {
+  test('a single process does not warn about a missing cluster key', () => {
     expect(server.output).not.toContain('keys without cluster-key');
   });
 
-  test('nobody gets an answer about a name that is not allowed, and everybody about the others', async () => {
+  test('a request is forbidden exactly if its name is not allowed, and reveals no other name', async () => {
     const ways = Object.entries(WAYS);
     await fc.assert(
       fc.asyncProperty(
@@ -324,7 +324,7 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
   };
 
   test.each(OPERATIONS)(
-    '$route needs a key and its right, and tells of no other names',
+    '$route needs a key and its right, and reveals no other names',
     async ({ route, method, path }) => {
       expect(ROUTES, 'add the new route to ROUTES').toHaveProperty([route]);
       const [what, more = ''] = ROUTES[route];
@@ -379,7 +379,7 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
     }
   });
 
-  test('an atomic batch is refused whole if one name is not allowed', async () => {
+  test('an atomic batch is rejected as a whole if one name is not allowed', async () => {
     await fc.assert(
       fc.asyncProperty(anyone, someNames, async (caller, names) => {
         const ops = names.map((name) => ({ op: 'acquire', name }));
@@ -392,7 +392,7 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
     );
   });
 
-  test('a list has exactly the names that are allowed, and its cursors tell of no others', async () => {
+  test('a listing has exactly the allowed names, and its cursors reveal no others', async () => {
     await fc.assert(
       fc.asyncProperty(
         anyone,
@@ -406,8 +406,8 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
             const { status, body } = await client.call('GET', `/v1/locks?${query}`);
             if (status === FORBIDDEN) break;
             expect(status).toBe(200);
-            const told = Buffer.from(body.nextCursor ?? '', 'base64url').toString('latin1');
-            expect(leaks(caller, JSON.stringify(body.locks) + told, [])).toEqual([]);
+            const decoded = Buffer.from(body.nextCursor ?? '', 'base64url').toString('latin1');
+            expect(leaks(caller, JSON.stringify(body.locks) + decoded, [])).toEqual([]);
             names.push(...body.locks.map(({ name }: { name: string }) => name));
             if (body.nextCursor === undefined) break;
             cursor = `&cursor=${body.nextCursor}`;
@@ -423,7 +423,7 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
     );
   });
 
-  test('watches tell only of names that are allowed', async () => {
+  test('watches reveal only allowed names', async () => {
     for (const caller of callers) {
       const socket = await JsonSocket.open(server.wsUrl, {
         headers: { authorization: `Bearer ${caller.key}` },
@@ -445,7 +445,7 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
     }
   });
 
-  test("a session is nobody else's, whoever knows its id", async () => {
+  test('a session cannot be used by another principal that knows its id', async () => {
     const [owner] = callers.filter((caller) => may.take(caller) && caller.prefixes === undefined);
     const opened = await new HttpClient(server.url, owner.key).call('POST', '/v1/sessions', {
       body: { ttlMs: 60_000 },

@@ -56,7 +56,7 @@ describe.skipIf(etcdMissing)('a service with API keys', () => {
     apiKey: admin,
   });
 
-  test('asks for them on any address, but for its health', async () => {
+  test('requires a key on any address, except for health checks', async () => {
     expect(stage.server.output).toContain('0.0.0.0');
     expect(stage.server.output).toContain('keys without cluster-key');
     for (const path of ['/healthz', '/readyz']) expect((await as().call('GET', path)).status).toBe(200);
@@ -73,7 +73,7 @@ describe.skipIf(etcdMissing)('a service with API keys', () => {
     await expect(BinarySocket.open(stage.server.wsUrl, bearer('hf_x'))).rejects.toThrow('refused with 401');
   });
 
-  test('lets each do what it may: calls, items of a batch, and frames', async () => {
+  test("enforces each key's rights on calls, batch items and frames", async () => {
     expect((await as(team).acquire('team/1', { ttlMs: 600_000 })).status).toBe(201);
     expect((await as(team).acquire('other')).body).toMatchObject({ status: 403, code: 'forbidden' });
     expect((await as(team).call('GET', '/metrics')).status).toBe(403);
@@ -102,7 +102,7 @@ describe.skipIf(etcdMissing)('a service with API keys', () => {
   });
 
   test(
-    'keeps namespaces apart, whichever process is asked',
+    'keeps namespaces apart, whichever process receives the request',
     async () => {
       const servers = [stage.server, await another(stage, startOptions())];
       for (let i = 0; i < 20; i++) {
@@ -129,7 +129,7 @@ describe.skipIf(etcdMissing)('a service with API keys', () => {
   );
 
   test(
-    'tells nothing of other namespaces, in cursors either',
+    'reveals nothing of other namespaces, even in cursors',
     async () => {
       // Enough names that some share a slot, where a page can end at any of them. The visible ones come
       // last.
@@ -142,16 +142,16 @@ describe.skipIf(etcdMissing)('a service with API keys', () => {
         const { body } = await as(key).batch(ops);
         expect(body.results.every(({ status }: { status: number }) => status === 201)).toBe(true);
       }
-      const { names, told } = await walk(as(admin), '');
+      const { names, decoded } = await walk(as(admin), '');
       expect(names.filter((name) => !name.startsWith('team/')).sort()).toEqual(namesOf('visible'));
-      expect(told).toContain('visible-');
-      expect(told).not.toContain('hidden-');
+      expect(decoded).toContain('visible-');
+      expect(decoded).not.toContain('hidden-');
       expect((await walk(as(tenant), '&prefix=h')).names.sort()).toEqual(namesOf('hidden'));
     },
     START_MS,
   );
 
-  test('shows each the busiest of the locks that it may read', async () => {
+  test('shows each key only the busiest locks that it may read', async () => {
     const narrow = team;
     for (const [key, name] of [
       [admin, 'top-admin'],
@@ -173,7 +173,7 @@ describe.skipIf(etcdMissing)('a service with API keys', () => {
     }
   });
 
-  test('SIGHUP: a key that was revoked is none any more, its sockets are closed, a new one is taken', async () => {
+  test('SIGHUP: a revoked key stops working and its sockets close, and a new key is accepted', async () => {
     const brief = await create('--principal', 'brief', '--right', 'lock');
     expect((await as(brief).acquire('brief')).status).toBe(401);
     await reload('API keys reloaded');
@@ -194,7 +194,7 @@ describe.skipIf(etcdMissing)('a service with API keys', () => {
     expect(JSON.parse(line)).toMatchObject({ keys: 3, added: 0, changed: 0, removed: 1 });
   });
 
-  test('SIGHUP: a file that is broken changes nothing', async () => {
+  test('SIGHUP: an invalid file changes nothing', async () => {
     const good = readFileSync(file, 'utf8');
     for (const broken of [`keys: [${team}`, `keys: [{id: ${team}}]`, `${team}: 1`]) {
       writeFileSync(file, broken);
@@ -218,15 +218,15 @@ describe.skipIf(etcdMissing)('a service with API keys', () => {
   });
 });
 
-/** Reads all pages of a listing. `told` is what a client can decode from the cursors. */
-async function walk(http: HttpClient, query: string): Promise<{ names: string[]; told: string }> {
+/** Reads all pages of a listing. `decoded` is what a client can decode from the cursors. */
+async function walk(http: HttpClient, query: string): Promise<{ names: string[]; decoded: string }> {
   const names: string[] = [];
-  let told = '';
+  let decoded = '';
   for (let cursor = ''; ;) {
     const { locks, nextCursor } = (await http.call('GET', `/v1/locks?limit=1${query}${cursor}`)).body;
     names.push(...locks.map(({ name }: { name: string }) => name));
-    if (nextCursor === undefined) return { names, told };
-    told += Buffer.from(nextCursor, 'base64url').toString();
+    if (nextCursor === undefined) return { names, decoded };
+    decoded += Buffer.from(nextCursor, 'base64url').toString();
     cursor = `&cursor=${nextCursor}`;
   }
 }

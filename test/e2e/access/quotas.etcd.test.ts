@@ -1,4 +1,4 @@
-/** Tests quotas: exact in one worker, and within what others report every half second elsewhere. */
+/** Tests quotas. They are exact within one worker; usage elsewhere is reported every half second. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
@@ -11,8 +11,8 @@ import { BinarySocket, JsonSocket } from '../sockets.ts';
 import { Stage } from '../stores.ts';
 
 const START_MS = 90_000;
-/** Longer than others need to hear of a claim, on a busy machine. */
-const TOLD = { interval: 100 };
+/** Polling options for waiting until other workers have learned of a claim. */
+const POLLED = { interval: 100 };
 
 const made = { small: makeKey(), other: makeKey(), tenant: makeKey(), second: makeKey(), admin: makeKey() };
 type Who = keyof typeof made;
@@ -44,7 +44,7 @@ describe.skipIf(etcdMissing)('quotas', () => {
   };
 
   test(
-    'locks: the next one is refused and named, a repeat is not, and a release makes room',
+    "locks: one too many is rejected with the quota's name, a retry is not, and a release frees capacity",
     async () => {
       save(limits);
       await stage.start(options());
@@ -75,7 +75,7 @@ describe.skipIf(etcdMissing)('quotas', () => {
     const small = as('small');
     const { lockToken } = (await as('other').acquire('w')).body;
     const waits = [small.acquire('w', { waitMs: 20_000 }), small.acquire('w', { waitMs: 20_000 })];
-    await vi.waitFor(async () => expect((await small.get('w')).body.queueLength).toBe(2), TOLD);
+    await vi.waitFor(async () => expect((await small.get('w')).body.queueLength).toBe(2), POLLED);
     const third = await small.acquire('w', { waitMs: 20_000 });
     expect([third.status, third.body.detail]).toEqual([429, expect.stringContaining('quota of waiters (2)')]);
     expect((await small.acquire('w')).body.code).toBe('lock_held');
@@ -97,7 +97,7 @@ describe.skipIf(etcdMissing)('quotas', () => {
     expect((await open()).status).toBe(201);
   });
 
-  test('a namespace has one for all its principals', async () => {
+  test('a namespace has one quota for all its principals', async () => {
     const statuses = [];
     for (let i = 0; i < 6; i++)
       statuses.push((await as(i % 2 ? 'tenant' : 'second').acquire(`n${i}`)).status);
@@ -110,34 +110,34 @@ describe.skipIf(etcdMissing)('quotas', () => {
     await expect(open()).rejects.toThrow('refused with 429');
     sockets[0].close();
     await sockets[0].closed;
-    const third = await vi.waitFor(open, TOLD);
+    const third = await vi.waitFor(open, POLLED);
     for (const socket of [third, sockets[1]]) socket.close();
   });
 
   test(
-    'hold again after a restart, and change with the keys file',
+    'apply again after a restart, and change with the keys file',
     async () => {
       await stage.server.stop();
       await stage.start(options());
       expect((await as('tenant').acquire('n9')).status).toBe(429);
       save([{ namespace: '*', locks: 6 }]);
       stage.server.signal('SIGHUP');
-      await vi.waitFor(async () => expect((await as('tenant').acquire('n9')).status).toBe(201), TOLD);
+      await vi.waitFor(async () => expect((await as('tenant').acquire('n9')).status).toBe(201), POLLED);
       expect((await as('tenant').acquire('n10')).status).toBe(201);
       expect((await as('tenant').acquire('n11')).status).toBe(429);
       save(limits);
       stage.server.signal('SIGHUP');
-      await vi.waitFor(() => expect(stage.server.output.match(/API keys reloaded/g)).toHaveLength(2), TOLD);
+      await vi.waitFor(() => expect(stage.server.output.match(/API keys reloaded/g)).toHaveLength(2), POLLED);
     },
     START_MS,
   );
 
   test(
-    'hold across processes, but for what was granted elsewhere in the last moment',
+    'apply across processes, except for very recent grants elsewhere',
     async () => {
       const second = await another(stage, options());
       const small = as('small', second);
-      // Names with one {tag} are in one worker. Of many tags, some are in that of the other process.
+      // Names with the same {tag} belong to one worker. With many tags, some belong to the other process.
       for (let i = 0; i < 5; i++)
         expect((await small.acquire(`{a}${i}`, { ttlMs: 60_000 })).status).toBe(201);
       await vi.waitFor(async () => {
@@ -146,7 +146,7 @@ describe.skipIf(etcdMissing)('quotas', () => {
           if (status === 201) await small.release(`{b${i}}`, body.lockToken);
           expect(status).toBe(429);
         }
-      }, TOLD);
+      }, POLLED);
       const sockets = [
         await JsonSocket.open(second.wsUrl, { headers: bearer('small') }),
         await JsonSocket.open(second.wsUrl, { headers: bearer('small') }),
@@ -154,7 +154,7 @@ describe.skipIf(etcdMissing)('quotas', () => {
       await vi.waitFor(async () => {
         const socket = JsonSocket.open(stage.server.wsUrl, { headers: bearer('small') });
         await expect(socket.then((one) => one.close())).rejects.toThrow('refused with 429');
-      }, TOLD);
+      }, POLLED);
       for (const socket of sockets) socket.close();
     },
     START_MS,

@@ -21,7 +21,7 @@ test.concurrent.each([
   [['serve', '--keys', key]],
   [['get', 'a', `--password=${secret}`]],
   [['get', 'a', '--json', '--url', key]],
-])('a wrong command line is not quoted in full: %#', async (args) => {
+])('an invalid command line is not echoed with its secret: %#', async (args) => {
   const output = await outputOf([join(ROOT, 'dist/cli/main.js'), ...args]);
   expect(output).toMatch(/\*\*\*|unknown option '--password'|--url is an API key/);
   expect(output).not.toContain(secret);

@@ -25,7 +25,7 @@ describe.skipIf(etcdMissing)('two processes with certificates', () => {
       own.push(server);
       servers.push(server);
       await server.listening();
-      // The other process has to prove that it was shown the new certificate.
+      // Reload, so that the peer's proof must be bound to the new certificate.
       await saveCertificate();
       server.signal('SIGHUP');
       await vi.waitFor(() => expect(server.output).toContain('certificate reloaded'));
@@ -36,7 +36,7 @@ describe.skipIf(etcdMissing)('two processes with certificates', () => {
     await Promise.all(shards.map((shard) => shard.stop()));
   });
 
-  test('reach each other with TLS, and answer for each other', async () => {
+  test('connect to each other with TLS, and forward requests', async () => {
     const owners = async (port: number): Promise<number> =>
       (await call(port, 'GET', '/v1/cluster')).body.shards[0].owners.length;
     await vi.waitFor(async () => expect(await owners(own[0].port)).toBe(2), {

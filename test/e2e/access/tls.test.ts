@@ -16,7 +16,7 @@ describe('a process with a certificate', () => {
     await server.listening();
   });
 
-  test('says its address with https, and serves locks there', async () => {
+  test('prints an https address, and serves locks there', async () => {
     expect(server.output).toContain(`holdfast listening on https://127.0.0.1:${server.port}\n`);
     expect((await call(server.port, 'POST', '/v1/locks/a', '{}')).status).toBe(201);
   });

@@ -45,7 +45,7 @@ export const atomicBatches: Suite = (stage) => {
     });
   }
 
-  test('a repeat with the same tokens is the same batch', async () => {
+  test('a retry with the same tokens is the same batch', async () => {
     const { http } = stage;
     const ops = spread('repeat', 8).map((name) => ({ op: 'acquire', name, lockToken: randomUUID() }));
     const first = await http.batch(ops, { atomic: true });
@@ -68,7 +68,7 @@ export const atomicBatches: Suite = (stage) => {
     expect(await heldOf(http, names)).toEqual(names);
   });
 
-  test('in a session they end with it', async () => {
+  test('locks acquired in a session end with it', async () => {
     const { http } = stage;
     const { sessionId } = (await http.call('POST', '/v1/sessions')).body;
     const names = spread('session', 50);
@@ -78,7 +78,7 @@ export const atomicBatches: Suite = (stage) => {
     expect(await heldOf(http, names)).toEqual([]);
   });
 
-  test('batches that want the same names in other orders never deadlock, and never share', async () => {
+  test('batches that want the same names in different orders never deadlock and never share a lock', async () => {
     const { http } = stage;
     const names = spread('rivals', 6);
     let won = 0;

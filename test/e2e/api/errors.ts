@@ -1,19 +1,19 @@
-/** Tests what the service answers to requests that are wrong, or that break off. */
+/** Tests the responses to invalid and aborted requests. */
 import { request } from 'node:http';
 import { describe, expect, test } from 'vitest';
 import type { HttpResponse, HttpRequest } from '../http.ts';
 import type { Suite } from '../stores.ts';
 
 export const errors: Suite = (stage) => {
-  describe('a request that is wrong', () => {
+  describe('an invalid request', () => {
     const name = '/v1/locks/some-name';
     const wrong: [string, string, string, HttpRequest, string | undefined][] = [
       ['broken JSON', 'POST', name, { text: '{"ttlMs":' }, undefined],
-      ['JSON that is no object', 'POST', name, { text: '[]' }, undefined],
+      ['JSON that is not an object', 'POST', name, { text: '[]' }, undefined],
       ['an unknown field', 'POST', name, { body: { colour: 'red' } }, '/colour'],
       ['a TTL below the range', 'POST', name, { body: { ttlMs: 999 } }, '/ttlMs'],
       ['a TTL above the range', 'POST', name, { body: { ttlMs: 86_400_001 } }, '/ttlMs'],
-      ['a TTL that is no integer', 'POST', name, { body: { ttlMs: 1500.5 } }, '/ttlMs'],
+      ['a TTL that is not an integer', 'POST', name, { body: { ttlMs: 1500.5 } }, '/ttlMs'],
       ['a TTL of another type', 'POST', name, { body: { ttlMs: '30000' } }, '/ttlMs'],
       ['a short lock token', 'POST', name, { body: { lockToken: 'short' } }, '/lockToken'],
       [
@@ -24,7 +24,7 @@ export const errors: Suite = (stage) => {
         '/lockToken',
       ],
       ['a long owner', 'POST', name, { body: { owner: 'x'.repeat(257) } }, '/owner'],
-      ['metadata that is no object', 'POST', name, { body: { metadata: [1] } }, '/metadata'],
+      ['metadata that is not an object', 'POST', name, { body: { metadata: [1] } }, '/metadata'],
       ['too much metadata', 'POST', name, { body: { metadata: { a: 'x'.repeat(1100) } } }, '/metadata'],
       ['an unknown mode', 'POST', name, { body: { mode: 'greedy' } }, '/mode'],
       ['renew without a token', 'PUT', name, {}, undefined],
@@ -39,7 +39,7 @@ export const errors: Suite = (stage) => {
       ['verify of nothing', 'POST', `${name}/verify`, { body: {} }, undefined],
       ['verify of a fraction', 'POST', `${name}/verify`, { body: { fencingToken: 1.5 } }, '/fencingToken'],
       ['an unknown query parameter', 'GET', `${name}?colour=red`, {}, undefined],
-      ['a consistency nobody knows', 'GET', `${name}?consistency=most`, {}, undefined],
+      ['an unknown consistency', 'GET', `${name}?consistency=most`, {}, undefined],
       ['a list limit of 0', 'GET', '/v1/locks?limit=0', {}, undefined],
       ['a list limit over 1,000', 'GET', '/v1/locks?limit=1001', {}, undefined],
       ['a broken cursor', 'GET', '/v1/locks?cursor=nonsense', {}, undefined],
@@ -114,7 +114,7 @@ export const errors: Suite = (stage) => {
       expect(response).toMatchObject({ status: 201, body: { ttlMs: 30_000 } });
     });
 
-    test('a client that goes away in the middle of its body harms nobody', async () => {
+    test('a client that disconnects in the middle of its body has no effect', async () => {
       const { port } = stage.server;
       for (let i = 0; i < 20; i++) {
         await new Promise<void>((resolve) => {

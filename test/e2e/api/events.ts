@@ -8,7 +8,7 @@ import { JsonSocket } from '../sockets.ts';
 import type { Suite } from '../stores.ts';
 
 export const events: Suite = (stage) => {
-  test('a watch tells the state at once and after each change, with rising revisions', async () => {
+  test('a watch reports the state at once and after each change, with rising revisions', async () => {
     const { http } = stage;
     const name = `watched/${stage.store}`;
     const socket = await JsonSocket.open(stage.server.wsUrl);
@@ -35,7 +35,7 @@ export const events: Suite = (stage) => {
     socket.close();
   });
 
-  test('a claim that runs out is lost to the socket that last renewed it, and not early', async () => {
+  test('an expired claim is reported as lost to the socket that last renewed it, and not early', async () => {
     const name = `lost/${stage.store}`;
     const [first, second] = await Promise.all([1, 2].map(() => JsonSocket.open(stage.server.wsUrl)));
     const { lockToken } = await first.ask({ op: 'acquire', name, ttlMs: 30_000 });

@@ -1,6 +1,6 @@
 /**
- * Tests repeated requests: the same lock token or Idempotency-Key gives one
- * claim, even if a repeat arrives late.
+ * Tests retried requests: the same lock token or Idempotency-Key gives one claim, even if a retry arrives
+ * late.
  */
 import { randomUUID } from 'node:crypto';
 import { request } from 'node:http';
@@ -12,20 +12,22 @@ import type { Suite } from '../stores.ts';
 const keyed = (http: HttpClient, name: string, key: string, body: object = {}) =>
   http.call('POST', lockPath(name), { body, headers: { 'idempotency-key': key } });
 
-/** Sends a request and closes the connection. The server finds both at once, so it can't have answered between them. */
+/**
+ * Sends a request and closes the connection while the server is frozen, so that it cannot respond in between.
+ */
 async function giveUp(server: HoldfastServer, path: string, body: object): Promise<void> {
   server.signal('SIGSTOP');
   await new Promise((resolve) => {
-    const asked = request(server.url + path, { method: 'POST' });
-    asked.on('error', () => undefined);
-    asked.on('close', resolve);
-    asked.end(JSON.stringify(body), () => asked.destroy());
+    const sent = request(server.url + path, { method: 'POST' });
+    sent.on('error', () => undefined);
+    sent.on('close', resolve);
+    sent.end(JSON.stringify(body), () => sent.destroy());
   });
   server.signal('SIGCONT');
 }
 
-export const repeats: Suite = (stage) => {
-  test('a claim that nobody was told of is free again at once, unless a repeat can find it', async () => {
+export const retries: Suite = (stage) => {
+  test('a claim whose client disconnected is released at once, unless a retry could find it', async () => {
     const { http, server } = stage;
     const lock = (form: string): string => `given-up/${form}/${stage.store}`;
     const { sessionId } = (await http.call('POST', '/v1/sessions', { body: {} })).body;
@@ -57,7 +59,7 @@ export const repeats: Suite = (stage) => {
     expect((await http.acquire(lock('own'), { lockToken })).status).toBe(200);
   });
 
-  test('a lock token is one claim: repeated, mismatched, over', async () => {
+  test('a lock token identifies one claim: retried, mismatched, ended', async () => {
     const { http } = stage;
     const name = `token/${stage.store}`;
     const lockToken = randomUUID();
@@ -76,7 +78,7 @@ export const repeats: Suite = (stage) => {
     expect((await http.acquire(name)).status).toBe(201);
   });
 
-  test('an Idempotency-Key is a token of its own for each name, and remembers the end', async () => {
+  test('an Idempotency-Key gives a separate token for each name, and remembers that the claim ended', async () => {
     const { http } = stage;
     const name = `key/${stage.store}`;
     const key = `"job 42 ${stage.store}"`;
@@ -101,7 +103,7 @@ export const repeats: Suite = (stage) => {
     expect((await keyed(http, name, '"another"')).status).toBe(201);
   });
 
-  test('a key is a quoted string, and stands alone', async () => {
+  test('a key must be a quoted string, and excludes a lock token', async () => {
     const { http } = stage;
     for (const key of ['bare', '""', '"open', `"${'x'.repeat(256)}"`]) {
       const { status, body } = await keyed(http, 'keys', key);
@@ -111,7 +113,7 @@ export const repeats: Suite = (stage) => {
     expect(both.status).toBe(400);
   });
 
-  test('in a batch each item has its own', async () => {
+  test('each item of a batch has its own key', async () => {
     const { http } = stage;
     const ops = [0, 1].map((i) => ({
       op: 'acquire',

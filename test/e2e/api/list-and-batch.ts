@@ -6,7 +6,7 @@ export const listAndBatch: Suite = (stage) => {
   describe('the busiest locks', () => {
     const top = async (query: string) => (await stage.http.call('GET', `/v1/top${query}`)).body;
 
-    test('are told by contention, by rate and by the time held, with their holders', async () => {
+    test('are ranked by contention, by rate and by hold time, with their holders', async () => {
       const { http } = stage;
       const wanted = await http.acquire('top/wanted', { owner: 'first', ttlMs: 60_000 });
       for (let i = 0; i < 5; i++) expect((await http.acquire('top/wanted')).status).toBe(409);
@@ -60,13 +60,13 @@ export const listAndBatch: Suite = (stage) => {
       ['?limit=1e1', 'query/limit'],
       ['?order=held', 'query/order'],
       ['/history?by=held', 'query/by'],
-    ])('%s is refused', async (query, pointer) => {
+    ])('%s is rejected', async (query, pointer) => {
       expect(await top(query)).toMatchObject({ code: 'bad_request', errors: [{ pointer }] });
     });
   });
 
   describe('a batch', () => {
-    test('answers in the order of its ops, and ops on one name take effect in that order', async () => {
+    test('returns results in the order of its ops, and ops on one name take effect in that order', async () => {
       const { http } = stage;
       const lockToken = 'one-token-of-22-chars.';
       const response = await http.batch([
@@ -107,7 +107,7 @@ export const listAndBatch: Suite = (stage) => {
       expect(tokens.size).toBe(1_000);
     });
 
-    test('one wrong op refuses the whole batch and says where', async () => {
+    test('one invalid op is rejected with its location', async () => {
       const { http } = stage;
       const response = await http.batch([
         { op: 'acquire', name: 'wrong/1' },

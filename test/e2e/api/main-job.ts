@@ -6,7 +6,7 @@ import type { Suite } from '../stores.ts';
 const UUID = /^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$/;
 
 export const mainJob: Suite = (stage) => {
-  test('is taken, refused to a second, renewed, shown, verified and released', async () => {
+  test('is acquired, denied to a second client, renewed, read, verified and released', async () => {
     const { http } = stage;
     const name = 'orders/12345 ü';
     const taken = await http.acquire(name, { ttlMs: 20_000, owner: 'worker-1', metadata: { step: 2 } });
@@ -64,7 +64,7 @@ export const mainJob: Suite = (stage) => {
     expect(again.body.fencingToken).toBeGreaterThan(fencingToken);
   });
 
-  test('renew, release with a foreign or ended token are refused and change nothing', async () => {
+  test('a renewal or release with a foreign or ended token is rejected and changes nothing', async () => {
     const { http } = stage;
     const first = (await http.acquire('stale')).body;
     const foreign = randomUUID();
@@ -78,7 +78,7 @@ export const mainJob: Suite = (stage) => {
     expect((await http.get('stale')).body.holders[0].fencingToken).toBe(second.fencingToken);
   });
 
-  test('the same token again is the same claim; once it ended it is refused', async () => {
+  test('the same token again is the same claim, and is rejected once the claim has ended', async () => {
     const { http } = stage;
     const lockToken = randomUUID();
     const first = await http.acquire('repeated', { lockToken, ttlMs: 25_000 });
@@ -116,7 +116,7 @@ export const mainJob: Suite = (stage) => {
         expect(taken.status).toBe(201);
         const respondedAt = performance.now();
         for (;;) {
-          const askedAt = performance.now();
+          const requestedAt = performance.now();
           const next = await http.acquire(name);
           if (next.status === 201) {
             expect(performance.now() - sentAt).toBeGreaterThanOrEqual(ttlMs);
@@ -124,7 +124,7 @@ export const mainJob: Suite = (stage) => {
             return;
           }
           expect(next).toMatchObject({ status: 409, body: { code: 'lock_held' } });
-          expect(askedAt - respondedAt).toBeLessThan(ttlMs + 100);
+          expect(requestedAt - respondedAt).toBeLessThan(ttlMs + 100);
           await pause(15);
         }
       }),
@@ -133,7 +133,7 @@ export const mainJob: Suite = (stage) => {
     expect(rejected.body.code).toBe('lock_held');
   });
 
-  test('a renewal moves the end', async () => {
+  test('a renewal extends the deadline', async () => {
     const { http } = stage;
     const { lockToken } = (await http.acquire('renewed', { ttlMs: 3_000 })).body;
     for (let i = 0; i < 12; i++) {

@@ -52,7 +52,7 @@ export const modes: Suite = (stage) => {
     socket.close();
   });
 
-  test('a semaphore has so many places, first come first served', async () => {
+  test('a semaphore grants up to its limit, first come, first served', async () => {
     const { http } = stage;
     const name = `semaphore/${stage.store}`;
     const target = { mode: 'semaphore', limit: 3 };
@@ -73,7 +73,7 @@ export const modes: Suite = (stage) => {
     expect((await http.get(name)).body.held).toBe(false);
   });
 
-  test('what does not fit what is in force is a mode_conflict that says so, until the lock is free', async () => {
+  test('an incompatible mode gets a mode_conflict that names the current mode, until the lock is free', async () => {
     const { http } = stage;
     const name = `conflict/${stage.store}`;
     const { lockToken } = (await http.acquire(name, { mode: 'semaphore', limit: 2 })).body;
@@ -150,7 +150,7 @@ export const modes: Suite = (stage) => {
     expect(performance.now() - started).toBeGreaterThanOrEqual(2_500);
   });
 
-  test('a lock delay is told as one, by rejections, by GET and to who watches', async () => {
+  test('a lock delay is reported by rejections, by GET and to watchers', async () => {
     const { http } = stage;
     const name = `delay-told/${stage.store}`;
     await http.acquire(name, { lockDelayMs: 60_000 });

@@ -1,4 +1,4 @@
-/** Tests what a process tells of itself, and what it does after it was frozen. */
+/** Tests what a process reports about itself, and what it does after it was frozen. */
 import { expect, test, vi } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { pause } from '../../servers/holdfast.ts';
@@ -7,7 +7,7 @@ import { BinarySocket, JsonSocket } from '../sockets.ts';
 import type { Suite } from '../stores.ts';
 
 export const process: Suite = (stage) => {
-  test('tells that it lives, is ready, and what it serves', async () => {
+  test('reports that it is alive and ready, and what it serves', async () => {
     const { http, server } = stage;
     expect(server.output).toMatch(
       new RegExp(`holdfast listening on http://127\\.0\\.0\\.1:${server.port}\\b`),
@@ -64,18 +64,18 @@ export const process: Suite = (stage) => {
     expect(body).not.toContain('measured');
   });
 
-  test('what clients sent while it was frozen, and may have given up, takes no lock', async () => {
+  test('requests that were sent while it was frozen, and may have been abandoned, acquire no lock', async () => {
     const { http, server } = stage;
     const json = await JsonSocket.open(server.wsUrl);
     const binary = await BinarySocket.open(server.wsUrl);
     server.signal('SIGSTOP');
-    const asked = json.ask({ op: 'acquire', name: 'frozen/json' });
+    const pending = json.ask({ op: 'acquire', name: 'frozen/json' });
     const packed = binary.askAll([{ op: 'acquire', name: 'frozen/binary' }]);
     const givenUp = http.call('POST', lockPath('frozen/http'), { body: {}, timeoutMs: 500 });
     await expect(givenUp).rejects.toThrow(/timeout/);
     await pause(LIMITS.peerSilenceMs);
     server.signal('SIGCONT');
-    expect(await asked).toMatchObject({ status: 503, code: 'overloaded', retryable: true });
+    expect(await pending).toMatchObject({ status: 503, code: 'overloaded', retryable: true });
     expect(await packed).toMatchObject([{ status: 503 }]);
     expect((await json.ask({ op: 'acquire', name: 'thawed/json' })).status).toBe(201);
     await vi.waitFor(async () => expect((await http.acquire('thawed/http')).status).toBe(201));

@@ -1,6 +1,6 @@
 /**
- * Tests that waiters keep their order over a restart. Their places are kept for a few seconds only,
- * so this server has no other locks to read first.
+ * Tests that waiters keep their order across a restart. Their positions are kept for only a few seconds, so
+ * this server has no other locks to recover first.
  */
 import { randomUUID } from 'node:crypto';
 import { expect, test, vi } from 'vitest';

@@ -1,6 +1,6 @@
 /**
- * Tests what is left of locks and sockets when the server is stopped or killed and started
- * again. It comes last on a server, because each restart costs some seconds.
+ * Tests what remains of locks and sockets when the server is stopped or killed and then restarted. These
+ * tests run last on a server, because each restart takes a few seconds.
  */
 import { beforeAll, describe, expect, test, vi } from 'vitest';
 import { checkClaims } from '../../chaos/checker.ts';
@@ -13,7 +13,7 @@ const NAMES = 20;
 const LOADED = { timeout: 60_000, interval: 100 };
 
 export const restarts: Suite = (stage) => {
-  test('SIGTERM drains: in-flight work is answered, it exits with 0, locks stay', async () => {
+  test('SIGTERM drains: requests in flight get responses, the exit code is 0, and locks stay', async () => {
     const { http, server } = stage;
     const { lockToken, fencingToken } = (await http.acquire('stays', { ttlMs: 120_000 })).body;
     const socket = await JsonSocket.open(server.wsUrl);
@@ -50,7 +50,7 @@ export const restarts: Suite = (stage) => {
       await killAndStart(stage);
     });
 
-    test('loses no lock, and tokens go on rising', async () => {
+    test('loses no lock, and tokens keep rising', async () => {
       for (const { name, lockToken, fencingToken } of held) {
         expect((await stage.http.verify(name, { lockToken })).body).toMatchObject({
           current: true,
@@ -74,7 +74,10 @@ export const restarts: Suite = (stage) => {
       clientsPerSocket: 20,
       ttlMs: 8_000,
     });
-    /** Since the claim with this index, each lock was taken, ten times on average, and refused. */
+    /**
+     * Since the claim with this index, every lock was acquired (ten times on average) and acquires were
+     * rejected.
+     */
     const isFoughtOver = (since: number): boolean => {
       const claims = contenders.held.slice(since);
       const isEach = new Set(claims.map(({ name }) => name)).size === NAMES;

@@ -1,13 +1,13 @@
 /**
- * What the service promises its clients, on one server with default settings.
- * A start of a server takes longer than most of these suites, so they share it: each has names of
- * its own, and those that restart the server come last.
+ * The service's contract with its clients, on one server with default settings. Starting a server takes
+ * longer than most of these suites, so they share one. Each suite uses its own names, and the suites that
+ * restart the server run last.
  */
 import { describe } from 'vitest';
 import { atomicBatches } from './atomic.ts';
 import { errors } from './errors.ts';
 import { events } from './events.ts';
-import { repeats } from './idempotency.ts';
+import { retries } from './idempotency.ts';
 import { listAndBatch } from './list-and-batch.ts';
 import { mainJob } from './main-job.ts';
 import { modes } from './modes.ts';
@@ -20,7 +20,7 @@ import { expiry } from './expiry.ts';
 import { waitersOverRestart } from './restart-waiters.ts';
 import { onStore, type StoreName, type Suite } from '../stores.ts';
 
-/** Tests that mostly wait for TTLs, and measure no short times, run side by side. */
+/** Tests that mostly wait for TTLs and measure no short times run concurrently. */
 const TOGETHER = { concurrent: true };
 
 export function describeService(store: StoreName): void {
@@ -29,14 +29,14 @@ export function describeService(store: StoreName): void {
 }
 
 const sharedServer: Suite = (stage) => {
-  // Comes before the others take so many locks that a worker counts only some of them.
+  // Runs first, before the other suites acquire so many locks that a worker only samples them.
   describe('listing and batches', () => listAndBatch(stage));
   describe('a lock over HTTP', TOGETHER, () => mainJob(stage));
   describe('modes', TOGETHER, () => modes(stage));
   describe('waiting for a lock', TOGETHER, () => waiting(stage));
   describe('expiry', TOGETHER, () => expiry(stage));
   describe('events', () => events(stage));
-  describe('repeats', () => repeats(stage));
+  describe('retries', () => retries(stage));
   describe('sessions', () => sessions(stage));
   describe('atomic batches', () => atomicBatches(stage));
   describe('WebSockets', () => webSockets(stage));

@@ -90,7 +90,7 @@ export const sessions: Suite = (stage) => {
     socket.close();
   });
 
-  test('what may not be asked is refused', async () => {
+  test('invalid requests are rejected', async () => {
     const { http } = stage;
     const { sessionId } = (await open(http)).body;
     const both = await http.acquire('either', { sessionId, ttlMs: 5_000 });

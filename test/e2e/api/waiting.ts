@@ -17,7 +17,7 @@ function queued(stage: Stage, name: string, count: number): Promise<void> {
 }
 
 export const waiting: Suite = (stage) => {
-  test('waiters get it in the order in which they came, each with a higher fencing token', async () => {
+  test('waiters get the lock in arrival order, each with a higher fencing token', async () => {
     const { http } = stage;
     const name = `fifo/${stage.store}`;
     const first = (await http.acquire(name)).body;
@@ -47,7 +47,7 @@ export const waiting: Suite = (stage) => {
     expect(await queueLength(stage, name)).toBe(0);
   });
 
-  test('the TTL starts with the grant, and waitedMs tells how long it took', async () => {
+  test('the TTL starts with the grant, and waitedMs reports the wait', async () => {
     const { http } = stage;
     const name = `ttl-from-grant/${stage.store}`;
     const { lockToken } = (await http.acquire(name)).body;
@@ -63,7 +63,7 @@ export const waiting: Suite = (stage) => {
     expect(body.expiresInMs).toBeGreaterThan(2_000 - 50 - (performance.now() - releasedAt));
   });
 
-  test('a wait that is over is 409 wait_timeout, with the holder, and leaves no place behind', async () => {
+  test('an expired wait returns 409 wait_timeout with the holder, and leaves the queue', async () => {
     const { http } = stage;
     const name = `timeout/${stage.store}`;
     const { lockToken, fencingToken } = (await http.acquire(name, { owner: 'me' })).body;
@@ -82,7 +82,7 @@ export const waiting: Suite = (stage) => {
     await http.release(name, lockToken);
   });
 
-  test('an HTTP client that goes away loses its place at once', async () => {
+  test('an HTTP client that disconnects leaves the queue at once', async () => {
     const { http } = stage;
     const name = `aborted/${stage.store}`;
     const { lockToken } = (await http.acquire(name)).body;
@@ -101,7 +101,7 @@ export const waiting: Suite = (stage) => {
     expect((await http.get(name)).body.held).toBe(false);
   });
 
-  test('a socket hears its place, can cancel, and leaves the queue when it closes', async () => {
+  test('a socket is sent its position, can cancel, and leaves the queue when it closes', async () => {
     const { http } = stage;
     const name = `cancel/${stage.store}`;
     const { lockToken } = (await http.acquire(name)).body;
@@ -121,7 +121,7 @@ export const waiting: Suite = (stage) => {
     socket.close();
   });
 
-  test('the same token again while it waits is the same place, and a release of it withdraws', async () => {
+  test('a second wait with the same token takes over the position and cancels the first', async () => {
     const { http } = stage;
     const name = `same-token/${stage.store}`;
     const holder = (await http.acquire(name)).body;

@@ -6,7 +6,7 @@ import type { Suite } from '../stores.ts';
 
 export const webSockets: Suite = (stage) => {
   describe('holdfast.v1.json', () => {
-    test('does the main job, one request a frame', async () => {
+    test('runs the lifecycle of a lock, one request per frame', async () => {
       const socket = await JsonSocket.open(stage.server.wsUrl);
       expect(socket.socket.protocol).toBe('holdfast.v1.json');
       const taken = await socket.ask({ op: 'acquire', name: 'ws/1', ttlMs: 30_000, owner: 'me' });
@@ -44,7 +44,7 @@ export const webSockets: Suite = (stage) => {
       await socket.closed;
     });
 
-    test('is spoken when the client offers no protocol, and takes arrays', async () => {
+    test('is the default if the client offers no protocol, and accepts arrays', async () => {
       const socket = await JsonSocket.open(stage.server.wsUrl, { protocols: [] });
       const names = Array.from({ length: 300 }, (_, i) => `ws/array/${i}`);
       const taken = await socket.askAll(names.map((name) => ({ op: 'acquire', name })));
@@ -55,7 +55,7 @@ export const webSockets: Suite = (stage) => {
       expect((await stage.http.get(names[0])).body.held).toBe(true);
     });
 
-    test('an unparsable frame and a wrong request are answered, the socket lives on', async () => {
+    test('an unparsable frame and an invalid request get errors, and the socket stays open', async () => {
       const socket = await JsonSocket.open(stage.server.wsUrl);
       socket.socket.send('{"id":1,');
       const response = await socket.ask({ op: 'acquire', name: 'ws/wrong', ttlMs: 1 });
@@ -74,14 +74,14 @@ export const webSockets: Suite = (stage) => {
       socket.close();
     });
 
-    test('an Origin that is not allowed is refused', async () => {
+    test('an Origin that is not allowed is rejected', async () => {
       const headers = { origin: 'http://evil.example' };
       await expect(JsonSocket.open(stage.server.wsUrl, { headers })).rejects.toThrow('403');
     });
   });
 
   describe('holdfast.v1.bin', () => {
-    test('does the main job, many requests a frame', async () => {
+    test('runs the lifecycle of a lock, many requests per frame', async () => {
       const socket = await BinarySocket.open(stage.server.wsUrl);
       const token = randomBytes(16);
       const responses = await socket.askAll([
@@ -133,7 +133,7 @@ export const webSockets: Suite = (stage) => {
       socket.close();
     });
 
-    test('a wrong request spoils only itself; a malformed frame closes nothing but is refused', async () => {
+    test('an invalid request fails alone, and a malformed frame does not affect other sockets', async () => {
       const socket = await BinarySocket.open(stage.server.wsUrl);
       const [wrong, right] = await socket.askAll([
         { op: 'acquire', name: 'bin/wrong', ttlMs: 1 },

@@ -108,7 +108,7 @@ describe.skipIf(etcdMissing || releaseMissing).each(RELEASES)('a rolling upgrade
     expect(living.get(second.address)!.formats === undefined).toBe(isFirst);
   });
 
-  it('lets a client wait at one version for what is released at the other', async () => {
+  it('lets a client wait at one version for a lock that is released at the other', async () => {
     for (const [here, there] of [processes.places, [...processes.places].reverse()]) {
       for (const name of ['hand-off-1', 'hand-off-2', 'hand-off-3', 'hand-off-4']) {
         const holder = await at(here).acquire(name);
@@ -123,7 +123,7 @@ describe.skipIf(etcdMissing || releaseMissing).each(RELEASES)('a rolling upgrade
   });
 
   if (isFirst)
-    it('changes no shards while the old version lives, which would not find a slot that moved', async () => {
+    it('changes no shards while the old version runs, because it could not find a moved slot', async () => {
       const [first, second] = processes.places;
       const { status, body } = await at(first).call('POST', '/v1/shards/apply', {
         body: { shards: [shardOn(etcd)] },
@@ -132,7 +132,7 @@ describe.skipIf(etcdMissing || releaseMissing).each(RELEASES)('a rolling upgrade
       expect(body.detail).toContain(`process ${second.address} has version`);
     });
 
-  it('can be taken back: the old version reads what the new one wrote until it was killed', async () => {
+  it('can be rolled back: the old version reads what the new one wrote before it was killed', async () => {
     const [first, second] = processes.places;
     await first.kill();
     await expectAllHeld([second]);
@@ -164,7 +164,7 @@ describe.skipIf(etcdMissing || releaseMissing).each(RELEASES)('a rolling upgrade
     });
 
   if (isFirst)
-    it('forgets that all TTLs were noted when the old version comes back', async () => {
+    it('forgets that all TTLs were recorded when the old version comes back', async () => {
       const [first] = processes.places;
       const store = openEtcdStore(shardOn(etcd));
       try {

@@ -32,7 +32,7 @@ describe.skipIf(etcdMissing)(`data of ${RELEASE} that moves`, () => {
       folder = await temporaryFolder();
       const before = await restore(RELEASE, { folder: folder.path });
       etcd = await startTestEtcd();
-      // A slot that has moved remembers ended tokens for twice this time, and the moves take half a minute.
+      // A moved slot remembers ended tokens for twice the request timeout, and the moves take half a minute.
       server = await spawnHoldfast({ folder: folder.path, args: ['--request-timeout-ms', '60000'] });
       await server.listening();
       const http = new HttpClient(server.url);

@@ -1,4 +1,4 @@
-/** Tests that any of several processes answers any request, whichever owns the slot. */
+/** Tests that any of several processes serves any request, whichever process owns the slot. */
 import { expect, test, vi } from 'vitest';
 import { BinarySocket, JsonSocket } from '../sockets.ts';
 import type { Several } from './several.ts';
@@ -6,7 +6,7 @@ import type { Several } from './several.ts';
 export const anyProcess = (several: Several): void => {
   const names = (tag: string, count = 60) => Array.from({ length: count }, (_, i) => `${tag}/${i}`);
 
-  test('a lock taken at one is renewed, seen, verified, refused and released at the others', async () => {
+  test('a lock acquired at one process is renewed, read, verified, denied and released at the others', async () => {
     const [first, second, third] = several.https;
     for (const name of names('passed', 20)) {
       const { status, body } = await first.acquire(name, { ttlMs: 60_000, owner: 'me' });
@@ -34,13 +34,13 @@ export const anyProcess = (several: Several): void => {
     for (const { wsUrl } of several.places) {
       const json = await JsonSocket.open(wsUrl);
       const lockToken = 'one-token-of-22-chars.';
-      const asked = names(`order/${wsUrl}`).flatMap((name) => [
+      const requests = names(`order/${wsUrl}`).flatMap((name) => [
         { op: 'acquire', name, lockToken },
         { op: 'acquire', name },
         { op: 'release', name, lockToken },
         { op: 'release', name, lockToken },
       ]);
-      const statuses = (await json.askAll(asked)).map(({ status }) => status);
+      const statuses = (await json.askAll(requests)).map(({ status }) => status);
       expect(statuses).toEqual(names('x').flatMap(() => [201, 409, 204, 410]));
       json.close();
       const binary = await BinarySocket.open(wsUrl);
@@ -64,7 +64,7 @@ export const anyProcess = (several: Several): void => {
     }
   });
 
-  test('a batch over slots of all of them, and a listing of all of them, at each', async () => {
+  test('each runs a batch over the slots of all processes, and lists the locks of all', async () => {
     for (const [i, http] of several.https.entries()) {
       const all = names(`batch-${i}`, 300);
       const { status, body } = await http.batch(all.map((name) => ({ op: 'acquire', name, ttlMs: 60_000 })));
@@ -86,7 +86,7 @@ export const anyProcess = (several: Several): void => {
     }
   });
 
-  test('each knows the busiest locks of all', async () => {
+  test('each reports the busiest locks of the whole cluster', async () => {
     const all = names('top', 30);
     await Promise.all(all.map((name) => several.https[0].acquire(name, { ttlMs: 60_000 })));
     const rejected = await Promise.all(
@@ -102,7 +102,7 @@ export const anyProcess = (several: Several): void => {
     }
   });
 
-  test('each tells what all have done', async () => {
+  test('each reports the activity of all processes', async () => {
     const all = new Set(
       await Promise.all(
         several.https.map(async (http) => (await http.call('GET', '/v1/activity')).body.process),
@@ -116,7 +116,7 @@ export const anyProcess = (several: Several): void => {
     }
   });
 
-  test('each tells who the others are, that it reaches them, and who owns what', async () => {
+  test('each reports the other processes, its links to them, and the owners of the slots', async () => {
     for (const [i, http] of several.https.entries()) {
       await vi.waitFor(
         async () => {

@@ -1,7 +1,7 @@
 /**
- * Tests what clients notice when one of several processes is stopped, and then another one is
- * killed: sessions, atomic batches, watches and waiters go on at the others. Everything that the
- * kill meets is prepared before it. Two processes are left at the end.
+ * Tests what clients notice when one of several processes is stopped and then another is killed. Sessions,
+ * atomic batches, watches and waiters must continue at the remaining two. All state that the kill affects is
+ * set up before it.
  */
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { pause } from '../../servers/holdfast.ts';
@@ -18,7 +18,7 @@ const SOON = { timeout: 30_000, interval: 50 };
 interface Queue {
   readonly name: string;
   readonly holder: Claim;
-  /** Which waiters were granted the lock until now. */
+  /** The waiters that have been granted the lock so far. */
   readonly order: readonly number[];
   readonly statuses: readonly Promise<number>[];
 }
@@ -52,7 +52,7 @@ export const goneProcesses = (several: Several): void => {
         if (claim.status === 201) await http.release(name, claim.lockToken);
         return claim.status as number;
       });
-      // A waiter whose process dies gets no answer.
+      // A waiter whose process dies gets no response.
       status.catch(() => undefined);
       statuses.push(status);
     }
@@ -75,7 +75,7 @@ export const goneProcesses = (several: Several): void => {
     let http: HttpClient;
     let queue: Queue;
     let renewals: readonly object[];
-    /** Statuses of the renewals that it answered until it closed the socket. */
+    /** The statuses of the renewals that the stopping process served before it closed the socket. */
     const rounds: number[][] = [];
 
     beforeAll(async () => {
@@ -85,8 +85,8 @@ export const goneProcesses = (several: Several): void => {
       queue = await queueUp(await several.nameOf(stopping, 'order-stopped'), over, http);
 
       const socket = await connect(stopping);
-      const asked = names('kept', 60).map((name) => ({ op: 'acquire', name, ttlMs: 5_000 }));
-      const held = await socket.askAll(asked);
+      const requests = names('kept', 60).map((name) => ({ op: 'acquire', name, ttlMs: 5_000 }));
+      const held = await socket.askAll(requests);
       renewals = held.map(({ name, lockToken }) => ({ op: 'renew', name, lockToken }));
       let isClosed = false;
       const closed = socket.closed.then(({ code }) => {
@@ -99,13 +99,13 @@ export const goneProcesses = (several: Several): void => {
         if (typeof responses !== 'number') rounds.push(responses.map(({ status }) => status));
       }
       expect(await closed).toBe(1012);
-      // In time: their TTL is short.
+      // Renew at once, because the TTL is short.
       const { results } = (await http.batch(renewals)).body;
       expect(new Set(results.map(({ status }: { status: number }) => status))).toEqual(new Set([200]));
       expect(await stopped).toMatchObject({ code: 0 });
     }, 90_000);
 
-    test('it renews locks until it closes the socket, and another goes on with them', () => {
+    test('it renews locks until it closes the socket, and another process continues to renew them', () => {
       // Only the last requests may have arrived when the slots were handed over.
       const rejected = rounds.findIndex((statuses) => statuses.includes(503));
       const served = rejected < 0 ? rounds : rounds.slice(0, rejected);
@@ -203,23 +203,23 @@ export const goneProcesses = (several: Several): void => {
       }, SOON);
     }, 90_000);
 
-    test('a watch goes on with the next owner, from the whole state', async () => {
+    test('a watch continues at the next owner, starting with the full state', async () => {
       await vi.waitFor(async () => {
         // After an unknown outcome, 410 means that the release took effect.
         expect([204, 410]).toContain((await other.release(watched, ofWatched.lockToken)).status);
       }, SOON);
       expect((await other.acquire(watched, { owner: 'after' })).status).toBe(201);
       await vi.waitFor(() => {
-        const told = watcher.others.filter(({ event }) => event === 'changed');
-        expect(told.at(-1)).toMatchObject({ held: true, holders: [{ owner: 'after' }] });
-        const revisions = told.map(({ revision }) => revision as number);
+        const changes = watcher.others.filter(({ event }) => event === 'changed');
+        expect(changes.at(-1)).toMatchObject({ held: true, holders: [{ owner: 'after' }] });
+        const revisions = changes.map(({ revision }) => revision as number);
         expect(revisions).toEqual([...new Set(revisions)].toSorted((a, b) => a - b));
       }, SOON);
     }, 90_000);
 
     test('waiters in its queue keep their order', () => expectOrder(queue, http), 90_000);
 
-    test('an atomic batch that it ran leaves nothing behind but claims that end by themselves', async () => {
+    test('an atomic batch that it was running leaves only claims that expire', async () => {
       await vi.waitFor(async () => {
         const ops = batch.map((name) => ({ op: 'acquire', name }));
         const { status, body } = await other.batch(ops, { atomic: true });

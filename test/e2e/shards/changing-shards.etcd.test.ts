@@ -60,7 +60,7 @@ describe.skipIf(etcdMissing)('an etcd shard that was added', () => {
     await folder?.remove();
   });
 
-  test('needs a restart for new endpoints, and the operator is told', async () => {
+  test('needs a restart for new endpoints, and warns the operator', async () => {
     await write(EMBEDDED, {
       ...added,
       endpoints: [...etcd.endpoints, etcd.endpoints[0].replace('127.0.0.1', 'localhost')],
@@ -71,7 +71,7 @@ describe.skipIf(etcdMissing)('an etcd shard that was added', () => {
     await vi.waitFor(() => expect(server.output).toMatch(note), EVENTUALLY);
   });
 
-  test('leads a process to the embedded shard that its file lacks, and the data folder is locked', async () => {
+  test('leads a process to the embedded shard that its file omits, and locks the data folder', async () => {
     await server.stop();
     await write(added);
     await start();

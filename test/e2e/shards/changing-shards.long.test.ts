@@ -1,4 +1,4 @@
-/** Operators change embedded shards, make mistakes, and restart the process in between. */
+/** Tests operators who change embedded shards, make mistakes, and restart the process in between. */
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, test, type TestContext, vi } from 'vitest';
@@ -161,7 +161,7 @@ describe.concurrent('an operator', () => {
       code: 75,
       stderr: expect.stringContaining('while slots were moving'),
     });
-    // The plan is used up.
+    // The saved plan has been consumed, so it no longer blocks this apply.
     expect((await mine('apply', ...SLOW)).code).toBe(0);
   });
 

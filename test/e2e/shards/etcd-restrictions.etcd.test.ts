@@ -42,7 +42,7 @@ async function serve(
 }
 
 describe.skipIf(etcdMissing).concurrent('the service', () => {
-  it('behind grpc-proxy gives up a commit that is too large for it, says so, and serves on', async (context) => {
+  it('behind grpc-proxy abandons an oversized commit, logs it, and keeps serving', async (context) => {
     const { expect, onTestFinished } = context;
     const cluster = await startTestEtcd();
     onTestFinished(() => cluster.stop());
@@ -61,7 +61,7 @@ describe.skipIf(etcdMissing).concurrent('the service', () => {
     expect(server.output).not.toMatch(/cannot renew a lease.*(context canceled|ended without)/);
   });
 
-  it('as a user without root serves, and reports that nobody compacts until somebody does', async (context) => {
+  it('serves as a user without the root role, and reports failing compaction until someone else compacts', async (context) => {
     const { expect, onTestFinished } = context;
     const cluster = await startTestEtcd({ settings: [['bcrypt-cost', '4']] });
     onTestFinished(() => cluster.stop());

@@ -1,12 +1,12 @@
 /**
- * Two shards become three, then four, then three again, while two processes serve: no lock is
- * lost, none is held twice, nobody loses a place in a queue, and no request is refused. After that
- * slots move while processes and shards are killed.
+ * Two shards become three, then four, then three again, while two processes serve. No lock is lost or held
+ * twice, no waiter loses its position, and no request is rejected. After that, slots move while processes and
+ * shards are killed.
  *
  *   HOLDFAST_MOVES_HELD=20000     locks that are held all the time
  *   HOLDFAST_MOVES_WAITERS=200    clients that wait all the time
- *   HOLDFAST_MOVES_RATE=3000      arrivals a second that take a lock and release it
- *   HOLDFAST_MOVES_SPEED=200      slots a second that move
+ *   HOLDFAST_MOVES_RATE=3000      locks acquired and released per second
+ *   HOLDFAST_MOVES_SPEED=200      slots moved per second
  */
 import { readFileSync } from 'node:fs';
 import { env } from 'node:process';
@@ -28,7 +28,7 @@ const RATE = Number(env.HOLDFAST_MOVES_RATE ?? 200);
 const SPEED = env.HOLDFAST_MOVES_SPEED ?? '2000';
 const TTL_MS = 20 * 60_000;
 const WAIT_MS = 5 * 60_000;
-/** Share of slots that a shard may have more or less than its weight says. */
+/** How far a shard's number of slots may deviate from its weighted share. */
 const SHARE_SLACK = 0.1;
 
 describe.skipIf(etcdMissing)('shards that are added, weighted and removed under traffic', () => {
@@ -47,8 +47,8 @@ describe.skipIf(etcdMissing)('shards that are added, weighted and removed under 
     expect(ran, ran.stderr).toMatchObject({ code: 0 });
     const { tookMs: responses, rejected, unknown } = steady.take();
     const times = [0.5, 0.99, 1].map((part) => `${quantile(responses, part).toFixed(1)}`).join(' / ');
-    console.log(`weights ${weights.join()}: ${tookMs} ms, answers P50 / P99 / max ${times} ms`);
-    console.log(`  slots stood still: ${await pauses()}`);
+    console.log(`weights ${weights.join()}: ${tookMs} ms, latency P50 / P99 / max ${times} ms`);
+    console.log(`  slot pauses: ${await pauses()}`);
     expect([rejected, unknown]).toEqual([{}, 0]);
     const all = weights.reduce<number>((sum, weight) => sum + (weight ?? 0), 0);
     const status = JSON.parse((await moving.command('status', '--json')).stdout);
@@ -61,7 +61,7 @@ describe.skipIf(etcdMissing)('shards that are added, weighted and removed under 
     await moving.checkHeld();
   }
 
-  /** How many slots of both processes stood still for at most how many ms, since their start. */
+  /** The cumulative histogram of slot pauses in both processes, in ms. */
   async function pauses(): Promise<string> {
     const counts = new Map<string, number>();
     for (const process of [0, 1]) {
@@ -98,7 +98,7 @@ describe.skipIf(etcdMissing)('shards that are added, weighted and removed under 
     await apply(1, 1, 1, 2);
   });
 
-  test('a shard leaves with weight 0 first, and its lines go last', async () => {
+  test('a shard must get weight 0 before it is removed from the file', async () => {
     moving.write(1, undefined, 1, 2);
     const early = await moving.command('apply');
     expect(early.code).toBe(64);
@@ -109,7 +109,7 @@ describe.skipIf(etcdMissing)('shards that are added, weighted and removed under 
     await moving.checkHeld();
   });
 
-  test('of two operators one wins; what moves can be paused and undone', async () => {
+  test('one of two concurrent operators wins, and a move can be paused and undone', async () => {
     moving.write(3, undefined, 1, 1);
     const planned = JSON.parse((await moving.command('plan', '--json')).stdout);
     const file = parse(readFileSync(moving.file, 'utf8'));
@@ -134,7 +134,7 @@ describe.skipIf(etcdMissing)('shards that are added, weighted and removed under 
     await moving.checkHeld();
   });
 
-  test('those who waited get the locks in their order', async () => {
+  test('the waiters get the locks in order', async () => {
     expect(granted).toEqual([]);
     for (const { name, lockToken } of moving.held.splice(0, Math.ceil(WAITERS / 2)))
       expect((await moving.http().release(name, lockToken)).status).toBe(204);
@@ -144,7 +144,7 @@ describe.skipIf(etcdMissing)('shards that are added, weighted and removed under 
     expect(steady.wrong).toEqual([]);
   });
 
-  describe('though', () => faultsOfMoves(moving));
+  describe('with faults', () => faultsOfMoves(moving));
 
   test('the history has no two holders', async () => {
     const { contenders } = moving;

@@ -1,4 +1,4 @@
-/** Tests that the process logs why it cannot start, or not yet. */
+/** Tests that the process logs why it cannot start, or cannot start yet. */
 import { spawn } from 'node:child_process';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -30,7 +30,7 @@ describe.skipIf(etcdMissing)('a start', () => {
   }
 
   test(
-    'refuses one etcd under two names before it writes anything',
+    'rejects one etcd under two names before it writes anything',
     async () => {
       const [there] = stage.etcd[0].endpoints;
       const server = await startOn([there], [there.replace('127.0.0.1', 'localhost')]);
@@ -45,7 +45,7 @@ describe.skipIf(etcdMissing)('a start', () => {
   );
 
   test(
-    'that waits for a shard lives, is not ready, and says once what it waits for',
+    'that waits for a shard is alive but not ready, and logs the reason once',
     async () => {
       const [closed] = await freePorts(1);
       const nobody = `http://127.0.0.1:${closed}`;
@@ -92,7 +92,7 @@ test.each(['pretty', 'json'])(
         expect(await http.call('GET', '/v1/locks/unread')).toMatchObject({ status: 200 });
       };
       await vi.waitFor(isServing, { interval: 100 });
-      // It says that it listens a moment after its first answer.
+      // The "listening" line is written shortly after the first response.
       for (let i = 0; i < 10; i++) {
         await sleep(100);
         await isServing();

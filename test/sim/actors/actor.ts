@@ -1,6 +1,6 @@
 /**
- * Simulates one client that uses one lock: one claim after another, each with its
- * own token, by the rules for clients:
+ * Simulates one client that uses one lock. It makes one claim after another, each with its own token, and
+ * follows the rules for clients:
  *
  *   idle ─► acquiring ─201/200─► holding ─► releasing ─► idle
  *              │ 409: later, 503/unknown: the same token again   │
@@ -10,7 +10,7 @@
  * clock, without a safety margin. The checker needs the most demanding client that
  * still keeps the contract.
  */
-import type { Asking, Client } from './client.ts';
+import type { PendingRequest, Client } from './client.ts';
 import { type Claim, PLAIN, type Target } from '../checks/history.ts';
 import type { Random } from '../world/random.ts';
 import type { Reply } from './request.ts';
@@ -23,21 +23,21 @@ export class Actor {
   private readonly targets: (random: Random) => Target;
   private claim: Claim | undefined;
   private target = PLAIN;
-  /** The last acquire. Answers to earlier ones of the same claim are ignored. */
-  private asking: Asking | undefined;
+  /** The last acquire. Responses to earlier ones of the same claim are ignored. */
+  private pending: PendingRequest | undefined;
   /** Until when the claim is promised, on the client's clock. */
   private deadline = -Infinity;
   private ttlMs = 0;
   /** The shortest TTL ever requested. A renewal that is still on its way may set it. */
   private ttlMsMin = Infinity;
   /**
-   * Some request for this claim had no answer, or the network copied it, so it may
-   * take effect at any time.
+   * A request for this claim got no response or was duplicated by the network, so it may still take effect at
+   * any time.
    */
   private strays = false;
   private lastFencingToken = 0;
 
-  /** @param wishes gives the options for each new claim */
+  /** @param targets returns the options for each new claim */
   constructor(client: Client, name: string, targets: (random: Random) => Target = () => PLAIN) {
     this.client = client;
     this.name = name;
@@ -63,12 +63,12 @@ export class Actor {
   private look(): void {
     const { random } = this.client;
     const name = this.name;
-    const note = (reply: Reply | undefined) => {
+    const remember = (reply: Reply | undefined) => {
       if (reply !== undefined && reply.holders.length > 0)
         this.lastFencingToken = random.pick(reply.holders).fencingToken;
     };
-    if (random.chance(0.5) || this.lastFencingToken === 0) this.client.ask({ op: 'get', name }, note);
-    else this.client.ask({ op: 'verify', name, fencingToken: this.lastFencingToken }, note);
+    if (random.chance(0.5) || this.lastFencingToken === 0) this.client.ask({ op: 'get', name }, remember);
+    else this.client.ask({ op: 'verify', name, fencingToken: this.lastFencingToken }, remember);
   }
 
   private begin(): void {
@@ -87,11 +87,11 @@ export class Actor {
     const target = this.target;
     const { random } = this.client;
     claim.ownedUntilAtLeast = Math.max(claim.ownedUntilAtLeast, claim.firstSentAt + this.ttlMsMin * 0.999);
-    const asking: Asking = this.client.ask(
+    const pending: PendingRequest = this.client.ask(
       { op: 'acquire', name: this.name, claim, ttlMs: this.ttlMs, target },
       (reply, record, sentLocal) => {
-        if (this.asking !== asking) return;
-        this.asking = undefined;
+        if (this.pending !== pending) return;
+        this.pending = undefined;
         if (record.copies > 0 || reply === undefined) this.strays = true;
         if (reply === undefined) return this.doubt();
         if (reply.status < 300) {
@@ -103,21 +103,21 @@ export class Actor {
         this.idle();
       },
     );
-    this.asking = asking;
-    if (target.waitMs > 0) this.fidget(asking);
+    this.pending = pending;
+    if (target.waitMs > 0) this.fidget(pending);
   }
 
   /** During a wait, cancels it, or sends another request with the same token, sometimes as a replacement. */
-  private fidget(asking: Asking): void {
+  private fidget(pending: PendingRequest): void {
     const { random } = this.client;
     const what = random.next();
     if (what > 0.3) return;
     this.client.after(random.between(0, this.target.waitMs), () => {
-      if (this.asking !== asking) return;
-      if (what < 0.12) return asking.cancel();
+      if (this.pending !== pending) return;
+      if (what < 0.12) return pending.cancel();
       if (!this.isFresh || this.claim!.isMade) return;
       this.acquire();
-      if (what < 0.22) this.client.after(random.between(0, 8), () => asking.cancel());
+      if (what < 0.22) this.client.after(random.between(0, 8), () => pending.cancel());
     });
   }
 
@@ -163,7 +163,7 @@ export class Actor {
     } else if (what < 0.9 || left > 3_000) {
       this.client.after(Math.max(0, Math.min(left, random.delay(this.client.paceMs))), () => this.release(3));
     } else {
-      // The client lets the TTL expire. What it does after that comes too late, or almost.
+      // The client lets the TTL expire. Its next action comes just before or after the deadline.
       this.client.after(Math.max(0, left + random.between(-20, 400)), () => this.tooLate());
     }
   }
@@ -173,7 +173,7 @@ export class Actor {
     const claim = this.claim!;
     const ttlMs = random.chance(0.3) ? random.pick(TTLS_MS) : 0;
     if (ttlMs !== 0) this.ttlMsMin = Math.min(this.ttlMsMin, ttlMs);
-    // A renewal may shorten the TTL. It may have done so even if its answer is lost.
+    // A renewal may shorten the TTL. It may have done so even if its response is lost.
     this.setDeadline(Math.min(this.deadline, clock.now() + this.ttlMsMin));
     this.client.ask({ op: 'renew', name: this.name, claim, ttlMs }, (reply, record, sentLocal) => {
       if (record.copies > 0 || reply === undefined) this.strays = true;
@@ -189,17 +189,17 @@ export class Actor {
   private release(triesLeft: number): void {
     const claim = this.claim!;
     this.end(this.client.now);
-    this.askRelease(claim, triesLeft);
+    this.sendRelease(claim, triesLeft);
     // Use the same frame, so that the order within a batch matters.
     if (!this.client.stopped && this.client.random.chance(0.3)) this.begin();
     else this.idle();
   }
 
-  private askRelease(claim: Claim, triesLeft: number): void {
+  private sendRelease(claim: Claim, triesLeft: number): void {
     claim.releaseSentAt = Math.min(claim.releaseSentAt, this.client.now);
     this.client.ask({ op: 'release', name: this.name, claim }, (reply) => {
       const failed = reply === undefined || reply.status >= 500;
-      if (failed && triesLeft > 1) this.pause(1, () => this.askRelease(claim, triesLeft - 1));
+      if (failed && triesLeft > 1) this.pause(1, () => this.sendRelease(claim, triesLeft - 1));
       else if (this.client.random.chance(0.15)) this.pause(6, () => this.useStale(claim));
     });
   }
@@ -222,8 +222,8 @@ export class Actor {
     const claim = this.claim!;
     claim.fencingToken ||= reply.fencingToken;
     this.lastFencingToken = reply.fencingToken;
-    const told = sentLocal + reply.waitedMs + reply.expiresInMs;
-    this.setDeadline(this.strays ? Math.min(told, sentLocal + this.ttlMsMin) : told);
+    const reported = sentLocal + reply.waitedMs + reply.expiresInMs;
+    this.setDeadline(this.strays ? Math.min(reported, sentLocal + this.ttlMsMin) : reported);
   }
 
   private setDeadline(local: number): void {

@@ -1,7 +1,7 @@
 /**
- * A client's connection in the front: turns requests into ops and returns the
- * answers. It checks that each op is answered exactly once and in time, wherever it
- * was sent, and that a waiter is told its place only before the final answer.
+ * A client's connection on the main thread: turns requests into ops and returns the responses. It checks that
+ * each op gets exactly one response in time, wherever it was routed, and that a waiter's queue position never
+ * arrives after the final response.
  */
 import type { ErrorCode } from '../../../src/platform/errors.ts';
 import type { Restriction } from '../../../src/api/admission/admission.ts';
@@ -22,7 +22,7 @@ import { fillOp, readReply, rejection, type Reply, type Request } from './reques
 export interface ConnectionHost {
   readonly connections: Connections;
   readonly requestTimeoutMs: number;
-  /** Which requests the front refuses at the moment, and why. */
+  /** Which requests the front currently rejects, and why. */
   readonly restriction: Restriction | undefined;
   /** True: the clocks of all processes drift but never jump. */
   readonly honestClocks: boolean;
@@ -30,7 +30,7 @@ export interface ConnectionHost {
   readonly coordinators: Coordinators;
   now(): number;
   submit(op: Op): void;
-  /** The end of the last pause. Answers may be late because of a pause, so lateness counts only from here. */
+  /** The end of the last pause. Responses may be late because of a pause, so lateness counts only from here. */
   undisturbedSince(): number;
   /** Returns when the op was last forwarded to another process, and forgets that time. undefined: never. */
   forwardedAt(connection: number, id: number): number | undefined;
@@ -56,15 +56,17 @@ interface Pending {
 }
 
 /**
- * How much later than the request timeout an answer may be, in ms. A worker gives up
- * a round trip only when it has stalled, and a link waits for the last answer of the
- * owner. Both check only at intervals.
+ * How much later than the request timeout a response may arrive, in ms. A worker abandons a round trip only
+ * once it has stalled, and a link waits for the owner's last response. Both check only at intervals.
  */
 const SLACK_MS = Math.max(LIMITS.stallMs, 500) + 300;
-/** The same for requests that a front coordinates: the time of its sweeps, and the interval between them. */
+/**
+ * The extra slack for requests that the front coordinates: the duration of a sweep plus the interval between
+ * sweeps.
+ */
 const WAIT_SLACK_MS = 1_000 + 500;
 /**
- * How much `waitedMs` in an answer may be too high or too low, because of rounding,
+ * How much `waitedMs` in a response may be too high or too low, because of rounding,
  * clock rates and one turn of the event loop.
  */
 const WAITED_MORE_MS = 5;
@@ -88,7 +90,7 @@ export class ClientConnection implements Connection {
     this.number = host.connections.add(this);
   }
 
-  /** Ops without an answer so far. */
+  /** Ops without a response so far. */
   get unanswered(): readonly string[] {
     return [...this.pending.values(), ...this.waits.values()].map(({ text }) => text);
   }
@@ -99,7 +101,7 @@ export class ClientConnection implements Connection {
     if (this.closed) return;
     const receivedAt = host.now();
     for (const [index, request] of frame.requests.entries()) {
-      const reply = (told: Reply) => frame.reply(index, told);
+      const reply = (response: Reply) => frame.reply(index, response);
       fillOp(op, request);
       if (host.restriction !== undefined && !host.restriction.allows(op.kind)) {
         reply(rejection(host.restriction.code));
@@ -119,7 +121,7 @@ export class ClientConnection implements Connection {
     this.handles.get(frame)?.get(index)?.cancel();
   }
 
-  /** The client is gone. Its waits end. Other requests continue, but their answers are dropped. */
+  /** The client is gone. Its waits end. Other requests continue, but their responses are dropped. */
   close(): void {
     if (this.closed) return;
     const { connections } = this.host;
@@ -136,11 +138,11 @@ export class ClientConnection implements Connection {
     const { view } = source;
     for (let next = at; next < end; next += view.getUint32(next, true)) {
       const id = view.getUint32(next + 4, true);
-      const told = readReply(source, next);
-      const pending = this.end(id, `status ${told.status}`);
+      const response = readReply(source, next);
+      const pending = this.end(id, `status ${response.status}`);
       if (pending === undefined) continue;
-      this.checkWaited(pending, told, this.host.forwardedAt(this.number, id));
-      pending.reply(told);
+      this.checkWaited(pending, response, this.host.forwardedAt(this.number, id));
+      pending.reply(response);
     }
   }
 
@@ -163,14 +165,14 @@ export class ClientConnection implements Connection {
     for (const [id, pending] of this.pending) {
       const late = this.lateBy(pending);
       if (late <= 0) continue;
-      this.host.complain(`no answer in time, ${late.toFixed(0)} ms ago: ${pending.text}`);
+      this.host.complain(`no response in time, ${late.toFixed(0)} ms ago: ${pending.text}`);
       this.pending.delete(id);
       this.host.connections.open--;
     }
     for (const [handle, pending] of this.waits) {
       const late = this.lateBy(pending);
       if (late <= 0) continue;
-      this.host.complain(`no answer in time, ${late.toFixed(0)} ms ago: wait ${pending.text}`);
+      this.host.complain(`no response in time, ${late.toFixed(0)} ms ago: wait ${pending.text}`);
       this.waits.delete(handle);
     }
   }
@@ -195,29 +197,30 @@ export class ClientConnection implements Connection {
     const host = this.host;
     const wait: { handle: OpenRequest | undefined; isOver: boolean } = { handle: undefined, isOver: false };
     const complain = (what: string) =>
-      host.complain(`an answer (${what}) to a wait that is over or was not taken: ${pending.text}`);
-    const end = (what: string, told: Reply) => {
+      host.complain(`a response (${what}) to a wait that has ended or was never accepted: ${pending.text}`);
+    const end = (what: string, response: Reply) => {
       const { handle, isOver } = wait;
       if (isOver || handle === undefined) return complain(what);
       wait.isOver = true;
       if (this.closed) return complain(`${what}, its client is gone`);
       const late = this.lateBy(pending);
-      if (late > 0) host.complain(`answered ${late.toFixed(0)} ms too late: wait ${pending.text}`);
+      if (late > 0) host.complain(`responded ${late.toFixed(0)} ms too late: wait ${pending.text}`);
       this.waits.delete(handle);
       this.handles.get(frame)?.delete(index);
-      pending.reply(told);
+      pending.reply(response);
     };
     const target: Responder = {
       interim: (source, at) => {
-        const told = readReply(source, at);
-        if (wait.isOver || wait.handle === undefined || this.closed) return complain('its place');
-        if (told.status >= FINAL_STATUS_MIN || told.queueLength < 1) complain(JSON.stringify(told));
-        pending.reply(told);
+        const response = readReply(source, at);
+        if (wait.isOver || wait.handle === undefined || this.closed) return complain('its queue position');
+        if (response.status >= FINAL_STATUS_MIN || response.queueLength < 1)
+          complain(JSON.stringify(response));
+        pending.reply(response);
       },
       final: (source, at) => {
-        const told = readReply(source, at);
-        this.checkWaited(pending, told, undefined);
-        end(`status ${told.status}`, told);
+        const response = readReply(source, at);
+        this.checkWaited(pending, response, undefined);
+        end(`status ${response.status}`, response);
       },
       rejected: (code) => end(code, rejection(code)),
     };
@@ -238,11 +241,11 @@ export class ClientConnection implements Connection {
   private end(id: number, what: string): Pending | undefined {
     const pending = this.pending.get(id);
     if (pending === undefined) {
-      this.host.complain(`an answer (${what}) to op ${id} of connection ${this.number}, which is not open`);
+      this.host.complain(`a response (${what}) to op ${id} of connection ${this.number}, which is not open`);
       return undefined;
     }
     const late = this.lateBy(pending);
-    if (late > 0) this.host.complain(`answered ${late.toFixed(0)} ms too late: ${pending.text}`);
+    if (late > 0) this.host.complain(`responded ${late.toFixed(0)} ms too late: ${pending.text}`);
     this.pending.delete(id);
     this.host.connections.open--;
     return pending;
@@ -253,17 +256,17 @@ export class ClientConnection implements Connection {
    * too high, two clients may rely on the lock. If it is too low, the client only
    * stops earlier than necessary.
    */
-  private checkWaited({ receivedAt, text }: Pending, told: Reply, forwardedAt: number | undefined): void {
+  private checkWaited({ receivedAt, text }: Pending, response: Reply, forwardedAt: number | undefined): void {
     const host = this.host;
-    const { waitedMs, isClaim } = told;
+    const { waitedMs, isClaim } = response;
     if (!isClaim || !host.honestClocks) return;
     const passed = host.now() - receivedAt;
-    const said = `answered that it waited ${waitedMs} ms`;
+    const claimed = `responded that it waited ${waitedMs} ms`;
     if (waitedMs > passed + WAITED_MORE_MS)
-      host.complain(`${said}, received ${passed.toFixed(0)} ms ago: ${text}`);
+      host.complain(`${claimed}, received ${passed.toFixed(0)} ms ago: ${text}`);
     if (forwardedAt === undefined || receivedAt < host.undisturbedSince()) return;
     const detour = forwardedAt - receivedAt;
     if (waitedMs < detour - WAITED_LESS_MS)
-      host.complain(`${said}, forwarded after ${detour.toFixed(0)} ms: ${text}`);
+      host.complain(`${claimed}, forwarded after ${detour.toFixed(0)} ms: ${text}`);
   }
 }

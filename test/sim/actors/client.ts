@@ -1,6 +1,6 @@
 /**
- * A client of the simulated cluster. It sends requests in frames, receives the
- * answers and records both. Its actors decide which locks it uses and how.
+ * A client of the simulated cluster. It sends requests in frames, receives the responses and records both.
+ * Its actors decide which locks it uses and how.
  */
 import type { Clock } from '../../../src/platform/clock.ts';
 import { OpFlag } from '../../../src/platform/op.ts';
@@ -21,7 +21,7 @@ import type { Reply, Request } from './request.ts';
 import { Domain, type Scheduler } from '../world/scheduler.ts';
 import { SimClock } from '../world/sim-clock.ts';
 
-/** How a frame travels: the connection, and the number of extra copies. Connection 0: the frame is lost. */
+/** How a frame travels: its connection (0 if the frame is lost) and the number of extra copies. */
 export interface Way {
   readonly wire: number;
   readonly copies: number;
@@ -46,7 +46,7 @@ export interface Transport {
   close(): void;
 }
 
-export interface Asked {
+export interface Submission {
   readonly op: OpName;
   readonly name: string;
   readonly claim?: Claim | undefined;
@@ -55,25 +55,25 @@ export interface Asked {
   readonly target?: Target;
 }
 
-/** `reply` undefined: the outcome is unknown. */
-export type Told = (reply: Reply | undefined, record: OpRecord, sentLocal: number) => void;
+/** `reply` is undefined if the outcome is unknown. */
+export type OnReply = (reply: Reply | undefined, record: OpRecord, sentLocal: number) => void;
 
-/** A request without an answer so far. */
-export interface Asking {
+/** A request that has no response yet. */
+export interface PendingRequest {
   /** Cancels a wait. */
   cancel(): void;
 }
 
 interface Queued {
-  readonly asked: Asked;
-  readonly told: Told;
+  readonly submission: Submission;
+  readonly onReply: OnReply;
   cancel: () => void;
   isCancelled: boolean;
 }
 
 /**
- * The longest delay of a copied request, in request timeouts. So a copy arrives
- * before the service forgets its token.
+ * The longest delay of a duplicated request, in request timeouts. It ensures that a copy arrives before the
+ * service forgets the token.
  */
 export const COPY_SHARE_MAX = 0.4;
 
@@ -94,7 +94,7 @@ export class Client {
   private readonly timers: Clock;
   private queue: Queued[] = [];
   private claims = 0;
-  /** By connection and lock: the last op that was sent there. */
+  /** The id of the last op sent, by connection and lock. */
   private readonly lastOn = new Map<string, number>();
   /** Functions that end each open request. */
   private readonly open = new Set<() => void>();
@@ -161,10 +161,10 @@ export class Client {
   }
 
   /** Sends a request in the next frame, which leaves within a few ms. */
-  ask(asked: Asked, told: Told): Asking {
+  ask(submission: Submission, onReply: OnReply): PendingRequest {
     const queued: Queued = {
-      asked,
-      told,
+      submission,
+      onReply,
       isCancelled: false,
       cancel: () => void (queued.isCancelled = true),
     };
@@ -180,12 +180,12 @@ export class Client {
     return { cancel: () => queued.cancel() };
   }
 
-  /** Sends a request about a session, in its own frame. `told` gets undefined if the outcome is unknown. */
-  askSession(
+  /** Sends a session request in its own frame. The callback gets undefined if the outcome is unknown. */
+  sendSessionOp(
     op: SessionOpName,
     session: string,
     ttlMs: number,
-    told: (reply: Reply | undefined, sentLocal: number) => void,
+    onReply: (reply: Reply | undefined, sentLocal: number) => void,
   ): void {
     const sentLocal = this.clock.now();
     const patienceMs = this.requestTimeoutMs + 3_500;
@@ -207,14 +207,15 @@ export class Client {
       this.open.delete(giveUp);
       const unknown = reply === undefined || reply.code === 'outcome_unknown';
       if (!unknown) Object.assign(what, { endedAt: this.now, status: reply.status, code: reply.code });
-      this.scheduler.note(`${this.name} ${op} of ${session}: ${JSON.stringify(reply ?? 'time-out')}`);
-      told(unknown ? undefined : reply, sentLocal);
+      this.scheduler.note(`${this.name} ${op} of ${session}: ${JSON.stringify(reply ?? 'timeout')}`);
+      onReply(unknown ? undefined : reply, sentLocal);
     };
     const giveUp = () => end(undefined);
     const nothing = { name: '', token: '', owner: '', fencingToken: 0, flags: 0, metadata: '' };
     this.transport.send({
       requests: [{ op, ...nothing, ...PLAIN, session, ttlMs }],
-      reply: (_, reply) => void this.scheduler.after(0, `${this.name} hears`, () => end(reply), this.domain),
+      reply: (_, reply) =>
+        void this.scheduler.after(0, `${this.name} receives a reply`, () => end(reply), this.domain),
       lost: () => undefined,
     });
     this.open.add(giveUp);
@@ -232,7 +233,7 @@ export class Client {
     const queue = this.queue;
     this.queue = [];
     const sentLocal = this.clock.now();
-    const requests = queue.map(({ asked }) => this.request(asked));
+    const requests = queue.map(({ submission }) => this.request(submission));
     const waitMs = Math.max(...requests.map((request) => request.waitMs));
     const patient = this.random.chance(0.8) || waitMs > 0;
     const patience = patient ? waitMs + this.requestTimeoutMs + 3_500 : this.random.between(50, 3_000);
@@ -241,7 +242,7 @@ export class Client {
     const unheard = (index: number) => {
       records[index].unheardAt = Math.min(records[index].unheardAt, this.now);
     };
-    const told = (index: number, reply: Reply | undefined) => {
+    const onReply = (index: number, reply: Reply | undefined) => {
       const record = records[index];
       if (reply?.status === 100) {
         if (open.has(index)) record.queuedAt = Math.min(record.queuedAt, this.now);
@@ -252,20 +253,25 @@ export class Client {
       const unknown = reply === undefined || reply.code === 'outcome_unknown';
       if (!unknown) this.record(record, reply);
       else if (reply !== undefined) unheard(index);
-      this.scheduler.note(`${describe(record)} ${JSON.stringify(reply ?? 'time-out')}`);
-      queue[index].told(unknown ? undefined : reply, record, sentLocal);
+      this.scheduler.note(`${describe(record)} ${JSON.stringify(reply ?? 'timeout')}`);
+      queue[index].onReply(unknown ? undefined : reply, record, sentLocal);
     };
     const giveUp = () => {
-      for (const index of requests.keys()) told(index, undefined);
+      for (const index of requests.keys()) onReply(index, undefined);
     };
     const way = this.transport.send({
       requests,
       reply: (index, reply) =>
-        void this.scheduler.after(0, `${this.name} hears`, () => told(index, reply), this.domain),
+        void this.scheduler.after(
+          0,
+          `${this.name} receives a reply`,
+          () => onReply(index, reply),
+          this.domain,
+        ),
       lost: unheard,
     });
     for (const [index, request] of requests.entries()) {
-      const record = this.newRecord(queue[index].asked.op, request, patience, way);
+      const record = this.newRecord(queue[index].submission.op, request, patience, way);
       records.push(record);
       open.add(index);
       queue[index].cancel = () => {
@@ -279,7 +285,7 @@ export class Client {
     this.after(patience, giveUp);
   }
 
-  private request({ op, name, claim, fencingToken = 0, ttlMs = 0, target = PLAIN }: Asked): Request {
+  private request({ op, name, claim, fencingToken = 0, ttlMs = 0, target = PLAIN }: Submission): Request {
     const token = claim === undefined || (op === 'verify' && fencingToken > 0) ? '' : claim.token;
     return {
       op,
@@ -303,11 +309,11 @@ export class Client {
   private newRecord(op: OpName, request: Request, patienceMs: number, { wire, copies }: Way): OpRecord {
     const { name, token, fencingToken, mode, limit, waitMs, lockDelayMs, session } = request;
     const id = this.history.ops.length + 1;
-    const place = `${wire} ${name}`;
-    // A copy may take effect before or after anything else. So may a request that needs more than one op.
+    const key = `${wire} ${name}`;
+    // A copy may take effect in any order relative to other ops, and so may a request that needs several ops.
     const inOrder = wire !== 0 && copies === 0 && waitMs === 0 && session === '';
-    const after = inOrder ? (this.lastOn.get(place) ?? 0) : 0;
-    if (inOrder) this.lastOn.set(place, id);
+    const after = inOrder ? (this.lastOn.get(key) ?? 0) : 0;
+    if (inOrder) this.lastOn.set(key, id);
     const record: OpRecord = {
       id,
       client: this.name,

@@ -5,7 +5,7 @@
 import { PLAIN, type Target } from '../checks/history.ts';
 import type { Random } from '../world/random.ts';
 
-/** Locks that many clients use, and locks that few use. The latter are mostly granted and released. */
+/** HOT locks are used by many clients. COOL locks are used by few, so most of their acquires succeed. */
 export const HOT = ['alpha', 'order-12345', '{cart}/7', '{cart}/8', 'grüße', 'job:nightly'];
 export const COOL = Array.from({ length: 16 }, (_, i) => `cool/${i}`);
 /**

@@ -1,4 +1,7 @@
-/** An operator who declares a store lost, again and again until it has its slots back. Often the command dies halfway. */
+/**
+ * An operator who declares a store lost, and retries until the store has its slots back. The command often
+ * dies halfway.
+ */
 import { sleep } from '../../../src/platform/clock.ts';
 import { declareLost } from '../../../src/cluster/admin/lost-shard.ts';
 import { CLUSTER_KEY, decodeClusterRecord } from '../../../src/storage/slots/records.ts';
@@ -26,10 +29,10 @@ export function declareStoreLost(cluster: Cluster, store: ModelStore, random: Ra
   };
   const declare = async (): Promise<void> => {
     while (!isDone()) {
-      // He doesn't know the TTLs of the clients: the other stores do.
-      const asked = { longestTtlMs: undefined, restoresKnown: 0, id: random.hex(8), clock };
+      // The operator does not know the clients' TTLs, but the other stores have recorded them.
+      const options = { longestTtlMs: undefined, restoresKnown: 0, id: random.hex(8), clock };
       try {
-        await declareLost(lost, undefined, others, { ...asked, now: () => clock.now() });
+        await declareLost(lost, undefined, others, { ...options, now: () => clock.now() });
       } catch (error) {
         scheduler.note(`${domain.name}: ${String(error)}`);
         await sleep(clock, AGAIN_MS);

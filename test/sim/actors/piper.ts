@@ -1,7 +1,6 @@
 /**
- * A client that does not wait for answers. It acquires and releases the same lock
- * again and again over one connection, in bursts. Nobody else uses the lock, so
- * every answer shows whether the order was kept.
+ * A client that does not wait for responses. It acquires and releases the same lock repeatedly over one
+ * connection, in bursts. Nobody else uses the lock, so every response shows whether the order was kept.
  */
 import type { Client } from './client.ts';
 import type { Claim } from '../checks/history.ts';

@@ -1,5 +1,5 @@
 /**
- * A request as the client sends it, and the answer as the client reads it. Also
+ * A request as the client sends it, and the response as the client reads it. Also
  * converts both from and to the bytes of src/.
  */
 import { Buffer } from 'node:buffer';
@@ -24,21 +24,21 @@ export interface Request extends Target {
   /** 0: the default TTL. */
   readonly ttlMs: number;
   readonly flags: number;
-  /** JSON text, '' = none. */
+  /** JSON, or '' for none. */
   readonly metadata: string;
 }
 
 export interface Reply {
   readonly status: number;
   readonly code: ErrorCode | '';
-  /** The answer is about a claim that the client holds. */
+  /** The response is about a claim that the client holds. */
   readonly isClaim: boolean;
   readonly fencingToken: number;
   readonly waitedMs: number;
   readonly expiresInMs: number;
   readonly yes: boolean;
   readonly holders: readonly Shown[];
-  /** Place in the queue. For a forced release: the number of ended claims. */
+  /** The position in the queue. For a forced release: the number of ended claims. */
   readonly queueLength: number;
 }
 
@@ -89,7 +89,7 @@ export function fillOp(op: Op, request: Request): void {
   op.sessionLength = isLock ? session.length : 0;
 }
 
-/** Reads the answer at `at`. */
+/** Reads the response at `at`. */
 export function readReply(source: ResponseBytes, at: number): Reply {
   readResponse(source, at, response);
   const { sections } = response;

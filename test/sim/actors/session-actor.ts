@@ -1,12 +1,12 @@
 /**
  * Simulates how a client uses sessions: one after another, each with its own locks.
  *
- *   opening ─► alive ── takes locks, gives some back, keeps the session alive ──┐
+ *   opening ─► alive ── acquires and releases locks, keeps  the session alive ──┐
  *                ▲─────────────────────────────────────────────────────────────┘
- *                └─► ended by it, lapsed, or told so ─► opening
+ *                └─► ended by the client, expired, or reported as ended ─► opening
  *
- * The client relies on a lock of a session until the last deadline from an answer:
- * the answer to its acquire, or to a keep-alive that was sent after that answer.
+ * The client relies on a lock of a session until the last deadline from a response:
+ * the response to its acquire, or to a keep-alive that was sent after that response.
  */
 import type { Client } from './client.ts';
 import { type Claim, PLAIN, type Target } from '../checks/history.ts';
@@ -57,7 +57,7 @@ export class SessionActor {
     this.ttlMs = random.pick(TTLS_MS);
     this.held = new Map();
     const session = this.session;
-    this.client.askSession('open', session, this.ttlMs, (reply, sentLocal) => {
+    this.client.sendSessionOp('open', session, this.ttlMs, (reply, sentLocal) => {
       if (reply === undefined || reply.status >= 300) return this.idle();
       this.deadline = sentLocal + reply.waitedMs + reply.expiresInMs;
       this.keepAlive(session);
@@ -77,7 +77,7 @@ export class SessionActor {
       if (!this.is(session)) return this.lapse();
       const what = random.next();
       if (this.client.stopped || what < 0.04) return this.end();
-      // The client forgets its session. What it does after that comes too late, or almost.
+      // The client abandons its session and lets it expire.
       if (what < 0.06) return this.lapse();
       if (what < 0.25) this.release();
       else if (this.held.size < LOCKS_MAX) this.acquire(session);
@@ -102,7 +102,7 @@ export class SessionActor {
       if (reply === undefined || reply.status >= 300 || !isOurs || !this.is(session)) {
         if (isOurs) this.held.delete(name);
         // The lock may be held now or later, but nobody needs it any more.
-        if (reply === undefined || reply.status < 300) this.askRelease(held);
+        if (reply === undefined || reply.status < 300) this.sendRelease(held);
         return;
       }
       if (record.copies === 0) claim.fencingToken ||= reply.fencingToken;
@@ -128,7 +128,7 @@ export class SessionActor {
     this.client.after(this.ttlMs * random.between(0.1, 0.6), () => {
       if (!this.is(session)) return;
       const promised = [...this.held.values()].filter(({ deadline }) => deadline > -Infinity);
-      this.client.askSession('keepalive', session, 0, (reply, sentLocal) => {
+      this.client.sendSessionOp('keepalive', session, 0, (reply, sentLocal) => {
         if (this.session !== session) return;
         if (reply?.status === 410) return this.lapse();
         if (reply?.status === 200) {
@@ -145,10 +145,10 @@ export class SessionActor {
     if (promised.length === 0) return;
     const [name, held] = this.client.random.pick(promised);
     this.held.delete(name);
-    this.askRelease(held);
+    this.sendRelease(held);
   }
 
-  private askRelease({ claim }: Held): void {
+  private sendRelease({ claim }: Held): void {
     this.giveUp(claim);
     this.client.ask({ op: 'release', name: claim.name, claim }, () => undefined);
   }
@@ -157,7 +157,7 @@ export class SessionActor {
     const session = this.session;
     for (const { claim } of this.held.values()) this.giveUp(claim);
     this.session = '';
-    this.client.askSession('end', session, 0, () => this.idle());
+    this.client.sendSessionOp('end', session, 0, () => this.idle());
   }
 
   /** The client no longer relies on the session or its locks. */

@@ -6,9 +6,9 @@ export interface AuditOptions {
   readonly prompt: boolean;
   /** In addition, no slot changed its owner. */
   readonly still?: boolean;
-  /** How long it may take until a wait has its place in the queue again, in ms. */
+  /** How long a wait may take to regain its queue position, in ms. */
   readonly resumedMs?: number | undefined;
-  /** The stores always answered and no thread was blocked. */
+  /** The stores always responded and no thread was blocked. */
   readonly attentive?: boolean;
   /** The time when no client had used the service for longer than any session lasts. */
   readonly restAt?: number;

@@ -23,7 +23,7 @@ const SEEN: Seen = { status: 200, code: '', fencingToken: 0, yes: false, holders
 const HELD: Partial<Seen> = { status: 409, code: 'lock_held' };
 const NOT_HELD: Partial<Seen> = { status: 410, code: 'not_held' };
 const SHARED: Target = { ...PLAIN, mode: 'shared' };
-const TWO_PLACES: Target = { ...PLAIN, mode: 'semaphore', limit: 2 };
+const TWO_PERMITS: Target = { ...PLAIN, mode: 'semaphore', limit: 2 };
 const WAITS: Target = { ...PLAIN, waitMs: 5_000 };
 
 /** Builds the history of one lock, line by line. */
@@ -52,7 +52,7 @@ class Script {
     return claim;
   }
 
-  /** `seen` undefined: there was no answer. */
+  /** `seen` undefined: there was no response. */
   op(
     op: OpName,
     token: string,
@@ -84,7 +84,7 @@ class Script {
     return this;
   }
 
-  /** A grant that is answered at once and promised for `ttl`. */
+  /** A grant that is returned at once and is valid for one second. */
   granted(token: string, at: number, fencingToken: number, target: Target = PLAIN, sentAt = at): this {
     if (!this.history.claims.has(token)) {
       const until = at + 1_000;
@@ -116,7 +116,7 @@ class Script {
 }
 
 describe('histories without a fault', () => {
-  it('accepts a lock that goes from one to the next', () => {
+  it('accepts a lock that passes from one holder to the next', () => {
     const script = new Script()
       .granted('a', 0, 1)
       .released('a', 500)
@@ -129,7 +129,7 @@ describe('histories without a fault', () => {
     expect(script.rules()).toEqual(new Set());
   });
 
-  it('accepts that an acquire without an answer took effect much later', () => {
+  it('accepts that an acquire without a response took effect much later', () => {
     const script = new Script().granted('a', 0, 1);
     script.claim('b', { ownedUntilAtLeast: 1_100 });
     script.op('acquire', 'b', 100, 0).released('a', 500);
@@ -138,14 +138,14 @@ describe('histories without a fault', () => {
     expect(script.rules()).toEqual(new Set());
   });
 
-  it('accepts that it never did', () => {
+  it('accepts that an acquire without a response never took effect', () => {
     const script = new Script().granted('a', 0, 1).released('a', 500);
     script.claim('b', { ownedUntilAtLeast: 1_100 });
     script.op('acquire', 'b', 100, 0).op('get', '', 600, 601, { yes: false });
     expect(script.rules()).toEqual(new Set());
   });
 
-  it('accepts a repeat that finds its claim, and a release that does not after one without an answer', () => {
+  it('accepts a retried acquire that finds its claim, and a retried release that finds none', () => {
     const script = new Script();
     script.claim('a', { fencingToken: 1, ownedUntilAtLeast: 1_000, releaseSentAt: 200 });
     script.op('acquire', 'a', 0, 0).op('acquire', 'a', 100, 101, { status: 200, fencingToken: 1 });
@@ -153,9 +153,9 @@ describe('histories without a fault', () => {
     expect(script.rules()).toEqual(new Set());
   });
 
-  it('accepts a repeat that waits and finds what its first request got, though later grants were told meanwhile', () => {
+  it('accepts a waiting retry that finds the grant of its first request, even after later grants', () => {
     const target: Target = { ...WAITS, mode: 'shared' };
-    const repeated = (first: boolean): Script => {
+    const retried = (first: boolean): Script => {
       const script = new Script();
       script.claim('a', { fencingToken: 1, mode: 'shared', ownedUntilAtLeast: 1_000 });
       if (first) script.op('acquire', 'a', 0, 0, undefined, { target });
@@ -163,21 +163,21 @@ describe('histories without a fault', () => {
         .granted('b', 100, 2, target)
         .op('acquire', 'a', 300, 301, { status: 201, fencingToken: 1 }, { target });
     };
-    expect(repeated(true).rules()).not.toContain('fencing');
-    expect(repeated(false).rules()).toContain('fencing');
+    expect(retried(true).rules()).not.toContain('fencing');
+    expect(retried(false).rules()).toContain('fencing');
   });
 
-  it('accepts a repeat that waits and is told of the same claim as if it were new', () => {
-    const repeated = (fencingToken: number, target: Target): Script =>
+  it('accepts a waiting retry that reports the existing claim as new', () => {
+    const retried = (fencingToken: number, target: Target): Script =>
       new Script()
         .granted('a', 0, 1, target)
         .op('acquire', 'a', 100, 101, { status: 201, fencingToken }, { target });
-    expect(repeated(1, WAITS).rules()).not.toContain('repeat');
-    expect(repeated(3, WAITS).rules()).toContain('repeat');
-    expect(repeated(1, { ...WAITS, waitMs: 0 }).rules()).toContain('repeat');
+    expect(retried(1, WAITS).rules()).not.toContain('repeat');
+    expect(retried(3, WAITS).rules()).toContain('repeat');
+    expect(retried(1, { ...WAITS, waitMs: 0 }).rules()).toContain('repeat');
   });
 
-  it('accepts a late end: nobody is owed the lock at once', () => {
+  it('accepts a late expiry, because no client is owed the lock at once', () => {
     const script = new Script().granted('a', 0, 1);
     script.claim('b');
     script.op('acquire', 'b', 5_000, 5_001, { ...HELD, holders: script.holders('a') });
@@ -190,7 +190,7 @@ describe('histories with a fault', () => {
     expect(new Script().granted('a', 0, 1).granted('b', 500, 2).rules()).toContain('exclusion');
   });
 
-  it('finds two grants at one time though nobody believed in them', () => {
+  it('finds two simultaneous grants even if no client relied on them', () => {
     const script = new Script().granted('a', 0, 1).granted('b', 500, 2);
     for (const claim of script.history.claims.values()) claim.beliefs.length = 0;
     expect(script.rules()).toEqual(new Set(['freed early', 'linearizability']));
@@ -201,14 +201,14 @@ describe('histories with a fault', () => {
     expect(script.rules()).toContain('fencing');
   });
 
-  it('finds a fencing token lower than one that only a bystander was told', () => {
+  it('finds a fencing token lower than one that only a reader saw', () => {
     const script = new Script().granted('a', 2_000, 3);
     script.claim('x', { owner: 'x' });
     script.op('get', '', 100, 101, { yes: true, holders: [{ owner: 'x', fencingToken: 9 }] });
     expect(script.rules()).toContain('fencing');
   });
 
-  it('finds one fencing token given to two', () => {
+  it('finds a fencing token that was issued twice', () => {
     const script = new Script().granted('a', 0, 7).released('a', 100).granted('b', 200, 7);
     expect(script.rules()).toContain('fencing');
   });
@@ -218,7 +218,7 @@ describe('histories with a fault', () => {
     expect(new Script().granted('a', 0, 1).granted('b', 1_010, 2).rules()).toEqual(new Set());
   });
 
-  it('finds a lock that was freed before its time and only looked at', () => {
+  it('finds a lock that was freed early and only read', () => {
     const script = new Script().granted('a', 0, 1).op('get', '', 500, 501, { yes: false });
     expect(script.rules()).toEqual(new Set(['linearizability']));
   });
@@ -245,12 +245,12 @@ describe('histories with a fault', () => {
     expect(script.rules()).toEqual(new Set(['linearizability']));
   });
 
-  it('finds a repeat that took the lock a second time', () => {
+  it('finds a retry that acquired the lock a second time', () => {
     const script = new Script().granted('a', 0, 1).released('a', 100).granted('a', 200, 3);
     expect(script.rules()).toContain('repeat');
   });
 
-  it('finds a repeat that tells another fencing token', () => {
+  it('finds a retry that returns a different fencing token', () => {
     const script = new Script()
       .granted('a', 0, 1)
       .op('acquire', 'a', 100, 101, { status: 200, fencingToken: 2 });
@@ -276,38 +276,47 @@ describe('histories with a fault', () => {
     expect(script.rules()).toEqual(new Set(['linearizability']));
   });
 
-  it('finds a read of the past', () => {
+  it('finds a stale read', () => {
     const script = new Script().granted('a', 0, 1).released('a', 100).granted('b', 200, 3);
     script.op('get', '', 300, 301, { yes: true, holders: script.holders('a') });
     expect(script.rules()).toContain('linearizability');
   });
 
-  it('does not hold an owner to times when its clock jumped, but to everything else', () => {
+  it("ignores deadlines if the owner's clock jumped, but checks everything else", () => {
     expect(new Script().granted('a', 0, 1).granted('b', 500, 2).rules(false)).toEqual(new Set());
     expect(new Script().granted('a', 0, 2).granted('b', 500, 1).rules(false)).toContain('fencing');
   });
 });
 
-describe('locks that several may hold, or wait for', () => {
-  it('are held by readers together, and by as many as a semaphore has places', () => {
+describe('locks with several holders or with waiters', () => {
+  it('are held by readers together, and by as many as a semaphore has permits', () => {
     const readers = new Script().granted('a', 0, 1, SHARED).granted('b', 10, 2, SHARED);
     readers.op('get', '', 20, 21, { yes: true, holders: readers.holders('a', 'b') });
     expect(readers.rules()).toEqual(new Set());
-    const places = new Script().granted('a', 0, 1, TWO_PLACES).granted('b', 10, 2, TWO_PLACES);
-    places.claim('c', { mode: 'semaphore', limit: 2 });
-    places.op('acquire', 'c', 20, 21, { ...HELD, holders: places.holders('a') }, { target: TWO_PLACES });
-    places.released('a', 30).granted('d', 40, 4, TWO_PLACES);
-    expect(places.rules()).toEqual(new Set());
+    const semaphore = new Script().granted('a', 0, 1, TWO_PERMITS).granted('b', 10, 2, TWO_PERMITS);
+    semaphore.claim('c', { mode: 'semaphore', limit: 2 });
+    semaphore.op(
+      'acquire',
+      'c',
+      20,
+      21,
+      { ...HELD, holders: semaphore.holders('a') },
+      { target: TWO_PERMITS },
+    );
+    semaphore.released('a', 30).granted('d', 40, 4, TWO_PERMITS);
+    expect(semaphore.rules()).toEqual(new Set());
   });
 
-  it('are not held by a reader and a writer, nor by one more than there are places', () => {
+  it('are not held by a reader and a writer together, nor by more clients than there are permits', () => {
     expect(new Script().granted('a', 0, 1, SHARED).granted('b', 10, 2).rules()).toContain('exclusion');
     expect(new Script().granted('a', 0, 1).granted('b', 10, 2, SHARED).rules()).toContain('freed early');
-    const places = new Script().granted('a', 0, 1, TWO_PLACES).granted('b', 10, 2, TWO_PLACES);
-    expect(places.granted('c', 20, 3, TWO_PLACES).rules()).toEqual(new Set(['exclusion', 'linearizability']));
+    const semaphore = new Script().granted('a', 0, 1, TWO_PERMITS).granted('b', 10, 2, TWO_PERMITS);
+    expect(semaphore.granted('c', 20, 3, TWO_PERMITS).rules()).toEqual(
+      new Set(['exclusion', 'linearizability']),
+    );
   });
 
-  it('show all who hold them, in the order of their grants, and the oldest where they are refused', () => {
+  it('show all holders in the order of their grants, and the oldest holder in a rejection', () => {
     for (const [shown, isRight] of [
       [['a', 'b'], true],
       [['b', 'a'], false],
@@ -323,14 +332,14 @@ describe('locks that several may hold, or wait for', () => {
     expect(rejected.rules()).toEqual(new Set(['linearizability']));
   });
 
-  it('are granted while somebody waits, and refused though nobody holds them', () => {
+  it('may be granted to a waiter, and may be rejected while nobody holds them', () => {
     const script = new Script().granted('a', 0, 1).released('a', 500).granted('b', 500, 3, WAITS, 10);
     script.claim('c');
     script.op('acquire', 'c', 2_000, 2_001, HELD);
     expect(script.rules()).toEqual(new Set());
   });
 
-  it('may be given up while they are waited for, by the token alone', () => {
+  it('let a waiter give up by releasing its token', () => {
     const script = new Script().granted('a', 0, 1);
     script.claim('b');
     const lost = { status: 409, code: 'cancelled' } as const;
@@ -342,7 +351,7 @@ describe('locks that several may hold, or wait for', () => {
     expect(never.op('release', 'b', 20, 21, { status: 204 }).rules()).toEqual(new Set(['linearizability']));
   });
 
-  it('are not withdrawn from who holds them, but for a request beside the one that got them', () => {
+  it('are not withdrawn from a holder, unless a concurrent request with the same token is cancelled', () => {
     const cancelled = { status: 409, code: 'cancelled' } as const;
     const script = new Script().granted('a', 0, 1);
     script.op('acquire', 'a', 10, 20, cancelled, { target: WAITS });
@@ -353,14 +362,14 @@ describe('locks that several may hold, or wait for', () => {
     expect(alone.rules()).toEqual(new Set(['linearizability']));
   });
 
-  it('may have been got by a wait that heard too late of it', () => {
+  it('may have been granted to a wait whose response came too late', () => {
     const script = new Script();
     script.claim('a', { ownedUntilAtLeast: 1_000 });
     script.op('acquire', 'a', 0, 3_000, NOT_HELD, { target: WAITS });
     expect(script.rules()).toEqual(new Set());
   });
 
-  it('are lost by force, to all who hold them', () => {
+  it('are taken from all holders by a forced release', () => {
     const script = new Script().granted('a', 0, 1, SHARED).granted('b', 10, 2, SHARED);
     script.op('force', '', 100, 101, { released: 2 }).granted('c', 102, 5);
     expect(script.rules()).toEqual(new Set());
@@ -382,7 +391,7 @@ describe('locks that several may hold, or wait for', () => {
     expect(twice(0).rules()).toContain('linearizability');
   });
 
-  it('are lost by a copy of a forced release whose answer was a rejection', () => {
+  it('are lost by a copy of a forced release whose response was a rejection', () => {
     const rejected = (copies: number): Script =>
       new Script()
         .granted('a', 0, 1)
@@ -392,7 +401,7 @@ describe('locks that several may hold, or wait for', () => {
     expect(rejected(0).rules()).toContain('freed early');
   });
 
-  it('keep what others hold when one claim is ended by force', () => {
+  it('keep their other holders when one claim is force-released', () => {
     const script = new Script().granted('a', 0, 1, SHARED).granted('b', 10, 2, SHARED);
     script.op('force', '', 100, 101, { released: 1 }, { fencingToken: 1 });
     script.op('get', '', 110, 111, { yes: true, holders: script.holders('b') });
@@ -400,7 +409,7 @@ describe('locks that several may hold, or wait for', () => {
   });
 });
 
-it('decides a history with many ops without an answer', () => {
+it('decides a history with many ops without a response', () => {
   const script = new Script();
   for (let i = 0; i < 40; i++) {
     script.claim(`u${i}`, { ownedUntilAtLeast: i * 10 });

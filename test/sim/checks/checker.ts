@@ -43,7 +43,7 @@ export function checkHistory(history: History, options: CheckOptions): Violation
  */
 const STRAY_SHARE = 3;
 
-/** A forced release ends claims that clients still rely on. In that case only the fencing tokens protect. */
+/** A forced release ends claims that clients still rely on. Only fencing tokens protect them in that case. */
 function endForced(ops: readonly OpRecord[], claims: readonly Claim[], strayMs: number): void {
   for (const { op, seen, sentAt, endedAt, copies } of ops) {
     // A rejection says nothing about the copies that the network made.
@@ -73,20 +73,20 @@ function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): Map<string
 }
 
 /**
- * Finds the fencing token of each claim. Answers to other clients contain it even if
- * the claim's own answer was lost. All answers must agree.
+ * Finds the fencing token of each claim. Responses to other clients contain it even if
+ * the claim's own response was lost. All responses must agree.
  */
 function learnFencingTokens(history: History, violations: Violation[]): void {
   for (const op of history.ops) {
-    const told: [Claim | undefined, number][] = [];
+    const observed: [Claim | undefined, number][] = [];
     const { seen } = op;
     if (seen === undefined) continue;
     for (const { owner, fencingToken } of seen.holders)
-      told.push([history.claimOfOwner(owner), fencingToken]);
+      observed.push([history.claimOfOwner(owner), fencingToken]);
     const own = history.claims.get(op.token);
-    const tellsOwn = op.op === 'acquire' || op.op === 'renew' || (op.op === 'verify' && seen.yes);
-    if (seen.status < 300 && seen.fencingToken > 0 && tellsOwn) told.push([own, seen.fencingToken]);
-    for (const [claim, fencingToken] of told) {
+    const showsOwn = op.op === 'acquire' || op.op === 'renew' || (op.op === 'verify' && seen.yes);
+    if (seen.status < 300 && seen.fencingToken > 0 && showsOwn) observed.push([own, seen.fencingToken]);
+    for (const [claim, fencingToken] of observed) {
       if (claim === undefined) continue;
       if (claim.fencingToken === 0) claim.fencingToken = fencingToken;
       if (claim.fencingToken === fencingToken) continue;
@@ -149,14 +149,14 @@ function checkFreedEarly(
  * before they sent the request.
  */
 function checkFencing(name: string, ops: readonly OpRecord[], violations: Violation[]): void {
-  const told: { at: number; fencingToken: number; op: OpRecord }[] = [];
+  const observed: { at: number; fencingToken: number; op: OpRecord }[] = [];
   const owners = new Map<number, string>();
   for (const op of ops) {
     if (op.seen === undefined) continue;
     const { fencingToken, holders, status } = op.seen;
-    for (const holder of holders) told.push({ at: op.endedAt, fencingToken: holder.fencingToken, op });
+    for (const holder of holders) observed.push({ at: op.endedAt, fencingToken: holder.fencingToken, op });
     if (op.op !== 'acquire' || status >= 300) continue;
-    told.push({ at: op.endedAt, fencingToken, op });
+    observed.push({ at: op.endedAt, fencingToken, op });
     const other = owners.get(fencingToken);
     if (other !== undefined && other !== op.token) {
       violations.push({
@@ -166,33 +166,32 @@ function checkFencing(name: string, ops: readonly OpRecord[], violations: Violat
     }
     owners.set(fencingToken, op.token);
   }
-  told.sort((a, b) => a.at - b.at);
+  observed.sort((a, b) => a.at - b.at);
   const grants = ops
     .filter((op) => op.op === 'acquire' && op.seen?.status === 201)
     .sort((a, b) => a.sentAt - b.sentAt);
-  let highest: (typeof told)[number] | undefined;
+  let highest: (typeof observed)[number] | undefined;
   let next = 0;
   for (const grant of grants) {
-    for (; next < told.length && told[next].at < grant.sentAt; next++) {
-      if (highest === undefined || told[next].fencingToken > highest.fencingToken) highest = told[next];
+    for (; next < observed.length && observed[next].at < grant.sentAt; next++) {
+      if (highest === undefined || observed[next].fencingToken > highest.fencingToken)
+        highest = observed[next];
     }
     const { fencingToken } = grant.seen!;
     if (highest === undefined || highest.fencingToken < fencingToken) continue;
-    // A wait that is sent again may find that it got the lock earlier.
+    // A wait that is resent may find that it was granted earlier.
     if (highest.fencingToken === fencingToken && grant.target.waitMs > 0) continue;
-    // The same is true for a repeated request that waits, if the first one was
-    // granted but its answer was lost.
+    // So may a client's retry of a wait, if the first request was granted but its response was lost.
     if (grant.target.waitMs > 0 && firstSentAt(ops, grant.token) <= highest.at) continue;
-    const text = `${name}: ${describe(grant)} though ${highest.fencingToken} had been told before: ${describe(highest.op)}`;
+    const text = `${name}: ${describe(grant)} though ${highest.fencingToken} had been seen before: ${describe(highest.op)}`;
     violations.push({ rule: 'fencing', text });
   }
 }
 
 /**
- * (5) Each token gets one claim: it is granted once, and no later answer denies
- * that. Two requests that wait at the same time may both be told of the grant. So may one
- * that waits later: if its process had to send it again, it can't tell that the claim which
- * it finds is older.
+ * (5) Each token gets one claim: it is granted once, and no later response contradicts that. Two concurrent
+ * waits with the same token may both report the grant. So may a later wait: if its process had to resend it,
+ * the process cannot know that the claim it finds is older.
  */
 function checkRetries(name: string, ops: readonly OpRecord[], violations: Violation[]): void {
   const grants = new Map<string, OpRecord>();
@@ -242,7 +241,7 @@ function checkStale(
   }
 }
 
-/** (3) One order of the ops explains all answers. This also covers the other rules. */
+/** (3) One order of the ops explains all responses. This also covers the other rules. */
 function checkLinearizable(
   name: string,
   ops: readonly OpRecord[],
@@ -259,13 +258,13 @@ function checkLinearizable(
   const text =
     result === 'undecided'
       ? `${name}: the search gave up`
-      : `${name}: no order explains the answers: ${blame}`;
+      : `${name}: no order explains the responses: ${blame}`;
   violations.push({ rule: 'linearizability', text });
 }
 
 export function describe(op: OpRecord): string {
   const { client, op: kind, name, token, sentAt, endedAt, seen, id } = op;
-  const response = seen === undefined ? 'no answer' : `${seen.status} ${seen.code}`.trim();
+  const response = seen === undefined ? 'no response' : `${seen.status} ${seen.code}`.trim();
   const fence = seen !== undefined && seen.fencingToken > 0 ? ` fencing token ${seen.fencingToken}` : '';
   return `${client} #${id} ${kind} ${name} ${token} [${ms(sentAt)}, ${ms(endedAt)}] ${response}${fence}`;
 }

@@ -1,10 +1,9 @@
 /**
- * Checks the ops that a process forwards to others and accepts from them: an op is
- * forwarded only once, is never sent again after it may have arrived, and is
- * refused when it is too old.
+ * Checks the ops that a process forwards to other processes and accepts from them. An op is forwarded only
+ * once, is never resent after it may have arrived, and is rejected when it is too old.
  *
- *   taken ─► sent ─► answered, or timed out
- *     └──► returned: never sent, or the owner answered `not_owner`
+ *   taken ─► sent ─► response received, or timed out
+ *     └──► returned: never sent, or the owner returned `not_owner`
  */
 import { CODES } from '../../../src/platform/errors.ts';
 import type { Op } from '../../../src/platform/op.ts';
@@ -20,7 +19,7 @@ const FORWARD_HEAD_BYTES = 11;
 const MORE_HEAD_BYTES = 22;
 /** Flag: the request has fields that most ops don't have. */
 const HAS_MORE = 0x80;
-/** Stands in the place of a term when a group lists wanted slots. */
+/** Replaces the term in a group that lists wanted slots. */
 const NO_TERM = 0xffff_ffff_ffff_ffffn;
 /** Type of the message that ends a handshake. Messages up to it are not frames. */
 const WELCOME = 4;
@@ -39,13 +38,13 @@ function countForwards(frame: Uint8Array): number {
   return count;
 }
 
-/** Number of bytes before the request of the forward at `at`, including its three optional texts. */
+/** The number of bytes before the request of the forward at `at`, including its three optional strings. */
 function headBytes(view: DataView, at: number): number {
   if ((view.getUint8(at + FORWARD_HEAD_BYTES - 1) & HAS_MORE) === 0) return FORWARD_HEAD_BYTES;
   const head = FORWARD_HEAD_BYTES + MORE_HEAD_BYTES;
-  let texts = 0;
-  for (let i = 1; i <= 3; i++) texts += view.getUint8(at + head - i);
-  return head + texts;
+  let stringBytes = 0;
+  for (let i = 1; i <= 3; i++) stringBytes += view.getUint8(at + head - i);
+  return head + stringBytes;
 }
 
 function countRejections(frame: Uint8Array): number {
@@ -59,10 +58,10 @@ function countRejections(frame: Uint8Array): number {
 export class ForwardAudit {
   private readonly complain: (text: string) => void;
   private readonly peerConnections = new Set<number>();
-  private readonly currentForwardedAt = new Map<string, number>();
+  private readonly forwardTimes = new Map<string, number>();
   private taken = 0;
   private handed = 0;
-  private currentReturned = 0;
+  private returnedCount = 0;
   private rejected = 0;
 
   constructor(complain: (text: string) => void) {
@@ -84,21 +83,21 @@ export class ForwardAudit {
       this.complain(`op ${op.id} of connection ${op.connection} came from a peer and was forwarded again`);
     }
     this.taken++;
-    this.currentForwardedAt.set(`${op.connection} ${op.id}`, now);
+    this.forwardTimes.set(`${op.connection} ${op.id}`, now);
   }
 
   /** A link returned an op to routing. */
   returned(op: Op): void {
-    this.currentReturned++;
-    if (this.currentReturned - this.rejected > this.taken - this.handed) {
+    this.returnedCount++;
+    if (this.returnedCount - this.rejected > this.taken - this.handed) {
       this.complain(`op ${op.id} of connection ${op.connection} is sent again though it may have arrived`);
     }
   }
 
   forwardedAt(connection: number, id: number): number | undefined {
     const key = `${connection} ${id}`;
-    const at = this.currentForwardedAt.get(key);
-    this.currentForwardedAt.delete(key);
+    const at = this.forwardTimes.get(key);
+    this.forwardTimes.delete(key);
     return at;
   }
 

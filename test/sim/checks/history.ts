@@ -9,13 +9,13 @@ export type OpName = 'acquire' | 'renew' | 'release' | 'get' | 'verify' | 'force
 export type SessionOpName = 'open' | 'keepalive' | 'end';
 export type ModeName = 'exclusive' | 'shared' | 'semaphore';
 
-/** A claim as answers to other clients show it: its owner label and fencing token. */
+/** A claim as responses to other clients show it: its owner label and fencing token. */
 export interface Shown {
   readonly owner: string;
   readonly fencingToken: number;
 }
 
-/** The parts of an answer that the checks need. */
+/** The parts of a response that the checks need. */
 export interface Seen {
   readonly status: number;
   readonly code: ErrorCode | '';
@@ -23,7 +23,7 @@ export interface Seen {
   readonly fencingToken: number;
   /** Verify: whether the claim is current. Get: whether the lock is held. */
   readonly yes: boolean;
-  /** The holders that the answer showed. A get shows all, a rejection only the oldest. */
+  /** The holders that the response showed. A get shows all, a rejection only the oldest. */
   readonly holders: readonly Shown[];
   /** Force: how many claims it ended. */
   readonly released: number;
@@ -37,7 +37,7 @@ export interface Target {
   /** 0: do not wait. */
   readonly waitMs: number;
   readonly lockDelayMs: number;
-  /** Id of the session that the claim shall belong to, '' = none. */
+  /** The id of the claim's session; '' for none. */
   readonly session: string;
 }
 
@@ -55,9 +55,9 @@ export interface OpRecord {
   /** For an acquire, else PLAIN. */
   readonly target: Target;
   readonly sentAt: number;
-  /** How long the client waits for the answer. */
+  /** How long the client waits for the response. */
   readonly patienceMs: number;
-  /** Infinity: there was no answer, or it said that the outcome is unknown. */
+  /** Infinity: there was no response, or it said that the outcome is unknown. */
   endedAt: number;
   seen: Seen | undefined;
   /** The previous op of this client on the same lock and connection, 0 = none. That op takes effect first. */
@@ -66,7 +66,7 @@ export interface OpRecord {
   readonly wire: number;
   /** Number of extra copies that the network may deliver. */
   copies: number;
-  /** When an answer was lost, came too late, or said that the outcome is unknown. Infinity: never. */
+  /** When a response was lost, came too late, or said that the outcome is unknown. Infinity: never. */
   unheardAt: number;
   /**
    * For a wait: when the client was first told that it is in the queue, and when it
@@ -91,21 +91,21 @@ export interface SessionRecord {
 /** Everything known about one token: a claim that its client tried to get. */
 export interface Claim {
   readonly token: string;
-  /** The owner label of the claim. It is unique, so answers to other clients identify the claim. */
+  /** The owner label of the claim. It is unique, so responses to other clients identify the claim. */
   readonly owner: string;
   readonly name: string;
   readonly client: string;
   readonly mode: ModeName;
   readonly limit: number;
   readonly session: string;
-  /** The server created the token for a wait, so the client knows it only from the answer. */
+  /** The server created the token for a wait, so the client knows it only from the response. */
   readonly isMade: boolean;
   readonly firstSentAt: number;
-  /** The fencing token, once an answer contained it. */
+  /** The fencing token, once a response contained it. */
   fencingToken: number;
-  /** Until when the server must keep the claim if nobody releases it. 0 until an answer promised a time. */
+  /** Until when the server must keep the claim if nobody releases it. 0 until a response promised a time. */
   promisedUntil: number;
-  /** Like `promisedUntil`, but assumes that requests without an answer took effect. */
+  /** Like `promisedUntil`, but assumes that requests without a response took effect. */
   ownedUntilAtLeast: number;
   /**
    * When the first release was sent, or the first forced release that may have ended
@@ -122,7 +122,7 @@ export class History {
   readonly claims = new Map<string, Claim>();
   /** Closed connections of clients, and when they closed: by the client, or because the process ended. */
   readonly closedAt: ReadonlyMap<number, number>;
-  /** Only those whose process is dead. */
+  /** The subset of `closedAt` whose process died. */
   readonly killedAt: ReadonlyMap<number, number>;
   private readonly owners = new Map<string, Claim>();
 

@@ -50,8 +50,8 @@ function enters(
 const ends = (of: number, reason = RELEASED, at?: number) => write({ kind: 'ended', of, reason }, at);
 const promotes = (of: number, at?: number) => write({ kind: 'promoted', of }, at);
 
-describe('who holds', () => {
-  it('holds alone, or with others of its kind as far as there is room', () => {
+describe('a holder', () => {
+  it('holds alone, or with compatible holders up to the limit', () => {
     enters('granted', 'shared');
     enters('granted', 'shared');
     expect(rules).toEqual([]);
@@ -59,7 +59,7 @@ describe('who holds', () => {
     expect(rules).toContain('exclusion');
   });
 
-  it('has one of the places that a semaphore has', () => {
+  it('needs a free permit of a semaphore', () => {
     enters('granted', 'semaphore');
     enters('granted', 'semaphore');
     expect(rules).toEqual([]);
@@ -67,7 +67,7 @@ describe('who holds', () => {
     expect(rules).toEqual(['exclusion']);
   });
 
-  it('is of the mode of those who are there', () => {
+  it('must use the same mode as the existing holders and waiters', () => {
     enters('granted', 'semaphore');
     enters('queued', 'semaphore', { limit: 3 });
     expect(rules).toEqual(['exclusion']);
@@ -87,8 +87,8 @@ describe('who holds', () => {
   });
 });
 
-describe('who waits', () => {
-  it('is granted in turn, with the number of that effect', () => {
+describe('a waiter', () => {
+  it('is granted in order, with the number of that effect as its fencing token', () => {
     const first = enters('granted');
     const waiter = enters('queued');
     ends(first);
@@ -98,7 +98,7 @@ describe('who waits', () => {
     expect(rules).toEqual([]);
   });
 
-  it('is not overtaken, by a try or by who came later', () => {
+  it('is not overtaken by a non-waiting acquire or a later waiter', () => {
     const first = enters('granted');
     enters('queued');
     const second = enters('queued');
@@ -110,7 +110,7 @@ describe('who waits', () => {
     expect(rules).toEqual(['queue', 'queue']);
   });
 
-  it('is not overtaken by readers when it wants to write, but reads with those that came later', () => {
+  it('is not overtaken by readers if it is a writer, but may share with later readers', () => {
     const first = enters('granted', 'shared');
     const waiter = enters('queued', 'shared');
     const later = enters('queued', 'shared');
@@ -123,7 +123,7 @@ describe('who waits', () => {
     ends(first);
   });
 
-  it('has its place of a semaphore kept', () => {
+  it('has a permit of a semaphore reserved for it', () => {
     const holder = enters('granted', 'semaphore');
     enters('granted', 'semaphore');
     enters('queued', 'semaphore');
@@ -156,7 +156,7 @@ describe('who waits', () => {
 });
 
 describe('a lock delay', () => {
-  it('keeps everybody away until it ends, unless its claim was released', () => {
+  it('blocks all grants until it ends, unless its claim was released', () => {
     const first = enters('granted', 'exclusive', { lockDelayMs: 500 });
     ends(first, EXPIRED, 1_000);
     enters('granted');

@@ -20,7 +20,7 @@ export interface Grant {
   /** The term that granted the claim, and since when that term had owned the slot. */
   readonly by: string;
   readonly bySince: number;
-  /** The place in the queue that the claim came from. */
+  /** The queue entry from which the claim was granted. */
   readonly wait: Wait | undefined;
   /** The longest TTL that the claim ever had. */
   ttlMs: number;
@@ -30,7 +30,7 @@ export interface Grant {
   reason: 'released' | 'expired' | 'forced' | 'session' | '';
 }
 
-/** A place in a queue. */
+/** An entry in a queue. */
 export interface Wait {
   readonly name: string;
   readonly token: string;
@@ -96,18 +96,18 @@ export class JournalState {
   /** By slot and number. */
   private readonly rows = new Map<string, Row>();
   /** The open entries of `stubs`, by slot and number. */
-  private readonly currentStubs = new Map<string, JournalState['stubs'][number]>();
+  private readonly openStubs = new Map<string, JournalState['stubs'][number]>();
 
   constructor(complain: (rule: Rule, text: string) => void) {
     this.complain = complain;
   }
 
   /** The slot has a new owner. Without a handover, every TTL starts again. */
-  takenOver(slot: number, at: number, isHanded: boolean): void {
+  takenOver(slot: number, at: number, isHandover: boolean): void {
     for (const lock of this.locks.values()) {
       if (lock.slot !== slot) continue;
       if (lock.idle !== undefined) lock.idle.graceFrom = at;
-      if (!isHanded) for (const { grant } of lock.holders) grant!.takenOverAt = at;
+      if (!isHandover) for (const { grant } of lock.holders) grant!.takenOverAt = at;
     }
   }
 
@@ -121,10 +121,10 @@ export class JournalState {
       this.locks.delete(key);
     }
     for (const key of this.rows.keys()) if (key.startsWith(`${slot} `)) this.rows.delete(key);
-    for (const [key, stub] of this.currentStubs) {
+    for (const [key, stub] of this.openStubs) {
       if (!key.startsWith(`${slot} `)) continue;
       stub.closedAt = at;
-      this.currentStubs.delete(key);
+      this.openStubs.delete(key);
     }
   }
 
@@ -142,20 +142,20 @@ export class JournalState {
       case 'queued':
         return this.queued(effect, by);
       case 'opened':
-        this.currentStubs.set(key, { of: `${effect.name} in slot ${slot}`, closedAt: Infinity });
-        this.stubs.push(this.currentStubs.get(key)!);
+        this.openStubs.set(key, { of: `${effect.name} in slot ${slot}`, closedAt: Infinity });
+        this.stubs.push(this.openStubs.get(key)!);
         return;
       case 'closed':
         return this.closed(effect, by);
       case 'confirmed':
       case 'joined':
-        if (!this.currentStubs.has(key)) this.lacks(effect);
+        if (!this.openStubs.has(key)) this.lacks(effect);
         return;
     }
     const row = this.rows.get(key);
     if (effect.kind === 'renewed') {
       if (row !== undefined) this.renewed(row, effect.ttlMs);
-      else if (!this.currentStubs.has(key)) this.lacks(effect);
+      else if (!this.openStubs.has(key)) this.lacks(effect);
       return;
     }
     if (effect.kind === 'ended' && this.endDelay(effect, by)) return;
@@ -190,9 +190,8 @@ export class JournalState {
 
   private newRow(effect: JournalEffect & JournalRow, wait: Wait | undefined): Row {
     const { name, token, mode, limit, lockDelayMs, stub, batch, ttlMs, number, slot } = effect;
-    for (const hangsOn of [stub, batch])
-      if (hangsOn !== 0 && !this.currentStubs.has(`${slot} ${hangsOn}`))
-        this.lacks({ ...effect, of: hangsOn });
+    for (const boundTo of [stub, batch])
+      if (boundTo !== 0 && !this.openStubs.has(`${slot} ${boundTo}`)) this.lacks({ ...effect, of: boundTo });
     const lock = this.lockOf(effect);
     const fields = { name, token, mode, limit, lockDelayMs, stub, batch, ttlMs };
     const row: Row = { ...fields, lock, number, grant: undefined, wait };
@@ -241,13 +240,13 @@ export class JournalState {
     }
     if (lock.delay !== undefined)
       this.complain('delay', `${name} was granted (${number}) during the delay of ${lock.delay.number}`);
-    let places = lock.holders.size;
+    let permits = lock.holders.size;
     for (const waiter of ahead) {
-      places++;
+      permits++;
       const mayGo =
-        row.mode === SEMAPHORE ? places < row.limit : row.mode === SHARED && waiter.mode === SHARED;
+        row.mode === SEMAPHORE ? permits < row.limit : row.mode === SHARED && waiter.mode === SHARED;
       if (mayGo) continue;
-      const text = `${name} was granted to ${row.wait?.number ?? 'a try'} (${number}) before ${waiter.number}, which had waited for longer`;
+      const text = `${name} was granted to ${row.wait?.number ?? 'a non-waiting acquire'} (${number}) before ${waiter.number}, which had waited for longer`;
       this.complain('queue', text);
       break;
     }
@@ -298,10 +297,10 @@ export class JournalState {
 
   private closed(effect: JournalEffect, by: Writer): void {
     const { slot, of } = effect;
-    const stub = this.currentStubs.get(`${slot} ${of}`);
+    const stub = this.openStubs.get(`${slot} ${of}`);
     if (stub === undefined) return this.lacks(effect);
     stub.closedAt = by.at;
-    this.currentStubs.delete(`${slot} ${of}`);
+    this.openStubs.delete(`${slot} ${of}`);
     for (const row of [...this.rows.values()]) {
       if (row.lock.slot !== slot || (row.stub !== of && row.batch !== of)) continue;
       if (row.grant === undefined) this.withdrawn(row, 'session', by);

@@ -1,6 +1,6 @@
 /**
  * The steps that the search for a linear order (linearize.ts) chooses from: ops with
- * an answer, ops without one, which may have taken effect ("maybes"), and the expiry
+ * a response, ops without one, which may have taken effect ("maybes"), and the expiry
  * of each claim.
  */
 import type { Claim, OpRecord } from './history.ts';
@@ -14,7 +14,7 @@ export interface Step {
   readonly until: number;
   /** undefined: the step may take effect or not. */
   readonly record: OpRecord | undefined;
-  /** The op with an answer that must take effect before this step, 0 = none. */
+  /** The op with a response that must take effect before this step, 0 = none. */
   readonly after: number;
   /**
    * For a maybe: the steps that must come after it. Once one of them is done, this
@@ -42,8 +42,8 @@ function mayChange({ op }: OpRecord): boolean {
 }
 
 /**
- * The tokens whose grant some answer proves. Other grants can be ignored: nobody saw
- * them, so if an order with them explains all answers, the same order without them
+ * The tokens whose grant some response proves. Other grants can be ignored: nobody saw
+ * them, so if an order with them explains all responses, the same order without them
  * does too.
  */
 function grantedTokens(ops: readonly OpRecord[], claims: readonly Claim[], isQueued: boolean): Set<string> {
@@ -57,7 +57,7 @@ function grantedTokens(ops: readonly OpRecord[], claims: readonly Claim[], isQue
     const sawGrant = op === 'verify' ? yes : status < 300 || sawEnd;
     if (token !== '' && sawGrant) tokens.add(token);
     for (const { owner } of holders) tokens.add(byOwner.get(owner) ?? '');
-    // Somebody held the lock, but the answer does not say who.
+    // Somebody held the lock, but the response does not say who.
     if (status === 409 && holders.length === 0 && !isQueued)
       for (const claim of claims) tokens.add(claim.token);
   }
@@ -66,7 +66,7 @@ function grantedTokens(ops: readonly OpRecord[], claims: readonly Claim[], isQue
 
 /**
  * Requests that were cancelled while another one asked for the same claim. Their
- * answers say nothing about the claim.
+ * responses say nothing about the claim.
  */
 function withdrawnOf(ops: readonly OpRecord[]): Set<OpRecord> {
   const acquires = new Map<string, number>();
@@ -90,8 +90,8 @@ export function stepsOf(ops: readonly OpRecord[], claims: readonly Claim[], isQu
     const sent = { token, fencingToken, from };
     if (hasResponse(op) && !withdrawn.has(op)) add(id, kind, sent, until, { record: op, after });
     if (kind !== 'force' && !granted.has(token)) continue;
-    // A copy may still take effect. Also, a request with a wait or a session may be
-    // answered 410 because its claim was granted and has ended already.
+    // A copy may still take effect. Also, a request with a wait or a session may
+    // return 410 because its claim was granted and has ended already.
     const hadEnded = op.seen?.status === 410 && (op.target.waitMs > 0 || op.target.session !== '');
     if ((op.copies > 0 || hadEnded) && mayChange(op)) add(-id, kind, sent, Infinity);
     else if (isMaybe(op)) add(-id, kind, sent, Infinity, { after, before });
@@ -108,9 +108,9 @@ type Sent = Pick<Step, 'token' | 'fencingToken' | 'from'>;
 const NONE: readonly number[] = [];
 
 interface Order {
-  /** The previous op with an answer. */
+  /** The previous op with a response. */
   after: number;
-  /** The steps after a maybe, up to the next op with an answer. */
+  /** The steps after a maybe, up to the next op with a response. */
   readonly before: number[];
 }
 

@@ -1,14 +1,14 @@
 /**
  * Checks the linearizability of one lock: is there an order of its ops that agrees
- * with real time and makes every answer right? This is the search of Wing and Gong,
+ * with real time and makes every response right? This is the search of Wing and Gong,
  * which remembers visited states. A property of locks makes it faster:
  *
  *   An op that fits the state and does not change it is taken at once. This loses
  *   no possible order. So the search branches only for ops that change the state.
  *
- * Ops without an answer may have taken effect at any time after they were sent, or
+ * Ops without a response may have taken effect at any time after they were sent, or
  * never. Ops of one connection take effect in the order in which they were sent,
- * including those without an answer. Waits take effect when they are granted. The
+ * including those without a response. Waits take effect when they are granted. The
  * expiry of a claim is a step that belongs to no client. It is possible from the
  * moment when the last promised time has passed.
  *
@@ -31,7 +31,7 @@ interface State {
 
 export type LinearizeResult = 'ok' | 'violated' | 'undecided';
 
-/** The search gives up after this many nodes. A run of the simulation needs some thousands. */
+/** The search gives up after this many nodes. A run of the simulation needs a few thousand. */
 const NODES_MAX = 300_000;
 
 /**
@@ -57,13 +57,13 @@ class Search {
   /** Tokens of requests that waited. */
   private readonly waits: ReadonlySet<string>;
   /**
-   * For each fencing token in an answer, the next higher one. These claims were
+   * For each fencing token in a response, the next higher one. These claims were
    * certainly granted, and in this order.
    */
   private readonly nextFence = new Map<number, number>();
   private readonly done: Uint8Array;
   /** Index of the step with this id. */
-  private readonly places = new Map<number, number>();
+  private readonly indexes = new Map<number, number>();
   /** By index: the maybes that become impossible once the step is done. */
   private readonly kills: readonly number[][];
   /** By token: the indexes of its acquires. */
@@ -95,7 +95,7 @@ class Search {
       last = fence;
     }
     for (const [i, { id, kind, token }] of steps.entries()) {
-      if (id !== 0) this.places.set(id, i);
+      if (id !== 0) this.indexes.set(id, i);
       if (kind !== 'acquire') continue;
       const acquires = this.acquires.get(token);
       if (acquires === undefined) this.acquires.set(token, [i]);
@@ -103,7 +103,7 @@ class Search {
     }
     this.kills = steps.map(() => []);
     for (const [i, { before }] of steps.entries())
-      for (const id of before) this.kills[this.places.get(id)!].push(i);
+      for (const id of before) this.kills[this.indexes.get(id)!].push(i);
   }
 
   run(blame?: (text: string) => void): LinearizeResult {
@@ -114,7 +114,7 @@ class Search {
     return 'violated';
   }
 
-  /** All steps before `first` are done. `count` is the number of done steps that have an answer. */
+  /** All steps before `first` are done. `count` is the number of done steps that have a response. */
   private explore(state: State, first: number, count: number): boolean {
     if (++this.nodes >= NODES_MAX) return false;
     const taken: number[] = [];
@@ -152,7 +152,7 @@ class Search {
     return false;
   }
 
-  /** Tries ops with an answer first, because they certainly happened. Next come claims that somebody saw. */
+  /** Tries ops with a response first, because they certainly happened. Next come claims that somebody saw. */
   private likeliestFirst(candidates: readonly number[]): number[] {
     const rank = (i: number) => {
       const { record, token } = this.steps[i];
@@ -169,27 +169,27 @@ class Search {
     return true;
   }
 
-  private do(place: number): void {
-    this.done[place] = 1;
-    this.lastDone = Math.max(this.lastDone, place);
+  private do(index: number): void {
+    this.done[index] = 1;
+    this.lastDone = Math.max(this.lastDone, index);
   }
 
   /** The step is done, or can't have any effect any more. */
-  private isOver(place: number, { holders, ended }: State): boolean {
-    if (this.done[place] === 1) return true;
-    const { record, kind, token } = this.steps[place];
+  private isOver(index: number, { holders, ended }: State): boolean {
+    if (this.done[index] === 1) return true;
+    const { record, kind, token } = this.steps[index];
     if (record !== undefined) return false;
-    if (ended.has(token) || this.isKilled(place)) return true;
+    if (ended.has(token) || this.isKilled(index)) return true;
     if (kind === 'acquire' || kind === 'force' || holders.includes(token)) return false;
     const acquires = this.acquires.get(token) ?? [];
     return acquires.every((i) => this.done[i] === 1 || this.isKilled(i));
   }
 
-  private isKilled(place: number): boolean {
-    return this.steps[place].before.some((id) => this.isDone(id));
+  private isKilled(index: number): boolean {
+    return this.steps[index].before.some((id) => this.isDone(id));
   }
 
-  /** The steps that may come next: those that were sent before any other remaining step got its answer. */
+  /** The steps that may come next: those that were sent before any other remaining step got its response. */
   private candidates(first: number, state: State): number[] {
     const steps = this.steps;
     let bound = Infinity;
@@ -224,15 +224,15 @@ class Search {
   }
 
   /** The step would make a maybe impossible. So the search must try both ways. */
-  private isFatal(place: number, state: State): boolean {
-    return this.kills[place].some((i) => !this.isOver(i, state));
+  private isFatal(index: number, state: State): boolean {
+    return this.kills[index].some((i) => !this.isOver(i, state));
   }
 
   private isDone(id: number): boolean {
-    return this.done[this.places.get(id)!] === 1;
+    return this.done[this.indexes.get(id)!] === 1;
   }
 
-  /** True if the step changes nothing and its answer fits the state. */
+  /** True if the step changes nothing and its response fits the state. */
   private isQuiet({ kind, token, fencingToken, record }: Step, { holders, ended }: State): boolean {
     if (record === undefined) return false;
     const seen = record.seen!;
@@ -243,7 +243,7 @@ class Search {
         // The session has ended, whatever happened to the claim.
         if (seen.code === 'session_ended') return !isHolder;
         if (seen.status === 410) return ended.has(token);
-        // If two requests wait with the same token, both may be told that they got the lock.
+        // If two requests wait with the same token, both may report the grant.
         if (seen.status === 201 && !this.waits.has(token)) return false;
         return seen.status < 300 && isHolder && seen.fencingToken === this.fenceOf.get(token);
       case 'renew':
@@ -312,7 +312,7 @@ class Search {
     return this.areHolders(shown, holders) && (this.isQueued || holders.length > 0);
   }
 
-  /** The holders in an answer must be the oldest ones. */
+  /** The holders in a response must be the oldest ones. */
   private areHolders(shown: readonly Shown[], holders: readonly string[]): boolean {
     return shown.every(({ owner, fencingToken }, i) => {
       const claim = this.claimOf.get(holders[i] ?? '');
@@ -332,7 +332,7 @@ class Search {
   }
 
   private describe(state: State, candidates: readonly number[]): string {
-    // Leave out old maybes, which explain nothing. Show ops with an answer and those of the holders.
+    // Leave out old maybes, which explain nothing. Show ops with a response and those of the holders.
     const telling = candidates.filter((i) => {
       const { record, token } = this.steps[i];
       return record !== undefined || state.holders.includes(token);

@@ -1,6 +1,6 @@
 /**
- * Checks the slots when nothing has changed for long enough: each must be with its
- * planned owner and be served, and no handover may be unfinished.
+ * Checks the slots after a long enough quiet period: each slot must be served by its planned owner, and no
+ * handover may be unfinished.
  */
 import { Buffer } from 'node:buffer';
 import { candidates, workerNames, Placement } from '../../../src/storage/slots/placement.ts';
@@ -15,7 +15,7 @@ interface SlotText {
 
 /** Reports every slot that is not with its planned owner, and everything that is unfinished. */
 export function checkAtRest(cluster: Cluster): void {
-  for (const store of cluster.stores) checkPlaces(store, cluster);
+  for (const store of cluster.stores) checkOwners(store, cluster);
   checkServed(cluster);
   // A client may have just sent a request.
   if (cluster.processes.some(({ front }) => front.unanswered.length > 0)) return;
@@ -23,7 +23,7 @@ export function checkAtRest(cluster: Cluster): void {
     const { open } = front.connections;
     if (open !== 0) cluster.violate('answered', `${id}: ${open} requests are open and nobody sent one`);
     if (front.waits.size !== 0)
-      cluster.violate('answered', `${id}: ${front.waits.size} waits stand and nobody waits`);
+      cluster.violate('answered', `${id}: ${front.waits.size} waits remain but no client is waiting`);
     if (front.underWay !== 0) cluster.violate('answered', `${id}: ${front.underWay} forwards are under way`);
   }
 }
@@ -33,13 +33,13 @@ function checkServed(cluster: Cluster): void {
   const shards = cluster.processes.flatMap(({ workers }) => workers.flatMap(({ worker }) => worker.shards));
   for (let slot = 0; slot < cluster.options.slots; slot++) {
     const { length } = shards.filter(({ ownedSlots }) => ownedSlots.has(slot));
-    if (length !== 1) cluster.violate('liveness', `slot ${slot} is served by ${length} lanes`);
+    if (length !== 1) cluster.violate('liveness', `slot ${slot} is served by ${length} workers`);
   }
   for (const { id, front } of cluster.processes)
     if (front.lacksOwner) cluster.violate('liveness', `${id} knows no owner for some slots`);
 }
 
-function checkPlaces(store: ModelStore, cluster: Cluster): void {
+function checkOwners(store: ModelStore, cluster: Cluster): void {
   const { entries } = store.range('holdfast/term/', 'holdfast/term0', Infinity, false);
   const terms = new Map(
     entries.map(({ key, value }) => [key.slice('holdfast/term/'.length), decodeTermRecord(value)]),

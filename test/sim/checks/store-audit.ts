@@ -2,17 +2,17 @@
  * Checks the writes of the stores, in the order in which they were applied:
  *
  *   one home    a slot has a record in one store at most. It leaves a store in one write
- *               of its owner, which says where it goes, and comes there once
- *               A store that has lost everything gets the slots back that no other has
+ *               by its owner, which names the destination, and arrives there once.
+ *               A store that has lost everything gets the slots back that no other store has
  *   one owner   only the term in a slot's record writes effects for the slot, and
  *               only while the term's key exists. The owner changes only when the
  *               key of the last owner is gone, or by its own commit, which names
  *               the next owner: no other term owns the slot while that one lives.
  *               Journals and effects have no gaps
  *   exclusion   holders and waiters are compatible (journal-state.ts)
- *   durability  what an answer acknowledged was written before
- *   audit trail each commit has the records of its effects, of all and no others
- *   refused     what an answer refused was not written, not even later
+ *   durability  whatever a response acknowledged was written first
+ *   audit trail each commit has audit records for exactly its effects
+ *   refused     a rejected request was not written, not even later
  *   freed early no claim expires while its client was promised more time
  *   freed late  without faults, a claim expires soon after its TTL. A handover
  *               does not restart the TTL, and no session outlives its client
@@ -46,7 +46,7 @@ interface Move {
   readonly term: string;
 }
 
-function said({ owner, next }: Ownership): string {
+function describeOwner({ owner, next }: Ownership): string {
   return owner ?? (next === null ? 'nobody' : `nobody, for ${next}`);
 }
 
@@ -93,11 +93,14 @@ class StoreAudit {
   private readonly moving = new Map<number, Move>();
   private readonly owners = new Map<number, Ownership & { since: number }>();
   private readonly counters = new Map<number, number>();
-  /** Stores that have lost everything: the slots that have records there meanwhile. */
+  /** Stores that have lost everything, each with the slots that have been recreated there so far. */
   private readonly lost = new Map<string, Set<number>>();
-  /** Those of them that are halted. Until then a term can begin there, which the halt ends: there are no slots. */
+  /**
+   * The lost stores that have been halted. Before the halt a term may begin in a lost store, which is
+   * harmless: it has no slots, and the halt ends it.
+   */
   private readonly halted = new Set<string>();
-  /** Slots that were made anew, and have no effect yet. */
+  /** Slots that were recreated and have no effect yet. */
   private readonly raised = new Set<number>();
   private readonly locks: JournalState;
   private store = '';
@@ -148,14 +151,17 @@ class StoreAudit {
     this.halted.delete(this.store);
   }
 
-  /** Nobody serves the store until its record says that it is born. The slots that it has then are empty. */
+  /**
+   * No term serves the store until its cluster record says that bootstrap is complete. Its slots are then
+   * empty.
+   */
   private replace(made: Set<number>, applied: Applied): void {
     for (const { key, value } of applied.changes) {
       const [, kind, id, seq] = key.split('/');
       if (kind === 'slot' && value === undefined) made.delete(Number(id));
       else if (kind === 'slot') made.add(Number(id));
       else if (kind === 'halted') this.halted.add(this.store);
-      // Entry 0 comes with the record of a slot whose move to the store is finished.
+      // Entry 0 is written with the record of a slot whose move to this store has finished.
       else if (
         (kind === 'journal' && Number(seq) > 0) ||
         (kind === 'term' && value !== undefined && this.halted.has(this.store))
@@ -166,7 +172,7 @@ class StoreAudit {
       for (const slot of made) {
         const home = this.homes.get(slot);
         if (home !== undefined)
-          this.violate('one home', applied, `slot ${slot} was made anew here, and is in ${home}`);
+          this.violate('one home', applied, `slot ${slot} was recreated here, but is in ${home}`);
         this.homes.set(slot, this.store);
         this.moving.delete(slot);
         this.owners.delete(slot);
@@ -195,7 +201,7 @@ class StoreAudit {
     else if (!this.terms.has(id)) this.terms.set(id, { store: this.store, seq: 0 });
   }
 
-  /** The slot's record is deleted: it goes to another store, where only the named term may own it. */
+  /** The slot's record is deleted: the slot moves to another store, where only the named term may own it. */
   private leave(slot: number, applied: Applied): void {
     const id = String(slot).padStart(5, '0');
     const { owner = null } = this.owners.get(slot) ?? {};
@@ -230,7 +236,7 @@ class StoreAudit {
     if (this.homes.get(slot) !== this.store) this.enter(slot, now.epoch, applied);
     const before = this.owners.get(slot) ?? { owner: null, next: null, since: 0 };
     this.owners.set(slot, { ...now, since: now.owner === before.owner ? before.since : applied.at });
-    const text = `slot ${slot} went from ${said(before)} to ${said(now)}`;
+    const text = `slot ${slot} went from ${describeOwner(before)} to ${describeOwner(now)}`;
     if (before.owner !== null && before.owner !== now.owner && this.terms.has(before.owner)) {
       const own = applied.changes.some(({ key }) => key === `holdfast/term/${before.owner}`);
       if (!own || now.owner !== null || now.next === null)
@@ -287,7 +293,7 @@ class StoreAudit {
   }
 }
 
-/** An answer that reports success must leave only after the change is written. */
+/** A response that reports success must leave only after the change is written. */
 function checkAcknowledged(
   op: OpRecord,
   grants: ReadonlyMap<string, Grant>,
@@ -304,7 +310,7 @@ function checkAcknowledged(
   if (grant === undefined || grant.grantedAt > op.endedAt || grant.token !== tokenHex(op.token)) {
     violations.push({
       rule: 'durability',
-      text: `answered before, or without, being written: ${describe(op)}`,
+      text: `acknowledged before, or without, being written: ${describe(op)}`,
     });
   } else if (op.op === 'release' && (grant.reason !== 'released' || grant.endedAt > op.endedAt)) {
     violations.push({
@@ -314,27 +320,27 @@ function checkAcknowledged(
   }
 }
 
-/** Each grant and release must belong to a request that was sent and not refused. */
+/** Each grant and release must belong to a request that was sent and not rejected. */
 function checkRejected(grants: ReadonlyMap<string, Grant>, history: History, violations: Violation[]): void {
   // Tests of single workers have no history of requests.
   if (history.ops.length === 0) return;
-  const asked = new Map<string, OpRecord[]>();
+  const sent = new Map<string, OpRecord[]>();
   for (const op of history.ops) {
     if (op.op !== 'acquire' && op.op !== 'release') continue;
     const key = `${op.op} ${op.name} ${tokenHex(op.token)}`;
-    const ops = asked.get(key);
-    if (ops === undefined) asked.set(key, [op]);
+    const ops = sent.get(key);
+    if (ops === undefined) sent.set(key, [op]);
     else ops.push(op);
   }
-  const opsOf = (op: string, { name, token }: Grant) => asked.get(`${op} ${name} ${token}`) ?? [];
+  const opsOf = (op: string, { name, token }: Grant) => sent.get(`${op} ${name} ${token}`) ?? [];
   const judge = (op: 'acquire' | 'release', grant: Grant, at: number): void => {
     const { name, fencingToken } = grant;
     const ops = opsOf(op, grant).filter(({ sentAt }) => sentAt <= at);
     if (ops.some(mayHaveWorked)) return;
     // A process releases what it acquired for a client that is gone.
     if (op === 'release' && opsOf('acquire', grant).some(({ wire }) => history.closedAt.has(wire))) return;
-    const told = ops.length === 0 ? 'nobody had asked' : ops.map(describe).join('; ');
-    const text = `${name}: ${op} of claim ${fencingToken} was written at ${at.toFixed(1)}, but ${told}`;
+    const requests = ops.length === 0 ? 'no client had requested it' : ops.map(describe).join('; ');
+    const text = `${name}: ${op} of claim ${fencingToken} was written at ${at.toFixed(1)}, but ${requests}`;
     violations.push({ rule: 'refused', text });
   };
   for (const grant of grants.values()) {
@@ -343,10 +349,7 @@ function checkRejected(grants: ReadonlyMap<string, Grant>, history: History, vio
   }
 }
 
-/**
- * A request with a wait or a session may be answered 410 because its claim was
- * granted and has ended already.
- */
+/** A request with a wait or a session may return 410 because its claim was granted and has already ended. */
 function mayHaveWorked({ seen, copies, target }: OpRecord): boolean {
   if (seen === undefined || copies > 0 || seen.status < 300) return true;
   return seen.status === 410 && (target.waitMs > 0 || target.session !== '');
@@ -363,7 +366,7 @@ function checkPromise(claim: Claim, grants: ReadonlyMap<string, Grant>, violatio
   violations.push({ rule: 'freed early', text });
 }
 
-/** A renewal that does not change the TTL is not in the journal. So this uses what the client saw. */
+/** A renewal that does not change the TTL is not journaled, so this check uses the client's history. */
 function checkPrompt(grants: ReadonlyMap<string, Grant>, history: History, violations: Violation[]): void {
   const renewedAt = new Map<string, number>();
   for (const op of history.ops) {

@@ -20,7 +20,7 @@ beforeEach(() => {
 });
 
 /** A request on connection 1 to wait for a minute. */
-function asks(token: string, sentAt: number, more: Partial<OpRecord> = {}): OpRecord {
+function requests(token: string, sentAt: number, more: Partial<OpRecord> = {}): OpRecord {
   const record: OpRecord = {
     id: history.ops.length + 1,
     client: 'c',
@@ -45,12 +45,12 @@ function asks(token: string, sentAt: number, more: Partial<OpRecord> = {}): OpRe
   return record;
 }
 
-function told(endedAt: number, seen: Partial<Seen>): Partial<OpRecord> {
+function responded(endedAt: number, seen: Partial<Seen>): Partial<OpRecord> {
   const rest: Seen = { status: 409, code: '', fencingToken: 0, yes: false, holders: [], released: 0 };
   return { endedAt, seen: { ...rest, ...seen } };
 }
 
-function place(token: string, queuedAt: number, more: Partial<Wait> = {}): Wait {
+function queueEntry(token: string, queuedAt: number, more: Partial<Wait> = {}): Wait {
   const bytes = Buffer.from(token).toString('hex');
   return { name: NAME, token: bytes, number: 1, queuedAt, endedAt: Infinity, end: '', ...more };
 }
@@ -71,17 +71,17 @@ function rules(
   return violations.map(({ rule }) => rule);
 }
 
-describe('a place in a queue', () => {
-  it('is written before it is told', () => {
-    asks('a', 0, { queuedAt: 10 });
-    expect(rules({ waits: [place('a', 9)] })).toEqual([]);
-    expect(rules({ waits: [place('a', 11)] })).toEqual(['durability']);
+describe('a queue position', () => {
+  it('is written before it is reported', () => {
+    requests('a', 0, { queuedAt: 10 });
+    expect(rules({ waits: [queueEntry('a', 9)] })).toEqual([]);
+    expect(rules({ waits: [queueEntry('a', 11)] })).toEqual(['durability']);
     expect(rules({})).toEqual(['durability']);
   });
 
   it('is kept while its client waits and all is well', () => {
-    asks('a', 0);
-    const lost = place('a', 5, { end: 'lost', endedAt: 9_000 });
+    requests('a', 0);
+    const lost = queueEntry('a', 5, { end: 'lost', endedAt: 9_000 });
     expect(rules({ waits: [lost] })).toEqual(['liveness']);
     expect(rules({ waits: [lost] }, { wellFrom: 8_500 })).toEqual([]);
     closedAt.set(1, 7_500);
@@ -90,9 +90,9 @@ describe('a place in a queue', () => {
 });
 
 describe('a grant after a wait', () => {
-  it('is for somebody who is there', () => {
-    const wait = place('a', 5);
-    asks('a', 0);
+  it('goes to a client that is still connected', () => {
+    const wait = queueEntry('a', 5);
+    requests('a', 0);
     const grants = [grantOf(wait, 20_000, 0)];
     expect(rules({ grants })).toEqual([]);
     closedAt.set(1, 19_900);
@@ -100,13 +100,13 @@ describe('a grant after a wait', () => {
     closedAt.set(1, 1_000);
     expect(rules({ grants })).toEqual(['live client']);
     expect(rules({ grants }, { attentive: false })).toEqual([]);
-    asks('a', 2_000, { wire: 2 });
+    requests('a', 2_000, { wire: 2 });
     expect(rules({ grants })).toEqual([]);
   });
 
-  it('is never for the clients of a process that was dead before its owner came', () => {
-    const wait = place('a', 5);
-    asks('a', 0, { queuedAt: 10 });
+  it('never goes to a client whose process died before the owner took over', () => {
+    const wait = queueEntry('a', 5);
+    requests('a', 0, { queuedAt: 10 });
     closedAt.set(1, 1_000);
     killedAt.set(1, 1_000);
     expect(rules({ waits: [wait], grants: [grantOf(wait, 1_200, 900)] }, { attentive: false })).toEqual([]);
@@ -115,9 +115,9 @@ describe('a grant after a wait', () => {
     ]);
   });
 
-  it('may be for them when their requests waited at its owner, until that hears of their end', () => {
-    const wait = place('a', 1_100);
-    asks('a', 0);
+  it('may go to such a client if its request was parked at the owner, until the owner notices the death', () => {
+    const wait = queueEntry('a', 1_100);
+    requests('a', 0);
     closedAt.set(1, 1_000);
     killedAt.set(1, 1_000);
     expect(rules({ grants: [grantOf(wait, 1_200, 1_100)] }, { attentive: false })).toEqual([]);
@@ -126,9 +126,9 @@ describe('a grant after a wait', () => {
 });
 
 describe('a free lock', () => {
-  it('goes to who waits for it, once all is well', () => {
-    const wait = place('a', 5);
-    asks('a', 0);
+  it('goes to its waiter once the faults are over', () => {
+    const wait = queueEntry('a', 5);
+    requests('a', 0);
     const idle = (from: number, to: number): Idle => ({ wait, from, to, graceFrom: from });
     expect(rules({ idles: [idle(0, 2_000)] })).toEqual([]);
     expect(rules({ idles: [idle(2_000, 9_000)] })).toEqual(['liveness']);
@@ -136,9 +136,9 @@ describe('a free lock', () => {
     expect(rules({ idles: [idle(0, 100)] }, { prompt: true, still: true })).toEqual(['liveness']);
   });
 
-  it('is kept for who is gone no longer than the grace from the last change of owners', () => {
-    const wait = place('a', 5);
-    asks('a', 0);
+  it('is reserved for a disconnected waiter only for the grace period after the last change of owner', () => {
+    const wait = queueEntry('a', 5);
+    requests('a', 0);
     closedAt.set(1, 10);
     const idle: Idle = { wait, from: 2_000, to: 2_000 + LONG_MS, graceFrom: 2_000 };
     expect(rules({ idles: [idle] })).toEqual(['liveness']);
@@ -147,33 +147,33 @@ describe('a free lock', () => {
 });
 
 describe('a wait', () => {
-  it('is over when its time is', () => {
-    asks('a', 0, told(60_010, { code: 'wait_timeout' }));
-    asks('b', 0, told(30_000, { code: 'lock_held' }));
+  it('ends when its time is over', () => {
+    requests('a', 0, responded(60_010, { code: 'wait_timeout' }));
+    requests('b', 0, responded(30_000, { code: 'lock_held' }));
     expect(rules({})).toEqual([]);
-    asks('c', 0, told(30_000, { code: 'wait_timeout' }));
+    requests('c', 0, responded(30_000, { code: 'wait_timeout' }));
     expect(rules({})).toEqual(['queue']);
     expect(rules({}, { honestClocks: false })).toEqual([]);
-    asks('d', 0, told(61_000, { code: 'wait_timeout' }));
+    requests('d', 0, responded(61_000, { code: 'wait_timeout' }));
     expect(rules({}, { prompt: true })).toEqual(['queue', 'queue']);
   });
 
   it('is cancelled by its client, or by a later request for the same claim', () => {
-    asks('a', 0, { ...told(500, { code: 'cancelled' }), cancelledAt: 400 });
-    asks('b', 0, told(500, { code: 'cancelled' }));
-    asks('b', 300);
+    requests('a', 0, { ...responded(500, { code: 'cancelled' }), cancelledAt: 400 });
+    requests('b', 0, responded(500, { code: 'cancelled' }));
+    requests('b', 300);
     expect(rules({}, { still: true })).toEqual([]);
-    asks('c', 0, told(500, { code: 'cancelled' }));
+    requests('c', 0, responded(500, { code: 'cancelled' }));
     expect(rules({}, { still: true })).toEqual(['queue']);
-    asks('d', 0);
-    asks('d', 300, told(500, { code: 'cancelled' }));
+    requests('d', 0);
+    requests('d', 300, responded(500, { code: 'cancelled' }));
     expect(rules({}, { still: true })).toEqual(['queue', 'queue']);
     // The owner may have changed, and the earlier request may have been sent again after this one.
     expect(rules({})).toEqual(['queue']);
   });
 
   it('outlives its owner', () => {
-    asks('a', 0, told(100, { status: 503, code: 'moving' }));
+    requests('a', 0, responded(100, { status: 503, code: 'moving' }));
     expect(rules({})).toEqual([]);
     expect(rules({}, { prompt: true })).toEqual(['queue']);
   });

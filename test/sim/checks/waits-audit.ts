@@ -1,12 +1,12 @@
 /**
  * Checks queues by what the stores applied and what clients did:
  *
- *   durability   a client that was told its place in the queue had it by then
+ *   durability   a queue position is written before it is reported to the client
  *   live client  no grant to a waiter whose process was dead when the owner took
  *                the slot, or, while no message is delayed, whose end the owner
  *                must have noticed
  *   liveness     without faults, no client keeps waiting for a free lock or loses
- *                its place, and a client that is gone blocks the queue no longer
+ *                its position, and a client that is gone blocks the queue no longer
  *                than the grace period
  *   queue        a wait ends when its time is over, not before. It is cancelled
  *                only if its client asked for that, or sent another request for
@@ -24,17 +24,17 @@ import { tokenHex } from '../actors/request.ts';
  * waiter must find the new owner, or reach it again.
  */
 const RESUMED_MS = 2_000;
-/** The same if owners do not change. The next grant is in the same commit as the end of the last claim. */
+/** The same limit if owners do not change: the next grant is in the commit that ends the previous claim. */
 const GRANTED_MS = 50;
-/** How late the final answer to a wait may be after its time has ended. */
-const LAST_WORD_MS = 600;
+/** How late the final response to a wait may be after its time has ended. */
+const FINAL_RESPONSE_MS = 600;
 /** Allows for clocks that run at different rates. */
 const CLOCK_SHARE = 0.999;
 /**
  * Time from the end of a client until the owner knows: by its cancellation, or by
  * the silence of its process.
  */
-const heardOfMs = (): number => 2 * LIMITS.peerSilenceMs + 1_800;
+const noticedMs = (): number => 2 * LIMITS.peerSilenceMs + 1_800;
 
 export function checkWaits(
   waits: readonly Wait[],
@@ -45,7 +45,7 @@ export function checkWaits(
   violations: Violation[],
 ): void {
   const audit = new WaitsAudit(waits, history, options, violations);
-  audit.checkTold();
+  audit.checkReported();
   for (const grant of grants) if (grant.wait !== undefined) audit.checkLive(grant);
   for (const idle of idles) audit.checkIdle(idle);
   for (const wait of waits) audit.checkKept(wait);
@@ -59,7 +59,7 @@ class WaitsAudit {
   /** By name and token. */
   private readonly waits = new Map<string, Wait[]>();
   /** Requests to wait, also by name and token. */
-  private readonly asked = new Map<string, OpRecord[]>();
+  private readonly requests = new Map<string, OpRecord[]>();
 
   constructor(waits: readonly Wait[], history: History, options: AuditOptions, violations: Violation[]) {
     this.history = history;
@@ -68,15 +68,15 @@ class WaitsAudit {
     for (const wait of waits) add(this.waits, `${wait.name} ${wait.token}`, wait);
     for (const op of history.ops)
       if (op.op === 'acquire' && op.target.waitMs > 0)
-        add(this.asked, `${op.name} ${tokenHex(op.token)}`, op);
+        add(this.requests, `${op.name} ${tokenHex(op.token)}`, op);
   }
 
-  checkTold(): void {
+  checkReported(): void {
     for (const op of this.history.ops) {
       if (op.queuedAt === Infinity) continue;
       const waits = this.waits.get(`${op.name} ${tokenHex(op.token)}`) ?? [];
       if (waits.some(({ queuedAt }) => queuedAt <= op.queuedAt)) continue;
-      const text = `told at ${ms(op.queuedAt)} of a place that was not written by then: ${describe(op)}`;
+      const text = `a queue position was reported at ${ms(op.queuedAt)}, before it was written: ${describe(op)}`;
       this.violations.push({ rule: 'durability', text });
     }
   }
@@ -86,16 +86,16 @@ class WaitsAudit {
    * because nobody knows which copy the grant was for.
    */
   checkLive({ name, fencingToken, token, grantedAt, bySince }: Grant): void {
-    const ops = this.askedBefore(name, token, grantedAt);
+    const ops = this.requestsBefore(name, token, grantedAt);
     if (ops.some(({ copies }) => copies > 0)) return;
     const { killedAt } = this.history;
     const isDead = ops.every(({ wire, queuedAt }) => {
       const at = killedAt.get(wire) ?? Infinity;
-      // A request that was never told its place may have waited for its slot to be
-      // served, at the new owner. It was sent there before its process died.
-      return at < bySince && (queuedAt < Infinity || at + heardOfMs() < grantedAt);
+      // A request that never got a queue position may have been parked at the new owner until its slot was
+      // served. It was sent there before its process died.
+      return at < bySince && (queuedAt < Infinity || at + noticedMs() < grantedAt);
     });
-    const isGone = ops.every((op) => this.goneAt(op) + heardOfMs() < grantedAt);
+    const isGone = ops.every((op) => this.goneAt(op) + noticedMs() < grantedAt);
     if (!isDead && !(isGone && this.options.attentive)) return;
     const text = `${name}: granted (${fencingToken}) at ${ms(grantedAt)} to nobody: ${ops.map(describe).join('; ')}`;
     this.violations.push({ rule: 'live client', text });
@@ -108,7 +108,7 @@ class WaitsAudit {
     const op = this.waiting(wait, since, to);
     const isInGrace = to - Math.max(since, graceFrom) <= LIMITS.reattachMs + this.resumedMs;
     if (op === undefined && isInGrace) return;
-    const who = op === undefined ? `place ${wait.number}, whose client is gone` : describe(op);
+    const who = op === undefined ? `waiter ${wait.number}, whose client is gone` : describe(op);
     const text = `${wait.name}: could have been granted from ${ms(from)} to ${ms(to)}: ${who}`;
     this.violations.push({ rule: 'liveness', text });
   }
@@ -119,17 +119,17 @@ class WaitsAudit {
     if (seen === undefined || copies > 0) return;
     const overAt = sentAt + target.waitMs * CLOCK_SHARE;
     const isEarly = honestClocks && seen.code === 'wait_timeout' && endedAt < overAt;
-    const isLate = prompt && endedAt > overAt + (resumedMs ?? 0) + LAST_WORD_MS;
+    const isLate = prompt && endedAt > overAt + (resumedMs ?? 0) + FINAL_RESPONSE_MS;
     const isLost = prompt && seen.code === 'moving';
-    if (isEarly || isLate || isLost || (seen.code === 'cancelled' && !this.isAskedToEnd(op)))
+    if (isEarly || isLate || isLost || (seen.code === 'cancelled' && !this.wasCancelled(op)))
       this.violations.push({ rule: 'queue', text: `a wait of ${target.waitMs} ms: ${describe(op)}` });
   }
 
   /**
-   * The client cancelled the wait, or sent another request for the same claim. A
-   * later request takes over the place.
+   * Whether the client cancelled the wait or sent another request for the same claim, which takes over the
+   * queue position.
    */
-  private isAskedToEnd(op: OpRecord): boolean {
+  private wasCancelled(op: OpRecord): boolean {
     if (op.cancelledAt <= op.endedAt) return true;
     const others = this.history.ops.filter(({ token, name }) => token === op.token && name === op.name);
     // If owners change, an earlier request may be sent again after this one.
@@ -144,9 +144,9 @@ class WaitsAudit {
     const { name, end, endedAt } = wait;
     if (end !== 'lost' || !(prompt || endedAt > wellFrom + this.resumedMs)) return;
     const op = this.waiting(wait, endedAt - this.resumedMs, endedAt);
-    // The place ends with the time of the wait, whether a client is attached or not.
+    // The queue entry ends when the wait times out, whether or not a client is attached.
     if (op === undefined || op.sentAt + op.target.waitMs * CLOCK_SHARE <= endedAt) return;
-    const text = `${name}: lost its place at ${ms(endedAt)}: ${describe(op)}`;
+    const text = `${name}: lost its position at ${ms(endedAt)}: ${describe(op)}`;
     this.violations.push({ rule: 'liveness', text });
   }
 
@@ -154,18 +154,18 @@ class WaitsAudit {
     return this.options.resumedMs ?? RESUMED_MS;
   }
 
-  /** Returns the request of a client that was attached during the whole period and could receive answers. */
+  /** Returns the request of a client that was attached during the whole period and could receive responses. */
   private waiting({ name, token }: Wait, from: number, to: number): OpRecord | undefined {
-    const ops = this.askedBefore(name, token, to);
+    const ops = this.requestsBefore(name, token, to);
     if (ops.some(({ copies, unheardAt }) => copies > 0 || unheardAt < to)) return undefined;
     return ops.find((op) => op.sentAt <= from && op.endedAt >= to && this.goneAt(op) >= to);
   }
 
-  private askedBefore(name: string, token: string, at: number): OpRecord[] {
-    return (this.asked.get(`${name} ${token}`) ?? []).filter(({ sentAt }) => sentAt <= at);
+  private requestsBefore(name: string, token: string, at: number): OpRecord[] {
+    return (this.requests.get(`${name} ${token}`) ?? []).filter(({ sentAt }) => sentAt <= at);
   }
 
-  /** When the client stopped waiting, or could no longer receive answers. */
+  /** When the client stopped waiting, or could no longer receive responses. */
   private goneAt({ wire, cancelledAt }: OpRecord): number {
     if (wire === 0) return -Infinity;
     return Math.min(cancelledAt, this.history.closedAt.get(wire) ?? Infinity);

@@ -6,7 +6,7 @@
  *     │ refused       │ lost, or late: after the timeout, after newer calls
  *     ▼               ▼
  *   never happens     reply lost: the call times out and was applied
- *                     duplicated: applied once more, much later; nobody hears of it
+ *                     duplicated: applied once more, much later; without a reply
  *
  * A call that reaches its timeout (on the client's own clock) ends as `unknown`,
  * whatever happens to it later.
@@ -82,7 +82,7 @@ export class ModelConnection implements ShardStore {
   keepsReplies = 0;
   /** Called when a commit was applied, before the reply. */
   committed: ((termKey: string) => void) | undefined;
-  /** A member in the own region answers reads that may be old, as old as they may be. */
+  /** Simulates a member in the same region that serves reads with the maximum allowed staleness. */
   isNear = false;
   /** Errors of the client, such as a write to the bytes of an unfinished commit. */
   readonly misuses: string[] = [];
@@ -368,7 +368,7 @@ export class ModelConnection implements ShardStore {
         this.scheduler.after(random.delay(faults.delayMs), `${label} refused`, sendRejection, domain);
         return;
       }
-      // A keeper closes the stream when it gives up a call. So the call can't renew the lease much later.
+      // A keeper closes the stream when it abandons a call, so the call cannot renew the lease much later.
       const lateMsMax = what === 'keepAlive' ? Math.min(faults.lateMsMax, timeoutMs) : faults.lateMsMax;
       const late = random.chance(faults.late) ? random.between(0, lateMsMax) : 0;
       if (random.chance(faults.loseRequest)) this.scheduler.note(`${label} request lost`);

@@ -67,7 +67,7 @@ describe('the model store with faults', () => {
     world = new World();
   });
 
-  /** How and when a call ended, looked at after `untilMs`. */
+  /** Runs the scheduler for `untilMs` and returns how and when the call ended. */
   async function endOf(call: Promise<unknown>, untilMs = 20_000): Promise<{ at: number; outcome: string }> {
     let end = { at: Infinity, outcome: 'none' };
     call.then(
@@ -94,7 +94,7 @@ describe('the model store with faults', () => {
     expect(world.store.modRevision('k')).toBe(0);
   });
 
-  it('refuses: at once, and never applied', async () => {
+  it('rejects a request: at once, and never applied', async () => {
     const { at, outcome } = await endOf(world.connect({ reject: 1 }).txn(put('k')));
     expect(outcome).toBe('refused');
     expect(at).toBeLessThan(50);
@@ -111,12 +111,12 @@ describe('the model store with faults', () => {
     expect(world.store.modRevision('old')).toBeGreaterThan(world.store.modRevision('new'));
   });
 
-  it('applies a duplicate of a compare-and-swap in vain', async () => {
+  it('applies a duplicated compare-and-swap without effect', async () => {
     await endOf(world.connect({ duplicate: 1, lateMsMax: 5_000 }).txn(put('k')));
     expect(world.store.log).toHaveLength(1);
   });
 
-  it('cuts a client off and lets through later what it sent meanwhile, or not', async () => {
+  it('partitions a client, and later delivers some of what it sent meanwhile', async () => {
     const client = world.connect();
     client.partitioned = true;
     const calls = Array.from({ length: 20 }, (_, i) => endOf(client.txn(put(`k${i}`)), 4_000));
@@ -128,7 +128,7 @@ describe('the model store with faults', () => {
     expect(world.store.log.length).toBeLessThan(17);
   });
 
-  it('is down: nothing is applied; leases do not run out', async () => {
+  it('is down: nothing is applied, and leases do not expire', async () => {
     const client = world.connect();
     let lease = '';
     void client.grantLease(2_000).then((id) => (lease = id));
@@ -141,7 +141,7 @@ describe('the model store with faults', () => {
     expect(world.store.leases).toEqual([]);
   });
 
-  it('is full: writes and leases are refused as such, deletions and reads are not', async () => {
+  it('is full: writes and leases are rejected with noSpace, deletions and reads succeed', async () => {
     const client = world.connect();
     await endOf(client.txn(put('k')));
     world.store.full = true;
@@ -153,7 +153,7 @@ describe('the model store with faults', () => {
     expect((await endOf(client.get('k'))).outcome).toBe('done');
   });
 
-  it('does not let a killed client hear anything, but applies what it sent', async () => {
+  it('delivers no reply to a killed client, but applies what it sent', async () => {
     const domain = new Domain('victim');
     const call = endOf(world.connect({}, domain).txn(put('k')));
     domain.kill();
@@ -161,7 +161,7 @@ describe('the model store with faults', () => {
     expect(world.store.modRevision('k')).toBe(2);
   });
 
-  it('looks for a lease only on the path that is taken, as etcd does', async () => {
+  it('checks a lease only in the branch that is executed, as etcd does', async () => {
     const client = world.connect();
     const change = { put: 'k', value: new Uint8Array([1]), lease: 'gone' };
     const failed = client.txn({
@@ -174,7 +174,7 @@ describe('the model store with faults', () => {
     expect((await endOf(client.txn({ compares: [], changes: [change] }))).outcome).toBe('refused');
   });
 
-  it('notices when the bytes of a commit change under way', async () => {
+  it('notices when the bytes of a commit change while it is in flight', async () => {
     const client = world.connect();
     await endOf(client.txn(put('term')));
     const buffer = new Uint8Array(COMMIT_HEADROOM + 4);

@@ -49,9 +49,9 @@ interface Lease {
 /** A change to write; `keepLease` is etcd's ignore_lease. */
 export type ModelChange = Change & { readonly keepLease?: boolean };
 
-/** Who wrote the entry of the log that says that everything was lost. */
+/** The `by` of the log entry that marks the loss of all data. */
 export const LOSS = 'loss';
-/** etcd refuses larger requests. */
+/** etcd rejects larger requests. */
 const REQUEST_BYTES_MAX = 1.5 * 1024 * 1024;
 /** etcd checks for expired leases twice a second. */
 const EXPIRY_CHECK_MS = 500;
@@ -79,7 +79,7 @@ export class ModelStore {
   /** Keys that a compaction may shorten: those that were deleted or have older versions. */
   private readonly compactable = new Set<string>();
   private keyBytes = 0;
-  private readonly currentLeases = new Map<string, Lease>();
+  private readonly leasesById = new Map<string, Lease>();
 
   constructor(scheduler: Scheduler, random: Random, name: string) {
     this.scheduler = scheduler;
@@ -141,13 +141,13 @@ export class ModelStore {
     const id = this.random.hex(8);
     // Leases in etcd last whole seconds.
     const ttl = Math.ceil(ttlMs / 1000) * 1000;
-    this.currentLeases.set(id, { id, ttlMs: ttl, keys: new Set(), expiry: this.expireLater(id, ttl) });
+    this.leasesById.set(id, { id, ttlMs: ttl, keys: new Set(), expiry: this.expireLater(id, ttl) });
     return id;
   }
 
   /** Returns false if the lease has ended. */
   keepAlive(id: string): boolean {
-    const lease = this.currentLeases.get(id);
+    const lease = this.leasesById.get(id);
     if (lease === undefined) return false;
     lease.expiry.cancelled = true;
     lease.expiry = this.expireLater(id, lease.ttlMs);
@@ -156,10 +156,10 @@ export class ModelStore {
 
   /** Ends a lease and deletes its keys, like an expiry or a revoke. */
   endLease(id: string, by: string): void {
-    const lease = this.currentLeases.get(id);
+    const lease = this.leasesById.get(id);
     if (lease === undefined) return;
     lease.expiry.cancelled = true;
-    this.currentLeases.delete(id);
+    this.leasesById.delete(id);
     const keys = [...lease.keys].sort();
     this.apply(
       keys.map((key) => ({ delete: key })),
@@ -168,7 +168,7 @@ export class ModelStore {
   }
 
   get leases(): readonly string[] {
-    return [...this.currentLeases.keys()];
+    return [...this.leasesById.keys()];
   }
 
   /** The lease of a key, '' = none. */
@@ -210,7 +210,7 @@ export class ModelStore {
     const { revision, compacted } = this;
     const keys = [...this.keys];
     const versions = new Map([...this.versions].map(([key, all]) => [key, [...all]]));
-    const leases = [...this.currentLeases.values()].map(({ id, ttlMs, keys: of }) => ({
+    const leases = [...this.leasesById.values()].map(({ id, ttlMs, keys: of }) => ({
       id,
       ttlMs,
       keys: [...of],
@@ -226,18 +226,18 @@ export class ModelStore {
         this.versions.set(key, [...all]);
         if (!isLive(all)) this.compactable.add(key);
       }
-      for (const { expiry } of this.currentLeases.values()) expiry.cancelled = true;
-      this.currentLeases.clear();
+      for (const { expiry } of this.leasesById.values()) expiry.cancelled = true;
+      this.leasesById.clear();
       for (const { id, ttlMs, keys: of } of leases)
-        this.currentLeases.set(id, { id, ttlMs, keys: new Set(of), expiry: this.expireLater(id, ttlMs) });
+        this.leasesById.set(id, { id, ttlMs, keys: new Set(of), expiry: this.expireLater(id, ttlMs) });
     };
   }
 
-  /** The data is gone for good, and an empty store is there instead. All watches break, if the store is down. */
+  /** Replaces the store with an empty one. If the store is down, all watches break. */
   lose(): void {
     for (const watcher of this.watchers) watcher([], this.revision);
-    for (const { expiry } of this.currentLeases.values()) expiry.cancelled = true;
-    this.currentLeases.clear();
+    for (const { expiry } of this.leasesById.values()) expiry.cancelled = true;
+    this.leasesById.clear();
     this.keys.length = 0;
     this.versions.clear();
     this.compactable.clear();
@@ -263,7 +263,7 @@ export class ModelStore {
     return { key, value: version.value, modRevision: version.revision };
   }
 
-  /** Refuses what etcd refuses whatever the compares say. */
+  /** Rejects what etcd rejects regardless of the compares. */
   private check(compares: number, changes: readonly ModelChange[]): void {
     if (compares > LIMITS.txnOpsMax || changes.length > LIMITS.txnOpsMax)
       throw rejected('too many operations in txn');
@@ -291,7 +291,7 @@ export class ModelStore {
     if (change.keepLease && this.get(change.put) === undefined)
       throw rejected(`key ${change.put} is not found`);
     const { lease } = change;
-    if (lease && !this.currentLeases.has(lease)) throw rejected('the lease is not found');
+    if (lease && !this.leasesById.has(lease)) throw rejected('the lease is not found');
   }
 
   private apply(changes: readonly ModelChange[], by: string): void {
@@ -325,8 +325,8 @@ export class ModelStore {
       this.keyBytes += key.length;
     }
     const before = this.findLease(key);
-    if (before !== undefined) this.currentLeases.get(before)?.keys.delete(key);
-    if (version.lease !== '') this.currentLeases.get(version.lease)?.keys.add(key);
+    if (before !== undefined) this.leasesById.get(before)?.keys.delete(key);
+    if (version.lease !== '') this.leasesById.get(version.lease)?.keys.add(key);
     versions.push(version);
     if (!isLive(versions)) this.compactable.add(key);
     applied.push({ key, value: version.value });
@@ -349,7 +349,7 @@ export class ModelStore {
   }
 
   private expire(id: string): void {
-    const lease = this.currentLeases.get(id);
+    const lease = this.leasesById.get(id);
     if (lease === undefined) return;
     // Without a leader no lease expires. A new leader extends every lease to its full TTL.
     if (this.down) lease.expiry = this.expireLater(id, lease.ttlMs);

@@ -15,7 +15,7 @@ import type { Domain, Scheduler } from './scheduler.ts';
 /** Probabilities, and times in ms. */
 export interface PeerFaults {
   readonly delayMs: number;
-  /** Per attempt to connect: it is refused, or it takes up to slowConnectMsMax. */
+  /** Per attempt to connect: it is rejected, or it takes up to slowConnectMsMax. */
   readonly reject: number;
   readonly slowConnect: number;
   readonly slowConnectMsMax: number;
@@ -76,8 +76,8 @@ export class PeerNetwork {
   private readonly stations = new Map<string, Station>();
   private readonly connections = new Set<Connection>();
   /** Directions that are cut, as `from>to` by machine, and since when. */
-  private readonly currentCuts = new Map<string, number>();
-  private readonly currentSlow = new Set<number>();
+  private readonly cutSince = new Map<string, number>();
+  private readonly slowMachines = new Set<number>();
 
   constructor(scheduler: Scheduler, random: Random) {
     this.scheduler = scheduler;
@@ -114,29 +114,29 @@ export class PeerNetwork {
   }
 
   isCut(from: number, to: number): boolean {
-    return this.currentCuts.has(`${from}>${to}`);
+    return this.cutSince.has(`${from}>${to}`);
   }
 
   get cuts(): ReadonlyMap<string, number> {
-    return this.currentCuts;
+    return this.cutSince;
   }
 
   isSlow(machine: number): boolean {
-    return this.currentSlow.has(machine);
+    return this.slowMachines.has(machine);
   }
 
   cut(from: number, to: number): void {
-    this.currentCuts.set(`${from}>${to}`, this.scheduler.now);
+    this.cutSince.set(`${from}>${to}`, this.scheduler.now);
   }
 
-  mend(from: number, to: number): void {
-    this.currentCuts.delete(`${from}>${to}`);
+  reconnect(from: number, to: number): void {
+    this.cutSince.delete(`${from}>${to}`);
     for (const connection of [...this.connections]) connection.goOn();
   }
 
   slow(machine: number, slow: boolean): void {
-    if (slow) this.currentSlow.add(machine);
-    else this.currentSlow.delete(machine);
+    if (slow) this.slowMachines.add(machine);
+    else this.slowMachines.delete(machine);
   }
 
   /** Breaks all open connections between two machines. */
@@ -147,8 +147,8 @@ export class PeerNetwork {
   }
 
   heal(): void {
-    this.currentCuts.clear();
-    this.currentSlow.clear();
+    this.cutSince.clear();
+    this.slowMachines.clear();
     this.faults = CALM_PEERS;
     for (const connection of [...this.connections]) connection.goOn();
   }
@@ -157,7 +157,7 @@ export class PeerNetwork {
 /** One end of a connection. */
 interface End {
   readonly station: Station | undefined;
-  /** The end has closed, has heard that the other one did, or is dead. It gets no more events. */
+  /** This end has closed, has seen the other end close, or is dead. It gets no more events. */
   over: boolean;
 }
 
@@ -200,7 +200,7 @@ class Connection {
     const isRejected = random.chance(faults.reject);
     scheduler.after(wait, `${station!.id} calls`, () => {
       const called = find();
-      // If the direction is cut, no answer ever arrives.
+      // If the direction is cut, no response ever arrives.
       if (this.caller.over || (called !== undefined && this.isCut(called))) return;
       if (called === undefined || isRejected) return this.end(this.caller, 'connection refused');
       this.called.station = called;
@@ -224,10 +224,7 @@ class Connection {
     this.back.goOn();
   }
 
-  /**
-   * Both ends hear of the break, each at its own time. Frames on their way are lost
-   * or arrive before that.
-   */
+  /** Both ends notice the break, each at its own time. Frames in flight are lost or arrive before that. */
   breakOff(): void {
     if (this.receiver === undefined) return;
     for (const stream of [this.there, this.back]) stream.end('connection reset', this.endOf(stream));
@@ -383,7 +380,7 @@ class Stream {
     const at = scheduler.now + random.delay(faults.delayMs) + late + slow;
     this.arrivesAt = Math.max(this.arrivesAt, at);
     const generation = this.generation;
-    const what = frame === undefined ? 'a sign' : `${frame.length} bytes`;
+    const what = frame === undefined ? 'a control event' : `${frame.length} bytes`;
     const arrive = () => {
       if (generation !== this.generation) return;
       if (frame === undefined) return run!();

@@ -5,7 +5,7 @@
  * the others.
  */
 
-/** Mixes a text and a number into 32 bits (FNV-1a, then a finalizer). */
+/** Mixes a string and a number into 32 bits (FNV-1a, then a finalizer). */
 function mix(seed: number, label: string): number {
   let hash = 0x811c9dc5 ^ seed;
   for (let i = 0; i < label.length; i++) hash = Math.imul(hash ^ label.charCodeAt(i), 0x01000193);

@@ -25,8 +25,8 @@ describe('random', () => {
     const one = new Random(3);
     const other = new Random(3);
     other.next();
-    expect(one.fork('lane').next()).toBe(other.fork('lane').next());
-    expect(one.fork('lane').next()).not.toBe(one.fork('store').next());
+    expect(one.fork('worker').next()).toBe(other.fork('worker').next());
+    expect(one.fork('worker').next()).not.toBe(one.fork('store').next());
   });
 
   it('spreads evenly enough', () => {
@@ -38,7 +38,7 @@ describe('random', () => {
 });
 
 describe('scheduler', () => {
-  it('runs events by time, then by the order of their making', async () => {
+  it('runs events by time, then in order of creation', async () => {
     const events = scheduler();
     const seen: string[] = [];
     events.after(2, 'c', () => seen.push('c'));
@@ -83,7 +83,7 @@ describe('scheduler', () => {
     expect(seen).toHaveLength(3);
   });
 
-  it('keeps what an event throws', async () => {
+  it('records what an event throws', async () => {
     const events = scheduler();
     events.after(1, 'bad', () => {
       throw new Error('no');
@@ -133,7 +133,7 @@ describe('clock', () => {
     expect(clock.trueTimeOf(clock.now() + 50)).toBeCloseTo(310);
   });
 
-  it('stands still, and so do its timers', async () => {
+  it('can stop, which stops its timers too', async () => {
     const { events, clock, use } = make(1);
     const start = use.now();
     let fired = false;
@@ -148,7 +148,7 @@ describe('clock', () => {
     expect(fired).toBe(true);
   });
 
-  it('jumps, and what became due by that fires', async () => {
+  it('can jump, which fires the timers that became due', async () => {
     const { events, clock, use } = make(1);
     let fired = false;
     use.after(500, () => (fired = true));

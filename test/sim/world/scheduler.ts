@@ -29,8 +29,8 @@ export class Domain {
   readonly children: Domain[] = [];
   /** Events that became due during a pause, in order. */
   backlog: SimEvent[] = [];
-  private currentPaused = false;
-  private currentDead = false;
+  private isSelfPaused = false;
+  private isSelfDead = false;
 
   constructor(name: string, parent?: Domain) {
     this.name = name;
@@ -39,20 +39,20 @@ export class Domain {
   }
 
   get dead(): boolean {
-    return this.currentDead || (this.parent?.dead ?? false);
+    return this.isSelfDead || (this.parent?.dead ?? false);
   }
 
   get paused(): boolean {
-    return this.currentPaused || (this.parent?.paused ?? false);
+    return this.isSelfPaused || (this.parent?.paused ?? false);
   }
 
   /** Only Scheduler.pause and Scheduler.resume may call this. */
   setPaused(paused: boolean): void {
-    this.currentPaused = paused;
+    this.isSelfPaused = paused;
   }
 
   kill(): void {
-    this.currentDead = true;
+    this.isSelfDead = true;
     this.backlog = [];
   }
 }
@@ -68,8 +68,8 @@ export class Scheduler {
   readonly crashes: { at: number; label: string; error: unknown }[] = [];
   private order = 0;
   private queue: SimEvent[] = [];
-  private currentHash = 0x811c9dc5;
-  private currentTail: { readonly at: number; readonly text: string }[] = [];
+  private traceHash = 0x811c9dc5;
+  private recent: { readonly at: number; readonly text: string }[] = [];
   private tailAt = 0;
   private readonly stamp = new DataView(new ArrayBuffer(8));
   private readonly random: Random;
@@ -104,11 +104,11 @@ export class Scheduler {
   }
 
   get hash(): number {
-    return this.currentHash >>> 0;
+    return this.traceHash >>> 0;
   }
 
   tail(): readonly string[] {
-    const lines = [...this.currentTail.slice(this.tailAt), ...this.currentTail.slice(0, this.tailAt)];
+    const lines = [...this.recent.slice(this.tailAt), ...this.recent.slice(0, this.tailAt)];
     return lines.map(({ at, text }) => `${at.toFixed(3)} ${text}`);
   }
 
@@ -178,11 +178,11 @@ export class Scheduler {
 
   private trace(text: string): void {
     this.stamp.setFloat64(0, this.now);
-    let hash = this.currentHash;
+    let hash = this.traceHash;
     for (let i = 0; i < 8; i++) hash = Math.imul(hash ^ this.stamp.getUint8(i), 0x01000193);
     for (let i = 0; i < text.length; i++) hash = Math.imul(hash ^ text.charCodeAt(i), 0x01000193);
-    this.currentHash = hash;
-    this.currentTail[this.tailAt] = { at: this.now, text };
+    this.traceHash = hash;
+    this.recent[this.tailAt] = { at: this.now, text };
     this.tailAt = (this.tailAt + 1) % TRACE_TAIL;
   }
 

@@ -1,7 +1,6 @@
 /**
- * The clock of a process. It maps true time to local time in straight lines: its
- * rate is slightly wrong, it can stop, and its wall clock jumps. The timers of the
- * process follow this clock, not true time.
+ * The clock of a process. It maps true time to local time piecewise linearly: its rate is slightly off, it
+ * can stop, and its wall clock can jump. The timers of the process follow this clock, not true time.
  *
  * It never runs backwards. It jumps forward only in `jump`, which the monotonic
  * clock of a healthy machine never does. After such a jump TTLs end early by design,

@@ -1,10 +1,8 @@
 /**
- * Data as a released version leaves it when it is killed, kept small: the
- * files of the embedded shards, and the keys of an etcd shard. Beside it stands
- * what that version last answered about its locks.
+ * Small fixtures of the data that a released version leaves when it is killed: the files of the embedded
+ * shards, and the keys of an etcd shard. Each comes with that version's last listing of its locks.
  *
- * To make one anew, delete its files: the test makes what is missing, with the
- * released version itself.
+ * To regenerate a fixture, delete its files. The test recreates missing fixtures with the released version.
  */
 import { existsSync } from 'node:fs';
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
@@ -20,19 +18,19 @@ import { provideRelease } from '../../../servers/release.ts';
 import { HttpClient } from '../../http.ts';
 import { listed, writeFirst, writeLater } from './locks.ts';
 
-/** In which a process that took its slots over has written them as checkpoints. */
+/** The time that a process needs to write checkpoints of the slots that it took over. */
 const CHECKPOINTS_MS = 5_000;
 const KEYS_A_TXN = 100;
 
 const folderOf = (release: string): string => join(import.meta.dirname, release);
 
-/** Where the data goes: a folder, and in it the embedded shards if there is no etcd. */
+/** Where to restore the data: into etcd if one is given, and otherwise into embedded shards in the folder. */
 export interface Place {
   readonly folder: string;
   readonly etcd?: EtcdCluster;
 }
 
-/** Puts the fixture there. Returns what `listed` said when it was made. */
+/** Restores the fixture. Returns the result of `listed` at the time the fixture was made. */
 export async function restore(release: string, place: Place): Promise<unknown[]> {
   const kind = place.etcd === undefined ? 'embedded' : 'etcd';
   const locks = join(folderOf(release), `${kind}.json`);
@@ -79,7 +77,7 @@ async function restoreFiles(release: string, folder: string): Promise<void> {
   }
 }
 
-/** Without the terms: their leases end with the processes. */
+/** Omits the term keys, because their leases end with the processes. */
 async function saveKeys(release: string, cluster: EtcdCluster): Promise<void> {
   const lines: string[] = [];
   await withStore(cluster, (store) =>

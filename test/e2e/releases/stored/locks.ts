@@ -1,7 +1,6 @@
 /**
- * Everything that a shard can hold, written through the public surface by one
- * version and looked for by another. Names and tokens are fixed, so that the
- * two need not meet.
+ * Every kind of state that a shard can hold, written through the public API by one version and checked by
+ * another. Names and tokens are fixed, so the two versions need not run together.
  */
 import { expect } from 'vitest';
 import { pause } from '../../../servers/holdfast.ts';
@@ -10,12 +9,12 @@ import type { HttpResponse, HttpClient } from '../../http.ts';
 export const PREFIX = 'stored/';
 const DAY_MS = 86_400_000;
 const DELAY_MS = 300_000;
-/** In which a process that has begun serves every slot, on a machine that has other things to do. */
+/** The time that a started process needs to serve every slot on a busy machine. */
 const SERVED_MS = 60_000;
 const SESSION = 'session-0123456789-abcdefgh';
 const KEYED = { 'idempotency-key': '"attempt-1"' };
 
-/** One that is a UUID and takes 16 bytes, and others that are text. */
+/** A UUID token is stored as 16 bytes. The other tokens are stored as strings. */
 const UUID = '0a1b2c3d-0000-4000-8000-0123456789ab';
 const token = (of: string): string => `token-of-${of}-0123456789-abcdefgh`;
 
@@ -25,7 +24,7 @@ async function expectStatus(response: Promise<{ status: number; body: unknown }>
   return body as any;
 }
 
-/** What is in a checkpoint by the time that `writeLater` is called. */
+/** Writes the state that is in a checkpoint by the time `writeLater` is called. */
 export async function writeFirst(http: HttpClient): Promise<void> {
   const take = (name: string, more: object) =>
     expectStatus(http.acquire(PREFIX + name, { lockToken: token(name), ttlMs: DAY_MS, ...more }), 201);
@@ -41,7 +40,7 @@ export async function writeFirst(http: HttpClient): Promise<void> {
   );
   for (const name of ['in-session-1', 'in-session-2'])
     await expectStatus(http.acquire(PREFIX + name, { sessionId: SESSION, lockToken: token(name) }), 201);
-  // For a day, since only a claim that runs out or is ended by force leaves a delay.
+  // Release it by force, because only an expiry or a forced release starts a lock delay.
   await take('delayed', { lockDelayMs: DELAY_MS });
   await expectStatus(
     http.call('DELETE', `/v1/locks/${encodeURIComponent(`${PREFIX}delayed`)}?force=true&reason=fixture`),
@@ -49,7 +48,10 @@ export async function writeFirst(http: HttpClient): Promise<void> {
   );
 }
 
-/** What is in the journal behind it. The two waiters are left waiting: their requests fail with the server's end. */
+/**
+ * Writes the state that is only in the journal. The two waiters stay queued, and their requests fail when the
+ * server is killed.
+ */
 export async function writeLater(http: HttpClient): Promise<void> {
   const take = (name: string, more: object = {}) =>
     expectStatus(http.acquire(PREFIX + name, { lockToken: token(name), ttlMs: DAY_MS, ...more }), 201);
@@ -69,7 +71,7 @@ export async function writeLater(http: HttpClient): Promise<void> {
   await expectStatus(http.release(`${PREFIX}keyed`, lockToken), 204);
 }
 
-/** Joins the queue, or comes back to the place in it. */
+/** Joins the queue, or resumes the existing position in it. */
 function wait(http: HttpClient, name: string): Promise<HttpResponse> {
   const body = { lockToken: token(name), ttlMs: DAY_MS, owner: name, waitMs: 300_000 };
   return http.call('POST', `/v1/locks/${encodeURIComponent(`${PREFIX}waited-for`)}`, {
@@ -78,7 +80,7 @@ function wait(http: HttpClient, name: string): Promise<HttpResponse> {
   });
 }
 
-/** All locks as anybody sees them, without what changes with time. Waits until every slot is served. */
+/** Lists all locks without the fields that change over time. Waits until every slot is served. */
 export async function listed(http: HttpClient): Promise<unknown[]> {
   const list = () => http.call('GET', `/v1/locks?prefix=${PREFIX}&limit=1000`);
   let response = await list();
@@ -96,18 +98,18 @@ export async function listed(http: HttpClient): Promise<unknown[]> {
 }
 
 /**
- * The waiters come back, in the wrong order. To be called first: their places
- * are kept for some seconds only.
+ * Reconnects the waiters in reverse order. Call it first, because their positions are kept for only a few
+ * seconds.
  */
 export function comeBack(http: HttpClient): { first: Promise<HttpResponse>; second: Promise<HttpResponse> } {
   const second = wait(http, 'waiter-2');
   const first = wait(http, 'waiter-1');
-  // What else fails first is what the test should tell.
+  // Avoid an unhandled rejection that would hide the test's first real failure.
   for (const response of [first, second]) response.catch(() => undefined);
   return { first, second };
 }
 
-/** They are served in the order in which they first came. */
+/** Checks that the waiters are granted the lock in their original order. */
 export async function expectQueue(
   http: HttpClient,
   { first, second }: ReturnType<typeof comeBack>,
@@ -118,7 +120,7 @@ export async function expectQueue(
   expect(await expectStatus(second, 201)).toMatchObject({ lockToken: token('waiter-2') });
 }
 
-/** Claims are their holders', and ended tokens stay ended. */
+/** Checks that the holders can still use their claims, and that ended tokens stay ended. */
 export async function expectClaims(http: HttpClient): Promise<void> {
   const renewed = await expectStatus(http.renew(`${PREFIX}held`, UUID), 200);
   expect(renewed.expiresInMs).toBeGreaterThan(DAY_MS - 60_000);
@@ -142,7 +144,7 @@ export async function expectClaims(http: HttpClient): Promise<void> {
   expect(delayed.retryAfterMs).toBeGreaterThan(DELAY_MS / 2);
 }
 
-/** The next holder's fencing token is higher than that of any before it, and a session still ends all that hangs on it. */
+/** Checks that fencing tokens keep rising, and that ending a session still releases all its locks. */
 export async function expectGoesOn(http: HttpClient): Promise<void> {
   const before = (await http.get(`${PREFIX}held`)).body.holders[0].fencingToken;
   await expectStatus(http.release(`${PREFIX}held`, UUID), 204);

@@ -9,7 +9,7 @@ import { HttpClient } from '../../http.ts';
 import { restore } from './fixture.ts';
 import { comeBack, expectClaims, expectGoesOn, expectQueue, listed } from './locks.ts';
 
-/** @param startStore undefined: embedded shards */
+/** @param startStore starts an etcd; if omitted, the shards are embedded */
 export function opensWhole(release: string, startStore?: () => Promise<EtcdCluster>): void {
   let folder: Awaited<ReturnType<typeof temporaryFolder>>;
   let etcd: EtcdCluster | undefined;
@@ -26,7 +26,7 @@ export function opensWhole(release: string, startStore?: () => Promise<EtcdClust
     await folder?.remove();
   });
 
-  it('has checkpoints and a journal behind them', async () => {
+  it('has checkpoints and later journal entries', async () => {
     const lines: string[] = [];
     const shards = join(folder.path, 'shards.json');
     if (etcd !== undefined) await writeFile(shards, JSON.stringify({ shards: [shardOn(etcd)] }));

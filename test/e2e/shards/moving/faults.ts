@@ -45,23 +45,23 @@ export const faultsOfMoves = (moving: MovingShards): void => {
     moving.write(1, undefined, 1, last);
   });
 
-  /** `come` resolves at the first write of this kind in any shard from now on. */
+  /** `come` resolves at the next write of this kind in any shard. */
   async function next(is: (event: WatchEvent) => boolean): Promise<{ readonly come: Promise<void> }> {
     const from = await Promise.all(stores.map((store) => store.status()));
     const come = new Promise<void>((resolve, reject) => {
       const watches = stores.map((store, i) => {
-        const heard = (events: readonly WatchEvent[]): void => {
+        const onEvents = (events: readonly WatchEvent[]): void => {
           if (!events.some(is)) return;
           for (const watch of watches) watch.close();
           resolve();
         };
-        return store.watch(HOMES_PREFIX, prefixEnd(HOMES_PREFIX), from[i].revision, heard, reject);
+        return store.watch(HOMES_PREFIX, prefixEnd(HOMES_PREFIX), from[i].revision, onEvents, reject);
       });
     });
     return { come };
   }
 
-  /** Every slot has a record in one shard only, and every lock its holder. */
+  /** Checks that every slot has a record in exactly one shard, and that every lock still has its holder. */
   async function expectWhole(): Promise<void> {
     const ran = await moving.command('resume', '--rate', '2000', '--json');
     expect(ran, ran.stderr).toMatchObject({ code: 0 });
@@ -103,7 +103,7 @@ export const faultsOfMoves = (moving: MovingShards): void => {
     await expectWhole();
   });
 
-  test('a process that is frozen all the while writes nothing when it wakes, and follows', async () => {
+  test('a process that is frozen throughout writes nothing when it resumes, and follows the change', async () => {
     const [sleeper] = moving.places;
     sleeper.freeze();
     await pause(LIMITS.leaseTtlMs);

@@ -1,4 +1,4 @@
-/** Two processes on etcd shards that operators change, and locks that are held meanwhile. */
+/** Two processes on etcd shards that the tests reconfigure, with locks that stay held meanwhile. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'vitest';
@@ -67,7 +67,7 @@ export class MovingShards {
     await this.folder?.remove();
   }
 
-  /** Writes a shards file with these weights by shard; undefined: it has no lines for it. */
+  /** Writes a shards file with these weights. A shard whose weight is undefined is omitted. */
   write(...weights: readonly (number | undefined)[]): void {
     const lines = weights.flatMap((weight, i) => {
       const { endpoints } = this.shards[i];
@@ -83,7 +83,7 @@ export class MovingShards {
     return holdfast(['shards', ...args], path, { HOLDFAST_URL: this.places[1].url, XDG_STATE_HOME: path });
   }
 
-  /** Every held lock still has its holder and its fencing token, whichever process is asked. */
+  /** Checks at both processes that every held lock still has its holder and its fencing token. */
   async checkHeld(): Promise<void> {
     for (let at = 0; at < this.held.length; at += BATCH) {
       const some = this.held.slice(at, at + BATCH);
