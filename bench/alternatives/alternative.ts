@@ -9,6 +9,7 @@
  * Names are acquired and released one block at a time. For most alternatives a block is one name; for those
  * that can batch, it is one frame, pipeline or transaction.
  */
+import type { Members } from '../etcd-members.ts';
 
 /** clients.ts maps these names to modules. */
 export type ClientName =
@@ -60,8 +61,8 @@ export interface Alternative extends Guarantees {
   readonly names?: number;
   /** Holdfast must be at least this many times as fast. */
   readonly target?: number;
-  /** Starts the servers with their data in `folder`, which exists and is empty. */
-  start(folder: string): Promise<RunningAlternative>;
+  /** Starts the servers with their data in `folder`, which exists and is empty. Only etcd uses `members`. */
+  start(folder: string, members: Members): Promise<RunningAlternative>;
 }
 
 /** The running servers of an alternative. */

@@ -1,6 +1,7 @@
 /** Runs one load in its own process and measures the CPU usage of the load and the servers. */
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
+import { CpuSampler } from '../../loadtest/cpu.ts';
 import { killAtExit } from '../../src/cli/dev/servers/children.ts';
 import { CoresSampler } from './cores.ts';
 import type { LoadOrder } from './load.ts';
@@ -9,6 +10,8 @@ import type { LoopResult } from './measure.ts';
 export interface Measured extends LoopResult {
   /** By label; `load` is the load process. */
   readonly cores: Readonly<Record<string, number>>;
+  /** For Holdfast only: the cores used by its busiest thread other than the main thread. */
+  readonly workerCores?: number | undefined;
 }
 
 /** Extra time for the load to connect, prepare its names and wait for outstanding responses. */
@@ -31,6 +34,7 @@ export async function runLoad(
   });
   killAtExit(child);
   const sampler = new CoresSampler(new Map([...servers, ['load', child.pid!]]));
+  const threads = new CpuSampler(new Map([...servers].filter(([label]) => label === 'holdfast')));
   const timer = setTimeout(() => child.kill('SIGKILL'), order.warmupMs + order.ms + EXTRA_MS);
   const abort = (): void => void child.kill('SIGKILL');
   signal.addEventListener('abort', abort);
@@ -46,10 +50,13 @@ export async function runLoad(
   clearTimeout(timer);
   signal.removeEventListener('abort', abort);
   sampler.stop();
+  threads.stop();
   if (output === '') {
     const words = /^\s*\w*Error\b.*$/m.exec(errors)?.[0] ?? errors;
     throw new Error(`the load of ${order.client} ended with ${ended} and no result. ${words.trim()}`);
   }
   const result = JSON.parse(output) as LoopResult;
-  return { ...result, cores: sampler.between(result.fromWallMs, result.toWallMs) };
+  const { fromWallMs, toWallMs } = result;
+  const workerCores = threads.between(fromWallMs, toWallMs).get('holdfast')?.others[0];
+  return { ...result, cores: sampler.between(fromWallMs, toWallMs), workerCores };
 }

@@ -9,13 +9,15 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { chmodSync } from 'node:fs';
 import { join } from 'node:path';
-import { Command } from 'commander';
+import { Command, Option } from 'commander';
 import { machine } from '../../loadtest/report/machine.ts';
 import { sayOnStderr as say } from '../../src/cli/dev/programs/provide.ts';
 import { runWithCluster, type Cluster } from '../../test/servers/cluster.ts';
+import { membersOption, membersText, type Members } from '../etcd-members.ts';
 import { FRONT_P95_MS, FRONT_TIMES, FRONTS, frontVerdicts } from './fronts.ts';
 import { NOT_COMPARED, ALTERNATIVES, REFERENCE } from './list.ts';
 import type { Alternative } from './alternative.ts';
+import { AGAINST_RELEASE, RELEASE_TIMES, releaseVerdicts } from './release.ts';
 import { reportPage, throughputChart } from './report.ts';
 import { Session, type AlternativeRuns, type Times } from './session.ts';
 import {
@@ -35,6 +37,22 @@ interface Options extends Times {
   readonly out: string;
   readonly markdown: boolean;
   readonly fronts: boolean;
+  readonly release: boolean;
+  readonly members: Members;
+}
+
+/** What the flags select: the rows, their default settings, and the targets. */
+function comparisonOf({ fronts, release }: Options) {
+  if (release) return { all: AGAINST_RELEASE, defaults: RELEASE_TIMES, judge: releaseVerdicts, absent: [] };
+  if (fronts) {
+    return {
+      all: FRONTS,
+      defaults: { ...FRONT_TIMES, p95Ms: FRONT_P95_MS },
+      judge: frontVerdicts,
+      absent: [],
+    };
+  }
+  return { all: ALTERNATIVES, defaults: {}, judge: verdicts, absent: NOT_COMPARED };
 }
 
 function readOptions(): Options {
@@ -54,12 +72,22 @@ function readOptions(): Options {
     .option('--warmup-seconds <s>', 'warm-up before each measurement', Number, 3)
     .option('--only <name,…>', 'measure only these alternatives', (text) => text.split(','), keys)
     .option('--fronts', 'compare the HTTP and JSON front ends instead (about five minutes)', false)
+    .addOption(
+      new Option(
+        '--release',
+        'compare with the latest release and the bare journal instead (about two minutes)',
+      )
+        .default(false)
+        .conflicts('fronts'),
+    )
+    .addOption(membersOption())
     .option('--out <folder>', 'output folder for peers.json and the report', 'reports/peers')
     .option('--markdown', 'also print the tables as Markdown', false)
     .parse();
   const options = command.opts<Options>();
-  const known = options.fronts ? FRONTS.map(({ key }) => key) : keys;
-  const defaults = Object.entries(options.fronts ? { ...FRONT_TIMES, only: known, p95Ms: FRONT_P95_MS } : {});
+  const comparison = comparisonOf(options);
+  const known = comparison.all.map(({ key }) => key);
+  const defaults = Object.entries({ ...comparison.defaults, only: known });
   const unset = defaults.filter(([name]) => command.getOptionValueSource(name) !== 'cli');
   const chosen = { ...options, ...Object.fromEntries(unset) };
   for (const key of chosen.only)
@@ -89,13 +117,14 @@ async function measure(
   return all;
 }
 
-function methodOf({ seconds, runs, rate, p95Ms }: Options): string {
+function methodOf({ seconds, runs, rate, p95Ms, members, sweepSeconds, rateSeconds }: Options): string {
   return [
+    `Holdfast and all etcd rows run on ${membersText(members)}. The other services are not replicated, except where a row says so.`,
     'An op is one acquire or one release of an uncontended lock.',
     ...(p95Ms === undefined ? [] : [`A sweep chooses the number of ops in flight for a P95 of ${p95Ms} ms.`]),
-    'Saturation: a closed loop, with the number of ops in flight chosen by a sweep; ' +
+    `Saturation: a closed loop, with the number of ops in flight ${sweepSeconds === 0 ? 'fixed' : 'chosen by a sweep'}; ` +
       `${seconds} s per run, median of ${runs} interleaved runs.`,
-    ...(p95Ms === undefined
+    ...(rateSeconds > 0
       ? [`At ${rate} ops/s: an open model, one lock per request, latency from the intended send time.`]
       : []),
     'Servers and load share this machine; one alternative runs at a time.',
@@ -112,12 +141,13 @@ function textOf(
   const guarantees = guaranteeCells(alternatives);
   const missing = rows.filter((row) => row.missing !== undefined);
   const failed = rows.filter((row) => row.failed > 0);
+  const { judge, absent } = comparisonOf(options);
   const lines = [
     ...[methodOf(options), host, '', aligned(figures), '', aligned(guarantees), ''],
-    ...(options.fronts ? frontVerdicts(rows) : verdicts(rows)),
+    ...judge(rows),
     ...missing.map((row) => `!! NOT MEASURED: ${row.name}: ${row.missing}`),
     ...failed.map((row) => `!! FAILED: ${row.name}: ${JSON.stringify(row.failures)}`),
-    ...(options.fronts ? [] : NOT_COMPARED).map(({ name, why }) => `!! NOT COMPARED: ${name}: ${why}`),
+    ...absent.map(({ name, why }) => `!! NOT COMPARED: ${name}: ${why}`),
     ...(options.markdown ? ['', markdown(figures), '', markdown(guarantees)] : []),
   ];
   return lines.join('\n');
@@ -137,15 +167,16 @@ async function writeReports(
   const json = { settings, machine: Object.fromEntries(host), rows, runs: all };
   await mkdir(out, { recursive: true });
   await writeFile(join(out, 'peers.json'), JSON.stringify(json, null, 2));
-  await writeFile(join(out, 'peers.svg'), throughputChart(rows, alternatives));
-  await writeFile(join(out, 'peers.html'), reportPage(rows, alternatives, method, rate, host));
+  await writeFile(join(out, 'peers.svg'), throughputChart(rows, alternatives, options.members));
+  await writeFile(
+    join(out, 'peers.html'),
+    reportPage(rows, alternatives, method, rate, host, options.members),
+  );
   say(`written to ${out}: peers.json, peers.svg, peers.html`);
 }
 
 async function run(options: Options, cluster: Cluster): Promise<void> {
-  const alternatives = (options.fronts ? FRONTS : ALTERNATIVES).filter(({ key }) =>
-    options.only.includes(key),
-  );
+  const alternatives = comparisonOf(options).all.filter(({ key }) => options.only.includes(key));
   const { folder } = cluster;
   // PostgreSQL runs as another user and keeps its data under this folder.
   chmodSync(folder, 0o755);

@@ -1,17 +1,22 @@
 /** The report of a comparison: one self-contained file with a chart, the tables and the machine. */
 import { barChart } from '../../loadtest/report/charts.ts';
 import { figure, page, pairs, paragraphs, table } from '../../loadtest/report/page.ts';
+import { membersText, type Members } from '../etcd-members.ts';
 import { NOT_COMPARED } from './list.ts';
 import type { Alternative } from './alternative.ts';
 import { figureCells, guaranteeCells, verdicts, type Cells, type Figures } from './table.ts';
 
 /** The throughput of all measured alternatives, fastest first, on a logarithmic axis. */
-export function throughputChart(rows: readonly Figures[], alternatives: readonly Alternative[]): string {
+export function throughputChart(
+  rows: readonly Figures[],
+  alternatives: readonly Alternative[],
+  members: Members = 1,
+): string {
   const durable = new Map(alternatives.map((peer) => [peer.key, peer.durable.startsWith('yes')]));
   const measured = rows.filter((row) => row.missing === undefined && row.opsPerSecond > 0);
   const lowest = Math.min(1_000, ...measured.map((row) => row.opsPerSecond));
   return barChart({
-    title: 'Acquires and releases per second at saturation',
+    title: `Lock ops/s at saturation, with ${membersText(members)}`,
     // Start the axis below the lowest value, or that bar would have no length.
     x: { label: 'lock ops/s (logarithmic)', log: true, min: 10 ** Math.floor(Math.log10(lowest / 2)) },
     bars: measured
@@ -34,6 +39,7 @@ export function reportPage(
   method: string,
   rate: number,
   host: readonly (readonly [string, string])[],
+  members: Members = 1,
 ): string {
   const figures = figureCells(rows, rate);
   const missing = rows.filter((row) => row.missing !== undefined).map((row) => `${row.name}: ${row.missing}`);
@@ -46,7 +52,7 @@ export function reportPage(
       {
         heading: 'Throughput',
         html: figure(
-          throughputChart(rows, alternatives),
+          throughputChart(rows, alternatives, members),
           'Medians of all runs. Each label says whether a lock is on disk before the client receives the grant.',
         ),
       },

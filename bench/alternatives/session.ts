@@ -4,6 +4,7 @@
  *   (first time: the sweep) ─► saturation, closed loop ─► the common rate, open model ─► stopped, data removed
  */
 import { mkdir, rm } from 'node:fs/promises';
+import type { Members } from '../etcd-members.ts';
 import { runLoad, type Measured } from './child.ts';
 import type { LoadOrder } from './load.ts';
 import { NAMES, Unavailable, type Alternative, type RunningAlternative } from './alternative.ts';
@@ -22,6 +23,8 @@ export interface Times {
   readonly rate: number;
   /** If set, the concurrency is chosen to give this P95 instead of the highest rate. */
   readonly p95Ms?: number;
+  /** The size of the etcd cluster; 1 by default. */
+  readonly members?: Members;
 }
 
 export interface SweepStep {
@@ -92,7 +95,7 @@ export class Session {
     this.folder = folder;
     try {
       await mkdir(folder, { recursive: true, mode: 0o755 });
-      this.running = await runs.peer.start(folder);
+      this.running = await runs.peer.start(folder, this.times.members ?? 1);
       if (runs.sweep.length === 0) await this.sweep(runs);
       await this.measure(runs);
     } catch (error) {

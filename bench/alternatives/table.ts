@@ -25,6 +25,8 @@ export interface Figures {
   readonly pacedP95Ms: number;
   /** Cores used at saturation, by process. */
   readonly cores: Readonly<Record<string, number>>;
+  /** The CPU time of Holdfast's worker per op at saturation, in µs; NaN for other services. */
+  readonly workerUs: number;
   /** Blocks that failed or got no response, over all runs. */
   readonly failed: number;
   /** Failure counts by message. */
@@ -76,6 +78,7 @@ function summarize({ peer, concurrency = NaN, saturated, paced, missing }: Alter
     pacedP50Ms: of(paced, (run) => run.latency.p50Ms),
     pacedP95Ms: of(paced, (run) => run.latency.p95Ms),
     cores: Object.fromEntries(labels.map((label) => [label, of(saturated, (run) => run.cores[label] ?? 0)])),
+    workerUs: of(saturated, (run) => ((run.workerCores ?? NaN) * 1e6) / run.opsPerSecond),
     failed,
     failures,
     ...(peer.target === undefined ? {} : { target: peer.target }),

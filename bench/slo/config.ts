@@ -65,9 +65,14 @@ const profileSchema = strict({
   redis: z.boolean('true or false').default(false),
   /** Whether to measure the ceiling (the bare journal) at the same rate too. */
   ceiling: z.boolean('true or false').default(false),
+  /** The profile is not a service level: it runs only with `--stretch` or when `--only` names it. */
+  stretch: z.boolean('true or false').optional(),
   targets: strict(targetsShape),
+  /** Targets that `--stretch` adds or tightens. */
+  stretchTargets: strict(targetsShape).optional(),
 }).superRefine((profile, context) => {
-  if (profile.targets.overCeilingP50Ms === undefined || profile.ceiling) return;
+  const { overCeilingP50Ms } = { ...profile.targets, ...profile.stretchTargets };
+  if (overCeilingP50Ms === undefined || profile.ceiling) return;
   context.addIssue({
     code: 'custom',
     path: ['ceiling'],
@@ -75,11 +80,19 @@ const profileSchema = strict({
   });
 });
 
+const runs = count.max(100, 'at most 100');
+
 const fileSchema = strict({
   seconds,
   warmupSeconds: seconds,
-  runs: count.max(100, 'at most 100'),
+  runs,
   targets: strict(targetsShape).default({}),
+  /** What `--stretch` changes for all profiles. */
+  stretch: strict({
+    seconds: seconds.optional(),
+    runs: runs.optional(),
+    targets: strict(targetsShape).optional(),
+  }).optional(),
   quick: strict({
     rate: positive,
     seconds,
@@ -99,7 +112,10 @@ type ParsedProfile = z.infer<typeof profileSchema>;
 export type QuickSettings = z.infer<typeof fileSchema>['quick'];
 
 /** A profile with the file's defaults filled in. */
-export interface Profile extends Omit<ParsedProfile, 'seconds' | 'warmupSeconds' | 'targets'> {
+export interface Profile extends Omit<
+  ParsedProfile,
+  'seconds' | 'warmupSeconds' | 'targets' | 'stretchTargets'
+> {
   readonly name: string;
   readonly seconds: number;
   readonly warmupSeconds: number;
@@ -113,23 +129,32 @@ export interface SloConfig {
 }
 
 /** @throws ConfigError that names the file and the invalid setting */
-export function readSloConfig(path: string): SloConfig {
-  return parseSloConfig(readYaml(path, 'the SLO file'), path);
+export function readSloConfig(path: string, isStretch = false): SloConfig {
+  return parseSloConfig(readYaml(path, 'the SLO file'), path, isStretch);
 }
 
-export function parseSloConfig(content: unknown, where: string): SloConfig {
+export function parseSloConfig(content: unknown, where: string, isStretch = false): SloConfig {
   const parsed = fileSchema.safeParse(content);
   if (!parsed.success) throw configErrorOf(parsed.error, where, content);
   const file = parsed.data;
-  const profiles = Object.entries(file.profiles).map(([name, profile]) => ({
-    ...profile,
-    name,
-    seconds: profile.seconds ?? file.seconds,
-    warmupSeconds: profile.warmupSeconds ?? file.warmupSeconds,
-    targets: { ...file.targets, ...profile.targets },
-  }));
+  const profiles = Object.entries(file.profiles).map(([name, { stretchTargets, ...profile }]) => {
+    const isStretched = isStretch || profile.stretch === true;
+    const stretch = isStretched ? file.stretch : undefined;
+    return {
+      ...profile,
+      name,
+      seconds: profile.seconds ?? stretch?.seconds ?? file.seconds,
+      warmupSeconds: profile.warmupSeconds ?? file.warmupSeconds,
+      targets: {
+        ...file.targets,
+        ...stretch?.targets,
+        ...profile.targets,
+        ...(isStretched && stretchTargets),
+      },
+    };
+  });
   const short = profiles.find((profile) => profile.seconds < 1);
   if (short !== undefined)
     throw new ConfigError(`${where}: ${short.name} is measured for less than a second`);
-  return { runs: file.runs, quick: file.quick, profiles };
+  return { runs: (isStretch ? file.stretch?.runs : undefined) ?? file.runs, quick: file.quick, profiles };
 }

@@ -1,5 +1,5 @@
 /** The charts of the report. */
-import type { ProcessCpu } from '../../loadtest/cpu.ts';
+import { coresOf } from './cores.ts';
 import {
   barChart,
   lineChart,
@@ -35,7 +35,14 @@ const POINTS_A_NINE = 12;
 const OPS_BEYOND_MIN = 10;
 /** Histogram columns per factor of ten in latency. */
 const COLUMNS_A_DECADE = 25;
-const PARTS = ['Holdfast: main thread', 'Holdfast: worker', 'Holdfast: other threads', 'etcd', 'load'];
+const PARTS = [
+  'Holdfast: main thread',
+  'Holdfast: worker',
+  'Holdfast: other threads',
+  'etcd',
+  'Redis',
+  'load',
+];
 
 /** @param cores the machine's number of cores */
 export function profileFigures(found: ProfileRuns, cores: number): Figure[] {
@@ -254,7 +261,7 @@ function processors(title: string, rows: readonly CpuRow[], cores: number): stri
 /** One row for Holdfast and one for the ceiling. */
 function rowsOfCpu({ runs, ceilings }: ProfileRuns): CpuRow[] {
   const row = (name: string, all: readonly (Measurement | CeilingMeasurement)[]): CpuRow[] => {
-    const parts = all.map(({ cpu, result }) => partsOf(cpu, result.cpuSeconds, result));
+    const parts = all.map(partsOf);
     return all.length === 0
       ? []
       : [{ name, values: PARTS.map((_, i) => median(parts.map((one) => one[i]))!) }];
@@ -265,16 +272,10 @@ function rowsOfCpu({ runs, ceilings }: ProfileRuns): CpuRow[] {
   ];
 }
 
-function partsOf(
-  cpu: Readonly<Record<string, ProcessCpu>>,
-  loadCpuSeconds: number,
-  { fromWallMs, toWallMs }: Pick<LoadResult, 'fromWallMs' | 'toWallMs'>,
-): number[] {
-  const { main = 0, others = [], total = 0 } = cpu['holdfast'] ?? {};
-  const worker = others[0] ?? 0;
-  // The driver reports the CPU time of all its processes, including children that are not sampled.
-  const load = loadCpuSeconds / ((toWallMs - fromWallMs) / 1000);
-  return [main, worker, Math.max(0, total - main - worker), cpu['etcd']?.total ?? 0, load];
+/** In the order of PARTS. */
+function partsOf(run: Measurement | CeilingMeasurement): number[] {
+  const { main, worker, otherThreads, etcd, redis, load } = coresOf(run);
+  return [main, worker, otherThreads, etcd, redis, load];
 }
 
 function footprint(profiles: readonly ProfileRuns[]): string {

@@ -3,8 +3,14 @@
  * the runs, and errors over all runs together. A run that died or violated lock safety always fails the
  * profile.
  */
-import { errorsOf, mergeLatencies, type LoadResult } from '../../loadtest/results/result.ts';
+import {
+  errorsOf,
+  measuredErrorsOf,
+  mergeLatencies,
+  type LoadResult,
+} from '../../loadtest/results/result.ts';
 import type { TargetName, Targets } from './config.ts';
+import { saturationOf, type Saturation } from './cores.ts';
 import { isMeasured, type Measurement, type ProfileRuns } from './records.ts';
 import { median as medianOf } from '../../loadtest/results/median.ts';
 
@@ -33,6 +39,7 @@ export interface Verdict {
   readonly checks: readonly Check[];
   /** Descriptions of the runs that died, including ceiling runs. */
   readonly died: readonly string[];
+  /** Errors among the ops that were due in the measured time, over all runs. */
   readonly errors: number;
   readonly errorRate: number;
   /** Safety violations in all runs: two holders of a lock, or a fencing token that did not rise. */
@@ -41,6 +48,8 @@ export interface Verdict {
   readonly met: boolean;
   /** Ignores the targets: no run died or was unsafe, and every op that was sent got the expected response. */
   readonly worked: boolean;
+  /** Set if a target was missed while the CPUs were saturated. */
+  readonly saturation?: Saturation;
 }
 
 /** Returns undefined for an empty list, and the mean of the middle two for an even count. */
@@ -48,7 +57,8 @@ export function median(values: readonly number[]): number | undefined {
   return values.length === 0 ? undefined : medianOf(values);
 }
 
-export function judge({ profile, runs, ceilings }: ProfileRuns): Verdict {
+/** @param cores the cores that were available to the servers and the load */
+export function judge({ profile, runs, ceilings }: ProfileRuns, cores = Infinity): Verdict {
   const measured = runs.filter(isMeasured);
   const figures = figuresOf(measured.map(({ result }) => result));
   const ceiling = figuresOf(ceilings.filter(isMeasured).map(({ result }) => result));
@@ -56,11 +66,13 @@ export function judge({ profile, runs, ceilings }: ProfileRuns): Verdict {
     ...runs.flatMap((run) => (isMeasured(run) ? [] : [`run ${run.run}: ${run.failure}`])),
     ...ceilings.flatMap((run) => (isMeasured(run) ? [] : [`ceiling of run ${run.run}: ${run.failure}`])),
   ];
-  const errors = sum(measured.map(({ result }) => errorsOf(result)));
+  const errors = sum(measured.map(({ result }) => measuredErrorsOf(result)));
   const all = sum(measured.map(({ result }) => result.offered * result.seconds));
   const errorRate = errors / Math.max(1, all);
   const unsafe = sum(measured.map(({ result }) => result.safety.twoHolders + result.safety.fallingFences));
   const checks = checksOf(profile.targets, measuredBy(measured, figures, ceiling, errorRate));
+  const areAllMet = checks.every((check) => check.met);
+  const saturation = areAllMet ? undefined : saturationOf(measured, profile.rate, cores);
   const isSound = runs.length > 0 && died.length === 0 && unsafe === 0;
   return {
     profile: profile.name,
@@ -71,9 +83,10 @@ export function judge({ profile, runs, ceilings }: ProfileRuns): Verdict {
     errors,
     errorRate,
     unsafe,
-    met: isSound && checks.every((check) => check.met),
+    met: isSound && areAllMet,
     // Ops that found no free client in time only show that the machine is slow.
     worked: isSound && measured.every(({ result }) => errorsOf(result) === result.unsent),
+    ...(saturation && { saturation }),
   };
 }
 

@@ -1,10 +1,10 @@
 /**
- * `npm run slo`: measures the profiles of loadtest/slo.yaml and judges them by
- * its targets. It exits with 0 when every target was met, 1 when one was missed
- * or a run died, 78 when the settings are wrong, and 130 or 143 when it was
- * interrupted, with a report of the runs before that.
+ * `npm run slo`: checks the service levels of loadtest/slo.yaml, or with `--stretch` its stretch goals. It
+ * exits with 0 if every target was met, 1 if a target was missed or a run died, and 78 if the settings are
+ * invalid. If it is interrupted, it reports the completed runs and exits with 130 or 143.
  */
 import { mkdir } from 'node:fs/promises';
+import { availableParallelism } from 'node:os';
 import { ConfigError, EXIT_CONFIG } from '../../src/platform/config/error.ts';
 import { sayOnStderr as say } from '../../src/cli/dev/programs/provide.ts';
 import { Cluster, exitCodeOf, interruption } from '../../test/servers/cluster.ts';
@@ -16,7 +16,7 @@ import { outcomeOf, readOutcome, type Outcome } from './outcome.ts';
 import { writeReport } from './report.ts';
 import { Runner } from './runner.ts';
 import { Servers } from './servers.ts';
-import { tableText } from './words.ts';
+import { setupText, tableText } from './words.ts';
 
 const EXIT_FAILED = 1;
 
@@ -42,16 +42,17 @@ async function measure(plan: Plan, stopped: AbortSignal): Promise<Outcome> {
   const startedAt = new Date().toISOString();
   const cluster = await Cluster.inTemporaryFolder('slo');
   try {
-    const servers = await Servers.start(cluster, plan.nodeArgs, say);
+    const servers = await Servers.start(cluster, plan.members, plan.nodeArgs, say);
     const runner = new Runner(plan, servers, stopped, say);
     const facts = {
       machine: machine(cluster.folder),
       versions: await versionsOf(ROOT, servers.etcdVersion),
     };
     await runner.run();
-    const { isQuick, runs, config, nodeArgs } = plan;
+    const { isQuick, isStretch, members, runs, config, nodeArgs } = plan;
     return outcomeOf({
       ...{ startedAt, endedAt: new Date().toISOString(), isQuick, isInterrupted: stopped.aborted },
+      ...{ isStretch, members, cores: availableParallelism() },
       ...{ runs, config, nodeArgs, profiles: runner.found, ...facts },
     });
   } finally {
@@ -66,7 +67,14 @@ function summaryOf(outcome: Outcome): string {
   const verdict = isQuick
     ? `Smoke test only: no target was judged. ${passed ? 'It works.' : 'SOMETHING IS BROKEN.'}`
     : `${met} of ${verdicts.length} profiles met their targets${passed ? '' : ': FAILED'}.`;
-  return [table, '', ...(isInterrupted ? ['Interrupted: some runs are missing.'] : []), verdict].join('\n');
+  return [
+    setupText(outcome),
+    '',
+    table,
+    '',
+    ...(isInterrupted ? ['Interrupted: some runs are missing.'] : []),
+    verdict,
+  ].join('\n');
 }
 
 try {

@@ -2,6 +2,7 @@
 import { relative, resolve } from 'node:path';
 import { Command, CommanderError } from 'commander';
 import { ConfigError } from '../../src/platform/config/error.ts';
+import { membersOption, type Members } from '../etcd-members.ts';
 import { readSloConfig, type Profile, type QuickSettings } from './config.ts';
 
 export interface Plan {
@@ -11,6 +12,9 @@ export interface Plan {
   readonly profiles: readonly Profile[];
   /** A smoke test: low rates, a few seconds, and no target is judged. */
   readonly isQuick: boolean;
+  /** The stretch goals are judged instead of the service levels. */
+  readonly isStretch: boolean;
+  readonly members: Members;
   readonly out: string;
   /** Node.js flags for the Holdfast processes. */
   readonly nodeArgs: readonly string[];
@@ -26,6 +30,8 @@ interface Flags {
   readonly seconds?: number;
   readonly warmup?: number;
   readonly quick?: true;
+  readonly stretch?: true;
+  readonly members: Members;
   readonly out: string;
   readonly nodeArgs: readonly string[];
   readonly redraw?: string;
@@ -35,11 +41,13 @@ const EXAMPLES = `
 Examples:
   npm run slo
   npm run slo -- --only steady,peak --runs 3 --seconds 10
+  npm run slo -- --members 3
+  npm run slo -- --stretch
   npm run slo -- --quick
 
-It ends with 0 when every target was met, with 1 when one was missed, a run died
-or was not safe, and with 78 when its settings are wrong. docs/reference/slo.md explains
-slo.yaml and the report.`;
+Exits with 0 if every target was met, with 1 if a target was missed or a run died
+or was unsafe, and with 78 if the settings are invalid. docs/reference/slo.md
+explains slo.yaml and the report.`;
 
 function newProgram(root: string): Command {
   const number =
@@ -51,9 +59,11 @@ function newProgram(root: string): Command {
     };
   const words = (text: string): string[] => text.split(/[\s,]+/).filter((word) => word !== '');
   return new Command('slo')
-    .description('Runs the profiles of slo.yaml against etcd and Holdfast, judges them, and writes a report.')
+    .description('Checks the service levels of slo.yaml against etcd and Holdfast, and writes a report.')
     .option('--config <file>', 'profiles and targets', resolve(root, 'loadtest', 'slo.yaml'))
-    .option('--only <profile,…>', 'run only these profiles', words)
+    .option('--only <profile,…>', 'run only these profiles; stretch profiles are allowed too', words)
+    .option('--stretch', 'run all profiles, with the tighter targets of the stretch goals')
+    .addOption(membersOption())
     .option('--runs <n>', 'runs of each profile, interleaved (default: from the file)', number(1, true))
     .option('--seconds <s>', 'measured time of a run (default: from the file)', number(1, false))
     .option('--warmup <s>', 'warm-up before each run (default: from the file)', number(0, false))
@@ -87,10 +97,11 @@ export function readArguments(args: readonly string[], root: string): Task | und
   }
   const out = resolve(flags.out);
   if (flags.redraw !== undefined) return { redraw: resolve(flags.redraw), out };
-  const config = readSloConfig(flags.config);
+  const isStretch = flags.stretch === true;
+  const config = readSloConfig(flags.config, isStretch);
   const isQuick = flags.quick === true;
-  const { only, seconds, warmup, nodeArgs } = flags;
-  const profiles = chosen(config.profiles, only, flags.config)
+  const { seconds, warmup, members, nodeArgs } = flags;
+  const profiles = chosen(config.profiles, flags)
     .map((profile) => (isQuick ? quick(profile, config.quick) : profile))
     .map((profile) => ({
       ...profile,
@@ -100,15 +111,16 @@ export function readArguments(args: readonly string[], root: string): Task | und
   const runs = flags.runs ?? (isQuick ? 1 : config.runs);
   // Reports are shared, so they must not contain absolute paths.
   const shown = relative(root, resolve(flags.config));
-  return { plan: { config: shown, runs, profiles, isQuick, out, nodeArgs } };
+  return { plan: { config: shown, runs, profiles, isQuick, isStretch, members, out, nodeArgs } };
 }
 
-function chosen(
-  profiles: readonly Profile[],
-  only: readonly string[] | undefined,
-  file: string,
-): readonly Profile[] {
-  if (only === undefined) return profiles;
+function chosen(profiles: readonly Profile[], { only, stretch, config: file }: Flags): readonly Profile[] {
+  if (only === undefined) {
+    const selected = profiles.filter((profile) => stretch === true || profile.stretch !== true);
+    if (selected.length === 0)
+      throw new ConfigError(`${file} has only stretch profiles; use --stretch or --only`);
+    return selected;
+  }
   const names = profiles.map(({ name }) => name);
   const unknown = only.find((name) => !names.includes(name));
   if (unknown !== undefined) {

@@ -1,6 +1,7 @@
 /** The results of the gate: the content of slo.json, from which the report is generated. */
 import { readFile } from 'node:fs/promises';
 import { ConfigError } from '../../src/platform/config/error.ts';
+import type { Members } from '../etcd-members.ts';
 import type { Versions } from './facts.ts';
 import { judge, type Verdict } from './judge.ts';
 import type { ProfileRuns } from './records.ts';
@@ -14,6 +15,11 @@ export interface Outcome {
   /** Every profile met its targets. For a quick run: nothing was broken. */
   readonly passed: boolean;
   readonly isQuick: boolean;
+  /** This field and the next two are absent in the results of earlier versions, which used one etcd member. */
+  readonly isStretch?: boolean;
+  readonly members?: Members;
+  /** The cores that were available to the servers and the load. */
+  readonly cores?: number;
   /** A signal stopped the gate before it finished. */
   readonly isInterrupted: boolean;
   /** The requested number of runs per profile. */
@@ -29,7 +35,7 @@ export interface Outcome {
 export type Circumstances = Omit<Outcome, 'format' | 'passed' | 'verdicts'>;
 
 export function outcomeOf(circumstances: Circumstances): Outcome {
-  const verdicts = circumstances.profiles.map(judge);
+  const verdicts = circumstances.profiles.map((found) => judge(found, circumstances.cores));
   const passed =
     !circumstances.isInterrupted &&
     verdicts.every((verdict) => (circumstances.isQuick ? verdict.worked : verdict.met));

@@ -14,6 +14,7 @@ import {
 } from '../../loadtest/report/page.ts';
 import { mebibytes } from '../../loadtest/report/text.ts';
 import { overviewFigures, profileFigures, type Figure } from './figures.ts';
+import { membersText } from '../etcd-members.ts';
 import { median, type Verdict } from './judge.ts';
 import type { Outcome } from './outcome.ts';
 import { isMeasured, type Footprint, type Measurement, type ProfileRuns } from './records.ts';
@@ -23,6 +24,7 @@ import {
   missedText,
   ms,
   percent,
+  setupText,
   targetName,
   targetText,
   timeText,
@@ -32,7 +34,7 @@ import {
 
 /** Replaces an earlier report in `out`. Returns the path of the HTML page. */
 export async function writeReport(outcome: Outcome, out: string): Promise<string> {
-  const cores = Number(new Map(outcome.machine).get('cores'));
+  const cores = outcome.cores ?? Number(new Map(outcome.machine).get('cores'));
   const overview = overviewFigures(outcome.profiles, cores);
   const byProfile = outcome.profiles.map((found) => profileFigures(found, cores));
   const folder = join(out, 'figures');
@@ -50,7 +52,7 @@ export async function writeReport(outcome: Outcome, out: string): Promise<string
 function reportPage(outcome: Outcome, overview: readonly Figure[], byProfile: readonly Figure[][]): string {
   return page({
     title: outcome.isQuick ? 'Holdfast: smoke test of the SLO gate' : 'Holdfast: service levels',
-    intro: introOf(outcome),
+    intro: `${setupText(outcome)}\n\n${introOf(outcome)}`,
     sections: [
       { heading: 'Verdicts', html: verdictTable(outcome) },
       ...(overview.length === 0 ? [] : [{ heading: 'All profiles', html: galleryOf(overview) }]),
@@ -299,10 +301,10 @@ function resources({ profiles }: Outcome): string {
   ].join('\n');
 }
 
-function settings({ config, runs, nodeArgs, versions, startedAt, endedAt }: Outcome): string {
+function settings({ config, runs, nodeArgs, versions, startedAt, endedAt, members = 1 }: Outcome): string {
   return pairs([
     ['Holdfast', `${versions.holdfast}, commit ${versions.commit}`],
-    ['etcd', `${versions.etcd}, one member, fsync on`],
+    ['etcd', `${versions.etcd}, ${membersText(members)}, fsync on`],
     ['Node', versions.node],
     ['Node.js flags', nodeArgs.length === 0 ? 'none' : nodeArgs.join(' ')],
     ['profiles', config],

@@ -84,7 +84,7 @@ export class Runner {
     const shards = [this.servers.endpoints];
     const { result, cpu } = await runCeilingProgram(
       { shards, rate, opsPerFrame, warmupSeconds, seconds },
-      new Map([['etcd', this.servers.etcdPid]]),
+      this.servers.pids(),
       this.deadline(profile),
     );
     return { run, startedAt, result, cpu: Object.fromEntries(cpu), footprint: this.servers.footprint() };
@@ -112,10 +112,6 @@ export class Runner {
   ): Promise<Pick<Measurement, 'result' | 'cpu' | 'footprint' | 'counters'>> {
     const [holdfast] = holdfasts;
     const countersUntilNow = await this.servers.countersFromNow(holdfasts, profile.redis);
-    const pids = new Map([
-      ['holdfast', holdfast.pid],
-      ['etcd', this.servers.etcdPid],
-    ]);
     const { servers, redis, names } = profile;
     const files = servers > 1 && redis && names ? await this.servers.writeNames(holdfasts, names) : {};
     const { result, cpu } = await runLoadDriver(
@@ -125,7 +121,7 @@ export class Runner {
         url: holdfasts.map(({ wsUrl }) => wsUrl).join(','),
         drainSeconds: DRAIN_SECONDS,
       },
-      pids,
+      this.servers.pids(holdfasts),
       this.deadline(profile),
     );
     const counters = await countersUntilNow();

@@ -5,6 +5,7 @@
 import { randomBytes } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { memberPids, type Members } from '../etcd-members.ts';
 import { folderBytes } from '../children.ts';
 import { peakResidentBytes, residentBytes } from '../../loadtest/cpu.ts';
 import { scrapeSum } from '../scrape.ts';
@@ -32,10 +33,11 @@ export class Servers {
   /** Starts etcd. Stopping `cluster` stops all servers. */
   static async start(
     cluster: Cluster,
+    members: Members,
     nodeArgs: readonly string[],
     say: (line: string) => void,
   ): Promise<Servers> {
-    await cluster.startShards(1, { say });
+    await cluster.startShards(1, { members, say });
     say(`etcd ${cluster.shards[0].binary.version}, fsync on, its data in ${cluster.folder}`);
     return new Servers(cluster, nodeArgs);
   }
@@ -48,15 +50,17 @@ export class Servers {
     return this.etcd.endpoints;
   }
 
-  get etcdPid(): number {
-    const { pid } = this.etcd.members[0];
-    if (pid === undefined) throw new Error('etcd has ended');
-    return pid;
+  /** The pids of all servers of a run, by a label that starts with "holdfast", "etcd" or "redis". */
+  pids(holdfasts: readonly HoldfastServer[] = []): Map<string, number> {
+    const pids = new Map(memberPids(this.etcd));
+    for (const [i, { pid }] of holdfasts.entries()) pids.set(i === 0 ? 'holdfast' : `holdfast-${i + 1}`, pid);
+    if (this.redis?.pid !== undefined) pids.set('redis', this.redis.pid);
+    return pids;
   }
 
   /** Throws if etcd or a Holdfast process has exited, and includes Holdfast's last lines of output. */
   checkAlive(holdfasts: readonly HoldfastServer[]): void {
-    if (this.etcd.members[0].pid === undefined) throw new Error('etcd ended during the run');
+    if (this.etcd.members.some(({ pid }) => pid === undefined)) throw new Error('etcd ended during the run');
     const ended = holdfasts.find((holdfast) => !holdfast.isRunning);
     if (ended === undefined) return;
     const words = ended.output.trim().split('\n').slice(-3).join(' · ');
@@ -65,7 +69,7 @@ export class Servers {
 
   /** Restarts members that died, so that one bad run does not fail all later runs. */
   async restartEtcd(): Promise<void> {
-    await this.etcd.members[0].start();
+    await Promise.all(this.etcd.members.map((member) => member.start()));
   }
 
   /** The report takes its counters and memory usage from the first process. */
@@ -107,12 +111,13 @@ export class Servers {
     return { namesFile, ownersFile };
   }
 
+  /** Reports the first etcd member, because all members store the same data. */
   footprint(holdfast?: HoldfastServer): Footprint {
     const member = join(this.cluster.dataFolder(0), 'm0', 'data', 'member');
     return {
       databaseBytes: folderBytes(join(member, 'snap')),
       logBytes: folderBytes(join(member, 'wal')),
-      etcdMemoryBytes: residentBytes(this.etcdPid),
+      etcdMemoryBytes: residentBytes(memberPids(this.etcd)[0][1]),
       ...(holdfast === undefined ? {} : { holdfastMemoryBytes: peakResidentBytes(holdfast.pid) }),
     };
   }

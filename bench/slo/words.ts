@@ -1,4 +1,7 @@
 /** Formats figures and verdicts for the terminal and the report. */
+import { membersText } from '../etcd-members.ts';
+import type { Saturation } from './cores.ts';
+import type { Outcome } from './outcome.ts';
 import type { TargetName } from './config.ts';
 import { isLeast, type Check, type Figures, type Verdict } from './judge.ts';
 
@@ -39,7 +42,7 @@ export function targetText({ target, bound }: Pick<Check, 'target' | 'bound'>): 
 }
 
 /** Describes each missed target with its measured value. */
-export function missedText({ checks, died, unsafe }: Verdict): string[] {
+export function missedText({ checks, died, unsafe, saturation }: Verdict): string[] {
   return [
     ...(unsafe > 0
       ? [`NOT SAFE: ${unsafe} violations (two holders, or a fencing token that did not rise)`]
@@ -48,7 +51,17 @@ export function missedText({ checks, died, unsafe }: Verdict): string[] {
     ...checks
       .filter((check) => !check.met)
       .map((check) => `${targetText(check)} (${valueText(check.target, check.measured)})`),
+    ...(saturation === undefined ? [] : [saturationText(saturation)]),
   ];
+}
+
+function saturationText({ available, used, needed }: Saturation): string {
+  return `the CPUs were saturated (${used.toFixed(2)} of ${available} cores); this load needs about ${needed} cores`;
+}
+
+/** What was judged, and on which etcd. */
+export function setupText({ isStretch, members = 1 }: Pick<Outcome, 'isStretch' | 'members'>): string {
+  return `${isStretch ? 'Stretch goals' : 'Service levels'} on ${membersText(members)}.`;
 }
 
 /** "met" or "MISSED"; for a quick run, "works" or "BROKEN". */

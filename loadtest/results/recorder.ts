@@ -45,6 +45,8 @@ export class Recorder {
   private totalCut = 0;
   private totalUnsent = 0;
   private totalFailed = 0;
+  /** Ops of the measured time that failed or were lost with a connection. */
+  private measuredErrors = 0;
 
   /**
    * @param onSecond called at the end of every second, including the warm-up, where `atSeconds` is 0 or less
@@ -129,8 +131,10 @@ export class Recorder {
   }
 
   failed(code: string, intendedAt: number, now: number): void {
-    if (this.isMeasured(intendedAt))
+    if (this.isMeasured(intendedAt)) {
       this.totalFailures.recordValueWithCount(microseconds(now - intendedAt), 1);
+      this.measuredErrors++;
+    }
     this.second.errors++;
     this.totalFailed++;
     this.errors.set(code, (this.errors.get(code) ?? 0) + 1);
@@ -143,6 +147,7 @@ export class Recorder {
 
   cut(intendedAt: number, ops: number): void {
     if (intendedAt >= this.from) this.totalCut += ops;
+    if (this.isMeasured(intendedAt)) this.measuredErrors += ops;
   }
 
   /** Errors so far. */
@@ -175,6 +180,7 @@ export class Recorder {
       cut: this.totalCut,
       unsent: this.totalUnsent,
       errors: Object.fromEntries(this.errors),
+      unmeasuredErrors: this.unmeasuredErrors(open),
       refusals: Object.fromEntries(this.rejections),
       safety,
       latency: latencyOf(all),
@@ -187,6 +193,12 @@ export class Recorder {
       fromWallMs: performance.timeOrigin + this.from,
       toWallMs: performance.timeOrigin + this.to,
     };
+  }
+
+  private unmeasuredErrors(open: number): number {
+    const unsettled = this.totalOffered - this.totalUnsent - this.totalResponses - this.measuredErrors;
+    const measuredOpen = Math.min(open, unsettled);
+    return this.totalFailed + this.totalCut + open - this.measuredErrors - measuredOpen;
   }
 
   private isMeasured(intendedAt: number): boolean {

@@ -41,6 +41,11 @@ export interface LoadResult {
   readonly cut: number;
   readonly unsent: number;
   readonly errors: Readonly<Record<string, number>>;
+  /**
+   * How many of `errors`, `cut` and `unanswered` belong to ops that were due outside the measured time, for
+   * example during the warm-up. Absent in the results of earlier versions.
+   */
+  readonly unmeasuredErrors?: number;
   /** Expected rejections, such as `lock_held`, by code. They are included in `answered`. */
   readonly refusals: Readonly<Record<string, number>>;
   readonly safety: Safety;
@@ -85,6 +90,7 @@ export function mergeResults(results: readonly LoadResult[]): LoadResult {
     cut: sum((r) => r.cut),
     unsent: sum((r) => r.unsent),
     errors: mergeCounts(results.map((r) => r.errors)),
+    unmeasuredErrors: sum((r) => r.unmeasuredErrors ?? 0),
     refusals: mergeCounts(results.map((r) => r.refusals)),
     safety: mergeSafety(results.map((r) => r.safety)),
     latency: mergeLatencies(results.map((r) => r.latency)),
@@ -110,6 +116,11 @@ export function mergeSafety(parts: readonly Safety[]): Safety {
 /** The number of ops that failed, were lost or got no response. */
 export function errorsOf({ errors, unanswered, cut, unsent }: LoadResult): number {
   return Object.values(errors).reduce((sum, count) => sum + count, unanswered + cut + unsent);
+}
+
+/** Like `errorsOf`, but only for the ops that were due in the measured time. */
+export function measuredErrorsOf(result: LoadResult): number {
+  return errorsOf(result) - (result.unmeasuredErrors ?? 0);
 }
 
 /** The number of errors plus safety violations. */

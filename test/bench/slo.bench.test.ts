@@ -62,6 +62,7 @@ test.skipIf(etcdMissing)(
     expect(stdout).toMatch(/^steady .* works$/m);
     expect(stdout).toMatch(/^ {2}its ceiling /m);
     expect(stdout).toContain('no target was judged');
+    expect(stdout).toContain('Service levels on one etcd member.');
 
     const found = JSON.parse(await readFile(join(folder.path, 'slo.json'), 'utf8'));
     expect(found).toMatchObject({
@@ -116,7 +117,7 @@ test.skipIf(etcdMissing)(
     const config = join(folder.path, 'slo.yaml');
     await writeFile(config, IMPOSSIBLE);
     const out = join(folder.path, 'missed');
-    const { code, stdout } = await gate('--config', config, '--out', out);
+    const { code, stdout } = await gate('--config', config, '--members', '3', '--out', out);
     expect(code).toBe(1);
     expect(stdout).toMatch(/^hopeless .* MISSED$/m);
     expect(stdout).toMatch(/hopeless: P50 ≤ 0\.001 ms \(\d+\.\d\d ms\)/);
@@ -124,6 +125,10 @@ test.skipIf(etcdMissing)(
     expect(stdout).not.toContain('hand-off');
     expect(stdout).toContain('0 of 1 profiles met their targets: FAILED');
     expect(await readFile(join(out, 'slo.html'), 'utf8')).toContain('hopeless: MISSED');
+    expect(stdout).toContain('on a quorum of three etcd members');
+    const { members, profiles } = JSON.parse(await readFile(join(out, 'slo.json'), 'utf8'));
+    expect(members).toBe(3);
+    expect(profiles[0].runs[0].cpu['etcd-3'].total).toBeGreaterThan(0);
   },
   180_000,
 );
@@ -155,6 +160,6 @@ test.skipIf(etcdMissing)(
 test('invalid settings exit with their own code', async () => {
   const { code, stderr } = await gate('--only', 'nothing');
   expect(code).toBe(EXIT_CONFIG);
-  expect(stderr).toContain('has no profile nothing; allowed: steady, peak');
+  expect(stderr).toContain('has no profile nothing; allowed: steady, busy, peak');
   expect(existsSync(join(folder.path, 'nothing'))).toBe(false);
 });

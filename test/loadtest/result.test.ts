@@ -1,6 +1,12 @@
 import { expect, test } from 'vitest';
 import { Recorder } from '../../loadtest/results/recorder.ts';
-import { latencyOf, mergeLatencies, mergeResults, newHistogram } from '../../loadtest/results/result.ts';
+import {
+  latencyOf,
+  mergeLatencies,
+  measuredErrorsOf,
+  mergeResults,
+  newHistogram,
+} from '../../loadtest/results/result.ts';
 import type { Second } from '../../loadtest/results/timeline.ts';
 
 const SAFE = { twoHolders: 0, fallingFences: 0, examples: [] };
@@ -96,6 +102,25 @@ test('processes that are stopped in the same second share their last timeline en
     [1, 0],
     [1.302, 10],
   ]);
+});
+
+test('errors of ops that were due outside the measured time are counted separately', () => {
+  const one = recorder();
+  one.start(0, 1_000, 3_000);
+  one.offered(500, 100);
+  for (let i = 0; i < 90; i++) one.failed('overloaded', 500, 1_500);
+  one.offered(1_500, 10);
+  one.responded(1, 1_500, 1_501, 4);
+  one.failed('overloaded', 1_500, 1_501);
+  one.cut(1_500, 2);
+  one.unsent(2_000, 5);
+  one.offered(3_100, 7);
+  one.cut(3_100, 7);
+  // Ten ops of the warm-up and three of the measured time never got a response.
+  const result = one.result(13, SAFE);
+  expect(result).toMatchObject({ errors: { overloaded: 91 }, cut: 9, unanswered: 13 });
+  expect(measuredErrorsOf(result)).toBe(1 + 2 + 5 + 3);
+  expect(measuredErrorsOf(mergeResults([result, result]))).toBe(22);
 });
 
 test('a stopped run reports the time until it was stopped', () => {

@@ -20,7 +20,7 @@ export const ETCD_LOCK: Alternative = {
   locksPerBlock: 1,
   concurrencies: [1, 8, 64, 256],
   target: 100,
-  start: (folder) => startOneEtcd(folder),
+  start: startOneEtcd,
 };
 
 export async function connect(target: unknown, shape: Shape): Promise<LockClient> {

@@ -16,7 +16,7 @@ export const ETCD3: Alternative = {
   client: 'etcd3',
   locksPerBlock: 1,
   concurrencies: [1, 8, 64, 256],
-  start: (folder) => startOneEtcd(folder),
+  start: startOneEtcd,
 };
 
 export async function connect(target: unknown, shape: Shape): Promise<LockClient> {

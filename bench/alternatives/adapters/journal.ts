@@ -4,25 +4,29 @@
  */
 import { openEtcdStore } from '../../../src/storage/etcd/store.ts';
 import { Cluster } from '../../../test/servers/cluster.ts';
+import { leaderOf } from '../../../test/servers/etcd.ts';
+import { memberPids, type Members } from '../../etcd-members.ts';
 import { Chain, type Arrivals } from '../../ceiling/chain.ts';
 import type { LockClient, Alternative, Shape, RunningAlternative } from '../alternative.ts';
 
 const LEASE_MS = 600_000;
 
 interface Target {
+  /** The leader, so that clients with a single connection don't pay for an extra hop. */
   readonly endpoint: string;
 }
 
-/** One etcd with fsync and the settings that Holdfast's own has. `settings` are added. */
+/** Starts one etcd cluster with fsync, configured as for Holdfast, plus `settings`. */
 export async function startOneEtcd(
   folder: string,
+  members: Members,
   settings: readonly (readonly [string, string])[] = [],
 ): Promise<RunningAlternative> {
   const cluster = new Cluster(folder);
-  await cluster.startShards(1, { settings });
+  await cluster.startShards(1, { members, settings });
   const [etcd] = cluster.shards;
-  const target: Target = { endpoint: etcd.endpoints[0] };
-  return { pids: new Map([['etcd', etcd.members[0].pid!]]), target, stop: () => cluster.stop() };
+  const target: Target = { endpoint: (await leaderOf(etcd)).url };
+  return { pids: new Map(memberPids(etcd)), target, stop: () => cluster.stop() };
 }
 
 export const JOURNAL: Alternative = {

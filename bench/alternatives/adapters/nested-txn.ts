@@ -44,7 +44,7 @@ export const NESTED_TXN: Alternative = {
   locksPerBlock: LOCKS_PER_TXN,
   concurrencies: [1, 2, 4, 8],
   target: 5,
-  start: (folder) => startOneEtcd(folder, SETTINGS),
+  start: (folder, members) => startOneEtcd(folder, members, SETTINGS),
 };
 
 class NestedTxnClient implements LockClient {

@@ -10,6 +10,7 @@ import {
   guaranteeCells,
   verdicts,
 } from '../../../bench/alternatives/table.ts';
+import { AGAINST_RELEASE, releaseVerdicts } from '../../../bench/alternatives/release.ts';
 import { measured, runs } from './figures.ts';
 import { median } from '../../../loadtest/results/median.ts';
 
@@ -107,4 +108,18 @@ test('the front ends are compared in pairs, with the server CPU time per op', ()
     expect.stringMatching(/^MISSED .*1\.20 ×/),
     ...Array.from({ length: 4 }, () => expect.stringMatching(/^not judged/)),
   ]);
+});
+
+test("this version is compared with the release by rate and by the worker's CPU time per op", () => {
+  const of = (key: string, rate: number, workerCores?: number) => ({
+    ...runs('holdfast', [rate], { saturated: [measured(rate, { workerCores })] }),
+    peer: AGAINST_RELEASE.find((one) => one.key === key)!,
+  });
+  const all = [of('holdfast', 500_000, 0.5), of('release', 300_000, 0.9), of('ceiling', 1_000_000)];
+  expect(releaseVerdicts(figuresOf(all, REFERENCE))).toEqual([
+    'met     worker CPU time per op in µs ≤ 0.4 × release: 0.33 × (1.00 and 3.00)',
+    'MISSED  ops/s ≥ 2 × release: 1.67 × (500000 and 300000)',
+    'met     ops/s ≥ 0.45 × ceiling: 0.50 × (500000 and 1000000)',
+  ]);
+  expect(releaseVerdicts(figuresOf(all.slice(0, 2), REFERENCE))[2]).toMatch(/^not judged/);
 });

@@ -170,6 +170,37 @@ describe('a profile', () => {
   });
 });
 
+test('errors outside the measured time do not count towards the error rate, but break a quick run', () => {
+  const runs = [newRun({ errors: { overloaded: 900 }, unmeasuredErrors: 900 })];
+  expect(judge(newFound({ runs }))).toMatchObject({ errors: 0, errorRate: 0, met: true, worked: false });
+});
+
+describe('saturated CPUs', () => {
+  const used = (total: number) => ({ total, main: 0.1, others: [total - 0.1] });
+  /** Together with the 0.2 cores of the load, 1.9 cores. */
+  const cpu = { holdfast: used(0.8), 'holdfast-2': used(0.2), etcd: used(0.4), 'etcd-2': used(0.3) };
+  const found = (result: Parameters<typeof newRun>[0]) => newFound({ runs: [{ ...newRun(result), cpu }] });
+
+  test('are reported with the cores that the whole rate would need', () => {
+    const verdict = judge(found({ achieved: 250 }), 2);
+    expect(verdict.met).toBe(false);
+    expect(missedText(verdict).at(-1)).toBe(
+      'the CPUs were saturated (1.90 of 2 cores); this load needs about 5 cores',
+    );
+    expect(judge(found({ latency: latencies(9, 9, 9) }), 2).saturation?.needed).toBe(3);
+  });
+
+  test('are estimated from the rate of the profile if errors lowered the offered rate', () => {
+    const verdict = judge(found({ offered: 300, achieved: 125, errors: { overloaded: 350 } }), 2);
+    expect(verdict.saturation?.needed).toBe(10);
+  });
+
+  test('are not reported if the targets were met or cores were idle', () => {
+    expect(judge(found({}), 2).saturation).toBeUndefined();
+    expect(judge(found({ achieved: 250 }), 4).saturation).toBeUndefined();
+  });
+});
+
 test('a quick run tolerates missed targets, but not failed ops', () => {
   const slow = judge(newFound({ runs: [newRun({ latency: latencies(50, 60, 70) })] }));
   expect([slow.met, slow.worked, verdictText(slow, true), verdictText(slow, false)]).toEqual([

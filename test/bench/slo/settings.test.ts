@@ -36,8 +36,37 @@ function planOf(...args: string[]): Plan {
   return task.plan;
 }
 
-test('the file of the project has the profiles and targets that the service is judged by', () => {
-  const { profiles, runs } = readSloConfig(FILE);
+test('by default the gate checks the five service levels', () => {
+  const { profiles, runs, members } = planOf('--config', FILE);
+  const all = { achieved: 0.99, errorRate: 0.0001 };
+  expect(profiles.map(({ name, rate, targets }) => [name, rate, targets])).toEqual([
+    ['steady', 66_667, { ...all, p50Ms: 7, p95Ms: 25 }],
+    ['busy', 200_000, { ...all, p50Ms: 10, p95Ms: 50 }],
+    ['peak', 600_000, { ...all, p95Ms: 50 }],
+    ['mixed', 600_000, { ...all, p95Ms: 50 }],
+    ['cached-cluster', 1_000, { ...all, cachedP50Ms: 1, cacheHits: 0.8 }],
+  ]);
+  expect(members).toBe(1);
+  // Leave four of the ten minutes for starting servers and draining overloaded runs.
+  const loads = profiles.map(
+    ({ seconds, warmupSeconds, ceiling }) => (seconds + warmupSeconds) * (ceiling ? 2 : 1),
+  );
+  expect(runs * loads.reduce((sum, seconds) => sum + seconds)).toBeLessThanOrEqual(360);
+});
+
+test('--only accepts stretch profiles, and --stretch runs all profiles', () => {
+  expect(planOf('--config', FILE, '--only', 'summit,steady').profiles).toMatchObject([
+    { name: 'steady', targets: { p95Ms: 25, errorRate: 0.0001 } },
+    { name: 'summit', targets: { p95Ms: 25, errorRate: 0 } },
+  ]);
+  expect(planOf('--config', FILE, '--stretch').profiles.map(({ name }) => name)).toEqual([
+    ...['steady', 'busy', 'peak', 'mixed', 'cached-cluster', 'summit', 'renew', 'reads'],
+    ...['contended', 'hot', 'small', 'sockets', 'cached'],
+  ]);
+});
+
+test('--stretch has the tighter targets and longer runs', () => {
+  const { profiles, runs } = readSloConfig(FILE, true);
   const byName = new Map(profiles.map((profile) => [profile.name, profile]));
   expect(runs).toBe(5);
   for (const profile of profiles) {
@@ -89,6 +118,7 @@ describe('a file', () => {
     ['f: targets.achieved is 99; allowed: a number from 0 to 1', (c) => (c.targets.achieved = 99)],
     ['f: profiles is {}; allowed: at least one profile', (c) => (c.profiles = {})],
     ['f: profiles.one.ceiling is', (c) => (c.profiles.one.targets.overCeilingP50Ms = 1)],
+    ['f: profiles.two.ceiling is', (c) => (c.profiles.two.stretchTargets = { overCeilingP50Ms: 1 })],
     ['f: runs is missing; allowed: a whole number above 0', (c) => delete c.runs],
     ['f: one is measured for less than a second', (c) => (c.profiles.one.seconds = 0.5)],
   ])('that is invalid is rejected: %s', (message, change) => {
@@ -131,6 +161,7 @@ describe('the command line', () => {
     [['--only', ','], '--only names no profile'],
     [['--runs', '1.5'], '1.5 is not a whole number of 1 or more'],
     [['--seconds', '0.5'], '0.5 is not a number of 1 or more'],
+    [['--members', '2'], 'Allowed: 1 or 3'],
     [['--fast'], "unknown option '--fast'"],
     [['--config', '/nowhere/slo.yaml'], '/nowhere/slo.yaml: the SLO file cannot be read'],
     [['extra'], 'too many arguments'],

@@ -1,7 +1,8 @@
 /** Holdfast as one process with default settings, on one etcd shard with fsync. */
 import { Cluster } from '../../../../test/servers/cluster.ts';
 import type { ServerOptions } from '../../../../test/servers/holdfast.ts';
-import { provideRelease, RELEASE } from '../../../../test/servers/release.ts';
+import { provideRelease, RELEASE, RELEASES } from '../../../../test/servers/release.ts';
+import { memberPids, type Members } from '../../../etcd-members.ts';
 import type { Alternative, Guarantees, RunningAlternative } from '../../alternative.ts';
 
 const GUARANTEES: Guarantees = {
@@ -13,17 +14,15 @@ const GUARANTEES: Guarantees = {
 
 async function startVersion(
   folder: string,
+  members: Members,
   options: Pick<ServerOptions, 'program' | 'args'> = {},
 ): Promise<RunningAlternative> {
   const cluster = new Cluster(folder);
   try {
-    await cluster.startShards(1);
+    await cluster.startShards(1, { members });
     const server = await cluster.startHoldfast(options);
     return {
-      pids: new Map([
-        ['holdfast', server.pid],
-        ['etcd', cluster.shards[0].members[0].pid!],
-      ]),
+      pids: new Map([['holdfast', server.pid], ...memberPids(cluster.shards[0])]),
       target: { url: server.url, wsUrl: server.wsUrl },
       stop: () => cluster.stop(),
     };
@@ -33,9 +32,12 @@ async function startVersion(
   }
 }
 
-const start = (folder: string): Promise<RunningAlternative> => startVersion(folder);
-const startRelease = async (folder: string): Promise<RunningAlternative> =>
-  startVersion(folder, { program: (await provideRelease()).path });
+const start: Alternative['start'] = startVersion;
+
+function startRelease(commit: string, args: readonly string[] = []): Alternative['start'] {
+  return async (folder, members) =>
+    startVersion(folder, members, { program: (await provideRelease(commit)).path, args });
+}
 
 const SOCKETS = 'binary WebSocket, 8 sockets';
 
@@ -88,7 +90,7 @@ export const NODE_FRONT: readonly Alternative[] = HOLDFAST.map((peer) => ({
   ...peer,
   key: peer.key.replace('holdfast', 'node'),
   name: peer.name.replace('Holdfast', '--front node'),
-  start: (folder) => startVersion(folder, { args: ['--front', 'node'] }),
+  start: (folder, members) => startVersion(folder, members, { args: ['--front', 'node'] }),
 }));
 
 /** Version 0.1.0, as the baseline of `--fronts`. */
@@ -98,5 +100,19 @@ export const RELEASED: readonly Alternative[] = HOLDFAST.filter(
   ...peer,
   key: peer.key.replace('holdfast', 'release'),
   name: peer.name.replace('Holdfast', `release ${RELEASE}`),
-  start: startRelease,
+  start: startRelease(RELEASE),
 }));
+
+const LATEST = RELEASES.at(-1)!;
+const ONE_WORKER = ['--workers', '1'];
+
+/** This version and the latest release. Each has one worker, which is then its busiest other thread. */
+export const THIS_AND_LATEST: readonly Alternative[] = [
+  { ...HOLDFAST[0], start: (folder, members) => startVersion(folder, members, { args: ONE_WORKER }) },
+  {
+    ...HOLDFAST[0],
+    key: 'release',
+    name: `release ${LATEST}, frames of 64`,
+    start: startRelease(LATEST, ONE_WORKER),
+  },
+];
