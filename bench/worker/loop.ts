@@ -122,6 +122,7 @@ class Bed {
   private responses = 0;
   private feed!: Feed;
   private sent = 0;
+  private onResponses = (): void => {};
   private readonly openOps: number;
 
   constructor(openOps: number) {
@@ -163,6 +164,7 @@ class Bed {
       const end = at + 8 + view.getUint32(at + 4, true);
       for (at += 8; at < end; at += view.getUint16(at, true)) this.responses++;
     }
+    this.onResponses();
   }
 
   send(kind: Kind, n: number): void {
@@ -182,7 +184,9 @@ class Bed {
         next(this.sent / OPS_A_BATCH);
         this.sent += OPS_A_BATCH;
       }
-      await new Promise<void>((resolve) => setImmediate(resolve));
+      // Polling while all ops are in flight would count as CPU time of the worker.
+      const isFull = this.sent - this.responses >= this.openOps;
+      await new Promise<void>((resolve) => (isFull ? (this.onResponses = resolve) : setImmediate(resolve)));
     }
     const used = process.cpuUsage(cpu);
     const ops = this.responses - before;

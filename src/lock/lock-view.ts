@@ -28,12 +28,14 @@ export function* holdersOf(slot: Slot, row: number): IterableIterator<number> {
 
 /** The oldest visible holder of the lock of `row`, 0 = none. */
 export function oldestHolder(slot: Slot, row: number): number {
+  if (!slot.claims.isContended(row)) return row !== 0 && isVisible(slot, row) ? row : 0;
   for (const holder of holdersOf(slot, row)) return holder;
   return 0;
 }
 
 /** The number of visible holders of the lock of `row`. */
 export function countHolders(slot: Slot, row: number): number {
+  if (!slot.claims.isContended(row)) return oldestHolder(slot, row) === 0 ? 0 : 1;
   let count = 0;
   for (const holder of holdersOf(slot, row)) count += holder === 0 ? 0 : 1;
   return count;

@@ -31,8 +31,6 @@ export class Outcome {
   /** Effects were written. */
   changed = false;
 
-  /** True if any of the fields below may be set. */
-  hasMore = false;
   /** Acquire: its place in the queue (1 = next); 0 = it does not wait. */
   queued = 0;
   /** Force, stubEnd: the number of claims that ended. */
@@ -61,12 +59,6 @@ export class Outcome {
     this.armable = false;
     this.current = false;
     this.changed = false;
-    if (this.hasMore) this.resetMore();
-  }
-
-  /** The fields that ops on plain locks never set. */
-  private resetMore(): void {
-    this.hasMore = false;
     this.queued = 0;
     this.released = 0;
     this.holders = 0;

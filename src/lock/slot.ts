@@ -3,8 +3,8 @@
  * the counter that numbers all effects. The fencing token of a grant is the number
  * of its effect, so tokens rise as long as the counter is kept.
  *
- * An op on a plain lock touches little memory besides the row itself, because the
- * objects of thousands of slots do not fit into the CPU cache (docs/internals/decisions.md).
+ * The numbers that a plain op needs are accessors for the slot's summary
+ * (lock/table/slot-summary.ts), so the worker's fast path can use them without this object.
  */
 import { LIMITS } from '../platform/limits.ts';
 import { viewOf } from '../platform/byte-ranges.ts';
@@ -15,12 +15,21 @@ import { EndedTokens } from './table/ended-tokens.ts';
 import { latin1 } from './table/latin1.ts';
 import type { SessionSlot } from './outcome.ts';
 import { RowFlag } from './table/row-kinds.ts';
+import { SummaryField, SummaryFlag } from './table/slot-summary.ts';
 import type { Waiter } from './waiter.ts';
 
 /** Approximate bytes of a claim in a checkpoint without its texts, of an ended token, and of the rest. */
 const CLAIM_BYTES = 18;
 const ENDED_BYTES = 11;
 const FRAME_BYTES = 32;
+
+const { COUNTER, CHANGED_IN, SERVED_FROM, FLAGS } = SummaryField;
+const { EXTRAS, CLEAN } = SummaryFlag;
+
+/** The largest `sizeBytes` that a slot with these rows can have, however many ended tokens it remembers. */
+export function sizeBytesBound(rows: number, textBytes: number): number {
+  return FRAME_BYTES + rows * CLAIM_BYTES + textBytes + 2 * LIMITS.endedTokensMax * ENDED_BYTES;
+}
 
 /**
  * The watched keys (latin1), with the data that the worker keeps for each. `count`
@@ -72,10 +81,6 @@ class Extras {
 
 export class Slot extends ClaimTable {
   readonly number: number;
-  /** The number of the last effect, 0 = none yet. */
-  counter = 0;
-  /** The counter when this worker began to serve the slot: it does not know when earlier claims were granted. */
-  servedFrom = 0;
   /** Shared with the other slots of the arena. This slot's tokens are those of its table. */
   readonly ended: EndedTokens;
   private maybeExtras: Extras | undefined;
@@ -89,6 +94,41 @@ export class Slot extends ClaimTable {
     super(arena);
     this.number = number;
     this.ended = this.arena.endedTokens(endedKeepMs);
+    this.setClean(true);
+  }
+
+  /** The number of the last effect, 0 = none yet. */
+  get counter(): number {
+    return this.summary.getFloat64(this.summaryAt + COUNTER, true);
+  }
+  set counter(number: number) {
+    this.summary.setFloat64(this.summaryAt + COUNTER, number, true);
+  }
+
+  /** The counter when this worker began to serve the slot. The grant times of earlier claims are unknown. */
+  get servedFrom(): number {
+    return this.summary.getFloat64(this.summaryAt + SERVED_FROM, true);
+  }
+  set servedFrom(number: number) {
+    this.summary.setFloat64(this.summaryAt + SERVED_FROM, number, true);
+  }
+
+  /** The number of the worker's round that has the slot's last effect. */
+  get changedIn(): number {
+    return this.summary.getFloat64(this.summaryAt + CHANGED_IN, true);
+  }
+  set changedIn(round: number) {
+    this.summary.setFloat64(this.summaryAt + CHANGED_IN, round, true);
+  }
+
+  /** Records whether the slot has had no effect since its last checkpoint began. */
+  setClean(isClean: boolean): void {
+    this.setSummaryFlag(CLEAN, isClean);
+  }
+
+  private setSummaryFlag(flag: number, isSet: boolean): void {
+    const flags = this.summary.getInt32(this.summaryAt + FLAGS, true);
+    this.summary.setInt32(this.summaryAt + FLAGS, isSet ? flags | flag : flags & ~flag, true);
   }
 
   /**
@@ -101,7 +141,9 @@ export class Slot extends ClaimTable {
 
   /** Data that only few rows have. Created on first use, so check `hasExtras` first. */
   get extras(): Extras {
-    return (this.maybeExtras ??= new Extras());
+    if (this.maybeExtras !== undefined) return this.maybeExtras;
+    this.setSummaryFlag(EXTRAS, true);
+    return (this.maybeExtras = new Extras());
   }
 
   get hasExtras(): boolean {
@@ -172,8 +214,12 @@ export class Slot extends ClaimTable {
 
   /** Approximate size of a checkpoint of this slot. */
   get sizeBytes(): number {
+    return FRAME_BYTES + this.count * CLAIM_BYTES + this.textBytes + this.endedBytes;
+  }
+
+  /** The part of `sizeBytes` that is ended tokens. */
+  get endedBytes(): number {
     const keyed = this.maybeExtras === undefined ? 0 : this.maybeExtras.endedKeyed.count(0);
-    const ended = this.ended.count(this.tableIndex) + keyed;
-    return FRAME_BYTES + this.count * CLAIM_BYTES + this.textBytes + ended * ENDED_BYTES;
+    return (this.ended.count(this.tableIndex) + keyed) * ENDED_BYTES;
   }
 }

@@ -30,7 +30,8 @@ import { respondWithTop } from './activity/top-response.ts';
 import type { WorkerMessage, WorkerQuotas, ProcessIdentity, SocketCounts } from './channel/messages.ts';
 import type { UndecidedOps } from './undecided-ops.ts';
 import { Rejected } from './channel/rejected.ts';
-import { BatchBytes, readRecord, recordBytes, writeRecord } from './channel/op-record.ts';
+import { BatchBytes, readRecord, recordBytes, sizeAt, slotAt, writeRecord } from './channel/op-record.ts';
+import { NOT_SERVED, ServedSlots } from './fast-path/served-slots.ts';
 import type { WorkerHost } from './worker-host.ts';
 import { Quotas } from './quotas.ts';
 import { ShardWorker } from './shard-worker.ts';
@@ -84,6 +85,7 @@ export class WorkerLoop implements WorkerHost {
   /** Requests that were refused with `lock_held`. */
   readonly rejected = new Rejected();
   readonly activity: Activity;
+  readonly served: ServedSlots;
   readonly delivery: Delivery;
   readonly buffers = new Buffers();
   readonly homes = new HomePlan();
@@ -91,8 +93,6 @@ export class WorkerLoop implements WorkerHost {
 
   private readonly dependencies: WorkerDependencies;
   readonly shards: ShardWorker[];
-  /** The slots that this worker serves, by number. */
-  private readonly ownedSlots: (OwnedSlot | undefined)[];
   /** Slots given to other terms, until the last answers about them have left. */
   private readonly frozen = new Map<number, { readonly owned: OwnedSlot; readonly shard: ServingShard }>();
   /** By the number that the timing wheel has for the arena. */
@@ -142,7 +142,7 @@ export class WorkerLoop implements WorkerHost {
     this.cacheConnection = dependencies.cacheConnection ?? 0;
     this.hasTrail = dependencies.hasTrail;
     this.trailsRenewals = dependencies.trailsRenewals ?? false;
-    this.ownedSlots = new Array<OwnedSlot | undefined>(dependencies.slots).fill(undefined);
+    this.served = new ServedSlots(dependencies.slots);
     this.wheel = new TimingWheel(this.clock.now());
     this.activity = new Activity(this.clock);
     this.delivery = new Delivery(this);
@@ -165,8 +165,9 @@ export class WorkerLoop implements WorkerHost {
     const batch = new BatchBytes(buffer, length);
     const now = this.clock.now();
     const { op } = this;
+    for (const { intake } of this.shards) intake.beginBatch(batch, now);
     let isFree = true;
-    for (let at = 0; at < length;) {
+    for (let at = this.decideFast(batch, 0, seen); at < length; at = this.decideFast(batch, at, seen)) {
       if (this.keepRest(batch, at, seen)) {
         isFree = false;
         break;
@@ -177,9 +178,9 @@ export class WorkerLoop implements WorkerHost {
         this.takeList(now);
         continue;
       }
-      const owned = this.ownedSlots[op.slot];
-      if (owned === undefined || owned.announcement > seen) this.bounceOne(op);
-      else owned.shard!.intake.take(op, owned, now);
+      const shard = this.served.shardSeenBy(op.slot, seen);
+      if (shard === NOT_SERVED) this.bounceOne(op);
+      else this.shards[shard].intake.take(op, this.served.owned[op.slot]!, now);
     }
     if (isFree) this.buffers.give(buffer);
     for (const shard of this.shards) shard.sendDue();
@@ -192,6 +193,18 @@ export class WorkerLoop implements WorkerHost {
     this.dependencies.onProgress();
   }
 
+  /** Decides the records from `from` on until the fast path declines one. Returns that record's offset. */
+  private decideFast(batch: BatchBytes, from: number, seen: number): number {
+    const { served, shards } = this;
+    let at = from;
+    for (; at < batch.length; at += sizeAt(batch, at)) {
+      const shard = served.shardSeenBy(slotAt(batch, at), seen);
+      if (shard === NOT_SERVED || !shards[shard].intake.fastPath.decide(at)) break;
+      this.received++;
+    }
+    return at;
+  }
+
   tellDecided(): void {
     let waiting = 0;
     for (const { intake } of this.shards) waiting += intake.waiting;
@@ -200,7 +213,8 @@ export class WorkerLoop implements WorkerHost {
 
   /** Answers `op`, which asks for a page of a listing, or for the busiest locks. */
   private takeList(now: number): void {
-    const { op, activity, longestHeld, ownedSlots } = this;
+    const { op, activity, longestHeld } = this;
+    const ownedSlots = this.served.owned;
     const { intake, ownedSlots: ofShard } = this.shards[op.hash];
     const query = readTopQuery(op);
     if (query === undefined)
@@ -236,7 +250,7 @@ export class WorkerLoop implements WorkerHost {
   setQuotas(quotas: WorkerQuotas['quotas']): void {
     const elsewhere = this.quotas?.elsewhere;
     this.quotas = quotas.length === 0 ? undefined : new Quotas(quotas, elsewhere);
-    for (const owned of this.ownedSlots) owned?.slot.claims.countIn(this.quotas?.usage);
+    for (const owned of this.served.owned) owned?.slot.claims.countIn(this.quotas?.usage);
     if (this.quotas === undefined) this.exchange.stop();
     else this.exchange.start();
   }
@@ -362,18 +376,17 @@ export class WorkerLoop implements WorkerHost {
     const owned = arenaSlots.ownedSlots[arenaSlots.arena.tableOf(row)];
     if (owned === undefined) return;
     const again = owned.shard!.expire(owned, row, now);
-    if (again !== 0 && again !== Infinity) this.scheduleRow(owned, row, again);
+    if (again !== 0 && again !== Infinity) this.scheduleRow(owned.slot.arena, row, again);
   }
 
   /** Sets the timer of the row to `freeAt`, unless it is set to an earlier time. */
-  private scheduleRow(owned: OwnedSlot, row: number, freeAt: number): void {
-    const { claims } = owned.slot;
-    const at = claims.timerAt(row);
+  scheduleRow(arena: Arena, row: number, freeAt: number): void {
+    const at = arena.timerAt(row)!;
     // A timer that fired while none of its arena's slots was served is still set in its block.
     if (at > this.advancedTo && at <= freeAt) return;
-    claims.setTimerAt(row, freeAt);
+    arena.setTimerAt(row, freeAt);
     this.endRest();
-    this.wheel.schedule(claims.arena.wheelTable, row, freeAt);
+    this.wheel.schedule(arena.wheelTable, row, freeAt);
   }
 
   // ---- called by the exchange of counts
@@ -392,6 +405,10 @@ export class WorkerLoop implements WorkerHost {
 
   // ---- called by shards and delivery
 
+  get hasFrozenSlots(): boolean {
+    return this.frozen.size > 0;
+  }
+
   get wanted(): ReadonlySet<number> {
     return this.waitedFor;
   }
@@ -405,13 +422,13 @@ export class WorkerLoop implements WorkerHost {
       const frozen = this.frozen.get(slot);
       if (frozen?.shard.index === shard) return frozen.owned.slot;
     }
-    const owned = this.ownedSlots[slot];
+    const owned = this.served.owned[slot];
     return owned !== undefined && owned.shard!.index === shard ? owned.slot : undefined;
   }
 
   scheduleExpiry(slot: Slot, row: number, at: number): void {
-    const owned = this.ownedSlots[slot.number];
-    if (owned?.slot === slot) this.scheduleRow(owned, row, at);
+    const owned = this.served.owned[slot.number];
+    if (owned?.slot === slot) this.scheduleRow(owned.slot.arena, row, at);
   }
 
   randomHex(bytes: number): string {
@@ -428,7 +445,7 @@ export class WorkerLoop implements WorkerHost {
 
   serve(shard: ServingShard, ownedSlots: readonly OwnedSlot[]): void {
     for (const { slot } of ownedSlots) {
-      const before = this.ownedSlots[slot.number]?.shard;
+      const before = this.served.owned[slot.number]?.shard;
       // Others have moved the slot on: the term there is over, and the worker has not heard of it yet.
       if (before !== undefined && before !== shard) before.loseTerm();
     }
@@ -441,15 +458,14 @@ export class WorkerLoop implements WorkerHost {
       // Slots that were taken over together share arenas: one search through each finds all rows.
       if (slot.arena !== arena) rows = slot.arena.rowsByTable();
       ({ arena } = slot);
-      owned.announcement = announcement;
-      this.ownedSlots[slot.number] = owned;
+      this.served.add(owned, shard.index, announcement);
       owned.shard = shard;
       slot.servedFrom = slot.counter;
       slot.claims.countIn(this.quotas?.usage);
       this.setArenaSlot(slot.claims, owned);
       const visit = (row: number): void => {
         this.counters.sawTtl(slot.ttlMs(row));
-        this.scheduleRow(owned, row, slot.freeAt(row));
+        this.scheduleRow(owned.slot.arena, row, slot.freeAt(row));
       };
       rearm(slot, now, visit, rows[slot.tableIndex]);
       if (slot.hasExtras && slot.extras.lockDelays.size > 0) this.ttls.sawLockDelay();
@@ -491,7 +507,7 @@ export class WorkerLoop implements WorkerHost {
   }
 
   keepsSlot(slot: number): boolean {
-    if (this.ownedSlots[slot] !== undefined || this.frozen.has(slot)) return true;
+    if (this.served.owned[slot] !== undefined || this.frozen.has(slot)) return true;
     return this.shards.some((shard) => shard.isArriving(slot));
   }
 
@@ -507,7 +523,7 @@ export class WorkerLoop implements WorkerHost {
 
   private announceLoss(shard: ServingShard, term: string, ownedSlots: readonly OwnedSlot[]): void {
     for (const owned of ownedSlots) {
-      this.ownedSlots[owned.slot.number] = undefined;
+      this.served.remove(owned.slot.number);
       this.setArenaSlot(owned.slot.claims, undefined);
       owned.slot.claims.countIn(undefined);
     }

@@ -11,7 +11,8 @@
 import { CODES } from '../platform/errors.ts';
 import { LIMITS } from '../platform/limits.ts';
 import { Kind, type Op, OpFlag } from '../platform/op.ts';
-import type { BatchBytes } from './channel/op-record.ts';
+import { type BatchBytes, sizeAt, slotAt } from './channel/op-record.ts';
+import { FastPath } from './fast-path/fast-path.ts';
 import { decide, isShed, reject } from './responses/decide.ts';
 import { writeAgedLock } from './responses/describe.ts';
 import { LargeReads, TOO_MANY_LARGE_READS } from './responses/large-reads.ts';
@@ -24,6 +25,8 @@ import type { UndecidedOps } from './undecided-ops.ts';
 import type { StorageSpace } from './maintenance/storage-space.ts';
 
 export interface IntakeParts {
+  /** The index of the shard. */
+  readonly index: number;
   readonly ownedSlots: ReadonlyMap<number, OwnedSlot>;
   readonly roundTrips: RoundTrips;
   readonly attached: AttachedClients;
@@ -34,7 +37,9 @@ export interface IntakeParts {
 export class OpIntake {
   /** Rejections and answers to cached reads: they need no round trip. */
   readonly rejections = new Round();
+  readonly fastPath: FastPath;
   private readonly host: WorkerHost;
+  private readonly index: number;
   private readonly ownedSlots: ReadonlyMap<number, OwnedSlot>;
   private readonly roundTrips: RoundTrips;
   private readonly attached: AttachedClients;
@@ -42,13 +47,15 @@ export class OpIntake {
   private readonly space: StorageSpace;
   private readonly largeReads = new LargeReads();
 
-  constructor(host: WorkerHost, { ownedSlots, roundTrips, attached, undecided, space }: IntakeParts) {
+  constructor(host: WorkerHost, { index, ownedSlots, roundTrips, attached, undecided, space }: IntakeParts) {
     this.host = host;
+    this.index = index;
     this.ownedSlots = ownedSlots;
     this.roundTrips = roundTrips;
     this.attached = attached;
     this.undecided = undecided;
     this.space = space;
+    this.fastPath = new FastPath(host.served, attached.notifications, roundTrips, host.requestTimeoutMs);
   }
 
   /** Ops wait undecided, so every further op has to wait behind them. */
@@ -59,6 +66,16 @@ export class OpIntake {
   /** Ops that wait undecided. */
   get waiting(): number {
     return this.undecided.count;
+  }
+
+  /** Prepares the fast path for a new batch. It stays closed while older ops wait. */
+  beginBatch(batch: BatchBytes, now: number): void {
+    this.fastPath.begin(batch, now, !this.isBehind && this.roundTrips.acceptsOps(now) && this.needsNoChecks);
+  }
+
+  /** Quotas and a shortage of space require a check of each op, which only the general path does. */
+  private get needsNoChecks(): boolean {
+    return this.host.quotas === undefined && this.space.state === 'enough';
   }
 
   /** Decides or refuses an op, or lets it wait, on a slot that this worker serves. */
@@ -87,6 +104,7 @@ export class OpIntake {
   decideWaiting(now: number): void {
     if (this.undecided.count === 0) return;
     while (this.undecided.count > 0 && this.roundTrips.acceptsOps(now)) {
+      if (this.decideOldestFast(now)) continue;
       const op = this.undecided.peek()!;
       const owned = this.ownedSlots.get(op.slot);
       if (owned === undefined) this.host.bounceOne(op);
@@ -94,6 +112,21 @@ export class OpIntake {
       this.undecided.shift();
     }
     this.host.flushBounced();
+  }
+
+  /** Decides ops of the oldest chunk until the fast path declines one. Returns false if it decided none. */
+  private decideOldestFast(now: number): boolean {
+    const { fastPath, index } = this;
+    const { served } = this.host;
+    const chunk = this.undecided.oldestChunk;
+    fastPath.begin(chunk, now, this.needsNoChecks);
+    let { at } = chunk;
+    let ops = 0;
+    for (; at < chunk.length; at += sizeAt(chunk, at), ops++) {
+      if (served.shardOf(slotAt(chunk, at)) !== index || !fastPath.decide(at)) break;
+    }
+    this.undecided.skip(ops, at);
+    return ops > 0;
   }
 
   /** Refuses the waiting ops that were received at or before `before`. */
@@ -151,6 +184,8 @@ export class OpIntake {
   }
 
   private keepWaiting(op: Op, now: number): void {
+    // Later ops of the batch must not overtake this one.
+    this.fastPath.close();
     if (this.roundTrips.inDoubtMs(now) > this.host.requestTimeoutMs)
       this.reject(op, CODES.shard_unavailable.wire);
     else if (!this.undecided.add(op)) this.reject(op, CODES.overloaded.wire);

@@ -142,15 +142,20 @@ export class RoundTrips {
     return this.sentSeq + 1;
   }
 
+  /** Rounds are numbered from 1, in the order in which they are sent. */
+  get openRoundNumber(): number {
+    return this.sentRounds + 1;
+  }
+
   /** Whether ops may be decided into the open round now. */
   acceptsOps(now: number): boolean {
-    if (this.doubtSince !== 0 || !this.open.hasCapacity() || this.trail?.hasCapacity === false) return false;
+    if (this.doubtSince !== 0 || !this.open.hasCapacity()) return false;
     return this.inFlight === undefined || now - this.inFlightSince < this.stallMs;
   }
 
   /** To be called after effects of the slot were added to the open round. */
   readonly slotChanged = (owned: OwnedSlot): void => {
-    owned.changedIn = this.sentRounds + 1;
+    owned.slot.changedIn = this.openRoundNumber;
     this.checkpoints?.markDirty(owned, this.sentSeq + 1);
     this.attached.slotChanged(owned);
   };
@@ -160,7 +165,7 @@ export class RoundTrips {
    * while it has effects that are not committed.
    */
   ageMs(owned: OwnedSlot, now: number): number {
-    return this.term === undefined || owned.changedIn > this.succeededRounds
+    return this.term === undefined || owned.slot.changedIn > this.succeededRounds
       ? Infinity
       : now - this.term.sentAt;
   }

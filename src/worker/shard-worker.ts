@@ -84,7 +84,7 @@ export class ShardWorker implements TermLoopShard, RoundTripsShard {
     this.termLoop = new TermLoop(this, host);
     const { ownedSlots, roundTrips, attached, undecided } = this;
     const { space } = this.termLoop;
-    this.intake = new OpIntake(host, { ownedSlots, roundTrips, attached, undecided, space });
+    this.intake = new OpIntake(host, { index, ownedSlots, roundTrips, attached, undecided, space });
   }
 
   start(): void {

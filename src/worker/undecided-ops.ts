@@ -77,11 +77,21 @@ export class UndecidedOps {
     return this.head;
   }
 
+  /** The chunk whose record at `at` is the oldest op. Call only if `count` is not 0. */
+  get oldestChunk(): BatchBytes {
+    return this.chunks[0];
+  }
+
   /** Removes the op that `peek` has just returned. */
   shift(): void {
+    this.skip(1, this.next);
+  }
+
+  /** Removes the `ops` oldest ops, which end at the offset `end` of `oldestChunk`. */
+  skip(ops: number, end: number): void {
     const chunk = this.chunks[0];
-    chunk.at = this.next;
-    this.count--;
+    chunk.at = end;
+    this.count -= ops;
     if (chunk.at < chunk.length) return;
     this.chunks.shift();
     this.buffers.give(chunk.bytes.buffer as ArrayBuffer);

@@ -5,6 +5,7 @@ import type { Op } from '../platform/op.ts';
 import type { WorkerCounters } from '../platform/metrics/counters.ts';
 import type { Buffers } from './channel/buffers.ts';
 import type { Rejected } from './channel/rejected.ts';
+import type { ServedSlots } from './fast-path/served-slots.ts';
 import type { Delivery } from './responses/delivery.ts';
 import type { Activity } from './activity/activity.ts';
 import type { MovingSlot, OwnedSlot, ServingShard } from './ownership/owned-slot.ts';
@@ -18,6 +19,7 @@ export interface WorkerHost extends TermLoopHost, MovesHost {
   shardNamed(name: string): MovingShard | undefined;
   /** The place of the shard with this name; undefined: there are no places. */
   placeOf(shard: string): PlaceRegions | undefined;
+  readonly served: ServedSlots;
   readonly delivery: Delivery;
   readonly counters: WorkerCounters;
   /** undefined: there are none. */

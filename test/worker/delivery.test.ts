@@ -5,7 +5,8 @@ import { CODES } from '../../src/platform/errors.ts';
 import { Connections } from '../../src/api/connections.ts';
 import { reject } from '../../src/worker/responses/decide.ts';
 import { Delivery } from '../../src/worker/responses/delivery.ts';
-import { Round } from '../../src/worker/responses/round.ts';
+import { ServedSlots } from '../../src/worker/fast-path/served-slots.ts';
+import { Round, TicketField } from '../../src/worker/responses/round.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { WorkerCounters } from '../../src/platform/metrics/counters.ts';
 import { Kind, Op } from '../../src/platform/op.ts';
@@ -39,7 +40,9 @@ function deliver(runs: readonly Run[]) {
     buffers,
     counters: new WorkerCounters(new SharedArrayBuffer(WorkerCounters.bytes(1)), ['s0']),
     slotOf: () => undefined,
-    scheduleExpiry: () => undefined,
+    served: new ServedSlots(0),
+    hasFrozenSlots: false,
+    scheduleRow: () => undefined,
     emit(message) {
       if (message.kind !== 'responses') return;
       sizes.push(message.length);
@@ -64,11 +67,13 @@ function listen(connections: Connections, ids: number[]): number {
   });
 }
 
-function padLastResponse({ responses, start, end, count }: Round, bytes: number): void {
+function padLastResponse({ responses, words, count }: Round, bytes: number): void {
   responses.ensure(bytes);
   responses.length += bytes;
-  end[count - 1] = responses.length;
-  responses.view.setUint32(start[count - 1], responses.length - start[count - 1], true);
+  const ticket = (count - 1) * TicketField.TICKET_WORDS;
+  const start = words[ticket + TicketField.START];
+  words[ticket + TicketField.END] = responses.length;
+  responses.view.setUint32(start, responses.length - start, true);
 }
 
 describe('the answers of a round', () => {

@@ -6,7 +6,7 @@
  */
 import { expect, onTestFinished } from 'vitest';
 import type { Clock } from '../../src/platform/clock.ts';
-import { WorkerLoop } from '../../src/worker/loop.ts';
+import { type WorkerDependencies, WorkerLoop } from '../../src/worker/loop.ts';
 import type { ShardPositions } from '../../src/worker/maintenance/shard-positions.ts';
 import type { WorkerMessage } from '../../src/worker/channel/messages.ts';
 import { BatchBytes, readRecord, recordBytes, writeRecord } from '../../src/worker/channel/op-record.ts';
@@ -46,6 +46,8 @@ export type SlotOp = WorkerOp;
 export type Heard = WorkerMessage & { readonly by: RigWorker; readonly at: number };
 
 type Ownership = Extract<WorkerMessage, { readonly kind: 'owned' | 'lost' }>;
+
+type TrailSettings = Pick<WorkerDependencies, 'hasTrail' | 'trailsRenewals'>;
 
 let lastId = 0;
 
@@ -87,8 +89,8 @@ export class WorkerRig {
   }
 
   /** Starts a process with one worker. */
-  start(process: string): RigWorker {
-    const worker = new RigWorker(this, process, this.random.fork(process));
+  start(process: string, trail: TrailSettings = { hasTrail: true }): RigWorker {
+    const worker = new RigWorker(this, process, this.random.fork(process), trail);
     this.workers.push(worker);
     return worker;
   }
@@ -167,7 +169,8 @@ export class RigWorker {
   readonly domain: Domain;
   readonly connection: ModelConnection;
   readonly clock: SimClock;
-  readonly counters = new WorkerCounters(new SharedArrayBuffer(WorkerCounters.bytes(1)), ['s0']);
+  readonly counterBytes = new SharedArrayBuffer(WorkerCounters.bytes(1));
+  readonly counters = new WorkerCounters(this.counterBytes, ['s0']);
   /**
    * The slots that the worker serves according to its announcements, and the number of
    * the last announcement.
@@ -189,7 +192,7 @@ export class RigWorker {
   private readonly leases = new Set<string>();
   private readonly response = new OpResponse();
 
-  constructor(rig: WorkerRig, process: string, random: Random) {
+  constructor(rig: WorkerRig, process: string, random: Random, trail: TrailSettings) {
     this.rig = rig;
     this.name = process;
     this.domain = new Domain(process);
@@ -210,7 +213,8 @@ export class RigWorker {
       },
       counters: this.counters,
       requestTimeoutMs: REQUEST_TIMEOUT_MS,
-      hasTrail: true,
+      hasTrail: trail.hasTrail,
+      trailsRenewals: trail.trailsRenewals ?? false,
       cacheConnection: CACHE,
       randomHex: (bytes) => random.hex(bytes),
       emit: (message) => this.hear(structuredClone(message)),
@@ -250,7 +254,7 @@ export class RigWorker {
     const ids: number[] = [];
     const records: Op[] = ops.map((words) => {
       const op = opOfWords(words);
-      op.id = ++lastId;
+      op.id = words.id ?? ++lastId;
       op.connection = words.connection ?? 1;
       op.receivedAt = this.clock.now() - ageMs;
       ids.push(op.id);

@@ -22,11 +22,26 @@ export class JournalError extends Error {
   }
 }
 
+/** Writes an integer from 0 to 2^53 − 1 at `at`. Returns the offset after it. */
+export function putVarint(view: DataView, at: number, value: number): number {
+  if (value > 0x7fff_ffff) return putLargeVarint(view, at, value);
+  let to = at;
+  let rest = value | 0;
+  for (; rest > 0x7f; rest >>= 7) view.setUint8(to++, rest | 0x80);
+  view.setUint8(to, rest);
+  return to + 1;
+}
+
+function putLargeVarint(view: DataView, at: number, value: number): number {
+  view.setUint8(at, (value % 128) | 0x80);
+  return putVarint(view, at + 1, Math.floor(value / 128));
+}
+
 /** Appends to `bytes`. The caller must make it large enough. */
 export class ByteWriter {
   readonly bytes: Uint8Array;
   at: number;
-  private readonly view: DataView;
+  readonly view: DataView;
 
   constructor(bytes: Uint8Array, at: number) {
     this.view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
@@ -45,19 +60,7 @@ export class ByteWriter {
 
   /** Writes an integer from 0 to 2^53 − 1. */
   varint(value: number): void {
-    const { bytes } = this;
-    let at = this.at;
-    let rest = value;
-    while (rest > 0x7fff_ffff) {
-      bytes[at++] = (rest % 128) | 0x80;
-      rest = Math.floor(rest / 128);
-    }
-    while (rest > 0x7f) {
-      bytes[at++] = rest | 0x80;
-      rest >>>= 7;
-    }
-    bytes[at++] = rest;
-    this.at = at;
+    this.at = putVarint(this.view, this.at, value);
   }
 
   copy(from: Uint8Array, fromAt: number, length: number): void {

@@ -95,7 +95,7 @@ export class EffectWriter extends ByteWriter {
   /** Number of effects in the entry. */
   count = 0;
   /** Gets every effect as well; undefined: there is no audit trail. */
-  private readonly trail: TrailWriter | undefined;
+  readonly trail: TrailWriter | undefined;
   /** Whether renewals of claims that change nothing are effects too. */
   readonly hasAllRenewals: boolean;
 

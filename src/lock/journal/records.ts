@@ -20,7 +20,7 @@ import type { Slot } from '../slot.ts';
 
 /** A name, and before it a namespace with its separator. */
 export const KEY_BYTES_MAX = 2 * LIMITS.nameBytesMax;
-const UUID_BYTES = 16;
+export const UUID_BYTES = 16;
 const TTL_MS_MAX = 0xffff_ffff;
 
 /** Flags of a claim, in the high half of its head byte. */

@@ -169,6 +169,11 @@ export class TrailWriter {
     );
   }
 
+  /** The buffer for the next record. After writing a record directly, call `sealIfFull`. */
+  get open(): ByteWriter {
+    return this.out;
+  }
+
   /** The effect has no event. */
   none(slot: Slot): void {
     const { out } = this;
@@ -267,7 +272,7 @@ export class TrailWriter {
     if (more & TrailMore.address) out.copy(this.op!.addressBytes, this.op!.addressAt, this.op!.addressLength);
   }
 
-  private sealIfFull(): void {
+  sealIfFull(): void {
     const { out } = this;
     if (out.at < LIMITS.trailEntryBytesMax) return;
     this.full.push(out.bytes.slice(0, out.at));

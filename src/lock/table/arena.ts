@@ -17,6 +17,7 @@ import { BLOCK_CLASSES, classOf, unitsOf } from './block-classes.ts';
 import { EndedTokens } from './ended-tokens.ts';
 import { Listeners } from './listeners.ts';
 import { RowIndex, TABLE_BITS, TABLE_MASK } from './row-index.ts';
+import { RowBits, RowField } from './row-layout.ts';
 
 /**
  * Slots that share an arena. More slots would make the pause longer when the arena
@@ -24,17 +25,10 @@ import { RowIndex, TABLE_BITS, TABLE_MASK } from './row-index.ts';
  */
 export const SLOTS_PER_ARENA = 1 << TABLE_BITS;
 
-/** The word of a row with its lengths: keyLength, index of the table << 11, ownerLength << 16. */
-export const LENGTHS = 12;
-export const KEY_LENGTH_MASK = 0x07ff;
-const TABLE_SHIFT = 11;
-const TIMER = 3;
-
-// Indexes into the view of 32-bit words, relative to the block.
-/** In a free block: the next free block. */
-const NEXT = 8;
-/** Byte offset of the size class in a row. */
-const CLASS = 58;
+const { TIMER, LENGTHS, CLASS } = RowField;
+const { TABLE_SHIFT } = RowBits;
+/** The word of a free block that links to the next free block. */
+const NEXT = RowField.HASH;
 
 /** No row uses the first units of an arena: id 0 means "none" and reads as zeros. */
 const RESERVED_UNITS = 8;
@@ -72,8 +66,9 @@ export class Arena extends RowIndex {
   allocatedClass = 0;
   /** The number of this arena in the worker's timing wheel; 0 = none yet. */
   wheelTable = 0;
-  private ended: EndedTokens | undefined;
-  private heard: Listeners | undefined;
+  /** The ended tokens of all tables. The first slot of the arena creates it. */
+  ended: EndedTokens | undefined = undefined;
+  private listenerTable: Listeners | undefined;
   /** Number of tables created in this arena. */
   private tables = 0;
   /** Number of row blocks in use. */
@@ -104,17 +99,12 @@ export class Arena extends RowIndex {
 
   /** The clients that hear of the loss of claims. */
   get listeners(): Listeners {
-    return (this.heard ??= new Listeners());
+    return (this.listenerTable ??= new Listeners());
   }
 
   /** The index of the table that owns this row, or owned it last if the block is free. */
   tableOf(row: number): number {
     return (this.u32[2 * (row - this.base) + LENGTHS] >>> TABLE_SHIFT) & TABLE_MASK;
-  }
-
-  /** Returns the table index as the bits that tableOf reads. */
-  static tableBits(table: number): number {
-    return table << TABLE_SHIFT;
   }
 
   /**
@@ -136,23 +126,29 @@ export class Arena extends RowIndex {
   allocateBlock(bytes: number, list: number): number {
     const wanted = classOf(bytes);
     if (list === 0) this.rows++;
+    const at = this.takeFree(wanted, list);
+    return at !== 0 ? at : this.allocateNew(wanted, list);
+  }
+
+  /** Takes a free block of this class; 0 = there is none. */
+  private takeFree(blockClass: number, list: number): number {
     const free = (this.freeLists ??= new Int32Array(2 * BLOCK_CLASSES));
-    let taken = wanted;
-    let at = free[list + wanted];
-    if (at === 0 && this.top + unitsOf(wanted) > this.f64.length) {
-      taken = this.freeClassAbove(wanted, list);
-      at = free[list + taken];
-    }
-    this.allocatedClass = taken;
-    if (at !== 0) {
-      free[list + taken] = this.u32[2 * at + (list === 0 ? NEXT : 0)];
-      return at;
-    }
+    const at = free[list + blockClass];
+    this.allocatedClass = blockClass;
+    if (at !== 0) free[list + blockClass] = this.u32[2 * at + (list === 0 ? NEXT : 0)];
+    return at;
+  }
+
+  private allocateNew(wanted: number, list: number): number {
     const units = unitsOf(wanted);
-    if (this.top + units > this.f64.length) this.grow(units);
-    at = this.top;
+    if (this.top + units > this.f64.length) {
+      const larger = this.takeFree(this.freeClassAbove(wanted, list), list);
+      if (larger !== 0) return larger;
+      this.grow(units);
+    }
+    const at = this.top;
     this.top += units;
-    if (list === 0) this.bytes[8 * at + CLASS] = wanted;
+    if (list === 0) this.view.setUint8(8 * at + CLASS, wanted);
     return at;
   }
 
@@ -167,7 +163,7 @@ export class Arena extends RowIndex {
 
   /** Frees the block of a row. Free its metadata first. */
   freeBlock(at: number): void {
-    const blockClass = this.bytes[8 * at + CLASS];
+    const blockClass = this.view.getUint8(8 * at + CLASS);
     this.u32[2 * at + NEXT] = this.freeLists![blockClass];
     this.freeLists![blockClass] = at;
     if (--this.rows === 0) this.releaseMemory();

@@ -1,41 +1,60 @@
 /**
- * A blocked Bloom filter of 64-bit fingerprints: the low word chooses a block of two words, and the
- * high word three bits in each. So a lookup reads one cache line. Unlike in a hash set, no branch
- * that is hard to predict depends on that line, and the processor goes on while it is loaded.
+ * A blocked Bloom filter of 64-bit fingerprints, with two generations that can be cleared
+ * separately. The low word selects a block of four words, two for each generation, and the
+ * high word selects three bits in each word. A lookup therefore reads one cache line.
+ * Unlike in a hash set, no unpredictable branch depends on that line, so the CPU
+ * continues while it loads.
  *
- * The filter is a bare array, because a further object would be a further cache miss.
+ * The filter is a bare array, because a wrapping object would cost another cache miss.
  */
 
-/** With as many entries as it has room for, about 1 lookup in 250 finds what was never added. */
-const ENTRIES_PER_WORD = 2;
+const BLOCK_WORDS = 4;
+/** Per generation. In a full generation, about 1 lookup in 250 is a false positive. */
+const ENTRIES_PER_BLOCK = 4;
 
-/** Has no entry, and must not get one. */
-export const NO_FILTER: Int32Array = new Int32Array(2);
+/** An empty filter that must stay empty. */
+export const NO_FILTER: Int32Array = new Int32Array(BLOCK_WORDS);
 
-/** Returns an empty filter with room for at least `entries`. It is `old` if that has the right size. */
+/** Returns an empty filter in which each generation takes at least `entries`. Reuses `old` if it has the right size. */
 export function emptyFilter(entries: number, old: Int32Array): Int32Array {
-  let words = 8;
-  while (words * ENTRIES_PER_WORD < entries) words *= 2;
-  return words === old.length ? old.fill(0) : new Int32Array(words);
+  let blocks = 4;
+  while (blocks * ENTRIES_PER_BLOCK < entries) blocks *= 2;
+  return BLOCK_WORDS * blocks === old.length ? old.fill(0) : new Int32Array(BLOCK_WORDS * blocks);
 }
 
+/** The number of entries that one generation takes. */
 export function capacityOf(filter: Int32Array): number {
-  return filter.length * ENTRIES_PER_WORD;
+  return (filter.length / BLOCK_WORDS) * ENTRIES_PER_BLOCK;
 }
 
-export function addTo(filter: Int32Array, low: number, high: number): void {
-  const at = low & (filter.length - 2);
+/** The position of the block for a fingerprint. */
+function blockOf(filter: Int32Array, low: number): number {
+  return low & (filter.length - BLOCK_WORDS);
+}
+
+/** @param generation 0 or 1 */
+export function addTo(filter: Int32Array, generation: number, low: number, high: number): void {
+  const at = blockOf(filter, low) + 2 * generation;
   filter[at] |= threeBits(high);
   filter[at + 1] |= threeBits(high >> 15);
 }
 
-/** False: the fingerprint was certainly not added. */
-export function mayHave(filter: Int32Array, low: number, high: number): boolean {
-  const at = low & (filter.length - 2);
-  return ((threeBits(high) & ~filter[at]) | (threeBits(high >> 15) & ~filter[at + 1])) === 0;
+export function clearGeneration(filter: Int32Array, generation: number): void {
+  for (let at = 2 * generation; at < filter.length; at += BLOCK_WORDS) filter[at] = filter[at + 1] = 0;
 }
 
-/** A shift uses only the last five bits of its count. */
-function threeBits(from: number): number {
+/** False: the fingerprint is certainly in neither generation. */
+export function mayHave(filter: Int32Array, low: number, high: number): boolean {
+  const at = blockOf(filter, low);
+  const first = threeBits(high);
+  const second = threeBits(high >> 15);
+  return (
+    ((first & ~filter[at]) | (second & ~filter[at + 1])) === 0 ||
+    ((first & ~filter[at + 2]) | (second & ~filter[at + 3])) === 0
+  );
+}
+
+/** Selects three bits by the low 15 bits of `from`. A shift uses only the low five bits of its count. */
+export function threeBits(from: number): number {
   return (1 << from) | (1 << (from >> 5)) | (1 << (from >> 10));
 }

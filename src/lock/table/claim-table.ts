@@ -9,38 +9,34 @@
  * serves the next row (`timerAt`).
  */
 import { copyWords, equalWords, viewOf } from '../../platform/byte-ranges.ts';
-import { Arena, LENGTHS } from './arena.ts';
-import { BLOCK_CLASSES } from './block-classes.ts';
-import {
-  ARMINGS,
-  BATCH,
-  FREE,
-  GRANTED,
-  GRANTED_UNIT_MS,
-  HASH,
-  HEAD_BYTES,
-  LIMIT,
-  METADATA,
-  MORE,
-  PRINCIPAL_LENGTH,
-  PROMISED,
-  RowFields,
-  SEMAPHORE,
-  STUB,
-  TOKEN_LENGTH,
-  TTL,
-} from './row-fields.ts';
+import type { Arena } from './arena.ts';
+import { RowFields } from './row-fields.ts';
 import { cellOf } from './row-index.ts';
-import { RowFlag, RowKind } from './row-kinds.ts';
+import { RowFlag } from './row-kinds.ts';
+import { ExtraWord, RowField, SEMAPHORE } from './row-layout.ts';
+import {
+  addMetadata,
+  arm,
+  disarm,
+  dropListener,
+  dropMetadata,
+  findRow,
+  initRow,
+  inlineListener,
+  removeRow,
+  setLengths,
+  setListener,
+} from './rows.ts';
+import { SummaryField } from './slot-summary.ts';
 import type { Usage } from './usage.ts';
 import type { Listener } from '../waiter.ts';
 
-const METADATA_CLASS = 59;
-/** Rows with any of these flags have extra words after their texts, each at a fixed place. */
+const { PROMISED, FREE, HEAD_BYTES } = RowField;
+const { STUB, BATCH, LIMIT } = ExtraWord;
+const { TEXT_BYTES, COUNT, HELD, TABLE, SUMMARY_BYTES } = SummaryField;
+/** Rows with any of these flags have the extra words after their strings. */
 const WITH_WORDS = RowFlag.bound | RowFlag.pending | SEMAPHORE;
 const WORDS_BYTES = 3 + 12;
-/** In the word MORE. */
-const LISTENER = RowFlag.listener << 16;
 
 /** The source of a new row: an `Op`, or an effect that is replayed. */
 export interface ClaimSource {
@@ -60,15 +56,49 @@ export interface ClaimSource {
 }
 
 export class ClaimTable extends RowFields {
-  /** Number of rows of every kind. */
-  count = 0;
-  /** Bytes of all keys, tokens, owners, principals and metadata. */
-  textBytes = 0;
-  /** Number of holders, without those of an unconfirmed batch; and number of waiters. */
-  held = 0;
+  /** Number of waiters. */
   waiting = 0;
-  /** Where the rows are counted by whose they are; undefined: nowhere. */
+  /** The slot's summary (slot-summary.ts) is in this view, at `summaryAt`. */
+  protected summary: DataView = new DataView(new ArrayBuffer(SUMMARY_BYTES));
+  protected summaryAt = 0;
+  /** Counts the rows by principal and namespace; undefined: they are not counted. */
   private usage: Usage | undefined = undefined;
+
+  constructor(arena?: Arena) {
+    super(arena);
+    this.summary.setInt32(TABLE, this.tableIndex, true);
+  }
+
+  /** Number of rows of every kind. */
+  get count(): number {
+    return this.summary.getInt32(this.summaryAt + COUNT, true);
+  }
+  private set count(count: number) {
+    this.summary.setInt32(this.summaryAt + COUNT, count, true);
+  }
+
+  /** Bytes of all keys, tokens, owners, principals and metadata. */
+  get textBytes(): number {
+    return this.summary.getFloat64(this.summaryAt + TEXT_BYTES, true);
+  }
+  private set textBytes(bytes: number) {
+    this.summary.setFloat64(this.summaryAt + TEXT_BYTES, bytes, true);
+  }
+
+  /** Number of holders, not counting the pending claims of an atomic batch. */
+  get held(): number {
+    return this.summary.getInt32(this.summaryAt + HELD, true);
+  }
+  set held(count: number) {
+    this.summary.setInt32(this.summaryAt + HELD, count, true);
+  }
+
+  /** Moves the summary to `at` in `view`, or by default to a buffer of its own. */
+  moveSummary(view: DataView = new DataView(new ArrayBuffer(SUMMARY_BYTES)), at = 0): void {
+    copyWords(this.summary, this.summaryAt, SUMMARY_BYTES, view, at);
+    this.summary = view;
+    this.summaryAt = at;
+  }
 
   /** Counts all rows in `usage` from now on, or nowhere. */
   countIn(usage: Usage | undefined): void {
@@ -81,14 +111,7 @@ export class ClaimTable extends RowFields {
 
   /** Returns the first row with this key, 0 = none. Does not find stubs. */
   find(bytes: Uint8Array, keyAt: number, keyLength: number, hash: number): number {
-    const { arena } = this;
-    const { cells, mask } = arena;
-    const cell = cellOf(hash, this.tableIndex);
-    for (let i = arena.home(cell); ; i = (i + 1) & mask) {
-      const row = cells[2 * i];
-      if (row === 0) return 0;
-      if (cells[2 * i + 1] === cell && this.hasKey(row, bytes, keyAt, keyLength)) return row;
-    }
+    return findRow(this.arena, this.tableIndex, hash, viewOf(bytes), keyAt, keyLength);
   }
 
   /** Returns the row with this fencing token whose key has this hash, 0 = none. */
@@ -150,20 +173,24 @@ export class ClaimTable extends RowFields {
     const texts = from.keyLength + from.tokenLength + from.ownerLength + from.principalLength;
     const { arena } = this;
     const at = arena.allocateBlock(HEAD_BYTES + texts + (flags & WITH_WORDS ? WORDS_BYTES : 0), 0);
-    const { bytes, view, u32, f64 } = arena;
-    const marked = from.principalLength > 0 ? flags | RowFlag.principal : flags;
-    f64[at] = number;
-    f64[at + PROMISED] = 0;
-    f64[at + FREE] = Infinity;
-    u32[2 * at + HASH] = from.hash;
-    u32[2 * at + TTL] = ttlMs;
-    u32[2 * at + ARMINGS] = 0;
-    u32[2 * at + METADATA] = 0;
-    u32[2 * at + LENGTHS] = from.keyLength | Arena.tableBits(this.tableIndex) | (from.ownerLength << 16);
-    u32[2 * at + MORE] = marked << 16;
-    u32[2 * at + GRANTED] = 0;
-    bytes[8 * at + TOKEN_LENGTH] = from.tokenLength;
-    bytes[8 * at + PRINCIPAL_LENGTH] = from.principalLength;
+    const { view } = arena;
+    initRow(
+      arena,
+      at,
+      number,
+      from.hash,
+      ttlMs,
+      from.principalLength > 0 ? flags | RowFlag.principal : flags,
+    );
+    setLengths(
+      arena,
+      at,
+      this.tableIndex,
+      from.keyLength,
+      from.tokenLength,
+      from.ownerLength,
+      from.principalLength,
+    );
     const source = viewOf(from.bytes);
     let to = 8 * at + HEAD_BYTES;
     to = copyWords(source, from.keyAt, from.keyLength, view, to);
@@ -184,35 +211,19 @@ export class ClaimTable extends RowFields {
   setMetadata(row: number, from: Uint8Array, fromAt: number, length: number): void {
     const { arena } = this;
     const at = row - arena.base;
-    this.dropMetadata(at);
-    if (length === 0) return;
-    // The word is needed for the metadata now.
-    const origin = arena.u32[2 * at + METADATA];
-    if (origin !== 0) arena.listeners.set(row, 0, origin);
-    const block = arena.allocateBlock(length, BLOCK_CLASSES);
-    arena.u32[2 * at + METADATA] = block;
-    arena.u32[2 * at + MORE] |= length;
-    arena.bytes[8 * at + METADATA_CLASS] = arena.allocatedClass;
-    copyWords(viewOf(from), fromAt, length, arena.view, 8 * block);
-    this.textBytes += length;
+    this.textBytes += length - dropMetadata(arena, at);
+    if (length > 0) addMetadata(arena, at, viewOf(from), fromAt, length);
   }
 
   /** Removes a row. Its block keeps its timer. */
   remove(row: number): void {
     if (this.usage !== undefined) this.countRow(row, -1);
-    this.arena.unindexRow(this.cellOfRow(row), row);
-    this.textBytes -=
-      this.keyLength(row) + this.tokenLength(row) + this.ownerLength(row) + this.principalLength(row);
     this.freeRow(row);
   }
 
   /** Removes all rows of a table that is no longer used. The other tables of the arena can use the memory. */
   dispose(): void {
-    for (const row of this.rows()) {
-      this.arena.unindexRow(this.cellOfRow(row), row);
-      this.freeRow(row);
-    }
-    this.textBytes = 0;
+    for (const row of this.rows()) this.freeRow(row);
     this.held = 0;
     this.waiting = 0;
   }
@@ -229,26 +240,16 @@ export class ClaimTable extends RowFields {
 
   /** This client hears of the claim's loss from now on. `peer` and `origin` as in Listener. */
   setListener(row: number, peer: number, origin: number): void {
-    this.dropListener(row);
-    const { u32, base } = this.arena;
-    const at = 2 * (row - base);
-    if (peer === 0 && origin !== 0 && this.metadataLength(row) === 0) u32[at + METADATA] = origin;
-    else this.arena.listeners.set(row, peer, origin);
-    u32[at + MORE] |= LISTENER;
+    setListener(this.arena, row - this.arena.base, peer, origin);
   }
 
   dropListener(row: number): void {
-    const { u32, base } = this.arena;
-    const at = 2 * (row - base);
-    if ((u32[at + MORE] & LISTENER) === 0) return;
-    if (this.ownListener(row) === 0) this.arena.listeners.delete(row);
-    else u32[at + METADATA] = 0;
-    u32[at + MORE] &= ~LISTENER;
+    dropListener(this.arena, row - this.arena.base);
   }
 
   listener(row: number): Listener | undefined {
     if ((this.flags(row) & RowFlag.listener) === 0) return undefined;
-    const origin = this.ownListener(row);
+    const origin = inlineListener(this.arena, row - this.arena.base);
     return origin === 0 ? this.arena.listeners.get(row) : { peer: 0, origin };
   }
 
@@ -273,45 +274,17 @@ export class ClaimTable extends RowFields {
     if (this.usage !== undefined) this.countRow(row, -1);
   }
 
-  /** Called when a grant or renewal is decided: the claim can't expire before the round is committed. */
+  /** See `disarm` in rows.ts. */
   disarm(row: number): void {
-    const { u32, f64, base } = this.arena;
-    const at = row - base;
-    f64[at + FREE] = Infinity;
-    u32[2 * at + ARMINGS]++;
+    disarm(this.arena, row - this.arena.base);
   }
 
-  /**
-   * Called when the round of a grant or renewal is committed. Both times are
-   * monotonic ms. `promisedUntil` is set at once. `freeAt` is set only if no later
-   * renewal is under way, because its answer may promise more time.
-   *
-   * @returns true if `freeAt` was set: check the claim at that time
-   */
+  /** See `arm` in rows.ts. Does nothing if the row no longer has this fencing token. */
   arm(row: number, fencingToken: number, promisedUntil: number, freeAt: number): boolean {
-    const { u32, f64, base } = this.arena;
-    const at = row - base;
-    if (!this.hasNumber(row, fencingToken)) return false;
-    if (u32[2 * at + MORE] > 0xffff && !this.canBeArmed(row)) return false;
-    if (f64[at + PROMISED] === 0) u32[2 * at + GRANTED] = (promisedUntil - this.ttlMs(row)) / GRANTED_UNIT_MS;
-    f64[at + PROMISED] = promisedUntil;
-    const armings = u32[2 * at + ARMINGS];
-    if (armings > 1) {
-      u32[2 * at + ARMINGS] = armings - 1;
-      return false;
-    }
-    u32[2 * at + ARMINGS] = 0;
-    f64[at + FREE] = freeAt;
-    return true;
+    return this.hasNumber(row, fencingToken) && arm(this.arena, row - this.arena.base, promisedUntil, freeAt);
   }
 
-  // ---- inside
-
-  /** The socket of the listener if the row itself has it, else 0. */
-  private ownListener(row: number): number {
-    const { u32, base } = this.arena;
-    return this.metadataLength(row) === 0 ? u32[2 * (row - base) + METADATA] : 0;
-  }
+  // ---- internals
 
   private countRow(row: number, by: number): void {
     const of = {
@@ -325,22 +298,8 @@ export class ClaimTable extends RowFields {
   }
 
   private freeRow(row: number): void {
-    const { arena } = this;
-    const at = row - arena.base;
-    this.dropListener(row);
-    this.dropMetadata(at);
-    arena.f64[at] = 0;
+    this.textBytes -= removeRow(this.arena, row - this.arena.base, this.cellOfRow(row));
     this.count--;
-    arena.freeBlock(at);
-  }
-
-  /**
-   * The row gets its times when a round is committed. This is not so for waiters,
-   * delays and rows that are bound to a stub.
-   */
-  private canBeArmed(row: number): boolean {
-    const kind = this.kind(row);
-    return this.hasOwnTime(row) && kind !== RowKind.waiter && kind !== RowKind.delay;
   }
 
   /** Returns the value by which the index finds the row. */
@@ -358,16 +317,5 @@ export class ClaimTable extends RowFields {
     u32[at + STUB] = stub;
     u32[at + BATCH] = batch;
     u32[at + LIMIT] = limit;
-  }
-
-  private dropMetadata(at: number): void {
-    const { arena } = this;
-    const { u32 } = arena;
-    const length = u32[2 * at + MORE] & 0xffff;
-    if (length === 0) return;
-    arena.freeMetadataBlock(u32[2 * at + METADATA], arena.bytes[8 * at + METADATA_CLASS]);
-    u32[2 * at + METADATA] = 0;
-    u32[2 * at + MORE] &= ~0xffff;
-    this.textBytes -= length;
   }
 }

@@ -1,45 +1,71 @@
 /**
- * Remembers the tokens of claims that ended recently, for all tables of one arena.
- * A late copy of an acquire must not take the lock again after its claim has ended.
+ * Remembers the tokens of recently ended claims, for all tables of one arena. A late
+ * copy of an acquire must not take the lock again after its claim has ended.
  *
- *   recent the newest tokens of all tables, in order of arrival
- *   lists  the other tokens: for each table a FIFO in chunks of one array
- *   filter a Bloom filter of all of them
+ *   log     the newest entries of all tables, append-only, with a small filter of its own
+ *   rings   the older entries: one ring per table, all in one array
+ *   filter  a Bloom filter of the rings, in two generations (bloom-filter.ts)
  *
- * Nearly every lookup ends at the filter. Only if that may have the token is the
- * table's list searched. Memory access limits the speed, and the filter is the
- * only part that is read at random places, so it is small. New tokens are moved
- * to the lists in batches.
+ * At high rates the rings and their filter take tens of megabytes, and a random access to
+ * them costs more than the rest of an op. So `add` only appends to the log, which is moved to
+ * the rings in bulk when it is full. Nearly every lookup ends at the two filters. Each table has
+ * its own ring so that a checkpoint reads the slot's tokens without skipping those of other slots.
  *
- * Nothing is removed from the filter. A token without an entry only costs a search.
- * When the filter is full, it is rebuilt.
+ * Entries go into the filter's current generation. When that is full, every entry of the
+ * previous generation has normally expired, so that generation is cleared and reused. Otherwise
+ * the rate has risen, and the filter is rebuilt.
  *
- * An entry counts for `keepMs`, or until LIMITS.endedTokensMax newer ones of its
- * table have come. Expired entries are removed when the table needs room.
+ * An entry counts for `keepMs`, or until its table has LIMITS.endedTokensMax newer ones.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import { partialWord, viewOf } from '../../platform/byte-ranges.ts';
-import { addTo, emptyFilter, mayHave, NO_FILTER, capacityOf } from './bloom-filter.ts';
+import {
+  addTo,
+  capacityOf,
+  clearGeneration,
+  emptyFilter,
+  mayHave,
+  NO_FILTER,
+  threeBits,
+} from './bloom-filter.ts';
 
-// Words of an entry. A recent entry also has its table.
+// Words of an entry.
 const LOW = 0;
 const HIGH = 1;
 const ENDED = 2;
-const RECENT_TABLE = 3;
 const ENTRY_WORDS = 3;
-const RECENT_WORDS = 4;
-const RECENT_MAX = 128;
-// A chunk holds 21 entries, and then the position of the next chunk.
-const CHUNK_WORDS = 64;
-const NEXT = 63;
-const IN_CHUNK = CHUNK_WORDS - 1;
-/** The first chunk is never used, because position 0 means "none". */
-const CHUNKS_MIN = 4;
-/** Memory is released when there are this many times more chunks than are in use. */
-const SHRINK_AT = 8;
+/** An entry in the log also has its table, or MOVED once it is in its ring. */
+const TABLE = 3;
+const LOG_ENTRY_WORDS = 4;
+const MOVED = -1;
+const ALL_TABLES = -2;
 
-/** A rebuilt filter has room for at least this many times the entries that there are. */
-const FILTER_GROWTH = 1.5;
+// The log's array begins with these words for each table. Its filter and its entries follow.
+const LOGGED = 0;
+/** The time of the table's last entry, rounded down. */
+const LATEST = 1;
+const TABLE_WORDS = 2;
+/** The log holds this share of the entries in the rings. */
+const LOG_SHARE = 1 / 64;
+const LOG_ENTRIES_MIN = 32;
+const LOG_ENTRIES_MAX = 2_048;
+
+// Words that describe a ring.
+/** Its position in `words`. */
+const START = 0;
+// In entries.
+const CAPACITY = 1;
+const FIRST = 2;
+const COUNT = 3;
+const RING_WORDS = 4;
+
+const RING_ENTRIES_MIN = 8;
+/** A full ring grows by this factor. A repacked array has this much headroom, in each ring and after the last. */
+const GROWTH = 1.25;
+/** Memory is released when the array could hold this many times the entries that it has. */
+const SHRINK_AT = 8;
+/** A rebuilt filter may be slightly overfull, which avoids doubling it for a few entries. */
+const FILTER_SHARE = 0.9;
 /** Times are stored as milliseconds after `origin`. The origin moves when they exceed this value. */
 const ORIGIN_MS_MAX = 2 ** 31 - 1;
 
@@ -47,28 +73,27 @@ const NONE = new Int32Array(0);
 
 export class EndedTokens {
   private readonly keepMs: number;
-  /** Number of entries of all tables. */
-  private total = 0;
-  private recent = NONE;
-  private recentCount = 0;
-  /**
-   * The chunks. Each chunk in use is linked from the oldest one of its table. Unused
-   * chunks are linked from `free`.
-   */
+  private log = NONE;
+  /** Positions in `log`: where its filter and its entries begin, and where the next entry goes. */
+  private readonly logFilterAt: number;
+  private logStart = 0;
+  private logEnd = 0;
+  private readonly rings: Int32Array;
+  /** The entries of all rings. Words from `top` on are unused. */
   private words = NONE;
-  private free = 0;
-  private chunksUsed = 0;
-  private filter = NO_FILTER;
-  /** How many more entries the filter takes. */
-  private filterCapacity = 0;
-  /** Monotonic ms from which the times of entries count. */
+  private top = 0;
+  /** Number of entries in all rings. */
+  private total = 0;
+  /** Monotonic ms from which stored times count. */
   private origin = 0;
-  /** By table: position of the oldest entry in its list (0 = none), and the position after the newest. */
-  private readonly oldest: Int32Array;
-  private readonly end: Int32Array;
-  /** By table: the number of entries, recent ones included, and the time of the newest. */
-  private readonly counts: Int32Array;
-  private readonly latest: Float64Array;
+  private filter = NO_FILTER;
+  /** The filter's current generation, 0 or 1, and how many more entries it takes. */
+  private generation = 0;
+  private generationLeft = 0;
+  /** Monotonic ms at which every entry of the previous generation has expired. */
+  private previousExpiresAt = 0;
+  /** Monotonic ms at which the newest entry in the filter ended. */
+  private newestAt = 0;
 
   /**
    * @param keepMs how long an ended token is remembered
@@ -76,238 +101,317 @@ export class EndedTokens {
    */
   constructor(keepMs: number, tables = 1) {
     this.keepMs = keepMs;
-    this.oldest = new Int32Array(tables);
-    this.end = new Int32Array(tables);
-    this.counts = new Int32Array(tables);
-    this.latest = new Float64Array(tables);
+    this.logFilterAt = TABLE_WORDS * tables;
+    this.rings = new Int32Array(RING_WORDS * tables);
   }
 
-  /** Remembers the token of a claim of the key with this hash. `now` is monotonic ms. */
+  /** Remembers the token of a claim on the key with this hash. `now` is monotonic ms. */
   add(table: number, hash: number, view: DataView, at: number, length: number, now: number): void {
     fingerprint(hash, view, at, length);
-    this.latest[table] = now;
-    this.append(table, low, high, now);
+    if (this.logEnd === this.log.length || now - this.origin >= ORIGIN_MS_MAX) this.beginLog(now);
+    const { log, logEnd } = this;
+    log[logEnd + LOW] = low;
+    log[logEnd + HIGH] = high;
+    log[logEnd + ENDED] = Math.max(0, Math.ceil(now - this.origin));
+    log[logEnd + TABLE] = table;
+    this.logEnd = logEnd + LOG_ENTRY_WORDS;
+    log[this.logFilterWord(low)] |= threeBits(high);
+    log[TABLE_WORDS * table + LOGGED]++;
+    log[TABLE_WORDS * table + LATEST] = now - this.origin;
   }
 
   has(table: number, hash: number, view: DataView, at: number, length: number, now: number): boolean {
+    if (this.log === NONE) return false;
     fingerprint(hash, view, at, length);
-    return mayHave(this.filter, low, high) && this.isListed(table, low, high, now);
+    const mayBeLogged = (threeBits(high) & ~this.log[this.logFilterWord(low)]) === 0;
+    return (mayBeLogged || mayHave(this.filter, low, high)) && this.search(table, low, high, now);
   }
 
-  /** Returns the number of entries of one table. */
+  /** Returns the number of entries of one table, including expired ones that are not dropped yet. */
   count(table: number): number {
-    return this.counts[table];
+    return Math.min(LIMITS.endedTokensMax, this.rings[RING_WORDS * table + COUNT] + this.logged(table));
   }
 
   /** Removes the expired entries of one table and releases unused memory. */
   forget(table: number, now: number): void {
-    this.moveRecentToLists();
-    this.dropExpired(table, now);
+    this.moveToRings(table);
+    this.dropExpired(RING_WORDS * table, now);
     this.releaseMemory();
   }
 
   /** Removes all entries of a table that is no longer used. */
   dispose(table: number): void {
-    this.moveRecentToLists();
-    while (this.oldest[table] !== 0) this.dropOldest(table);
+    this.moveToRings(table);
+    this.drop(RING_WORDS * table, this.rings[RING_WORDS * table + COUNT]);
     this.releaseMemory();
   }
 
   /**
-   * Visits the entries of one table from the oldest to the newest. `ageMs` is the age in
-   * whole ms at the time when the newest token ended.
+   * Visits the entries of one table, oldest first. The fingerprint's words are signed.
+   * `ageMs` is the entry's age in whole ms when the table's newest token ended.
    */
   each(table: number, visit: (low: number, high: number, ageMs: number) => void): void {
-    this.moveRecentToLists();
-    const { words } = this;
-    const latest = this.latest[table] - this.origin;
-    for (let at = this.oldest[table]; at !== 0; at = nextOf(words, at, this.end[table])) {
-      const age = Math.max(0, Math.floor(latest - words[at + ENDED]));
-      visit(words[at + LOW] >>> 0, words[at + HIGH] >>> 0, age);
+    if (this.log === NONE) return;
+    this.moveToRings(table);
+    const { rings, words } = this;
+    const ring = RING_WORDS * table;
+    const latest = this.log[TABLE_WORDS * table + LATEST];
+    const start = rings[ring + START];
+    const end = start + ENTRY_WORDS * rings[ring + CAPACITY];
+    for (let left = rings[ring + COUNT], at = this.entryAt(ring, 0); left > 0; left--) {
+      visit(words[at + LOW], words[at + HIGH], Math.max(0, latest - words[at + ENDED]));
+      at += ENTRY_WORDS;
+      if (at === end) at = start;
     }
   }
 
-  /** Adds an entry that `each` returned. Call this from the oldest entry to the newest. */
+  /** Appends an entry by its fingerprint, as `each` reports it. Add the oldest entry first. */
   restore(table: number, lowWord: number, highWord: number, ageMs: number, now: number): void {
-    this.latest[table] = now;
-    this.append(table, lowWord | 0, highWord | 0, now - ageMs);
+    if (this.log === NONE || now - this.origin >= ORIGIN_MS_MAX) this.beginLog(now);
+    this.moveToRings(table);
+    this.log[TABLE_WORDS * table + LATEST] = now - this.origin;
+    this.append(table, lowWord, highWord, Math.max(0, Math.ceil(now - ageMs - this.origin)));
   }
 
-  private append(table: number, lowWord: number, highWord: number, endedAt: number): void {
-    // A restored entry may be older than the first one.
-    if (this.total === 0) this.origin = Math.floor(endedAt - this.keepMs);
-    if (endedAt - this.origin > ORIGIN_MS_MAX) this.moveOrigin(Math.floor(endedAt - this.keepMs));
-    if (this.recentCount === RECENT_MAX || this.counts[table] === LIMITS.endedTokensMax)
-      this.moveRecentToLists();
-    if (this.counts[table] === LIMITS.endedTokensMax) this.dropOldest(table);
-    if (this.filterCapacity === 0) this.rebuildFilter();
-    if (this.recent === NONE) this.recent = new Int32Array(RECENT_WORDS * RECENT_MAX);
-    const { recent } = this;
-    const at = RECENT_WORDS * this.recentCount++;
-    recent[at + LOW] = lowWord;
-    recent[at + HIGH] = highWord;
-    recent[at + ENDED] = Math.max(0, Math.ceil(endedAt - this.origin));
-    recent[at + RECENT_TABLE] = table;
-    this.counts[table]++;
-    this.total++;
-    this.filterCapacity--;
-    addTo(this.filter, lowWord, highWord);
+  /** Checks whether the table really has a token that a filter may have. */
+  private search(table: number, lowWord: number, highWord: number, now: number): boolean {
+    const ring = RING_WORDS * table;
+    // Logged entries may have displaced the oldest ones of the ring.
+    if (this.rings[ring + COUNT] + this.logged(table) > LIMITS.endedTokensMax) this.moveToRings(table);
+    const { log, logEnd } = this;
+    for (let at = this.logStart; at < logEnd; at += LOG_ENTRY_WORDS) {
+      if (log[at + LOW] !== lowWord || log[at + HIGH] !== highWord || log[at + TABLE] !== table) continue;
+      if (!this.isExpired(log[at + ENDED], now)) return true;
+    }
+    return mayHave(this.filter, lowWord, highWord) && this.isInRing(ring, lowWord, highWord, now);
   }
 
-  private isExpired(at: number, now: number): boolean {
-    return this.origin + this.words[at + ENDED] <= now - this.keepMs;
+  /** @param ended a stored time */
+  private isExpired(ended: number, now: number): boolean {
+    return this.origin + ended <= now - this.keepMs;
   }
 
-  // ---- lists
+  // ---- log
 
-  /** Moves the recent entries to the lists of their tables. */
-  private moveRecentToLists(): void {
-    const { recent, recentCount } = this;
-    this.recentCount = 0;
-    for (let at = 0; at < RECENT_WORDS * recentCount; at += RECENT_WORDS) {
-      const table = recent[at + RECENT_TABLE];
-      if (isFull(this.end[table])) this.dropExpired(table, this.latest[table]);
-      this.appendToList(table, recent[at + LOW], recent[at + HIGH], recent[at + ENDED]);
+  private logged(table: number): number {
+    return this.log === NONE ? 0 : this.log[TABLE_WORDS * table + LOGGED];
+  }
+
+  /** The position of a fingerprint's word in the log's filter, whose size is a power of two. */
+  private logFilterWord(lowWord: number): number {
+    return this.logFilterAt + (lowWord & (this.logStart - this.logFilterAt - 1));
+  }
+
+  /** Empties the log into the rings, drops expired entries, and adapts the log's size to theirs. */
+  private beginLog(now: number): void {
+    const { logFilterAt, log: before } = this;
+    this.moveToRings(ALL_TABLES);
+    for (let ring = 0; ring < this.rings.length; ring += RING_WORDS) this.dropExpired(ring, now);
+    const entries = Math.min(LOG_ENTRIES_MAX, Math.max(LOG_ENTRIES_MIN, Math.floor(LOG_SHARE * this.total)));
+    const capacity = (before.length - this.logStart) / LOG_ENTRY_WORDS;
+    if (entries > GROWTH * capacity || entries < capacity / GROWTH) {
+      // One filter word per entry, rounded up to a power of two.
+      this.logStart = logFilterAt + 2 ** Math.ceil(Math.log2(entries));
+      this.log = new Int32Array(this.logStart + LOG_ENTRY_WORDS * entries);
+      this.log.set(before.subarray(0, logFilterAt));
+    } else before.fill(0, logFilterAt, this.logStart);
+    this.logEnd = this.logStart;
+    if (before === NONE || now - this.origin >= ORIGIN_MS_MAX) this.moveOrigin(now);
+  }
+
+  /** Moves the logged entries of one table, or of ALL_TABLES, to the rings. */
+  private moveToRings(wanted: number): void {
+    if (wanted !== ALL_TABLES && this.logged(wanted) === 0) return;
+    const { log, logEnd } = this;
+    for (let at = this.logStart; at < logEnd; at += LOG_ENTRY_WORDS) {
+      const table = log[at + TABLE];
+      if (wanted === ALL_TABLES ? table === MOVED : table !== wanted) continue;
+      log[at + TABLE] = MOVED;
+      log[TABLE_WORDS * table + LOGGED]--;
+      this.append(table, log[at + LOW], log[at + HIGH], log[at + ENDED]);
     }
   }
 
-  private appendToList(table: number, lowWord: number, highWord: number, ended: number): void {
-    const at = isFull(this.end[table]) ? this.addChunk(table) : this.end[table];
+  // ---- rings. `ring` is the position of a table's description in `rings`
+
+  /** @param ended a stored time */
+  private append(table: number, lowWord: number, highWord: number, ended: number): void {
+    const { rings } = this;
+    const ring = RING_WORDS * table;
+    if (this.generationLeft === 0) this.beginGeneration(this.latest(table));
+    if (rings[ring + COUNT] === rings[ring + CAPACITY]) this.makeSpace(ring, this.latest(table));
     const { words } = this;
+    const at = this.entryAt(ring, rings[ring + COUNT]++);
     words[at + LOW] = lowWord;
     words[at + HIGH] = highWord;
     words[at + ENDED] = ended;
-    this.end[table] = at + ENTRY_WORDS;
+    this.total++;
+    this.generationLeft--;
+    this.newestAt = Math.max(this.newestAt, this.origin + ended);
+    addTo(this.filter, this.generation, lowWord, highWord);
   }
 
-  /** Adds a chunk to a table whose last chunk is full or that has none. Returns the position of the chunk. */
-  private addChunk(table: number): number {
-    if (this.free === 0) this.grow(Math.ceil((this.words.length / CHUNK_WORDS) * 1.5));
-    const added = this.free;
-    const { words } = this;
-    this.free = words[added + NEXT];
-    this.chunksUsed++;
-    words[added + NEXT] = 0;
-    if (this.oldest[table] === 0) this.oldest[table] = added;
-    else words[(this.end[table] & ~IN_CHUNK) + NEXT] = added;
-    return added;
+  /** When the table's last entry was added (monotonic ms): a time that has certainly been reached. */
+  private latest(table: number): number {
+    return this.origin + this.log[TABLE_WORDS * table + LATEST];
   }
 
-  private dropExpired(table: number, now: number): void {
-    while (this.oldest[table] !== 0 && this.isExpired(this.oldest[table], now)) this.dropOldest(table);
+  /** The position in `words` of the ring's `i`th entry, counted from the oldest. */
+  private entryAt(ring: number, i: number): number {
+    const { rings } = this;
+    const index = rings[ring + FIRST] + i;
+    const capacity = rings[ring + CAPACITY];
+    return rings[ring + START] + ENTRY_WORDS * (index < capacity ? index : index - capacity);
   }
 
-  private dropOldest(table: number): void {
-    const at = this.oldest[table];
-    const next = nextOf(this.words, at, this.end[table]);
-    this.counts[table]--;
-    this.total--;
-    this.oldest[table] = next;
-    if (next === 0) this.end[table] = 0;
-    const chunk = at & ~IN_CHUNK;
-    if ((next & ~IN_CHUNK) === chunk) return;
-    this.words[chunk + NEXT] = this.free;
-    this.free = chunk;
-    this.chunksUsed--;
-  }
-
-  private grow(chunks: number): void {
-    const before = this.words;
-    this.words = new Int32Array(CHUNK_WORDS * Math.max(CHUNKS_MIN, chunks));
-    this.words.set(before);
-    const first = Math.max(CHUNK_WORDS, before.length);
-    for (let at = this.words.length - CHUNK_WORDS; at >= first; at -= CHUNK_WORDS) {
-      this.words[at + NEXT] = this.free;
-      this.free = at;
-    }
-  }
-
-  // ---- filter
-
-  /** Checks whether the table's list really contains a token that the filter may have. */
-  private isListed(table: number, lowWord: number, highWord: number, now: number): boolean {
-    this.moveRecentToLists();
-    const { words } = this;
-    for (let at = this.oldest[table]; at !== 0; at = nextOf(words, at, this.end[table])) {
-      if (words[at + LOW] === lowWord && words[at + HIGH] === highWord && !this.isExpired(at, now))
+  private isInRing(ring: number, lowWord: number, highWord: number, now: number): boolean {
+    const { rings, words } = this;
+    const start = rings[ring + START];
+    const end = start + ENTRY_WORDS * rings[ring + CAPACITY];
+    for (let left = rings[ring + COUNT], at = this.entryAt(ring, 0); left > 0; left--) {
+      if (
+        words[at + LOW] === lowWord &&
+        words[at + HIGH] === highWord &&
+        !this.isExpired(words[at + ENDED], now)
+      )
         return true;
+      at += ENTRY_WORDS;
+      if (at === end) at = start;
     }
     return false;
   }
 
-  /** Rebuilds the filter from the current entries, with room for more. */
-  private rebuildFilter(): void {
-    this.moveRecentToLists();
-    this.filter = emptyFilter(FILTER_GROWTH * this.total, this.filter);
-    this.filterCapacity = capacityOf(this.filter) - this.total;
-    const { words, oldest, end } = this;
-    for (let table = 0; table < oldest.length; table++) {
-      for (let at = oldest[table]; at !== 0; at = nextOf(words, at, end[table]))
-        addTo(this.filter, words[at + LOW], words[at + HIGH]);
-    }
+  private dropExpired(ring: number, now: number): void {
+    const count = this.rings[ring + COUNT];
+    let expired = 0;
+    while (expired < count && this.isExpired(this.words[this.entryAt(ring, expired) + ENDED], now)) expired++;
+    this.drop(ring, expired);
   }
 
-  // ---- all tables
+  /** Drops the `count` oldest entries. */
+  private drop(ring: number, count: number): void {
+    if (count === 0) return;
+    const { rings } = this;
+    rings[ring + FIRST] = (rings[ring + FIRST] + count) % rings[ring + CAPACITY];
+    rings[ring + COUNT] -= count;
+    this.total -= count;
+  }
 
-  /** Changes `origin` and adjusts all times to it. */
-  private moveOrigin(origin: number): void {
-    this.moveRecentToLists();
-    const { words, oldest, end } = this;
-    for (let table = 0; table < oldest.length; table++) {
-      for (let at = oldest[table]; at !== 0; at = nextOf(words, at, end[table]))
-        words[at + ENDED] = Math.max(0, words[at + ENDED] + this.origin - origin);
+  /** Drops expired entries, and ensures that the ring can take one more. */
+  private makeSpace(ring: number, now: number): void {
+    const { rings } = this;
+    this.dropExpired(ring, now);
+    const count = rings[ring + COUNT];
+    if (count < rings[ring + CAPACITY]) return;
+    if (count >= LIMITS.endedTokensMax) return this.drop(ring, 1);
+    const capacity = capacityFor(count);
+    // The last ring can grow in place. That is the usual case while checkpoints are loaded.
+    const isLast = rings[ring + FIRST] === 0 && rings[ring + START] + ENTRY_WORDS * count === this.top;
+    const start = isLast ? rings[ring + START] : this.top;
+    if (start + ENTRY_WORDS * capacity > this.words.length) return this.repack(ring);
+    if (!isLast) this.moveRing(ring, this.words, start);
+    rings[ring + CAPACITY] = capacity;
+    this.top = start + ENTRY_WORDS * capacity;
+  }
+
+  /** Copies a ring's entries, oldest first, to `start` in `target`. The caller then sets the capacity. */
+  private moveRing(ring: number, target: Int32Array, start: number): void {
+    const { rings, words } = this;
+    const count = rings[ring + COUNT];
+    const unwrapped = Math.min(count, rings[ring + CAPACITY] - rings[ring + FIRST]);
+    const [first, from] = [this.entryAt(ring, 0), rings[ring + START]];
+    target.set(words.subarray(first, first + ENTRY_WORDS * unwrapped), start);
+    target.set(
+      words.subarray(from, from + ENTRY_WORDS * (count - unwrapped)),
+      start + ENTRY_WORDS * unwrapped,
+    );
+    rings[ring + START] = start;
+    rings[ring + FIRST] = 0;
+  }
+
+  /** Copies all rings into a new array, each with headroom. The ring `growing` is placed last; -1 = none. */
+  private repack(growing: number): void {
+    const { rings } = this;
+    const order: number[] = [];
+    for (let ring = 0; ring < rings.length; ring += RING_WORDS) {
+      if (ring === growing) continue;
+      if (rings[ring + COUNT] > 0) order.push(ring);
+      else rings.fill(0, ring, ring + RING_WORDS);
     }
-    this.origin = origin;
+    if (growing >= 0) order.push(growing);
+    const entries = order.reduce((sum, ring) => sum + capacityFor(rings[ring + COUNT]), 0);
+    let size = ENTRY_WORDS * Math.ceil(GROWTH * entries);
+    // If other rings have shrunk, their space is enough.
+    if (ENTRY_WORDS * entries * Math.sqrt(GROWTH) <= this.words.length)
+      size = Math.min(size, this.words.length);
+    const target = new Int32Array(size);
+    this.top = 0;
+    for (const ring of order) {
+      this.moveRing(ring, target, this.top);
+      rings[ring + CAPACITY] = capacityFor(rings[ring + COUNT]);
+      this.top += ENTRY_WORDS * rings[ring + CAPACITY];
+    }
+    this.words = target;
+  }
+
+  /** Calls `visit` with the position in `words` of every entry. */
+  private eachEntry(visit: (at: number) => void): void {
+    const { rings } = this;
+    for (let ring = 0; ring < rings.length; ring += RING_WORDS)
+      for (let i = 0; i < rings[ring + COUNT]; i++) visit(this.entryAt(ring, i));
+  }
+
+  /** Moves the origin to `keepMs` before `now`, since older entries no longer count. The log must be empty. */
+  private moveOrigin(now: number): void {
+    const { log, words } = this;
+    const by = Math.floor(now - this.keepMs) - this.origin;
+    this.eachEntry((at) => (words[at + ENDED] = Math.max(0, words[at + ENDED] - by)));
+    for (let at = LATEST; at < this.logFilterAt; at += TABLE_WORDS) log[at] = Math.max(0, log[at] - by);
+    this.origin += by;
+  }
+
+  // ---- filter
+
+  private beginGeneration(now: number): void {
+    if (this.filter === NO_FILTER || now < this.previousExpiresAt) return this.rebuildFilter();
+    this.generation ^= 1;
+    clearGeneration(this.filter, this.generation);
+    this.generationLeft = capacityOf(this.filter);
+    this.previousExpiresAt = this.newestAt + this.keepMs;
+  }
+
+  /** Builds a filter whose previous generation has all entries, and whose current one takes as many again. */
+  private rebuildFilter(): void {
+    const { words } = this;
+    const filter = emptyFilter(FILTER_SHARE * this.total, this.filter);
+    this.eachEntry((at) => addTo(filter, 0, words[at + LOW], words[at + HIGH]));
+    this.filter = filter;
+    this.generation = 1;
+    this.generationLeft = capacityOf(filter);
+    this.previousExpiresAt = this.newestAt + this.keepMs;
   }
 
   private releaseMemory(): void {
-    if (this.total === 0) this.clear();
-    else if (this.chunksUsed * SHRINK_AT * CHUNK_WORDS < this.words.length) this.shrink();
-  }
-
-  /** Copies the chunks of each table next to each other, into an array with little free space. */
-  private shrink(): void {
-    const { words, chunksUsed } = this;
-    const oldest = this.oldest.slice();
-    const end = this.end.slice();
-    this.words = NONE;
-    this.free = 0;
-    this.chunksUsed = 0;
-    this.oldest.fill(0);
-    this.end.fill(0);
-    this.grow(1 + Math.ceil(chunksUsed * 1.25));
-    for (let table = 0; table < oldest.length; table++) {
-      for (let at = oldest[table]; at !== 0; at = nextOf(words, at, end[table]))
-        this.appendToList(table, words[at + LOW], words[at + HIGH], words[at + ENDED]);
+    // Other tables may still have entries in the log.
+    if (this.total === 0) this.moveToRings(ALL_TABLES);
+    if (this.total === 0) {
+      this.log = NONE;
+      this.logStart = 0;
+      this.logEnd = 0;
+      this.rings.fill(0);
+      this.words = NONE;
+      this.top = 0;
+      this.filter = NO_FILTER;
+      this.generationLeft = 0;
+    } else if (SHRINK_AT * ENTRY_WORDS * Math.max(RING_ENTRIES_MIN, this.total) < this.words.length) {
+      this.repack(-1);
+      this.rebuildFilter();
     }
-    this.rebuildFilter();
-  }
-
-  private clear(): void {
-    this.total = 0;
-    this.recent = NONE;
-    this.recentCount = 0;
-    this.words = NONE;
-    this.free = 0;
-    this.chunksUsed = 0;
-    this.filter = NO_FILTER;
-    this.filterCapacity = 0;
-    this.oldest.fill(0);
-    this.end.fill(0);
-    this.counts.fill(0);
   }
 }
 
-/** Whether the chunk has no room at this position, or there is no chunk. */
-function isFull(end: number): boolean {
-  return end === 0 || (end & IN_CHUNK) === NEXT;
-}
-
-/** Returns the entry after the one at `at`, in a list that ends at `end`. 0 = none. */
-function nextOf(words: Int32Array, at: number, end: number): number {
-  const next = at + ENTRY_WORDS;
-  if (next === end) return 0;
-  return isFull(next) ? words[(at & ~IN_CHUNK) + NEXT] : next;
+function capacityFor(entries: number): number {
+  return Math.min(LIMITS.endedTokensMax, Math.max(RING_ENTRIES_MIN, Math.ceil(GROWTH * entries)));
 }
 
 /** Returns the fingerprint of a token as 16 hex characters, high word first, for people to read. */

@@ -1,59 +1,14 @@
-/**
- * Gives access to the fields of a row, and defines their layout.
- *
- * A row is a block: a head of fixed size, then key, token, owner and principal. Metadata
- * has a block of its own, because a renewal may replace it with longer metadata while
- * the row keeps its id. The head, by byte offset:
- *
- *    0 number f64: the fencing token, or the number in the queue (0 = the block is free)
- *    8 promisedUntil f64 · 16 freeAt f64 (Infinity = unarmed) · 24 timerAt f64
- *   32 hash u32 (in a free block: the next free block) · 36 ttlMs u32
- *   40 armings u32: grants and renewals whose round has not returned
- *   44 metadata u32: its block · 48 keyLength, 11 bits, and index of the row's table, 5 bits · 50 ownerLength u16
- *   52 metadataLength u16 · 54 flags u16 · 56 tokenLength u8
- *   57 principalLength u8 · 58 class of the block u8 · 59 class of the metadata's block u8
- *   60 grantedAt u32, in units of GRANTED_UNIT_MS
- *
- * A row without metadata has the socket of its listener in the word of the metadata, if that
- * socket is in this process. Other listeners are in a table (listeners.ts).
- *
- * Rows that are bound to a stub, and rows of a semaphore, have three more words after
- * their texts, at the next multiple of 4: stub, batch, limit.
- *
- * Lengths are halves of 32-bit words, so that few views of the arena are enough. A
- * timer that was set for an earlier row of the block serves the next row (`timerAt`).
- * This layout exists only in memory; it is not a stored format.
- */
-import { Mode } from '../../platform/op.ts';
-import { Arena, KEY_LENGTH_MASK, LENGTHS } from './arena.ts';
+/** Accessors for the fields of a row. row-layout.ts describes where they are. */
+import type { Mode } from '../../platform/op.ts';
+import { Arena } from './arena.ts';
 import { MODE_UNIT, RowFlag, RowKind } from './row-kinds.ts';
+import { ExtraWord, GRANTED_UNIT_MS, RowBits, RowField, SEMAPHORE } from './row-layout.ts';
+import { hasNumber, hasOwnTime } from './rows.ts';
 
-export const HEAD_BYTES = 64;
-
-// Indexes of the fields in the view of their width, relative to the row.
-export const PROMISED = 1;
-export const FREE = 2;
-export const HASH = 8;
-export const TTL = 9;
-export const ARMINGS = 10;
-export const METADATA = 11;
-/** metadataLength, flags << 16 */
-export const MORE = 13;
-export const GRANTED = 15;
-export const TOKEN_LENGTH = 56;
-export const PRINCIPAL_LENGTH = 57;
-export const SEMAPHORE = Mode.semaphore * MODE_UNIT;
-export const STUB = 0;
-export const BATCH = 1;
-export const LIMIT = 2;
-/** In the word MORE: the flags that a plain row doesn't have, and a bare one. */
-const NOT_PLAIN = (0xffff & ~RowFlag.listener) << 16;
-const NOT_BARE = NOT_PLAIN & ~(RowFlag.principal << 16);
-/** In the word MORE: the value is smaller than this if neither `bound` nor `pending` is set. */
-const STUBS_FROM = 2 ** 30;
-
-/** Used only for metrics. 32 bits in this unit last 497 days. */
-export const GRANTED_UNIT_MS = 10;
+const { PROMISED, FREE, HASH, TTL, METADATA, LENGTHS, MORE, GRANTED } = RowField;
+const { TOKEN_LENGTH, PRINCIPAL_LENGTH, HEAD_BYTES } = RowField;
+const { KEY_LENGTH_MASK, NOT_PLAIN } = RowBits;
+const { STUB, BATCH, LIMIT } = ExtraWord;
 
 /** A base class of ClaimTable instead of a member: this saves one object load on the way to a row. */
 export abstract class RowFields {
@@ -101,10 +56,6 @@ export abstract class RowFields {
    */
   freeAt(row: number): number {
     return this.arena.f64[this.timeRow(row) - this.arena.base + FREE];
-  }
-  /** The same as `freeAt`, but faster, for a row that is not bound to a stub. */
-  ownFreeAt(row: number): number {
-    return this.arena.f64[row - this.arena.base + FREE];
   }
   /** For rows that are not armed by a round: waiters and delays. */
   setFreeAt(row: number, at: number): void {
@@ -168,10 +119,6 @@ export abstract class RowFields {
   isPlain(row: number): boolean {
     return (this.arena.u32[2 * (row - this.arena.base) + MORE] & NOT_PLAIN) === 0;
   }
-  /** Like `isPlain`, but the claim may have a principal. */
-  isBare(row: number): boolean {
-    return (this.arena.u32[2 * (row - this.arena.base) + MORE] & NOT_BARE) === 0;
-  }
   flags(row: number): number {
     return this.arena.u32[2 * (row - this.arena.base) + MORE] >>> 16;
   }
@@ -206,14 +153,12 @@ export abstract class RowFields {
   }
   /** The row has times of its own, because it is not bound to a stub. */
   hasOwnTime(row: number): boolean {
-    return !(this.arena.u32[2 * (row - this.arena.base) + MORE] >= STUBS_FROM);
+    return hasOwnTime(this.arena, row - this.arena.base);
   }
 
   /** True while `row` has this number. Safe for any row id that was ever returned. */
   hasNumber(row: number, fencingToken: number): boolean {
-    const { arena } = this;
-    const at = row - arena.base;
-    return at > 0 && arena.f64[at] === fencingToken && arena.tableOf(row) === this.tableIndex;
+    return hasNumber(this.arena, this.tableIndex, row, fencingToken);
   }
 
   /** True while this row exists. Safe for any row id that was ever returned. */

@@ -60,16 +60,14 @@ export class Activity {
     return { waited: count(Event.wait), taken: count(Event.grant) };
   }
 
-  /** Somebody did not get the lock at once. */
+  /** Counts an acquire that was queued or rejected. */
   waited(lock: NamedLock): void {
-    const count = this.waits.next();
-    if (count === 0) return;
-    this.contended.add(lock, Event.wait, count);
-    this.taken.addToKnown(lock, Event.wait, count);
+    const count = this.sampleWait();
+    if (count !== 0) this.countWaits(lock, count);
   }
 
   granted(lock: NamedLock): void {
-    const count = this.grants.next();
+    const count = this.sampleGrant();
     if (count !== 0) this.countGrants(lock, count);
   }
 
@@ -82,7 +80,24 @@ export class Activity {
     this.countGrants({ slot: slot.number, hash, bytes, keyAt, keyLength }, count);
   }
 
-  private countGrants(lock: NamedLock, count: number): void {
+  // ---- the two steps of `waited` and `granted`, for callers that build the lock only if it is sampled
+
+  /** Returns the count to pass to `countWaits`; 0: this event is not sampled. */
+  sampleWait(): number {
+    return this.waits.next();
+  }
+
+  countWaits(lock: NamedLock, count: number): void {
+    this.contended.add(lock, Event.wait, count);
+    this.taken.addToKnown(lock, Event.wait, count);
+  }
+
+  /** Returns the count to pass to `countGrants`; 0: this event is not sampled. */
+  sampleGrant(): number {
+    return this.grants.next();
+  }
+
+  countGrants(lock: NamedLock, count: number): void {
     this.taken.add(lock, Event.grant, count);
     this.contended.addToKnown(lock, Event.grant, count);
   }

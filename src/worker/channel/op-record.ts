@@ -4,28 +4,46 @@
  * protocol/.
  *
  *   batch  := record*                       little-endian
- *   record := head key token owner metadata [session principal batch more]
+ *   record := head key token owner metadata [session] principal [batch more] [address addressLength:u8]
  *
- * The head, by offset:
- *   0 size u16 · 2 kind u8 · 3 flags u8 · 4 id u32 · 8 connection u32
- *   12 hash u32 · 16 receivedAt f64 · 24 fencingToken f64 · 32 ttlMs u32
- *   36 slot u16 · 38 keyLength u16 · 40 ownerLength u16 · 42 metadataLength u16
- *   44 tokenLength u8 · 45 key, token, owner, metadata
- *
- * The top bit of the kind is set when the record has the fields in brackets, which most
- * ops don't have. `more` is described in protocol/binary/optional-fields.ts. Without it, events of the
- * claim go to the connection that gets the answer. The next bit is set when the record
- * ends with the client's address for the audit trail, and its length (u8).
+ * RecordField has the offsets of the head's fields. The kind byte has two flags:
+ * HAS_MORE is set if the record has `session`, `batch` and `more`
+ * (protocol/binary/optional-fields.ts), which most ops don't need. HAS_ADDRESS is set if it ends
+ * with the client's address, for the audit trail.
  */
-import { type Op, OpFlag } from '../../platform/op.ts';
+import type { Op } from '../../platform/op.ts';
 import { copyBytes } from '../../protocol/bytes.ts';
 import { OP_MORE_BYTES, readOpMore, writeOpMore } from '../../protocol/binary/optional-fields.ts';
 import { copyWords, viewOf } from '../../platform/byte-ranges.ts';
 
-const RECORD_HEAD_BYTES = 45;
-const HAS_MORE = 0x80;
-const HAS_ADDRESS = 0x40;
-const KIND_BITS = 0x3f;
+/** Byte offsets in a record. */
+export const RecordField = {
+  SIZE: 0, // u16
+  KIND: 2, // u8
+  FLAGS: 3, // u8
+  ID: 4, // u32
+  CONNECTION: 8, // u32
+  HASH: 12, // u32
+  RECEIVED_AT: 16, // f64
+  FENCING_TOKEN: 24, // f64
+  TTL: 32, // u32
+  ORIGIN: 36, // u32
+  SLOT: 40, // u16
+  KEY_LENGTH: 42, // u16
+  OWNER_LENGTH: 44, // u16
+  METADATA_LENGTH: 46, // u16
+  TOKEN_LENGTH: 48, // u8
+  PRINCIPAL_LENGTH: 49, // u8
+  KEY: 50,
+} as const;
+
+/** Bits of the kind byte. */
+export const RecordBits = { HAS_MORE: 0x80, HAS_ADDRESS: 0x40, KIND_BITS: 0x3f } as const;
+
+const { SIZE, KIND, FLAGS, ID, CONNECTION, HASH, RECEIVED_AT, FENCING_TOKEN, TTL, ORIGIN, SLOT } =
+  RecordField;
+const { KEY_LENGTH, OWNER_LENGTH, METADATA_LENGTH, TOKEN_LENGTH, PRINCIPAL_LENGTH, KEY } = RecordField;
+const { HAS_MORE, HAS_ADDRESS, KIND_BITS } = RecordBits;
 
 /** A batch that is being filled or read, as bytes and as a DataView. */
 export class BatchBytes {
@@ -42,22 +60,24 @@ export class BatchBytes {
   }
 }
 
-/** The record of `op` needs none of the fields in brackets. */
+/** True if `op` has no optional field except origin and principal, which are in the head. */
 function isShort(op: Op): boolean {
-  const { origin } = op;
-  if (origin === 0 || origin !== op.connection || (op.flags & OpFlag.events) === 0) return op.isPlain;
+  const { origin, principalLength } = op;
+  if ((origin | principalLength) === 0) return op.isPlain;
   op.origin = 0;
+  op.principalLength = 0;
   const { isPlain } = op;
   op.origin = origin;
+  op.principalLength = principalLength;
   return isPlain;
 }
 
 /** Size of the record of `op` in bytes. */
 export function recordBytes(op: Op): number {
   const address = op.addressLength === 0 ? 0 : op.addressLength + 1;
-  const plain =
-    RECORD_HEAD_BYTES + op.keyLength + op.tokenLength + op.ownerLength + op.metadataLength + address;
-  return isShort(op) ? plain : plain + op.sessionLength + op.principalLength + op.batchLength + OP_MORE_BYTES;
+  const short =
+    KEY + op.keyLength + op.tokenLength + op.ownerLength + op.metadataLength + op.principalLength + address;
+  return isShort(op) ? short : short + op.sessionLength + op.batchLength + OP_MORE_BYTES;
 }
 
 /** Appends `op`. The caller has checked that recordBytes(op) bytes are free. */
@@ -66,31 +86,34 @@ export function writeRecord(batch: BatchBytes, op: Op): void {
   const at = batch.length;
   const isPlain = isShort(op);
   const hasAddress = op.addressLength !== 0;
-  view.setUint8(at + 2, op.kind | (isPlain ? 0 : HAS_MORE) | (hasAddress ? HAS_ADDRESS : 0));
-  view.setUint8(at + 3, op.flags);
-  view.setUint32(at + 4, op.id, true);
-  view.setUint32(at + 8, op.connection, true);
-  view.setUint32(at + 12, op.hash, true);
-  view.setFloat64(at + 16, op.receivedAt, true);
-  view.setFloat64(at + 24, op.fencingToken, true);
-  view.setUint32(at + 32, op.ttlMs, true);
-  view.setUint16(at + 36, op.slot, true);
-  view.setUint16(at + 38, op.keyLength, true);
-  view.setUint16(at + 40, op.ownerLength, true);
-  view.setUint16(at + 42, op.metadataLength, true);
-  view.setUint8(at + 44, op.tokenLength);
+  view.setUint8(at + KIND, op.kind | (isPlain ? 0 : HAS_MORE) | (hasAddress ? HAS_ADDRESS : 0));
+  view.setUint8(at + FLAGS, op.flags);
+  view.setUint32(at + ID, op.id, true);
+  view.setUint32(at + CONNECTION, op.connection, true);
+  view.setUint32(at + HASH, op.hash, true);
+  view.setFloat64(at + RECEIVED_AT, op.receivedAt, true);
+  view.setFloat64(at + FENCING_TOKEN, op.fencingToken, true);
+  view.setUint32(at + TTL, op.ttlMs, true);
+  view.setUint16(at + SLOT, op.slot, true);
+  view.setUint16(at + KEY_LENGTH, op.keyLength, true);
+  view.setUint16(at + OWNER_LENGTH, op.ownerLength, true);
+  view.setUint16(at + METADATA_LENGTH, op.metadataLength, true);
+  view.setUint8(at + TOKEN_LENGTH, op.tokenLength);
+  view.setUint8(at + PRINCIPAL_LENGTH, op.principalLength);
+  view.setUint32(at + ORIGIN, op.origin, true);
   const source = viewOf(op.bytes);
-  let to = at + RECORD_HEAD_BYTES;
+  let to = at + KEY;
   to = copyWords(source, op.keyAt, op.keyLength, view, to);
   to = copyWords(source, op.tokenAt, op.tokenLength, view, to);
   if (op.ownerLength > 0) to = copyWords(source, op.ownerAt, op.ownerLength, view, to);
   if (op.metadataLength > 0) to = copyWords(source, op.metadataAt, op.metadataLength, view, to);
   if (!isPlain) to = writeMore(batch, op, to);
+  else if (op.principalLength > 0) to = copyWords(source, op.principalAt, op.principalLength, view, to);
   if (hasAddress) {
     to = copyBytes(op.addressBytes, op.addressAt, op.addressLength, bytes, to);
     bytes[to++] = op.addressLength;
   }
-  view.setUint16(at, to - at, true);
+  view.setUint16(at + SIZE, to - at, true);
   batch.length = to;
 }
 
@@ -105,41 +128,47 @@ function writeMore({ view }: BatchBytes, op: Op, at: number): number {
 
 /** Size of the record at offset `at` in bytes. */
 export function sizeAt({ view }: BatchBytes, at: number): number {
-  return view.getUint16(at, true);
+  return view.getUint16(at + SIZE, true);
 }
 
 export function kindAt({ view }: BatchBytes, at: number): number {
-  return view.getUint8(at + 2) & KIND_BITS;
+  return view.getUint8(at + KIND) & KIND_BITS;
+}
+
+export function slotAt({ view }: BatchBytes, at: number): number {
+  return view.getUint16(at + SLOT, true);
 }
 
 export function receivedAtAt({ view }: BatchBytes, at: number): number {
-  return view.getFloat64(at + 16, true);
+  return view.getFloat64(at + RECEIVED_AT, true);
 }
 
 /** Makes `op` refer to the record at offset `at`, without copying. Returns the offset of the next record. */
 export function readRecord(batch: BatchBytes, at: number, op: Op): number {
   const { view } = batch;
   op.setBytes(batch.bytes);
-  const kind = view.getUint8(at + 2);
+  const kind = view.getUint8(at + KIND);
   op.kind = kind & KIND_BITS;
-  op.flags = view.getUint8(at + 3);
-  op.id = view.getUint32(at + 4, true);
-  op.connection = view.getUint32(at + 8, true);
-  op.hash = view.getUint32(at + 12, true);
-  op.receivedAt = view.getFloat64(at + 16, true);
-  op.fencingToken = view.getFloat64(at + 24, true);
-  op.ttlMs = view.getUint32(at + 32, true);
-  op.slot = view.getUint16(at + 36, true);
-  op.keyLength = view.getUint16(at + 38, true);
-  op.ownerLength = view.getUint16(at + 40, true);
-  op.metadataLength = view.getUint16(at + 42, true);
-  op.tokenLength = view.getUint8(at + 44);
-  op.keyAt = at + RECORD_HEAD_BYTES;
+  op.flags = view.getUint8(at + FLAGS);
+  op.id = view.getUint32(at + ID, true);
+  op.connection = view.getUint32(at + CONNECTION, true);
+  op.hash = view.getUint32(at + HASH, true);
+  op.receivedAt = view.getFloat64(at + RECEIVED_AT, true);
+  op.fencingToken = view.getFloat64(at + FENCING_TOKEN, true);
+  op.ttlMs = view.getUint32(at + TTL, true);
+  op.slot = view.getUint16(at + SLOT, true);
+  op.keyLength = view.getUint16(at + KEY_LENGTH, true);
+  op.ownerLength = view.getUint16(at + OWNER_LENGTH, true);
+  op.metadataLength = view.getUint16(at + METADATA_LENGTH, true);
+  op.tokenLength = view.getUint8(at + TOKEN_LENGTH);
+  op.keyAt = at + KEY;
   op.tokenAt = op.keyAt + op.keyLength;
   op.ownerAt = op.tokenAt + op.tokenLength;
   op.metadataAt = op.ownerAt + op.ownerLength;
   op.makePlain();
-  if (op.flags & OpFlag.events) op.origin = op.connection;
+  op.origin = view.getUint32(at + ORIGIN, true);
+  op.principalAt = op.metadataAt + op.metadataLength;
+  op.principalLength = view.getUint8(at + PRINCIPAL_LENGTH);
   const next = at + sizeAt(batch, at);
   let end = next;
   if (kind & HAS_ADDRESS) {

@@ -101,6 +101,9 @@ export class Checkpoints {
   private searchedAtBytes = 0;
   /** Total size of the last checkpoints of all slots. */
   private stateBytes = 0;
+  /** The part of each slot's last checkpoint that is ended tokens, and the total. */
+  private readonly endedBytesOf = new Map<number, number>();
+  private endedBytes = 0;
 
   /** @param nextLeaving freezes the next slot that is to be handed over: nothing changes it any more */
   constructor(
@@ -145,6 +148,7 @@ export class Checkpoints {
   markDirty(owned: OwnedSlot, seq: number): void {
     if (owned.dirtySince !== 0) return;
     owned.dirtySince = seq;
+    owned.slot.setClean(false);
     owned.dirtyAtBytes = this.written;
     this.queue.push(owned);
   }
@@ -228,6 +232,7 @@ export class Checkpoints {
     if (owned === undefined) return undefined;
     const { counter, claims } = owned.slot;
     owned.dirtySince = 0;
+    owned.slot.setClean(true);
     owned.slot.forgetEnded(now);
     // A slot that is handed over needs a checkpoint with the remaining times, if it has a claim.
     // Another shard needs one in any case.
@@ -262,7 +267,9 @@ export class Checkpoints {
   /** How many bytes of journal may follow a slot's last checkpoint before it gets another one. */
   private journalBudget(): number {
     if (this.space.state === 'low') return 0;
-    const wanted = Math.max(LIMITS.journalBytesMax / 2, this.stateBytes);
+    // Ended tokens count twice. At high rates they are nearly the whole state, and rewriting
+    // them once per budget would double the bytes that the store has to write and compact.
+    const wanted = Math.max(LIMITS.journalBytesMax / 2, this.stateBytes + this.endedBytes);
     // The journal grows to twice the budget, and history that is not compacted yet needs space as well.
     const fits = (this.space.shareBytes - this.stateBytes) / 4;
     return Math.min(wanted, Math.max(LIMITS.workerSpaceBytesMin / 4, fits));
@@ -320,6 +327,9 @@ export class Checkpoints {
     const { owned, chunks } = writing;
     owned.inherited = false;
     owned.checkpointCounter = writing.counter;
+    const endedBytes = writing.next === undefined ? owned.slot.endedBytes : 0;
+    this.endedBytes += endedBytes - (this.endedBytesOf.get(owned.slot.number) ?? 0);
+    this.endedBytesOf.set(owned.slot.number, endedBytes);
     if (chunks.length === 0) return;
     const bytes = bytesOf(chunks);
     this.stateBytes += bytes - owned.checkpointBytes;

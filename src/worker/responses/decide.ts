@@ -81,12 +81,10 @@ export function decide(slot: Slot, op: Op, now: number, notifications: Notificat
   } else flags = describe(slot, op, notifications);
   const start = writeResponse(round.responses, response);
   const i = round.add(op, outcome.code, flags, start);
-  if (flags & ResponseFlag.isEvent) round.since[i] = Infinity;
-  round.row[i] = outcome.row;
-  round.fencingToken[i] = outcome.fencingToken;
-  round.ttlMs[i] = outcome.ttlMs;
-  round.expiresAt[i] = start + timeAt;
-  if (flags & ResponseFlag.promisesClaim) round.promisedUntil[i] = slot.claims.promisedUntil(outcome.row);
+  const { row, fencingToken, ttlMs } = outcome;
+  if (flags & ResponseFlag.promisesClaim)
+    round.setClaim(i, row, fencingToken, ttlMs, slot.claims.promisedUntil(row));
+  else round.setRow(i, row, fencingToken, start + timeAt);
   return outcome.changed;
 }
 

@@ -1,17 +1,21 @@
 /**
- * Sends the answers of a round after its round trip: fills in their times, counts
- * them, and groups them by connection.
+ * Sends the responses of a round after its round trip, in two passes over the round's
+ * tickets. The first starts TTLs and fills in times. The second counts the responses
+ * and groups them by connection.
  *
- * Every answer leaves in one of three forms:
+ * Every response is sent in one of three forms:
  *   as decided        the round trip succeeded
  *   an error code     the op has no effect and never will
- *   outcome_unknown   the op may have taken effect; with the token if the server made it
+ *   outcome_unknown   the op may have taken effect; includes the token if the server generated it
  *
- * Events and interim answers (ResponseFlag.isEvent) leave as decided or not at all.
+ * Events and interim responses (ResponseFlag.isEvent) are sent as decided or not at all.
  */
 import { CODES, codeOfWire } from '../../platform/errors.ts';
 import { LIMITS, ttlPadMs } from '../../platform/limits.ts';
 import type { Slot } from '../../lock/slot.ts';
+import type { Arena } from '../../lock/table/arena.ts';
+import { RowField } from '../../lock/table/row-layout.ts';
+import { arm, hasNumber, hasOwnTime } from '../../lock/table/rows.ts';
 import type { WorkerCounters } from '../../platform/metrics/counters.ts';
 import {
   OpResponse,
@@ -19,49 +23,57 @@ import {
   CLAIM_EXPIRES_AT,
   CLAIM_WAITED_AT,
   readResponse,
+  RESPONSE_ID_AT,
   Section,
   writeResponse,
 } from '../../protocol/binary/response.ts';
 import { ResponseRuns, NO_RUN } from '../../protocol/binary/response-runs.ts';
 import type { Buffers } from '../channel/buffers.ts';
 import { GROUP_HEAD_BYTES, type WorkerMessage } from '../channel/messages.ts';
+import type { ServedSlots } from '../fast-path/served-slots.ts';
 import { ResponseMessages } from './response-messages.ts';
-import { ResponseFlag, type Round } from './round.ts';
+import { ResponseFlag, type Round, TicketField } from './round.ts';
 
-/** When the round trip was sent and when its reply came (monotonic ms), and the number of its shard. */
+/** The index of a round trip's shard, and when it was sent and returned (monotonic ms). */
 export interface RoundTimes {
   readonly shard: number;
   readonly sentAt: number;
   readonly returnedAt: number;
 }
 
-/** What delivery needs of its worker. */
+/** What delivery needs from its worker. */
 export interface DeliveryHost {
-  /** The state of the slot that answers from this shard are about. undefined: the worker has none any more. */
+  readonly served: ServedSlots;
+  /** True while a slot that was given away still has responses in flight. Only `slotOf` finds such a slot. */
+  readonly hasFrozenSlots: boolean;
+  /** The slot that responses from this shard refer to; undefined: the worker no longer has it. */
   slotOf(slot: number, shard: number): Slot | undefined;
-  /** The worker is to call `expire` for the row at `at`. */
-  scheduleExpiry(slot: Slot, row: number, at: number): void;
+  /** Makes the worker call `expire` for the row at `at`. */
+  scheduleRow(arena: Arena, row: number, at: number): void;
   emit(message: WorkerMessage): void;
   readonly counters: WorkerCounters;
   readonly buffers: Buffers;
 }
 
-/** So that a run fits into a buffer of the pool, unless it is one larger answer. */
+const { CONNECTION, START, END, STATE, SLOT, ROW, TTL, EXPIRES_AT, TICKET_WORDS } = TicketField;
+const { RECEIVED_AT, SINCE, FENCING_TOKEN, PROMISED, TICKET_DOUBLES } = TicketField;
+const { PROMISED: ROW_PROMISED } = RowField;
+const { startsTtl: STARTS_TTL, promisesClaim: PROMISES_CLAIM, hasTimes: HAS_TIMES } = ResponseFlag;
+const { sent: SENT, isEvent: IS_EVENT, replaced: IS_REPLACED, hasWaitedMs: HAS_WAITED_MS } = ResponseFlag;
+
+/** A run must fit into a pooled buffer, unless it is a single larger response. */
 const RUN_BYTES_MAX = LIMITS.batchSealBytes - GROUP_HEAD_BYTES;
-/** The source of a run that is in `replaced`, not in the round's answers. */
+/** The source of a run that is in `replaced` instead of the round's responses. */
 const REPLACED = 1;
-/** Rejections are not about the state of a slot. */
-const NO_SHARD = -1;
+/** Rejections don't refer to the state of a slot. */
+const NO_SHARD = -2;
 
 export class Delivery {
   private readonly host: DeliveryHost;
   private readonly messages: ResponseMessages;
-  /** Answers that are sent in place of the decided ones. */
+  /** Errors that are sent in place of decided responses. */
   private readonly replaced = new ResponseBytes();
   private readonly response = new OpResponse();
-  /** By answer: the offset of its replacement in `replaced`; -1: it leaves as decided. */
-  private replacementStart = new Int32Array(1_024);
-  private replacementEnd = new Int32Array(1_024);
   private readonly runs = new ResponseRuns(RUN_BYTES_MAX);
 
   constructor(host: DeliveryHost) {
@@ -69,21 +81,21 @@ export class Delivery {
     this.messages = new ResponseMessages(host);
   }
 
-  /** Sends all answers of the round as decided. */
+  /** Sends all responses of the round as decided. */
   succeed(round: Round, times: RoundTimes): void {
-    this.begin(round.count);
-    for (const { slot, row, fencingToken, ttlMs } of round.ttlStarts)
-      this.startTtl(slot, row, fencingToken, ttlMs, times);
-    for (let i = 0; i < round.count; i++) {
-      const flags = round.flags[i];
-      if (flags & ResponseFlag.startsTtl)
-        this.startTtl(round.slot[i], round.row[i], round.fencingToken[i], round.ttlMs[i], times);
-      if (flags & ResponseFlag.sent) continue;
-      if (flags & ResponseFlag.hasTimes) this.fillTimes(round, i, times);
-      this.append(round, i, times.returnedAt);
+    for (const { slot, row, fencingToken, ttlMs } of round.ttlStarts) {
+      const claims = this.host.slotOf(slot, times.shard);
+      this.host.counters.sawTtl(ttlMs);
+      if (claims?.hasNumber(row, fencingToken)) this.startTtl(claims.arena, row, ttlMs, times);
+    }
+    const { words, count } = round;
+    const { hasFrozenSlots } = this.host;
+    for (let i = 0; i < count; i++) {
+      if (words[i * TICKET_WORDS + STATE] & (STARTS_TTL | HAS_TIMES))
+        this.settle(round, i, times, hasFrozenSlots);
     }
     this.fillHolderTimes(round, times);
-    this.send(round);
+    this.send(round, Infinity, times.returnedAt);
   }
 
   /** Sends rejections that need no round trip, and empties the round. */
@@ -93,49 +105,73 @@ export class Delivery {
   }
 
   /**
-   * Sends a failure for each answer that has been awaited since `before` or earlier.
-   * @param code for ops without an effect, and for all if `certain`; the others get outcome_unknown
-   * @param certain whether the effects of the round are certainly not in the journal
+   * Sends an error for each response that has been awaited since `before` or earlier.
+   * @param code for ops without an effect, and for all ops if `certain`; the others get outcome_unknown
+   * @param certain whether the round's effects are certainly not in the journal
    */
   fail(round: Round, code: number, certain: boolean, before: number, now: number): void {
     if (round.waiting === 0) return;
-    this.begin(round.count);
     for (let i = 0; i < round.count; i++) {
-      if (round.flags[i] & ResponseFlag.sent || round.since[i] > before) continue;
-      const unknown = !certain && (round.flags[i] & ResponseFlag.hasEffect) !== 0;
+      const state = round.words[i * TICKET_WORDS + STATE];
+      if (state & SENT || round.doubles[i * TICKET_DOUBLES + SINCE] > before) continue;
+      const unknown = !certain && (state & ResponseFlag.hasEffect) !== 0;
       this.replace(round, i, unknown ? CODES.outcome_unknown.wire : code);
-      this.append(round, i, now);
     }
-    this.send(round);
+    this.send(round, before, now);
   }
 
-  private begin(count: number): void {
-    this.replaced.reset();
-    if (this.replacementStart.length < count) {
-      this.replacementStart = new Int32Array(count * 2);
-      this.replacementEnd = new Int32Array(count * 2);
+  /** Starts the TTL of the claim that response `i` refers to, and fills in the response's times. */
+  private settle(round: Round, i: number, times: RoundTimes, hasFrozenSlots: boolean): void {
+    const { host } = this;
+    const { words } = round;
+    const state = words[i * TICKET_WORDS + STATE];
+    const slot = words[i * TICKET_WORDS + SLOT];
+    const row = words[i * TICKET_WORDS + ROW];
+    const ttlMs = words[i * TICKET_WORDS + TTL];
+    let arena = host.served.arenas[slot];
+    let table: number;
+    if (!hasFrozenSlots && host.served.shardOf(slot) === times.shard) table = host.served.tableOf(slot);
+    else {
+      const claims = host.slotOf(slot, times.shard);
+      arena = claims?.arena;
+      table = claims?.tableIndex ?? 0;
     }
-    this.replacementStart.fill(-1, 0, count);
+    if (state & STARTS_TTL) host.counters.sawTtl(ttlMs);
+    let until = 0;
+    if (
+      arena !== undefined &&
+      hasNumber(arena, table, row, round.doubles[i * TICKET_DOUBLES + FENCING_TOKEN])
+    ) {
+      if (state & STARTS_TTL) this.startTtl(arena, row, ttlMs, times);
+      const at = row - arena.base;
+      if (hasOwnTime(arena, at)) until = arena.f64[at + ROW_PROMISED];
+      else until = host.slotOf(slot, times.shard)!.promisedUntil(row);
+    } else if (state & PROMISES_CLAIM) until = promiseOf(round, i, times);
+    if ((state & SENT) === 0)
+      this.fillTimes(round, i, Math.floor(Math.max(0, until - times.returnedAt)), times);
   }
 
   /**
-   * Sets the two ends of a claim. The client's TTL counts from before the round trip
-   * was sent; the owner frees the claim a TTL and some padding after the reply. So
-   * the client always stops first.
+   * Sets both deadlines of a claim. The client's TTL counts from before the round trip
+   * was sent; the owner frees the claim one TTL plus a margin after the reply. So the
+   * client's deadline always comes first.
    */
-  private startTtl(
-    number: number,
-    row: number,
-    fencingToken: number,
-    ttlMs: number,
-    times: RoundTimes,
-  ): void {
-    this.host.counters.sawTtl(ttlMs);
-    const slot = this.host.slotOf(number, times.shard);
-    if (slot === undefined) return;
+  private startTtl(arena: Arena, row: number, ttlMs: number, times: RoundTimes): void {
     const freeAt = times.returnedAt + ttlMs + ttlPadMs(ttlMs);
-    if (slot.claims.arm(row, fencingToken, times.sentAt + ttlMs, freeAt))
-      this.host.scheduleExpiry(slot, row, freeAt);
+    if (arm(arena, row - arena.base, times.sentAt + ttlMs, freeAt)) this.host.scheduleRow(arena, row, freeAt);
+  }
+
+  private fillTimes(round: Round, i: number, leftMs: number, { returnedAt }: RoundTimes): void {
+    const { words } = round;
+    const { view } = round.responses;
+    const state = words[i * TICKET_WORDS + STATE];
+    const start = words[i * TICKET_WORDS + START];
+    if ((state & PROMISES_CLAIM) === 0) view.setUint32(words[i * TICKET_WORDS + EXPIRES_AT], leftMs, true);
+    else if (leftMs > 0) view.setUint32(start + CLAIM_EXPIRES_AT, leftMs, true);
+    else return this.replace(round, i, CODES.outcome_unknown.wire);
+    if ((state & (PROMISES_CLAIM | HAS_WAITED_MS)) === 0) return;
+    const waitedMs = returnedAt - round.doubles[i * TICKET_DOUBLES + RECEIVED_AT];
+    view.setUint32(start + CLAIM_WAITED_AT, waitedMs > 0 ? waitedMs : 0, true);
   }
 
   private fillHolderTimes(round: Round, { shard, returnedAt: now }: RoundTimes): void {
@@ -147,34 +183,14 @@ export class Delivery {
     }
   }
 
-  private fillTimes(round: Round, i: number, times: RoundTimes): void {
-    const { returnedAt } = times;
-    const claims = this.host.slotOf(round.slot[i], times.shard)?.claims;
-    const row = round.row[i];
-    const isHeld = claims !== undefined && claims.hasNumber(row, round.fencingToken[i]);
-    const { view } = round.responses;
-    if ((round.flags[i] & ResponseFlag.promisesClaim) === 0) {
-      const left = isHeld ? Math.max(0, Math.floor(claims.promisedUntil(row) - returnedAt)) : 0;
-      view.setUint32(round.expiresAt[i], left, true);
-      if (round.flags[i] & ResponseFlag.hasWaitedMs) fillWaited(round, i, returnedAt);
-      return;
-    }
-    const left = Math.floor((isHeld ? claims.promisedUntil(row) : promiseOf(round, i, times)) - returnedAt);
-    if (left <= 0) {
-      this.replace(round, i, CODES.outcome_unknown.wire);
-      return;
-    }
-    fillWaited(round, i, returnedAt);
-    view.setUint32(round.start[i] + CLAIM_EXPIRES_AT, left, true);
-  }
-
-  /** Writes an answer with `code` that is sent in place of the decided one. */
-  private replace(round: Round, i: number, code: number): void {
-    const response = this.response;
+  /** Writes an error with `code`, to be sent in place of response `i`. */
+  private replace({ words, responses }: Round, i: number, code: number): void {
+    const { response } = this;
+    const ticket = i * TICKET_WORDS;
     const definition = CODES[codeOfWire(code) ?? 'internal'];
     let sections = 0;
-    if (code === CODES.outcome_unknown.wire && round.flags[i] & ResponseFlag.hasToken) {
-      readResponse(round.responses, round.start[i], response);
+    if (code === CODES.outcome_unknown.wire && words[ticket + STATE] & ResponseFlag.hasToken) {
+      readResponse(responses, words[ticket + START], response);
       sections = Section.token;
     }
     if (code !== CODES.outcome_unknown.wire && definition.retryable) {
@@ -182,30 +198,22 @@ export class Delivery {
       response.queueLength = 0;
       response.retryAfterMs = LIMITS.retryAfterMs;
     }
-    response.id = round.id[i];
+    response.id = responses.view.getUint32(words[ticket + START] + RESPONSE_ID_AT, true);
     response.status = definition.status;
     response.code = code;
     response.sections = sections;
-    round.code[i] = code;
-    this.replacementStart[i] = writeResponse(this.replaced, response);
-    this.replacementEnd[i] = this.replaced.length;
+    words[ticket + STATE] = (words[ticket + STATE] & 0xff_ffff) | IS_REPLACED | (code << 24);
+    words[ticket + START] = writeResponse(this.replaced, response);
+    words[ticket + END] = this.replaced.length;
   }
 
-  /** Counts the answer and appends its bytes to the runs of its connection. */
-  private append(round: Round, i: number, now: number): void {
-    round.flags[i] |= ResponseFlag.sent;
-    round.waiting--;
-    if ((round.flags[i] & ResponseFlag.isEvent) === 0) {
-      this.host.counters.countOp(round.kind[i], round.code[i]);
-      this.host.counters.recordDuration(round.kind[i], now - round.receivedAt[i]);
-    }
-    const start = this.replacementStart[i];
-    if (start < 0) this.runs.add(round.connection[i], round.start[i], round.end[i]);
-    else this.runs.add(round.connection[i], start, this.replacementEnd[i], REPLACED);
-  }
-
-  private send(round: Round): void {
+  /** Sends the unsent responses that have been awaited since `before` or earlier. */
+  private send(round: Round, before: number, now: number): void {
     const { runs } = this;
+    for (let i = 0; i < round.count;) {
+      const isDue = round.doubles[i * TICKET_DOUBLES + SINCE] <= before;
+      i = isDue && (round.words[i * TICKET_WORDS + STATE] & SENT) === 0 ? this.addRun(round, i, now) : i + 1;
+    }
     for (const [connection, first] of runs.firstOf) {
       for (let run = first; run !== NO_RUN; run = runs.next[run]) {
         const from = runs.source[run] === REPLACED ? this.replaced.bytes : round.responses.bytes;
@@ -213,23 +221,55 @@ export class Delivery {
       }
     }
     runs.clear();
+    this.replaced.reset();
     this.messages.flush();
+  }
+
+  /**
+   * Counts response `first` and queues it for its connection, together with the following
+   * responses that are alike, which is usually a whole frame. Returns the index after the last.
+   */
+  private addRun(round: Round, first: number, now: number): number {
+    const { words, doubles, count } = round;
+    const state = words[first * TICKET_WORDS + STATE];
+    const connection = words[first * TICKET_WORDS + CONNECTION];
+    const start = words[first * TICKET_WORDS + START];
+    const receivedAt = doubles[first * TICKET_DOUBLES + RECEIVED_AT];
+    const since = doubles[first * TICKET_DOUBLES + SINCE];
+    let end = start;
+    let i = first;
+    do {
+      words[i * TICKET_WORDS + STATE] = state | SENT;
+      end = words[i++ * TICKET_WORDS + END];
+    } while (
+      i < count &&
+      words[i * TICKET_WORDS + STATE] === state &&
+      words[i * TICKET_WORDS + CONNECTION] === connection &&
+      words[i * TICKET_WORDS + START] === end &&
+      words[i * TICKET_WORDS + END] - start <= RUN_BYTES_MAX &&
+      doubles[i * TICKET_DOUBLES + RECEIVED_AT] === receivedAt &&
+      doubles[i * TICKET_DOUBLES + SINCE] === since
+    );
+    round.waiting -= i - first;
+    if ((state & IS_EVENT) === 0) {
+      const kind = (state >> 16) & 0xff;
+      this.host.counters.countOp(kind, state >>> 24, i - first);
+      this.host.counters.recordDuration(kind, now - receivedAt, i - first);
+    }
+    this.runs.add(connection >>> 0, start, end, state & IS_REPLACED ? REPLACED : 0);
+    return i;
   }
 }
 
-function fillWaited(round: Round, i: number, now: number): void {
-  const waitedMs = Math.max(0, Math.floor(now - round.receivedAt[i]));
-  round.responses.view.setUint32(round.start[i] + CLAIM_WAITED_AT, waitedMs, true);
-}
-
 /**
- * Until when an answer may promise a claim that has ended meanwhile. If this round
- * starts the TTL, the claim can't have expired: it was released with its token,
- * after this op. If the grant was still in flight when the answer was decided, the claim may
- * have expired, but it was kept for at least one TTL from then on.
+ * Until when a response may promise a claim that has ended since the op was decided. If
+ * this round starts the TTL, the claim can't have expired: it was released with its token
+ * after this op. If the grant was still in flight when the op was decided, the claim may
+ * have expired, but it was kept for at least one TTL from that moment.
  */
-function promiseOf(round: Round, i: number, times: RoundTimes): number {
-  const before = round.promisedUntil[i];
-  if (round.flags[i] & ResponseFlag.startsTtl) return times.sentAt + round.ttlMs[i];
-  return before === 0 ? round.receivedAt[i] + round.ttlMs[i] : before;
+function promiseOf({ words, doubles }: Round, i: number, times: RoundTimes): number {
+  const before = doubles[i * TICKET_DOUBLES + PROMISED];
+  const ttlMs = words[i * TICKET_WORDS + TTL];
+  if (words[i * TICKET_WORDS + STATE] & STARTS_TTL) return times.sentAt + ttlMs;
+  return before === 0 ? doubles[i * TICKET_DOUBLES + RECEIVED_AT] + ttlMs : before;
 }

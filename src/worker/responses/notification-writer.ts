@@ -76,10 +76,7 @@ export class NotificationWriter implements MachineObserver {
     if (claims.hasOwnTime(row)) flags |= ResponseFlag.startsTtl;
     const start = writeResponse(round.responses, response);
     const i = round.addFor(this.recipientOf(slot, waiter), 0, flags, start);
-    round.row[i] = row;
-    round.fencingToken[i] = claims.fencingToken(row);
-    round.ttlMs[i] = claims.effectiveTtlMs(row);
-    round.promisedUntil[i] = claims.promisedUntil(row);
+    round.setClaim(i, row, claims.fencingToken(row), claims.effectiveTtlMs(row), claims.promisedUntil(row));
     this.counters.recordWait(this.now - waiter.receivedAt);
     this.activity.grantedRow(slot, row);
   }
@@ -103,10 +100,7 @@ export class NotificationWriter implements MachineObserver {
     }
     const start = writeResponse(round.responses, response);
     const i = round.addFor(this.recipientOf(slot, waiter), wire, flags, start);
-    if (flags === 0) return;
-    round.row[i] = holder;
-    round.fencingToken[i] = response.fencingToken;
-    round.expiresAt[i] = start + HOLDER_EXPIRES_AT;
+    if (flags !== 0) round.setRow(i, holder, response.fencingToken, start + HOLDER_EXPIRES_AT);
   }
 
   lost(slot: Slot, row: number, listener: Listener, event: LostEvent): void {

@@ -1,11 +1,11 @@
 /**
- * A round: the effects and answers that leave with one round trip to the shard.
- * While one round is in flight, the worker fills the next one.
+ * A round: the effects and responses that share one round trip to the shard. While one
+ * round is in flight, the worker fills the next.
  *
- * An answer is encoded when it is decided, in the binary form of
- * `protocol/binary/response.ts`. Its times are filled in when it leaves (`delivery.ts`).
- * What delivery needs for that is kept in one typed array per field, so that no
- * object is made for an answer.
+ * A response is encoded when its op is decided, in the format of
+ * protocol/binary/response.ts. Its times are filled in when it is sent (delivery.ts). What
+ * delivery needs for that is in a flat list with one 64-byte ticket per response, so no
+ * object is allocated per response.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import { EFFECT_BYTES_MAX, EffectWriter } from '../../lock/journal/effects.ts';
@@ -36,6 +36,8 @@ export const ResponseFlag = {
   isEvent: 64,
   /** The answer has a claim section without promising a claim: `waitedMs` is filled in as well. */
   hasWaitedMs: 128,
+  /** Delivery has written an error in place of the response; START and END refer to that error. */
+  replaced: 256,
 } as const;
 
 /** Who gets an answer that belongs to no op of this round: a waiter, a watcher or a listener. */
@@ -66,34 +68,45 @@ export interface TtlStart {
   readonly ttlMs: number;
 }
 
+/** Indexes of a ticket's fields, relative to the ticket, in `Round.words` and `Round.doubles`. */
+export const TicketField = {
+  // words
+  CONNECTION: 0,
+  /** The offsets in `responses` where the response begins and ends. */
+  START: 1,
+  END: 2,
+  /** ResponseFlag in the low half, then the op's kind and the error code, one byte each. */
+  STATE: 3,
+  SLOT: 4,
+  ROW: 5,
+  TTL: 6,
+  /** The offset in `responses` of the row's `expiresInMs`. */
+  EXPIRES_AT: 7,
+  TICKET_WORDS: 16,
+  // doubles
+  RECEIVED_AT: 4,
+  /** When the request timeout starts. Later than RECEIVED_AT for the end of a wait; Infinity: never. */
+  SINCE: 5,
+  FENCING_TOKEN: 6,
+  /** The claim's `promisedUntil` when the op was decided; 0: it had none yet. */
+  PROMISED: 7,
+  TICKET_DOUBLES: 8,
+} as const;
+
+const { CONNECTION, START, END, STATE, SLOT, ROW, TTL, EXPIRES_AT, TICKET_WORDS } = TicketField;
+const { RECEIVED_AT, SINCE, FENCING_TOKEN, PROMISED, TICKET_DOUBLES } = TicketField;
 const FIRST_CAPACITY = 1_024;
 
 export class Round {
   readonly effects: EffectWriter;
   readonly responses = new ResponseBytes();
   count = 0;
-  /** Number of answers that have not been sent. */
+  /** Number of responses that have not been sent. */
   waiting = 0;
 
-  connection = new Uint32Array(FIRST_CAPACITY);
-  id = new Uint32Array(FIRST_CAPACITY);
-  /** Offsets in `answers` where each answer begins and ends. */
-  start = new Uint32Array(FIRST_CAPACITY);
-  end = new Uint32Array(FIRST_CAPACITY);
-  kind = new Uint8Array(FIRST_CAPACITY);
-  code = new Uint8Array(FIRST_CAPACITY);
-  flags = new Uint8Array(FIRST_CAPACITY);
-  receivedAt = new Float64Array(FIRST_CAPACITY);
-  /** When the request timeout begins to count; later than receivedAt if the answer was decided long after. Infinity: never. */
-  since = new Float64Array(FIRST_CAPACITY);
-  slot = new Uint16Array(FIRST_CAPACITY);
-  row = new Uint32Array(FIRST_CAPACITY);
-  fencingToken = new Float64Array(FIRST_CAPACITY);
-  ttlMs = new Uint32Array(FIRST_CAPACITY);
-  /** Until when the claim was promised when the answer was decided; 0: it was not yet. */
-  promisedUntil = new Float64Array(FIRST_CAPACITY);
-  /** Offset in `answers` of the `expiresInMs` of the row. */
-  expiresAt = new Uint32Array(FIRST_CAPACITY);
+  /** Two views of the tickets. */
+  words = new Int32Array(TICKET_WORDS * FIRST_CAPACITY);
+  doubles = new Float64Array(this.words.buffer);
   /** More times to fill in, of locks with several holders. */
   readonly holderTimes: HolderTime[] = [];
   readonly ttlStarts: TtlStart[] = [];
@@ -108,7 +121,8 @@ export class Round {
     return (
       this.effects.room() >= EFFECT_BYTES_MAX &&
       this.count < LIMITS.roundResponsesMax &&
-      this.responses.length < LIMITS.roundResponseBytesMax
+      this.responses.length < LIMITS.roundResponseBytesMax &&
+      (this.effects.trail === undefined || this.effects.trail.hasCapacity)
     );
   }
 
@@ -116,7 +130,7 @@ export class Round {
   isBelow(share: number): boolean {
     const { effects } = this;
     return (
-      this.hasCapacity() &&
+      effects.room() >= EFFECT_BYTES_MAX &&
       effects.at - effects.headroom < share * LIMITS.entryBytesMax &&
       this.count < share * LIMITS.roundResponsesMax &&
       this.responses.length < share * LIMITS.roundResponseBytesMax
@@ -127,40 +141,53 @@ export class Round {
     return this.waiting === 0 && this.effects.count === 0;
   }
 
-  /** Adds the answer to `op` that was just written to `answers` at `start`. Returns its index. */
+  /** Adds a ticket for the response to `op`, which was just written at `start`. Returns its index. */
   add(op: Op, code: number, flags: number, start: number): number {
-    const i = this.count++;
-    if (i === this.connection.length) this.grow();
-    this.waiting++;
-    this.connection[i] = op.connection;
-    this.id[i] = op.id;
-    this.start[i] = start;
-    this.end[i] = this.responses.length;
-    this.kind[i] = op.kind;
-    this.code[i] = code;
-    this.flags[i] = flags;
-    this.receivedAt[i] = op.receivedAt;
-    this.since[i] = op.receivedAt;
-    this.slot[i] = op.slot;
+    const i = this.push(op.connection, op.kind, op.slot, code, flags, start);
+    this.setTimes(i, op.receivedAt, flags & ResponseFlag.isEvent ? Infinity : op.receivedAt);
     return i;
   }
 
-  /** The same as `add`, for an answer that belongs to no op of this round. */
+  /** Like `add`, for a response that belongs to no op of this round. */
   addFor(to: Recipient, code: number, flags: number, start: number): number {
-    const i = this.count++;
-    if (i === this.connection.length) this.grow();
-    this.waiting++;
-    this.connection[i] = to.connection;
-    this.id[i] = to.id;
-    this.start[i] = start;
-    this.end[i] = this.responses.length;
-    this.kind[i] = to.kind;
-    this.code[i] = code;
-    this.flags[i] = flags;
-    this.receivedAt[i] = to.receivedAt;
-    this.since[i] = to.since;
-    this.slot[i] = to.slot;
+    const i = this.push(to.connection, to.kind, to.slot, code, flags, start);
+    this.setTimes(i, to.receivedAt, to.since);
     return i;
+  }
+
+  /** Like `add`, from single values. The caller must also call `setTimes`. */
+  push(connection: number, kind: number, slot: number, code: number, flags: number, start: number): number {
+    const i = this.count++;
+    const at = i * TICKET_WORDS;
+    if (at === this.words.length) this.grow();
+    const { words } = this;
+    this.waiting++;
+    words[at + CONNECTION] = connection;
+    words[at + START] = start;
+    words[at + END] = this.responses.length;
+    words[at + STATE] = flags | (kind << 16) | (code << 24);
+    words[at + SLOT] = slot;
+    return i;
+  }
+
+  setTimes(i: number, receivedAt: number, since: number): void {
+    this.doubles[i * TICKET_DOUBLES + RECEIVED_AT] = receivedAt;
+    this.doubles[i * TICKET_DOUBLES + SINCE] = since;
+  }
+
+  /** Response `i` reports the time left of this row, at the offset `expiresAt`. */
+  setRow(i: number, row: number, fencingToken: number, expiresAt: number): void {
+    this.words[i * TICKET_WORDS + ROW] = row;
+    this.words[i * TICKET_WORDS + EXPIRES_AT] = expiresAt;
+    this.doubles[i * TICKET_DOUBLES + FENCING_TOKEN] = fencingToken;
+  }
+
+  /** Response `i` promises this claim to its holder. */
+  setClaim(i: number, row: number, fencingToken: number, ttlMs: number, promisedUntil: number): void {
+    this.words[i * TICKET_WORDS + ROW] = row;
+    this.words[i * TICKET_WORDS + TTL] = ttlMs;
+    this.doubles[i * TICKET_DOUBLES + FENCING_TOKEN] = fencingToken;
+    this.doubles[i * TICKET_DOUBLES + PROMISED] = promisedUntil;
   }
 
   reset(): void {
@@ -173,21 +200,7 @@ export class Round {
   }
 
   private grow(): void {
-    const size = this.connection.length * 2;
-    this.connection = widen(this.connection, new Uint32Array(size));
-    this.id = widen(this.id, new Uint32Array(size));
-    this.start = widen(this.start, new Uint32Array(size));
-    this.end = widen(this.end, new Uint32Array(size));
-    this.kind = widen(this.kind, new Uint8Array(size));
-    this.code = widen(this.code, new Uint8Array(size));
-    this.flags = widen(this.flags, new Uint8Array(size));
-    this.receivedAt = widen(this.receivedAt, new Float64Array(size));
-    this.since = widen(this.since, new Float64Array(size));
-    this.slot = widen(this.slot, new Uint16Array(size));
-    this.row = widen(this.row, new Uint32Array(size));
-    this.fencingToken = widen(this.fencingToken, new Float64Array(size));
-    this.ttlMs = widen(this.ttlMs, new Uint32Array(size));
-    this.promisedUntil = widen(this.promisedUntil, new Float64Array(size));
-    this.expiresAt = widen(this.expiresAt, new Uint32Array(size));
+    this.words = widen(this.words, new Int32Array(2 * this.words.length));
+    this.doubles = new Float64Array(this.words.buffer);
   }
 }

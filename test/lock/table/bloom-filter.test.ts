@@ -1,6 +1,13 @@
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { addTo, emptyFilter, mayHave, NO_FILTER, capacityOf } from '../../../src/lock/table/bloom-filter.ts';
+import {
+  addTo,
+  clearGeneration,
+  emptyFilter,
+  mayHave,
+  NO_FILTER,
+  capacityOf,
+} from '../../../src/lock/table/bloom-filter.ts';
 
 function fingerprints(seed: string, count: number): [low: number, high: number][] {
   const bytes = createHash('shake128', { outputLength: 8 * count })
@@ -12,7 +19,7 @@ function fingerprints(seed: string, count: number): [low: number, high: number][
 function fullFilter(entries: number) {
   const filter = emptyFilter(entries, NO_FILTER);
   const added = fingerprints('added', capacityOf(filter));
-  for (const one of added) addTo(filter, ...one);
+  for (const one of added) addTo(filter, 0, ...one);
   return { filter, added };
 }
 
@@ -27,6 +34,16 @@ describe('a Bloom filter', () => {
     const { filter } = fullFilter(30_000);
     const found = fingerprints('others', 100_000).filter((one) => mayHave(filter, ...one));
     expect(found.length).toBeLessThan(500);
+  });
+
+  it('forgets one generation and keeps the other', () => {
+    const { filter, added } = fullFilter(30_000);
+    const later = fingerprints('later', capacityOf(filter));
+    for (const one of later) addTo(filter, 1, ...one);
+    expect([...added, ...later].every((one) => mayHave(filter, ...one))).toBe(true);
+    clearGeneration(filter, 0);
+    expect(later.every((one) => mayHave(filter, ...one))).toBe(true);
+    expect(added.filter((one) => mayHave(filter, ...one)).length).toBeLessThan(added.length / 200);
   });
 
   it('is used again, empty, if its size is right', () => {

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
+import { NO_FILTER } from '../../../src/lock/table/bloom-filter.ts';
 import { EndedTokens, fingerprintText } from '../../../src/lock/table/ended-tokens.ts';
 import { viewOf } from '../../../src/platform/byte-ranges.ts';
 
@@ -21,8 +22,8 @@ function has(ended: EndedTokens, i: number, now: number, table = 0): boolean {
 }
 
 function memoryOf(ended: EndedTokens): number {
-  const { words, filter } = ended as unknown as { words: Int32Array; filter: Int32Array };
-  return words.byteLength + filter.byteLength;
+  const { log, words, filter } = ended as unknown as Record<'log' | 'words' | 'filter', Int32Array>;
+  return log.byteLength + words.byteLength + (filter === NO_FILTER ? 0 : filter.byteLength);
 }
 
 function agesOf(ended: EndedTokens, table = 0): number[] {
@@ -104,6 +105,29 @@ describe('ended tokens', () => {
     expect(has(ended, 199_999 - KEEP_MS, 199_999)).toBe(false);
     expect(has(ended, 200_000 - KEEP_MS, 199_999)).toBe(true);
   });
+
+  it.each([1, 2, 3])(
+    'are all found while rings wrap, move and shrink at a changing rate (seed %i)',
+    (seed) => {
+      const keepMs = 100;
+      const ended = new EndedTokens(keepMs, 4);
+      const live: { i: number; at: number; table: number }[] = [];
+      const rates = fc.sample(fc.constantFrom(0, 1, 3, 40), { seed, numRuns: 30 });
+      let i = 0;
+      for (let now = 0; now < 50 * rates.length; now++) {
+        for (let n = rates[Math.floor(now / 50)]; n > 0; n--, i++) {
+          const table = i % 5 === 0 ? i % 4 : Math.floor(now / 70) % 4;
+          add(ended, i, now, table);
+          live.push({ i, at: now, table });
+        }
+        if (now % 25 !== 0) continue;
+        const expired = live.splice(0, live.filter(({ at }) => at <= now - keepMs).length);
+        if (now % 75 === 0) for (let table = 0; table < 4; table++) ended.forget(table, now);
+        expect(live.filter((one) => !has(ended, one.i, now, one.table))).toEqual([]);
+        expect(expired.filter((one) => has(ended, one.i, now, one.table))).toEqual([]);
+      }
+    },
+  );
 
   it('keep their times right for longer than 32 bits of milliseconds', () => {
     const keepMs = 2 ** 30;

@@ -5,6 +5,7 @@
  * update the mutation when the code changes.
  */
 import type { Mutation } from './mutation.ts';
+import { FAST_PATH_MUTATIONS } from './fast-path.ts';
 import { MOVE_MUTATIONS } from './moves.ts';
 import { WAIT_MUTATIONS } from './waits.ts';
 
@@ -201,16 +202,16 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: 'the client is promised more time than the owner keeps',
     file: 'src/worker/responses/delivery.ts',
-    find: 'fencingToken, times.sentAt + ttlMs, freeAt)',
-    replace: 'fencingToken, times.returnedAt + ttlMs + 3 * ttlPadMs(ttlMs), freeAt)',
+    find: 'times.sentAt + ttlMs, freeAt)',
+    replace: 'times.returnedAt + ttlMs + 3 * ttlPadMs(ttlMs), freeAt)',
     profile: 'calm',
     seeds: 10,
   },
   {
     name: 'a token that ended is forgotten at once',
-    file: 'src/lock/machine.ts',
-    find: 'slot.rememberToken(row, now);',
-    replace: 'void now;',
+    file: 'src/worker/fast-path/fast-path.ts',
+    find: 'arena.ended!.add(',
+    replace: 'void (',
     profile: 'kills',
     seeds: 20,
   },
@@ -224,25 +225,25 @@ export const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'a repeat is told that somebody else holds the lock',
-    file: 'src/lock/machine.ts',
-    find: 'if (row !== 0 && claims.hasToken(row, op.bytes, op.tokenAt, op.tokenLength)) {',
-    replace: 'if (slot === undefined) {',
+    file: 'src/worker/fast-path/fast-path.ts',
+    find: 'return !this.hasToken(record, arena, at) && ',
+    replace: 'return ',
     profile: 'kills',
     seeds: 20,
   },
   {
     name: 'release does not look at the token',
-    file: 'src/lock/machine.ts',
-    find: "if (!hasTokenAndPrincipal(slot, row, op)) return out.reject('not_held');\n  out.heldMs",
-    replace: "if (row === 0) return out.reject('not_held');\n  out.heldMs",
+    file: 'src/worker/fast-path/fast-path.ts',
+    find: 'if (!this.isHolder(record, arena, at)) return false;',
+    replace: 'if (at === 0) return false;',
     profile: 'calm',
     seeds: 20,
   },
   {
     name: 'a release is answered but not journaled',
-    file: 'src/lock/machine.ts',
-    find: '  effects.ended(slot, row, reason);',
-    replace: '  if (reason === EndReason.expired) effects.ended(slot, row, reason);',
+    file: 'src/worker/fast-path/fast-path.ts',
+    find: 'writeReleased(round.effects, slot, this.nextNumber(slot), arena, at);',
+    replace: 'this.nextNumber(slot);',
     profile: 'calm',
     seeds: 5,
   },
@@ -292,9 +293,9 @@ export const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'a lane takes ops that were routed before the front knew that it has the slot',
-    file: 'src/worker/loop.ts',
-    find: ' || owned.announcement > seen) this.bounceOne',
-    replace: ') this.bounceOne',
+    file: 'src/worker/fast-path/served-slots.ts',
+    find: '> seen ? NOT_SERVED',
+    replace: '< 0 ? NOT_SERVED',
     tests: 'test/worker/ownership/announcements.test.ts',
   },
   {
@@ -392,15 +393,15 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: 'an answer promises a claim anew that ended while it was under way',
     file: 'src/worker/responses/delivery.ts',
-    find: 'return before === 0 ? round.receivedAt[i] + round.ttlMs[i] : before;',
-    replace: 'return before === 0 ? times.sentAt + round.ttlMs[i] : before;',
+    find: 'before === 0 ? doubles[i * TICKET_DOUBLES + RECEIVED_AT] + ttlMs',
+    replace: 'before === 0 ? times.sentAt + ttlMs',
     tests: 'test/worker/expiry.test.ts',
   },
   {
     name: 'a row is found by an id from before its block changed tables',
-    file: 'src/lock/table/row-fields.ts',
-    find: 'return at > 0 && arena.f64[at] === fencingToken && arena.tableOf(row) === this.tableIndex;',
-    replace: 'return at > 0 && arena.f64[at] === fencingToken;',
+    file: 'src/lock/table/rows.ts',
+    find: ' && arena.tableOf(row) === table;',
+    replace: ';',
     tests: 'test/lock/table/arena.test.ts',
   },
   {
@@ -426,6 +427,7 @@ export const MUTATIONS: readonly Mutation[] = [
     profile: 'isolation',
     seeds: 10,
   },
+  ...FAST_PATH_MUTATIONS,
   ...WAIT_MUTATIONS,
   ...MOVE_MUTATIONS,
 ];

@@ -1,0 +1,74 @@
+/**
+ * The layout of a row. It exists only in memory and is not a stored format.
+ *
+ * A row is a block: a fixed-size head, then key, token, owner and principal. Metadata
+ * has its own block, because a renewal may replace it with longer metadata while the
+ * row keeps its id. The head, by byte offset:
+ *
+ *    0 number f64: the fencing token, or a waiter's number (0 = the block is free)
+ *    8 promisedUntil f64 · 16 freeAt f64 (Infinity = unarmed) · 24 timerAt f64
+ *   32 hash u32 (in a free block: the next free block) · 36 ttlMs u32
+ *   40 armings u32: grants and renewals that are not committed yet
+ *   44 metadata u32: its block · 48 keyLength (11 bits), table index (5 bits), ownerLength (16 bits)
+ *   52 metadataLength (16 bits), flags (16 bits) · 56 tokenLength u8 · 57 principalLength u8
+ *   58 size class of the block u8 · 59 size class of the metadata block u8
+ *   60 grantedAt u32, in units of GRANTED_UNIT_MS
+ *
+ * A row without metadata stores its listener's socket in the metadata word, if that
+ * socket is in this process. Other listeners are in a hash table (listeners.ts).
+ *
+ * Rows that are bound to a stub, and rows of a semaphore, have three more words after
+ * their strings, at the next multiple of 4: stub, batch, limit.
+ *
+ * Hot modules destructure these objects into their own constants: V8 folds a module's
+ * own constants into the code, but loads imported ones at every use.
+ */
+import { Mode } from '../../platform/op.ts';
+import { MODE_UNIT, RowFlag } from './row-kinds.ts';
+
+/** Indexes of fields relative to the row, in the arena's view of each field's width. */
+export const RowField = {
+  // f64
+  PROMISED: 1,
+  FREE: 2,
+  TIMER: 3,
+  // u32
+  HASH: 8,
+  TTL: 9,
+  ARMINGS: 10,
+  METADATA: 11,
+  LENGTHS: 12,
+  MORE: 13,
+  GRANTED: 15,
+  // u8
+  TOKEN_LENGTH: 56,
+  PRINCIPAL_LENGTH: 57,
+  CLASS: 58,
+  METADATA_CLASS: 59,
+  HEAD_BYTES: 64,
+} as const;
+
+/** The optional words after the strings. */
+export const ExtraWord = { STUB: 0, BATCH: 1, LIMIT: 2 } as const;
+
+const NOT_PLAIN = (0xffff & ~RowFlag.listener) << 16;
+
+export const RowBits = {
+  // In the word LENGTHS.
+  KEY_LENGTH_MASK: 0x07ff,
+  TABLE_SHIFT: 11,
+  // In the word MORE.
+  LISTENER: RowFlag.listener << 16,
+  /** The flags that a plain row doesn't have. */
+  NOT_PLAIN,
+  /** The flags that a bare row doesn't have. A bare row is a plain one that may have a principal. */
+  NOT_BARE: NOT_PLAIN & ~(RowFlag.principal << 16),
+  /** With any of these flags, the row's times are its stub's. */
+  TIMED_BY_STUB: (RowFlag.bound | RowFlag.pending) << 16,
+} as const;
+
+/** The mode bits of a semaphore, in a row's flags. */
+export const SEMAPHORE = Mode.semaphore * MODE_UNIT;
+
+/** `grantedAt` is used only for reporting. In this unit, 32 bits last 497 days. */
+export const GRANTED_UNIT_MS = 10;

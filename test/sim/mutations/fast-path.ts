@@ -1,0 +1,43 @@
+/** Ways to make the fast path and the general path disagree (mutations.ts). */
+import type { Mutation } from './mutation.ts';
+
+const file = 'src/worker/fast-path/fast-path.ts';
+const tests = 'test/worker/fast-path.test.ts';
+
+export const FAST_PATH_MUTATIONS: readonly Mutation[] = [
+  {
+    name: 'the fast path treats an expired claim as held',
+    file,
+    find: 'arena.f64[at + FREE] <= this.now',
+    replace: 'false',
+    tests,
+  },
+  {
+    name: 'the fast path changes a watched lock without notifying the watcher',
+    file,
+    find: 'if (slot.isWatchedKey(batch.bytes, record + KEY, keyLength)) return true;',
+    replace: '',
+    tests,
+  },
+  {
+    name: 'the fast path accepts a token with the wrong principal',
+    file,
+    find: 'return length === 0 || this.hasPrincipal(record, arena, at, length);',
+    replace: 'return true;',
+    tests,
+  },
+  {
+    name: 'a slot is not queued for another checkpoint after its first',
+    file: 'src/worker/maintenance/checkpoints.ts',
+    find: 'owned.slot.setClean(true);',
+    replace: '',
+    tests,
+  },
+  {
+    name: 'the general path forgets an ended token at once',
+    file: 'src/lock/transitions.ts',
+    find: 'if (!isPending) slot.rememberToken(row, now);',
+    replace: '',
+    tests: 'test/lock/machine.test.ts',
+  },
+];

@@ -1,0 +1,174 @@
+/**
+ * Runs the same random history on two workers, one of which has its fast path switched off.
+ * Their messages, counters and stores (journal, checkpoints, audit trail) must be equal, byte for byte.
+ */
+import fc from 'fast-check';
+import { describe, expect, it } from 'vitest';
+import { LIMITS } from '../../src/platform/limits.ts';
+import { KIND_NAMES } from '../../src/platform/op.ts';
+import { BatchBytes, kindAt } from '../../src/worker/channel/op-record.ts';
+import { EFFECT_BYTES_MAX } from '../../src/lock/journal/effects.ts';
+import { type RigWorker, setLimits, SLOTS, type SlotOp, WorkerRig } from './rig.ts';
+
+const rarely = <T>(usual: T, ...others: T[]): fc.Arbitrary<T> =>
+  fc.oneof(
+    { weight: 12, arbitrary: fc.constant(usual) },
+    { weight: 1, arbitrary: fc.constantFrom(...others) },
+  );
+
+const NAMES = ['a', 'order/1234567', 'team\0b', 'n'.repeat(LIMITS.nameBytesMax), 'order/7654321'];
+
+/** Each lock gets new tokens in each epoch, because a token can't be used again after its claim. */
+function anOp(epoch: number): fc.Arbitrary<SlotOp> {
+  return fc
+    .record({
+      kind: fc.oneof(
+        { weight: 12, arbitrary: fc.constantFrom('acquire', 'acquire', 'release', 'renew', 'get', 'verify') },
+        { weight: 1, arbitrary: fc.constantFrom('force', 'watch', 'cancel') },
+      ),
+      lock: fc.nat(NAMES.length - 1),
+      token: fc.constantFrom(`uuid:${epoch}`, `uuid:${epoch}`, `text-${epoch}`, `uuid:${epoch - 1}`),
+      principal: rarely('', 'ci', 'cd'),
+      ttlMs: fc.constantFrom(0, 1_000, 1_000, 2_500, LIMITS.ttlMsMax),
+      owner: fc.constantFrom('', 'me', 'o'.repeat(LIMITS.ownerBytesMax)),
+      metadata: fc.constantFrom('', '', '', '{}', `{"k":"${'v'.repeat(1_000)}"}`),
+      fencingToken: fc.nat(6),
+      mode: rarely<'exclusive' | 'shared'>('exclusive', 'shared'),
+      waitMs: rarely(0, 300),
+      lockDelayMs: rarely(0, 200),
+      flags: fc.subarray(['full', 'madeToken', 'events', 'forwarded'] as const),
+      specialFlags: rarely<readonly ('keyed' | 'cached')[]>([], ['keyed'], ['cached']),
+      connection: fc.constantFrom(1, 1, 2, 0xffff_fff0),
+      address: fc.constantFrom('', '7f000001', '20010db8000000000000000000000001'),
+    })
+    .map(({ lock, flags, specialFlags, waitMs, ...op }) => {
+      const isAcquire = op.kind === 'acquire';
+      return {
+        ...op,
+        name: NAMES[lock],
+        slot: [0, 0, 1, SLOTS - 1, 0][lock],
+        ...(isAcquire ? { waitMs } : { mode: 'exclusive', lockDelayMs: 0 }),
+        ...(op.kind === 'force' && { metadata: '' }),
+        ...(op.kind !== 'verify' && { fencingToken: 0 }),
+        attempt: (isAcquire && waitMs > 0) || op.kind === 'watch' ? 1 : 0,
+        origin: flags.includes('events') ? 70_000 : 0,
+        flags: [...flags, ...specialFlags],
+      };
+    });
+}
+
+interface Step {
+  readonly ops: readonly SlotOp[];
+  /** How long ago the front received the ops. */
+  readonly ageMs: number;
+  /** The time until the next step. */
+  readonly thenMs: number;
+}
+
+const aHistory = fc.tuple(
+  ...Array.from({ length: 24 }, (_, i) =>
+    fc.record<Step>({
+      ops: fc.array(anOp(i >> 2), { maxLength: 16, size: 'max' }),
+      ageMs: rarely(0, 30, 9_000),
+      thenMs: fc.constantFrom(0, 0, 0.3, 1, 5, 40, 1_005, 1_100),
+    }),
+  ),
+);
+
+interface Setup {
+  readonly name: string;
+  readonly hasTrail: boolean;
+  readonly trailsRenewals?: boolean;
+  /** Every op has this principal, unless it has one of its own. */
+  readonly principal?: string;
+  /** The slots' counters begin here. */
+  readonly counter?: number;
+  readonly limits?: Parameters<typeof setLimits>[0];
+}
+
+/** Counts by kind the ops that the fast path decides, or makes it decline them all. */
+function observeFastPath({ worker }: RigWorker, decided: Map<string, number> | undefined): void {
+  const { fastPath } = worker.shards[0].intake;
+  const [begin, decide] = [fastPath.begin.bind(fastPath), fastPath.decide.bind(fastPath)];
+  let current = new BatchBytes(new ArrayBuffer(0));
+  fastPath.begin = (batch, now, isOpen) => begin((current = batch), now, isOpen && decided !== undefined);
+  fastPath.decide = (record) => {
+    if (!decide(record)) return false;
+    const kind = KIND_NAMES[kindAt(current, record)];
+    decided!.set(kind, (decided!.get(kind) ?? 0) + 1);
+    return true;
+  };
+}
+
+const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
+
+async function run(history: readonly Step[], setup: Setup, decided?: Map<string, number>): Promise<unknown> {
+  const rig = await WorkerRig.begin();
+  const a = rig.start('a', setup);
+  await rig.until(() => a.served.size === SLOTS, 5_000, 10);
+  for (const owned of a.worker.served.owned) owned!.slot.counter = setup.counter ?? 0;
+  observeFastPath(a, decided);
+  let id = 0;
+  const slots: unknown[] = [];
+  for (const { ops, ageMs, thenMs } of history) {
+    const sent = ops.map((op) => ({ ...op, id: ++id, principal: op.principal || (setup.principal ?? '') }));
+    a.send(sent, a.seen, ageMs);
+    await rig.run(thenMs);
+    for (const number of [0, 1, SLOTS - 1]) {
+      const { counter, count, held, sizeBytes, changedIn } = a.worker.served.owned[number]!.slot;
+      slots.push([counter, count, held, sizeBytes, changedIn]);
+    }
+  }
+  await rig.run(3_000);
+  rig.checkRun();
+  const messages = rig.heard.map(({ by: _by, ...message }) =>
+    'buffer' in message
+      ? { ...message, buffer: hex(new Uint8Array(message.buffer, 0, message.length)) }
+      : message,
+  );
+  const stored = rig.store
+    .range('\0', '\xff', 1e6, false)
+    .entries.map(({ key, value }) => `${key} ${hex(value)}`);
+  const activity = [a.worker.activity.taken, a.worker.activity.contended].map((names) =>
+    [...names.places()].map((i) => [names.keyOf(i), names.recent(i, 0, 0), names.recent(i, 1, 0)]),
+  );
+  return { messages, stored, slots, activity, counters: hex(new Uint8Array(a.counterBytes)) };
+}
+
+const SETUPS: readonly Setup[] = [
+  { name: 'without an audit trail', hasTrail: false },
+  { name: 'with an audit trail and API keys', hasTrail: true, principal: 'ci' },
+  {
+    name: 'with all renewals audited, and large counters',
+    hasTrail: true,
+    trailsRenewals: true,
+    counter: 2 ** 40,
+  },
+  {
+    name: 'with rounds that fill up, and frequent checkpoints',
+    hasTrail: true,
+    limits: { entryBytesMax: EFFECT_BYTES_MAX + 3_000, roundResponsesMax: 4, journalBytesMax: 2_000 },
+  },
+  {
+    name: 'with slots that are nearly full',
+    hasTrail: false,
+    limits: { slotBytesMax: 1_500, endedTokensMax: 4 },
+  },
+];
+
+describe('the fast path gives the same results as the general path', () => {
+  it.each(SETUPS)('$name', { timeout: 120_000 }, async (setup) => {
+    setLimits(setup.limits ?? {});
+    const decided = new Map<string, number>();
+    const property = fc.asyncProperty(aHistory, async (history) => {
+      expect(await run(history, setup, decided)).toEqual(await run(history, setup));
+    });
+    await fc.assert(property, {
+      seed: 38,
+      numRuns: Number(process.env['FAST_PATH_RUNS'] ?? 12),
+      endOnFailure: true,
+    });
+    for (const kind of ['acquire', 'renew', 'release', 'get', 'verify'])
+      expect(decided.get(kind), `${kind} on the fast path`).toBeGreaterThanOrEqual(5);
+  });
+});
