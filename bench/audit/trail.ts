@@ -1,5 +1,6 @@
 /**
- * What an event costs in the audit thread, for the log and for Kafka, without reading from the shards and sending.
+ * Measures the audit thread's CPU time per event, for the log and for Kafka. Reading from the
+ * shards and sending are excluded.
  *
  *   node build/bench/audit/trail.js [seconds]
  */
@@ -16,10 +17,10 @@ import { TRAIL_VERSION, TrailKind, TrailMore } from '../../src/lock/journal/trai
 const [rounds = '12'] = process.argv.slice(2);
 const SLOTS = 4_096;
 const NAMES = 65_536;
-const EVENTS_A_SECOND = 66_667;
-const EVENTS_AN_ENTRY = 96;
+const EVENTS_PER_SECOND = 66_667;
+const EVENTS_PER_ENTRY = 96;
 const ENTRIES_AT_ONCE = 64;
-const SECONDS_A_GROUP = 3;
+const SECONDS_PER_GROUP = 3;
 const IDENTITY = { cluster: '0123456789abcdef', secret: '00ff' };
 
 const numbers = new Float64Array(SLOTS);
@@ -34,9 +35,9 @@ function nextEntry(): Uint8Array {
   out.u32(now);
   out.u32(now / 2 ** 32);
   out.u32(5_000);
-  for (let i = 0; i < EVENTS_AN_ENTRY; i++, count++) {
-    const half = EVENTS_AN_ENTRY / 2;
-    const name = (Math.floor(count / EVENTS_AN_ENTRY) * half + (i % half)) % NAMES;
+  for (let i = 0; i < EVENTS_PER_ENTRY; i++, count++) {
+    const half = EVENTS_PER_ENTRY / 2;
+    const name = (Math.floor(count / EVENTS_PER_ENTRY) * half + (i % half)) % NAMES;
     const slot = (name * 2_654_435_761) % SLOTS;
     const number = ++numbers[slot];
     const isEnd = i >= half;
@@ -66,7 +67,7 @@ async function measure(deliver: Deliver, end: (round: number) => Promise<void>):
   let us = 0;
   let events = 0;
   for (let round = 1; round <= Number(rounds); round++) {
-    const entries = Array.from({ length: Math.ceil(EVENTS_A_SECOND / EVENTS_AN_ENTRY) }, nextEntry);
+    const entries = Array.from({ length: Math.ceil(EVENTS_PER_SECOND / EVENTS_PER_ENTRY) }, nextEntry);
     const from = process.cpuUsage();
     for (let at = 0; at < entries.length; at += ENTRIES_AT_ONCE) {
       const some = entries.slice(at, at + ENTRIES_AT_ONCE);
@@ -79,9 +80,9 @@ async function measure(deliver: Deliver, end: (round: number) => Promise<void>):
     await end(round);
     const { user, system } = process.cpuUsage(from);
     // The first rounds run in the interpreter.
-    if (round <= SECONDS_A_GROUP) continue;
+    if (round <= SECONDS_PER_GROUP) continue;
     us += user + system;
-    events += entries.length * EVENTS_AN_ENTRY;
+    events += entries.length * EVENTS_PER_ENTRY;
   }
   return us / events;
 }
@@ -91,7 +92,7 @@ const log = AuditLog.open(folder, IDENTITY.cluster, { days: 30, bytesMax: 2 ** 3
 const ofLog = await measure(
   (events, chain, round) => log.take(events, chain.takeChanged(), { s0: round }),
   async (round) => {
-    if (round % SECONDS_A_GROUP === 0) await log.write(Date.now());
+    if (round % SECONDS_PER_GROUP === 0) await log.write(Date.now());
   },
 );
 await log.close();
@@ -104,6 +105,4 @@ const ofKafka = await measure(
   },
   async () => {},
 );
-console.log(
-  `processor time for each event: ${ofLog.toFixed(2)} µs for the log, ${ofKafka.toFixed(2)} µs for Kafka`,
-);
+console.log(`CPU time per event: ${ofLog.toFixed(2)} µs for the log, ${ofKafka.toFixed(2)} µs for Kafka`);

@@ -1,6 +1,6 @@
 /**
  * `npm run bench:expiry`: measures what it costs when many claims expire within
- * a short time. It takes ten million claims that run out together, and reports
+ * a short time. It takes ten million claims that expire together, and reports
  * their memory, the longest pauses of the garbage collector, and the latency of
  * other locks before, during and after.
  */
@@ -20,15 +20,18 @@ interface Options {
 }
 
 const OTHERS = { workload: 'acquire-release', warmupSeconds: 1, names: 8_192 } as const;
-/** The claims are taken in so many runs of the load driver. */
+/** The claims are acquired in this many runs of the load driver. */
 const PARTS = 4;
-const LOOK_MS = 250;
+const POLL_MS = 250;
 const START_MS = 5_000;
-const PAUSES_TOLD = 8;
+const PAUSES_SHOWN = 8;
 
-const say = (line: string): void => void process.stdout.write(`${line}\n`);
+const print = (line: string): void => void process.stdout.write(`${line}\n`);
 
-/** The longest pauses of the garbage collector in any thread, from the output of `--trace-gc`. Those of the start are left out. */
+/**
+ * The longest pauses of the garbage collector in any thread, from the output of `--trace-gc`.
+ * Pauses during startup are ignored.
+ */
 function longestPauses(output: string): string[] {
   const pattern =
     /\[\d+:(0x[0-9a-f]+)[^\]]*\] +(\d+) ms: (\S+)[^\n]*? ([\d.]+) \([^\n]* MB, (?:pooled: [\d.]+ MB, )?([\d.]+) \/ /g;
@@ -36,7 +39,7 @@ function longestPauses(output: string): string[] {
     .map(([, thread, at, kind, heap, ms]) => ({ thread, at: Number(at), kind, heap, ms: Number(ms) }))
     .filter(({ at }) => at > START_MS)
     .toSorted((a, b) => b.ms - a.ms)
-    .slice(0, PAUSES_TOLD)
+    .slice(0, PAUSES_SHOWN)
     .map(
       ({ thread, at, kind, heap, ms }) =>
         `${ms} ms (${kind}, thread ${thread.slice(-6)}, heap ${heap} MB, at ${(at / 1_000).toFixed(0)} s)`,
@@ -50,7 +53,7 @@ async function expiring(server: HoldfastServer, claims: number, rest: number): P
     const held = await scrapeSum(server.url, 'holdfast_held');
     if (begunAt === 0 && held < claims * 0.999) begunAt = performance.now();
     if (held <= rest) return (performance.now() - begunAt) / 1_000;
-    await pause(LOOK_MS);
+    await pause(POLL_MS);
   }
 }
 
@@ -58,7 +61,7 @@ async function others(server: HoldfastServer, options: Options, when: string): P
   const { rate, seconds } = options;
   const { result } = await runLoadDriver({ ...OTHERS, url: server.wsUrl, rate, seconds }, new Map());
   const { p50Ms, p95Ms, p99Ms, maxMs } = result.latency;
-  say(
+  print(
     `${rate} ops/s on other locks ${when}: P50 ${p50Ms.toFixed(2)}, P95 ${p95Ms.toFixed(2)}, P99 ${p99Ms.toFixed(2)}, ` +
       `max ${maxMs.toFixed(0)} ms; achieved ${result.achieved.toFixed(0)}, errors ${JSON.stringify(result.errors)}`,
   );
@@ -77,28 +80,28 @@ async function run(options: Options, cluster: Cluster): Promise<void> {
     const names = Math.ceil(claims / PARTS);
     const hold = { url: server.wsUrl, workload: 'hold', rate: 64, seconds: 1, warmupSeconds: 0 } as const;
     const { result } = await runLoadDriver({ ...hold, names, ttlMs }, new Map());
-    if (Object.keys(result.errors).length > 0) say(`errors: ${JSON.stringify(result.errors)}`);
+    if (Object.keys(result.errors).length > 0) print(`errors: ${JSON.stringify(result.errors)}`);
   }
   const held = await scrapeSum(server.url, 'holdfast_held');
   const bytes = (residentBytes(server.pid) - empty) / held;
-  say(
+  print(
     `${held} claims held after ${((performance.now() - startedAt) / 1_000).toFixed(1)} s; ` +
-      `resident memory grew by ${bytes.toFixed(0)} bytes a claim, name included`,
+      `resident memory grew by ${bytes.toFixed(0)} bytes per claim, name included`,
   );
   const gone = expiring(server, held, held / 1_000);
-  while ((await scrapeSum(server.url, 'holdfast_held')) > held * 0.99) await pause(LOOK_MS);
-  await others(server, options, 'while they run out');
-  say(`all of them were gone ${(await gone).toFixed(1)} s after the first`);
+  while ((await scrapeSum(server.url, 'holdfast_held')) > held * 0.99) await pause(POLL_MS);
+  await others(server, options, 'while they expire');
+  print(`all of them were gone ${(await gone).toFixed(1)} s after the first`);
   await others(server, options, 'afterwards');
-  say(`longest pauses of the garbage collector:\n  ${longestPauses(server.output).join('\n  ')}`);
+  print(`longest pauses of the garbage collector:\n  ${longestPauses(server.output).join('\n  ')}`);
 }
 
 const options = new Command('expiry')
   .option('--claims <n>', 'claims', Number, 10_000_000)
-  .option('--ttl <s>', 'their TTL: longer than it takes to take them all', Number, 120)
+  .option('--ttl <s>', 'their TTL: longer than acquiring them all takes', Number, 120)
   .option('--rate <ops/s>', 'load on other locks meanwhile', Number, 5_000)
-  .option('--seconds <s>', 'how long that is measured, each time', Number, 15)
+  .option('--seconds <s>', 'duration of each measurement', Number, 15)
   .parse()
   .opts<Options>();
-say(`${options.claims} claims, ${processors()}`);
+print(`${options.claims} claims, ${processors()}`);
 await runWithCluster('expiry', (cluster) => run(options, cluster));

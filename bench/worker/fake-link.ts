@@ -7,7 +7,7 @@ import * as Op from '../../src/client/protocol/ops.ts';
 import type { OpenSocket, SocketEvents } from '../../src/client/transport/socket.ts';
 import { CLAIM } from '../../src/client/protocol/wire.ts';
 
-/** Of an answer without sections, and of a claim. */
+/** The sizes of a response without sections, and of a claim section. */
 const HEAD_BYTES = 12;
 const CLAIM_BYTES = 20;
 /** More than all callers of a benchmark get in one turn. */

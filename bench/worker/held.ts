@@ -21,9 +21,9 @@ interface Options {
 
 const SLOTS = 4_096;
 const POLL_MS = 100;
-const TAKE_OVER_MS_MAX = 180_000;
+const TAKEOVER_MS_MAX = 180_000;
 
-function say(line: string): void {
+function print(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 
@@ -31,7 +31,7 @@ async function run({ locks, shards, readSeconds, release }: Options, cluster: Cl
   await cluster.startShards(shards);
   const version = release ? { program: (await provideRelease()).path } : {};
   const first = await cluster.startHoldfast(version);
-  say(`empty: Holdfast ${mebibytes(residentBytes(first.pid))}, etcd ${etcdMemory(cluster)}`);
+  print(`empty: Holdfast ${mebibytes(residentBytes(first.pid))}, etcd ${etcdMemory(cluster)}`);
   const startedAt = performance.now();
   const settings = {
     url: first.wsUrl,
@@ -42,50 +42,50 @@ async function run({ locks, shards, readSeconds, release }: Options, cluster: Cl
   } as const;
   const { result } = await runLoadDriver({ ...settings, names: locks }, new Map());
   const seconds = (performance.now() - startedAt) / 1000 - readSeconds;
-  say(`${locks} locks taken in about ${seconds.toFixed(1)} s, errors ${JSON.stringify(result.errors)}`);
+  print(`${locks} locks taken in about ${seconds.toFixed(1)} s, errors ${JSON.stringify(result.errors)}`);
   const heldNow = await scrapeSum(first.url, 'holdfast_held');
-  say(
+  print(
     `held: ${heldNow} by holdfast_held; Holdfast ${mebibytes(residentBytes(first.pid))}, etcd ${etcdMemory(cluster)}`,
   );
   for (const [i] of cluster.shards.entries())
-    say(`etcd s${i} on disk: ${mebibytes(folderBytes(cluster.dataFolder(i)))}`);
+    print(`etcd s${i} on disk: ${mebibytes(folderBytes(cluster.dataFolder(i)))}`);
   const { folder, endpoints } = cluster;
   const standby = cluster.stopLater(await spawnHoldfast({ ...version, folder, etcd: endpoints }));
   await standby.listening();
   const killedAt = performance.now();
   first.signal('SIGKILL');
-  const { askedMs, halfMs, allMs } = await served(standby, killedAt);
+  const { requestedMs, halfMs, allMs } = await served(standby, killedAt);
   // A worker counts its claims when the takeover is over, and after its pause.
   await reaches(standby, 'holdfast_held', heldNow, killedAt);
   const kept = await scrapeSum(standby.url, 'holdfast_held');
-  say(`after kill -9 the standby served a lock that was asked for after ${askedMs} ms,`);
-  say(`half of the slots after ${halfMs} ms, and all after ${allMs} ms`);
-  say(`${kept} locks held, ${mebibytes(residentBytes(standby.pid))}`);
-  say(takeovers(standby));
+  print(`after kill -9 the standby served a requested lock after ${requestedMs} ms,`);
+  print(`half of the slots after ${halfMs} ms, and all after ${allMs} ms`);
+  print(`${kept} locks held, ${mebibytes(residentBytes(standby.pid))}`);
+  print(takeovers(standby));
   await standby.kill();
   const againAt = performance.now();
   const again = await cluster.startHoldfast(version);
-  say(
+  print(
     `killed again, and a new process started: all slots served after ${await owns(again, SLOTS, againAt)} ms`,
   );
-  say(takeovers(again));
+  print(takeovers(again));
 }
 
-/** How long after `since` the server serves what. */
+/** How long after `since` the server serves one requested lock, half of the slots, and all slots. */
 async function served(
   server: HoldfastServer,
   since: number,
-): Promise<Record<'askedMs' | 'halfMs' | 'allMs', number>> {
-  const asked = async (): Promise<number> => {
+): Promise<Record<'requestedMs' | 'halfMs' | 'allMs', number>> {
+  const requested = async (): Promise<number> => {
     while (!(await fetch(`${server.url}/v1/locks/asked`)).ok) await pause(POLL_MS);
     return Math.round(performance.now() - since);
   };
-  const [askedMs, halfMs, allMs] = await Promise.all([
-    asked(),
+  const [requestedMs, halfMs, allMs] = await Promise.all([
+    requested(),
     owns(server, SLOTS / 2, since),
     owns(server, SLOTS, since),
   ]);
-  return { askedMs, halfMs, allMs };
+  return { requestedMs, halfMs, allMs };
 }
 
 function owns(server: HoldfastServer, slots: number, since: number): Promise<number> {
@@ -100,14 +100,14 @@ async function reaches(
   since: number,
 ): Promise<number> {
   while ((await scrapeSum(server.url, metric)) < value) {
-    if (performance.now() - since > TAKE_OVER_MS_MAX)
+    if (performance.now() - since > TAKEOVER_MS_MAX)
       throw new Error(`${metric} stays below ${value}: ${server.output}`);
     await pause(POLL_MS);
   }
   return Math.round(performance.now() - since);
 }
 
-/** What the server itself says about it. */
+/** The server's own log lines about takeovers. */
 function takeovers(server: HoldfastServer): string {
   const lines = server.output.split('\n').filter((line) => line.includes('taken over'));
   return lines.map((line) => `  ${line}`).join('\n');

@@ -2,12 +2,12 @@
  * `npm run bench:lane`: measures the CPU time of a worker for each op,
  * without sockets and without a real store. One thread makes batches of ops on
  * random locks (acquires and releases, renewals, or reads) and hands them to the
- * worker as fast as it answers. Commits are not written but take a fixed time, so
+ * worker as fast as it responds. Commits are not written but take a fixed time, so
  * that batches are as large as they are over etcd.
  *
  *   npm run bench:lane -- [pairs|renew|get] [seconds] [open ops] [commit ms] [--audit] [--events]
  *
- * With --events the client wants to hear of the loss of its claims.
+ * With --events the client subscribes to the loss of its claims.
  */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -27,16 +27,16 @@ import { runWithCluster } from '../../test/servers/cluster.ts';
 const NAMES = 131_072;
 const NAME_BYTES = 21;
 const TOKEN_BYTES = 16;
-const OPS_A_BATCH = 64;
-/** Longer than a worker remembers ended tokens, so that it has as many of them as in service. */
+const OPS_PER_BATCH = 64;
+/** Longer than a worker remembers ended tokens, so that it has as many of them as in production. */
 const WARM_UP_S = 18;
 
 const shard = { name: 's0', engine: 'embedded', endpoints: [], weight: 1 } as const;
 
 /** Prepared ops on all names in random order; `write` puts the next of them into a batch. */
 class Feed {
-  private readonly texts = new Uint8Array(NAMES * (NAME_BYTES + TOKEN_BYTES));
-  private readonly view = new DataView(this.texts.buffer);
+  private readonly strings = new Uint8Array(NAMES * (NAME_BYTES + TOKEN_BYTES));
+  private readonly view = new DataView(this.strings.buffer);
   private readonly hashes = new Uint32Array(NAMES);
   private readonly op = new Op();
   private id = 0;
@@ -49,10 +49,10 @@ class Feed {
     }
     order.forEach((name, i) => {
       const at = i * (NAME_BYTES + TOKEN_BYTES);
-      this.texts.set(Buffer.from(`load/${String(name).padStart(NAME_BYTES - 5, '0')}`), at);
-      this.hashes[i] = hashBytes(this.texts, at, NAME_BYTES, key);
+      this.strings.set(Buffer.from(`load/${String(name).padStart(NAME_BYTES - 5, '0')}`), at);
+      this.hashes[i] = hashBytes(this.strings, at, NAME_BYTES, key);
     });
-    this.op.bytes = this.texts;
+    this.op.bytes = this.strings;
     this.op.keyLength = NAME_BYTES;
     this.op.tokenLength = TOKEN_BYTES;
     this.op.ttlMs = 30_000;
@@ -68,15 +68,15 @@ class Feed {
     const { op } = this;
     op.receivedAt = systemClock.now();
     op.kind = kind;
-    for (let i = n; i < n + OPS_A_BATCH; i++) {
-      const place = i % NAMES;
-      op.keyAt = place * (NAME_BYTES + TOKEN_BYTES);
+    for (let i = n; i < n + OPS_PER_BATCH; i++) {
+      const index = i % NAMES;
+      op.keyAt = index * (NAME_BYTES + TOKEN_BYTES);
       op.tokenAt = op.keyAt + NAME_BYTES;
       if (kind === Kind.acquire) {
         this.view.setUint32(op.tokenAt, Math.imul(i, 0x9e3779b1));
         this.view.setUint32(op.tokenAt + 4, Math.floor(i / NAMES));
       }
-      op.hash = this.hashes[place];
+      op.hash = this.hashes[index];
       op.slot = slotOf(op.hash, LIMITS.slots);
       op.id = this.id = (this.id + 1) >>> 0;
       writeRecord(batch, op);
@@ -147,7 +147,7 @@ class Bed {
       requestTimeoutMs: LIMITS.requestTimeoutMsDefault,
       hasTrail: process.argv.includes('--audit'),
       randomHex: (bytes) => randomBytes(bytes).toString('hex'),
-      emit: (message) => this.hear(message),
+      emit: (message) => this.receive(message),
       onProgress() {},
       mainHeartbeat: () => systemClock.now(),
     });
@@ -155,7 +155,7 @@ class Bed {
     while (this.owned < LIMITS.slots) await sleep(20);
   }
 
-  private hear(message: WorkerMessage): void {
+  private receive(message: WorkerMessage): void {
     if (message.kind === 'owned') this.owned += message.slots.length;
     if (message.kind !== 'responses') return;
     this.worker.buffers.give(message.buffer);
@@ -174,15 +174,18 @@ class Bed {
     this.worker.submit(buffer, batch.length, Number.MAX_SAFE_INTEGER);
   }
 
-  /** Keeps `openOps` ops in flight; `next(i)` sends batch i. Returns answered ops a second, and µs of CPU time for each. */
+  /**
+   * Keeps `openOps` ops in flight; `next(i)` sends batch i. Returns the completed ops/s, and the
+   * CPU time per op in µs.
+   */
   async run(seconds: number, next: (i: number) => void): Promise<{ rate: number; cpuUs: number }> {
     const started = systemClock.now();
     const before = this.responses;
     const cpu = process.cpuUsage();
     while (systemClock.now() < started + 1_000 * seconds) {
       for (let i = 0; i < 16 && this.sent - this.responses < this.openOps; i++) {
-        next(this.sent / OPS_A_BATCH);
-        this.sent += OPS_A_BATCH;
+        next(this.sent / OPS_PER_BATCH);
+        this.sent += OPS_PER_BATCH;
       }
       // Polling while all ops are in flight would count as CPU time of the worker.
       const isFull = this.sent - this.responses >= this.openOps;
@@ -198,23 +201,23 @@ const [kind = 'pairs', seconds = '8', openOps = '4096', commitMs = '2'] = proces
 await runWithCluster('lane', async ({ folder }) => {
   const bed = new Bed(Number(openOps));
   await bed.start(folder, Number(commitMs));
-  const held = Number(openOps) / OPS_A_BATCH + 1;
+  const held = Number(openOps) / OPS_PER_BATCH + 1;
   const pairs = (i: number) => {
     const n = Math.floor(i / 2);
-    if (i % 2 === 0) bed.send(Kind.acquire, n * OPS_A_BATCH);
-    else bed.send(n < held ? Kind.get : Kind.release, Math.max(0, n - held) * OPS_A_BATCH);
+    if (i % 2 === 0) bed.send(Kind.acquire, n * OPS_PER_BATCH);
+    else bed.send(n < held ? Kind.get : Kind.release, Math.max(0, n - held) * OPS_PER_BATCH);
   };
   const one = kind === 'renew' ? Kind.renew : Kind.get;
   if (kind !== 'pairs') {
-    for (let i = 0; i < NAMES; i += OPS_A_BATCH) {
+    for (let i = 0; i < NAMES; i += OPS_PER_BATCH) {
       bed.send(Kind.acquire, i);
       if (i % 4_096 === 0) await sleep(10);
     }
   }
-  const next = kind === 'pairs' ? pairs : (i: number) => bed.send(one, i * OPS_A_BATCH);
+  const next = kind === 'pairs' ? pairs : (i: number) => bed.send(one, i * OPS_PER_BATCH);
   await bed.run(kind === 'pairs' ? WARM_UP_S : 3, next);
   const { rate, cpuUs } = await bed.run(Number(seconds), next);
-  console.log(`${kind}: ${Math.round(rate)} ops/s, ${cpuUs.toFixed(2)} µs of processor time an op`);
+  console.log(`${kind}: ${Math.round(rate)} ops/s, ${cpuUs.toFixed(2)} µs of CPU time per op`);
   bed.worker.kill();
 });
 process.exit(0);

@@ -1,8 +1,9 @@
 /**
- * Measures the code that decides about locks by itself, on one core and without
- * any I/O: nanoseconds for each kind of op, and memory for each claim.
+ * Measures the lock machine alone (the general path), on one core and without I/O: nanoseconds per
+ * op of each kind, and memory per claim.
  *
- *   npx tsc -p tsconfig.bench.json && node --expose-gc build/bench/worker/machine.js [claims] [slots]
+ *   npx tsc -p tsconfig.bench.json && node --expose-gc build/bench/worker/machine.js [claims]
+ * [slots]
  */
 import { pathToFileURL } from 'node:url';
 import { Arena, SLOTS_PER_ARENA } from '../../src/lock/table/arena.ts';
@@ -17,11 +18,11 @@ const KEY_BYTES = 16;
 const TOKEN_BYTES = 16;
 const TTL_MS = 30_000;
 const ENTRY_BYTES = 900 * 1024;
-/** Ops a round trip of the model: the times of its grants start then. */
+/** Ops per simulated round trip, after which the TTLs of their grants start. */
 const ROUND_OPS = 512;
 const BATCHES = 101;
 
-/** Nobody waits here, and nobody listens. */
+/** An observer that ignores all events: the benchmark has no waiters or listeners. */
 export const DEAF: MachineObserver = {
   granted() {},
   rejected() {},
@@ -42,7 +43,7 @@ export interface MachineReport {
   readonly expireNs: number;
   /** Effects of one acquire and one release of the pairs. */
   readonly pairJournalBytes: number;
-  /** Beside the name: RSS, and bytes of ArrayBuffers; the wheel's entry included. */
+  /** Memory per claim, excluding its name and including its timer: RSS, and bytes of ArrayBuffers. */
   readonly rssPerClaim: number;
   readonly buffersPerClaim: number;
   readonly maxPauseMs: number;
@@ -75,7 +76,7 @@ class Bed {
     this.op.ttlMs = TTL_MS;
   }
 
-  /** One op on lock `i`, by its holder number `turn`. */
+  /** Runs one op on lock `i`, with the token of its `turn`th holder. */
   run(kind: Kind, i: number, turn: number): void {
     const { keys, op, out } = this;
     const hash = spread(i);
@@ -89,13 +90,13 @@ class Bed {
     apply(this.slots[op.slot], op, this.now, this.effects, out, DEAF);
     if (out.code !== 0) throw new Error(`op ${kind} on lock ${i}: code ${out.code}`);
     if (out.armable) {
-      const place = this.rounds[this.inRound++];
-      place.slot = op.slot;
-      place.row = out.row;
-      place.fencingToken = out.fencingToken;
+      const grant = this.rounds[this.inRound++];
+      grant.slot = op.slot;
+      grant.row = out.row;
+      grant.fencingToken = out.fencingToken;
       if (this.inRound === ROUND_OPS) this.endRound();
     }
-    if (this.effects.room() < EFFECT_BYTES_MAX) this.seal();
+    if (this.effects.bytesLeft() < EFFECT_BYTES_MAX) this.seal();
   }
 
   endRound(): void {
@@ -112,7 +113,7 @@ class Bed {
     this.inRound = 0;
   }
 
-  /** Lets the wheel fire what is due; true when more is. */
+  /** Fires the timers that are due. Returns true if more are due. */
   tick(budget: number): boolean {
     const more = this.wheel.advance(this.now, budget, (table, row) => {
       const { arena } = this.slots[table * SLOTS_PER_ARENA].claims;
@@ -121,7 +122,7 @@ class Bed {
       const slot = this.slots[table * SLOTS_PER_ARENA + arena.tableOf(row)];
       const again = expire(slot, row, this.now, this.effects, DEAF);
       if (again > 0 && again < Infinity) this.wheel.schedule(table, row, again);
-      if (this.effects.room() < EFFECT_BYTES_MAX) this.seal();
+      if (this.effects.bytesLeft() < EFFECT_BYTES_MAX) this.seal();
     });
     return more;
   }
@@ -175,7 +176,7 @@ export function measureMachine(claims: number, slots: number): MachineReport {
   };
 }
 
-/** All claims are over at once: the longest bite of 2,048 entries is what other ops would wait for. */
+/** Expires all claims at once. The longest step of 2,048 timers is how long other ops would wait. */
 function expireAll(bed: Bed, claims: number): { ns: number; maxPauseMs: number } {
   let maxPauseMs = 0;
   const started = performance.now();
@@ -189,7 +190,7 @@ function expireAll(bed: Bed, claims: number): { ns: number; maxPauseMs: number }
   return { ns: ((performance.now() - started) * 1e6) / claims, maxPauseMs };
 }
 
-/** Median over batches, so that what else the machine does shows less. */
+/** Takes the median over batches, to reduce the noise from other processes. */
 function perOp(count: number, run: (i: number) => void): number {
   const batch = Math.ceil(count / Math.min(count, BATCHES));
   const times: number[] = [];

@@ -1,10 +1,10 @@
 /**
  * `npm run bench:rounds`: the CPU time that Holdfast takes for one round, which is a
- * frame of 64 acquires or releases with its commit, beside that of the released version.
+ * frame of 64 acquires or releases with its commit, compared with the released version.
  *
- * Each version has an etcd of its own. They get their load in turns, and the next frame
- * only after the answers to the last one, so it hardly matters what else the machine does.
- * With --rate the load driver offers so many ops a second instead, and the machine must be quiet.
+ * Each version has an etcd of its own. The versions get their load in turns, and each frame is
+ * sent only after the responses to the previous one, so other load on the machine hardly matters.
+ * With --rate the load driver offers that many ops/s instead, and the machine must be quiet.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { Command } from 'commander';
@@ -33,14 +33,14 @@ interface Options {
   readonly program: readonly string[];
 }
 
-/** µs of CPU time for each round. */
+/** µs of CPU time per round. */
 interface Cost {
   readonly front: number;
   /** The busiest other thread. */
   readonly worker: number;
   readonly others: number;
   readonly etcd: number;
-  /** Frames for each commit. */
+  /** Frames per commit. */
   readonly frames: number;
   /** Only with --rate. */
   readonly latency: Latency | undefined;
@@ -109,7 +109,10 @@ class Version {
     return result.latency;
   }
 
-  /** Each socket takes and releases the locks of one frame after the other, until `frames` have their answers. */
+  /**
+   * Each socket acquires and releases one frame of locks after another, until `frames` frames are
+   * complete.
+   */
   private async loop(frames: number, sockets: number): Promise<void> {
     const end = this.next + frames / 2;
     const loop = async (): Promise<void> => {
@@ -166,13 +169,13 @@ function table(versions: readonly Version[]): string {
   const head = [
     '',
     'front',
-    'lane',
+    'worker',
     'other threads',
-    'Holdfast µs a round',
+    'Holdfast µs per round',
     'ratio',
     'etcd',
-    'frames a round',
-    'ratio for a frame',
+    'frames per round',
+    'ratio per frame',
     'P50 / P95 ms',
   ];
   const totalOf = ({ front, worker, others }: Cost): number => front + worker + others;
@@ -204,7 +207,7 @@ const options = new Command('rounds')
   .option('--warmup <n>', 'frames before the first turn', Number, 6_000)
   .option('--sockets <n>', 'without --rate each has one frame open', Number, 2)
   .option('--ops <n>', 'acquires or releases in a frame', Number, 64)
-  .option('--rate <ops/s>', 'send at this rate, whenever the answers come', Number)
+  .option('--rate <ops/s>', 'send at this rate, without waiting for responses', Number)
   .option('--program <folder…>', 'folders with the dist/ of further versions', (text) => text.split(','), [])
   .parse()
   .opts<Options>();

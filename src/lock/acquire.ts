@@ -2,9 +2,11 @@
  * Decides an acquire that may have a mode, a wait, a session, a batch or a
  * principal. The steps, in this order:
  *
- * 1. End the claims that have expired. 2. A known token is a repeated request. 3.
- * An ended token is refused. 4. A lock that is in use with another mode or limit is
- * refused. 5. Otherwise grant, queue or refuse.
+ * 1. End the claims that have expired.
+ * 2. If the token is known, the request is a retry.
+ * 3. Reject a token whose claim has ended.
+ * 4. Reject the op if the lock is in use with another mode or limit.
+ * 5. Otherwise grant, queue or reject it.
  */
 import { LIMITS } from '../platform/limits.ts';
 import { type Op, OpFlag, STUB_KEY } from '../platform/op.ts';
@@ -59,7 +61,7 @@ export function reportLock({ slot, now }: Decision, row: number, out: Outcome): 
   out.limit = claims.limit(eldest);
 }
 
-/** Answers an acquire whose token already belongs to a holder or a waiter. */
+/** Decides an acquire whose token already belongs to a holder or a waiter. */
 function retryAcquire(decision: Decision, row: number, op: Op, out: Outcome): void {
   const { slot } = decision;
   const { claims } = slot;
@@ -83,8 +85,8 @@ function retryAcquire(decision: Decision, row: number, op: Op, out: Outcome): vo
 }
 
 /**
- * Two clients may choose the same Idempotency-Key, unlike a lock token. Without API
- * keys, only their owner labels tell them apart.
+ * Unlike a lock token, the same Idempotency-Key may be chosen by two clients. Without API keys,
+ * only their owner labels distinguish them.
  */
 function hasOtherOwner({ slot }: Decision, row: number, op: Op): boolean {
   const isKeyed = (op.flags & OpFlag.keyed) !== 0;
@@ -100,7 +102,7 @@ function hasSameSession({ slot }: Decision, row: number, op: Op): boolean {
 }
 
 /**
- * Attaches a client to an existing waiter: the client came back, or another request
+ * Attaches a client to an existing waiter: the client reconnected, or another request
  * uses the same token. A detached waiter could not be granted the lock; it can be
  * granted now.
  */

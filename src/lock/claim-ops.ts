@@ -28,14 +28,17 @@ export function renew(decision: Decision, found: number, op: Op, out: Outcome): 
   out.setClaim(claims, row);
 }
 
-/** Sets the TTL, and the metadata if the op has any. Writes an effect if something changes, or if the audit trail has all renewals. */
+/**
+ * Sets the TTL, and the metadata if the op has any. Writes an effect if something changes, or if
+ * the audit trail records all renewals.
+ */
 export function renewRow(decision: Decision, row: number, op: Op): void {
   const { slot, effects } = decision;
   const { claims } = slot;
   const ttlMs = op.ttlMs === 0 ? claims.ttlMs(row) : op.ttlMs;
   const withMetadata = op.metadataLength > 0;
-  const isTold = effects.hasAllRenewals && claims.kind(row) === RowKind.claim;
-  if (!withMetadata && ttlMs === claims.ttlMs(row) && !isTold) return;
+  const isAudited = effects.hasAllRenewals && claims.kind(row) === RowKind.claim;
+  if (!withMetadata && ttlMs === claims.ttlMs(row) && !isAudited) return;
   claims.setTtlMs(row, ttlMs);
   if (withMetadata) claims.setMetadata(row, op.bytes, op.metadataAt, op.metadataLength);
   decision.nextNumber();
@@ -78,7 +81,7 @@ export function verify(decision: Decision, found: number, op: Op, out: Outcome):
   out.setClaim(claims, row);
 }
 
-/** Ends a wait, but never a claim. Refused if another connection or attempt is attached to the waiter. */
+/** Ends a wait, but never a claim. Rejected if another connection or attempt is attached to the waiter. */
 export function cancel(decision: Decision, found: number, op: Op, out: Outcome): void {
   const { slot } = decision;
   const row = findByToken(decision, found, op);
@@ -122,7 +125,7 @@ export function heldFor(slot: Slot, row: number, now: number): number {
   return since === 0 ? 0 : Math.max(0, now - since);
 }
 
-/** Finds the holder or waiter with the op's token and principal that has not expired. 0 = none. */
+/** Finds the unexpired holder or waiter with the op's token and principal. 0 = none. */
 function findByToken(decision: Decision, found: number, op: Op): number {
   const { slot } = decision;
   const lock = endExpired(decision, found, op);
@@ -131,7 +134,7 @@ function findByToken(decision: Decision, found: number, op: Op): number {
   return endIfExpired(decision, row);
 }
 
-/** Finds the claim with the op's fencing token that has not expired. 0 = none. */
+/** Finds the unexpired claim with the op's fencing token. 0 = none. */
 function findByFencingToken(decision: Decision, found: number, op: Op): number {
   const { claims } = decision.slot;
   endExpired(decision, found, op);
@@ -141,8 +144,8 @@ function findByFencingToken(decision: Decision, found: number, op: Op): number {
 }
 
 /**
- * Returns the row, or 0 if it has expired; then it ends. `endExpired` checks only
- * some of very many holders, so this one is checked again.
+ * Returns the row, or ends it and returns 0 if it has expired. `endExpired` checks only a limited
+ * number of holders, so it may have missed this row.
  */
 function endIfExpired(decision: Decision, row: number): number {
   const { slot, now } = decision;

@@ -18,7 +18,7 @@ export class Decision {
   effects!: EffectWriter;
   observer!: MachineObserver;
   /**
-   * The waiter that the current op is about, 0 = none. The op's answer reports its
+   * The waiter that the current op is about, 0 = none. The op's response reports its
    * grant, so the observer is not called for it.
    */
   ownWaiter = 0;
@@ -36,7 +36,7 @@ export class Decision {
     return ++this.slot.counter;
   }
 
-  /** Tells the observer that the lock of `row` has changed, if a client watches it. */
+  /** Notifies the observer that the lock of `row` has changed, if a client watches it. */
   notifyWatchers(row: number): void {
     const { slot } = this;
     if (!slot.isWatched) return;

@@ -7,7 +7,7 @@ import { closeStub, endClaim, endBoundRow, lockDelayMs } from './transitions.ts'
 import type { Decision } from './decision.ts';
 import { LostEvent } from './machine-observer.ts';
 
-/** Ends an expired claim. If its time is that of a session or batch, all claims of that end. */
+/** Ends an expired claim. If the claim is bound to a session or batch, ends that stub with all its claims. */
 export function endExpiredClaim(decision: Decision, row: number): void {
   const timeRow = decision.slot.claims.timeRow(row);
   if (timeRow === row) endOneClaim(decision, row, EndReason.expired);

@@ -46,7 +46,7 @@ export function queueLength(slot: Slot, row: number): number {
 }
 
 /**
- * What is left of the lock delay, in ms; 0 = no delay. A delay runs after a claim
+ * The remaining lock delay, in ms; 0 = no delay. A delay runs after a claim
  * with a lock delay ended without a release. Until it is over, nobody gets the
  * lock.
  */
@@ -59,7 +59,7 @@ export function delayLeftMs(slot: Slot, row: number, now: number): number {
  * One row of each lock that has a visible holder, in no order. The slot must not
  * change during the iteration.
  *
- * @param rows all of the slot's
+ * @param rows all rows of the slot
  */
 export function* heldLocks(
   slot: Slot,

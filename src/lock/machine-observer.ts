@@ -1,7 +1,7 @@
 /**
- * How the machine notifies the worker about everything that concerns anyone except
- * the sender of the op. The calls are synchronous and in the order of the
- * decisions. They must not call the machine.
+ * How the machine notifies the worker of events that concern clients other than the op's sender.
+ * The calls are synchronous, in the order of the decisions, and must not call back into the
+ * machine.
  */
 import type { ErrorCode } from '../platform/errors.ts';
 import type { Slot } from './slot.ts';
@@ -32,12 +32,14 @@ export interface MachineObserver {
   /** The result of a get of this key has changed. Called only while `slot.extras.watched` has the key. */
   changed(slot: Slot, key: string): void;
   /**
-   * Another row than the op's needs its TTL started when the open round has been
-   * committed: a new stub, or a confirmed claim of an atomic batch. The worker arms
-   * it like a grant, with `claims.ttlMs(row)`, and before it fills the times into
-   * the round's answers.
+   * A row other than the op's needs its TTL started when the open round commits: a new stub, or a
+   * confirmed claim of an atomic batch. The worker arms it like a grant, with `claims.ttlMs(row)`,
+   * before it fills in the times of the round's responses.
    */
   needsArming(slot: Slot, row: number): void;
-  /** The worker must call `expire` for this row at `at` (monotonic ms). The row is a waiter or a lock delay. */
+  /**
+   * The worker must call `expire` for this row at `at` (monotonic ms). The row is a waiter or a
+   * lock delay.
+   */
   scheduleExpiry(slot: Slot, row: number, at: number): void;
 }

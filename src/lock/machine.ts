@@ -1,6 +1,6 @@
 /**
  * Decides one op on one slot: a pure function of state, op and `now`. It writes
- * each change as an effect to the journal entry before anybody is told.
+ * each change as an effect to the journal entry before any client learns of it.
  *
  *             granted              released, expired, forced, or session ended
  *    free ────────────► held ─────────────────────────► free, token remembered
@@ -38,7 +38,7 @@ export { heldFor, Outcome };
 const decision = new Decision();
 
 /**
- * Decides an op of this slot. `effects` must have room for EFFECT_BYTES_MAX. If
+ * Decides an op of this slot. `effects` must have space for EFFECT_BYTES_MAX. If
  * `slot.hasBacklog` afterwards, call `grantBacklog`.
  *
  * @param now monotonic ms, never less than in an earlier call
@@ -86,7 +86,7 @@ export function apply(
 }
 
 /**
- * Ends the row if it has expired. `effects` must have room for EFFECT_BYTES_MAX. If
+ * Ends the row if it has expired. `effects` must have space for EFFECT_BYTES_MAX. If
  * `slot.hasBacklog` afterwards, call `grantBacklog`.
  *
  * @returns when to check again (monotonic ms); 0 = the row is gone; Infinity = the
@@ -117,9 +117,8 @@ export function expire(
 }
 
 /**
- * Grants locks to waiters that had to be postponed, because the entry was full or a
- * session with many locks ended. Call it while `slot.hasBacklog` and there is room
- * in the entry.
+ * Makes grants that were postponed because the entry was full or a session with many locks ended.
+ * Call it while `slot.hasBacklog` and the entry has space.
  *
  * @param budget number of locks to check, ≥ 1
  * @returns true if there is more to do
@@ -134,7 +133,7 @@ export function grantBacklog(
   let left = budget;
   decision.begin(slot, now, effects, observer);
   for (const contendedLock of slot.extras.backlog) {
-    if (left-- <= 0 || effects.room() < EFFECT_BYTES_MAX) return true;
+    if (left-- <= 0 || effects.bytesLeft() < EFFECT_BYTES_MAX) return true;
     grantWaiting(decision, contendedLock, 0);
     if (slot.extras.backlog.has(contendedLock)) return true;
   }
@@ -142,8 +141,8 @@ export function grantBacklog(
 }
 
 /**
- * The peer of `connection` is gone. Its waiters keep their places for
- * LIMITS.reattachMs, but are granted nothing unless they come back.
+ * `connection` has closed. Its waiters keep their positions for LIMITS.reattachMs, but are granted
+ * nothing unless their clients reattach.
  */
 export function detach(slot: Slot, connection: number, now: number, observer: MachineObserver): void {
   if (!slot.hasExtras) return;

@@ -2,18 +2,18 @@
 import { CODES, type ErrorCode } from '../platform/errors.ts';
 import type { ClaimTable } from './table/claim-table.ts';
 
-/** What a session knows of a slot: `pending` before its first lock there, then `active`. */
+/** A slot's state in a session: `pending` until the session has a lock there, then `active`. */
 export const SessionSlot = { pending: 0, active: 1 } as const;
 export type SessionSlot = (typeof SessionSlot)[keyof typeof SessionSlot];
 
 export class Outcome {
-  /** HTTP status. Undefined while `queued` is not 0, because there is no final answer yet. */
+  /** HTTP status. Undefined while `queued` is not 0, because there is no final response yet. */
   status = 0;
   /** The error code's number in errors.ts, 0 = success. */
   code = 0;
   /**
-   * The row that the answer describes, 0 = none:
-   * - acquire, renew: the claim that was granted, renewed or repeated
+   * The row that the response describes, 0 = none:
+   * - acquire, renew: the claim that was granted or renewed, also by an earlier attempt
    * - lock_held, mode_conflict, get, verify: the oldest holder, or the claim that
    *   the op names
    * - ops on sessions and stubs: its row
@@ -31,7 +31,7 @@ export class Outcome {
   /** Effects were written. */
   changed = false;
 
-  /** Acquire: its place in the queue (1 = next); 0 = it does not wait. */
+  /** Acquire: its position in the queue (1 = next); 0 = it does not wait. */
   queued = 0;
   /** Force, stubEnd: the number of claims that ended. */
   released = 0;
@@ -43,7 +43,7 @@ export class Outcome {
   queueLength = 0;
   mode = 0;
   limit = 0;
-  /** Get, lock_held: what is left of a lock delay in ms, 0 = no delay. */
+  /** Get, lock_held: the remaining lock delay in ms, 0 = no delay. */
   retryAfterMs = 0;
   /** sessionRenew, sessionGet, sessionEnd: the session's slots. Valid until the next op. */
   sessionSlots: ReadonlyMap<number, SessionSlot> | undefined;

@@ -1,5 +1,5 @@
 /**
- * Grants free locks to waiters, in the order in which they came.
+ * Grants free locks to waiters, in order of arrival.
  *
  *    queued ──► attached ──────────── grantable ──► holds the lock
  *                 │  ▲                              (the effect's number is the fencing token)
@@ -8,7 +8,7 @@
  *               detached ── grace period over ──► removed from the queue
  *
  * Two waiters conflict unless both are shared, or both want the same semaphore and
- * it has places for both. A detached waiter keeps its place. Later waiters pass it
+ * it has permits for both. A detached waiter keeps its position. Later waiters pass it
  * only if they do not conflict with it.
  */
 import type { ErrorCode } from '../platform/errors.ts';
@@ -50,7 +50,7 @@ function canShare(mode: number, held: number, op: Op): boolean {
   return op.mode === Mode.shared && mode === Mode.shared;
 }
 
-/** The waiter's place in the queue, 1 = next. */
+/** The waiter's position in the queue, 1 = next. */
 export function positionOf(contendedLock: ContendedLock, row: number): number {
   let position = 1;
   for (const waiter of contendedLock.waiters) {
@@ -62,7 +62,7 @@ export function positionOf(contendedLock: ContendedLock, row: number): number {
 
 /**
  * Grants the lock to as many waiters as possible while the entry has more than
- * `reserve` bytes of room. `grantBacklog` continues later.
+ * `reserve` bytes free. `grantBacklog` continues later.
  */
 export function grantWaiting(decision: Decision, contendedLock: ContendedLock, reserve: number): void {
   const { slot, effects, now } = decision;
@@ -72,12 +72,12 @@ export function grantWaiting(decision: Decision, contendedLock: ContendedLock, r
   if (contendedLock.waiters.size === 0) return;
   if (contendedLock.delay !== 0) {
     if (claims.freeAt(contendedLock.delay) > now) return;
-    if (effects.room() < reserve + SHORT_EFFECT_BYTES_MAX) backlog.add(contendedLock);
+    if (effects.bytesLeft() < reserve + SHORT_EFFECT_BYTES_MAX) backlog.add(contendedLock);
     else finishDelay(decision, contendedLock.delay);
   }
   let reserved = 0;
   for (const row of contendedLock.waiters) {
-    if (effects.room() < reserve + SHORT_EFFECT_BYTES_MAX) {
+    if (effects.bytesLeft() < reserve + SHORT_EFFECT_BYTES_MAX) {
       backlog.add(contendedLock);
       return;
     }
@@ -98,7 +98,7 @@ export function grantWaiting(decision: Decision, contendedLock: ContendedLock, r
 }
 
 const BLOCKED = 0;
-/** The waiter is detached and keeps its place. Later waiters may still be granted. */
+/** The waiter is detached and keeps its position. Later waiters may still be granted. */
 const SKIPPED = 1;
 const GRANTED = 2;
 
@@ -137,10 +137,7 @@ function grant(decision: Decision, row: number): void {
   if (row !== decision.ownWaiter) observer.granted(slot, row, waiter);
 }
 
-/**
- * Removes a waiter whose time is over: its wait timed out, or its client did not
- * come back within the grace period.
- */
+/** Removes a waiter whose wait timed out, or whose client did not reattach within the grace period. */
 export function expireWaiter(decision: Decision, row: number): void {
   if (decision.slot.extras.attached.has(row))
     leaveQueue(decision, row, WithdrawReason.timedOut, 'wait_timeout');

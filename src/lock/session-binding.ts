@@ -46,7 +46,7 @@ function closeIfExpired(decision: Decision, stub: number): boolean {
 
 /**
  * Checks whether the op's claim can be bound to its session and batch, and which
- * stubs `createBindings` has to create. Returns false if the op is refused.
+ * stubs `createBindings` has to create. Returns false if the op is rejected.
  */
 export function canBind(decision: Decision, op: Op, out: Outcome): boolean {
   const { claims, extras } = decision.slot;

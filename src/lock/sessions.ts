@@ -7,8 +7,7 @@
  *   session stub  created with the first claim ── renewed … ──► ended or expired, with all its claims
  *   batch stub    created with the first pending claim ──► confirmed, ended or expired
  *
- * Ops on stubs are sent between processes. Their sender has asked the session
- * first.
+ * Ops on stubs are sent between processes. The sender checks the session itself first.
  */
 import { LIMITS } from '../platform/limits.ts';
 import { Kind, type Op } from '../platform/op.ts';

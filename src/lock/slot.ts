@@ -18,7 +18,10 @@ import { RowFlag } from './table/row-kinds.ts';
 import { SummaryField, SummaryFlag } from './table/slot-summary.ts';
 import type { Waiter } from './waiter.ts';
 
-/** Approximate bytes of a claim in a checkpoint without its texts, of an ended token, and of the rest. */
+/**
+ * Approximate bytes of a claim in a checkpoint without its strings, of an ended token, and of a
+ * chunk's framing.
+ */
 const CLAIM_BYTES = 18;
 const ENDED_BYTES = 11;
 const FRAME_BYTES = 32;
@@ -33,7 +36,7 @@ export function sizeBytesBound(rows: number, textBytes: number): number {
 
 /**
  * The watched keys (latin1), with the data that the worker keeps for each. `count`
- * costs one memory load, the size of a Map costs more.
+ * is cheaper to read than the size of a Map.
  */
 class WatchedKeys extends Map<string, unknown> {
   count = 0;
@@ -56,7 +59,7 @@ class WatchedKeys extends Map<string, unknown> {
   }
 }
 
-/** Data that only few rows have, in maps by row. Most slots have none, so they don't create this object. */
+/** Data that only few rows have, in maps by row. Most slots never create this object. */
 class Extras {
   /** Every row of a contended lock → its ContendedLock. */
   readonly contendedLocks = new Map<number, ContendedLock>();
@@ -71,7 +74,7 @@ class Extras {
   readonly endedKeyed = new EndedTokens(LIMITS.idempotencyWindowMs);
 
   // ---- in memory only, not in the journal
-  /** Row of a waiter → the client that waits for the answer. A waiter without an entry is detached. */
+  /** Row of a waiter → the client that waits for the response. A waiter without an entry is detached. */
   readonly attached = new Map<number, Waiter>();
   /** Managed by the worker. The machine only checks whether a key is present. */
   readonly watched = new WatchedKeys();
@@ -86,7 +89,7 @@ export class Slot extends ClaimTable {
   private maybeExtras: Extras | undefined;
 
   /**
-   * @param endedKeepMs how long the token of an ended claim is refused: twice the
+   * @param endedKeepMs how long the token of an ended claim is rejected: twice the
    *   request timeout
    * @param arena memory for the rows, shared with other slots
    */
@@ -160,7 +163,7 @@ export class Slot extends ClaimTable {
     return this.isWatched && this.maybeExtras!.watched.has(latin1(bytes, at, length));
   }
 
-  /** `grantBacklog` has something to do. */
+  /** True if `grantBacklog` has work to do. */
   get hasBacklog(): boolean {
     return this.maybeExtras !== undefined && this.maybeExtras.backlog.size > 0;
   }
@@ -172,7 +175,7 @@ export class Slot extends ClaimTable {
     return this.maybeExtras !== undefined && this.maybeExtras.endedKeyed.has(0, hash, view, at, length, now);
   }
 
-  /** Remembers the claim's token as one of an ended claim. */
+  /** Records that the claim's token has ended. */
   rememberToken(row: number, now: number): void {
     const isKeyed = (this.flags(row) & RowFlag.keyed) !== 0;
     const tokens = isKeyed ? this.extras.endedKeyed : this.ended;
@@ -206,7 +209,7 @@ export class Slot extends ClaimTable {
     this.ended.dispose(this.tableIndex);
   }
 
-  /** Removes the ended tokens whose time is over. `now` is monotonic ms. */
+  /** Removes the ended tokens that have expired. `now` is monotonic ms. */
   forgetEnded(now: number): void {
     this.ended.forget(this.tableIndex, now);
     this.maybeExtras?.endedKeyed.forget(0, now);

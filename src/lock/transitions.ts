@@ -84,9 +84,9 @@ export function withdraw(slot: Slot, row: number, released: boolean, now: number
 
 /**
  * Ends a claim. If it has a lock delay and was not released, a delay of the lock
- * remains. Of several delays the longest counts.
+ * remains. If there are several delays, the longest applies.
  *
- * @returns the row of the delay, which was the claim's; 0 = no delay
+ * @returns the row of the delay, which reuses the claim's row; 0 = no delay
  */
 export function endClaim(slot: Slot, row: number, reason: EndReason, now: number): number {
   const isPending = slot.claims.isPending(row);
@@ -123,7 +123,7 @@ export type StubKind = typeof RowKind.session | typeof RowKind.stub | typeof Row
 
 /**
  * Which kind of session or stub a key belongs to, undefined for the key of a lock.
- * The first byte after the namespace tells.
+ * The first byte after the namespace determines it.
  */
 export function stubKindOf(bytes: Uint8Array, at: number, length: number): StubKind | undefined {
   const end = at + length;
@@ -215,7 +215,7 @@ function dropStub(slot: Slot, stub: number): void {
 
 /**
  * Whether this mode may use the lock of `row` at all, now or after a wait.
- * Exclusive and shared claims go together; a semaphore only with the same limit.
+ * Exclusive and shared claims can use the same lock; semaphore claims must all have the same limit.
  */
 export function matchesMode(slot: Slot, row: number, mode: number, limit: number): boolean {
   if (slot.claims.mode(row) !== Mode.semaphore) return mode !== Mode.semaphore;

@@ -1,10 +1,10 @@
 /** The clients that are notified about a wait or a claim. Kept in memory only. */
 
-/** The client that waits for a lock. Not in the journal, so the client has to come back after a takeover. */
+/** The client that waits for a lock. Not in the journal, so the client has to reattach after a takeover. */
 export interface Waiter {
   readonly connection: number;
   readonly attempt: number;
-  /** The request's id. The answer has the same id. */
+  /** The request's id. The response has the same id. */
   readonly id: number;
   /** OpFlag of the acquire. */
   readonly flags: number;

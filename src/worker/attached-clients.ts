@@ -3,7 +3,7 @@
  * grants.
  *
  *   an op frees more locks than it may grant at once ──► backlog ──step by step──► all granted
- *   the slot goes to another owner ──► waiters and watchers get the answer `moving`
+ *   the slot goes to another owner ──► waiters and watchers get the response `moving`
  *
  * The queue of waiters is part of the slot's stored state. A waiter is *attached*
  * while a client is connected for it. One without a client is not granted, and its
@@ -23,7 +23,10 @@ import type { Round } from './responses/round.ts';
 /** Number of grants for one slot before the next slot and other ops get their turn. */
 const GRANTS_AT_ONCE = 256;
 
-/** How much of a round expired claims and the backlog may fill, so that requests have room however many locks come free. */
+/**
+ * The share of a round that expiries and the backlog may fill. The rest stays free for requests,
+ * however many locks are released.
+ */
 const EXPIRY_SHARE = 1 / 3;
 const BACKLOG_SHARE = 1 / 2;
 
@@ -47,12 +50,15 @@ export class AttachedClients {
     return this.backlog.size > 0;
   }
 
-  /** To be called after the machine has changed this slot. */
+  /** Call after the machine has changed this slot. */
   slotChanged(owned: OwnedSlot): void {
     if (owned.slot.hasBacklog) this.backlog.add(owned);
   }
 
-  /** Grants locks of the backlog, slot by slot, until half of the round is full: the rest is for other ops. */
+  /**
+   * Grants locks of the backlog, slot by slot, until half of the round is full: the rest is for
+   * other ops.
+   */
   grantBacklog(now: number, changed: (owned: OwnedSlot) => void): void {
     const { notifications } = this;
     for (const owned of this.backlog) {
@@ -70,7 +76,7 @@ export class AttachedClients {
     }
   }
 
-  /** Ends what is in `row` if its time is over. Returns when to check again (monotonic ms), 0: never. */
+  /** Ends the row if it has expired. Returns when to check again (monotonic ms), 0: never. */
   expire(owned: OwnedSlot, row: number, now: number, changed: (owned: OwnedSlot) => void): number {
     const { notifications } = this;
     const { slot } = owned;
@@ -92,15 +98,18 @@ export class AttachedClients {
   }
 
   /**
-   * The connection has ended. Its watches end. Its waiters keep their places for a
-   * while, but are granted only after their clients have come back.
+   * The connection has closed. Its watches end. Its waiters keep their positions for a while, but
+   * are granted nothing until their clients reattach.
    */
   detach({ slot }: OwnedSlot, connection: number, now: number): void {
     detach(slot, connection, now, this.notifications);
     this.notifications.watches.removeOf(slot, connection);
   }
 
-  /** This worker no longer serves the slot: sends `moving` to its waiters and watchers, which turn to the next owner. */
+  /**
+   * This worker no longer serves the slot: sends `moving` to its waiters and watchers, which then
+   * retry at the next owner.
+   */
   leave(owned: OwnedSlot, round: Round, now: number): void {
     const { slot } = owned;
     const code = CODES.moving.wire;

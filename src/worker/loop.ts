@@ -1,10 +1,10 @@
 /**
- * A worker: the loop of one worker thread. It passes each op of a batch to the
- * ShardWorker that serves the op's slot, and runs the timing wheel that ends claims.
+ * The event loop of one worker thread. It passes each op of a batch to the ShardWorker that serves
+ * the op's slot, and runs the timing wheel that expires claims.
  *
- * It sends ops back to the front if it doesn't serve their slot, or if they were
- * routed before the front knew that it does. Otherwise an op could overtake an older
- * one for the same lock that is on its way back.
+ * It returns an op to the front if it doesn't serve the op's slot, or if the op was routed before
+ * the front learned that it does. Otherwise the op could overtake an older op on the same lock
+ * that is still on its way back.
  */
 import type { Clock, Timer } from '../platform/clock.ts';
 import { LIMITS } from '../platform/limits.ts';
@@ -63,11 +63,11 @@ export interface WorkerDependencies {
   emit(message: WorkerMessage): void;
   /** Called while the worker makes progress, at least every LIMITS.workerIdleTickMs. */
   onProgress(): void;
-  /** A number that rises while the main thread makes progress. All requests come through that thread. */
+  /** A number that rises while the main thread makes progress. All requests pass through that thread. */
   mainHeartbeat(): number;
 }
 
-/** Entries of the timing wheel handled at once, before requests get their turn. */
+/** Entries of the timing wheel to process before yielding to requests. */
 const EXPIRY_BUDGET = 1_024;
 
 export class WorkerLoop implements WorkerHost {
@@ -82,7 +82,7 @@ export class WorkerLoop implements WorkerHost {
   readonly cacheConnection: number;
   readonly hasTrail: boolean;
   readonly trailsRenewals: boolean;
-  /** Requests that were refused with `lock_held`. */
+  /** Requests that were rejected with `lock_held`. */
   readonly rejected = new Rejected();
   readonly activity: Activity;
   readonly served: ServedSlots;
@@ -93,9 +93,9 @@ export class WorkerLoop implements WorkerHost {
 
   private readonly dependencies: WorkerDependencies;
   readonly shards: ShardWorker[];
-  /** Slots given to other terms, until the last answers about them have left. */
+  /** Slots given to other terms, until the last responses about them are sent. */
   private readonly frozen = new Map<number, { readonly owned: OwnedSlot; readonly shard: ServingShard }>();
-  /** By the number that the timing wheel has for the arena. */
+  /** The served slots of each arena, by the arena's number in the timing wheel. */
   private readonly slotsByArena = new Map<
     number,
     ArenaSlots & { readonly ownedSlots: (OwnedSlot | undefined)[] }
@@ -106,9 +106,9 @@ export class WorkerLoop implements WorkerHost {
   /** The timers up to this time have fired (monotonic ms). */
   private advancedTo = 0;
   private timer: Timer | undefined;
-  /** A batch has come since the last tick. */
+  /** A batch has arrived since the last tick. */
   private hadBatch = false;
-  /** Ops of all batches. */
+  /** Total number of ops received. */
   private received = 0;
   /** The next tick is later than LIMITS.workerTickMs, because there was nothing to do. */
   private resting = false;
@@ -122,12 +122,12 @@ export class WorkerLoop implements WorkerHost {
   private waitedFor: ReadonlySet<number> = new Set();
   /** See WorkerSilent. */
   silent: ReadonlySet<string> = new Set();
-  /** undefined: there are none, and nothing is counted. */
+  /** undefined: no quotas are configured, and usage is not counted. */
   quotas: Quotas | undefined;
   private readonly exchange: UsageExchange;
   private readonly longestHeld = new LongestHeld();
   private alive = true;
-  private toldRejectedAt = 0;
+  private reportedRejectedAt = 0;
 
   constructor(dependencies: WorkerDependencies) {
     this.dependencies = dependencies;
@@ -156,7 +156,7 @@ export class WorkerLoop implements WorkerHost {
   }
 
   /**
-   * Takes a batch of `length` bytes, and keeps its buffer.
+   * Processes a batch of `length` bytes, and takes ownership of its buffer.
    * @param seen number of the last announcement that the front knew when it routed the ops
    */
   submit(buffer: ArrayBuffer, length: number, seen: number): void {
@@ -184,7 +184,7 @@ export class WorkerLoop implements WorkerHost {
     }
     if (isFree) this.buffers.give(buffer);
     for (const shard of this.shards) shard.sendDue();
-    this.tellDecided();
+    this.publishDecided();
     this.flushBounced();
     if (this.unsettled !== 0 && seen >= this.unsettled) {
       this.emit({ kind: 'returnsDone', announcement: seen });
@@ -205,13 +205,13 @@ export class WorkerLoop implements WorkerHost {
     return at;
   }
 
-  tellDecided(): void {
+  publishDecided(): void {
     let waiting = 0;
     for (const { intake } of this.shards) waiting += intake.waiting;
     this.counters.setDecided(this.received - waiting);
   }
 
-  /** Answers `op`, which asks for a page of a listing, or for the busiest locks. */
+  /** Responds to `op`, which requests a page of a listing or the busiest locks. */
   private takeList(now: number): void {
     const { op, activity, longestHeld } = this;
     const ownedSlots = this.served.owned;
@@ -224,9 +224,9 @@ export class WorkerLoop implements WorkerHost {
   }
 
   /**
-   * If ops wait undecided, the rest of the batch has to wait behind them. It is kept
-   * as it is, without copying, on three conditions: there is only one shard, no op may
-   * have to go back to the front, and the batch fills enough of its buffer.
+   * If undecided ops are queued, the rest of the batch must queue behind them. It is queued
+   * without copying if there is only one shard, no op can need returning to the front, and the
+   * rest fills enough of its buffer.
    */
   private keepRest(batch: BatchBytes, at: number, seen: number): boolean {
     const { intake } = this.shards[0];
@@ -260,32 +260,35 @@ export class WorkerLoop implements WorkerHost {
     this.quotas?.usage.setSockets('namespaces', namespaces);
   }
 
-  /** The connection has ended. Its waits can go on by another connection; its watches end. */
+  /** The connection has closed. Its waits can resume on another connection; its watches end. */
   disconnected(connection: number): void {
     if (!this.alive) return;
     const now = this.clock.now();
     for (const shard of this.shards) shard.detach(connection, now);
   }
 
-  /** While other processes can't reach this one, its slots go to them. With places, those of one place. */
+  /**
+   * While other processes can't reach this one, it hands its slots over to them. `place` limits
+   * this to one place.
+   */
   setReachable(reachable: boolean, place?: string): void {
     for (const shard of this.shards)
       if (this.placeOf(shard.store.name)?.name === place) shard.setState(reachable ? 'serving' : 'isolated');
   }
 
-  /** Begins to work on another shard, the last one from now on. */
+  /** Starts serving another shard, which gets the next index. */
   addShard(store: ShardStore): void {
     const shard = new ShardWorker(store, this.shards.length, this);
     this.shards.push(shard);
     if (this.alive) shard.start();
   }
 
-  /** Ends the work on a shard that has no slots any more. */
+  /** Stops serving a shard that has no slots left. */
   async removeShard(name: string): Promise<void> {
     await this.shardNamed(name)?.stop();
   }
 
-  /** Slots are to move to the shards where these wishes have them. */
+  /** Sets the target assignment of slots to shards. */
   setHomes(targets: HomeTargets): void {
     this.homes.update(targets, this.clock.now());
     for (const shard of this.shards) shard.moves.reset();
@@ -298,7 +301,7 @@ export class WorkerLoop implements WorkerHost {
     await this.until(() => this.shards.every((shard) => shard.isHandedOver));
   }
 
-  /** Answers the ops that are under way, for no longer than the request timeout, and ends the terms. */
+  /** Completes the ops in flight, waiting at most the request timeout, then ends the terms. */
   async stop(): Promise<void> {
     for (const shard of this.shards) shard.drain();
     await this.until(() => this.shards.every((shard) => shard.isQuiet));
@@ -332,21 +335,24 @@ export class WorkerLoop implements WorkerHost {
     const more = this.wheel.advance(now, EXPIRY_BUDGET, (table, row) => this.timerFired(table, row, now));
     for (const shard of this.shards) shard.sweep(now);
     this.activity.tick(now);
-    this.tellDecided();
-    this.tellRejected(now);
+    this.publishDecided();
+    this.reportRejected(now);
     this.dependencies.onProgress();
     this.schedule(more ? 0 : this.restMs(now));
     this.hadBatch = false;
   }
 
-  private tellRejected(now: number): void {
-    if (!this.hasTrail || now - this.toldRejectedAt < LIMITS.rejectedEveryMs) return;
-    this.toldRejectedAt = now;
+  private reportRejected(now: number): void {
+    if (!this.hasTrail || now - this.reportedRejectedAt < LIMITS.rejectedEveryMs) return;
+    this.reportedRejectedAt = now;
     const rejected = this.rejected.take();
     if (rejected !== undefined) this.emit({ kind: 'refused', rejected });
   }
 
-  /** Time until the next tick. Waking the thread costs more than the tick itself, so an idle worker ticks rarely. */
+  /**
+   * Time until the next tick. Waking the thread costs more than the tick itself, so an idle worker
+   * ticks rarely.
+   */
   private restMs(now: number): number {
     if (this.hadBatch || !this.shards.every((shard) => shard.isIdle)) return LIMITS.workerTickMs;
     const restMs = Math.min(LIMITS.workerIdleTickMs, this.wheel.nextAt() - now);
@@ -389,7 +395,7 @@ export class WorkerLoop implements WorkerHost {
     this.wheel.schedule(arena.wheelTable, row, freeAt);
   }
 
-  // ---- called by the exchange of counts
+  // ---- called by the usage exchange
 
   get exchangeShard(): ShardWorker | undefined {
     return this.shards.find(({ currentTerm }) => currentTerm !== undefined);
@@ -414,8 +420,8 @@ export class WorkerLoop implements WorkerHost {
   }
 
   /**
-   * If the slot was given away, answers under way are about its old state, even if the worker
-   * serves it again, perhaps in another shard.
+   * If the slot was given away, responses in flight refer to its old state, even if the worker
+   * already serves the slot again, possibly in another shard.
    */
   slotOf(slot: number, shard: number): Slot | undefined {
     if (this.frozen.size > 0) {
@@ -446,7 +452,8 @@ export class WorkerLoop implements WorkerHost {
   serve(shard: ServingShard, ownedSlots: readonly OwnedSlot[]): void {
     for (const { slot } of ownedSlots) {
       const before = this.served.owned[slot.number]?.shard;
-      // Others have moved the slot on: the term there is over, and the worker has not heard of it yet.
+      // Another process has moved the slot, so this worker's term in the old shard is over, although it
+      // hasn't noticed yet.
       if (before !== undefined && before !== shard) before.loseTerm();
     }
     const now = this.clock.now();

@@ -1,12 +1,12 @@
 /**
- * Takes the ops on the slots of one shard.
+ * Admits the ops on the slots of one shard.
  *
  *   op ──► decided into the open round
  *    │        ▲
- *    └─► waits ──► refused when its timeout has passed
+ *    └─► waits ──► rejected when its timeout has passed
  *        (while the shard is in doubt or stalled, or the round is full)
  *
- * A waiting op is undecided: nothing has happened for it, so refusing it is correct.
+ * A waiting op is undecided: nothing has happened for it, so rejecting it is correct.
  */
 import { CODES } from '../platform/errors.ts';
 import { LIMITS } from '../platform/limits.ts';
@@ -35,7 +35,7 @@ export interface IntakeParts {
 }
 
 export class OpIntake {
-  /** Rejections and answers to cached reads: they need no round trip. */
+  /** Rejections and responses to cached reads: they need no round trip. */
   readonly rejections = new Round();
   readonly fastPath: FastPath;
   private readonly host: WorkerHost;
@@ -58,12 +58,12 @@ export class OpIntake {
     this.fastPath = new FastPath(host.served, attached.notifications, roundTrips, host.requestTimeoutMs);
   }
 
-  /** Ops wait undecided, so every further op has to wait behind them. */
+  /** True if undecided ops are queued; every further op must queue behind them. */
   get isBehind(): boolean {
     return this.undecided.count > 0;
   }
 
-  /** Ops that wait undecided. */
+  /** The number of undecided ops. */
   get waiting(): number {
     return this.undecided.count;
   }
@@ -78,14 +78,14 @@ export class OpIntake {
     return this.host.quotas === undefined && this.space.state === 'enough';
   }
 
-  /** Decides or refuses an op, or lets it wait, on a slot that this worker serves. */
+  /** Decides, rejects or queues an op on a slot that this worker serves. */
   take(op: Op, owned: OwnedSlot, now: number): void {
     if (op.isCachedRead && this.respondFromMemory(op, owned, now)) return;
     if (this.undecided.count === 0 && this.roundTrips.acceptsOps(now)) this.decide(op, owned, now);
     else this.keepWaiting(op, now);
   }
 
-  /** Takes a request for one page of a listing. It needs a round trip, but no slot. */
+  /** Handles a request for one page of a listing. It needs a round trip, but no slot. */
   takeList(op: Op, now: number, write: (round: Round) => void): void {
     if (this.roundTrips.currentTerm !== undefined && this.roundTrips.acceptsOps(now))
       write(this.attached.notifications.round);
@@ -93,8 +93,8 @@ export class OpIntake {
   }
 
   /**
-   * Lets all ops of the batch from `at` on wait, and keeps the batch's buffer.
-   * Returns false when the caller has to pass them one by one.
+   * Queues all ops of the batch from `at` on, and takes ownership of its buffer. Returns false if
+   * the caller must pass them one by one instead.
    */
   keepRest(batch: BatchBytes, at: number): boolean {
     return !this.roundTrips.isInDoubt && this.undecided.addBatch(batch, at);
@@ -129,7 +129,7 @@ export class OpIntake {
     return ops > 0;
   }
 
-  /** Refuses the waiting ops that were received at or before `before`. */
+  /** Rejects the waiting ops that were received at or before `before`. */
   rejectExpired(before: number): void {
     this.undecided.expire(before, (op) => this.reject(op, CODES.shard_unavailable.wire));
   }
@@ -146,10 +146,10 @@ export class OpIntake {
     if (this.rejections.count > 0) this.host.delivery.reject(this.rejections, this.host.clock.now());
   }
 
-  /** Answers a cached read without a round trip, if the last one is not too long ago. */
+  /** Responds to a cached read without a round trip, if the last round trip is recent enough. */
   private respondFromMemory(op: Op, owned: OwnedSlot, now: number): boolean {
     if (this.host.cacheConnection === 0 || this.largeReads.isOverLimit(op)) return false;
-    // Another process keeps the state for what is left of its time.
+    // A process that forwarded the read caches the state until it is too old, so it needs a fresher one.
     const isKept = (op.flags & OpFlag.forwarded) !== 0;
     const ageMs = this.roundTrips.ageMs(owned, now);
     if (ageMs > (isKept ? LIMITS.cacheFillAgeMsMax : LIMITS.cachedAgeMsMax)) return false;
@@ -157,7 +157,7 @@ export class OpIntake {
     this.rejections.add(op, 0, 0, start);
     this.largeReads.record(op, this.rejections.responses.length - start);
     this.attached.cachedNames.add(owned.slot, op);
-    // For the other process it is a miss.
+    // A forwarded read was a cache miss at its sender.
     if (!isKept) this.host.counters.countMemoryRead();
     return true;
   }
@@ -168,8 +168,8 @@ export class OpIntake {
       op.flags &= ~OpFlag.cached;
     }
     if (op.lockDelayMs > 0) this.host.ttls.sawLockDelay();
-    // If this process stood still for longer than the timeout, the client may have given up:
-    // it would never learn that it holds the lock.
+    // If this process stalled for longer than the timeout, the client may have given up and would never
+    // learn that it holds the lock.
     const isTooLate = op.kind === Kind.acquire && now - op.receivedAt > this.host.requestTimeoutMs;
     const overQuota = this.host.quotas?.rejectionOf(owned.slot, op) ?? '';
     const { round } = this.attached.notifications;

@@ -1,7 +1,7 @@
 /**
- * Refuses acquires and sessions of principals and namespaces that have used up a quota.
- * What this worker has is counted exactly. What other workers and processes have is known from
- * their last report (worker/maintenance/usage-exchange.ts).
+ * Rejects acquires and new sessions of principals and namespaces that have used up a quota. This
+ * worker's usage is exact; that of other workers and processes comes from their last report
+ * (worker/maintenance/usage-exchange.ts).
  */
 import type { Slot } from '../lock/slot.ts';
 import { findToken } from '../lock/transitions.ts';
@@ -13,14 +13,14 @@ type Rows = WorkerQuotas['quotas'];
 type Quota = Rows[number];
 const SCOPES = ['principals', 'namespaces'] as const;
 type Scope = (typeof SCOPES)[number];
-/** Stands for everybody without a quota of their own. */
+/** The name of the default quota, for those without their own. */
 const ANYONE = '*';
 const NONE: Counts = [0, 0, 0, 0];
 
 export class Quotas {
-  /** What is in the slots of this worker. */
+  /** Usage in this worker's slots. */
   readonly usage = new Usage();
-  /** What other workers and processes reported last. */
+  /** Usage that other workers and processes reported last. */
   elsewhere: Usage;
   private readonly limits: Readonly<Record<Scope, ReadonlyMap<string, Quota>>>;
 
@@ -31,7 +31,7 @@ export class Quotas {
     this.limits = { principals: of('principals'), namespaces: of('namespaces') };
   }
 
-  /** Says which quota does not allow the op; '': all do. */
+  /** Returns a message that names the quota which the op would exceed, or '' if there is none. */
   rejectionOf(slot: Slot, op: Op): string {
     const isAcquire = op.kind === Kind.acquire;
     if ((!isAcquire && op.kind !== Kind.sessionOpen) || op.flags & OpFlag.resumed) return '';
@@ -59,7 +59,7 @@ function keyOf({ scope, name }: Quota): string {
   return scope === 'namespaces' && name === 'default' ? '' : Buffer.from(name).toString('latin1');
 }
 
-/** A waiter may get its lock at any time, so it counts as one. */
+/** A waiter may get its lock at any time, so it counts as a lock. */
 function overLocks(quota: Quota, [locks, waiters]: Counts, slot: Slot, op: Op): string {
   if (quota.locks !== undefined && locks + waiters >= quota.locks) return `locks (${quota.locks})`;
   if (quota.waiters === undefined || waiters < quota.waiters || op.waitMs === 0) return '';
@@ -70,7 +70,7 @@ function overSessions(quota: Quota, [, , sessions]: Counts): string {
   return quota.sessions !== undefined && sessions >= quota.sessions ? `sessions (${quota.sessions})` : '';
 }
 
-/** Whether the op is a repeat of one that had an effect: its answer must tell of that. */
+/** Whether the op is a retry of one that took effect. Its response must report that effect. */
 function isRetry(slot: Slot, op: Op): boolean {
   const row = rowOf(slot, op);
   return (

@@ -1,14 +1,13 @@
 /**
- * The round trips of one worker to one shard. At most one is under way:
+ * The round trips of one worker to one shard. At most one is in flight:
  *
- *   open round ──send──► in flight ──succeeded──► its answers leave
+ *   open round ──send──► in flight ──succeeded──► its responses are sent
  *                            │                    (the next round is sent first)
- *                            └──the term is over──► its answers fail
+ *                            └──the term is over──► its responses fail
  *
- * A round with effects is written as one commit. A round that has answers only
- * needs one read, which proves that the term still existed after they were
- * decided. While a commit has no reply the shard is *in doubt*: nothing is
- * decided until the term knows the outcome.
+ * A round with effects is written as one commit. A round without effects needs only one read,
+ * which proves that the term still existed after they were decided. While a commit has no reply
+ * the shard is *in doubt*: nothing is decided until the term knows the outcome.
  */
 import { CODES } from '../platform/errors.ts';
 import { LIMITS, type TimeLimits } from '../platform/limits.ts';
@@ -26,9 +25,9 @@ import { type CommitEnd, type Term, TermAbandoned } from './ownership/term.ts';
 import type { ShardReport } from './shard-report.ts';
 import type { Checkpoints } from './maintenance/checkpoints.ts';
 
-/** The worker's work on the shard, as its round trips see it. */
+/** What the round trips need from their ShardWorker. */
 export interface RoundTripsShard {
-  /** The shard's place in shards.yaml. */
+  /** The shard's index in shards.yaml. */
   readonly index: number;
   readonly limits: TimeLimits;
   readonly handovers: Handovers;
@@ -36,11 +35,11 @@ export interface RoundTripsShard {
   readonly report: ShardReport;
   /** The commit at `revision` gave these slots to other terms. */
   gaveAway(slots: readonly OwnedSlot[], revision: number): void;
-  /** A commit that is under way creates the records of these slots, which came from other shards. */
+  /** A commit in flight creates the records of these slots, which arrived from other shards. */
   serve(slots: readonly OwnedSlot[]): void;
   /** Decides waiting ops and sends what is due. */
   proceed(now: number): void;
-  /** The term is over: to end it here as well. */
+  /** The term is over: clean up after it in this worker. */
   loseTerm(): void;
 }
 
@@ -61,12 +60,12 @@ export class RoundTrips {
   private running = 0;
   private term: Term | undefined;
   private checkpoints: Checkpoints | undefined;
-  /** Rounds that were sent, and how many of these had been when the last one that succeeded was. */
+  /** The number of rounds sent, and the number of the last round that succeeded. */
   private sentRounds = 0;
   private succeededRounds = 0;
   /** Seq of the last journal entry that was sent. */
   private sentSeq = 0;
-  /** Since when the shard is in doubt (monotonic ms); 0: it is not. */
+  /** When the shard came into doubt (monotonic ms); 0: it is not in doubt. */
   private doubtSince = 0;
   private doubtCause: ShardError | undefined;
   /** Lowered when the shard rejects a commit for its size. */
@@ -105,9 +104,9 @@ export class RoundTrips {
   }
 
   /**
-   * Ends the term. The answers in flight fail with an unknown outcome, those of
-   * the open round as refused. The round in flight is used again only after its
-   * round trip has ended, because the store still reads its bytes.
+   * Ends the term. The responses in flight fail with an unknown outcome, and those of the open
+   * round are rejected. The round in flight is reused only after its round trip has ended, because
+   * the store still reads its bytes.
    */
   end(): void {
     const { term, inFlight } = this;
@@ -153,7 +152,7 @@ export class RoundTrips {
     return this.inFlight === undefined || now - this.inFlightSince < this.stallMs;
   }
 
-  /** To be called after effects of the slot were added to the open round. */
+  /** Call after effects of the slot were added to the open round. */
   readonly slotChanged = (owned: OwnedSlot): void => {
     owned.slot.changedIn = this.openRoundNumber;
     this.checkpoints?.markDirty(owned, this.sentSeq + 1);
@@ -161,8 +160,8 @@ export class RoundTrips {
   };
 
   /**
-   * How long ago the slot's state in memory was certainly the true one, in ms. Infinity
-   * while it has effects that are not committed.
+   * How long ago the slot's in-memory state was known to be current, in ms. Infinity while the
+   * slot has uncommitted effects.
    */
   ageMs(owned: OwnedSlot, now: number): number {
     return this.term === undefined || owned.slot.changedIn > this.succeededRounds
@@ -176,7 +175,7 @@ export class RoundTrips {
     return this.doubtSince !== 0;
   }
 
-  /** For how long the shard has been in doubt; 0: it is not. */
+  /** How long the shard has been in doubt, in ms; 0 if it is not. */
   inDoubtMs(now: number): number {
     return this.doubtSince === 0 ? 0 : now - this.doubtSince;
   }
@@ -200,7 +199,7 @@ export class RoundTrips {
     return this.inFlight !== undefined;
   }
 
-  /** True when no round trip is running and no answer waits for one. */
+  /** True when no round trip is running and no response waits for one. */
   get isQuiet(): boolean {
     return this.running === 0 && this.open.isEmpty();
   }
@@ -210,7 +209,7 @@ export class RoundTrips {
     if (this.inFlight === undefined && this.term !== undefined && this.isDue()) this.send(this.term);
   }
 
-  /** Fails answers that were due at or before `before`, if the round trip in flight has stalled. */
+  /** Fails responses that were due at or before `before`, if the round trip in flight has stalled. */
   failExpired(before: number, now: number): void {
     if (this.inFlight !== undefined && now - this.inFlightSince > this.stallMs) {
       this.host.delivery.fail(this.inFlight, CODES.shard_unavailable.wire, false, before, now);
@@ -254,16 +253,16 @@ export class RoundTrips {
     const seq = ++this.sentSeq;
     const trail = this.trail?.take(this.host.clock.wallMs(), this.inFlightSince);
     // Checkpoints advance by a chunk even if the limit is used up.
-    const room = Math.max(1, this.commitBytesMax - bytes - (trail?.length ?? 0));
+    const spareBytes = Math.max(1, this.commitBytesMax - bytes - (trail?.length ?? 0));
     const arrived: OwnedSlot[] = [];
     const changing = { left: this.inFlightLeaving, arrived };
-    const changes = this.checkpoints!.plan(seq, bytes, room, this.inFlightSince, changing);
+    const changes = this.checkpoints!.plan(seq, bytes, spareBytes, this.inFlightSince, changing);
     if (trail !== undefined) changes.push({ put: trailKey(term.id, seq), value: trail, unwatched: true });
     this.freezer.announce(round, this.inFlightSince);
     void this.run(round, () =>
       term.commit({ buffer: effects.bytes, at: effects.headroom, end: effects.at, changes }),
     );
-    // Whatever is decided on them from now on is in a later commit, which succeeds only if this one did.
+    // Any further effect on these slots goes into a later commit, which can succeed only if this one did.
     if (arrived.length > 0) this.shard.serve(arrived);
   }
 
@@ -283,7 +282,7 @@ export class RoundTrips {
       return;
     }
     if (this.term === term) {
-      // Here it may be certain that the round had no effect; loseTerm could not tell.
+      // Only this function knows whether the round certainly had no effect, so loseTerm must not fail it.
       this.inFlight = undefined;
       this.shard.loseTerm();
     }
@@ -301,7 +300,7 @@ export class RoundTrips {
     this.host.counters.recordCommit(this.shard.index, returnedAt - this.inFlightSince, round.count);
     this.inFlight = undefined;
     this.shard.report.responded();
-    // First, because nobody serves these slots.
+    // Move these slots first, because they are unavailable until then.
     const moving = left.flatMap((owned) => owned.moving ?? []);
     if (moving.length > 0) this.host.moveIn(moving);
     this.sendIfDue();
@@ -312,7 +311,7 @@ export class RoundTrips {
     this.shard.proceed(returnedAt);
   }
 
-  /** Fails all answers of the round. `certain`: its entry is certainly not in the journal. */
+  /** Fails all responses of the round. `certain`: its entry is certainly not in the journal. */
   private fail(round: Round, certain: boolean): void {
     const now = this.host.clock.now();
     this.host.delivery.fail(round, CODES.shard_unavailable.wire, certain, now, now);

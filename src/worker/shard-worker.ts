@@ -1,18 +1,18 @@
 /**
- * One worker's work on one shard: its term, and the slots that it serves.
+ * The part of a worker that serves one shard: its term, and the slots that it serves.
  *
  *   without a term ──begin──► serving slots ──the term is over──► without a term
  *
- * Ops come in by `op-intake.ts`; commits and answers go out by `round-trips.ts`.
+ * Ops enter through `op-intake.ts`; commits and responses leave through `round-trips.ts`.
  * `worker/ownership/term-loop.ts` begins terms and takes slots over.
  *
- * A slot that goes to another term is frozen while a round is prepared for
- * sending. That commit carries the slot's last state and its new record, and no
- * later op reaches the slot here. A slot that moves to another shard comes back to
- * the worker's work on that shard (worker/handover/shard-moves.ts).
+ * A slot that goes to another term is frozen while a round is prepared for sending. That commit
+ * carries the slot's last state and its new record, and no later op reaches the slot here. A slot
+ * that moves to another shard continues in this worker's ShardWorker for that shard
+ * (worker/handover/shard-moves.ts).
  *
- * When the term is over, everything in memory is dropped. The journal is the
- * truth, and the next owner of the slots reads it.
+ * When the term is over, everything in memory is dropped. The journal is the source of truth, and
+ * the next owner of the slots reads it.
  */
 import { sleep } from '../platform/clock.ts';
 import { LIMITS, type TimeLimits, timeLimits } from '../platform/limits.ts';
@@ -42,7 +42,7 @@ const SETTLED_POLL_MS = 5;
 
 export class ShardWorker implements TermLoopShard, RoundTripsShard {
   readonly store: ShardStore;
-  /** The shard's place in shards.yaml. */
+  /** The shard's index in shards.yaml. */
   readonly index: number;
   readonly regions: readonly string[];
   readonly limits: TimeLimits;
@@ -90,13 +90,13 @@ export class ShardWorker implements TermLoopShard, RoundTripsShard {
   start(): void {
     const { regions, host, publisher } = this;
     if (regions.length === 0 || regions.includes(host.process.region!)) return void this.termLoop.run();
-    // Only other regions serve this shard. One worker follows its owners for all.
+    // Only other regions serve this shard. One worker tracks its owners for the whole process.
     if (publisher === undefined) return host.counters.setUp(this.index, true);
     this.follower = new OwnerFollower(this.store, host.clock, publisher, this.report);
     void this.follower.run();
   }
 
-  /** Sends rejections, grants what was put off, and starts a round trip when one is due. */
+  /** Sends rejections, makes postponed grants, and starts a round trip when one is due. */
   sendDue(): void {
     this.intake.sendRejections();
     if (this.attached.hasBacklog && !this.roundTrips.isInDoubt)
@@ -106,19 +106,19 @@ export class ShardWorker implements TermLoopShard, RoundTripsShard {
 
   // ---- time
 
-  /** True when no tick is needed before the next op or timer. To be asked after `sweep`. */
+  /** True when no tick is needed before the next op or timer. Call after `sweep`. */
   get isIdle(): boolean {
     const isAtWork = this.intake.isBehind || this.roundTrips.isInFlight || this.attached.hasBacklog;
     return !isAtWork && !this.moves.isDue;
   }
 
-  /** Ends what is in `row` if its time is over. Returns when to check again (monotonic ms), 0: never. */
+  /** Ends the row if it has expired. Returns when to check again (monotonic ms), 0: never. */
   expire(owned: OwnedSlot, row: number, now: number): number {
     if (this.roundTrips.isInDoubt) return now + this.limits.stallMs;
     return this.attached.expire(owned, row, now, this.roundTrips.slotChanged);
   }
 
-  /** Ends the requests whose timeout has passed. To be called every few tens of milliseconds. */
+  /** Ends the requests whose timeout has passed. Call every few tens of milliseconds. */
   sweep(now: number): void {
     const before = now - this.host.requestTimeoutMs;
     this.intake.rejectExpired(before);
@@ -132,7 +132,7 @@ export class ShardWorker implements TermLoopShard, RoundTripsShard {
     this.report.countClaims(this.ownedSlots.values());
   }
 
-  /** The connection has ended: its waits and watches are detached. */
+  /** The connection has closed: its waits and watches are detached. */
   detach(connection: number, now: number): void {
     this.intake.dropWaitsOf(connection);
     for (const owned of this.ownedSlots.values()) this.attached.detach(owned, connection, now);
@@ -154,8 +154,8 @@ export class ShardWorker implements TermLoopShard, RoundTripsShard {
   }
 
   /**
-   * Takes the slots that this worker served on another shard and gave to its term here. If that
-   * is over, their moves are finished without it.
+   * Accepts slots that this worker served in another shard and assigned to its term here. If that
+   * term is over, the move finisher completes their moves instead.
    */
   moveIn(moving: readonly MovingSlot[]): void {
     const served: OwnedSlot[] = [];
@@ -172,7 +172,7 @@ export class ShardWorker implements TermLoopShard, RoundTripsShard {
 
   // ---- shards that are lost
 
-  /** The shard is lost: no slot that left it in its last moments goes on from here. */
+  /** Abandons a lost shard. Afterwards this worker completes no further moves of slots out of it. */
   async giveUp(): Promise<void> {
     this.loseTerm();
     await this.termLoop.movesRest();
@@ -195,7 +195,7 @@ export class ShardWorker implements TermLoopShard, RoundTripsShard {
   proceed(now: number): void {
     if (this.intake.isBehind) {
       this.intake.decideWaiting(now);
-      this.host.tellDecided();
+      this.host.publishDecided();
     }
     this.sendDue();
   }
@@ -224,7 +224,7 @@ export class ShardWorker implements TermLoopShard, RoundTripsShard {
   };
 
   begin(term: Term): void {
-    // The next owner's records must not come before the last ones of this worker.
+    // The next owner's audit records must not precede this worker's last ones.
     const nextLeaving = () => (this.trail?.isBehind ? undefined : this.freezer.next());
     this.checkpoints = new Checkpoints(term.id, this.termLoop.space, nextLeaving);
     this.roundTrips.begin(term, this.checkpoints);
@@ -260,7 +260,7 @@ export class ShardWorker implements TermLoopShard, RoundTripsShard {
     this.checkpoints = undefined;
     this.handovers.clear();
     this.moves.reset();
-    // Whatever ended the term: if its lease were kept alive, its key would stay, and nobody could take the slots.
+    // Always drop the lease: otherwise the term's key would remain, and no other term could take the slots.
     this.host.keeper.drop(this.store.name, term.lease);
     this.roundTrips.end();
     const now = this.host.clock.now();
@@ -293,12 +293,12 @@ export class ShardWorker implements TermLoopShard, RoundTripsShard {
     this.report.stopping = true;
   }
 
-  /** True when nothing is under way and no op waits, or the shard is silent. */
+  /** True when nothing is in flight and no op waits, or the shard is silent. */
   get isQuiet(): boolean {
     return (this.roundTrips.isQuiet && !this.intake.isBehind) || this.isSilent;
   }
 
-  /** The shard has not answered for so long that a process which stops waits no longer for it. */
+  /** True if the shard has been unresponsive for so long that a stopping process no longer waits for it. */
   private get isSilent(): boolean {
     return this.roundTrips.inDoubtMs(this.host.clock.now()) > LIMITS.stopSilenceMs;
   }

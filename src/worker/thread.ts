@@ -1,6 +1,6 @@
 /**
  * The entry of a worker thread. Piscina calls the default function with each task:
- * the first one starts the worker, later ones bring notices. Batches come by the worker's channel.
+ * the first one starts the worker, later ones carry notifications. Batches arrive on the worker's channel.
  */
 import { randomBytes } from 'node:crypto';
 import { systemClock } from '../platform/clock.ts';
@@ -20,7 +20,7 @@ import type { WorkerShards, WorkerStart, WorkerTask } from './channel/messages.t
 
 let worker: WorkerLoop | undefined;
 const stores: ShardStore[] = [];
-/** Those in whose shards this process takes part: they remember each other. */
+/** The stores of the shards that this process serves. Each records the positions of the others. */
 const served: ShardStore[] = [];
 /** By shard. */
 const places = new Map<string, PlaceSettings>();
@@ -71,7 +71,7 @@ function open(shard: ShardSettings): ShardStore {
   return store;
 }
 
-/** Takes the shards as an operator has changed them. */
+/** Applies an operator's change to the shards. */
 async function changeShards({ shards, removed, targets }: WorkerShards): Promise<void> {
   for (const shard of shards.slice(stores.length)) {
     worker?.addShard(open(shard));

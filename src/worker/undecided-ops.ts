@@ -22,7 +22,7 @@ export class UndecidedOps {
   private next = 0;
   /** When the newest op was received (monotonic ms). */
   private newest = -Infinity;
-  /** When the oldest of the ops behind a newer one was received. */
+  /** The earliest receive time of any op that is queued behind a newer op. */
   private oldestBehind = Infinity;
   private readonly head = new Op();
   private readonly buffers: Buffers;
@@ -41,11 +41,11 @@ export class UndecidedOps {
     }
     writeRecord(chunk, op);
     this.count++;
-    this.note(op.receivedAt);
+    this.trackAge(op.receivedAt);
     return true;
   }
 
-  private note(receivedAt: number): void {
+  private trackAge(receivedAt: number): void {
     if (receivedAt < this.newest) this.oldestBehind = Math.min(this.oldestBehind, receivedAt);
     else this.newest = receivedAt;
   }
@@ -63,7 +63,7 @@ export class UndecidedOps {
     }
     if (this.count + records > LIMITS.waitingOpsMax) return false;
     for (let next = at; next < batch.length; next += sizeAt(batch, next))
-      this.note(receivedAtAt(batch, next));
+      this.trackAge(receivedAtAt(batch, next));
     batch.at = at;
     this.chunks.push(batch);
     this.count += records;
@@ -99,7 +99,7 @@ export class UndecidedOps {
 
   /**
    * Removes the ops that were received at or before `before`, and calls `visit` for
-   * each. Most are at the front of the queue, but an op that took a longer way here
+   * each. Most are at the front of the queue, but an op that took a longer route
    * may be behind newer ones.
    */
   expire(before: number, visit: (op: Op) => void): void {

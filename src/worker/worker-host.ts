@@ -1,4 +1,4 @@
-/** What the work on one shard needs of its worker. */
+/** What a ShardWorker needs from its worker. */
 import type { Slot } from '../lock/slot.ts';
 import type { PlaceRegions } from '../storage/slots/places.ts';
 import type { Op } from '../platform/op.ts';
@@ -22,7 +22,7 @@ export interface WorkerHost extends TermLoopHost, MovesHost {
   readonly served: ServedSlots;
   readonly delivery: Delivery;
   readonly counters: WorkerCounters;
-  /** undefined: there are none. */
+  /** undefined: no quotas are configured. */
   readonly quotas: Quotas | undefined;
   readonly buffers: Buffers;
   /** See WorkerStart. */
@@ -31,23 +31,23 @@ export interface WorkerHost extends TermLoopHost, MovesHost {
   readonly hasTrail: boolean;
   /** See WorkerStart. */
   readonly trailsRenewals: boolean;
-  /** Requests that were refused with `lock_held`. */
+  /** Requests that were rejected with `lock_held`. */
   readonly rejected: Rejected;
   readonly activity: Activity;
-  /** Ops that waited were decided or dropped. */
-  tellDecided(): void;
+  /** Publishes the number of decided ops to the front. Call after queued ops were decided or dropped. */
+  publishDecided(): void;
   emit(message: WorkerMessage): void;
   /** The worker serves these slots from now on. */
   serve(shard: ServingShard, ownedSlots: readonly OwnedSlot[]): void;
   /** The shard's term is over: the worker serves none of its slots any more. */
   dropTerm(shard: ServingShard, term: string): void;
-  /** These slots take no more ops, but answers about them may still have to leave. */
+  /** These slots accept no more ops, but responses about them may still be in flight. */
   freeze(shard: ServingShard, ownedSlots: readonly OwnedSlot[]): void;
-  /** The last answers about a frozen slot have left, so its memory can be freed. */
+  /** The last responses about a frozen slot were sent, so its memory can be freed. */
   forget(owned: OwnedSlot): void;
-  /** The slot has moved from one shard to another, where this worker is to serve it. */
+  /** The slot has moved from one shard to another, where this worker will serve it. */
   moveIn(moving: readonly MovingSlot[]): void;
-  /** The worker is to call `expire` for this row at `at` (monotonic ms). */
+  /** Makes the worker call `expire` for this row at `at` (monotonic ms). */
   scheduleExpiry(slot: Slot, row: number, at: number): void;
   /** Sends ops back to the front, which routes them again. */
   bounceAll(undecided: UndecidedOps): void;

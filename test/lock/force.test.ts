@@ -3,24 +3,24 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { describeEntry } from '../../src/lock/journal/dump.ts';
 import type { OpWords } from './op-words.ts';
-import { ENDED_KEEP_MS, type Said, SlotRig } from './slot-rig.ts';
+import { ENDED_KEEP_MS, type OpResult, SlotRig } from './slot-rig.ts';
 
 let rig: SlotRig;
 beforeEach(() => {
   rig = new SlotRig();
 });
 
-function take(token: string, more: Partial<OpWords> = {}): Said {
+function take(token: string, more: Partial<OpWords> = {}): OpResult {
   return rig.run({ kind: 'acquire', name: 'n', token: `uuid:${token}`, ...more });
 }
 const force = (more: Partial<OpWords> = {}) => rig.run({ kind: 'force', name: 'n', ...more });
 const release = (token: string) => rig.run({ kind: 'release', name: 'n', token: `uuid:${token}` });
 const waits = (attempt: number) => ({ waitMs: 60_000, connection: 1, attempt });
-const granted = () => rig.heard.filter(({ what }) => what === 'granted').map(({ of }) => of);
+const granted = () => rig.notifications.filter(({ what }) => what === 'granted').map(({ of }) => of);
 const shared = { mode: 'shared' } as const;
 
 describe('a forced release', () => {
-  it('ends all holders with one effect that says by whom and why, and lets the next in', () => {
+  it('ends all holders with one effect that records the principal and reason, and grants the next waiter', () => {
     take('a', shared);
     take('b', { ...shared, flags: ['events'] });
     take('w', waits(1));
@@ -31,13 +31,15 @@ describe('a forced release', () => {
       { effect: 'cleared', all: true, reason: 'stuck', principal: 'ops' },
       { effect: 'promoted' },
     ]);
-    expect(rig.heard.filter(({ what }) => what === 'lost')).toEqual([{ what: 'lost', of: 2, more: 103 }]);
+    expect(rig.notifications.filter(({ what }) => what === 'lost')).toEqual([
+      { what: 'lost', of: 2, more: 103 },
+    ]);
     expect(granted()).toEqual([1]);
     expect(take('a', shared).code).toBe('not_held');
     expect(rig.run({ kind: 'renew', name: 'n', token: 'uuid:b' }).code).toBe('not_held');
   });
 
-  it('of one fencing token ends that claim and no newer one', () => {
+  it('with a fencing token ends only that claim, not a newer one', () => {
     take('a', shared);
     take('b', shared);
     expect(force({ fencingToken: 9 })).toMatchObject({ code: 'not_held', changed: false });
@@ -47,7 +49,7 @@ describe('a forced release', () => {
     expect(rig.run({ kind: 'force', name: 'other', fencingToken: 2 }).code).toBe('not_held');
   });
 
-  it('of a free lock ends nothing, and does not touch who waits', () => {
+  it('of a free lock ends nothing and leaves waiters alone', () => {
     expect(force()).toMatchObject({ status: 200, code: '', changed: false });
     take('a');
     take('w', waits(1));
@@ -61,7 +63,7 @@ describe('a forced release', () => {
 describe('a lock delay', () => {
   const delayed = { lockDelayMs: 5_000, ttlMs: 1_000 } as const;
 
-  it('keeps everybody off after an end that was not a release', () => {
+  it('blocks all acquires after a claim ends without a release', () => {
     take('a', delayed);
     rig.trip();
     take('w', waits(1));
@@ -85,7 +87,7 @@ describe('a lock delay', () => {
     expect(rig.rowsWithoutTimer()).toEqual([]);
   });
 
-  it('is none after a release, and over for whoever comes later', () => {
+  it('does not apply after a release, or to acquires after it has passed', () => {
     take('a', delayed);
     release('a');
     expect(take('b', delayed).status).toBe(201);
@@ -108,7 +110,7 @@ describe('a lock delay', () => {
     expect(take('c').status).toBe(201);
   });
 
-  it('begins in full for a successor, and goes on where it is handed over', () => {
+  it('restarts after a takeover, and continues after a handover', () => {
     take('a', { lockDelayMs: 5_000 });
     force();
     rig.now += 4_000;
@@ -127,7 +129,7 @@ describe('a lock delay', () => {
     expect(rig.rowsWithoutTimer()).toEqual([]);
   });
 
-  it('of a claim whose grant is still under way is not shortened by it', () => {
+  it('is not shortened by a grant that is still in flight', () => {
     take('a', { lockDelayMs: 60_000, ttlMs: 1_000 });
     rig.send();
     force();
@@ -138,7 +140,7 @@ describe('a lock delay', () => {
 });
 
 describe('the token of an Idempotency-Key', () => {
-  it('is refused for the whole window, also by a later owner', () => {
+  it('is rejected for the whole window, also by a later owner', () => {
     take('k', { flags: ['keyed'] });
     release('k');
     take('plain');
@@ -160,7 +162,7 @@ describe('the token of an Idempotency-Key', () => {
 });
 
 describe('a principal', () => {
-  it('is the only one whose token counts', () => {
+  it('must match for a token to be valid', () => {
     take('a', { principal: 'p' });
     expect(take('a', { principal: 'p' }).status).toBe(200);
     for (const other of ['', 'q']) {
@@ -176,17 +178,18 @@ describe('a principal', () => {
     expect(rig.run({ kind: 'release', ...mine }).status).toBe(204);
   });
 
-  it('of a plain claim is nobody: who has one does not get at it', () => {
+  it('cannot use the token of a claim that has no principal', () => {
     take('a');
     expect(rig.run({ kind: 'release', name: 'n', token: 'uuid:a', principal: 'p' }).code).toBe('not_held');
   });
 });
 
-describe('who listens', () => {
+describe('a listener', () => {
   const events = ['events'] as const;
-  const lost = () => rig.heard.filter(({ what }) => what === 'lost').map(({ of, more }) => `${of} ${more}`);
+  const lost = () =>
+    rig.notifications.filter(({ what }) => what === 'lost').map(({ of, more }) => `${of} ${more}`);
 
-  it('hears of an end against the will of the holder, and of no other', () => {
+  it('is notified when the claim ends without a release, and only then', () => {
     take('a', { flags: events, ttlMs: 1_000 });
     rig.trip();
     rig.now += 2_000;
@@ -197,7 +200,7 @@ describe('who listens', () => {
     expect(lost()).toEqual(['1 102']);
   });
 
-  it('is who last acquired or renewed by a socket, also by waiting', () => {
+  it('is the socket that last acquired or renewed the claim, including after a wait', () => {
     take('a', { ttlMs: 60_000 });
     take('w', { ...waits(1), flags: events, origin: 9 });
     release('a');
@@ -221,9 +224,9 @@ describe('who listens', () => {
     expect(rig.slot.claims.arena.listeners.get(row)).toBeUndefined();
   });
 
-  it('of a watched lock hears of what a get would show', () => {
+  it('of a watched lock is notified of every change that a get would show', () => {
     rig.slot.extras.watched.set('n', true);
-    const changes = () => rig.heard.splice(0).filter(({ what }) => what === 'changed').length;
+    const changes = () => rig.notifications.splice(0).filter(({ what }) => what === 'changed').length;
     take('a');
     expect(changes()).toBeGreaterThan(0);
     rig.run({ kind: 'renew', name: 'n', token: 'uuid:a' });

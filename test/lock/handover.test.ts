@@ -28,7 +28,7 @@ function times(slot: Slot, now: number): Map<string, { keptMs: number; promisedM
 }
 
 describe('a checkpoint of a handover', () => {
-  it('gives back the state, with about the time that each claim had left: never less, never above its TTL', () => {
+  it("restores the state and each claim's remaining time, never shorter and never above its TTL", () => {
     fc.assert(
       fc.property(history, fc.integer({ min: CHUNK_BYTES_MIN, max: 20_000 }), (steps, chunkBytes) => {
         const rig = new SlotRig();
@@ -52,7 +52,7 @@ describe('a checkpoint of a handover', () => {
     );
   });
 
-  it('tells what is left of a TTL, rounded up', () => {
+  it('stores the remaining TTL, rounded up', () => {
     const rig = new SlotRig();
     rig.run({ kind: 'acquire', name: 'a', token: 'uuid:1', ttlMs: 30_000 });
     rig.trip();
@@ -62,7 +62,7 @@ describe('a checkpoint of a handover', () => {
     expect(taken.get('a')).toEqual({ keptMs: 10_025, promisedMs: 10_000 });
   });
 
-  it('keeps a claim with a grant or a renewal under way for its whole TTL', () => {
+  it('keeps a claim with a grant or a renewal in flight for its whole TTL', () => {
     const rig = new SlotRig();
     rig.run({ kind: 'acquire', name: 'renewed', token: 'uuid:1', ttlMs: 2_000 });
     rig.trip();
@@ -83,7 +83,7 @@ describe('a checkpoint of a handover', () => {
     expect(later.get('renewed')!.keptMs).toBe(1_711);
   });
 
-  it('keeps a claim that is over but not yet ended for no time at all', () => {
+  it('gives no time to a claim that has expired but not yet ended', () => {
     const rig = new SlotRig();
     rig.run({ kind: 'acquire', name: 'a', token: 'uuid:1', ttlMs: 1_000 });
     rig.trip();
@@ -94,7 +94,7 @@ describe('a checkpoint of a handover', () => {
     expect(next.run({ kind: 'acquire', name: 'a', token: 'uuid:2' })).toMatchObject({ status: 201 });
   });
 
-  it('says nothing of times to anybody but the term that it was handed to', () => {
+  it('applies remaining times only for the term that the slot was handed to', () => {
     const rig = full();
     rig.trip();
     const made = encodeCheckpoint(rig.slot, CHUNK_BYTES_MIN, rig.now);
@@ -104,7 +104,7 @@ describe('a checkpoint of a handover', () => {
     expect([...claimsOf(loadDirect(made)).values()].some(({ freeAt }) => freeAt === Infinity)).toBe(false);
   });
 
-  it('without times gives whole TTLs to whoever loads it', () => {
+  it('without times gives every claim its full TTL', () => {
     const chunks = encodeCheckpoint(full().slot, CHUNK_BYTES_MIN);
     expect([...claimsOf(loadDirect(chunks)).values()].every(({ freeAt }) => freeAt === Infinity)).toBe(true);
   });
@@ -143,7 +143,7 @@ describe('a checkpoint of a handover', () => {
     expect(durableState(loadDirect(made))).toEqual(durableState(rig.slot));
   });
 
-  it('has these bytes (docs/internals/journal.md shows them), and reads as lines for people', () => {
+  it('has the bytes that docs/internals/journal.md shows, and can be dumped', () => {
     const rig = new SlotRig();
     rig.run({ kind: 'acquire', name: 'a', token: 'uuid:ABCDEFGHIJKLMNOP', ttlMs: 30_000 });
     rig.trip();

@@ -8,14 +8,14 @@ import { rearm, replayEntry } from '../../src/lock/journal/replay.ts';
 import { Slot } from '../../src/lock/slot.ts';
 import { load } from './journal/checkpoint-rig.ts';
 import type { OpWords } from './op-words.ts';
-import { ENDED_KEEP_MS, type Said, SLOT, SlotRig } from './slot-rig.ts';
+import { ENDED_KEEP_MS, type OpResult, SLOT, SlotRig } from './slot-rig.ts';
 
 let rig: SlotRig;
 beforeEach(() => {
   rig = new SlotRig();
 });
 
-const take = (owner: string | undefined, more: Partial<OpWords> = {}): Said =>
+const take = (owner: string | undefined, more: Partial<OpWords> = {}): OpResult =>
   rig.run({
     kind: 'acquire',
     name: 'n',
@@ -31,19 +31,19 @@ function expectOnlyFor(owner: string, more: Partial<OpWords> = {}): void {
   expect(take(owner, more).code).toBe('');
 }
 
-it('of a claim that is held', () => {
+it('for a held claim', () => {
   expect(take('worker-1').status).toBe(201);
   expectOnlyFor('worker-1');
   expect(take('worker-1').status).toBe(200);
 });
 
-it('of one that waits, whose place stays its own', () => {
+it('for a waiter, which keeps its position', () => {
   rig.run({ kind: 'acquire', name: 'n', token: 'uuid:holder' });
   const waits = { waitMs: 60_000, connection: 1, attempt: 1 };
   expect(take('worker-1', waits).queued).toBe(1);
   expectOnlyFor('worker-1', waits);
   expect(take('worker-2', { ...waits, attempt: 2 }).code).toBe('idempotency_mismatch');
-  expect(rig.heard).toEqual([]);
+  expect(rig.notifications).toEqual([]);
   rig.run({ kind: 'release', name: 'n', token: 'uuid:holder' });
   expectOnlyFor('worker-1');
 });

@@ -5,7 +5,7 @@ import { expire } from '../../src/lock/machine.ts';
 import { TimingWheel } from '../../src/lock/table/timing-wheel.ts';
 import { SlotRig } from './slot-rig.ts';
 
-it('the micro benchmark runs, and a lock takes the journal bytes that it should', () => {
+it('the microbenchmark runs, and a lock takes the expected number of journal bytes', () => {
   const report = measureMachine(20_000, 8);
   for (const value of [report.acquireNs, report.pairNs, report.renewNs, report.getNs, report.expireNs]) {
     expect(value).toBeGreaterThan(0);
@@ -14,7 +14,7 @@ it('the micro benchmark runs, and a lock takes the journal bytes that it should'
   expect(report.pairJournalBytes).toBeGreaterThan(40);
 });
 
-it('claims that all end at once are taken in bites, and what comes in between is decided', () => {
+it('claims that expire together are ended in steps, with other ops decided in between', () => {
   const wheel = new TimingWheel(0);
   const rigs = Array.from({ length: 8 }, () => new SlotRig());
   const claims = 2_000;
@@ -32,7 +32,7 @@ it('claims that all end at once are taken in bites, and what comes in between is
     more = wheel.advance(3_000, budget, (table, row) => {
       fired++;
       const rig = rigs[table];
-      if (rig.effects.room() < EFFECT_BYTES_MAX) rig.seal();
+      if (rig.effects.bytesLeft() < EFFECT_BYTES_MAX) rig.seal();
       expire(rig.slot, row, 3_000, rig.effects, rig.observer);
     });
     expect(fired).toBeLessThanOrEqual(budget);

@@ -23,7 +23,7 @@ function held(name: string) {
 
 describe('acquire', () => {
   it('grants a free lock, with the number of the effect as fencing token', () => {
-    const said = rig.run({
+    const result = rig.run({
       kind: 'acquire',
       name: 'n',
       token: A,
@@ -31,7 +31,7 @@ describe('acquire', () => {
       owner: 'me',
       metadata: '{"x":1}',
     });
-    expect(said).toMatchObject({
+    expect(result).toMatchObject({
       status: 201,
       code: '',
       fencingToken: 1,
@@ -43,14 +43,14 @@ describe('acquire', () => {
     expect(rig.slot.counter).toBe(1);
   });
 
-  it('takes 30 s where the op names no TTL', () => {
+  it('uses 30 s if the op has no TTL', () => {
     expect(rig.run({ kind: 'acquire', name: 'n', token: A }).ttlMs).toBe(LIMITS.ttlMsDefault);
   });
 
-  it('refuses a held lock and tells the holder', () => {
+  it('rejects an acquire of a held lock and reports the holder', () => {
     rig.run({ kind: 'acquire', name: 'n', token: A });
-    const said = rig.run({ kind: 'acquire', name: 'n', token: B });
-    expect(said).toMatchObject({
+    const result = rig.run({ kind: 'acquire', name: 'n', token: B });
+    expect(result).toMatchObject({
       status: 409,
       code: 'lock_held',
       fencingToken: 1,
@@ -59,13 +59,13 @@ describe('acquire', () => {
     });
   });
 
-  it('repeats for the same token, without extending', () => {
+  it('succeeds again for the same token, without extending the claim', () => {
     rig.run({ kind: 'acquire', name: 'n', token: A, ttlMs: 5_000 });
     rig.trip();
     const before = held('n');
     rig.now += 1_000;
-    const said = rig.run({ kind: 'acquire', name: 'n', token: A, ttlMs: 9_000 });
-    expect(said).toMatchObject({
+    const result = rig.run({ kind: 'acquire', name: 'n', token: A, ttlMs: 9_000 });
+    expect(result).toMatchObject({
       status: 200,
       fencingToken: 1,
       ttlMs: 5_000,
@@ -75,13 +75,13 @@ describe('acquire', () => {
     expect(held('n')).toEqual(before);
   });
 
-  it('says of a claim that has not been answered yet that nothing is promised', () => {
+  it('promises no time for a claim whose grant is not committed', () => {
     rig.run({ kind: 'acquire', name: 'n', token: A });
     expect(rig.run({ kind: 'acquire', name: 'n', token: A }).status).toBe(200);
     expect(held('n').promisedUntil).toBe(0);
   });
 
-  it('keeps a lock whose promise is over until its owner frees it', () => {
+  it('keeps a lock past its promised time until the owner frees it', () => {
     rig.run({ kind: 'acquire', name: 'n', token: A, ttlMs: 1_000 });
     rig.trip();
     const { promisedUntil, freeAt } = held('n');
@@ -92,7 +92,7 @@ describe('acquire', () => {
     expect(rig.run({ kind: 'acquire', name: 'n', token: B })).toMatchObject({ status: 201, fencingToken: 3 });
   });
 
-  it('refuses the token of a claim that ended, for a while', () => {
+  it('rejects the token of a claim that ended, for a while', () => {
     rig.run({ kind: 'acquire', name: 'n', token: A });
     rig.run({ kind: 'release', name: 'n', token: A });
     expect(rig.run({ kind: 'acquire', name: 'n', token: A })).toMatchObject({
@@ -109,18 +109,18 @@ describe('acquire', () => {
     expect(rig.run({ kind: 'acquire', name: 'n', token: A }).code).toBe('lock_held');
   });
 
-  it('refuses the token of a claim that expired, too', () => {
+  it('rejects the token of a claim that expired, too', () => {
     rig.run({ kind: 'acquire', name: 'n', token: A, ttlMs: 1_000 });
     rig.trip();
     rig.now += 2_000;
     expect(rig.run({ kind: 'acquire', name: 'n', token: A })).toMatchObject({ status: 410, changed: true });
   });
 
-  it('sheds when the slot is full, and nothing else', () => {
+  it('rejects only new claims when the slot is full', () => {
     rig.run({ kind: 'acquire', name: 'n', token: A });
     Object.defineProperty(rig.slot, 'sizeBytes', { value: LIMITS.slotBytesMax });
-    const said = rig.run({ kind: 'acquire', name: 'm', token: B });
-    expect(said).toMatchObject({ status: 503, code: 'overloaded', changed: false });
+    const result = rig.run({ kind: 'acquire', name: 'm', token: B });
+    expect(result).toMatchObject({ status: 503, code: 'overloaded', changed: false });
     expect(rig.run({ kind: 'acquire', name: 'n', token: A }).status).toBe(200);
     expect(rig.run({ kind: 'release', name: 'n', token: A }).status).toBe(204);
   });
@@ -132,8 +132,13 @@ describe('renew', () => {
     rig.trip();
     const { promisedUntil } = held('n');
     for (const ttlMs of [undefined, 5_000]) {
-      const said = rig.run({ kind: 'renew', name: 'n', token: A, ...(ttlMs === undefined ? {} : { ttlMs }) });
-      expect(said).toMatchObject({
+      const result = rig.run({
+        kind: 'renew',
+        name: 'n',
+        token: A,
+        ...(ttlMs === undefined ? {} : { ttlMs }),
+      });
+      expect(result).toMatchObject({
         status: 200,
         fencingToken: 1,
         ttlMs: 5_000,
@@ -145,17 +150,17 @@ describe('renew', () => {
     expect(rig.effects.count).toBe(0);
   });
 
-  it('journals another TTL and other metadata, and keeps the fencing token', () => {
+  it('journals a changed TTL or metadata, and keeps the fencing token', () => {
     rig.run({ kind: 'acquire', name: 'n', token: A, ttlMs: 5_000, metadata: '{"a":1}' });
-    const said = rig.run({ kind: 'renew', name: 'n', token: A, ttlMs: 9_000 });
-    expect(said).toMatchObject({ fencingToken: 1, ttlMs: 9_000, changed: true });
+    const result = rig.run({ kind: 'renew', name: 'n', token: A, ttlMs: 9_000 });
+    expect(result).toMatchObject({ fencingToken: 1, ttlMs: 9_000, changed: true });
     expect(held('n')).toMatchObject({ ttlMs: 9_000, metadata: '{"a":1}' });
     rig.run({ kind: 'renew', name: 'n', token: A, metadata: '{"a":2}' });
     expect(held('n')).toMatchObject({ fencingToken: 1, ttlMs: 9_000, metadata: '{"a":2}' });
     expect(rig.slot.counter).toBe(3);
   });
 
-  it('is refused for any other token, and never revives a claim that is over', () => {
+  it('is rejected for any other token, and never revives an expired claim', () => {
     rig.run({ kind: 'acquire', name: 'n', token: A, ttlMs: 1_000 });
     rig.trip();
     expect(rig.run({ kind: 'renew', name: 'n', token: B })).toMatchObject({ status: 410, code: 'not_held' });
@@ -198,7 +203,7 @@ describe('release', () => {
 });
 
 describe('get and verify', () => {
-  it('tell what is so, and change nothing', () => {
+  it('report the current state and change nothing', () => {
     expect(rig.run({ kind: 'get', name: 'n' })).toMatchObject({
       status: 200,
       fencingToken: 0,
@@ -222,7 +227,7 @@ describe('get and verify', () => {
     expect(rig.run({ kind: 'verify', name: 'm', fencingToken: 1 }).current).toBe(false);
   });
 
-  it('hold a claim for current until it is freed, not longer', () => {
+  it('treat a claim as current exactly until it is freed', () => {
     rig.run({ kind: 'acquire', name: 'n', token: A, ttlMs: 1_000 });
     rig.trip();
     rig.now = held('n').promisedUntil + 1;
@@ -234,7 +239,7 @@ describe('get and verify', () => {
 });
 
 describe('expire', () => {
-  it('ends what is over, tells when to look again, and knows rows that are gone', () => {
+  it('ends expired rows, returns when to check again, and recognizes removed rows', () => {
     rig.run({ kind: 'acquire', name: 'n', token: A, ttlMs: 1_000 });
     const [row] = rig.slot.claims.rows();
     expect(expire(rig.slot, row, rig.now + 1e9, rig.effects, rig.observer)).toBe(Infinity);
@@ -285,7 +290,7 @@ it('never appends more than EFFECT_BYTES_MAX for one op', () => {
 });
 
 describe('random histories', () => {
-  it('keep the invariants, as the journal tells them', () => {
+  it('keep the invariants, according to the journal', () => {
     fc.assert(
       fc.property(history, (steps) => {
         const watch = new Watch();
@@ -313,10 +318,10 @@ class Watch {
   step(step: Parameters<typeof drive>[1] | { do: 'op'; op: Parameters<SlotRig['run']>[0] }): void {
     const { rig } = this;
     if (step.do === 'op') {
-      const said = rig.run(step.op);
-      if (said.armable) {
-        this.open.push(said.fencingToken);
-        this.unanswered.set(said.fencingToken, (this.unanswered.get(said.fencingToken) ?? 0) + 1);
+      const result = rig.run(step.op);
+      if (result.armable) {
+        this.open.push(result.fencingToken);
+        this.unanswered.set(result.fencingToken, (this.unanswered.get(result.fencingToken) ?? 0) + 1);
       }
     } else {
       if (step.do === 'send' && this.flying.length === 0) [this.flying, this.open] = [this.open, []];

@@ -2,7 +2,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { LIMITS } from '../../src/platform/limits.ts';
 import type { OpWords } from './op-words.ts';
-import { type Said, SlotRig } from './slot-rig.ts';
+import { type OpResult, SlotRig } from './slot-rig.ts';
 import { rowsOf } from './slot-state.ts';
 
 let rig: SlotRig;
@@ -10,19 +10,19 @@ beforeEach(() => {
   rig = new SlotRig();
 });
 
-function take(token: string, more: Partial<OpWords> = {}): Said {
+function take(token: string, more: Partial<OpWords> = {}): OpResult {
   return rig.run({ kind: 'acquire', name: 'n', token: `uuid:${token}`, ...more });
 }
 const shared = { mode: 'shared' } as const;
 const three = { mode: 'semaphore', limit: 3 } as const;
 const waits = (attempt: number) => ({ waitMs: 60_000, connection: 1, attempt });
 const release = (token: string) => rig.run({ kind: 'release', name: 'n', token: `uuid:${token}` });
-const granted = () => rig.heard.filter(({ what }) => what === 'granted').map(({ of }) => of);
+const granted = () => rig.notifications.filter(({ what }) => what === 'granted').map(({ of }) => of);
 
 describe('shared claims', () => {
   it('hold the lock together, each with a fencing token of its own', () => {
     expect(
-      [take('a', shared), take('b', shared), take('c', shared)].map((said) => said.fencingToken),
+      [take('a', shared), take('b', shared), take('c', shared)].map((result) => result.fencingToken),
     ).toEqual([1, 2, 3]);
     expect(take('x')).toMatchObject({ code: 'lock_held', fencingToken: 1, mode: 'shared' });
     expect(rig.run({ kind: 'get', name: 'n' })).toMatchObject({
@@ -39,7 +39,7 @@ describe('shared claims', () => {
     expect(take('x').status).toBe(201);
   });
 
-  it('never overtake a waiting exclusive one, and all in front of it go at once', () => {
+  it('never overtake an exclusive waiter, and all ahead of it are granted together', () => {
     take('x');
     take('a', { ...shared, ...waits(1) });
     take('b', { ...shared, ...waits(2) });
@@ -55,7 +55,7 @@ describe('shared claims', () => {
     expect(granted()).toEqual([1, 2, 3, 4]);
   });
 
-  it('are renewed, expire and are released each by itself', () => {
+  it('are renewed, expired and released individually', () => {
     take('a', { ...shared, ttlMs: 1_000 });
     take('b', { ...shared, ttlMs: 60_000 });
     rig.trip();
@@ -69,7 +69,7 @@ describe('shared claims', () => {
     expect(rig.slot.extras.contendedLocks.size).toBe(0);
   });
 
-  it('go past a detached shared waiter, an exclusive one does not', () => {
+  it('pass a detached shared waiter, which an exclusive claim does not', () => {
     take('x');
     take('a', { ...shared, ...waits(1) });
     rig.detach(1);
@@ -78,7 +78,7 @@ describe('shared claims', () => {
     expect(take('b', shared).status).toBe(201);
   });
 
-  it('are at most as many as a get can show', () => {
+  it('are limited to the number that a get can list', () => {
     for (let i = 0; i < LIMITS.holdersMax; i++) take(`${i}`, shared);
     expect(take('one more', shared)).toMatchObject({ code: 'quota_exceeded', changed: false });
     expect(take('7', shared)).toMatchObject({ status: 200, fencingToken: 8 });
@@ -92,7 +92,7 @@ describe('shared claims', () => {
 });
 
 describe('a semaphore', () => {
-  it('has as many places as its limit says', () => {
+  it('has as many permits as its limit', () => {
     expect(['a', 'b', 'c', 'd'].map((token) => take(token, three).status)).toEqual([201, 201, 201, 409]);
     take('d', { ...three, ...waits(1) });
     release('b');
@@ -100,7 +100,7 @@ describe('a semaphore', () => {
     expect(rowsOf(rig.slot).map(({ fencingToken }) => fencingToken)).toEqual([1, 3, 6]);
   });
 
-  it('keeps a place for each detached waiter', () => {
+  it('reserves a permit for each detached waiter', () => {
     for (const token of ['a', 'b', 'c']) take(token, three);
     take('d', { ...three, ...waits(1) });
     rig.detach(1);
@@ -112,7 +112,7 @@ describe('a semaphore', () => {
     expect(take('d', { ...three, ...waits(2) }).status).toBe(201);
   });
 
-  it('does not mix with another limit, or with claims of another kind, nor do those with it', () => {
+  it('conflicts with another limit or mode, in both directions', () => {
     take('a', three);
     const conflict = { code: 'mode_conflict', mode: 'semaphore', limit: 3, fencingToken: 1, changed: false };
     expect(take('b', { mode: 'semaphore', limit: 4 })).toMatchObject(conflict);
@@ -124,7 +124,7 @@ describe('a semaphore', () => {
     expect(take('c', three)).toMatchObject({ code: 'mode_conflict', mode: 'shared' });
   });
 
-  it('is in force while somebody only waits for it', () => {
+  it('keeps its mode and limit while it has only waiters', () => {
     take('a', { mode: 'semaphore', limit: 1 });
     take('b', { mode: 'semaphore', limit: 1, ...waits(1) });
     rig.detach(1);
@@ -134,7 +134,7 @@ describe('a semaphore', () => {
 });
 
 describe('many holders', () => {
-  it('are each found by token and by fencing token, whoever has gone', () => {
+  it('are each found by token and by fencing token after others have ended', () => {
     const many = { mode: 'semaphore', limit: 50 } as const;
     for (let i = 0; i < 50; i++) take(`${i}`, many);
     for (let i = 0; i < 50; i += 2) release(`${i}`);
@@ -149,7 +149,7 @@ describe('many holders', () => {
     expect(rig.slot.extras.contendedLocks.size).toBe(0);
   });
 
-  it('are not all looked at by one op, and none of them outlives its time for its own', () => {
+  it('are not all checked by one op, but none is valid for its holder after it expires', () => {
     const many = { mode: 'semaphore', limit: 200 } as const;
     for (let i = 0; i < 200; i++) take(`${i}`, { ...many, ttlMs: 1_000 });
     rig.trip();

@@ -36,7 +36,7 @@ function run(words: OpWords): Outcome {
   return out;
 }
 
-it('shows no holder of a lock that only somebody waits for, right after one that is held', () => {
+it('reports no holder for a lock with only waiters, right after an op on a held lock', () => {
   const delay = { lockDelayMs: 1_000 };
   run({ kind: 'acquire', name: 'plain', token: A });
   run({ kind: 'acquire', name: 'n', token: A, ...delay });
@@ -46,7 +46,7 @@ it('shows no holder of a lock that only somebody waits for, right after one that
   expect(run({ kind: 'get', name: 'n' })).toMatchObject({ holders: 0, row: 0, queueLength: 1 });
 });
 
-it('has held nothing when somebody who waits takes that back', () => {
+it('reports a hold time of 0 when a waiter is released', () => {
   run({ kind: 'acquire', name: 'n', token: A });
   const row = slot.claims.find(Buffer.from('n'), 0, 1, opOf({ kind: 'get', name: 'n' }).hash | 0);
   slot.claims.arm(row, 1, now + 30_000, now + 30_000);

@@ -2,7 +2,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { LIMITS, ttlPadMs } from '../../src/platform/limits.ts';
 import type { OpWords } from './op-words.ts';
-import { ENDED_KEEP_MS, type Said, SlotRig } from './slot-rig.ts';
+import { ENDED_KEEP_MS, type OpResult, SlotRig } from './slot-rig.ts';
 import { rowsOf } from './slot-state.ts';
 
 let rig: SlotRig;
@@ -13,18 +13,18 @@ beforeEach(() => {
 const S = 'uuid:session';
 const X = 'uuid:batch';
 
-function run(kind: OpWords['kind'], more: Partial<OpWords> = {}): Said {
+function run(kind: OpWords['kind'], more: Partial<OpWords> = {}): OpResult {
   return rig.run({ kind, name: '', ...more });
 }
-function take(name: string, token: string, more: Partial<OpWords> = {}): Said {
+function take(name: string, token: string, more: Partial<OpWords> = {}): OpResult {
   return rig.run({ kind: 'acquire', name, token: `uuid:${token}`, ...more });
 }
 const onS = { session: S, flags: ['newStub'] } as const;
-const granted = () => rig.heard.filter(({ what }) => what === 'granted').map(({ of }) => of);
+const granted = () => rig.notifications.filter(({ what }) => what === 'granted').map(({ of }) => of);
 const names = () => rowsOf(rig.slot).flatMap(({ kind, name }) => (kind === 'claim' ? [name] : []));
 
-describe('a session, at its own slot', () => {
-  it('is opened once, renewed, told, and ended for good', () => {
+describe('a session in its own slot', () => {
+  it('is opened once, renewed, read, and ended permanently', () => {
     expect(run('sessionOpen', { session: S, ttlMs: 5_000, owner: 'me' })).toMatchObject({
       status: 201,
       ttlMs: 5_000,
@@ -51,7 +51,7 @@ describe('a session, at its own slot', () => {
       expect(run(kind, { session: S }).code).toBe('session_ended');
   });
 
-  it('knows its slots: pending first, then active, and never back', () => {
+  it('tracks its slots as pending, then active, and never pending again', () => {
     run('sessionOpen', { session: S });
     expect(run('sessionJoin', { session: S, fencingToken: 5 })).toMatchObject({ status: 200, changed: true });
     expect(run('sessionJoin', { session: S, fencingToken: 5 })).toMatchObject({ changed: false });
@@ -67,7 +67,7 @@ describe('a session, at its own slot', () => {
     expect(run('sessionEnd', { session: S }).slots).toBe('[[5,1],[9,0]]');
   });
 
-  it('ends by its time, also when nobody looks', () => {
+  it('expires even if no op touches it', () => {
     run('sessionOpen', { session: S, ttlMs: 1_000 });
     rig.trip();
     rig.now += 1_010.4;
@@ -79,7 +79,7 @@ describe('a session, at its own slot', () => {
 });
 
 describe('a claim of a session', () => {
-  it('needs its stub, which only somebody who has asked the session may make', () => {
+  it('needs a stub, which only an op with the newStub flag may create', () => {
     expect(take('a', '1', { session: S })).toMatchObject({ code: 'session_ended', changed: false });
     expect(take('a', '1', { ...onS, ttlMs: 5_000 })).toMatchObject({
       status: 201,
@@ -89,10 +89,10 @@ describe('a claim of a session', () => {
     expect(take('b', '2', { session: S })).toMatchObject({ status: 201, ttlMs: 5_000 });
     expect(take('c', '3', { session: S, principal: 'p' }).code).toBe('session_ended');
     expect(rowsOf(rig.slot).map(({ kind }) => kind)).toEqual(['stub', 'claim', 'claim']);
-    expect(rig.heard).toEqual([{ what: 'begins', of: 1 }]);
+    expect(rig.notifications).toEqual([{ what: 'begins', of: 1 }]);
   });
 
-  it('is not made for a rejection', () => {
+  it('creates no stub when it is rejected', () => {
     take('a', 'h');
     expect(take('a', '1', onS)).toMatchObject({ code: 'lock_held', changed: false });
     expect(take('a', '1', { ...onS, waitMs: 1_000 }).queued).toBe(1);
@@ -121,7 +121,7 @@ describe('a claim of a session', () => {
     expect(run('stubRenew', { session: S }).code).toBe('session_ended');
   });
 
-  it('is a mismatch for the same token without it, or of another one', () => {
+  it('is a mismatch for the same token with no session or another session', () => {
     take('a', '1', onS);
     expect(take('a', '1').code).toBe('idempotency_mismatch');
     expect(take('a', '1', { session: 'uuid:other' }).code).toBe('idempotency_mismatch');
@@ -130,7 +130,7 @@ describe('a claim of a session', () => {
     expect(take('b', '2', onS).code).toBe('idempotency_mismatch');
   });
 
-  it('is released by itself, the stub stays', () => {
+  it('can be released individually, and the stub stays', () => {
     take('a', '1', onS);
     expect(rig.run({ kind: 'release', name: 'a', token: 'uuid:1' }).status).toBe(204);
     expect(take('b', '2', { session: S }).status).toBe(201);
@@ -150,15 +150,15 @@ describe('the end of a stub', () => {
       ['c', 6],
     ] as const)
       take(name, `w${attempt}`, { waitMs: 60_000, attempt });
-    rig.heard = [];
+    rig.notifications = [];
   });
 
-  it('is one effect for all its claims and waiters; who waits for them is granted', () => {
+  it('is one effect for all its claims and waiters, and their locks go to the next waiters', () => {
     const before = rig.slot.counter;
     expect(run('stubEnd', { session: S })).toMatchObject({ status: 200, released: 2 });
-    expect(rig.heard).toEqual([
+    expect(rig.notifications).toEqual([
       { what: 'lost', of: 2, more: 104 },
-      { what: 'refused', of: 3, more: 'session_ended' },
+      { what: 'rejected', of: 3, more: 'session_ended' },
       { what: 'granted', of: 4, more: before + 2 },
     ]);
     expect(names().sort()).toEqual(['a', 'b', 'c']);
@@ -166,20 +166,20 @@ describe('the end of a stub', () => {
     expect(run('stubEnd', { session: S })).toEqual({ ...run('stubEnd', { session: S }), status: 200 });
   });
 
-  it('is noticed before a waiter of it is granted anything', () => {
+  it('is detected before one of its waiters is granted a lock', () => {
     rig = new SlotRig();
     take('a', '1', { ...onS, ttlMs: 1_000 });
     take('b', 'h', { ttlMs: 2_000 });
     rig.trip();
     take('b', '2', { session: S, waitMs: 60_000, attempt: 2 });
-    rig.heard = [];
+    rig.notifications = [];
     rig.now += 5_000;
     expect(rig.run({ kind: 'renew', name: 'b', token: 'uuid:2' }).code).toBe('not_held');
-    expect(rig.heard).toEqual([{ what: 'refused', of: 2, more: 'session_ended' }]);
+    expect(rig.notifications).toEqual([{ what: 'rejected', of: 2, more: 'session_ended' }]);
     expect(rig.slot.claims.count).toBe(0);
   });
 
-  it('by its time does the same', () => {
+  it('by expiry has the same result', () => {
     rig.trip();
     rig.now += LIMITS.ttlMsDefault + ttlPadMs(LIMITS.ttlMsDefault);
     expect(rig.run({ kind: 'get', name: 'z' }).changed).toBe(false);
@@ -188,7 +188,7 @@ describe('the end of a stub', () => {
     expect(names()).not.toContain('2');
   });
 
-  it('is remembered: nobody makes it again', () => {
+  it('is remembered, so the stub is not created again', () => {
     run('stubEnd', { session: S });
     expect(take('z', '9', onS).code).toBe('session_ended');
     rig.takeOver();
@@ -201,7 +201,7 @@ describe('the end of a stub', () => {
 describe('an atomic batch', () => {
   const inX = { batch: X } as const;
 
-  it('holds places that nobody sees until it is confirmed', () => {
+  it('holds claims that are invisible until it is confirmed', () => {
     expect(take('a', '1', { ...inX, ttlMs: 5_000 })).toMatchObject({
       status: 201,
       ttlMs: 5_000,
@@ -218,7 +218,7 @@ describe('an atomic batch', () => {
     expect(rig.run({ kind: 'force', name: 'a' })).toMatchObject({ status: 200, changed: false });
     expect(rig.slot.claims.held).toBe(0);
     expect(run('confirm', { ...inX, fencingToken: 2 })).toMatchObject({ status: 200, changed: true });
-    expect(rig.heard.map(({ what, of }) => [what, of])).toEqual([
+    expect(rig.notifications.map(({ what, of }) => [what, of])).toEqual([
       ['begins', 1],
       ['begins', 2],
       ['begins', 3],
@@ -235,7 +235,7 @@ describe('an atomic batch', () => {
     expect(take('a', '1', { ...inX, waitMs: 60_000 })).toMatchObject({ code: 'lock_held', changed: false });
   });
 
-  it('is given up as a whole: tokens may be used again, who waits is granted', () => {
+  it('is abandoned as a whole: its tokens may be reused, and waiters are granted', () => {
     take('a', '1', inX);
     take('b', '2', inX);
     take('b', 'w', { waitMs: 60_000, attempt: 1 });
@@ -245,14 +245,14 @@ describe('an atomic batch', () => {
     expect(take('a', '1', { batch: 'uuid:again' }).status).toBe(201);
   });
 
-  it('fails as a whole when one of it is missing', () => {
+  it('fails as a whole if one of its claims is missing', () => {
     take('a', '1', inX);
     take('b', '2', inX);
     expect(run('confirm', { ...inX, fencingToken: 3 })).toMatchObject({ code: 'not_held', changed: true });
     expect(rig.slot.claims.count).toBe(0);
   });
 
-  it('ends by itself when nobody confirms it', () => {
+  it('expires if it is not confirmed', () => {
     take('a', '1', inX);
     rig.trip();
     rig.now += LIMITS.unconfirmedMs + ttlPadMs(LIMITS.unconfirmedMs);
@@ -260,28 +260,28 @@ describe('an atomic batch', () => {
     expect(take('a', 'x').status).toBe(201);
   });
 
-  it('may hang on a session, whose end is also its own', () => {
+  it('may be bound to a session, and ends with it', () => {
     take('a', '1', { ...inX, ...onS, ttlMs: 5_000 });
     take('b', '2', inX);
     run('stubEnd', { session: S });
     expect(run('confirm', { ...inX, fencingToken: 2 }).code).toBe('not_held');
     rig = new SlotRig();
     take('a', '1', { ...inX, ...onS, ttlMs: 5_000 });
-    rig.heard = [];
+    rig.notifications = [];
     run('confirm', { ...inX, fencingToken: 1 });
-    expect(rig.heard).toEqual([]);
+    expect(rig.notifications).toEqual([]);
     rig.trip();
     expect(rowsOf(rig.slot)[1]).toMatchObject({ kind: 'claim', freeAt: rig.now + 5_012.5 });
   });
 
-  it('is refused as a session that has ended is, before anything else of it is looked at', () => {
+  it('is rejected for an ended session before any other check', () => {
     take('a', '1', inX);
     rig.trip();
     rig.now += 16_000;
     expect(take('a', '1', { ...inX, session: S }).code).toBe('session_ended');
   });
 
-  it('of two claims on one shared lock ends whole, by an op on that lock', () => {
+  it('with two claims on one shared lock is ended entirely by an op on that lock', () => {
     take('a', '1', { ...inX, mode: 'shared' });
     take('a', '2', { ...inX, mode: 'shared' });
     rig.trip();

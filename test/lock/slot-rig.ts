@@ -20,7 +20,7 @@ export const ENDED_KEEP_MS = 16_000;
 const HEADROOM = 32;
 
 /** The result of `apply` as a plain object. */
-export interface Said {
+export interface OpResult {
   readonly status: number;
   readonly code: string;
   readonly fencingToken: number;
@@ -41,8 +41,8 @@ export interface Said {
 }
 
 /** The calls of the observer. `of`: the attempt of a waiter, or the fencing token of a claim. */
-export interface Heard {
-  readonly what: 'granted' | 'refused' | 'lost' | 'contended' | 'changed' | 'begins';
+export interface Notification {
+  readonly what: 'granted' | 'rejected' | 'lost' | 'contended' | 'changed' | 'begins';
   readonly of: number | string;
   readonly more?: string | number;
 }
@@ -59,7 +59,7 @@ export class SlotRig {
   /** All entries so far, without the open one. */
   readonly entries: Uint8Array[] = [];
   readonly effects: EffectWriter;
-  heard: Heard[] = [];
+  notifications: Notification[] = [];
   private open: Grant[] = [];
   private inFlight: Grant[] | undefined;
   private sentAt = 0;
@@ -72,20 +72,20 @@ export class SlotRig {
     this.effects = new EffectWriter(HEADROOM + 4 * EFFECT_BYTES_MAX, HEADROOM, trail);
   }
 
-  run(words: OpWords): Said {
-    if (this.effects.room() < EFFECT_BYTES_MAX) this.seal();
+  run(words: OpWords): OpResult {
+    if (this.effects.bytesLeft() < EFFECT_BYTES_MAX) this.seal();
     const out = new Outcome();
     const op = opOf({ receivedAt: this.now, ...words });
     this.effects.begins(op);
     apply(this.slot, op, this.now, this.effects, out, this.observer);
     this.effects.begins(undefined);
     if (out.armable) this.open.push({ row: out.row, fencingToken: out.fencingToken, ttlMs: out.ttlMs });
-    const said = inWords(out);
+    const result = inWords(out);
     this.work();
-    return said;
+    return result;
   }
 
-  /** Sends the open round, unless another one is under way. */
+  /** Sends the open round, unless another one is in flight. */
   send(): void {
     if (this.inFlight !== undefined) return;
     this.inFlight = this.open;
@@ -94,7 +94,7 @@ export class SlotRig {
     this.seal();
   }
 
-  /** Commits the round under way, and arms its claims. */
+  /** Commits the round in flight, and arms its claims. */
   land(): void {
     for (const { row, fencingToken, ttlMs } of this.inFlight ?? []) {
       const freeAt = this.now + ttlMs + ttlPadMs(ttlMs);
@@ -116,7 +116,7 @@ export class SlotRig {
     const rows = claims.rows().map((row) => ({ row, number: claims.fencingToken(row) }));
     for (const { row, number } of rows.sort((a, b) => a.number - b.number)) {
       if (!claims.hasNumber(row, number)) continue;
-      if (this.effects.room() < EFFECT_BYTES_MAX) this.seal();
+      if (this.effects.bytesLeft() < EFFECT_BYTES_MAX) this.seal();
       if ((this.timers.get(row) ?? Infinity) <= this.now) this.timers.delete(row);
       const again = expire(this.slot, row, this.now, this.effects, this.observer);
       if (again > 0 && again < Infinity) this.setTimer(row, again);
@@ -181,26 +181,27 @@ export class SlotRig {
   private work(): void {
     for (let rounds = 0; this.slot.hasBacklog; rounds++) {
       if (rounds > 1_000) throw new Error('work that never ends');
-      if (this.effects.room() < EFFECT_BYTES_MAX) this.seal();
+      if (this.effects.bytesLeft() < EFFECT_BYTES_MAX) this.seal();
       grantBacklog(this.slot, this.now, this.effects, this.observer, 1);
     }
   }
 
   readonly observer: MachineObserver = {
     granted: (slot, row, waiter) => {
-      this.heard.push({ what: 'granted', of: waiter.attempt, more: slot.claims.fencingToken(row) });
+      this.notifications.push({ what: 'granted', of: waiter.attempt, more: slot.claims.fencingToken(row) });
       this.willArm(row);
     },
     rejected: (slot, waiter, code, row) => {
       if (!slot.claims.exists(row)) throw new Error('told of a waiter whose row has gone');
-      this.heard.push({ what: 'refused', of: waiter.attempt, more: code });
+      this.notifications.push({ what: 'rejected', of: waiter.attempt, more: code });
     },
     lost: (slot, row, _listener, event) =>
-      this.heard.push({ what: 'lost', of: slot.claims.fencingToken(row), more: event }),
-    contended: (slot, row) => this.heard.push({ what: 'contended', of: slot.claims.fencingToken(row) }),
-    changed: (_slot, key) => this.heard.push({ what: 'changed', of: key }),
+      this.notifications.push({ what: 'lost', of: slot.claims.fencingToken(row), more: event }),
+    contended: (slot, row) =>
+      this.notifications.push({ what: 'contended', of: slot.claims.fencingToken(row) }),
+    changed: (_slot, key) => this.notifications.push({ what: 'changed', of: key }),
     needsArming: (slot, row) => {
-      this.heard.push({ what: 'begins', of: slot.claims.fencingToken(row) });
+      this.notifications.push({ what: 'begins', of: slot.claims.fencingToken(row) });
       this.willArm(row);
     },
     scheduleExpiry: (_slot, row, at) => this.setTimer(row, at),
@@ -213,9 +214,9 @@ export class SlotRig {
   }
 }
 
-function inWords(out: Outcome): Said {
+function inWords(out: Outcome): OpResult {
   const { status, fencingToken, ttlMs, armable, current, changed } = out;
-  const said: Said = {
+  const result: OpResult = {
     status: out.queued > 0 ? 0 : status,
     code: codeOfWire(out.code) ?? '',
     fencingToken,
@@ -228,5 +229,5 @@ function inWords(out: Outcome): Said {
   const slots = out.sessionSlots === undefined ? undefined : JSON.stringify([...out.sessionSlots]);
   const mode = out.mode === 0 ? undefined : MODE_NAMES[out.mode];
   const more = { queued, released, holders, queueLength, mode, limit, retryAfterMs, slots, slotState };
-  return Object.assign(said, Object.fromEntries(Object.entries(more).filter(([, value]) => value)));
+  return Object.assign(result, Object.fromEntries(Object.entries(more).filter(([, value]) => value)));
 }

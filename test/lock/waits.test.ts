@@ -4,7 +4,7 @@ import { LIMITS } from '../../src/platform/limits.ts';
 import { EFFECT_BYTES_MAX, EffectWriter, SHORT_EFFECT_BYTES_MAX } from '../../src/lock/journal/effects.ts';
 import { apply, Outcome, grantBacklog } from '../../src/lock/machine.ts';
 import { opOf, type OpWords } from './op-words.ts';
-import { type Said, SlotRig } from './slot-rig.ts';
+import { type OpResult, SlotRig } from './slot-rig.ts';
 import { rowsOf } from './slot-state.ts';
 
 let rig: SlotRig;
@@ -14,20 +14,20 @@ beforeEach(() => {
 
 const token = (i: number | string): string => `uuid:${i}`;
 
-function take(i: number | string, more: Partial<OpWords> = {}): Said {
+function take(i: number | string, more: Partial<OpWords> = {}): OpResult {
   return rig.run({ kind: 'acquire', name: 'n', token: token(i), ...more });
 }
-function wait(i: number, more: Partial<OpWords> = {}): Said {
+function wait(i: number, more: Partial<OpWords> = {}): OpResult {
   return take(i, { waitMs: 60_000, connection: 1, attempt: i, ...more });
 }
-function release(i: number | string, more: Partial<OpWords> = {}): Said {
+function release(i: number | string, more: Partial<OpWords> = {}): OpResult {
   return rig.run({ kind: 'release', name: 'n', token: token(i), ...more });
 }
-function heard(): string[] {
-  const words = rig.heard.map(({ what, of, more }) =>
+function notifications(): string[] {
+  const words = rig.notifications.map(({ what, of, more }) =>
     [what, of, more].filter((word) => word !== undefined).join(' '),
   );
-  rig.heard = [];
+  rig.notifications = [];
   return words;
 }
 function holders(): string[] {
@@ -37,16 +37,16 @@ function holders(): string[] {
 }
 
 describe('a wait', () => {
-  it('is queued with its place, and granted in the order of arrival, by the effect of the release', () => {
+  it('is queued with a position, and granted in order of arrival together with the release', () => {
     take('h');
-    expect([wait(1), wait(2), wait(3)].map((said) => said.queued)).toEqual([1, 2, 3]);
+    expect([wait(1), wait(2), wait(3)].map((result) => result.queued)).toEqual([1, 2, 3]);
     expect(rig.slot.counter).toBe(4);
     release('h');
     // A release and a grant: both are in one commit.
     expect(rig.slot.counter).toBe(6);
-    expect(heard()).toEqual(['granted 1 6']);
+    expect(notifications()).toEqual(['granted 1 6']);
     release(1);
-    expect(heard()).toEqual(['granted 2 8']);
+    expect(notifications()).toEqual(['granted 2 8']);
     expect(rig.slot.claims.waiting).toBe(1);
   });
 
@@ -64,35 +64,35 @@ describe('a wait', () => {
     expect(rowsOf(rig.slot)[0]).toMatchObject({ promisedUntil: rig.now + 2_000, freeAt: rig.now + 2_011 });
   });
 
-  it('is over when its time is, counted from when it was received', () => {
+  it('times out, counted from when it was received', () => {
     take('h', { ttlMs: 60_000 });
     wait(1, { waitMs: 1_000, receivedAt: rig.now - 400 });
     rig.now += 599;
     rig.expireAll();
-    expect(heard()).toEqual([]);
+    expect(notifications()).toEqual([]);
     rig.now += 1;
     rig.expireAll();
-    expect(heard()).toEqual(['refused 1 wait_timeout']);
+    expect(notifications()).toEqual(['rejected 1 wait_timeout']);
     // The same token may wait again, because nothing was granted for it.
     expect(wait(1).queued).toBe(1);
   });
 
-  it('is not granted after its time though nobody has looked yet', () => {
+  it('is not granted after its timeout, even if its timer has not fired', () => {
     take('h', { ttlMs: 60_000 });
     wait(1, { waitMs: 1_000 });
     wait(2);
     rig.now += 1_000;
     release('h');
-    expect(heard()).toEqual(['refused 1 wait_timeout', 'granted 2 6']);
+    expect(notifications()).toEqual(['rejected 1 wait_timeout', 'granted 2 6']);
   });
 
-  it('goes on when the holder is overdue and somebody else comes', () => {
+  it('is granted when another op finds the holder expired', () => {
     take('h', { ttlMs: 1_000 });
     rig.trip();
     wait(1);
     rig.now += 1_011;
     expect(take(2)).toMatchObject({ code: 'lock_held', fencingToken: 4 });
-    expect(heard()).toEqual(['granted 1 4']);
+    expect(notifications()).toEqual(['granted 1 4']);
   });
 
   it('is never overtaken by a try', () => {
@@ -103,7 +103,7 @@ describe('a wait', () => {
     expect(rig.run({ kind: 'get', name: 'n' })).toMatchObject({ holders: 1, queueLength: 1 });
   });
 
-  it('is refused when the queue is full, and that frees nothing', () => {
+  it('is rejected when the queue is full, and that frees nothing', () => {
     take('h');
     for (let i = 1; i <= LIMITS.waitersMax; i++) expect(wait(i).queued).toBe(i);
     expect(wait(LIMITS.waitersMax + 1)).toMatchObject({
@@ -114,53 +114,53 @@ describe('a wait', () => {
     expect(wait(LIMITS.waitersMax + 2).queued).toBe(LIMITS.waitersMax);
   });
 
-  it('sheds when the slot is full', () => {
+  it('is rejected when the slot is full', () => {
     take('h');
     Object.defineProperty(rig.slot, 'sizeBytes', { value: LIMITS.slotBytesMax });
     expect(wait(1)).toMatchObject({ code: 'overloaded', changed: false });
   });
 
-  it('tells the holders that somebody waits, each time', () => {
+  it('notifies the holders of each new waiter', () => {
     take('h', { flags: ['events'] });
     wait(1);
     wait(2);
-    expect(heard()).toEqual(['contended 1', 'contended 1']);
+    expect(notifications()).toEqual(['contended 1', 'contended 1']);
     wait(2);
-    expect(heard()).toEqual([]);
+    expect(notifications()).toEqual([]);
   });
 });
 
-describe('a repeat of a wait', () => {
+describe('a retry of a wait', () => {
   beforeEach(() => {
     take('h');
     wait(1);
     wait(2);
-    heard();
+    notifications();
   });
 
-  it('keeps its place; the attachment before is told that it is no more', () => {
+  it('keeps its position, and cancels the previous attachment', () => {
     expect(wait(1, { attempt: 7 })).toMatchObject({ queued: 1, changed: false });
-    expect(heard()).toEqual(['refused 1 cancelled']);
+    expect(notifications()).toEqual(['rejected 1 cancelled']);
     release('h');
-    expect(heard()).toEqual(['granted 7 5']);
+    expect(notifications()).toEqual(['granted 7 5']);
   });
 
   it('by the same attachment changes nothing', () => {
     expect(wait(2)).toMatchObject({ queued: 2, changed: false });
-    expect(heard()).toEqual([]);
+    expect(notifications()).toEqual([]);
   });
 
-  it('that does not wait is told that the lock is held', () => {
+  it('without a wait gets lock_held', () => {
     expect(take(1)).toMatchObject({ code: 'lock_held', fencingToken: 1, queueLength: 2 });
   });
 
   it('with another mode, limit, session or principal is a mismatch', () => {
     for (const other of [{ mode: 'shared' as const }, { principal: 'p' }, { session: 'uuid:s' }])
       expect(wait(1, other).code).toBe('idempotency_mismatch');
-    expect(heard()).toEqual([]);
+    expect(notifications()).toEqual([]);
   });
 
-  it('that was granted meanwhile is a repeat of the claim', () => {
+  it('that was granted meanwhile returns the claim', () => {
     release('h');
     expect(wait(1)).toMatchObject({ status: 200, fencingToken: 5 });
   });
@@ -171,17 +171,17 @@ describe('leaving the queue', () => {
     take('h');
     wait(1);
     wait(2);
-    heard();
+    notifications();
   });
 
-  it('by a cancel of the attachment: it is told, and the next one moves up', () => {
+  it('by a cancel from the attached client notifies it, and the next waiter moves up', () => {
     const cancel = { kind: 'cancel', name: 'n', token: token(1), connection: 1 } as const;
     expect(rig.run({ ...cancel, attempt: 5 })).toMatchObject({ code: 'not_held', changed: false });
     expect(rig.run({ ...cancel, attempt: 1 })).toMatchObject({ status: 200, changed: true });
-    expect(heard()).toEqual(['refused 1 cancelled']);
+    expect(notifications()).toEqual(['rejected 1 cancelled']);
     release('h');
-    expect(heard()).toEqual(['granted 2 6']);
-    // A client that repeats the request after a broken connection must not be told that its claim has ended.
+    expect(notifications()).toEqual(['granted 2 6']);
+    // A client that retries the request after a broken connection must not be told that its claim has ended.
     expect(wait(1).queued).toBe(1);
   });
 
@@ -192,26 +192,26 @@ describe('leaving the queue', () => {
     expect(holders()).toEqual(['1']);
   });
 
-  it('by a release of its token: 204, and a late copy is refused', () => {
+  it('by a release of its token: 204, and a late copy is rejected', () => {
     expect(release(1)).toMatchObject({ status: 204, changed: true });
-    expect(heard()).toEqual(['refused 1 cancelled']);
+    expect(notifications()).toEqual(['rejected 1 cancelled']);
     expect(wait(1).code).toBe('not_held');
   });
 
-  it('by somebody else is not possible', () => {
+  it('is not possible for another client', () => {
     expect(release(1, { principal: 'p' }).code).toBe('not_held');
     const cancel = { kind: 'cancel', name: 'n', token: token(1), connection: 1, attempt: 1 } as const;
     expect(rig.run({ ...cancel, principal: 'p' }).code).toBe('not_held');
   });
 
-  it('lets those go who only waited for the one who left', () => {
+  it('grants the waiters that were blocked only by the one that left', () => {
     rig = new SlotRig();
     take('h', { mode: 'shared' });
     wait(1);
     wait(2, { mode: 'shared' });
-    expect(heard()).toEqual([]);
+    expect(notifications()).toEqual([]);
     release(1);
-    expect(heard()).toEqual(['refused 1 cancelled', 'granted 2 5']);
+    expect(notifications()).toEqual(['rejected 1 cancelled', 'granted 2 5']);
   });
 
   it('makes a renewal of its token impossible', () => {
@@ -227,40 +227,40 @@ describe('a detached waiter', () => {
     wait(2, { connection: 2 });
   });
 
-  it('keeps its place and everybody behind it waiting, but is granted nothing', () => {
+  it('keeps its position and blocks those behind it, but is granted nothing', () => {
     rig.detach(1);
     release('h');
-    expect(heard()).toEqual([]);
+    expect(notifications()).toEqual([]);
     expect(take(3)).toMatchObject({ code: 'lock_held', fencingToken: 0, queueLength: 2 });
     expect(wait(1, { attempt: 9, flags: ['resumed'] })).toMatchObject({ status: 201, fencingToken: 5 });
-    expect(heard()).toEqual([]);
+    expect(notifications()).toEqual([]);
   });
 
-  it('is withdrawn after its grace, and the next one is granted', () => {
+  it('is withdrawn after the grace period, and the next waiter is granted', () => {
     rig.detach(1);
     release('h');
     rig.now += LIMITS.reattachMs;
     rig.expireAll();
-    expect(heard()).toEqual(['granted 2 6']);
-    // It is too late to keep its place, but it may wait again.
+    expect(notifications()).toEqual(['granted 2 6']);
+    // It is too late to keep its position, but it may wait again.
     expect(wait(1).queued).toBe(1);
   });
 
-  it('may be cancelled by whoever has its token', () => {
+  it('may be cancelled by any client with its token', () => {
     rig.detach(1);
     release('h');
     rig.run({ kind: 'cancel', name: 'n', token: token(1), connection: 5, attempt: 6 });
-    expect(heard()).toEqual(['granted 2 6']);
+    expect(notifications()).toEqual(['granted 2 6']);
   });
 
-  it('is what everybody becomes with a new owner; the order stays', () => {
+  it('is what every waiter becomes under a new owner, in the same order', () => {
     rig.takeOver();
     release('h');
-    expect(heard()).toEqual([]);
+    expect(notifications()).toEqual([]);
     expect(wait(2, { attempt: 12 }).queued).toBe(2);
     expect(wait(1, { attempt: 11 }).status).toBe(201);
     release(1);
-    expect(heard()).toEqual(['granted 12 7']);
+    expect(notifications()).toEqual(['granted 12 7']);
   });
 
   it('does not live longer than its wait', () => {
@@ -272,8 +272,8 @@ describe('a detached waiter', () => {
   });
 });
 
-describe('more than an entry holds', () => {
-  it('is put off: a thousand are let in one entry after the other, all of them', () => {
+describe('more grants than fit into an entry', () => {
+  it('are postponed: a thousand waiters are all granted, over several entries', () => {
     // Use the largest numbers, because they take the most bytes.
     rig.slot.counter = Number.MAX_SAFE_INTEGER - 5_000;
     take('h');
@@ -283,7 +283,7 @@ describe('more than an entry holds', () => {
     const { slot, observer, now } = rig;
     apply(slot, opOf({ kind: 'release', name: 'n', token: token('h') }), now, small, new Outcome(), observer);
     expect(slot.hasBacklog).toBe(true);
-    expect(small.room()).toBeGreaterThanOrEqual(0);
+    expect(small.bytesLeft()).toBeGreaterThanOrEqual(0);
     // An acquire in the meantime overtakes nobody, not even a shared one.
     small.reset();
     const out = new Outcome();
@@ -300,10 +300,10 @@ describe('more than an entry holds', () => {
     for (let more = true; more; entries++) {
       small.reset();
       more = grantBacklog(slot, now, small, observer, 5);
-      expect(small.room()).toBeGreaterThanOrEqual(0);
+      expect(small.bytesLeft()).toBeGreaterThanOrEqual(0);
     }
     expect(entries).toBeGreaterThan(1);
-    expect(rig.heard.filter(({ what }) => what === 'granted').map(({ of }) => of)).toEqual(
+    expect(rig.notifications.filter(({ what }) => what === 'granted').map(({ of }) => of)).toEqual(
       Array.from({ length: waiters }, (_, i) => i + 1),
     );
     expect(slot.claims.held).toBe(waiters);

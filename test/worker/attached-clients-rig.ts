@@ -85,7 +85,7 @@ export function loseNext(rig: WorkerRig, worker: RigWorker): void {
 
 /**
  * A wait as a front handles it. The front sends it again, under another id, to the
- * current owner of the slot, until it gets a final answer.
+ * current owner of the slot, until it gets a final response.
  */
 export class Wait {
   said: Said | undefined;

@@ -12,10 +12,10 @@ const get = (more: Partial<WorkerOp> = {}): WorkerOp => ({ kind: 'get', slot: SL
 const cached = (): WorkerOp => get({ flags: ['cached'] });
 const forOther = (): WorkerOp => get({ flags: ['cached', 'forwarded'], connection: PEER });
 
-/** From memory: the answer has an age. */
+/** From memory: the response has an age. */
 const isAged = ({ sections }: Said): boolean => sections.includes('detail');
 
-/** What the cache was told: the keys, and who held them. */
+/** The keys and holders that were reported to the cache. */
 function reports(a: RigWorker): (string | string[])[] {
   return a.events
     .filter(({ connection }) => connection === CACHE)
@@ -25,7 +25,7 @@ function reports(a: RigWorker): (string | string[])[] {
 }
 
 describe('a cached read of this process', () => {
-  it('is answered at once from memory, with the holder and the time that is left', async () => {
+  it('is served at once from memory, with the holder and the remaining time', async () => {
     const { rig, a } = await alone();
     const { fencingToken } = await a.ask(claim('first'));
     await rig.run(200);
@@ -39,7 +39,7 @@ describe('a cached read of this process', () => {
     rig.checkRun();
   });
 
-  it('shows nothing that is not committed: it waits with the change', async () => {
+  it('shows nothing uncommitted: it waits for the commit', async () => {
     const { rig, a } = await alone();
     await a.ask(claim('first'));
     const go = holdUp(a);
@@ -54,7 +54,7 @@ describe('a cached read of this process', () => {
     rig.checkRun();
   });
 
-  it('is a strong one when the last round trip is too long ago', async () => {
+  it('becomes a strong read if the last round trip is too old', async () => {
     const { rig, a } = await alone();
     await a.ask(get());
     await rig.run(LIMITS.cachedAgeMsMax + 100);
@@ -66,10 +66,10 @@ describe('a cached read of this process', () => {
     rig.checkRun();
   });
 
-  it('never has a state that a later owner may have changed a second ago', async () => {
+  it('never returns a state that a later owner may have changed a second ago', async () => {
     const { rig, a } = await alone();
     await a.ask(claim('first'));
-    // The shard does not answer any more, so the worker can't know whether its term still exists.
+    // The shard no longer responds, so the worker can't know whether its term still exists.
     vi.spyOn(a.connection, 'confirm').mockReturnValue(new Promise(() => {}));
     await rig.run(LIMITS.cachedAgeMsMax + 1);
     const [id] = a.send([cached()]);
@@ -82,24 +82,21 @@ describe('a read for the cache of another process', () => {
   it.each([
     ['from memory, if that was true a moment ago', 0, true],
     ['after a round trip, if the last one is longer ago', LIMITS.cacheFillAgeMsMax + 1, false],
-  ])(
-    'is answered %s, and then this process’s cache learns of changes',
-    async (_how, waitMs, isFromMemory) => {
-      const { rig, a } = await alone();
-      await a.ask(claim('before'));
-      await a.ask(release('before'));
-      expect(reports(a)).toEqual([]);
-      await rig.run(waitMs);
-      expect(isAged(await a.ask(forOther()))).toBe(isFromMemory);
-      await a.ask(claim('first'));
-      await a.ask(claim('other', { name: 'other lock' }));
-      await a.ask(release('first'));
-      expect(reports(a)).toEqual(['lock', ['first'], 'lock', []]);
-      rig.checkRun();
-    },
-  );
+  ])('is served %s, and then this process’s cache learns of changes', async (_how, waitMs, isFromMemory) => {
+    const { rig, a } = await alone();
+    await a.ask(claim('before'));
+    await a.ask(release('before'));
+    expect(reports(a)).toEqual([]);
+    await rig.run(waitMs);
+    expect(isAged(await a.ask(forOther()))).toBe(isFromMemory);
+    await a.ask(claim('first'));
+    await a.ask(claim('other', { name: 'other lock' }));
+    await a.ask(release('first'));
+    expect(reports(a)).toEqual(['lock', ['first'], 'lock', []]);
+    rig.checkRun();
+  });
 
-  it('is forgotten when no entry can be left', async () => {
+  it('is forgotten once no cache entry can remain', async () => {
     const { rig, a } = await alone();
     await a.ask(forOther());
     await rig.run(3 * LIMITS.cachedAgeMsMax);
@@ -108,7 +105,7 @@ describe('a read for the cache of another process', () => {
     rig.checkRun();
   });
 
-  it('is not reported by the next owner, whose cache never heard of it', async () => {
+  it('is not reported by the next owner, whose cache does not know it', async () => {
     const { rig, workers } = await WorkerRig.resolved('a', 'b');
     const owner = workers.find((worker) => worker.served.has(SLOT))!;
     const other = workers.find((worker) => worker !== owner)!;

@@ -1,4 +1,4 @@
-/** The answers of a round on their way from a worker to the connections of the front. */
+/** The responses of a round on their way from a worker to the connections of the front. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { CODES } from '../../src/platform/errors.ts';
@@ -15,7 +15,7 @@ import { Buffers } from '../../src/worker/channel/buffers.ts';
 
 const CLIENTS = 3;
 
-/** `count` answers in a row for one client, each with `padding` further bytes. */
+/** `count` responses in a row for one client, each with `padding` further bytes. */
 type Run = readonly [client: number, count: number, padding: number];
 
 /** Returns the ids that each client is to get and those that it got, and the size of each message. */
@@ -76,7 +76,7 @@ function padLastResponse({ responses, words, count }: Round, bytes: number): voi
   responses.view.setUint32(start, responses.length - start, true);
 }
 
-describe('the answers of a round', () => {
+describe('the responses of a round', () => {
   it('arrive whole and in order, in messages that fit into shared memory', () => {
     const run = fc.tuple(fc.nat(CLIENTS - 1), fc.nat(300), fc.nat(2_000));
     const property = fc.property(fc.array(run), (runs) => {

@@ -1,6 +1,6 @@
 /**
- * Claims that expire: very many at once, in small parts between requests, and one
- * while an answer about it is on its way.
+ * Expiry of claims: very many at once, in small steps between requests, and while a response about
+ * the claim is in flight.
  */
 import { describe, expect, it, vi } from 'vitest';
 import { LIMITS, ttlPadMs } from '../../src/platform/limits.ts';
@@ -25,8 +25,8 @@ async function many(rig: WorkerRig, a: RigWorker): Promise<number> {
   return Math.max(...ids.map((id) => a.responses.get(id)!.at));
 }
 
-describe('claims that end at once', () => {
-  it('are gone soon after their time', async () => {
+describe('claims that expire together', () => {
+  it('are removed soon after they expire', async () => {
     const { rig, a } = await alone();
     const last = await many(rig, a);
     const before = entries(rig);
@@ -41,7 +41,7 @@ describe('claims that end at once', () => {
     rig.checkRun();
   });
 
-  it('leave room for requests in every round', async () => {
+  it('leave space for requests in every round', async () => {
     setLimits({ entryBytesMax: 64 * 1024 });
     const { rig, a } = await alone();
     const last = await many(rig, a);
@@ -62,13 +62,13 @@ describe('claims that end at once', () => {
   });
 });
 
-it('no answer promises a claim that ended while its round trip was repeated', async () => {
+it('no response promises a claim that ended while its round trip was retried', async () => {
   const { rig, a } = await alone();
   const go = holdUp(a);
   const op = claim('x', { ttlMs: 1_000 });
   const [first] = a.send([op]);
   await rig.run(5);
-  // The repeat is decided while the grant is being committed. Its read starts after
+  // The retry is decided while the grant is being committed. Its read starts after
   // that commit, and gets no reply for longer than the TTL.
   const [again] = a.send([op]);
   let cut = (): void => undefined;

@@ -130,7 +130,7 @@ async function run(history: readonly Step[], setup: Setup, decided?: Map<string,
     .range('\0', '\xff', 1e6, false)
     .entries.map(({ key, value }) => `${key} ${hex(value)}`);
   const activity = [a.worker.activity.taken, a.worker.activity.contended].map((names) =>
-    [...names.places()].map((i) => [names.keyOf(i), names.recent(i, 0, 0), names.recent(i, 1, 0)]),
+    [...names.entries()].map((i) => [names.keyOf(i), names.recent(i, 0, 0), names.recent(i, 1, 0)]),
   );
   return { messages, stored, slots, activity, counters: hex(new Uint8Array(a.counterBytes)) };
 }

@@ -1,4 +1,4 @@
-/** How answers describe locks with several holders: gets, rejections, listings, metrics. */
+/** How responses describe locks with several holders: gets, rejections, listings, metrics. */
 import { describe, expect, it } from 'vitest';
 import { LIMITS, ttlPadMs } from '../../src/platform/limits.ts';
 import { OpResponse, readClaimEntry } from '../../src/protocol/binary/response.ts';
@@ -14,7 +14,7 @@ function places(token: string, limit = 3): WorkerOp {
 }
 
 describe('a lock with several holders', () => {
-  it('is told whole, oldest first, each with its own time', async () => {
+  it('is described completely, oldest holder first, each with its own time', async () => {
     const { rig, a } = await alone();
     for (const token of ['a', 'b', 'c']) {
       expect(await a.ask(places(token))).toMatchObject({ status: 201 });
@@ -49,7 +49,7 @@ describe('a lock with several holders', () => {
     rig.checkRun();
   });
 
-  it('of another kind is refused with what is in force', async () => {
+  it('rejects another mode and reports the mode in use', async () => {
     const { rig, a } = await alone();
     await a.ask(places('a'));
     const said = await a.ask(claim('b'));
@@ -66,7 +66,7 @@ describe('a lock with several holders', () => {
     rig.checkRun();
   });
 
-  it('shared: waits for the exclusive one before it, and comes in with all of its kind', async () => {
+  it('shared: waits for an earlier exclusive claim, then is granted with the other shared waiters', async () => {
     const { rig, a } = await alone();
     await a.ask(claim('a', { mode: 'shared' }));
     const [b] = a.send([wait('b')]);
@@ -132,7 +132,7 @@ async function list(a: RigWorker, more: Partial<WorkerOp> = {}): Promise<{ locks
 }
 
 describe('a listing', () => {
-  it('shows every holder of a lock, found by any of them, and nothing that is no lock', async () => {
+  it('shows every holder of a lock that matches by any holder, and no sessions or stubs', async () => {
     const { rig, a } = await alone();
     for (const token of ['a', 'b']) await a.ask(places(token));
     a.send([{ ...wait('x', { name: 'other' }) }]);
@@ -151,7 +151,7 @@ describe('a listing', () => {
     rig.checkRun();
   });
 
-  it('ends a page early when it is long, and goes on behind it', async () => {
+  it('ends a long page early, and continues after it', async () => {
     const { rig, a } = await alone();
     setLimits({ listPageBytesMax: 200 });
     const names = Array.from({ length: 20 }, (_, i) => `lock ${String(i).padStart(2, '0')}`);
@@ -170,7 +170,7 @@ describe('a listing', () => {
   });
 });
 
-it('holders and waiters are counted, and how long both took', async () => {
+it('holders and waiters are counted, with their hold and wait times', async () => {
   const { rig, a } = await alone();
   for (const token of ['a', 'b']) await a.ask(places(token, 2));
   a.send([wait('c', { mode: 'semaphore', limit: 2 }), wait('d', { mode: 'semaphore', limit: 2 })]);

@@ -32,7 +32,7 @@ import { Random } from '../sim/world/random.ts';
 import { Domain, Scheduler } from '../sim/world/scheduler.ts';
 import { SimClock } from '../sim/world/sim-clock.ts';
 import { checkStores } from '../sim/checks/store-audit.ts';
-import { type WorkerOp, opOfWords, type Said, saidOf } from './words.ts';
+import { type WorkerOp, opOfWords, type Said, parseResponse } from './words.ts';
 
 export const SLOTS = 64;
 export const REQUEST_TIMEOUT_MS = 8_000;
@@ -57,7 +57,7 @@ export class WorkerRig {
   readonly workers: RigWorker[] = [];
   /** All messages of all workers, oldest first. */
   readonly heard: Heard[] = [];
-  /** Makes what the workers that start from now on remember of their shard. */
+  /** Creates the ShardPositions for workers that are started from now on. */
   positionsOf: ((store: ShardStore, clock: Clock) => ShardPositions) | undefined;
   private readonly random: Random;
 
@@ -157,7 +157,7 @@ export class WorkerRig {
   }
 }
 
-/** The worker that should own the slot when `lanes` are the serving ones. */
+/** The worker that should own the slot when `workers` are the serving ones. */
 export function plannedWorker(slot: number, workers: readonly RigWorker[]): RigWorker {
   const names = workers.map(({ name }) => `${name}/0`);
   return workers[names.indexOf(ownerOf(slot, names)!)];
@@ -180,14 +180,14 @@ export class RigWorker {
   /** Simulates that the main thread of the process is blocked. */
   mainStands = false;
   private heartbeat = 0;
-  /** Final answers, by op id. */
+  /** Final responses, by op id. */
   readonly responses = new Map<number, Said>();
-  /** Answers that are not final. */
+  /** Responses that are not final. */
   readonly events: Said[] = [];
   readonly bounced: number[] = [];
   isDead = false;
   progress = 0;
-  private readonly hearers = new Map<number, (said: Said) => void>();
+  private readonly listeners = new Map<number, (said: Said) => void>();
   private readonly rig: WorkerRig;
   private readonly leases = new Set<string>();
   private readonly response = new OpResponse();
@@ -217,7 +217,7 @@ export class RigWorker {
       trailsRenewals: trail.trailsRenewals ?? false,
       cacheConnection: CACHE,
       randomHex: (bytes) => random.hex(bytes),
-      emit: (message) => this.hear(structuredClone(message)),
+      emit: (message) => this.receive(structuredClone(message)),
       onProgress: () => void this.progress++,
       mainHeartbeat: () => (this.mainStands ? this.heartbeat : ++this.heartbeat),
     });
@@ -247,7 +247,7 @@ export class RigWorker {
   }
 
   /**
-   * Sends ops in one batch and returns their ids. The front has heard announcements
+   * Sends ops in one batch and returns their ids. The front has seen announcements
    * up to `seen` and received the ops `ageMs` ago.
    */
   send(ops: readonly SlotOp[], seen = this.seen, ageMs = 0): number[] {
@@ -267,16 +267,16 @@ export class RigWorker {
     return ids;
   }
 
-  /** Calls `hear` with every answer to the op `id`. */
-  hearOf(id: number, hear: (said: Said) => void): void {
-    this.hearers.set(id, hear);
+  /** Calls `listener` with every response to the op `id`. */
+  hearOf(id: number, listener: (said: Said) => void): void {
+    this.listeners.set(id, listener);
   }
 
-  /** Sends one op and waits for its answer. */
+  /** Sends one op and waits for its response. */
   async ask(op: SlotOp): Promise<Said> {
     const [id] = this.send([op]);
     const responded = await this.rig.until(() => this.responses.has(id), 2 * REQUEST_TIMEOUT_MS, 0.5);
-    expect(responded, `${op.kind} ${op.name} at ${this.name} was not answered`).toBe(true);
+    expect(responded, `${op.kind} ${op.name} at ${this.name} got no response`).toBe(true);
     return this.responses.get(id)!;
   }
 
@@ -307,7 +307,7 @@ export class RigWorker {
     });
   }
 
-  private hear(message: WorkerMessage): void {
+  private receive(message: WorkerMessage): void {
     this.rig.heard.push({ ...message, by: this, at: this.rig.now });
     if (message.kind === 'owned' || message.kind === 'lost') {
       expect(message.announcement).toBe(this.seen + 1);
@@ -342,11 +342,11 @@ export class RigWorker {
       at += 8;
       while (at < end) {
         at = readResponse(bytes, at, this.response);
-        const said = saidOf(bytes, this.response, connection, this.rig.now);
-        expect(this.responses.has(said.id), `an answer to op ${said.id} after its last one`).toBe(false);
+        const said = parseResponse(bytes, this.response, connection, this.rig.now);
+        expect(this.responses.has(said.id), `a response to op ${said.id} after its last one`).toBe(false);
         if (said.status < FINAL_STATUS_MIN) this.events.push(said);
         else this.responses.set(said.id, said);
-        this.hearers.get(said.id)?.(said);
+        this.listeners.get(said.id)?.(said);
       }
     }
   }

@@ -24,7 +24,7 @@ function bound(token: string, more: Partial<WorkerOp> = {}): WorkerOp {
   return claim(token, { name: `lock of ${token}`, session: ID, ttlMs: 5_000, ...more });
 }
 
-/** The slots in the detail of an answer about a session, and their states. */
+/** The slots in the detail of a response about a session, and their states. */
 function slotsIn({ detail }: Said): Map<number, number> {
   const bytes = Buffer.from(detail, 'latin1');
   expect(bytes.length % 3).toBe(0);
@@ -37,7 +37,7 @@ async function held(a: RigWorker, name: string): Promise<boolean> {
   return (await a.ask({ kind: 'get', slot: SLOT, name })).places.length > 0;
 }
 
-describe('a session at its home', () => {
+describe('a session in its own slot', () => {
   it('is opened, joined, renewed, shown and ended', async () => {
     const { rig, a } = await alone();
     const opened = await a.ask(home('sessionOpen', { ttlMs: 5_000, owner: 'me' }));
@@ -74,7 +74,7 @@ describe('a session at its home', () => {
     rig.checkRun();
   });
 
-  it('runs out by itself, and is renewed without a commit', async () => {
+  it('expires, and is renewed without a commit', async () => {
     const { rig, a } = await alone();
     await a.ask(home('sessionOpen', { ttlMs: 1_000 }));
     const before = entries(rig);
@@ -91,7 +91,7 @@ describe('a session at its home', () => {
 });
 
 describe('the stub of a session', () => {
-  it('is made with the first claim, keeps all of them while it is renewed, and ends them in one effect', async () => {
+  it('is created with the first claim, keeps all claims while it is renewed, and ends them in one effect', async () => {
     const { rig, a } = await alone();
     expect(await a.ask(bound('a'))).toMatchObject({ status: 410, code: 'session_ended' });
     const first = await a.ask(bound('a', { flags: ['newStub', 'full'] }));
@@ -121,7 +121,7 @@ describe('the stub of a session', () => {
     rig.checkRun();
   });
 
-  it('ends with its claims when it is told to, to whom waits for one', async () => {
+  it('ends with its claims on request, and their locks go to the waiters', async () => {
     const { rig, a } = await alone();
     await a.ask(bound('a', { flags: ['newStub', 'events'], origin: 4, name: 'lock' }));
     await a.ask(bound('b'));
@@ -138,7 +138,7 @@ describe('the stub of a session', () => {
     rig.checkRun();
   });
 
-  it('gets its whole time again at a successor, and with it the claims that hang on it', async () => {
+  it('gets its full TTL again after a takeover, as do the claims bound to it', async () => {
     const { rig, workers } = await WorkerRig.resolved('a', 'b');
     const [a, b] = workers;
     const [slot] = a.served;
@@ -169,7 +169,7 @@ describe('an atomic batch', () => {
     fencingToken: count,
   });
 
-  it('is confirmed in one commit: what was pending is held from then on, with its whole time', async () => {
+  it('is confirmed in one commit, after which its claims are held with their full TTL', async () => {
     const { rig, a } = await alone();
     const tokens = ['a', 'b', 'c'];
     for (const token of tokens) expect(await a.ask(part(token))).toMatchObject({ status: 201 });
@@ -193,7 +193,7 @@ describe('an atomic batch', () => {
     rig.checkRun();
   });
 
-  it('of which one is missing is not confirmed, and nothing of it is left', async () => {
+  it('with a missing claim is not confirmed, and leaves nothing behind', async () => {
     const { rig, a } = await alone();
     await a.ask(part('a'));
     await a.ask(part('b'));
@@ -203,7 +203,7 @@ describe('an atomic batch', () => {
     rig.checkRun();
   });
 
-  it('that nobody confirms ends by itself', async () => {
+  it('expires if it is not confirmed', async () => {
     const { rig, a } = await alone();
     await a.ask(part('a'));
     const [waiting] = a.send([wait('x', { name: 'lock of a' })]);

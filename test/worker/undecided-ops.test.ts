@@ -46,8 +46,8 @@ function acquiresOf(batch: number): SlotOp[] {
   );
 }
 
-describe('ops that wait', () => {
-  it('come out as they went in, alone or as the rest of a batch', () => {
+describe('undecided ops', () => {
+  it('come out unchanged, whether queued singly or as the rest of a batch', () => {
     const step = fc.record({
       do: fc.constantFrom('add', 'adopt', 'adopt', 'take', 'take', 'leave', 'expire'),
       ops: fc.integer({ min: 1, max: 9 }),
@@ -111,7 +111,7 @@ describe('ops that wait', () => {
     );
   });
 
-  it('are taken over as a batch only when all of them may wait', () => {
+  it('are queued as a whole batch only if all of them may wait', () => {
     const undecided = new UndecidedOps(new Buffers());
     expect(undecided.addBatch(batchOf([opOf(1), opOf(2, 2, Kind.list), opOf(3)]), 0)).toBe(false);
     setLimits({ waitingOpsMax: 3 });
@@ -121,7 +121,7 @@ describe('ops that wait', () => {
     expect(undecided.add(opOf(5))).toBe(false);
   });
 
-  it('are answered in their order once the round has room again', async () => {
+  it('are decided in order once the round has space again', async () => {
     setLimits({ entryBytesMax: 9_000, waitingBatchBytesMin: 64 });
     const { rig, worker } = await serving(3);
     const ids: number[] = [];
@@ -139,7 +139,7 @@ describe('ops that wait', () => {
     rig.check();
   });
 
-  it('go back to the front when their slots are lost, also those of a whole batch', async () => {
+  it('return to the front when their slots are lost, including whole batches', async () => {
     setLimits({ waitingBatchBytesMin: 1, entryBytesMax: 9_000 });
     const { rig, worker } = await serving(4);
     worker.connection.partitioned = true;
@@ -157,7 +157,7 @@ describe('ops that wait', () => {
     rig.checkRun();
   });
 
-  it('are not those of a batch that was routed without knowing the latest: they go back before it is settled', async () => {
+  it('exclude a batch routed before the latest announcement, whose ops return before returnsDone', async () => {
     setLimits({ waitingBatchBytesMin: 1, entryBytesMax: 9_000 });
     const { rig, worker } = await serving(5);
     worker.connection.partitioned = true;
@@ -182,6 +182,6 @@ it('an acquire that is older than the request timeout takes no lock', async () =
   rig.check();
 });
 
-it('the bound is a part of a batch', () => {
+it('the minimum size for queueing without a copy is a fraction of a batch', () => {
   expect(LIMITS.waitingBatchBytesMin).toBeLessThanOrEqual(LIMITS.batchSealBytes / 4);
 });

@@ -1,6 +1,6 @@
 /**
- * Waits on one worker: who gets the lock and when, what the clients are told, and that
- * they are told nothing before it is committed.
+ * Waits on one worker: who gets the lock and when, which responses clients get, and that they get
+ * none before the commit.
  */
 import { describe, expect, it } from 'vitest';
 import { LIMITS, ttlPadMs } from '../../src/platform/limits.ts';
@@ -18,7 +18,7 @@ import {
 } from './attached-clients-rig.ts';
 
 describe('a wait', () => {
-  it('is told its place, and gets the lock in the very commit that frees it', async () => {
+  it('gets its position, and is granted the lock in the commit that frees it', async () => {
     const { rig, a } = await alone();
     await a.ask(claim('first'));
     const [second] = a.send([wait('second')]);
@@ -49,7 +49,7 @@ describe('a wait', () => {
     rig.checkRun();
   });
 
-  it('is served in the order in which it came, one commit each', async () => {
+  it('is served in order of arrival, with one commit each', async () => {
     const { rig, a } = await alone();
     await a.ask(claim('0'));
     const ids = Array.from({ length: 50 }, (_, i) => a.send([wait(`${i + 1}`)])[0]);
@@ -67,7 +67,7 @@ describe('a wait', () => {
     rig.checkRun();
   });
 
-  it('gets the lock when the claim before it runs out, and loses it by its own time', async () => {
+  it('gets the lock when the previous claim expires, and then expires by its own TTL', async () => {
     const { rig, a } = await alone();
     const first = await a.ask(claim('first', { ttlMs: 1_000 }));
     const [second] = a.send([wait('second', { ttlMs: 1_000 })]);
@@ -82,7 +82,7 @@ describe('a wait', () => {
     rig.checkRun();
   });
 
-  it('that is over is told who holds the lock', async () => {
+  it('that times out reports the holder', async () => {
     const { rig, a } = await alone();
     await a.ask(claim('first'));
     const [second] = a.send([wait('second', { waitMs: 700 })]);
@@ -94,14 +94,14 @@ describe('a wait', () => {
     expect(said).toMatchObject({ status: 409, code: 'wait_timeout', sections: ['holder', 'queue'] });
     expect(said).toMatchObject({ owner: 'first', fencingToken: 1, retryAfterMs: LIMITS.retryAfterMs });
     expect(said.expiresInMs).toBeGreaterThan(29_000);
-    // The place in the queue is free.
+    // The position in the queue is free.
     const [third] = a.send([wait('third')]);
     await rig.run(20);
     expect(a.events.at(-1)).toMatchObject({ id: third, status: 100, queueLength: 1 });
     rig.checkRun();
   });
 
-  it('that is cancelled ends at once, and its place is free', async () => {
+  it('that is cancelled ends at once and leaves the queue', async () => {
     const { rig, a } = await alone();
     await a.ask(claim('first'));
     const op = wait('second');
@@ -120,7 +120,7 @@ describe('a wait', () => {
     rig.checkRun();
   });
 
-  it('that won against its cancel is held', async () => {
+  it('that is granted before its cancel holds the lock', async () => {
     const { rig, a } = await alone();
     await a.ask(claim('first'));
     const op = wait('second');
@@ -133,7 +133,7 @@ describe('a wait', () => {
     rig.checkRun();
   });
 
-  it('of a client that is gone is not granted, and keeps its place for a while', async () => {
+  it('of a disconnected client is not granted, and keeps its position for a while', async () => {
     const { rig, a } = await alone();
     await a.ask(claim('first'));
     const [second] = a.send([wait('second', { connection: 9 })]);
@@ -149,7 +149,7 @@ describe('a wait', () => {
     rig.checkRun();
   });
 
-  it('of a client that comes back by another connection in time has its place', async () => {
+  it('of a client that reconnects in time keeps its position', async () => {
     const { rig, a } = await alone();
     await a.ask(claim('first'));
     a.send([wait('second', { connection: 9 })]);
@@ -165,8 +165,8 @@ describe('a wait', () => {
   });
 });
 
-describe('nothing is told before it is committed', () => {
-  it('neither a place in the queue nor a grant', async () => {
+describe('nothing is reported before it is committed', () => {
+  it('neither a queue position nor a grant', async () => {
     const { rig, a } = await alone();
     await a.ask(claim('first'));
     let go = holdUp(a);
@@ -186,7 +186,7 @@ describe('nothing is told before it is committed', () => {
     rig.checkRun();
   });
 
-  it('and the time in which it must be told counts from the grant', async () => {
+  it('and the request timeout counts from the grant', async () => {
     const { rig, a } = await alone();
     await a.ask(claim('first'));
     const [second] = a.send([wait('second')]);
@@ -200,14 +200,14 @@ describe('nothing is told before it is committed', () => {
     expect(a.responses.get(second)).toMatchObject({ code: 'outcome_unknown' });
     go();
     await rig.run(100);
-    // The claim was granted: a repeated request proves it.
+    // The claim was granted: a retry proves it.
     expect(await a.ask(claim('second'))).toMatchObject({ status: 200 });
     rig.checkRun();
   });
 });
 
 describe('a round that is lost', () => {
-  it('leaves a grant unknown and ends every other wait once', async () => {
+  it('reports a grant as unknown, and ends every other wait once', async () => {
     const { rig, a } = await alone();
     await a.ask(claim('first'));
     const [second] = a.send([wait('second')]);
@@ -224,7 +224,7 @@ describe('a round that is lost', () => {
     rig.checkRun();
   });
 
-  it('ends in the same order for who comes back', async () => {
+  it('keeps the order for clients that reattach', async () => {
     const { rig, a } = await alone();
     await a.ask(claim('first'));
     const waits = ['second', 'third', 'fourth'].map((token) => new Wait(rig, wait(token)));
@@ -280,13 +280,13 @@ describe('many waiters of a shared lock', () => {
     return { rig, a, ids, other, commits };
   }
 
-  it('come in with one commit', async () => {
+  it('are granted in one commit', async () => {
     const { rig, a, ids } = await letIn();
     expect(new Set(ids.map((id) => a.responses.get(id)!.at)).size).toBe(1);
     rig.checkRun();
   });
 
-  it('come in bit by bit when an entry has no room for all, other ops in between', async () => {
+  it('are granted in steps if they do not fit into one entry, with other ops in between', async () => {
     setLimits({ entryBytesMax: 8 * 1024 });
     const { rig, a, ids, other, commits } = await letIn();
     expect(commits).toBeGreaterThan(1);
@@ -297,7 +297,7 @@ describe('many waiters of a shared lock', () => {
   });
 });
 
-it('acquires are refused while the store is short of room, waits that come back are not', async () => {
+it('while the store is low on space, new acquires are rejected but resumed waits are not', async () => {
   const { rig, workers } = await WorkerRig.resolved('a', 'b');
   const [a, b] = workers;
   const [slot] = a.served;

@@ -10,7 +10,7 @@ import { alone, claim, holdUp, loseNext, PEER, release, SLOT, wait, watch } from
 const NOBODY = 0xffff_ffff;
 
 describe('a watch', () => {
-  it('is told the state at once, and every later one', async () => {
+  it('gets the state at once, and every later state', async () => {
     const { rig, a } = await alone();
     const [id] = a.send([watch()]);
     await rig.run(20);
@@ -38,7 +38,7 @@ describe('a watch', () => {
     rig.checkRun();
   });
 
-  it('is told of many changes in one round once, and of none before the round is committed', async () => {
+  it('gets one state for many changes in a round, and only after the commit', async () => {
     const { rig, a } = await alone();
     const ids = a.send([watch(), watch({ connection: 2 })]);
     await rig.run(20);
@@ -59,7 +59,7 @@ describe('a watch', () => {
     rig.checkRun();
   });
 
-  it('ends by its cancel alone, which has an answer of its own', async () => {
+  it('ends only by its cancel, which gets a separate response', async () => {
     const { rig, a } = await alone();
     const op = watch();
     const [id] = a.send([op]);
@@ -74,7 +74,7 @@ describe('a watch', () => {
     rig.checkRun();
   });
 
-  it('of a client that is gone is forgotten', async () => {
+  it('of a disconnected client is removed', async () => {
     const { rig, a } = await alone();
     a.send([watch({ connection: 9 })]);
     await rig.run(20);
@@ -86,7 +86,7 @@ describe('a watch', () => {
     rig.checkRun();
   });
 
-  it('hears that its slot moves, with the round that gives it away, and never of what was lost', async () => {
+  it('gets `moving` with the round that hands its slot over, and never an uncommitted state', async () => {
     const { rig, workers } = await WorkerRig.resolved('a', 'b');
     const [a, b] = workers;
     const [slot] = a.served;
@@ -115,7 +115,7 @@ describe('a watch', () => {
     rig.checkRun();
   });
 
-  it('by many is told bit by bit, everybody the last state', async () => {
+  it('by many clients is updated in steps, and each gets the latest state', async () => {
     const { rig, a } = await alone();
     setLimits({ roundWatchBytesMax: 500 });
     const ids = Array.from({ length: 100 }, (_, i) => a.send([watch({ connection: i + 10 })])[0]);
@@ -134,10 +134,10 @@ describe('a watch', () => {
   });
 });
 
-describe('who holds a claim and wants to hear', () => {
+describe('a holder that subscribed to events', () => {
   const OPEN = { flags: ['events'], origin: 12, connection: 12 } as const;
 
-  it('hears that it ran out', async () => {
+  it('is notified when its claim expires', async () => {
     const { rig, a } = await alone();
     await a.ask(claim('first', { ttlMs: 1_000, ...OPEN }));
     await rig.run(1_200);
@@ -146,7 +146,7 @@ describe('who holds a claim and wants to hear', () => {
     rig.checkRun();
   });
 
-  it('hears that somebody waits, and of a forced end, by way of the process that it is at', async () => {
+  it('is notified of a waiter and of a forced release, through the process that it is connected to', async () => {
     const { rig, a } = await alone();
     const forwarded = { flags: ['events', 'forwarded'], origin: 12, connection: PEER } as const;
     await a.ask(claim('first', forwarded));
@@ -161,7 +161,7 @@ describe('who holds a claim and wants to hear', () => {
     rig.checkRun();
   });
 
-  it('hears nothing of a loss that is not committed', async () => {
+  it('is not notified of a loss that is not committed', async () => {
     const { rig, a } = await alone();
     await a.ask(claim('first', OPEN));
     loseNext(rig, a);
@@ -172,7 +172,7 @@ describe('who holds a claim and wants to hear', () => {
     rig.checkRun();
   });
 
-  it('a name is told without its namespace', async () => {
+  it("gets the lock's name without its namespace", async () => {
     const { rig, a } = await alone();
     const name = 'team\0lock';
     await a.ask(claim('first', { ...OPEN, name }));

@@ -1,4 +1,4 @@
-/** Builds ops for a worker from plain objects, and converts answers to plain objects. */
+/** Builds ops for a worker from plain objects, and converts responses to plain objects. */
 import { codeOfWire } from '../../src/platform/errors.ts';
 import { MODE_NAMES, type Op } from '../../src/platform/op.ts';
 import { type OpResponse, readClaimEntry, Section } from '../../src/protocol/binary/response.ts';
@@ -9,13 +9,16 @@ import { opOf, type OpWords } from '../lock/op-words.ts';
 /** Use each `name` with only one slot. */
 export type WorkerOp = OpWords & { readonly slot: number };
 
-export interface PlaceSaid {
+export interface ParsedHolder {
   readonly owner: string;
   readonly fencingToken: number;
   readonly expiresInMs: number;
 }
 
-/** An answer of any kind. If a section is missing, its fields still have the values of an earlier answer. */
+/**
+ * A response of any kind. If a section is missing, its fields still have the values of an earlier
+ * response.
+ */
 export interface Said {
   readonly id: number;
   readonly connection: number;
@@ -35,7 +38,7 @@ export interface Said {
   readonly token: string;
   readonly session: string;
   readonly detail: string;
-  readonly places: readonly PlaceSaid[];
+  readonly places: readonly ParsedHolder[];
   readonly at: number;
 }
 
@@ -48,8 +51,13 @@ export function opOfWords(words: WorkerOp): Op {
   return op;
 }
 
-/** Converts `answer`, which was just read from `source`, to a plain object. */
-export function saidOf(source: ByteSource, response: OpResponse, connection: number, at: number): Said {
+/** Converts `response`, which was just read from `source`, to a plain object. */
+export function parseResponse(
+  source: ByteSource,
+  response: OpResponse,
+  connection: number,
+  at: number,
+): Said {
   const { sections } = response;
   const text = (bytes: Uint8Array, from: number, length: number): string =>
     Buffer.from(bytes.subarray(from, from + length)).toString('latin1');
@@ -78,7 +86,7 @@ export function saidOf(source: ByteSource, response: OpResponse, connection: num
     detail:
       sections & Section.detail ? text(response.detailBytes, response.detailAt, response.detailLength) : '',
   };
-  const places: PlaceSaid[] = [];
+  const places: ParsedHolder[] = [];
   const isState = (sections & Section.state) !== 0;
   for (let next = response.entriesAt, i = 0; isState && i < response.holderCount; i++) {
     next = readClaimEntry(source, next, source.length, response);

@@ -5,16 +5,16 @@
  *   checkpoint := chunk+
  *   chunk      := version:u8 flags:u8 slot:varint counter:varint index:varint record* crc32:u32
  *   record     := head:u8 body                          head = kind | flags
- *   claim, waiter, delay := number:varint claim          a lock's in this order, each by number
+ *   claim, waiter, delay := number:varint claim          per lock in this order, sorted by number
  *   stub       := number:varint stub                     a session, or the stub of one or of a batch
- *   left       := leftMs:varint                          time left of the record before; handover only
- *   joined     := slot:varint                            a slot of the session before
+ *   left       := leftMs:varint                          the previous record's time left; handover only
+ *   joined     := slot:varint                            a slot of the previous session
  *   ended, keyed := ageMs:varint low:u32 high:u32        each oldest first
  *   sum        := claims:varint ended:varint             last record of the last chunk
  *
  * Sessions and stubs come before the rows that are bound to them.
  *
- * The reader detects a missing, damaged, repeated or foreign chunk.
+ * The reader detects a missing, damaged, duplicated or foreign chunk.
  */
 import { crc32 } from 'node:zlib';
 import { LIMITS } from '../../platform/limits.ts';
@@ -71,8 +71,8 @@ export function readCheckpoint(chunks: readonly Uint8Array[], visitor: Checkpoin
     const reader = openChunk(chunks[index], index === chunks.length - 1);
     const slot = reader.varint('slot', 0, SLOT_MAX);
     const counter = reader.varint('counter', 0, Number.MAX_SAFE_INTEGER);
-    const place = reader.varint('index', 0, CHUNK_INDEX_MAX);
-    if (place !== index) reader.fail(`expected chunk ${index}, found chunk ${place}`);
+    const stored = reader.varint('index', 0, CHUNK_INDEX_MAX);
+    if (stored !== index) reader.fail(`expected chunk ${index}, found chunk ${stored}`);
     if (index === 0) {
       totals.slot = slot;
       totals.counter = counter;
@@ -161,7 +161,7 @@ function readRecord(reader: ByteReader, totals: Totals, visitor: CheckpointVisit
   }
 }
 
-/** The kinds of records that `left` may follow, and those that `joined` may follow. */
+/** The kinds of records that `left` may follow, and the kinds that `joined` may follow. */
 const HAVE_TIMES: readonly number[] = [RecordKind.claim, RecordKind.delay, RecordKind.stub];
 const HAVE_SLOTS: readonly number[] = [RecordKind.stub, RecordKind.left, RecordKind.joined];
 

@@ -4,7 +4,7 @@
  *
  * Sessions and stubs come before the rows that are bound to them. Every chunk names
  * its state and its index, and no record spans two chunks. So the reader detects a
- * missing, damaged, repeated or foreign chunk.
+ * missing, damaged, duplicated or foreign chunk.
  */
 import { crc32 } from 'node:zlib';
 import { ttlPadMs } from '../../platform/limits.ts';
@@ -58,7 +58,7 @@ class ChunkWriter {
     this.begin();
   }
 
-  /** Returns a writer with room for one more record. */
+  /** Returns a writer with space for one more record. */
   record(): ByteWriter {
     if (this.writer.at > this.full) {
       this.seal(0);
@@ -182,7 +182,7 @@ function putEnded(chunks: ChunkWriter, kind: number, ended: EndedTokens, table: 
  * counted from `now` (monotonic ms), so they may be remembered too long but never too
  * short.
  *
- * @param direct the slot was handed to this very owner, and nothing happened since:
+ * @param direct the slot was handed directly to this owner, and nothing happened since:
  *   claims keep the time that they had left, counted from `now`. No other owner may use
  *   these times, because an owner in between may have renewed the claims
  * @throws JournalError; the slot must not be used then

@@ -69,7 +69,7 @@ export class ByteWriter {
     this.at = at + length;
   }
 
-  /** The same from a view, which is faster. */
+  /** Like `copy`, but from a DataView, which is faster. */
   copyWords(from: DataView, fromAt: number, length: number): void {
     this.at = copyWords(from, fromAt, length, this.view, this.at);
   }
@@ -108,7 +108,7 @@ export class ByteReader {
   /** Reads an integer from `min` to `max`. It must be encoded with the fewest possible bytes. */
   varint(what: string, min: number, max: number): number {
     const { bytes, at } = this;
-    // Nearly all have up to four bytes.
+    // Nearly all varints have at most four bytes.
     if (at + 4 > this.end) return this.anyVarint(what, min, max);
     let last = bytes[at];
     let value = last & 0x7f;

@@ -18,7 +18,7 @@ import { stubKindOf } from '../transitions.ts';
 const REASONS = ['', 'released', 'expired', 'forced', 'session_ended'] as const;
 const WITHDRAW_REASONS = ['', 'released', 'cancelled', 'wait_timeout', 'lost'] as const;
 const NAMESPACE_END = 0;
-const text = new TextDecoder();
+const decoder = new TextDecoder();
 
 export interface ClaimDescription {
   /** Absent: the default namespace. */
@@ -217,7 +217,7 @@ function stateName(state: SessionSlot): string {
 }
 
 function slice(claim: ClaimRecord, at: number, length: number): string {
-  return text.decode(claim.bytes.subarray(at, at + length));
+  return decoder.decode(claim.bytes.subarray(at, at + length));
 }
 
 function hex(word: number): string {

@@ -1,13 +1,16 @@
-/** Effects that were copied out of journal entries. They form entries again, so they are replayed as any others. */
+/**
+ * Effects that were copied out of journal entries. They are stored as entries again, so the normal
+ * replay applies them.
+ */
 import { copyWords, viewOf } from '../../platform/byte-ranges.ts';
 import { type Effect, ENTRY_VERSION } from './effects.ts';
 
-/** Each entry has twice the room of the one before, so a short list stays small. */
+/** Entries grow with the list, so a short list stays small. */
 const ENTRY_BYTES_MIN = 512;
 const ENTRY_BYTES_MAX = 64 * 1024;
 
 export class EffectList {
-  /** Of all effects. */
+  /** Total size of the effects. */
   bytes = 0;
   private readonly full: Uint8Array[] = [];
   private open: DataView | undefined;
@@ -26,8 +29,8 @@ export class EffectList {
 
   private begin(length: number): void {
     if (this.open !== undefined) this.full.push(new Uint8Array(this.open.buffer, 0, this.at));
-    const room = Math.min(ENTRY_BYTES_MAX, Math.max(ENTRY_BYTES_MIN, this.bytes));
-    this.open = new DataView(new ArrayBuffer(Math.max(room, 1 + length)));
+    const size = Math.min(ENTRY_BYTES_MAX, Math.max(ENTRY_BYTES_MIN, this.bytes));
+    this.open = new DataView(new ArrayBuffer(Math.max(size, 1 + length)));
     this.open.setUint8(0, ENTRY_VERSION);
     this.at = 1;
   }

@@ -75,16 +75,16 @@ const KIND_BITS = 0x0f;
 const HEAD_BYTES_MAX = 1 + 3 + 8;
 const EFFECT_ONE_MAX = HEAD_BYTES_MAX + CLAIM_BYTES_MAX;
 
-/** The most bytes of the effect when a waiter is granted or leaves, or when a claim expires. */
+/** The maximum size of the effect for a waiter that is granted or leaves, or for a claim that expires. */
 export const SHORT_EFFECT_BYTES_MAX = HEAD_BYTES_MAX + 4 + 8;
 
 /** The most bytes that one op appends itself: the stub of a session, the stub of a batch, and a claim. */
 export const OWN_BYTES_MAX = EFFECT_ONE_MAX + 2 * (HEAD_BYTES_MAX + STUB_BYTES_MAX);
 
 /**
- * The room that one op needs: its own effects, and the ends of an expired claim,
+ * The space that one op needs: its own effects, and the ends of an expired claim,
  * session, batch and delay. There may be thousands of other expired claims and
- * waiting clients. They are handled while there is room, the rest later.
+ * waiting clients. They are handled while there is space, and the rest later.
  */
 export const EFFECT_BYTES_MAX = OWN_BYTES_MAX + 4 * SHORT_EFFECT_BYTES_MAX;
 
@@ -94,7 +94,7 @@ export class EffectWriter extends ByteWriter {
   readonly headroom: number;
   /** Number of effects in the entry. */
   count = 0;
-  /** Gets every effect as well; undefined: there is no audit trail. */
+  /** Also receives every effect; undefined: there is no audit trail. */
   readonly trail: TrailWriter | undefined;
   /** Whether renewals of claims that change nothing are effects too. */
   readonly hasAllRenewals: boolean;
@@ -118,11 +118,11 @@ export class EffectWriter extends ByteWriter {
    * Bytes that may still be appended. The caller decides an op only if at least
    * EFFECT_BYTES_MAX are left.
    */
-  room(): number {
+  bytesLeft(): number {
     return this.bytes.length - this.at;
   }
 
-  /** The next effects come from this op; undefined: from none. */
+  /** Sets the op that causes the next effects; undefined: no request causes them. */
   begins(op: Op | undefined): void {
     if (this.trail !== undefined) this.trail.op = op;
   }
@@ -231,7 +231,7 @@ export class EffectWriter extends ByteWriter {
 
   private begin(head: number, slot: Slot, number: number, bytes: number): void {
     // A typed array silently ignores writes past its end.
-    if (this.bytes.length - this.at < bytes) throw new RangeError('the entry has no room for an effect');
+    if (this.bytes.length - this.at < bytes) throw new RangeError('the entry has no space for an effect');
     this.count++;
     this.u8(head);
     this.varint(slot.number);
@@ -241,7 +241,7 @@ export class EffectWriter extends ByteWriter {
 
 /** One effect that was read. One object is reused as a cursor over an entry. */
 export class Effect extends ClaimRecord {
-  /** Where all of it is in `bytes`. */
+  /** The range of the whole effect in `bytes`. */
   at = 0;
   end = 0;
   kind = 0;
@@ -351,7 +351,7 @@ function readCleared(flags: number, headAt: number): void {
   effect.principalAt = reader.skip(effect.principalLength);
 }
 
-/** Refuses flags that this version does not know. */
+/** Rejects flags that this version does not know. */
 function rejectFlags(flags: number, headAt: number): void {
   if (flags !== 0) reader.fail('the effect has flags of a later version', headAt);
 }

@@ -44,7 +44,7 @@ export const MoreFlag = {
   stub: 0x20,
   /** The claim is a pending part of an atomic batch. */
   batch: 0x40,
-  /** Reserved for a later version. Readers of version 1 refuse it. */
+  /** Reserved for a later version. Readers of version 1 reject it. */
   reserved: 0x80,
 } as const;
 

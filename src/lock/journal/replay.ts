@@ -73,7 +73,7 @@ export function replayEntry(
 /**
  * Starts the full TTL of every unarmed claim, session and stub, and every lock
  * delay, at `now` (monotonic ms). The TTL starts again because the former owner may
- * have answered a renewal that is not in the journal. Rows of a slot that was
+ * have confirmed a renewal that is not in the journal. Rows of a slot that was
  * handed over keep the time that they had left. Waiters have LIMITS.reattachMs to
  * come back. `visit` schedules each row that has its own time.
  *

@@ -30,7 +30,7 @@ const RECORD_BYTES_MAX =
   LIMITS.tokenBytesMax +
   LIMITS.reasonBytesMax;
 
-/** Bytes in front of the id of a session that are lower than any in a namespace. */
+/** The highest marker byte that precedes a session id. Every byte of a namespace is higher. */
 const MARK_MAX = 0x03;
 
 const WITHDRAWN = {
@@ -41,14 +41,14 @@ const WITHDRAWN = {
 } as const;
 
 /**
- * Collects the records of one shard. `take` returns those for the next commit. One
- * effect can end so many claims that their records don't fit into one entry: the others
- * follow with the next commits.
+ * Collects the records of one shard. `take` returns the records for the next commit. One effect
+ * can end so many claims that their records don't fit into one entry: the remaining records follow
+ * with later commits.
  */
 export class TrailWriter {
   /** Whether renewals that change nothing are effects too, so that they leave a trace. */
   readonly hasAllRenewals: boolean;
-  /** The op that is being decided; undefined: something happens without a request. */
+  /** The op that is being decided; undefined: no request causes the current effects. */
   op: Op | undefined;
   private out = newBuffer();
   /** The buffer of the last entry, which the store may still read. */
@@ -60,19 +60,19 @@ export class TrailWriter {
     this.hasAllRenewals = hasAllRenewals;
   }
 
-  /** More records wait than the next commit can carry. */
+  /** True if more records are pending than the next commit can carry. */
   get isBehind(): boolean {
     return this.full.length > 0;
   }
 
-  /** False: nothing more should be decided before some entries have left. */
+  /** False: no more ops may be decided until some entries have been sent. */
   get hasCapacity(): boolean {
     return this.full.length < LIMITS.trailEntriesMax;
   }
 
   /**
-   * Returns the next entry, or undefined if there are no records. It is valid until the
-   * second next call.
+   * Returns the next entry, or undefined if there are no records. The entry stays valid until the
+   * call after the next.
    *
    * @param now monotonic ms
    */
@@ -132,7 +132,7 @@ export class TrailWriter {
     this.write(slot, row, TrailKind.withdrawn, 0, WITHDRAWN[reason]);
   }
 
-  /** `op` says who did it and why. */
+  /** `op` has the principal and the reason of the forced release. */
   cleared(slot: Slot, row: number, onlyThis: boolean, op: Op): void {
     this.writeEach(slot, onlyThis ? [row] : [...holdersOf(slot, row)], (one, unfinished) =>
       this.write(slot, one, TrailKind.forced, grantedAt(slot, one), TrailWhy.none, unfinished, op),
@@ -144,7 +144,7 @@ export class TrailWriter {
     else this.write(slot, row, TrailKind.sessionOpened, slot.claims.ttlMs(row));
   }
 
-  /** What hangs on a stub ends with it. */
+  /** The claims and waiters that are bound to a stub end with it. */
   closed(slot: Slot, row: number, reason: EndReason): void {
     const { claims } = slot;
     const isExpired = reason === EndReason.expired;
@@ -162,7 +162,7 @@ export class TrailWriter {
     });
   }
 
-  /** From now on clients see the claims of the batch. */
+  /** The batch's claims become visible to clients, so they are recorded as granted now. */
   confirmed(slot: Slot, row: number): void {
     this.writeEach(slot, boundRowsOf(slot, row), (one, unfinished) =>
       this.write(slot, one, TrailKind.granted, slot.claims.effectiveTtlMs(one), TrailWhy.none, unfinished),
@@ -284,14 +284,14 @@ function newBuffer(): ByteWriter {
   return new ByteWriter(new Uint8Array(LIMITS.trailEntryBytesMax + RECORD_BYTES_MAX), HEAD_BYTES);
 }
 
-/** When the claim was granted, as a record has it. */
+/** The claim's grant time, encoded as in a record. */
 function grantedAt({ claims, servedFrom }: Slot, row: number): number {
   if (claims.fencingToken(row) <= servedFrom) return GRANT_UNKNOWN;
   const at = claims.grantedAt(row);
   return at === 0 ? JUST_GRANTED : at / TRAIL_CLOCK_MS;
 }
 
-/** Where the id of a session begins in the key of its stub: behind the namespace and the mark. */
+/** Where the id of a session begins in the key of its stub: after the namespace and the mark. */
 function idOffset({ claims }: Slot, stub: number): number {
   const from = claims.keyAt(stub);
   let at = from;

@@ -1,8 +1,8 @@
 /**
- * Reads the entries of the audit trail. An effect in the journal doesn't tell who had
- * the lock that it ends: that stood in the state, which has changed since. So each
- * commit also carries records that tell everything, under a key of their own
- * (docs/internals/journal.md, "Entries of the audit trail").
+ * Reads the entries of the audit trail. A journal effect that ends a claim doesn't identify the
+ * holder: that was in the slot's state, which has changed since. So each commit also carries
+ * self-contained records under a separate key (docs/internals/journal.md, "Entries of the audit
+ * trail").
  *
  *   entry  := version:u8 time:u32 timeHigh:u32 clock:u32 record*
  *   record := head:u8 slot:varint number:varint [body]        head = kind | flags; no body for `none`
@@ -10,8 +10,7 @@
  *             [limit:varint] [why:u8] [sessionLength:u8] [reasonLength:varint] [byLength:u8] [addressLength:u8]
  *             key owner principal session reason by address
  *
- * Every effect has a record, if only one of kind `none`. So it is noticed when some are
- * missing.
+ * Every effect has a record, if only one of kind `none`. A reader can therefore detect missing records.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import { Mode } from '../../platform/op.ts';
@@ -39,12 +38,12 @@ export type TrailKind = (typeof TrailKind)[keyof typeof TrailKind];
 export const TrailWhy = {
   none: 0,
   waited: 1,
-  /** It ended with its session. */
+  /** The claim or wait ended with its session. */
   session: 2,
   released: 3,
   cancelled: 4,
   timedOut: 5,
-  /** Nobody came back for it after a takeover. */
+  /** The waiter's client did not reattach after a takeover. */
   lost: 6,
   ended: 7,
   expired: 8,
@@ -68,9 +67,9 @@ export const TrailMore = {
   address: 0x40,
 } as const;
 
-/** The value of an end whose claim an earlier owner of the slot granted. */
+/** The grant time recorded for a claim that an earlier owner of the slot granted. */
 export const GRANT_UNKNOWN = 0;
-/** The value of an end that came before the grant was in the store. */
+/** The grant time recorded for a claim that ended before its grant was committed. */
 export const JUST_GRANTED = 1;
 
 /** One record that was read. One object is reused as a cursor over an entry. */
@@ -82,7 +81,7 @@ export class TrailRecord {
   slot = 0;
   number = 0;
   isUnfinished = false;
-  /** Of a waiter: its number in the queue. */
+  /** For a waiter: its number in the queue. */
   fencingToken = 0;
   /** For granted, renewed, queued and sessionOpened. */
   ttlMs = 0;
@@ -109,7 +108,7 @@ const reader = new ByteReader(record.bytes, 0, 0);
 
 /**
  * Calls `visit` with each record of an entry, which is valid only during the call.
- * The texts stand one after another from `keyAt` on, in the order of their lengths.
+ * The strings are consecutive from `keyAt` on, in the order of their length fields.
  *
  * @throws JournalError after `visit` got all records before the malformed one
  */

@@ -1,17 +1,14 @@
 /**
  * Memory for the rows of several slots: blocks in one ArrayBuffer. SLOTS_PER_ARENA
  * slots share an arena. With one arena for each slot there would be thousands of
- * arenas and views, which do not fit into the CPU cache; with shared ones there are
- * some hundred.
+ * arenas and views, which do not fit into the CPU cache; with shared ones there are about a hundred.
  *
- * Row ids are offsets in units of 8 bytes, plus `base`. A block keeps its place and
- * size class as long as the arena lives. When a large arena is empty, its memory is
- * released and `base` moves past all its ids. So an old id (of a timer or an answer
- * under way) never refers to a later row.
+ * Row ids are offsets in units of 8 bytes, plus `base`. A block keeps its position and size class
+ * as long as the arena lives. When a large arena is empty, its memory is released and `base` moves
+ * past all its ids. So an old id (of a timer or a response in flight) never refers to a later row.
  *
- * A block that belonged to one table may later belong to another, so check with
- * `tableOf` whose row an id is. A timer belongs to the block: it serves the row
- * that is there when it fires.
+ * A block that belonged to one table may later belong to another, so use `tableOf` to find the
+ * table of a row id. A timer belongs to the block: it serves the row that is there when it fires.
  */
 import { BLOCK_CLASSES, classOf, unitsOf } from './block-classes.ts';
 import { EndedTokens } from './ended-tokens.ts';
@@ -38,11 +35,11 @@ const UNITS_MIN = 128;
  * on average, not 28 %.
  */
 const DOUBLING_UNITS_MAX = 1_024;
-/** What `reserve` adds, because the rows to come are not quite like those that are there. */
+/** The margin that `reserve` adds, because future rows may be larger than the existing ones. */
 const RESERVED_SHARE = 1.02;
 /** An arena larger than this is released when it is empty: 64 KiB. */
 const KEPT_UNITS_MAX = 8_192;
-/** Ids have 31 bits. When `base` reaches this value, arenas are never released any more. */
+/** Ids have 31 bits. When `base` reaches this value, arenas are no longer released. */
 const BASE_MAX = 2 ** 30;
 
 const NO_ARENA = new ArrayBuffer(RESERVED_UNITS * 8);
@@ -87,7 +84,7 @@ export class Arena extends RowIndex {
     return this.tables++;
   }
 
-  /** True when it takes no more tables. */
+  /** True if no more tables can be added. */
   get isFull(): boolean {
     return this.tables === SLOTS_PER_ARENA;
   }
@@ -97,7 +94,7 @@ export class Arena extends RowIndex {
     return (this.ended ??= new EndedTokens(keepMs, SLOTS_PER_ARENA));
   }
 
-  /** The clients that hear of the loss of claims. */
+  /** The clients that are notified when claims are lost. */
   get listeners(): Listeners {
     return (this.listenerTable ??= new Listeners());
   }
@@ -176,10 +173,11 @@ export class Arena extends RowIndex {
   }
 
   /**
-   * Makes room at once for `times` as much as there is now. Growing step by step would copy
-   * each row of a large arena some four times.
+   * Allocates capacity for `times` the current content in one step. Growing gradually would copy
+   * each row of a large arena about four times.
    *
-   * @param growth by what factor the rows may grow after that: room that is never written costs no memory
+   * @param growth a further factor for later growth of the rows; pages that are never written cost
+   *   no memory
    */
   reserve(times: number, growth = 1): void {
     const units = Math.ceil(this.top * times * growth * RESERVED_SHARE);

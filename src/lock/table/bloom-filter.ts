@@ -15,7 +15,10 @@ const ENTRIES_PER_BLOCK = 4;
 /** An empty filter that must stay empty. */
 export const NO_FILTER: Int32Array = new Int32Array(BLOCK_WORDS);
 
-/** Returns an empty filter in which each generation takes at least `entries`. Reuses `old` if it has the right size. */
+/**
+ * Returns an empty filter in which each generation takes at least `entries`. Reuses `old` if it
+ * has the right size.
+ */
 export function emptyFilter(entries: number, old: Int32Array): Int32Array {
   let blocks = 4;
   while (blocks * ENTRIES_PER_BLOCK < entries) blocks *= 2;

@@ -1,8 +1,7 @@
 /**
- * Stores the claims of one slot as rows of variable size in an ArrayBuffer. So the
- * garbage collector sees only a few thousand objects for ten million claims. Waiters,
- * sessions, stubs and lock delays are rows as well (row-kinds.ts). row-fields.ts
- * describes the layout of a row.
+ * Stores the claims of one slot as rows of variable size in an ArrayBuffer. So the garbage
+ * collector sees only a few thousand objects for ten million claims. Waiters, sessions, stubs and
+ * lock delays are rows as well (row-kinds.ts). row-layout.ts describes the layout of a row.
  *
  * The key of a lock finds only the first row of that lock. All its other rows, and all
  * stubs, are found by their numbers. A timer that was set for an earlier row of a block
@@ -120,7 +119,7 @@ export class ClaimTable extends RowFields {
     return row !== 0 && this.hash(row) === (hash | 0) ? row : 0;
   }
 
-  /** `indexed` is what the index finds the row by: the hash of its key or its number. */
+  /** `indexed` is the row's index key: the hash of its key or its number. */
   private findNumber(indexed: number, fencingToken: number): number {
     const { arena } = this;
     const { cells, mask } = arena;
@@ -170,9 +169,9 @@ export class ClaimTable extends RowFields {
    * `byNumber`, the table must not contain the key yet.
    */
   insert(from: ClaimSource, number: number, ttlMs: number, flags = 0, stub = 0, batch = 0): number {
-    const texts = from.keyLength + from.tokenLength + from.ownerLength + from.principalLength;
+    const stringBytes = from.keyLength + from.tokenLength + from.ownerLength + from.principalLength;
     const { arena } = this;
-    const at = arena.allocateBlock(HEAD_BYTES + texts + (flags & WITH_WORDS ? WORDS_BYTES : 0), 0);
+    const at = arena.allocateBlock(HEAD_BYTES + stringBytes + (flags & WITH_WORDS ? WORDS_BYTES : 0), 0);
     const { view } = arena;
     initRow(
       arena,
@@ -201,7 +200,7 @@ export class ClaimTable extends RowFields {
     if (flags & WITH_WORDS) this.setWords(row, stub, batch, from.limit);
     arena.indexRow(this.cell(flags & RowFlag.byNumber ? number : from.hash), row);
     this.count++;
-    this.textBytes += texts;
+    this.textBytes += stringBytes;
     if (from.metadataLength > 0) this.setMetadata(row, from.bytes, from.metadataAt, from.metadataLength);
     if (this.usage !== undefined) this.countRow(row, 1);
     return row;
@@ -238,7 +237,7 @@ export class ClaimTable extends RowFields {
     this.arena.indexRow(this.cellOfRow(row), row);
   }
 
-  /** This client hears of the claim's loss from now on. `peer` and `origin` as in Listener. */
+  /** Makes this client the one that gets the claim's events. `peer` and `origin` are as in Listener. */
   setListener(row: number, peer: number, origin: number): void {
     setListener(this.arena, row - this.arena.base, peer, origin);
   }
@@ -269,7 +268,7 @@ export class ClaimTable extends RowFields {
     if (this.usage !== undefined) this.countRow(row, 1);
   }
 
-  /** Called before a claim becomes the delay of its lock, which is nobody's. */
+  /** Call before a claim turns into a lock delay, which counts toward no quota. */
   uncount(row: number): void {
     if (this.usage !== undefined) this.countRow(row, -1);
   }

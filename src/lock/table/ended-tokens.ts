@@ -60,7 +60,10 @@ const COUNT = 3;
 const RING_WORDS = 4;
 
 const RING_ENTRIES_MIN = 8;
-/** A full ring grows by this factor. A repacked array has this much headroom, in each ring and after the last. */
+/**
+ * A full ring grows by this factor. A repacked array has this much headroom, in each ring and
+ * after the last.
+ */
 const GROWTH = 1.25;
 /** Memory is released when the array could hold this many times the entries that it has. */
 const SHRINK_AT = 8;
@@ -361,7 +364,10 @@ export class EndedTokens {
       for (let i = 0; i < rings[ring + COUNT]; i++) visit(this.entryAt(ring, i));
   }
 
-  /** Moves the origin to `keepMs` before `now`, since older entries no longer count. The log must be empty. */
+  /**
+   * Moves the origin to `keepMs` before `now`, since older entries no longer count. The log must
+   * be empty.
+   */
   private moveOrigin(now: number): void {
     const { log, words } = this;
     const by = Math.floor(now - this.keepMs) - this.origin;
@@ -425,11 +431,10 @@ let low = 0;
 let high = 0;
 
 /**
- * Computes a 64-bit fingerprint of (key hash, token). Lock tokens are random and secret,
- * so the fingerprint only has to spread them evenly. It uses two workers of multiply and
- * shift with different constants. Each step is reversible, and then the workers are mixed.
- * The fingerprint is part of the checkpoint's format (docs/internals/journal.md): it must never
- * change.
+ * Computes a 64-bit fingerprint of (key hash, token). Lock tokens are random and secret, so the
+ * fingerprint only has to spread them evenly. It runs two multiply-and-shift chains with different
+ * constants. Each step is reversible, and the chains are mixed at the end. The fingerprint is part
+ * of the checkpoint's format (docs/internals/journal.md): it must never change.
  */
 function fingerprint(hash: number, view: DataView, at: number, length: number): void {
   let a = Math.imul(hash ^ length, 0x9e3779b1);

@@ -1,7 +1,7 @@
 /**
- * The clients that hear of a claim's loss, by the row of the claim, unless the row has room for them.
- * It is a flat hash table, because most claims that other processes forward have an entry:
- * open addressing with linear probing, and deletions that move the following cells back.
+ * The clients that are notified when a claim is lost, by the claim's row. Listeners that fit into
+ * the row itself are not stored here. Most forwarded claims need an entry, so this is a flat hash
+ * table: open addressing with linear probing and backward-shift deletion.
  */
 import type { Listener } from '../waiter.ts';
 
@@ -20,11 +20,11 @@ export class Listeners {
 
   /** Replaces the listener that the row had. */
   set(row: number, peer: number, origin: number): void {
-    let at = this.place(row);
+    let at = this.probe(row);
     if (this.cells[at] === 0) {
       if (4 * this.count > 3 * this.mask) {
         this.resize(2 * (this.mask + 1));
-        at = this.place(row);
+        at = this.probe(row);
       }
       this.count++;
     }
@@ -35,13 +35,13 @@ export class Listeners {
   }
 
   get(row: number): Listener | undefined {
-    const at = this.place(row);
+    const at = this.probe(row);
     return this.cells[at] === 0 ? undefined : { peer: this.cells[at + 1], origin: this.cells[at + 2] };
   }
 
   delete(row: number): void {
     const { cells, mask } = this;
-    let hole = this.place(row) / WORDS;
+    let hole = this.probe(row) / WORDS;
     if (cells[WORDS * hole] === 0) return;
     for (let i = (hole + 1) & mask; cells[WORDS * i] !== 0; i = (i + 1) & mask) {
       // A cell may move back only if its search begins at the hole or before it.
@@ -53,8 +53,8 @@ export class Listeners {
     if (--this.count === 0 && mask >= KEPT_SIZE_MAX) this.resize(SIZE_MIN);
   }
 
-  /** Where the entry of the row is, or the free cell for it. */
-  private place(row: number): number {
+  /** The position of the row's entry, or of the free cell where it belongs. */
+  private probe(row: number): number {
     const { cells, mask } = this;
     let i = this.home(row);
     while (cells[WORDS * i] !== 0 && cells[WORDS * i] !== row) i = (i + 1) & mask;
@@ -70,7 +70,7 @@ export class Listeners {
     this.cells = new Uint32Array(WORDS * size);
     this.mask = size - 1;
     for (let i = 0; i < before.length; i += WORDS) {
-      if (before[i] !== 0) copyCell(before, i, this.cells, this.place(before[i]));
+      if (before[i] !== 0) copyCell(before, i, this.cells, this.probe(before[i]));
     }
   }
 }

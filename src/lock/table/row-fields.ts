@@ -10,7 +10,10 @@ const { TOKEN_LENGTH, PRINCIPAL_LENGTH, HEAD_BYTES } = RowField;
 const { KEY_LENGTH_MASK, NOT_PLAIN } = RowBits;
 const { STUB, BATCH, LIMIT } = ExtraWord;
 
-/** A base class of ClaimTable instead of a member: this saves one object load on the way to a row. */
+/**
+ * A base class of ClaimTable rather than a member, because this saves one object load on the way
+ * to a row.
+ */
 export abstract class RowFields {
   readonly arena: Arena;
   /** The index of this table in the arena. */
@@ -34,14 +37,14 @@ export abstract class RowFields {
   }
   /**
    * Monotonic ms until which the client may rely on the claim. For a bound row this
-   * is the time of its stub. 0 = the grant has not been answered yet.
+   * is the time of its stub. 0 = the grant is not committed yet.
    */
   promisedUntil(row: number): number {
     return this.arena.f64[this.timeRow(row) - this.arena.base + PROMISED];
   }
   /**
-   * Monotonic ms, rounded to 10 ms, since when the claim has been held, as far as this
-   * owner knows. 0 = not armed yet.
+   * When the claim was granted or taken over by this owner, in monotonic ms rounded to 10 ms. 0 =
+   * not armed yet.
    */
   grantedAt(row: number): number {
     return this.arena.u32[2 * (row - this.arena.base) + GRANTED] * GRANTED_UNIT_MS;
@@ -168,13 +171,13 @@ export abstract class RowFields {
     return at > 0 && arena.f64[at] > 0 && arena.tableOf(row) === this.tableIndex;
   }
 
-  /** Returns the row that has the times of this one: the row itself or its stub. */
+  /** Returns the row that stores the times of `row`: the row itself, or its stub. */
   timeRow(row: number): number {
     if (this.hasOwnTime(row) || this.kind(row) === RowKind.waiter) return row;
     return this.batch(row) || this.stub(row);
   }
 
-  /** Index in `u32` of the extra words after the texts. */
+  /** Index in `u32` of the extra words after the strings. */
   protected wordsAt(row: number): number {
     return (this.principalAt(row) + this.principalLength(row) + 3) >>> 2;
   }

@@ -35,7 +35,7 @@ export function cellOf(hash: number, table: number): number {
   return (hash & ~TABLE_MASK) | table;
 }
 
-/** A base class of Arena instead of a member: this saves one object load on the way to a row. */
+/** A base class of Arena rather than a member, because this saves one object load on the way to a row. */
 export abstract class RowIndex {
   /** Pairs of row id (0 = free) and search value. */
   cells = EMPTY;
@@ -53,7 +53,7 @@ export abstract class RowIndex {
   indexRow(cell: number, row: number): void {
     if (this.indexed >= this.indexedMax) this.growIndex();
     this.indexed++;
-    this.place(cell, row);
+    this.insertCell(cell, row);
   }
 
   unindexRow(cell: number, row: number): void {
@@ -77,13 +77,13 @@ export abstract class RowIndex {
   rowsOf(table: number): number[] {
     const { cells } = this;
     const rows: number[] = [];
-    // The table first: the processor can't predict which cells are free.
+    // Test the table first: the CPU can't predict which cells are free.
     for (let i = 0; i < cells.length; i += 2)
       if ((cells[i + 1] & TABLE_MASK) === table && cells[i] !== 0) rows.push(cells[i]);
     return rows;
   }
 
-  /** The same for each table, by its index: one search through the cells instead of one for each table. */
+  /** The rows of every table, by table index, found in a single pass over the cells. */
   rowsByTable(): readonly (readonly number[])[] {
     const { cells } = this;
     const rows: number[][] = Array.from({ length: TABLE_MASK + 1 }, () => []);
@@ -106,7 +106,7 @@ export abstract class RowIndex {
     this.indexedMax = 0;
   }
 
-  private place(cell: number, row: number): void {
+  private insertCell(cell: number, row: number): void {
     const { cells, mask } = this;
     let i = this.home(cell);
     while (cells[2 * i] !== 0) i = (i + 1) & mask;
@@ -114,7 +114,7 @@ export abstract class RowIndex {
     cells[2 * i + 1] = cell;
   }
 
-  /** Makes room at once for `times` as many rows as there are now. */
+  /** Allocates capacity for `times` the current number of rows in one step. */
   protected reserveIndex(times: number): void {
     let size = this.mask + 1;
     while (size * LOAD_MAX < this.indexed * times) size *= 2;
@@ -132,7 +132,7 @@ export abstract class RowIndex {
     this.shift = Math.clz32(size) + 1;
     this.indexedMax = Math.floor(size * LOAD_MAX);
     for (let i = 0; i < before.length; i += 2) {
-      if (before[i] !== 0) this.place(before[i + 1], before[i]);
+      if (before[i] !== 0) this.insertCell(before[i + 1], before[i]);
     }
   }
 }

@@ -1,6 +1,6 @@
 /**
  * The kinds and flags of rows. Flags are the high half of the word at offset 52
- * (row-fields.ts). Nearly all rows have the value 0: an exclusive claim without any
+ * (row-layout.ts). Nearly all rows have the value 0: an exclusive claim without any
  * optional field.
  */
 
@@ -34,7 +34,7 @@ export const RowFlag = {
   byNumber: 0x0100,
   /** Its lock has a ContendedLock. */
   contendedLock: 0x0200,
-  /** A client hears of the claim's loss: see listeners.ts. */
+  /** A client is notified when the claim is lost: see listeners.ts. */
   listener: 0x0400,
   /** The row is bound to the stub of a session. */
   bound: 0x4000,
@@ -51,6 +51,6 @@ export const MODE_UNIT = 0x0008;
 export const EndReason = { released: 1, expired: 2, forced: 3, sessionEnded: 4 } as const;
 export type EndReason = (typeof EndReason)[keyof typeof EndReason];
 
-/** Why a waiter left the queue. `lost`: its client did not come back after a takeover. */
+/** Why a waiter left the queue. `lost`: its client did not reattach after a takeover. */
 export const WithdrawReason = { released: 1, cancelled: 2, timedOut: 3, lost: 4 } as const;
 export type WithdrawReason = (typeof WithdrawReason)[keyof typeof WithdrawReason];

@@ -1,5 +1,5 @@
 /**
- * Tells when each claim has to be checked again: a hierarchical timing wheel
+ * Schedules when each claim is checked for expiry: a hierarchical timing wheel
  * (Varghese and Lauck), one per worker, for all rows of all its tables.
  *
  *    level 0: 64 buckets of one tick (10 ms) ── level 1: 64 of 64 ticks ──
@@ -59,7 +59,7 @@ export class TimingWheel {
   /** Fires (table, row), both u32, at `at` (monotonic ms), or at the first call of `advance` after that. */
   schedule(table: number, row: number, at: number): void {
     this.count++;
-    this.place(table, row, Math.ceil(at / TICK_MS));
+    this.insert(table, row, Math.ceil(at / TICK_MS));
   }
 
   /**
@@ -128,14 +128,14 @@ export class TimingWheel {
       const from = bucket.used - WORDS;
       // Only 32 bits of the tick are stored. They stand for the tick that is closest to the current one.
       const tick = this.tick + ((chunk[from + 2] - this.tick) | 0);
-      this.place(chunk[from], chunk[from + 1], tick);
+      this.insert(chunk[from], chunk[from + 1], tick);
       this.pop(bucket);
       moved++;
     }
     return moved;
   }
 
-  private place(table: number, row: number, tick: number): void {
+  private insert(table: number, row: number, tick: number): void {
     if (tick <= this.tick) {
       this.push(this.due, table, row, tick);
       return;

@@ -5,13 +5,13 @@
 import { latin1 } from './latin1.ts';
 import { RowKind } from './row-kinds.ts';
 
-/** By kind of row: how many there are. Sockets are counted by the front. */
+/** Counts, indexed by RowKind. Sockets are counted by the front. */
 export type Counts = [locks: number, waiters: number, sessions: number, sockets: number];
 
-/** The place of the sockets in Counts. */
+/** The index of the socket count in Counts. */
 export const SOCKETS = 3;
 
-/** The texts of a row or an op that say whose it is. */
+/** The fields of a row or op that identify its namespace and principal. */
 export interface Belongings {
   readonly bytes: Uint8Array;
   readonly keyAt: number;
@@ -20,12 +20,12 @@ export interface Belongings {
   readonly principalLength: number;
 }
 
-/** Names are texts with one character for each byte of their UTF-8. */
+/** Names are latin1 strings: one character per byte of their UTF-8. */
 export class Usage {
   readonly principals = new Map<string, Counts>();
   readonly namespaces = new Map<string, Counts>();
 
-  /** Sets how many sockets the process has open for each of these. Others have none. */
+  /** Sets the number of open sockets in this process for each name. Names that are not listed have none. */
   setSockets(scope: 'principals' | 'namespaces', sockets: ReadonlyMap<string, number>): void {
     for (const [name, counts] of this[scope]) change(this[scope], name, SOCKETS, -counts[SOCKETS]);
     for (const [name, count] of sockets) change(this[scope], name, SOCKETS, count);
@@ -42,7 +42,7 @@ export function principalOf({ bytes, principalAt, principalLength }: Belongings)
   return latin1(bytes, principalAt, principalLength);
 }
 
-/** The part of the key before its zero byte; '' for the default namespace, which keys do not have. */
+/** The part of the key before its zero byte; '' for the default namespace, which has no prefix in keys. */
 export function namespaceOf({ bytes, keyAt, keyLength }: Belongings): string {
   const end = bytes.indexOf(0, keyAt);
   return end < 0 || end >= keyAt + keyLength ? '' : latin1(bytes, keyAt, end - keyAt);

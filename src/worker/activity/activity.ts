@@ -1,6 +1,6 @@
 /**
- * Which locks of this worker are contended most and taken most. It costs the ops next to
- * nothing, because a sample of them is counted when there are many.
+ * Tracks this worker's most contended and most acquired locks. The cost per op is negligible,
+ * because only a sample is counted at high rates.
  */
 import type { Clock } from '../../platform/clock.ts';
 import type { Slot } from '../../lock/slot.ts';
@@ -17,7 +17,10 @@ export interface Events {
 }
 
 export class Activity {
-  /** By the event that gives a lock its place. Each also counts the other event of its locks. */
+  /**
+   * One sketch is ranked by waits and one by grants. Each also counts the other event for the
+   * locks that it tracks.
+   */
   readonly contended = new BusyNames(pseudoRandom());
   readonly taken = new BusyNames(pseudoRandom());
   private readonly waits = new Sampler();
@@ -30,7 +33,7 @@ export class Activity {
     this.tick(clock.now());
   }
 
-  /** To be called at every tick of the worker. */
+  /** Call at every tick of the worker. */
   tick(now: number): void {
     this.waits.tick();
     this.grants.tick();
@@ -45,15 +48,15 @@ export class Activity {
   }
 
   /**
-   * The events of a lock in the last LIMITS.topWindowMs. Where it got its place later, some
-   * are missing, so the higher count is the better one.
+   * The events of a lock in the last LIMITS.topWindowMs. A sketch that began tracking the lock
+   * later has missed some, so the higher count is used.
    */
   recent(slot: number, hash: number, now: number): Events {
     const passed = this.minutesAt(now) % 1;
     const count = (event: Event): number => {
       const counts = [this.contended, this.taken].map((names) => {
-        const place = names.find(slot, hash);
-        return place < 0 ? 0 : names.recent(place, event, passed);
+        const entry = names.find(slot, hash);
+        return entry < 0 ? 0 : names.recent(entry, event, passed);
       });
       return Math.max(...counts);
     };

@@ -1,16 +1,14 @@
 /**
- * Counts events by lock and minute, for the locks that have most of them: a sketch of
- * fixed size, like the table of the algorithm "space-saving".
+ * Counts events per lock and minute for the busiest locks, in a fixed-size sketch similar to the
+ * Space-Saving algorithm.
  *
- *   unknown ─► counted ─► replaced by another lock, the likelier the fewer events it had
+ * A lock's hash selects a group of GROUP_ENTRIES entries. If all are in use, the lock reentrys the
+ * entry with the lowest weight, with a probability that compensates for its uncounted earlier
+ * events. So a busy lock soon gets an entry, and keeps it however many other locks are acquired
+ * once. Weights decay, so locks that were busy an hour ago are evicted.
  *
- * The hash of a lock chooses a group of PLACES places. When these are taken, the lock
- * replaces the one with the least weight, with a probability that makes up for all events
- * that were not counted before. So a busy lock gets a place soon, and keeps it however many
- * others are taken once. Weights fade, so that the locks of an hour ago make room.
- *
- * Locks are told apart by their hash of 32 bits and their slot. Another lock with the same
- * ones is counted as the first, which happens to one of some hundred million pairs.
+ * Locks are identified by their slot and 32-bit hash. Two locks that share both are counted as
+ * one, which happens to about one pair in several hundred million.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import { latin1 } from '../../lock/table/latin1.ts';
@@ -31,20 +29,20 @@ export interface NamedLock {
 
 const MINUTES = LIMITS.topHistoryMinutes;
 const WINDOW_MINUTES = LIMITS.topWindowMs / 60_000;
-const PLACES = 8;
-const GROUPS = LIMITS.topNamesMax / PLACES;
-/** What is left of a weight after a minute: half after five. */
+const GROUP_ENTRIES = 8;
+const GROUPS = LIMITS.topNamesMax / GROUP_ENTRIES;
+/** The factor by which a weight decays per minute: it halves in five minutes. */
 const FADING = 0.87;
-/** A lock with less had no event for more than an hour. */
+/** A lock with a lower weight has had no event for more than an hour. */
 const WEIGHT_MIN = FADING ** (MINUTES + 1);
 
 export class BusyNames {
-  /** By place: the lock, '' = none. */
+  /** The key of each entry's lock; '' = the entry is unused. */
   private readonly keys = new Array<string>(LIMITS.topNamesMax).fill('');
   private readonly hashes = new Int32Array(LIMITS.topNamesMax);
   private readonly slots = new Uint16Array(LIMITS.topNamesMax);
   private readonly weights = new Float64Array(LIMITS.topNamesMax);
-  /** By place, event and minute, as a ring. */
+  /** By entry, event and minute, as a ring. */
   private readonly counts = new Uint32Array(LIMITS.topNamesMax * EVENTS.length * MINUTES);
   private minute = 0;
   private readonly random: () => number;
@@ -54,102 +52,106 @@ export class BusyNames {
     this.random = random;
   }
 
-  /** Counts `count` events of the lock, if it has a place or gets one. */
+  /** Counts `count` events of the lock, if it has an entry or gets one. */
   add(lock: NamedLock, event: Event, count: number): void {
-    let place = this.find(lock.slot, lock.hash);
-    if (place < 0) place = this.admit(lock, count);
-    if (place < 0) return;
-    this.weights[place] += count;
-    this.counts[this.countAt(place, event, this.minute)] += count;
+    let entry = this.find(lock.slot, lock.hash);
+    if (entry < 0) entry = this.admit(lock, count);
+    if (entry < 0) return;
+    this.weights[entry] += count;
+    this.counts[this.countAt(entry, event, this.minute)] += count;
   }
 
-  /** The same for a lock that is only counted if it has a place already. */
+  /** Like `add`, but only for a lock that already has an entry. */
   addToKnown({ slot, hash }: NamedLock, event: Event, count: number): void {
-    const place = this.find(slot, hash);
-    if (place >= 0) this.counts[this.countAt(place, event, this.minute)] += count;
+    const entry = this.find(slot, hash);
+    if (entry >= 0) this.counts[this.countAt(entry, event, this.minute)] += count;
   }
 
-  /** Begins a new minute, if it is one. Minutes count from 1970. */
+  /** Advances to `minute`, counted from 1970, if that is a new minute. */
   turn(minute: number): void {
     const passed = minute - this.minute;
     if (passed <= 0) return;
-    for (let place = 0; place < LIMITS.topNamesMax; place++) {
-      if (this.keys[place] === '') continue;
-      this.weights[place] *= FADING ** passed;
-      if (this.weights[place] < WEIGHT_MIN) {
-        this.weights[place] = 0;
-        this.keys[place] = '';
+    for (let entry = 0; entry < LIMITS.topNamesMax; entry++) {
+      if (this.keys[entry] === '') continue;
+      this.weights[entry] *= FADING ** passed;
+      if (this.weights[entry] < WEIGHT_MIN) {
+        this.weights[entry] = 0;
+        this.keys[entry] = '';
         continue;
       }
       for (let i = Math.max(this.minute, minute - MINUTES) + 1; i <= minute; i++) {
-        for (const event of EVENTS) this.counts[this.countAt(place, event, i)] = 0;
+        for (const event of EVENTS) this.counts[this.countAt(entry, event, i)] = 0;
       }
     }
     this.minute = minute;
   }
 
-  /** The places that are taken. */
-  *places(): IterableIterator<number> {
-    for (let place = 0; place < LIMITS.topNamesMax; place++) if (this.keys[place] !== '') yield place;
+  /** The entries that are in use. */
+  *entries(): IterableIterator<number> {
+    for (let entry = 0; entry < LIMITS.topNamesMax; entry++) if (this.keys[entry] !== '') yield entry;
   }
 
-  /** Returns the lock's place; -1: it has none. */
+  /** Returns the lock's entry; -1: it has none. */
   find(slot: number, hash: number): number {
-    const first = PLACES * ((hash >>> 0) % GROUPS);
-    for (let place = first; place < first + PLACES; place++) {
-      if (this.hashes[place] === (hash | 0) && this.slots[place] === slot && this.weights[place] > 0)
-        return place;
+    const first = GROUP_ENTRIES * ((hash >>> 0) % GROUPS);
+    for (let entry = first; entry < first + GROUP_ENTRIES; entry++) {
+      if (this.hashes[entry] === (hash | 0) && this.slots[entry] === slot && this.weights[entry] > 0)
+        return entry;
     }
     return -1;
   }
 
-  keyOf(place: number): string {
-    return this.keys[place];
+  keyOf(entry: number): string {
+    return this.keys[entry];
   }
 
-  hashOf(place: number): number {
-    return this.hashes[place];
+  hashOf(entry: number): number {
+    return this.hashes[entry];
   }
 
-  slotOf(place: number): number {
-    return this.slots[place];
+  slotOf(entry: number): number {
+    return this.slots[entry];
   }
 
   /**
-   * The events of the last LIMITS.topWindowMs. Of the minute in which it began, a part counts.
+   * The events of the last LIMITS.topWindowMs. The window's first minute counts proportionally.
    *
    * @param passed how much of this minute is over, from 0 to 1
    */
-  recent(place: number, event: Event, passed: number): number {
+  recent(entry: number, event: Event, passed: number): number {
     let sum = 0;
-    for (let i = 0; i < WINDOW_MINUTES; i++) sum += this.counts[this.countAt(place, event, this.minute - i)];
-    const first = this.counts[this.countAt(place, event, this.minute - WINDOW_MINUTES)];
+    for (let i = 0; i < WINDOW_MINUTES; i++) sum += this.counts[this.countAt(entry, event, this.minute - i)];
+    const first = this.counts[this.countAt(entry, event, this.minute - WINDOW_MINUTES)];
     return sum + Math.round((1 - passed) * first);
   }
 
   /** The events by minute, the oldest first. */
-  history(place: number, event: Event): number[] {
+  history(entry: number, event: Event): number[] {
     return Array.from(
       { length: MINUTES },
-      (_, i) => this.counts[this.countAt(place, event, this.minute + 1 + i)],
+      (_, i) => this.counts[this.countAt(entry, event, this.minute + 1 + i)],
     );
   }
 
-  private countAt(place: number, event: Event, minute: number): number {
-    return (place * EVENTS.length + event) * MINUTES + (minute % MINUTES);
+  private countAt(entry: number, event: Event, minute: number): number {
+    return (entry * EVENTS.length + event) * MINUTES + (minute % MINUTES);
   }
 
-  /** Gives a place to a lock that has none. Returns it; -1: it gets none this time. */
+  /**
+   * Tries to give an entry to an untracked lock. Returns the entry, or -1 if the lock gets none
+   * this time.
+   */
   private admit({ slot, hash, bytes, keyAt, keyLength }: NamedLock, count: number): number {
-    const first = PLACES * ((hash >>> 0) % GROUPS);
-    let place = first;
-    for (let i = first + 1; i < first + PLACES; i++) if (this.weights[i] < this.weights[place]) place = i;
-    const least = this.weights[place];
+    const first = GROUP_ENTRIES * ((hash >>> 0) % GROUPS);
+    let entry = first;
+    for (let i = first + 1; i < first + GROUP_ENTRIES; i++)
+      if (this.weights[i] < this.weights[entry]) entry = i;
+    const least = this.weights[entry];
     if (least > 0 && this.random() * (least + count) >= count) return -1;
-    this.keys[place] = latin1(bytes, keyAt, keyLength);
-    this.hashes[place] = hash;
-    this.slots[place] = slot;
-    this.counts.fill(0, place * EVENTS.length * MINUTES, (place + 1) * EVENTS.length * MINUTES);
-    return place;
+    this.keys[entry] = latin1(bytes, keyAt, keyLength);
+    this.hashes[entry] = hash;
+    this.slots[entry] = slot;
+    this.counts.fill(0, entry * EVENTS.length * MINUTES, (entry + 1) * EVENTS.length * MINUTES);
+    return entry;
   }
 }

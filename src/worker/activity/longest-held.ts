@@ -1,10 +1,10 @@
 /**
- * Finds the locks of this worker that have been held longest. Nothing is kept for that
- * while nobody asks: a question looks at the claims in memory.
+ * Finds this worker's longest-held locks. No index is maintained for this: each query scans the
+ * claims in memory.
  *
- * With more than LIMITS.topClaimsMax of them, it looks at a part, and the next question
- * with the same prefix goes on from there. Until the first pass is over, its answer is
- * the longest held ones of those that were looked at.
+ * A query scans about LIMITS.topClaimsMax claims at most, and the next query with the same prefix
+ * continues from there. Until the first pass is complete, the result covers only the claims
+ * scanned so far.
  */
 import { Buffer } from 'node:buffer';
 import { LIMITS } from '../../platform/limits.ts';
@@ -12,7 +12,7 @@ import type { Arena } from '../../lock/table/arena.ts';
 import { RowKind } from '../../lock/table/row-kinds.ts';
 import type { OwnedSlot } from '../ownership/owned-slot.ts';
 
-/** The slots whose rows are in one arena, by the places of their tables. */
+/** The slots whose rows are in one arena, by table index. */
 export interface ArenaSlots {
   readonly arena: Arena;
   readonly ownedSlots: readonly (OwnedSlot | undefined)[];
@@ -32,7 +32,7 @@ class Oldest {
   private claims: HeldClaim[] = [];
   private latest = Infinity;
 
-  /** Whether a claim that was granted then may be one of them. */
+  /** Whether a claim with this grant time could be among the oldest. */
   has(grantedAt: number): boolean {
     return grantedAt <= this.latest;
   }
@@ -50,23 +50,23 @@ class Oldest {
 }
 
 interface Pass {
-  /** Of the last pass that is over, and of this one. */
+  /** The results of the last complete pass, and of the current pass. */
   known: Oldest;
   found: Oldest;
-  /** The arena that is next. */
+  /** The index of the next arena to scan. */
   next: number;
 }
 
 export class LongestHeld {
-  /** By prefix (latin1), the one that was asked for last at the end. */
+  /** By prefix (latin1), least recently used first. */
   private readonly passes = new Map<string, Pass>();
 
   /** Returns claims on locks whose keys begin with `prefix`, the oldest first. */
   find(prefix: Uint8Array, arenas: readonly ArenaSlots[]): HeldClaim[] {
     const pass = this.passOf(Buffer.from(prefix).toString('latin1'));
-    let looked = 0;
-    for (let i = 0; i < arenas.length && looked < LIMITS.topClaimsMax; i++) {
-      if (pass.next < arenas.length) looked += search(arenas[pass.next], prefix, pass.found);
+    let scanned = 0;
+    for (let i = 0; i < arenas.length && scanned < LIMITS.topClaimsMax; i++) {
+      if (pass.next < arenas.length) scanned += search(arenas[pass.next], prefix, pass.found);
       if (++pass.next < arenas.length) continue;
       pass.known = pass.found;
       pass.found = new Oldest();

@@ -1,30 +1,30 @@
 /**
- * Chooses the events that are counted, so that counting costs the same at any rate: each
- * one while there are few, else one of many, which then counts for as many.
+ * Selects the events to count, so that counting costs the same at any rate. At low rates every
+ * event is counted; at high rates one in many is, with a matching weight.
  *
- * The gaps between counted events vary at random. With equal gaps, events in a regular
- * order would be counted always or never.
+ * The gaps between counted events are random. With equal gaps, periodic events would be counted
+ * either always or never.
  */
 import { LIMITS } from '../../platform/limits.ts';
 
 export class Sampler {
-  /** Mean distance of counted events. */
+  /** The mean gap between counted events. */
   private distance = 1;
-  /** The same for the gap that is running. */
+  /** The mean gap when the current gap began. */
   private weight = 1;
-  /** Events that are still left out. */
+  /** The number of events still to skip. */
   private left = 0;
   private counted = 0;
   private random = 0x9e3779b9;
 
-  /** Returns for how many events this one counts; 0: it is left out. Runs for every op. */
+  /** Returns this event's weight; 0: it is skipped. Runs for every op. */
   next(): number {
     if (this.left === 0) return this.count();
     this.left--;
     return 0;
   }
 
-  /** To be called at every tick of the worker: adapts to fewer events. */
+  /** Call at every tick of the worker: adapts to a falling rate. */
   tick(): void {
     if (this.distance > 1 && this.counted < LIMITS.topCountedATick / 4) {
       this.distance /= 2;

@@ -1,6 +1,6 @@
 /**
- * Answers a question for the busiest locks (protocol/binary/top.ts) from the memory of the worker,
- * without a round trip: the answer may be a moment old, as those to cached reads.
+ * Responds to a query for the busiest locks (protocol/binary/top.ts) from the worker's memory,
+ * without a round trip. As with cached reads, the result may be slightly stale.
  */
 import { Buffer } from 'node:buffer';
 import { LIMITS } from '../../platform/limits.ts';
@@ -27,7 +27,7 @@ export interface BusyWorker {
 
 const response = new OpResponse();
 
-/** Writes the answer to `op`, which asks `question`, into `round`. */
+/** Writes the response to `op`, which carries `query`, into `round`. */
 export function respondWithTop(round: Round, op: Op, query: TopQuery, worker: BusyWorker, now: number): void {
   const prefix = op.bytes.subarray(op.keyAt, op.keyAt + op.keyLength);
   const locks =
@@ -51,7 +51,7 @@ function firstOf(locks: Iterable<TopLock>, limit: number): TopLock[] {
   return first;
 }
 
-/** The locks that have been held longest, and what else is known of them. */
+/** The locks that have been held longest, with their state and event counts. */
 function* heldLocks(worker: BusyWorker, prefix: Uint8Array, now: number): IterableIterator<TopLock> {
   const { activity, longestHeld, ownedSlots, arenas } = worker;
   const seen = new Set<string>();
@@ -76,29 +76,32 @@ function* countedLocks(
   const [names, event] = by === 'rate' ? [activity.taken, Event.grant] : [activity.contended, Event.wait];
   const start = Buffer.from(prefix).toString('latin1');
   const passed = activity.minutesAt(now) % 1;
-  const found: { place: number; counts: readonly number[]; sum: number }[] = [];
-  for (const place of names.places()) {
-    const key = names.keyOf(place);
+  const found: { entry: number; counts: readonly number[]; sum: number }[] = [];
+  for (const entry of names.entries()) {
+    const key = names.keyOf(entry);
     if (!key.startsWith(start) || !isVisible(key, start.length)) continue;
-    const counts = isHistory ? names.history(place, event) : [names.recent(place, event, passed)];
+    const counts = isHistory ? names.history(entry, event) : [names.recent(entry, event, passed)];
     const sum = counts.reduce((all, count) => all + count, 0);
-    if (sum > 0) found.push({ place, counts, sum });
+    if (sum > 0) found.push({ entry, counts, sum });
   }
-  for (const { place, counts } of found.sort((a, b) => b.sum - a.sum)) {
-    const key = names.keyOf(place);
-    const counted = activity.recent(names.slotOf(place), names.hashOf(place), now);
+  for (const { entry, counts } of found.sort((a, b) => b.sum - a.sum)) {
+    const key = names.keyOf(entry);
+    const counted = activity.recent(names.slotOf(entry), names.hashOf(entry), now);
     if (isHistory) yield { key, ...counted, counts };
-    else yield withState(key, counted, stateNow(ownedSlots[names.slotOf(place)]?.slot, names, place, now));
+    else yield withState(key, counted, stateNow(ownedSlots[names.slotOf(entry)]?.slot, names, entry, now));
   }
 }
 
-/** The grants of its present holders may not have been counted, if the lock had no place yet. */
+/**
+ * The grants to the current holders may be uncounted if the lock was not tracked yet, so the
+ * holders give a lower bound.
+ */
 function withState(key: string, { waited, taken }: Events, state: TopState | undefined): TopLock {
   const known = state !== undefined && state.heldMs < LIMITS.topWindowMs ? state.holders.length : 0;
   return { key, waited, taken: Math.max(taken, known), state };
 }
 
-/** A prefix without a namespace also begins keys of other namespaces, which have a 0 byte behind it. */
+/** A prefix without a namespace also matches keys of other namespaces, which have a 0 byte after it. */
 function isVisible(key: string, prefixLength: number): boolean {
   return !key.includes('\0', prefixLength);
 }
@@ -107,12 +110,12 @@ function isVisible(key: string, prefixLength: number): boolean {
 function stateNow(
   slot: Slot | undefined,
   names: BusyNames,
-  place: number,
+  entry: number,
   now: number,
 ): TopState | undefined {
   if (slot === undefined) return undefined;
-  const key = Buffer.from(names.keyOf(place), 'latin1');
-  return stateOf(slot, slot.find(key, 0, key.length, names.hashOf(place)), now);
+  const key = Buffer.from(names.keyOf(entry), 'latin1');
+  return stateOf(slot, slot.find(key, 0, key.length, names.hashOf(entry)), now);
 }
 
 /** The state of the lock of `row`, 0 = nobody holds it. */
@@ -120,7 +123,7 @@ function stateOf(slot: Slot, row: number, now: number): TopState {
   const holders: TopHolder[] = [];
   let heldMs = 0;
   for (const holder of holdersOf(slot, row)) {
-    // Nobody is told of a grant before it is committed.
+    // A grant stays invisible until it is committed.
     const promisedUntil = slot.promisedUntil(holder);
     if (promisedUntil === 0) continue;
     if (holders.length === LIMITS.topHoldersMax) break;

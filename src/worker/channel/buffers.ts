@@ -1,5 +1,5 @@
 /**
- * A thread's pool of buffers for batches and answers. New buffers for each message would allocate
+ * A thread's pool of buffers for batches and responses. New buffers for each message would allocate
  * about 100 MB/s, which only a full garbage collection frees.
  */
 import { LIMITS } from '../../platform/limits.ts';
@@ -13,7 +13,7 @@ export class Buffers {
     return this.spare.pop() ?? new ArrayBuffer(LIMITS.batchSealBytes);
   }
 
-  /** Takes a buffer that nobody reads any more. One of another size is left to the garbage collector. */
+  /** Returns an unused buffer to the pool. Buffers of other sizes are left to the garbage collector. */
   give(buffer: ArrayBuffer): void {
     if (buffer.byteLength === LIMITS.batchSealBytes && this.spare.length < LIMITS.spareBuffersMax)
       this.spare.push(buffer);

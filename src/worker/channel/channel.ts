@@ -2,11 +2,11 @@
  * The two ends of the channel between the main thread and a worker. Everything arrives in the order
  * in which it was sent.
  *
- *   main ── batches, ends of connections ──► worker        batches and answers go through
- *        ◄────── answers, other messages ──              shared memory (mailboxes.ts)
+ *   main ── batches, ends of connections ──► worker        batches and responses go through
+ *        ◄────── responses, other messages ──              shared memory (mailboxes.ts)
  *
- * The worker counts the batches that it has taken in shared memory as well. The main thread looks at
- * the count when it is awake anyway, and has itself woken only while it holds ops back.
+ * The worker counts the batches that it has taken in shared memory as well. The main thread reads
+ * the count when it is awake anyway, and requests a wakeup only while it holds ops back.
  */
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { LIMITS } from '../../platform/limits.ts';
@@ -26,10 +26,10 @@ export class MainEnd {
   private readonly port: MessagePort;
   private readonly batches: Mailboxes;
   private readonly taken: Int32Array;
-  /** For each batch under way: what to call when the worker has taken it. */
+  /** For each batch in flight: what to call when the worker has taken it. */
   private readonly untaken: (() => void)[] = [];
 
-  /** @param buffers gets those of batches, and gives those of answers */
+  /** @param buffers receives the buffers of sent batches, and supplies buffers for responses */
   constructor(buffers: Buffers, onMessage: (message: WorkerMessage) => void) {
     const { port1, port2 } = new MessageChannel();
     const taken = new SharedArrayBuffer(8);
@@ -58,12 +58,12 @@ export class MainEnd {
     this.port.postMessage({ kind: 'disconnected', connection } satisfies WorkerDisconnected);
   }
 
-  /** Returns how many batches are under way, after it has reported those that were taken. */
+  /** Returns how many batches are in flight, after it has reported those that were taken. */
   countUntaken(): number {
     this.reportTaken();
     if (this.untaken.length >= LIMITS.batchesInFlightMax) {
       Atomics.store(this.taken, IS_AWAITED, 1);
-      // The worker may have taken them just before it could know.
+      // The worker may have taken the batches just before it could see the flag.
       this.reportTaken();
     }
     return this.untaken.length;
@@ -78,16 +78,17 @@ export class MainEnd {
   }
 }
 
-/** What the channel needs of its worker. */
+/** What the channel needs from its worker. */
 export interface BatchTaker {
   submit(buffer: ArrayBuffer, length: number, seen: number): void;
   disconnected(connection: number): void;
 }
 
 /**
- * Node delivers a thousand messages of a port in a row, for as long as there is one. A worker that is
- * behind would not read its shard's replies for seconds, and so answer nothing. Therefore messages
- * wait here for the next event-loop turn after each LIMITS.workerTurnMs of work.
+ * Node delivers up to a thousand queued messages of a port without returning to the event loop. A
+ * worker that is behind would not read its shard's replies for seconds, and so could not respond
+ * to anything. After each LIMITS.workerTurnMs of work, messages therefore wait here for the next
+ * event-loop turn.
  */
 export class WorkerEnd {
   private readonly port: MessagePort;
@@ -95,14 +96,14 @@ export class WorkerEnd {
   private readonly responses: Mailboxes;
   private readonly taken: Int32Array;
   private readonly waiting: (Parcel | WorkerDisconnected)[] = [];
-  /** Until the next pause; none is left during one. */
+  /** Working time left until the next pause; not positive during a pause. */
   private leftMs: number = LIMITS.workerTurnMs;
   private readonly resume = (): void => {
     this.leftMs = LIMITS.workerTurnMs;
     while (this.leftMs > 0 && this.waiting.length > 0) this.pass(this.waiting.shift()!);
   };
 
-  /** @param buffers gives those of batches, and gets those of answers */
+  /** @param buffers supplies buffers for batches, and receives the buffers of sent responses */
   constructor(channel: WorkerChannel, buffers: Buffers, worker: BatchTaker) {
     this.port = channel.port;
     this.worker = worker;

@@ -4,8 +4,8 @@
  *
  *   a box is free ──put, by one thread──► full ──take, by the other──► free
  *
- * The first free box is used, which is most likely in the processor's cache. The order is that of
- * the messages.
+ * The first free box is used, because it is the most likely to be in the CPU cache. The posted
+ * messages determine the order.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import type { Buffers } from './buffers.ts';
@@ -17,7 +17,7 @@ export interface Parcel {
   readonly tag: number;
 }
 
-/** What to post: the number of a box, or the parcel itself if there was no room. */
+/** What to post: the number of a box, or the parcel itself if no box could take it. */
 export type Posted = number | Parcel;
 
 // The words that describe a box.
@@ -36,7 +36,7 @@ export class Mailboxes {
     return new SharedArrayBuffer(HEADS_BYTES + LIMITS.mailboxes * LIMITS.batchSealBytes);
   }
 
-  /** @param buffers of this thread */
+  /** @param buffers this thread's pool */
   constructor(shared: SharedArrayBuffer, buffers: Buffers) {
     this.heads = new Uint32Array(shared, 0, HEADS_BYTES / 4);
     this.bytes = new Uint8Array(shared, HEADS_BYTES);

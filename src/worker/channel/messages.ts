@@ -1,11 +1,11 @@
 /**
- * All messages between the main thread, the workers' worker threads and the thread
+ * All messages between the main thread, the worker threads and the thread
  * that keeps leases alive.
  *
  *   main → worker     on the worker's channel: batches, disconnected
- *                   piscina tasks: start, wanted, reachable, silent, shards, quotas, sockets, note, leave, stop
- *   worker → main     on the worker's channel: answers, ownership, the map of owners, shard state,
- *                   changed shards, sockets elsewhere, logs
+ *                     piscina tasks: start, wanted, reachable, silent, shards, quotas, sockets, note, leave, stop
+ *   worker → main     on the worker's channel: responses, ownership, the map of owners, shard state,
+ *                     changed shards, sockets elsewhere, logs
  *   worker → keeper   on the worker's keeper port: keep, drop
  */
 import type { MessagePort } from 'node:worker_threads';
@@ -18,7 +18,7 @@ import type { ShardsPlan } from '../../storage/slots/shards-plan.ts';
 
 export interface WorkerStart {
   readonly kind: 'start';
-  /** 0-based; the same worker is always the same worker thread. */
+  /** The worker's number, from 0. A worker always runs on the same thread. */
   readonly worker: number;
   readonly workers: number;
   readonly process: ProcessIdentity;
@@ -30,25 +30,31 @@ export interface WorkerStart {
   readonly requestTimeoutMs: number;
   /** Whether commits carry the records of the audit trail. */
   readonly hasTrail: boolean;
-  /** Whether these have all renewals; else those that change something. */
+  /** Whether the audit trail records all renewals, or only those that change something. */
   readonly trailsRenewals?: boolean;
   readonly channel: WorkerChannel;
   readonly keeperPort: MessagePort;
   /** Laid out by platform/metrics/counters.ts. Only this worker writes to it. */
   readonly counters: SharedArrayBuffer;
-  /** The connection that gets the changes of cached names; 0: the process has no cache, and answers cached reads as strong ones. */
+  /**
+   * The connection that gets the changes of cached names; 0: the process has no cache, and treats
+   * cached reads as strong reads.
+   */
   readonly cacheConnection: number;
-  /** Int32Array(workers + 1): each worker raises its own element while it makes progress, the main thread the last one. */
+  /**
+   * Int32Array(workers + 1): each worker increments its own element while it makes progress, the
+   * main thread the last one.
+   */
   readonly progress: SharedArrayBuffer;
 }
 
 export interface ProcessIdentity {
   readonly id: string;
   readonly address: string;
-  /** Whether it speaks TLS at its address. */
+  /** Whether the process uses TLS at its address. */
   readonly tls?: boolean;
   readonly version: string;
-  /** Where it runs, if the cluster has places. */
+  /** Where the process runs, if the cluster has places. */
   readonly region?: string;
 }
 
@@ -60,7 +66,7 @@ export interface WorkerChannel {
   readonly taken: SharedArrayBuffer;
 }
 
-/** Requests wait for these slots, so they are to be taken over before others. */
+/** Requests wait for these slots, so they should be taken over first. */
 export interface WorkerWanted {
   readonly kind: 'wanted';
   readonly slots: Uint16Array;
@@ -70,25 +76,31 @@ export interface WorkerWanted {
 export interface WorkerReachable {
   readonly kind: 'reachable';
   readonly reachable: boolean;
-  /** Whose slots this is about; undefined: there are no places. */
+  /** The place whose slots are affected; undefined: there are no places. */
   readonly place?: string | undefined;
 }
 
-/** These processes have terms, but seem to have died: their successors read ahead. Replaces what was said before. */
+/**
+ * These processes have terms but seem to have died, so their successors read ahead. Replaces the
+ * previous list.
+ */
 export interface WorkerSilent {
   readonly kind: 'silent';
   readonly processes: readonly string[];
 }
 
-/** The connection has ended. Its waiters are not granted until their clients come back, by another connection. */
+/**
+ * The connection has closed. Its waiters are granted nothing until their clients reattach on
+ * another connection.
+ */
 export interface WorkerDisconnected {
   readonly kind: 'disconnected';
   readonly connection: number;
 }
 
 /**
- * The shards after a change by an operator. Those that the worker has already keep their
- * places; others are opened.
+ * The shards after an operator's change. Shards that the worker already has keep their indexes;
+ * new ones are opened.
  */
 export interface WorkerShards {
   readonly kind: 'shards';
@@ -98,13 +110,16 @@ export interface WorkerShards {
   readonly targets: HomeTargets;
 }
 
-/** What principals and namespaces may have. Replaces what was said before. */
+/** The quotas of principals and namespaces. Replaces the previous list. */
 export interface WorkerQuotas {
   readonly kind: 'quotas';
   readonly quotas: readonly Quota[];
 }
 
-/** How many sockets principals and namespaces have open at this process. Only for worker 0, which tells the others. */
+/**
+ * How many sockets principals and namespaces have open at this process. Only for worker 0, which
+ * publishes the counts.
+ */
 export interface WorkerSockets extends SocketCounts {
   readonly kind: 'sockets';
 }
@@ -115,18 +130,27 @@ export interface SocketCounts {
   readonly namespaces: ReadonlyMap<string, number>;
 }
 
-/** Clients want to rely on locks for so long: it has to be noted in the shards first. Only for worker 0, which says `noted`. */
+/**
+ * A request needs this TTL, which must first be recorded in the shards. Only for worker 0, which
+ * replies with `noted`.
+ */
 export interface WorkerRecordTtl {
   readonly kind: 'note';
   readonly ttlMs: number;
 }
 
-/** Hand all slots over to other processes, if there are any. The task ends when that is done, or after the request timeout. */
+/**
+ * Hand all slots over to other processes, if there are any. The task ends when that is done, or
+ * after the request timeout.
+ */
 export interface WorkerLeave {
   readonly kind: 'leave';
 }
 
-/** Answer the ops under way, for no longer than the request timeout, then end the terms and close the stores. */
+/**
+ * Complete the ops in flight, waiting at most the request timeout, then end the terms and close
+ * the stores.
+ */
 export interface WorkerStop {
   readonly kind: 'stop';
 }
@@ -144,10 +168,10 @@ export type WorkerTask =
   | WorkerStop;
 
 /**
- * Answers of one round, or a part of them, grouped by connection:
- *   answers := group*
- *   group   := connection:u32 size:u32 answer*       size = bytes of the answers
- * Each answer has the binary form of protocol/binary/response.ts. The worker gives `buffer` away.
+ * All or some responses of one round, grouped by connection:
+ *   responses := group*
+ *   group     := connection:u32 size:u32 response*       size = bytes of the responses
+ * Each response has the binary form of protocol/binary/response.ts. The worker gives `buffer` away.
  */
 export interface WorkerResponses {
   readonly kind: 'responses';
@@ -182,7 +206,7 @@ export interface TermInfo {
   readonly process: string;
   /** HOST:PORT where other processes reach this one. */
   readonly address: string;
-  /** Whether it speaks TLS there. */
+  /** Whether the process uses TLS at that address. */
   readonly tls?: boolean;
   readonly version: string;
   /** Where the process runs, if the cluster has places. */
@@ -191,7 +215,7 @@ export interface TermInfo {
   readonly state: TermState;
   /** False: slots can't move between shards while this process lives. */
   readonly knowsMoves?: boolean;
-  /** Whether its process takes the addresses of clients, for its audit trail. */
+  /** Whether the process accepts client addresses in forwards, for its audit trail. */
   readonly takesAddresses?: boolean;
 }
 
@@ -202,7 +226,10 @@ export interface WorkerTerms {
   readonly terms: readonly TermInfo[];
 }
 
-/** The owners of slots of a shard, or the terms that they were handed to. Changes only, and only from worker 0. */
+/**
+ * The owners of slots of a shard, or the terms that they were handed to. Changes only, and only
+ * from worker 0.
+ */
 export interface WorkerOwners {
   readonly kind: 'owners';
   readonly shard: string;
@@ -216,7 +243,7 @@ export interface WorkerOwners {
 
 export const NO_TERM = 0xffff;
 
-/** Records of ops that the worker sends back, to be routed again. */
+/** Records of ops that the worker sends back, for routing again. */
 export interface WorkerBounced {
   readonly kind: 'bounced';
   readonly buffer: ArrayBuffer;
@@ -239,7 +266,7 @@ export interface WorkerLog {
   readonly fields: Readonly<Record<string, unknown>>;
 }
 
-/** Requests that were refused with `lock_held` since the last message. Only with an audit trail. */
+/** Requests that were rejected with `lock_held` since the last message. Only with an audit trail. */
 export interface WorkerRejected {
   readonly kind: 'refused';
   readonly rejected: RejectedRequests;
@@ -256,7 +283,10 @@ export interface WorkerSocketsElsewhere extends SocketCounts {
   readonly kind: 'socketsElsewhere';
 }
 
-/** Clients may rely on locks for so long from now on. Less than was asked for: it could not be noted. */
+/**
+ * TTLs up to this value may be granted from now on. A value below the requested one means that
+ * recording failed.
+ */
 export interface WorkerTtlRecorded {
   readonly kind: 'noted';
   readonly ttlMs: number;

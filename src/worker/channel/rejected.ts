@@ -1,4 +1,4 @@
-/** Counts refused requests and keeps a few of them, for the audit trail's topic of rejections. */
+/** Counts rejected requests and keeps a few of them, for the audit trail's topic of rejections. */
 import { LIMITS } from '../../platform/limits.ts';
 import type { Op } from '../../platform/op.ts';
 
@@ -31,7 +31,7 @@ export class Rejected {
     });
   }
 
-  /** Returns those since the last call; undefined: there were none. */
+  /** Returns the rejections since the last call; undefined: there were none. */
   take(): RejectedRequests | undefined {
     if (this.count === 0) return undefined;
     const { count, samples } = this;

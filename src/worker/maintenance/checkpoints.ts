@@ -10,14 +10,16 @@
  *     journal before it
  *   entries older than all dirty slots ──► deleted
  *
- * Slots that come from another shard are first: the commit with their last chunk also
- * creates their record here. If they are small, that is the next commit, so the worker serves
- * them already: whatever it decides on them is in the same commit or later ones. Next are
- * slots that are handed over. They stay frozen, and
- * the commit with the last chunk names the new owner in their record. If the slot moves to
- * another shard, that commit deletes the record and writes where the slot is now. Then come
- * slots that were taken over, whatever the length of the journal: the journals of dead
- * terms must be kept until no record names them.
+ * Three kinds of slots take priority over dirty ones, in this order:
+ *
+ * 1. Slots that arrive from another shard. The commit with the last chunk also creates the
+ *    slot's record here. For a small slot that is the next commit, so the worker serves it
+ *    at once: all its effects are in that commit or later ones.
+ * 2. Slots that are handed over. They stay frozen, and the commit with the last chunk names
+ *    the new owner in the record. For a move to another shard, that commit deletes the
+ *    record and writes the slot's new location.
+ * 3. Slots that were taken over, however short the journal is: the journals of dead terms
+ *    must be kept until no record refers to them.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import { encodeCheckpoint } from '../../lock/journal/checkpoint.ts';
@@ -38,16 +40,19 @@ import { prefixEnd } from '../../storage/store.ts';
 import type { OwnedSlot } from '../ownership/owned-slot.ts';
 import type { StorageSpace } from './storage-space.ts';
 
-/** A slot needs up to four changes (chunk, record, its deletion, deletion of old chunks); a commit has at most txnOpsMax. */
+/**
+ * A slot needs up to four changes (chunk, record, its deletion, deletion of old chunks); a commit
+ * has at most txnOpsMax.
+ */
 const CHANGES_MAX = 96;
-/** So many slots from other shards certainly fit into the next commit. */
+/** This many slots from other shards always fit into the next commit. */
 const ARRIVED_MAX = CHANGES_MAX / 4;
 
 /** A slot that is handed over to the term `next`. */
 export interface Leaving {
   readonly owned: OwnedSlot;
   readonly next: string;
-  /** For the slot's record. */
+  /** The value of the field of the same name in the slot's record. */
   readonly notesTtls?: string | undefined;
   /** The shard of that term, if it is another one: the slot moves there. */
   readonly toShard?: string;
@@ -55,9 +60,9 @@ export interface Leaving {
 
 /** The slots whose owner changes with the planned commit. */
 export interface Changing {
-  /** Their records name another term then, or are gone. */
+  /** After the commit, their records name another term or are deleted. */
   readonly left: OwnedSlot[];
-  /** They came from another shard, and have a record here then. */
+  /** Slots from another shard whose records this commit creates. */
   readonly arrived: OwnedSlot[];
 }
 
@@ -91,11 +96,14 @@ export class Checkpoints {
   /** Slots from other shards that are served already: the next commit creates their records. */
   private arrived: Arriving[] = [];
   private arrivedBytes = 0;
-  /** Slots from other shards that are too large for that. */
+  /** Slots from other shards that are too large for a single commit. */
   private readonly arriving: Arriving[] = [];
   /** Bytes of all journal entries of the term. */
   private written = 0;
-  /** Entries before these seqs are deleted, and needed by no slot; `written` when that was looked up. */
+  /**
+   * Entries before `deletedTo` are deleted, and no slot needs those before `unneededTo`.
+   * `searchedAtBytes` is the value of `written` when `unneededTo` was computed.
+   */
   private deletedTo = 1;
   private unneededTo = 1;
   private searchedAtBytes = 0;
@@ -105,7 +113,7 @@ export class Checkpoints {
   private readonly endedBytesOf = new Map<number, number>();
   private endedBytes = 0;
 
-  /** @param nextLeaving freezes the next slot that is to be handed over: nothing changes it any more */
+  /** @param nextLeaving freezes the next slot that is to be handed over: after that, nothing changes it */
   constructor(
     term: string,
     space: Pick<StorageSpace, 'state' | 'shareBytes'>,
@@ -173,7 +181,7 @@ export class Checkpoints {
   /**
    * Returns the changes to commit together with the journal entry `seq`, which is
    * `entryBytes` long and whose effects are in the slots already. Adds the slots
-   * whose owner changes with this commit to `changing`. To be called once per entry.
+   * whose owner changes with this commit to `changing`. Call once per entry.
    *
    * @param spareBytes how many more bytes the commit can carry
    */
@@ -181,19 +189,20 @@ export class Checkpoints {
     this.written += entryBytes;
     const changes: Change[] = [];
     const { arrived } = this;
-    let room = spareBytes - this.putArrived(seq, now, changes, changing);
-    let share = Math.min(room, Math.max(LIMITS.checkpointShareBytes, entryBytes));
+    let bytesLeft = spareBytes - this.putArrived(seq, now, changes, changing);
+    let share = Math.min(bytesLeft, Math.max(LIMITS.checkpointShareBytes, entryBytes));
     while (changes.length < CHANGES_MAX) {
       if (share > 0) this.writing ??= this.beginNext(seq, now);
       if (this.writing === undefined) break;
       // If nobody serves the slot meanwhile, its chunks may fill the whole commit.
-      if ((isUnserved(this.writing) ? room : share) <= 0) break;
+      if ((isUnserved(this.writing) ? bytesLeft : share) <= 0) break;
       const bytes = this.putNext(this.writing, changes, changing);
       if (isWritten(this.writing)) this.writing = undefined;
       share -= bytes;
-      room -= bytes;
+      bytesLeft -= bytes;
     }
-    // Until here they could not leave again: a commit changes a record only once.
+    // The arrived slots could not leave again before this point, because a commit may change a record only
+    // once.
     for (const { owned } of arrived) owned.lacksRecord = false;
     this.truncate(seq, changes);
     return changes;
@@ -256,7 +265,8 @@ export class Checkpoints {
     while (this.queue.length > 0) {
       const head = this.queue[0];
       if (head.dirtySince !== 0 && this.written - head.dirtyAtBytes < budget) return undefined;
-      // The commit creates its record, and can't write it a second time. Those behind it are as new.
+      // The commit creates its record, and can't write it a second time. The slots behind it in the queue
+      // are no older.
       if (head.lacksRecord) return undefined;
       this.queue.shift();
       if (head.dirtySince !== 0) return head;
@@ -275,7 +285,10 @@ export class Checkpoints {
     return Math.min(wanted, Math.max(LIMITS.workerSpaceBytesMin / 4, fits));
   }
 
-  /** Adds the next chunk to `changes`, and the slot's record with the last one. Returns their size in bytes. */
+  /**
+   * Adds the next chunk to `changes`, and the slot's record with the last one. Returns their size
+   * in bytes.
+   */
   private putNext(writing: Writing, changes: Change[], { left, arrived }: Changing): number {
     const { owned, position, chunks } = writing;
     let bytes = 0;
@@ -318,7 +331,8 @@ export class Checkpoints {
     const checkpoint = chunks.length === 0 ? owned.record.checkpoint : refOf(writing);
     if (next !== undefined)
       return { ...owned.record, owner: null, next, checkpoint, segments: [], notesTtls };
-    // The entry of this commit may have effects that are not in the checkpoint of a slot that has just come.
+    // The entry of this commit may have effects that are not in the checkpoint of a slot that has just
+    // arrived.
     const from = arrives ? position.seq : position.seq + 1;
     return { ...owned.record, checkpoint, segments: [{ term: this.term, from, to: null }] };
   }
@@ -348,7 +362,10 @@ export class Checkpoints {
     this.deletedTo = to;
   }
 
-  /** Dirty slots need their entries, and so does one whose checkpoint is being written. The entry `seq` stays. */
+  /**
+   * Dirty slots need their entries, and so does one whose checkpoint is being written. The entry
+   * `seq` stays.
+   */
   private findUnneeded(seq: number): void {
     this.searchedAtBytes = this.written;
     if (this.writing !== undefined) return;
@@ -360,12 +377,12 @@ export class Checkpoints {
   }
 }
 
-/** To be asked after something of it was put: the slot's record comes with the last chunk. */
+/** Call only after `putNext`, because the slot's record is written with the last chunk. */
 function isWritten({ chunksPut, chunks }: Writing): boolean {
   return chunksPut === chunks.length;
 }
 
-/** Nobody serves the slot until its checkpoint is written. */
+/** True if the slot is unavailable until its checkpoint is written. */
 function isUnserved({ next, arrives }: Writing): boolean {
   return arrives || next !== undefined;
 }

@@ -1,7 +1,7 @@
 /**
  * Compacts the history of a store. Every commit overwrites keys, and etcd keeps
  * the old values until it is compacted. A compaction reads the whole database, however little it
- * deletes, and commits wait meanwhile. So it is made only when the database has grown by a good part.
+ * deletes, and commits wait meanwhile. So it runs only after the database has grown substantially.
  *
  *   compacting ──permission denied──► does anybody else compact? ── yes ──► fine
  *       │                                       └─ no: old revisions stay readable ─┐
@@ -16,14 +16,14 @@ import { ShardError, type ShardStatus, type ShardStore } from '../../storage/sto
 import { CLUSTER_KEY } from '../../storage/slots/records.ts';
 import type { BackgroundTasks } from './background-tasks.ts';
 
-/** Of the quota: well below the half at which acquires are refused. */
+/** A share of the quota, well below the half at which acquires are rejected. */
 const TIGHT_SHARE = 0.25;
 /** The first revision of every store. */
 const FIRST_REVISION = 1;
 
 const NOBODY_COMPACTS =
   'the history of this etcd is not compacted: Holdfast has no permission, and nobody else does it. ' +
-  'The database grows until every acquire is refused. Start etcd with ' +
+  'The database grows until every acquire is rejected. Start etcd with ' +
   '--auto-compaction-mode=periodic --auto-compaction-retention=1m, or give the user the role root ' +
   '(docs/operating/etcd.md, "An etcd user of its own")';
 
@@ -41,7 +41,7 @@ export class Compactor {
   /** The smallest size of the store since the last compaction. */
   private leastBytes = Infinity;
   private isBusy = false;
-  /** Others compact the store if this revision can't be read historyMsMax later. */
+  /** Someone else compacts the store if this revision is unreadable historyMsMax later. */
   private probe = { revision: FIRST_REVISION, at: -Infinity };
 
   constructor(store: CompactedStore, clock: Clock, tasks: Tasks) {

@@ -1,7 +1,7 @@
 /**
- * Collects ops into one open batch for each worker. All batches are sealed at the
- * end of the event-loop turn. A full one is sealed at once, and so is one of some ops
- * for a worker that has nothing to do.
+ * Collects ops into one open batch for each worker. All batches are sealed at the end of the
+ * event-loop turn. A full batch is sealed at once, and so is a batch of about 100 ops for an idle
+ * worker.
  *
  * The end of the turn is the check phase (`setImmediate`): sockets are read in
  * the poll phase, each message in a callback of its own, and microtasks run
@@ -17,10 +17,13 @@ export interface WorkerGate {
    * Hands a sealed batch to a worker, together with its buffer.
    *
    * @param seen the last announcement of the worker that this process knew when it routed the ops
-   * @param taken called after the worker has processed the batch: at once if LIMITS.batchesInFlightMax were under way
+   * @param taken called after the worker has processed the batch: at once if LIMITS.batchesInFlightMax were in flight
    */
   send(worker: number, buffer: ArrayBuffer, length: number, seen: number, taken: () => void): void;
-  /** Tells all workers that this connection of the front closed. The message stays behind all earlier batches. */
+  /**
+   * Notifies all workers that this connection of the front closed. The message stays behind all
+   * earlier batches.
+   */
   connectionClosed(connection: number): void;
 }
 
@@ -28,13 +31,13 @@ export class Collector {
   private readonly gate: WorkerGate;
   private readonly buffers: Buffers;
   private readonly defer: (run: () => void) => void;
-  /** By worker: how many ops it got. */
+  /** By worker: the number of ops sent to it. */
   readonly sent: number[] = [];
   private readonly open: BatchBytes[] = [];
   private readonly inFlight: number[] = [];
   /** By worker: its last announcement that routing has processed. */
   private readonly seen: number[] = [];
-  /** By worker: it waits for the current value of `seen`. */
+  /** By worker: whether it is waiting for the current value of `seen`. */
   private readonly reports: boolean[] = [];
   private readonly taken: (() => void)[] = [];
   private sealing = false;
@@ -75,20 +78,23 @@ export class Collector {
     else this.sealLater();
   }
 
-  /** Routing is about to apply this announcement of the worker. Seals the open batch first, with the earlier value. */
+  /**
+   * Routing is about to apply this announcement of the worker. Seals the open batch first, with
+   * the earlier value.
+   */
   setSeen(worker: number, announcement: number): void {
     if (this.open[worker].length > 0) this.seal(worker);
     this.seen[worker] = announcement;
   }
 
-  /** Tells the workers, after all ops that were added before. */
+  /** Notifies the workers, after all ops that were added earlier. */
   connectionClosed(connection: number): void {
     for (let worker = 0; worker < this.open.length; worker++)
       if (this.open[worker].length > 0) this.seal(worker);
     this.gate.connectionClosed(connection);
   }
 
-  /** Tells the worker the value of `seen` at the end of the turn, with an empty batch if there are no ops. */
+  /** Sends the worker the value of `seen` at the end of the turn, with an empty batch if there are no ops. */
   reportSeen(worker: number): void {
     this.reports[worker] = true;
     this.sealLater();

@@ -1,7 +1,7 @@
 /**
- * Runs the workers in worker threads: a piscina pool with one worker for each
- * worker. Every task of a worker runs on that worker's worker. Batches take a channel of their
- * own, because a task of the pool costs both threads more than most batches.
+ * Runs the workers in a piscina pool with one thread per worker. Every task of a worker runs on
+ * that worker's thread. Batches use a separate channel, because a pool task costs both threads
+ * more than most batches do.
  *
  *   starting ─► running ─► stopping ─► stopped
  *                  │
@@ -10,7 +10,7 @@
  *                      another process (or this one after a restart) takes over.
  *
  * A task carries its worker in piscina's queue options, where the load balancer
- * finds it. Atomics are off: with them a worker blocks between tasks, and so
+ * finds it. Atomics are off: with them a thread blocks between tasks, and so
  * does its I/O.
  */
 import { setImmediate as turn } from 'node:timers/promises';
@@ -39,7 +39,7 @@ export interface PoolSettings {
 /** The start parameters of a worker, without those that the pool adds. */
 export type WorkerSetup = Omit<WorkerStart, 'kind' | 'worker' | 'workers' | 'channel'>;
 
-/** More than can ever be in flight: the front's own limits refuse requests, never the pool. */
+/** More than can ever be in flight: requests are rejected by the front's limits, never by the pool. */
 const TASKS_PER_WORKER = 1_000_000;
 /** Handing over and stopping take a worker at most the request timeout; the pool waits this much longer. */
 const TASK_SLACK_MS = 7_000;
@@ -49,12 +49,12 @@ interface WorkerOption {
 }
 
 export class WorkerPool implements WorkerGate {
-  /** For batches and answers. */
+  /** For batches and responses. */
   readonly buffers = new Buffers();
   private readonly settings: PoolSettings;
   private readonly pool: Piscina;
   private readonly ends: MainEnd[] = [];
-  /** Thread id of each worker's worker. */
+  /** Thread id of each worker. */
   private readonly threads: number[];
   private readonly options: { readonly [queueOptionsSymbol]: WorkerOption }[] = [];
   private taskTimeoutMs = TASK_SLACK_MS;
@@ -85,13 +85,16 @@ export class WorkerPool implements WorkerGate {
     for (let worker = 0; worker < settings.workers; worker++) {
       this.options.push({ [queueOptionsSymbol]: { worker } });
       this.pool.threads[worker].on('exit', (code) =>
-        this.fail(new Error(`the thread of lane ${worker} exited with code ${code}`)),
+        this.fail(new Error(`the thread of worker ${worker} exited with code ${code}`)),
       );
     }
     this.pool.on('error', this.fail);
   }
 
-  /** Starts a worker, which sends messages from then on; resolves when it is ready. `keeperPort` is transferred. */
+  /**
+   * Starts a worker, which sends messages from then on; resolves when it is ready. `keeperPort` is
+   * transferred.
+   */
   async start(
     worker: number,
     setup: WorkerSetup,
@@ -128,34 +131,37 @@ export class WorkerPool implements WorkerGate {
     this.sendToAll({ kind: 'silent', processes });
   }
 
-  /** Tells the workers which shards there are, and in which of them slots should be. */
+  /** Tells the workers which shards there are, and the target shard of each slot. */
   setShards(change: Omit<WorkerShards, 'kind'>): void {
     this.sendToAll({ kind: 'shards', ...change });
   }
 
-  /** Tells the workers what principals and namespaces may have. */
+  /** Sends the quotas to the workers. */
   setQuotas(quotas: WorkerQuotas['quotas']): void {
     this.sendToAll({ kind: 'quotas', quotas });
   }
 
-  /** Tells the first worker, which tells other processes, who has sockets open here. */
+  /** Sends this process's socket counts to the first worker, which publishes them to other processes. */
   setSockets(sockets: SocketCounts): void {
     if (!this.ending && this.ends.length > 0)
       this.run(0, { kind: 'sockets', ...sockets }, []).catch(this.fail);
   }
 
-  /** Has the first worker note a TTL in the shards. */
+  /** Makes the first worker record a TTL in the shards. */
   recordTtl(ttlMs: number): void {
     if (!this.ending) this.run(0, { kind: 'note', ttlMs }, []).catch(this.fail);
   }
 
-  /** Lets every worker hand its slots over to other processes, if there are any. Has a timeout; ops go on meanwhile. */
+  /**
+   * Lets every worker hand its slots over to other processes, if there are any. Has a timeout; ops
+   * continue meanwhile.
+   */
   async handOverSlots(): Promise<void> {
     if (!this.ending)
       await this.withTimeout(this.ends.map((_, worker) => this.run(worker, { kind: 'leave' }, [])));
   }
 
-  /** Lets every worker finish, with a timeout, then ends the threads. Answers arrive until then. */
+  /** Lets every worker finish, with a timeout, then ends the threads. Responses arrive until then. */
   async stop(): Promise<void> {
     if (!this.ending) await this.finish();
     this.ending = true;
@@ -170,7 +176,7 @@ export class WorkerPool implements WorkerGate {
         if (!this.ending) await this.run(worker, { kind: 'stop' }, []);
       }),
     );
-    // The last answers travel on other ports, which are read in the next event-loop turn.
+    // The last responses travel on other ports, which are read in the next event-loop turn.
     await turn();
   }
 

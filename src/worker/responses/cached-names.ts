@@ -1,12 +1,10 @@
 /**
- * The names whose states were given to the cache of some process a moment ago. The
- * cache of this process gets each later state of these locks, as a watcher (watches.ts),
- * and writes it to Redis.
+ * The names whose states were recently sent to the cache of some process. This process's cache
+ * watches these locks (watches.ts) and writes each later state to Redis.
  *
- * An entry in Redis can be read for LIMITS.cachedAgeMsMax after its state was asked for.
- * So a name is forgotten after once to twice that time, unless it is asked for again. The
- * next owner of a slot doesn't know its names: their entries are replaced when they are
- * too old.
+ * An entry in Redis is readable for LIMITS.cachedAgeMsMax after its state was requested. So a name
+ * is forgotten after one to two times that period, unless it is requested again. The next owner of
+ * a slot doesn't know these names; their entries are replaced once they are too old.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import type { Slot } from '../../lock/slot.ts';
@@ -17,7 +15,7 @@ export class CachedNames {
   private readonly watches: Watches;
   /** The cache's connection; 0: this process has none. */
   private readonly connection: number;
-  /** By slot and key: ends the report of changes. */
+  /** By slot and key hash: the function that stops reporting the lock's changes. */
   private recent = new Map<string, () => void>();
   private older = new Map<string, () => void>();
   private turnedAt = 0;
@@ -36,7 +34,7 @@ export class CachedNames {
     this.older.delete(key);
   }
 
-  /** Forgets names whose time is over. To be called now and then. */
+  /** Forgets names that have not been requested recently. Call periodically. */
   sweep(now: number): void {
     if (now - this.turnedAt < LIMITS.cachedAgeMsMax) return;
     this.turnedAt = now;

@@ -1,6 +1,6 @@
 /**
- * Decides one op: lets the lock machine apply it, encodes the outcome as an answer,
- * and tells delivery what to fill in when the answer leaves.
+ * The general path for one op: applies it to the lock machine, encodes the outcome as a response,
+ * and records what delivery must fill in when the response is sent.
  */
 import { CODES, codeOfWire } from '../../platform/errors.ts';
 import { LIMITS } from '../../platform/limits.ts';
@@ -27,7 +27,7 @@ import type { NotificationWriter } from './notification-writer.ts';
 import { ResponseFlag, type Round } from './round.ts';
 import { recipientOf } from './watches.ts';
 
-/** Rejections because others hold the lock, or want it too. */
+/** Rejections because others hold the lock, or wait for it. */
 const CONTENTION: ReadonlySet<number> = new Set([
   CODES.lock_held.wire,
   CODES.mode_conflict.wire,
@@ -39,11 +39,11 @@ const response = new OpResponse();
 const detail = new GrowingBytes();
 const encoder = new TextEncoder();
 
-/** Offset in the answer of the `expiresInMs` to be filled in; 0: there is none. */
+/** Offset in the response of the `expiresInMs` to be filled in; 0: there is none. */
 let timeAt = 0;
 
 /**
- * Decides `op` on its slot, and adds its effects and answers to `notifications.round`.
+ * Decides `op` on its slot, and adds its effects and responses to `notifications.round`.
  * Returns true when an effect was written.
  */
 export function decide(slot: Slot, op: Op, now: number, notifications: NotificationWriter): boolean {
@@ -88,7 +88,7 @@ export function decide(slot: Slot, op: Op, now: number, notifications: Notificat
   return outcome.changed;
 }
 
-/** Counts an acquire for the lists of busy locks. Repeats and other faults don't count. */
+/** Counts an acquire for the lists of busy locks. Retries and other rejections don't count. */
 function count(op: Op, activity: Activity): void {
   if (outcome.status === 201) activity.granted(op);
   else if (outcome.queued !== 0) {
@@ -97,20 +97,20 @@ function count(op: Op, activity: Activity): void {
 }
 
 /**
- * Whether to refuse `op` while the store is low on space. Acquires are refused,
- * except waits that an earlier owner of the slot had queued: they would lose their place.
+ * Whether to reject `op` while the store is low on space. Acquires are rejected,
+ * except waits that an earlier owner of the slot had queued: they would lose their position.
  */
 export function isShed(slot: Slot, op: Op): boolean {
   if (op.kind !== Kind.acquire) return false;
   return (op.flags & OpFlag.resumed) === 0 || slot.claims.waiting === 0;
 }
 
-/** Answers `op` with the error `code`; the op has no effect. `why`: more than the code says. */
+/** Responds to `op` with the error `code`; the op has no effect. `why` is an optional detail message. */
 export function reject(round: Round, op: Op, code: number, why = ''): void {
   round.add(op, code, 0, writeRejection(round, op.id, code, why));
 }
 
-/** Writes an answer with the error `code`. Returns its offset. */
+/** Writes a response with the error `code`. Returns its offset. */
 export function writeRejection(round: Round, id: number, code: number, why = ''): number {
   response.id = id;
   response.status = CODES[codeOfWire(code) ?? 'internal'].status;
@@ -274,7 +274,7 @@ function describeVerdict(): number {
   return outcome.current ? ResponseFlag.hasTimes : 0;
 }
 
-/** Ends a watch. The watch and the cancel each get an answer. */
+/** Ends a watch. The watch and the cancel each get a response. */
 function cancelWatch(slot: Slot, op: Op, now: number, notifications: NotificationWriter): void {
   const { round } = notifications;
   const watcher = notifications.watches.end(slot, op);

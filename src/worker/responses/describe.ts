@@ -1,6 +1,6 @@
 /**
- * Fills the fields of an Answer from the rows of a slot: claims, holders and the
- * state of locks. Times stay 0; delivery fills them in when the answer leaves.
+ * Fills the fields of an OpResponse from the rows of a slot: claims, holders and the
+ * state of locks. Times stay 0; delivery fills them in when the response is sent.
  */
 import { LIMITS } from '../../platform/limits.ts';
 import { heldFor } from '../../lock/claim-ops.ts';
@@ -27,7 +27,10 @@ const aged = new OpResponse();
 const NAMESPACE_END = 0;
 const CONTROL_END = 0x20;
 
-/** Describes the claim in `row` to its holder, who asked for it with `opFlags`. Returns ResponseFlags. */
+/**
+ * Describes the claim in `row` to its holder; `opFlags` selects the optional sections. Returns
+ * ResponseFlags.
+ */
 export function describeClaim(response: OpResponse, slot: Slot, row: number, opFlags: number): number {
   const { claims } = slot;
   response.sections = Section.claim;
@@ -64,7 +67,7 @@ function describeOwner(response: OpResponse, { claims }: Slot, row: number): voi
   response.ownerLength = claims.ownerLength(row);
 }
 
-/** Adds the id of the claim's session, which is in the key of the session's stub, behind STUB_KEY. */
+/** Adds the id of the claim's session, which is in the key of the session's stub, after STUB_KEY. */
 function describeSession(response: OpResponse, { claims }: Slot, row: number): void {
   const stub = claims.stub(row);
   response.sessionLength = 0;
@@ -76,7 +79,10 @@ function describeSession(response: OpResponse, { claims }: Slot, row: number): v
   response.sessionLength = end - response.sessionAt;
 }
 
-/** Says why a claim is refused: the holder in `row` (0: none is shown) and the queue. Returns ResponseFlags. */
+/**
+ * Describes why an acquire is rejected: the holder in `row` (0: none is shown) and the queue.
+ * Returns ResponseFlags.
+ */
 export function describeHolder(response: OpResponse, slot: Slot, row: number): number {
   const { claims } = slot;
   response.sections |= Section.queue;
@@ -89,7 +95,7 @@ export function describeHolder(response: OpResponse, slot: Slot, row: number): n
   return ResponseFlag.hasTimes;
 }
 
-/** Says that nobody gets the lock for so long, whether or not somebody holds it. */
+/** Adds that the lock can't be acquired for `delayMs`, whether or not it is held. */
 export function describeDelay(response: OpResponse, delayMs: number, isHeld: boolean): void {
   const state = isHeld ? 'held, and delayed after another' : 'free, but delayed after its last';
   const text = `The lock is ${state} holder: nobody gets it for another ${delayMs} ms.`;
@@ -110,14 +116,17 @@ export function describeName(response: OpResponse, { claims }: Slot, row: number
   response.detailLength = end - response.detailAt;
 }
 
-/** Offset where the name begins in a key. Keys of sessions and stubs begin with a control character, and their ids may have any byte. */
+/**
+ * Offset where the name begins in a key. Keys of sessions and stubs begin with a control
+ * character, and their ids may have any byte.
+ */
 function nameAt(bytes: Uint8Array, at: number, end: number): number {
   if (bytes[at] < CONTROL_END) return at;
   for (let i = at; i < end; i++) if (bytes[i] === NAMESPACE_END) return i + 1;
   return at;
 }
 
-/** Describes the lock of `row` (0: no holder and no waiter), without the single holders. */
+/** Describes the lock of `row` (0: no holder and no waiter), without the individual holders. */
 export function describeLock(response: OpResponse, slot: Slot, row: number): void {
   const { claims } = slot;
   response.mode = 0;
@@ -151,7 +160,7 @@ export function describeClaimEntry(response: OpResponse, slot: Slot, row: number
 }
 
 /**
- * Writes the state of the lock of `row` as an answer, with its waiters if they are wanted.
+ * Writes the state of the lock of `row` as a response, with its waiters if they are wanted.
  * Returns its offset; its times are added to `holderTimes`.
  */
 export function writeLock(
@@ -177,7 +186,7 @@ export function writeLock(
   return endResponse(out, start);
 }
 
-/** Says for how long the oldest claim has been held, and who waits, as members of a JSON object. */
+/** Describes how long the oldest claim has been held, and who waits, as members of a JSON object. */
 function describeWaiting(slot: Slot, row: number, now: number): string {
   const { claims } = slot;
   const oldest = oldestHolder(slot, row);
@@ -194,7 +203,10 @@ function describeWaiting(slot: Slot, row: number, now: number): string {
   return `${held}"waiters":${JSON.stringify(described)}`;
 }
 
-/** Writes the state of the lock that `op` reads, which was the true one `ageMs` ago. Returns its offset. */
+/**
+ * Writes the state of the lock that `op` reads, which was known to be current `ageMs` ago. Returns
+ * its offset.
+ */
 export function writeAgedLock(out: GrowingBytes, slot: Slot, op: Op, now: number, ageMs: number): number {
   const row = findLock(slot, op.bytes, op.keyAt, op.keyLength, op.hash);
   aged.id = op.id;

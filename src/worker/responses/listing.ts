@@ -1,7 +1,7 @@
 /**
  * Writes one page of a listing: the held locks in this worker's slots of one shard,
  * ordered by slot and name, from a cursor on. A lock is listed when a get would show
- * a holder. Like any read, the answer leaves after a round trip. The number of rows
+ * a holder. Like any read, the response is sent after a round trip. The number of rows
  * read for one page is bounded, not only the number of matches.
  */
 import { Buffer } from 'node:buffer';
@@ -48,19 +48,19 @@ export function list(
   };
   const numbers = [...ownedSlots.keys()].filter((slot) => slot >= query.fromSlot).sort((a, b) => a - b);
   beginListPage(page);
-  let looked = 0;
+  let scanned = 0;
   let left = query.limit;
   let next = slots;
   const covered: number[] = [];
   const tables = new Tables();
   for (const number of numbers) {
-    if (left <= 0 || looked >= LIMITS.listRowsMax || isFull()) {
+    if (left <= 0 || scanned >= LIMITS.listRowsMax || isFull()) {
       next = number;
       break;
     }
     covered.push(number);
     const { slot } = ownedSlots.get(number)!;
-    looked += slot.claims.count;
+    scanned += slot.claims.count;
     const rows = matchingRows(slot, tables.rowsOf(slot), query);
     const added = addRows(slot, rows, left, now);
     if (added < rows.length) {
@@ -74,7 +74,7 @@ export function list(
   round.add(op, 0, 0, writeResponse(round.responses, response));
 }
 
-/** Reads the rows of slots that share an arena together: their order there is nearly that of their numbers. */
+/** Reads the rows of slots that share an arena together: such slots mostly have consecutive numbers. */
 class Tables {
   private arena: Arena | undefined;
   private rows: readonly (readonly number[])[] = [];
@@ -88,7 +88,7 @@ class Tables {
   }
 }
 
-/** Returns one row of each matching lock of the slot, sorted by name, and only those behind the cursor. */
+/** Returns one row of each matching lock of the slot, sorted by name, starting after the cursor. */
 function matchingRows(slot: Slot, all: readonly number[], query: Query): number[] {
   const rows: number[] = [];
   for (const row of heldLocks(slot, all)) {
@@ -133,7 +133,7 @@ function hasWantedKey(slot: Slot, row: number, { prefix, fromSlot, after }: Quer
   const length = slot.keyLength(row);
   if (length < prefix.length) return false;
   for (let i = 0; i < prefix.length; i++) if (bytes[at + i] !== prefix[i]) return false;
-  // A prefix without a namespace also matches keys of other namespaces, which have a 0 byte behind it.
+  // A prefix without a namespace also matches keys of other namespaces, which have a 0 byte after it.
   for (let i = prefix.length; i < length; i++) if (bytes[at + i] === 0) return false;
   return slot.number !== fromSlot || after.length === 0 || Buffer.compare(keyOf(slot, row), after) > 0;
 }

@@ -1,9 +1,9 @@
 /**
- * Writes what an op means for other clients (lock/machine-observer.ts) as answers
+ * Writes an op's notifications for other clients (lock/machine-observer.ts) as responses
  * of the open round. So nobody learns of anything before it is committed, and one
  * commit both releases a lock and grants it to the next waiter.
  *
- *   granted, refused    the final answer to a waiter
+ *   granted, rejected   the final response to a waiter
  *   lost, contended     events to the holder of the claim
  *   changed             new states for watchers, written when the round is sent (watches.ts)
  */
@@ -21,22 +21,22 @@ import type { Rejected } from '../channel/rejected.ts';
 import type { Activity } from '../activity/activity.ts';
 import { Watches } from './watches.ts';
 
-/** The id of answers that belong to no request. */
+/** The id of responses that belong to no request. */
 export const NO_REQUEST = 0xffff_ffff;
 
 export interface NotificationHost {
-  /** Gets the requests that are refused because the lock is held, if there is an audit trail. */
+  /** Collects the requests that are rejected with `lock_held`, if there is an audit trail. */
   readonly rejected: Rejected;
   readonly hasTrail: boolean;
   readonly counters: WorkerCounters;
   readonly activity: Activity;
-  /** The worker is to call `expire` for this row at `at` (monotonic ms). */
+  /** Makes the worker call `expire` for this row at `at` (monotonic ms). */
   scheduleExpiry(slot: Slot, row: number, at: number): void;
 }
 
 const response = new OpResponse();
 
-/** One object that is used again for each answer, since rounds copy its fields. */
+/** Reused for every response, because rounds copy its fields. */
 class ReusedRecipient implements Recipient {
   connection = 0;
   id = 0;
@@ -50,10 +50,10 @@ export class NotificationWriter implements MachineObserver {
   readonly watches = new Watches();
   readonly counters: WorkerCounters;
   readonly activity: Activity;
-  /** The open round and the current time. Both are to be set before the machine is called. */
+  /** The open round and the current time. Set both before calling the machine. */
   round: Round;
   now = 0;
-  /** undefined: nobody wants to know. */
+  /** undefined: there is no audit trail. */
   readonly rejectedRequests: Rejected | undefined;
   private readonly host: NotificationHost;
   private readonly to = new ReusedRecipient();
@@ -92,7 +92,7 @@ export class NotificationWriter implements MachineObserver {
     const holder = code === 'wait_timeout' ? oldestHolder(slot, row) : 0;
     if (code === 'wait_timeout') {
       flags = describeHolder(response, slot, holder);
-      // Without this waiter, whose row still exists.
+      // Exclude this waiter, whose row still exists.
       response.queueLength = queueLength(slot, row) - 1;
       response.retryAfterMs = LIMITS.retryAfterMs;
       const delayMs = delayLeftMs(slot, row, this.now);
@@ -128,7 +128,10 @@ export class NotificationWriter implements MachineObserver {
     this.host.scheduleExpiry(slot, row, at);
   }
 
-  /** Writes an event about the claim in `row` to its holder's socket, or to the process that has this socket. */
+  /**
+   * Writes an event about the claim in `row` to its holder's socket, or to the process that has
+   * this socket.
+   */
   private writeEvent(slot: Slot, row: number, listener: Listener, event: number): void {
     const { round, to } = this;
     describeName(response, slot, row);
@@ -143,7 +146,7 @@ export class NotificationWriter implements MachineObserver {
     round.addFor(to, 0, ResponseFlag.isEvent, writeResponse(round.responses, response));
   }
 
-  /** The request timeout of the answer counts from now, however long the client has waited. */
+  /** The request timeout of the response counts from now, however long the client has waited. */
   private recipientOf(slot: Slot, waiter: Waiter): Recipient {
     const { to } = this;
     to.connection = waiter.connection;

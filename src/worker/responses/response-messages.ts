@@ -1,6 +1,6 @@
 /**
- * Packs answers into messages for the front (WorkerResponses). A message leaves when its buffer of the
- * pool is full, because a larger one would have to be allocated and cloned.
+ * Packs responses into messages for the front (WorkerResponses). A message is sent when its pooled
+ * buffer is full, because a larger one would have to be allocated and cloned.
  */
 import { ResponseBytes } from '../../protocol/binary/response.ts';
 import type { Buffers } from '../channel/buffers.ts';
@@ -21,7 +21,7 @@ export class ResponseMessages {
     this.host = host;
   }
 
-  /** Copies whole answers. Those of one connection share a group if they are added one after the other. */
+  /** Copies whole responses. Consecutive responses for one connection share a group. */
   add(connection: number, responses: Uint8Array): void {
     const bytes = GROUP_HEAD_BYTES + responses.length;
     if (this.open !== undefined && this.open.length + bytes > this.open.bytes.length) this.flush();

@@ -15,52 +15,52 @@ import { ResponseBytes } from '../../protocol/binary/response.ts';
 import { widen } from '../../protocol/bytes.ts';
 import { COMMIT_HEADROOM } from '../../storage/store.ts';
 
-/** What delivery has to know about an answer. */
+/** What delivery needs to know about a response. */
 export const ResponseFlag = {
   /** A grant or renewal: the TTL of the claim starts when this round has succeeded. */
   startsTtl: 1,
-  /** The answer promises a claim, so it is not sent after that promise has ended. */
+  /** The response promises a claim, so it is not sent after that promise has ended. */
   promisesClaim: 2,
-  /** The answer says how long a claim lasts. The time is filled in from the claim's row. */
+  /** The response says how long a claim lasts. The time is filled in from the claim's row. */
   hasTimes: 4,
   /** The op may have taken effect: if the round trip fails, the outcome is unknown. */
   hasEffect: 8,
-  /** The answer has been sent already, because its timeout had passed. */
+  /** The response has been sent already, because its timeout had passed. */
   sent: 16,
-  /** The server made the token, and the answer has it in its token section. */
+  /** The server made the token, and the response has it in its token section. */
   hasToken: 32,
   /**
-   * An event or interim answer: sent only if the round succeeds, and not counted.
-   * If the round fails it is dropped, since the request gets a final answer.
+   * An event or interim response: sent only if the round succeeds, and not counted.
+   * If the round fails it is dropped, since the request gets a final response.
    */
   isEvent: 64,
-  /** The answer has a claim section without promising a claim: `waitedMs` is filled in as well. */
+  /** The response has a claim section without promising a claim: `waitedMs` is filled in as well. */
   hasWaitedMs: 128,
   /** Delivery has written an error in place of the response; START and END refer to that error. */
   replaced: 256,
 } as const;
 
-/** Who gets an answer that belongs to no op of this round: a waiter, a watcher or a listener. */
+/** The recipient of a response that belongs to no op of this round: a waiter, a watcher or a listener. */
 export interface Recipient {
   readonly connection: number;
   readonly id: number;
   readonly kind: Kind;
   readonly slot: number;
-  /** When its request was received, and since when it has waited for this answer (monotonic ms). */
+  /** When its request was received, and since when it has waited for this response (monotonic ms). */
   readonly receivedAt: number;
   readonly since: number;
 }
 
 /** The `expiresInMs` of one of several holders of a lock, to be filled in. */
 export interface HolderTime {
-  /** Its offset in `answers`. */
+  /** Its offset in `responses`. */
   readonly at: number;
   readonly slot: number;
   readonly row: number;
   readonly fencingToken: number;
 }
 
-/** A row whose TTL starts with this round although no answer is about it, such as a session's stub. */
+/** A row whose TTL starts with this round although no response is about it, such as a session's stub. */
 export interface TtlStart {
   readonly slot: number;
   readonly row: number;
@@ -111,7 +111,7 @@ export class Round {
   readonly holderTimes: HolderTime[] = [];
   readonly ttlStarts: TtlStart[] = [];
 
-  /** @param trail gets the effects as well; undefined: there is no audit trail */
+  /** @param trail also receives the effects; undefined: there is no audit trail */
   constructor(trail?: TrailWriter) {
     this.effects = new EffectWriter(COMMIT_HEADROOM + LIMITS.entryBytesMax, COMMIT_HEADROOM, trail);
   }
@@ -119,18 +119,21 @@ export class Round {
   /** True when the round can take whatever one more op may add. */
   hasCapacity(): boolean {
     return (
-      this.effects.room() >= EFFECT_BYTES_MAX &&
+      this.effects.bytesLeft() >= EFFECT_BYTES_MAX &&
       this.count < LIMITS.roundResponsesMax &&
       this.responses.length < LIMITS.roundResponseBytesMax &&
       (this.effects.trail === undefined || this.effects.trail.hasCapacity)
     );
   }
 
-  /** True when less than `share` of the round is used, and one more op fits. For work that must leave room for requests. */
+  /**
+   * True when less than `share` of the round is used, and one more op fits. For work that must
+   * leave space for requests.
+   */
   isBelow(share: number): boolean {
     const { effects } = this;
     return (
-      effects.room() >= EFFECT_BYTES_MAX &&
+      effects.bytesLeft() >= EFFECT_BYTES_MAX &&
       effects.at - effects.headroom < share * LIMITS.entryBytesMax &&
       this.count < share * LIMITS.roundResponsesMax &&
       this.responses.length < share * LIMITS.roundResponseBytesMax

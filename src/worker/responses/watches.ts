@@ -1,6 +1,6 @@
 /**
  * The clients that watch locks in one shard's slots. This is kept in memory only:
- * when a slot goes to another owner, its watchers are told, and watch again there.
+ * when a slot goes to another owner, its watchers are notified, and resume their watches there.
  *
  *   up to date ──the lock changed──► due ──a round is sent, with the state──► up to date
  *                  a new watch ──────▲
@@ -8,7 +8,7 @@
  * States are written when the round is sent. So a watcher gets at most one state
  * with a round, and only changes of that round or earlier ones.
  *
- * A watcher with the attempt 0 is the cache (cached-names.ts).
+ * The watcher with attempt 0 is the cache (cached-names.ts).
  */
 import { LIMITS } from '../../platform/limits.ts';
 import { latin1 } from '../../lock/table/latin1.ts';
@@ -49,7 +49,7 @@ export class Watches {
   /** Locks with a watcher that is due. */
   private readonly pending = new Set<WatchedLock>();
 
-  /** True when a state is to be sent with the next round. */
+  /** True when a state must be sent with the next round. */
   get hasDue(): boolean {
     return this.pending.size > 0;
   }
@@ -103,7 +103,7 @@ export class Watches {
     if (watch.watchers.size === 0) slot.extras.watched.delete(text);
   }
 
-  /** The connection has ended: removes its watches. */
+  /** The connection has closed: removes its watches. */
   removeOf(slot: Slot, connection: number): void {
     if (!slot.isWatched) return;
     for (const [text, watch] of slot.extras.watched as Map<string, WatchedLock>) {
@@ -121,7 +121,10 @@ export class Watches {
     this.pending.add(watch);
   }
 
-  /** Writes the due states into `round`, which is about to be sent; past roundWatchBytesMax they wait for the next. */
+  /**
+   * Writes the due states into `round`, which is about to be sent; past roundWatchBytesMax they
+   * wait for the next.
+   */
   writeDue(round: Round, now: number): void {
     if (this.pending.size === 0) return;
     const end = round.responses.length + LIMITS.roundWatchBytesMax;
@@ -157,7 +160,7 @@ function writeState(round: Round, watch: WatchedLock, watcher: Watcher, now: num
   round.addFor(recipientOf(watcher, slot.number, Infinity), 0, ResponseFlag.isEvent, named ?? start);
 }
 
-/** Writes the key for the cache, which doesn't know its requests any more. */
+/** Writes the lock's key for the cache, which no longer has the request that started the watch. */
 function writeKey(round: Round, key: Uint8Array): number {
   response.sections = Section.detail;
   response.detailBytes = key;
@@ -166,7 +169,7 @@ function writeKey(round: Round, key: Uint8Array): number {
   return writeResponse(round.responses, response);
 }
 
-/** The recipient of an answer that the watcher has awaited since `since`. */
+/** The recipient of a response that the watcher has awaited since `since`. */
 export function recipientOf(watcher: Watcher, slot: number, since: number): Recipient {
   const { connection, id } = watcher;
   return { connection, id, kind: Kind.watch, slot, receivedAt: since, since };
@@ -176,7 +179,7 @@ function identity({ connection, attempt }: Op): string {
   return `${connection}:${attempt}`;
 }
 
-/** The key as text, in the form that the machine uses. */
+/** The key as a latin1 string, the form that the machine uses. */
 function keyText(op: Op): string {
   return latin1(op.bytes, op.keyAt, op.keyLength);
 }

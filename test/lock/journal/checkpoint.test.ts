@@ -16,7 +16,7 @@ beforeAll(() => {
 });
 
 describe('a checkpoint', () => {
-  it('gives back the state', () => {
+  it('restores the state', () => {
     fc.assert(
       fc.property(history, fc.integer({ min: CHUNK_BYTES_MIN, max: 20_000 }), (steps, chunkBytes) => {
         const rig = new SlotRig();
@@ -53,7 +53,7 @@ describe('a checkpoint', () => {
     expect(durableState(load(made))).toEqual(durableState(new Slot(SLOT, ENDED_KEEP_MS)));
   });
 
-  it('takes about as many bytes as the slot says', () => {
+  it("is about as large as the slot's sizeBytes", () => {
     const { slot } = full();
     const bytes = encodeCheckpoint(slot, 256 * 1024)[0].length;
     expect(Math.abs(bytes / slot.sizeBytes - 1)).toBeLessThan(0.15);
@@ -74,12 +74,12 @@ describe('a checkpoint', () => {
     expect([successor.remembers('a', 'uuid:1'), successor.remembers('b', 'uuid:2')]).toEqual([false, true]);
   });
 
-  it('is not loaded over anything', () => {
+  it('is not loaded into a slot that is in use', () => {
     const { slot } = full();
     expect(() => loadCheckpoint(slot, chunks, 1_000)).toThrow(RangeError);
   });
 
-  it('reads as lines for people, without the lock tokens', () => {
+  it('can be dumped, without the lock tokens', () => {
     const rig = new SlotRig();
     rig.run({
       kind: 'acquire',
@@ -133,7 +133,7 @@ describe('a checkpoint', () => {
 });
 
 describe('a damaged checkpoint', () => {
-  it('is refused whichever byte is another', () => {
+  it('is rejected if any byte is changed', () => {
     fc.assert(
       fc.property(fc.nat(), fc.nat(), fc.integer({ min: 1, max: 255 }), (which, where, flip) => {
         const damaged = chunks.map((chunk) => chunk.slice());
@@ -145,7 +145,7 @@ describe('a damaged checkpoint', () => {
     );
   });
 
-  it('is refused when a chunk is missing, doubled, cut, swapped or of another state', () => {
+  it('is rejected if a chunk is missing, duplicated, truncated, swapped or from another state', () => {
     expect(chunks.length).toBeGreaterThan(2);
     const [first, second, third] = chunks;
     const later = encodeCheckpoint(full(1).slot, CHUNK_BYTES_MIN);
@@ -168,7 +168,7 @@ describe('a damaged checkpoint', () => {
     expect(() => loadCheckpoint(new Slot(SLOT + 1, ENDED_KEEP_MS), chunks, 1)).toThrow(/expected slot 8/);
   });
 
-  it('is refused for what its checksum cannot tell', () => {
+  it('is rejected for errors that the checksum cannot detect', () => {
     const { slot } = full();
     const [one] = encodeCheckpoint(slot, 256 * 1024);
     const wrong: [RegExp, (bytes: Uint8Array) => Uint8Array | void][] = [
@@ -186,7 +186,7 @@ describe('a damaged checkpoint', () => {
     for (const [why, change] of wrong) expect(() => load([sealed(one, change)])).toThrow(why);
   });
 
-  it('is refused when a time stands behind anything but a claim', () => {
+  it('is rejected if a remaining time follows anything but a claim', () => {
     const rig = new SlotRig();
     rig.run({ kind: 'acquire', name: 'b', token: 'uuid:2' });
     rig.run({ kind: 'release', name: 'b', token: 'uuid:2' });
@@ -207,7 +207,7 @@ describe('a damaged checkpoint', () => {
     expect(() => load([sealed(noClaim, flagged)])).toThrow(/later version/);
   });
 
-  it('that holds one lock twice is refused', () => {
+  it('that holds one lock twice is rejected', () => {
     const rig = new SlotRig();
     rig.run({ kind: 'acquire', name: 'a', token: 'uuid:1' });
     const [chunk] = encodeCheckpoint(rig.slot, 9_000);
@@ -218,7 +218,7 @@ describe('a damaged checkpoint', () => {
     expect(() => load([twice])).toThrow(/grants a lock that claim 1 holds/);
   });
 
-  it('is accepted, or refused with a JournalError; never anything else', () => {
+  it('is either accepted or rejected with a JournalError', () => {
     const parts = fc.array(fc.uint8Array({ maxLength: 30 }), { minLength: 1, maxLength: 4 });
     fc.assert(
       fc.property(parts, (bodies) => {

@@ -48,8 +48,8 @@ function played(steps: readonly Step[]): SlotRig {
   return rig;
 }
 
-describe('a state with all that a lock can be', () => {
-  it('is what its journal gives, and the journal again changes nothing', () => {
+describe('a state that uses every lock feature', () => {
+  it('is restored by its journal, and a second replay changes nothing', () => {
     fc.assert(
       fc.property(richHistory(false), (steps) => {
         const rig = played(steps);
@@ -64,7 +64,7 @@ describe('a state with all that a lock can be', () => {
     );
   });
 
-  it('is what any checkpoint gives, with entries from any earlier point, some twice', () => {
+  it('is restored by any checkpoint plus entries from any earlier point, even with duplicates', () => {
     fc.assert(
       fc.property(
         richHistory(false),
@@ -99,7 +99,7 @@ describe('a state with all that a lock can be', () => {
     );
   });
 
-  it('comes back from a checkpoint in chunks of any size', () => {
+  it('is restored from a checkpoint with chunks of any size', () => {
     fc.assert(
       fc.property(richHistory(false), chunkSizes, fc.boolean(), (steps, chunkBytes, handedOver) => {
         const rig = played(steps);
@@ -114,7 +114,7 @@ describe('a state with all that a lock can be', () => {
     );
   });
 
-  it('keeps about the times that were left when it is handed over: never less, never above the TTL', () => {
+  it('keeps its remaining times in a handover, never shorter and never above the TTL', () => {
     fc.assert(
       fc.property(richHistory(false), (steps) => {
         const rig = played(steps);
@@ -134,7 +134,7 @@ describe('a state with all that a lock can be', () => {
     );
   });
 
-  it('begins its times anew for a successor: each row that has one is shown once', () => {
+  it('restarts its times after a takeover, and schedules each timed row once', () => {
     fc.assert(
       fc.property(richHistory(false), (steps) => {
         const rig = played(steps);
@@ -184,7 +184,7 @@ describe('a checkpoint with a queue', () => {
     return starts.slice(0, -1).map((start, i) => body.subarray(start, starts[i + 1]));
   }
 
-  it('keeps its order, and refuses another one', () => {
+  it('keeps the order of the queue, and is rejected if that order is wrong', () => {
     const rig = queued();
     const [chunk] = encodeCheckpoint(rig.slot, 9_000);
     const [holder, ...waiters] = records(chunk);
@@ -202,7 +202,7 @@ describe('a checkpoint with a queue', () => {
     expect(() => load(inOrder([waiters[0], waiters[1], waiters[2], holder]))).not.toThrow();
   });
 
-  it('refuses a second holder, a delay too many, and what hangs on nothing', () => {
+  it('is rejected with a second holder, a second delay, or a row bound to a missing stub', () => {
     const rig = queued();
     rig.run({ kind: 'force', name: 'n' });
     const [chunk] = encodeCheckpoint(rig.slot, 9_000);

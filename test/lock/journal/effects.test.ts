@@ -19,13 +19,13 @@ describe('an entry', () => {
     );
   });
 
-  it('without effects is its version', () => {
+  it('without effects contains only its version', () => {
     const writer = new EffectWriter(10_000, 32);
     expect([...writer.bytes.subarray(32, writer.at)]).toEqual([ENTRY_VERSION]);
     expect(readAll(writer.bytes, 32, writer.at)).toEqual([]);
   });
 
-  it('is small: a grant of a UUID 14 bytes beside name and token, its release 11', () => {
+  it('is small: 14 bytes for a grant with a UUID, plus name and token, and 11 for its release', () => {
     const { slot, row } = claimed({ name: 'order-12345', token: 'uuid:1', ttlMs: 30_000 }, 100_000, 4_095);
     const writer = new EffectWriter(10_000, 0);
     writer.granted(slot, row);
@@ -81,7 +81,7 @@ describe('an entry', () => {
     `);
   });
 
-  it('refuses an effect for which it has no room', () => {
+  it('rejects an effect that does not fit', () => {
     const { slot, row } = claimed({ name: 'n', token: 'uuid:1' }, 1);
     const small = new EffectWriter(2_000, 0);
     expect(() => small.granted(slot, row)).toThrow(RangeError);
@@ -90,13 +90,13 @@ describe('an entry', () => {
     expect(() => new EffectWriter(20, 0).ended(slot, row, EndReason.released)).toThrow(RangeError);
   });
 
-  it('begins anew with reset', () => {
+  it('is empty after reset', () => {
     const { slot, row } = claimed({ name: 'n', token: 'uuid:1' }, 1);
     const writer = new EffectWriter(10_000, 4);
     slot.counter = 2;
     writer.ended(slot, row, EndReason.expired);
     writer.reset();
-    expect([writer.at, writer.count, writer.room()]).toEqual([5, 0, 9_995]);
+    expect([writer.at, writer.count, writer.bytesLeft()]).toEqual([5, 0, 9_995]);
   });
 });
 
@@ -155,7 +155,7 @@ describe('a malformed entry', () => {
     expect((error as JournalError).offset).toBe(offset);
   });
 
-  it('is accepted, or refused with a JournalError; never anything else', () => {
+  it('is either accepted or rejected with a JournalError', () => {
     const small = fc.uint8Array({ maxLength: 40 });
     fc.assert(
       fc.property(fc.array(small, { maxLength: 6 }), (parts) => {
@@ -175,7 +175,7 @@ describe('a malformed entry', () => {
     );
   });
 
-  it('is found out wherever a good one is cut, never read as something else', () => {
+  it('is detected wherever a valid entry is truncated, and never misread', () => {
     const made = fc.sample(claim, { numRuns: 60, seed: 7 }).map((one) => ({
       ...one,
       key: one.key.slice(0, 40),
@@ -196,7 +196,7 @@ describe('a malformed entry', () => {
 });
 
 describe('varints', () => {
-  it('take one byte for every seven bits, and come back', () => {
+  it('take one byte per seven bits, and round-trip', () => {
     fc.assert(
       fc.property(fc.oneof(fc.maxSafeNat(), fc.nat(0xffff_ffff), fc.nat(300)), (value) => {
         const writer = new ByteWriter(new Uint8Array(10), 0);

@@ -156,7 +156,7 @@ function recordInWords(record: RecordRead): object {
 }
 
 describe('docs/internals/journal.md', () => {
-  it('has examples that are what it says of them', () => {
+  it('has examples that match their descriptions', () => {
     const [entry, another, checkpoint, handOver, handOverOfMore] = examples();
     expect(describeEntry(entry)).toMatchObject([
       { effect: 'granted', slot: 18, number: 300, name: 'order-1', owner: 'me', ttlMs: 30_000 },
@@ -197,7 +197,7 @@ describe('docs/internals/journal.md', () => {
     expect(fingerprint('12345678', Buffer.from('0123456789abcdef'))).toBe(high + low);
   });
 
-  it('has examples that are what Holdfast writes', () => {
+  it('has examples that match what Holdfast writes', () => {
     const rig = new SlotRig();
     const [a, b] = [
       { kind: 'acquire', name: 'a', ttlMs: 30_000 } as const,
@@ -243,7 +243,7 @@ describe('docs/internals/journal.md', () => {
     );
   });
 
-  it('shows records as they are written, member by member', () => {
+  it('shows every field of the records as it is written', () => {
     const [term, halted, position, note, slot, moved] = [...page.matchAll(/```json\n(.*?)```/gs)].map(
       ([, json]) => {
         return Buffer.from(JSON.stringify(JSON.parse(json)));

@@ -29,7 +29,7 @@ function replay(slot: Slot, entries: readonly Uint8Array[]): { applied: number; 
 }
 
 describe('replay', () => {
-  it('of everything gives the state, and again changes nothing', () => {
+  it('of all entries restores the state, and a second replay changes nothing', () => {
     fc.assert(
       fc.property(history, (steps) => {
         const rig = new SlotRig(1_000, new Slot(SLOT, KEEP_ALL_MS));
@@ -45,7 +45,7 @@ describe('replay', () => {
     );
   });
 
-  it('from any checkpoint, with entries from any earlier point, some twice, gives the state', () => {
+  it('from any checkpoint restores the state, with entries from any earlier point and duplicates', () => {
     const cuts = fc.tuple(
       fc.double({ min: 0, max: 1, noNaN: true }),
       fc.double({ min: 0, max: 1, noNaN: true }),
@@ -84,7 +84,7 @@ describe('replay', () => {
     );
   });
 
-  it('leaves out what comes too early, and says so', () => {
+  it('skips and counts effects that come too early', () => {
     const rig = new SlotRig();
     for (let i = 0; i < 6; i++) {
       rig.run({ kind: 'acquire', name: `n${i}`, token: `uuid:${i}` });
@@ -98,7 +98,7 @@ describe('replay', () => {
     expect(durableState(copy)).toEqual(durableState(rig.slot));
   });
 
-  it('refuses a journal that contradicts the state', () => {
+  it('rejects a journal that contradicts the state', () => {
     const granted = (name: string, counter: number) => {
       const rig = new SlotRig();
       rig.slot.counter = counter;
@@ -124,7 +124,7 @@ describe('replay', () => {
 });
 
 describe('rearm', () => {
-  it('gives every claim its whole TTL again and shows it once', () => {
+  it('restarts the full TTL of every claim and visits it once', () => {
     const rig = new SlotRig();
     rig.run({ kind: 'acquire', name: 'a', token: 'uuid:1', ttlMs: 1_000 });
     rig.run({ kind: 'acquire', name: 'b', token: 'uuid:2', ttlMs: 60_000 });
@@ -140,7 +140,7 @@ describe('rearm', () => {
     expect(claimsOf(copy).get('b')).toMatchObject({ promisedUntil: 11_000, freeAt: 11_011 });
   });
 
-  it('leaves alone the claims of a slot that was handed over, and shows them too', () => {
+  it('keeps the times of claims that were handed over, and visits them too', () => {
     const rig = new SlotRig();
     rig.run({ kind: 'acquire', name: 'timed', token: 'uuid:1', ttlMs: 60_000 });
     rig.trip();
@@ -157,7 +157,7 @@ describe('rearm', () => {
   });
 });
 
-it('effects that were copied out of entries give the same state, however they fill the list', () => {
+it('effects copied out of entries restore the same state, however the list splits them', () => {
   const property = fc.property(history, fc.integer({ min: 1, max: 60 }), (steps, times) => {
     const rig = new SlotRig(1_000, new Slot(SLOT, KEEP_ALL_MS));
     for (const step of steps) runStep(rig, step);

@@ -1,4 +1,4 @@
-/** The records of the audit trail tell, without the journal, who holds what. */
+/** The records of the audit trail show who holds which lock, without the journal. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/platform/limits.ts';
@@ -52,7 +52,7 @@ function seenIn(record: TrailRecord): Seen {
   };
 }
 
-/** Takes all entries that wait. */
+/** Takes all pending entries. */
 function takeAll(trail: TrailWriter, now = 0): Seen[] {
   const seen: Seen[] = [];
   for (let entry = trail.take(WALL, now); entry !== undefined; entry = trail.take(WALL, now))
@@ -83,7 +83,7 @@ function holdersIn(slot: Slot): Map<number, string> {
 
 const ENDS: readonly TrailKind[] = [TrailKind.released, TrailKind.expired, TrailKind.forced];
 
-it('has every effect, and gives the holders that the state has', () => {
+it('has a record for every effect, and yields the same holders as the state', () => {
   fc.assert(
     fc.property(richHistory(true), (history) => {
       const trail = new TrailWriter();
@@ -109,7 +109,7 @@ it('has every effect, and gives the holders that the state has', () => {
   );
 });
 
-describe('what a record tells', () => {
+describe('the content of a record', () => {
   const setUp = () => {
     const trail = new TrailWriter();
     const rig = new SlotRig(1_000, undefined, trail);
@@ -123,7 +123,7 @@ describe('what a record tells', () => {
   };
   const acquire: OpWords = { kind: 'acquire', name: 'a', token: 'uuid:1', owner: 'me', principal: 'ci' };
 
-  it('a release: how long it was held, and whose request it was', () => {
+  it("a release: how long the claim was held, and the client's address", () => {
     const { after } = setUp();
     after(acquire);
     const release = { kind: 'release', name: 'a', token: 'uuid:1', principal: 'ci' } as const;
@@ -132,7 +132,7 @@ describe('what a record tells', () => {
     expect(record.texts).toEqual(['a', 'me', 'ci', '', '', '', '\x7f\0\0\x01']);
   });
 
-  it('does not know how long a claim of an earlier owner was held', () => {
+  it('has no hold time for a claim that an earlier owner granted', () => {
     const { rig, after } = setUp();
     after(acquire);
     rig.takeOver();
@@ -140,7 +140,7 @@ describe('what a record tells', () => {
     expect(record.heldMs).toBe(-1);
   });
 
-  it('a forced release: one record for each holder, with who and why, then who got the lock', () => {
+  it('a forced release: one record per holder with principal and reason, then the next grant', () => {
     const { after } = setUp();
     after({ kind: 'acquire', name: 'a', token: 'uuid:1', mode: 'shared' });
     after({ kind: 'acquire', name: 'a', token: 'uuid:2', mode: 'shared' });
@@ -187,7 +187,7 @@ it('spreads the records of one huge effect over entries, in order', () => {
   expect(seen.map(({ isUnfinished }) => isUnfinished)).toEqual(seen.map((_, i) => i < count - 1));
 });
 
-it('refuses bytes that are not an entry, and never reads beyond them', () => {
+it('rejects bytes that are not an entry, and never reads past their end', () => {
   const trail = new TrailWriter();
   const rig = new SlotRig(1_000, undefined, trail);
   rig.run({ kind: 'acquire', name: 'a', token: 'uuid:1', mode: 'semaphore', limit: 3, owner: 'me' });

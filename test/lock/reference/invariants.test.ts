@@ -44,7 +44,7 @@ const RUNS = Math.ceil(Number(process.env['HOLDFAST_MODEL_RUNS'] ?? 1_500) / 3);
 class Watch {
   readonly rig = new SlotRig();
   private readonly locks = new Map<string, Lock>();
-  /** Number of the claim → until when its client may trust it, by the latest answer. */
+  /** Number of the claim → until when its client may trust it, by the latest response. */
   private readonly promises = new Map<number, number>();
   private seen = 0;
   private highest = 0;
@@ -54,7 +54,7 @@ class Watch {
     const { rig } = this;
     runStep(rig, step);
     if (step.do === 'land') {
-      // No client has been told of a pending claim.
+      // No client knows of a pending claim.
       for (const { fencingToken, promisedUntil, batch } of rowsOf(rig.slot))
         if (batch === 0)
           this.promises.set(fencingToken, Math.max(promisedUntil, this.promises.get(fencingToken) ?? 0));
@@ -160,7 +160,7 @@ class Watch {
       );
   }
 
-  /** A repeated request has only one effect: two claims on a lock never have the same token. */
+  /** A retried request has only one effect: two claims on a lock never have the same token. */
   private expectOnlyOneOf(member: Member): void {
     const { lock, claim } = member;
     for (const other of [...lock.holders.values(), ...lock.waiters.values()])
@@ -195,7 +195,7 @@ class Watch {
   }
 }
 
-it('never in any history does a lock have who must not hold it, or lose who may believe in it', () => {
+it('in no history does a lock have a forbidden holder, or lose a holder that may still rely on it', () => {
   let granted = 0;
   fc.assert(
     fc.property(richHistory(true), (steps) => {

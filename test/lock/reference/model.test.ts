@@ -11,7 +11,7 @@ import { drive, FEW_TOKENS, history, NAMES, richHistory, type Step, TOKENS } fro
 import { hashOf, tokenBytes } from '../op-words.ts';
 import { Reference } from './ops.ts';
 import { clockOf, limitOf, type Member, modeOf } from './rows.ts';
-import { ENDED_KEEP_MS, type Heard, SlotRig } from '../slot-rig.ts';
+import { ENDED_KEEP_MS, type Notification, SlotRig } from '../slot-rig.ts';
 import { rowsOf } from '../slot-state.ts';
 
 const RUNS = Number(process.env['HOLDFAST_MODEL_RUNS'] ?? 1_500);
@@ -42,14 +42,14 @@ class Pair {
       drive(reference, step);
       if (this.watches) rig.slot.extras.watched.set(WATCHED, true);
     }
-    const changes = rig.heard.filter(({ what }) => what === 'changed');
+    const changes = rig.notifications.filter(({ what }) => what === 'changed');
     if (seen !== (this.watches ? this.shown() : '')) expect(changes).not.toEqual([]);
     same(
-      rig.heard.filter(({ what }) => what !== 'changed'),
-      reference.heard,
+      rig.notifications.filter(({ what }) => what !== 'changed'),
+      reference.notifications,
     );
-    rig.heard = [];
-    reference.heard = [];
+    rig.notifications = [];
+    reference.notifications = [];
     this.compare();
   }
 
@@ -151,15 +151,15 @@ function rowOf(kind: string, member: Member, promised: number, freeAt: number): 
   };
 }
 
-function run(steps: readonly Step[], watches: boolean): Heard[] {
+function run(steps: readonly Step[], watches: boolean): Notification[] {
   const pair = new Pair(watches);
   for (const step of steps) pair.step(step);
   pair.remembered();
-  return pair.rig.heard;
+  return pair.rig.notifications;
 }
 
 describe('random histories of plain claims', () => {
-  it('go as the reference model says', () => {
+  it('match the reference model', () => {
     fc.assert(
       fc.property(history, (steps) => {
         run(steps, false);
@@ -169,8 +169,8 @@ describe('random histories of plain claims', () => {
   }, 600_000);
 });
 
-describe('random histories of everything that a lock can be', () => {
-  it('go as the reference model says, new owners included', () => {
+describe('random histories with every lock feature', () => {
+  it('match the reference model, including changes of owner', () => {
     fc.assert(
       fc.property(richHistory(true), fc.boolean(), (steps, watches) => {
         run(steps, watches);

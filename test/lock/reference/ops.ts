@@ -6,18 +6,18 @@ import { Kind } from '../../../src/platform/op.ts';
 import { keyOf, type OpWords } from '../op-words.ts';
 import { limitOf, type Lock, mayHave, type Member, modeOf, newTimes, type Stub } from './rows.ts';
 import { isSame, ReferenceSlot } from './slot.ts';
-import type { Said } from '../slot-rig.ts';
+import type { OpResult } from '../slot-rig.ts';
 
-type OpResponse = Omit<Said, 'changed'>;
+type OpResponse = Omit<OpResult, 'changed'>;
 
 export class Reference extends ReferenceSlot {
-  run(words: OpWords): Said {
+  run(words: OpWords): OpResult {
     const before = this.counter;
     const op = { receivedAt: this.now, ...words };
     const response = Kind[op.kind] >= Kind.sessionOpen ? this.session(op) : this.decide(op);
-    const said = { ...response, changed: this.counter > before };
+    const result = { ...response, changed: this.counter > before };
     this.work();
-    return said;
+    return result;
   }
 
   private decide(op: OpWords): OpResponse {
@@ -110,7 +110,7 @@ export class Reference extends ReferenceSlot {
     lock.waiters.push(member);
     this.attach(member, member.op);
     for (const holder of lock.holders)
-      if (holder.listening) this.heard.push({ what: 'contended', of: holder.number });
+      if (holder.listening) this.notifications.push({ what: 'contended', of: holder.number });
     return { ...say(0), queued: lock.waiters.length };
   }
 
@@ -134,7 +134,7 @@ export class Reference extends ReferenceSlot {
     const { attached } = member;
     const same = attached?.connection === (op.connection ?? 0) && attached.attempt === (op.attempt ?? 0);
     if (attached !== undefined && !same)
-      this.heard.push({ what: 'refused', of: attached.attempt, more: 'cancelled' });
+      this.notifications.push({ what: 'rejected', of: attached.attempt, more: 'cancelled' });
     this.attach(member, op);
     this.grantWaiting(op.name, member);
     if (lock.waiters.includes(member)) return { ...say(0), queued: lock.waiters.indexOf(member) + 1 };
@@ -303,7 +303,7 @@ export class Reference extends ReferenceSlot {
       member.batch = undefined;
       if (member.session !== undefined) continue;
       this.startTimes(lock, member);
-      this.heard.push({ what: 'begins', of: member.number });
+      this.notifications.push({ what: 'begins', of: member.number });
     }
     this.drop(stub);
     return say(200);

@@ -14,7 +14,7 @@ import {
   type Stub,
   type Times,
 } from './rows.ts';
-import type { Heard } from '../slot-rig.ts';
+import type { Notification } from '../slot-rig.ts';
 
 const KEYED_MS = 300_000;
 const GRACE_MS = 5_000;
@@ -29,7 +29,7 @@ interface Away {
 export class ReferenceSlot {
   counter = 0;
   now = 1_000;
-  heard: Heard[] = [];
+  notifications: Notification[] = [];
   readonly locks = new Map<string, Lock>();
   readonly stubs = new Map<string, Stub>();
   /** Locks that may have become free for a waiter, in this order. */
@@ -176,7 +176,8 @@ export class ReferenceSlot {
     if (waiter.session === undefined) this.startTimes(lock, waiter);
     waiter.attached = undefined;
     waiter.listening = attached!.events;
-    if (waiter !== self) this.heard.push({ what: 'granted', of: attached!.attempt, more: waiter.number });
+    if (waiter !== self)
+      this.notifications.push({ what: 'granted', of: attached!.attempt, more: waiter.number });
   }
 
   /** The holder's times start when the open round is committed. */
@@ -198,7 +199,7 @@ export class ReferenceSlot {
   leave(lock: Lock, waiter: Member, code: string): void {
     lock.waiters = lock.waiters.filter((one) => one !== waiter);
     if (waiter.attached !== undefined)
-      this.heard.push({ what: 'refused', of: waiter.attached.attempt, more: code });
+      this.notifications.push({ what: 'rejected', of: waiter.attached.attempt, more: code });
   }
 
   endHolder(lock: Lock, holder: Member, why: 'released' | 'expired'): void {
@@ -213,7 +214,7 @@ export class ReferenceSlot {
     if (wasPending) return;
     if (holder.listening && why !== 'released') {
       const more = { expired: 102, forced: 103, session: 104 }[why];
-      this.heard.push({ what: 'lost', of: holder.number, more });
+      this.notifications.push({ what: 'lost', of: holder.number, more });
     }
     this.remember(holder);
     const delayMs = holder.op.lockDelayMs ?? 0;
@@ -260,7 +261,7 @@ export class ReferenceSlot {
     this.stubs.set(key, stub);
     if (of === 'session') return stub;
     this.willLand(times, of === 'batch' ? PENDING_MS : ttlMs, () => stub.over);
-    this.heard.push({ what: 'begins', of: number });
+    this.notifications.push({ what: 'begins', of: number });
     return stub;
   }
 
@@ -362,7 +363,7 @@ function restart(times: Times, now: number, ttlMs: number): void {
   times.freeAt = now + ttlMs + ttlMs / 2_000 + 10;
 }
 
-/** Whether an op with the token of an existing claim is a repeat of the same request. */
+/** Whether an op with the token of an existing claim is a retry of the same request. */
 export function isSame(member: Member, op: OpWords, sessionKey: string | undefined): boolean {
   return (
     (member.op.principal ?? '') === (op.principal ?? '') &&

@@ -5,7 +5,7 @@ import { ClaimTable } from '../../../src/lock/table/claim-table.ts';
 import { fields, find, read, source, TablePair } from './table-rig.ts';
 
 describe('an arena', () => {
-  it('costs an empty table nothing, and a claim little', () => {
+  it('uses no memory for an empty table, and little for one claim', () => {
     const tables = [new ClaimTable(), new ClaimTable()];
     expect(tables[0].bytes.buffer).toBe(tables[1].bytes.buffer);
     expect(find(tables[0], 'k')).toBe(0);
@@ -14,7 +14,7 @@ describe('an arena', () => {
     expect(find(tables[1], 'k')).toBe(0);
   });
 
-  it('takes less than 150 bytes a plain claim beside its name, the index and the timer included', () => {
+  it('uses less than 150 bytes per plain claim plus its name, including index and timer', () => {
     const timerBytes = 12;
     let worst = 0;
     for (let count = 2_000; count <= 4_000; count += 100) {
@@ -30,7 +30,7 @@ describe('an arena', () => {
     expect(worst).toBeGreaterThan(64 + 16);
   });
 
-  it('that has reserved room for its rows is not copied again, and wastes little', () => {
+  it('with reserved capacity is not copied again, and wastes little', () => {
     const claims = new ClaimTable();
     const add = (from: number, to: number): number[] =>
       Array.from({ length: to - from }, (_, i) =>
@@ -47,7 +47,7 @@ describe('an arena', () => {
     expect(rows.every((row, i) => find(claims, `key ${10_000 + i}`) === row)).toBe(true);
   });
 
-  it('is given back when it was large and has become empty', () => {
+  it('releases its memory when it was large and has become empty', () => {
     const claims = new ClaimTable();
     for (let round = 1; round <= 3; round++) {
       const rows = Array.from({ length: 5_000 }, (_, i) =>
@@ -61,7 +61,7 @@ describe('an arena', () => {
     }
   });
 
-  it('knows no id from before it was given back, whatever lies there now', () => {
+  it('never resolves an id from before its memory was released', () => {
     const claims = new ClaimTable();
     const old = Array.from({ length: 1_000 }, (_, i) =>
       claims.insert(source(fields(`key ${i}`)), i + 1, 1_000),
@@ -96,7 +96,7 @@ describe('an arena', () => {
     expect(claims.bytes.length).toBeLessThan(size * 1.3);
   });
 
-  it('takes a larger free block before it grows, and gives it back as what it is', () => {
+  it('uses a larger free block before it grows, and frees it in its own size class', () => {
     const claims = new ClaimTable();
     const insert = (i: number, size: number) =>
       claims.insert(source(fields(`key ${i}`, { metadata: 'm'.repeat(size) })), i, 1_000);
@@ -116,7 +116,7 @@ describe('an arena', () => {
 });
 
 describe('tables that share an arena', () => {
-  it('do not touch each other, and one that is given up leaves its room to the others', () => {
+  it('do not affect each other, and reuse the memory of a disposed table', () => {
     const step = fc.record({
       table: fc.nat(2),
       do: fc.constantFrom('insert', 'insert', 'insert', 'remove', 'metadata', 'fill', 'empty', 'dispose'),
@@ -139,7 +139,7 @@ describe('tables that share an arena', () => {
     );
   });
 
-  it('know whose a row is, also when another table has its block now', () => {
+  it('know which table owns a row, even after its block was reused', () => {
     const arena = new Arena();
     const [a, b] = [new ClaimTable(arena), new ClaimTable(arena)];
     const row = a.insert(source(fields('k')), 7, 1_000);
@@ -155,13 +155,13 @@ describe('tables that share an arena', () => {
     expect(read(b, b.insert(source(wanted), 8, 1_000))).toEqual(wanted);
   });
 
-  it('are no more than their rows can tell apart', () => {
+  it('are limited to the number that a row can identify', () => {
     const arena = new Arena();
     for (let i = 0; i < SLOTS_PER_ARENA; i++) expect(new ClaimTable(arena).tableIndex).toBe(i);
     expect(() => new ClaimTable(arena)).toThrow(RangeError);
   });
 
-  it('use what the others gave up instead of growing', () => {
+  it('reuse what other tables freed instead of growing', () => {
     const arena = new Arena();
     const fill = (): ClaimTable => {
       const claims = new ClaimTable(arena);

@@ -30,7 +30,7 @@ describe('a Bloom filter', () => {
     expect(added.filter((one) => !mayHave(filter, ...one))).toEqual([]);
   });
 
-  it('that is full has fewer than 1 in 200 of the others', () => {
+  it('that is full has fewer than 1 false positive in 200', () => {
     const { filter } = fullFilter(30_000);
     const found = fingerprints('others', 100_000).filter((one) => mayHave(filter, ...one));
     expect(found.length).toBeLessThan(500);
@@ -46,7 +46,7 @@ describe('a Bloom filter', () => {
     expect(added.filter((one) => mayHave(filter, ...one)).length).toBeLessThan(added.length / 200);
   });
 
-  it('is used again, empty, if its size is right', () => {
+  it('is cleared and reused if it has the right size', () => {
     const { filter, added } = fullFilter(100);
     expect(emptyFilter(110, filter)).toBe(filter);
     expect(added.filter((one) => mayHave(filter, ...one) || mayHave(NO_FILTER, ...one))).toEqual([]);

@@ -6,7 +6,7 @@ import { Mode } from '../../../src/platform/op.ts';
 import { encoder, fields, find, read, source, spread, TablePair } from './table-rig.ts';
 
 describe('a row', () => {
-  it('keeps what it was filled with', () => {
+  it('keeps its fields', () => {
     const claims = new ClaimTable();
     const wanted = fields('k', { owner: 'o'.repeat(256), metadata: 'm'.repeat(1_024), hash: 0xffff_ffff });
     const row = claims.insert(source(wanted), 2 ** 53 - 1, 86_400_000);
@@ -23,7 +23,7 @@ describe('a row', () => {
     expect(claims.textBytes).toBe(1 + 7 + 256 + 1_024);
   });
 
-  it('that is not the first of its lock is found by its number, until it is', () => {
+  it('is found by its number until it becomes the first row of its lock', () => {
     const claims = new ClaimTable();
     const first = claims.insert(source(fields('k')), 5, 1_000);
     const second = claims.insert(
@@ -45,7 +45,7 @@ describe('a row', () => {
     expect([claims.count, claims.textBytes]).toEqual([0, 0]);
   });
 
-  it('keeps what few rows have behind its texts, whatever their length', () => {
+  it('stores its optional words after its strings, whatever their length', () => {
     for (let length = 1; length < 9; length++) {
       const claims = new ClaimTable();
       const from = { ...source(fields('k'.repeat(length), { owner: 'o' })), limit: 10_000 };
@@ -75,7 +75,7 @@ describe('a row', () => {
     }
   });
 
-  it('is armed only as the claim that it was then', () => {
+  it('is armed only with its own fencing token', () => {
     const claims = new ClaimTable();
     const row = claims.insert(source(fields('k')), 5, 1_000);
     claims.disarm(row);
@@ -90,7 +90,7 @@ describe('a row', () => {
     expect(claims.freeAt(row)).toBe(Infinity);
   });
 
-  it('is armed by the last of the renewals under way, however many', () => {
+  it('is armed only by the last of any number of renewals in flight', () => {
     const claims = new ClaimTable();
     const row = claims.insert(source(fields('k')), 5, 1_000);
     for (let i = 0; i < 70_000; i++) claims.disarm(row);
@@ -125,7 +125,7 @@ describe('a row', () => {
 });
 
 describe('a table', () => {
-  it('holds what a Map would, whatever is done', () => {
+  it('behaves like a Map under random operations', () => {
     const hash = fc.constantFrom(0, 1, 0x8000_0000, 0xffff_ffff);
     const insert = fc.record({ do: fc.constant('insert' as const), key: fc.nat(399), size: fc.nat(1_024) });
     const update = fc.record({

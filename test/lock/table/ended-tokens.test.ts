@@ -44,7 +44,7 @@ describe('ended tokens', () => {
     expect(has(ended, 1, 5_000 + KEEP_MS)).toBe(false);
   });
 
-  it('are those of their table, also when another has the same', () => {
+  it('belong to one table, even if another table has the same token', () => {
     const ended = new EndedTokens(KEEP_MS, 3);
     add(ended, 1, 100, 0);
     add(ended, 1, 9_000, 2);
@@ -68,7 +68,7 @@ describe('ended tokens', () => {
     expect(has(ended, 0, 2, 1)).toBe(true);
   });
 
-  it('take at most 25 bytes each, and give their memory back', () => {
+  it('take at most 25 bytes each, and release their memory', () => {
     const ended = new EndedTokens(KEEP_MS);
     expect(memoryOf(ended)).toBeLessThan(10);
     for (let i = 0; i < 60_000; i++) add(ended, i, 1);
@@ -83,7 +83,7 @@ describe('ended tokens', () => {
     expect(has(ended, 7, 1 + 2 * KEEP_MS)).toBe(true);
   });
 
-  it('of a table that is given up leave their room to the others', () => {
+  it('of a disposed table leave their memory to the other tables', () => {
     const ended = new EndedTokens(KEEP_MS, 2);
     for (let i = 0; i < 30_000; i++) add(ended, i, 1, i & 1);
     const before = memoryOf(ended);
@@ -97,7 +97,7 @@ describe('ended tokens', () => {
     expect(memoryOf(ended)).toBeLessThan(10);
   });
 
-  it('of a table that is always asked make no more room than they need', () => {
+  it('of a constantly used table take no more memory than they need', () => {
     const ended = new EndedTokens(KEEP_MS, 2);
     for (let i = 0; i < 200_000; i++) add(ended, i, i);
     expect(ended.count(0)).toBeLessThan(KEEP_MS + 300);
@@ -143,7 +143,7 @@ describe('ended tokens', () => {
     }
   });
 
-  it('are what a Map a table would remember', () => {
+  it('behave like one Map per table', () => {
     const step = fc.record({
       do: fc.constantFrom('add', 'add', 'has', 'wait', 'burst', 'forget', 'told'),
       i: fc.nat(50),
@@ -174,7 +174,7 @@ describe('ended tokens', () => {
     );
   });
 
-  it('survive being told and put back, in order and with their ages', () => {
+  it('can be listed and restored, in order and with their ages', () => {
     const ended = new EndedTokens(KEEP_MS, 2);
     for (let i = 0; i < 100; i++) {
       add(ended, i, 1_000 + 10 * i);
@@ -213,7 +213,7 @@ describe('the fingerprint', () => {
     `);
   });
 
-  it('spreads tokens that differ in little', () => {
+  it('spreads nearly equal tokens evenly', () => {
     const seen = new Set<string>();
     const bits = new Float64Array(64);
     const count = 20_000;

@@ -5,7 +5,7 @@ import { Listeners } from '../../../src/lock/table/listeners.ts';
 import type { Listener } from '../../../src/lock/waiter.ts';
 import { encoder, fields, read, source } from './table-rig.ts';
 
-test('the table of listeners is the same as a map, whatever is added and removed', () => {
+test('the listener table behaves like a Map under random additions and removals', () => {
   const row = fc.integer({ min: 1, max: 40 }).map((n) => n * 9);
   const step = fc.tuple(row, fc.integer({ min: 0, max: 3 }), fc.integer({ min: 1, max: 0xffff_ffff }));
   fc.assert(
@@ -27,7 +27,7 @@ test('the table of listeners is the same as a map, whatever is added and removed
   );
 });
 
-test('half a million listeners are found in a time that does not grow with their square', () => {
+test('half a million listeners are found in less than quadratic time', () => {
   const table = new Listeners();
   const rows = Array.from({ length: 500_000 }, (_, i) => 15 * i + 1);
   for (const row of rows) table.set(row, 1, row);

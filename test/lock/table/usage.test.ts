@@ -7,7 +7,7 @@ import { richHistory, runStep } from '../reference/histories.ts';
 import { SlotRig } from '../slot-rig.ts';
 import { rowsOf } from '../slot-state.ts';
 
-/** Counts the rows by hand. */
+/** Counts the rows directly. */
 function recount(slot: Slot): Usage {
   const counted = new Usage();
   const add = (all: Map<string, Counts>, name: string, kind: number): void => {
@@ -28,7 +28,7 @@ function recount(slot: Slot): Usage {
   return counted;
 }
 
-test('what principals and namespaces have is counted as it is, whatever happens', () => {
+test('the usage of principals and namespaces stays exact in random histories', () => {
   let most = 0;
   fc.assert(
     fc.property(richHistory(false), (steps) => {

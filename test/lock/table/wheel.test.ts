@@ -65,7 +65,7 @@ describe('the wheel', () => {
     expect(timed.left).toBe(0);
   });
 
-  it('fires at once what is scheduled for the past, also from within a firing', () => {
+  it('immediately fires an entry scheduled in the past, even from a callback', () => {
     const wheel = new TimingWheel(0);
     const fired: number[] = [];
     wheel.schedule(0, 1, 500);
@@ -77,7 +77,7 @@ describe('the wheel', () => {
     expect(wheel.nextAt()).toBe(Infinity);
   });
 
-  it('is not caught by a firing that always schedules for the past', () => {
+  it('terminates if a callback always schedules in the past', () => {
     const wheel = new TimingWheel(0);
     let fired = 0;
     wheel.schedule(0, 1, 500);
@@ -124,7 +124,7 @@ describe('the wheel', () => {
     );
   });
 
-  it('says when to wake up: waking then, and only then, is enough', () => {
+  it('reports the next wakeup time, and no other wakeup is needed', () => {
     fc.assert(
       fc.property(fc.array(fc.nat(200_000), { minLength: 1, maxLength: 50 }), (delays) => {
         const timed = new TimedWheel(3);
@@ -141,7 +141,7 @@ describe('the wheel', () => {
     );
   });
 
-  it('takes many entries of one moment in bites', () => {
+  it('fires many entries of one tick in bounded steps', () => {
     const count = 300_000;
     const wheel = new TimingWheel(0);
     for (let row = 1; row <= count; row++) wheel.schedule(1, row, 60_000 + (row % 1_000));
@@ -160,7 +160,7 @@ describe('the wheel', () => {
     expect(bites).toBeLessThanOrEqual((3 * count) / 1_000 + 2);
   });
 
-  it('takes little more than 12 bytes an entry, and gives the memory of emptied buckets back', () => {
+  it('uses little more than 12 bytes per entry, and releases the memory of empty buckets', () => {
     const wheel = new TimingWheel(0);
     const buckets = () =>
       (wheel as unknown as { buckets: ({ chunks: Uint32Array[] } | undefined)[] }).buckets;

@@ -6,7 +6,7 @@ import { MUTATIONS } from './mutations.ts';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 
-test.each(MUTATIONS)('the mutation «$name» still fits the code', ({ file, find, replace, also }) => {
+test.each(MUTATIONS)('the mutation "$name" still fits the code', ({ file, find, replace, also }) => {
   const text = readFileSync(join(ROOT, file), 'utf8');
   for (const edit of [{ find, replace }, ...(also === undefined ? [] : [also])]) {
     expect(text.split(edit.find).length - 1).toBe(1);

@@ -13,7 +13,7 @@ export type { Mutation };
 
 export const MUTATIONS: readonly Mutation[] = [
   {
-    name: 'answers leave before the commit',
+    name: 'responses are sent before the commit',
     file: 'src/worker/round-trips.ts',
     find: 'this.inFlight = round;\n    const { effects } = round;',
     replace:
@@ -38,7 +38,7 @@ export const MUTATIONS: readonly Mutation[] = [
     tests: 'test/worker/takeover/read-ahead.test.ts',
   },
   {
-    name: 'answers without effects leave without a round trip',
+    name: 'responses without effects are sent without a round trip',
     file: 'src/worker/round-trips.ts',
     find: "async () => ((await term.confirm()) ? 'committed' : 'lost')",
     replace: "async () => ((term.sentAt = this.inFlightSince), 'committed')",
@@ -46,7 +46,7 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 150,
   },
   {
-    name: 'a commit does not compare revisions, only that the term stands',
+    name: 'a commit checks only that the term exists, not its revision',
     file: 'test/sim/world/model-connection.ts',
     find: 'const result = this.store.txn(sent, this.client);',
     replace:
@@ -55,7 +55,7 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 40,
   },
   {
-    name: 'the commit compares nothing, not even that the term stands',
+    name: 'a commit does not even check that the term exists',
     file: 'test/sim/world/model-connection.ts',
     find: 'compares: [{ key: termKey, modRevision: expectedRevision }]',
     replace: 'compares: []',
@@ -63,7 +63,7 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 40,
   },
   {
-    name: 'a commit that timed out is taken for one that never happened',
+    name: 'a commit that timed out is assumed to have failed',
     file: 'src/worker/ownership/term.ts',
     find: '        } else if (!mayHaveArrived) {\n',
     replace: "        } else if (!mayHaveArrived) {\n          return 'lost';\n",
@@ -71,7 +71,7 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 20,
   },
   {
-    name: 'a commit without a reply is taken for one that never happened',
+    name: 'a commit without a reply is assumed to have failed',
     file: 'src/worker/ownership/term.ts',
     find: "if (end === 'gone') return mayHaveArrived ? 'lostUnknown' : 'lost';",
     replace: "if (end === 'gone') return 'lost';",
@@ -79,14 +79,14 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 40,
   },
   {
-    name: 'the times of a commit that was sent twice begin with the second one',
+    name: 'TTLs count from the second attempt of a commit that was sent twice',
     file: 'src/worker/ownership/term.ts',
     find: 'this.resolveOutcome(mayHaveArrived ? firstSentAt : sentAt)',
     replace: 'this.resolveOutcome(sentAt)',
     tests: 'test/worker/ownership/term.test.ts',
   },
   {
-    name: 'a commit of a term that is gone is taken for done',
+    name: 'a commit of an ended term is assumed to have succeeded',
     file: 'src/worker/ownership/term.ts',
     find: "if (entry === undefined) return 'gone';",
     replace: '',
@@ -94,7 +94,7 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 60,
   },
   {
-    name: 'a call of a term that was given up puts the next one in doubt',
+    name: 'a call of an abandoned term puts the next term in doubt',
     file: 'src/worker/ownership/term.ts',
     find: '    this.throwIfAbandoned();\n    this.observer.doubt(fault);',
     replace: '    this.observer.doubt(fault);',
@@ -110,7 +110,7 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 100,
   },
   {
-    name: 'a slot is taken over without a look at its owner',
+    name: 'a slot is taken over without checking its owner',
     file: 'src/worker/takeover/takeover.ts',
     find: '  return !me.living.has(last) && me.placement.successorOf(last) === me.term;',
     replace: '  return true;',
@@ -122,7 +122,7 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 20,
   },
   {
-    name: 'two may claim a slot at one time',
+    name: 'two terms can claim a slot at the same time',
     file: 'src/worker/takeover/takeover.ts',
     find: 'compares.push({ key: slotKey(slot), modRevision });',
     replace: 'compares.push({ key: termKey(me.term), modRevision: 0 }), compares.pop(), void modRevision;',
@@ -130,7 +130,7 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 300,
   },
   {
-    name: 'a term that does not know that it is over claims again what it serves',
+    name: 'a term that has ended without noticing claims its own slots again',
     file: 'src/worker/takeover/takeover.ts',
     find: 'if (me.isServing(slot)) continue;',
     replace: 'if (me.isServing(slot) && record.owner === me.term) continue;',
@@ -160,7 +160,7 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 60,
   },
   {
-    name: 'a checkpoint is of the state before the entry that carries it',
+    name: 'a checkpoint has the wrong journal position',
     file: 'src/worker/maintenance/checkpoints.ts',
     find: 'const position = { term: this.term, seq };',
     replace: 'const position = { term: this.term, seq: seq + 1 };',
@@ -184,7 +184,7 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 60,
   },
   {
-    name: 'fencing tokens begin anew after a take-over',
+    name: 'fencing tokens restart after a takeover',
     file: 'src/worker/loop.ts',
     find: 'rearm(slot, now, ',
     replace: 'slot.counter = slot.claims.count; rearm(slot, now, ',
@@ -216,7 +216,7 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 20,
   },
   {
-    name: 'ended tokens do not survive a take-over',
+    name: 'ended tokens do not survive a takeover',
     file: 'src/lock/journal/replay.ts',
     find: 'endClaim(slot, row, effect.reason as EndReason, now);',
     replace: 'endClaim(slot, row, effect.reason as EndReason, now - 1e6);',
@@ -224,7 +224,7 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 200,
   },
   {
-    name: 'a repeat is told that somebody else holds the lock',
+    name: 'a retried acquire gets lock_held',
     file: 'src/worker/fast-path/fast-path.ts',
     find: 'return !this.hasToken(record, arena, at) && ',
     replace: 'return ',
@@ -232,7 +232,7 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 20,
   },
   {
-    name: 'release does not look at the token',
+    name: 'release does not check the token',
     file: 'src/worker/fast-path/fast-path.ts',
     find: 'if (!this.isHolder(record, arena, at)) return false;',
     replace: 'if (at === 0) return false;',
@@ -240,7 +240,7 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 20,
   },
   {
-    name: 'a release is answered but not journaled',
+    name: 'a release succeeds but is not journaled',
     file: 'src/worker/fast-path/fast-path.ts',
     find: 'writeReleased(round.effects, slot, this.nextNumber(slot), arena, at);',
     replace: 'this.nextNumber(slot);',
@@ -248,7 +248,7 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 5,
   },
   {
-    name: 'claims of a slot that was handed over begin anew',
+    name: 'TTLs restart when a slot is handed over',
     file: 'src/worker/takeover/recovery.ts',
     find: 'const timed = direct && ',
     replace: 'const timed = !direct && ',
@@ -256,14 +256,14 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 20,
   },
   {
-    name: 'times count for a term that the slot was not handed to',
+    name: 'remaining times are used by a term that the slot was not handed to',
     file: 'src/worker/takeover/recovery.ts',
     find: 'const timed = direct && !hasJournal;',
     replace: 'const timed = direct || record.segments.length > 0;',
     tests: 'test/worker/handover/handover-faults.test.ts',
   },
   {
-    name: 'a slot is served on after it was frozen',
+    name: 'a slot is still served after it was frozen',
     file: 'src/worker/loop.ts',
     find: '    this.announceLoss(shard, shard.currentTerm!.id, ownedSlots);\n',
     replace: '    void ownedSlots;\n',
@@ -271,7 +271,7 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 10,
   },
   {
-    name: 'a slot is handed over without what its journal has',
+    name: 'a slot is handed over without the effects in its journal',
     file: 'src/worker/maintenance/checkpoints.ts',
     find: 'const isCurrent = counter === owned.checkpointCounter && (leaving',
     replace: 'const isCurrent = leaving !== undefined || (leaving',
@@ -279,7 +279,7 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 10,
   },
   {
-    name: 'a slot is claimed by somebody else than whom it was handed to',
+    name: 'a slot is claimed by a term other than the one it was handed to',
     file: 'src/worker/takeover/takeover.ts',
     find: '  if (me.onlyHandedOver) return false;',
     replace:
@@ -292,14 +292,14 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 20,
   },
   {
-    name: 'a lane takes ops that were routed before the front knew that it has the slot',
+    name: 'a worker accepts ops that were routed before the front knew that it serves the slot',
     file: 'src/worker/fast-path/served-slots.ts',
     find: '> seen ? NOT_SERVED',
     replace: '< 0 ? NOT_SERVED',
     tests: 'test/worker/ownership/announcements.test.ts',
   },
   {
-    name: 'slots do not move where they should be',
+    name: 'slots do not move to their planned owners',
     file: 'src/worker/ownership/slot-planner.ts',
     find: 'const mayMove = isLeaving || this.targets.isStable(',
     replace: 'const mayMove = isLeaving && this.targets.isStable(',
@@ -307,7 +307,7 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 10,
   },
   {
-    name: 'ops go on before those that come back from a lane',
+    name: 'new ops overtake those that a worker returns',
     file: 'src/cluster/routing/local-ownership.ts',
     find: 'return this.returningWorker[slot] === NOBODY && !this.successors.has(slot);',
     replace: 'return !this.successors.has(slot);',
@@ -315,7 +315,7 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 200,
   },
   {
-    name: 'ops that come back go behind those that wait',
+    name: 'returned ops are queued behind waiting ones',
     file: 'src/cluster/routing/unrouted-ops.ts',
     find: 'return this.addTo(op, true);',
     replace: 'return this.addTo(op, false);',
@@ -323,7 +323,7 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 200,
   },
   {
-    name: 'ops of a slot go to its new owner while forwards to the old one are under way',
+    name: 'ops of a slot go to its new owner while forwards to the old one are in flight',
     file: 'src/cluster/routing/forwarding/open-forwards.ts',
     find: 'return this.returning[slot] === 0 && this.term[slot] === term;',
     replace: 'return true;',
@@ -347,14 +347,14 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 20,
   },
   {
-    name: 'a peer takes younger ops of a slot than the one that it refused',
+    name: 'a peer accepts newer ops of a slot after rejecting an older one',
     file: 'src/api/sockets/peer-socket.ts',
     find: 'return last !== undefined && ((last - seen) | 0) > 0;',
     replace: 'return last === undefined && seen < 0;',
     tests: 'test/cluster/peers/peer-socket.test.ts',
   },
   {
-    name: 'a forward is taken however old it is',
+    name: 'a forward is accepted however old it is',
     file: 'src/api/sockets/peer-socket.ts',
     find: 'const isTooOld = ageMs > Math.min(LIMITS.peerSilenceMs, requestTimeoutMs / 2);',
     replace: 'const isTooOld = false;',
@@ -362,7 +362,7 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 60,
   },
   {
-    name: 'what a forward had waited does not count',
+    name: 'the time that a forward has waited is ignored',
     file: 'src/api/sockets/peer-socket.ts',
     find: 'op.receivedAt = now - waitedMs;',
     replace: 'op.receivedAt = now;',
@@ -384,14 +384,14 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 40,
   },
   {
-    name: 'an answer is given though the request was said to be unknown',
+    name: 'a response is sent after the outcome was reported as unknown',
     file: 'src/cluster/peers/link.ts',
     find: '    for (const i of indexes) this.finish(i);\n',
     replace: '',
     tests: 'test/cluster/peers/link.test.ts',
   },
   {
-    name: 'an answer promises a claim anew that ended while it was under way',
+    name: 'a response promises a full TTL for a claim that ended while the response was in flight',
     file: 'src/worker/responses/delivery.ts',
     find: 'before === 0 ? doubles[i * TICKET_DOUBLES + RECEIVED_AT] + ttlMs',
     replace: 'before === 0 ? times.sentAt + ttlMs',
@@ -405,7 +405,7 @@ export const MUTATIONS: readonly Mutation[] = [
     tests: 'test/lock/table/arena.test.ts',
   },
   {
-    name: 'a timer looks after the slot that set it, not after the one that has the block',
+    name: 'a timer checks the slot that set it instead of the one that now owns the block',
     file: 'src/worker/loop.ts',
     find: 'const owned = arenaSlots.ownedSlots[arenaSlots.arena.tableOf(row)];',
     replace: 'const owned = arenaSlots.ownedSlots.find((other) => other !== undefined);',
@@ -413,14 +413,14 @@ export const MUTATIONS: readonly Mutation[] = [
     seeds: 20,
   },
   {
-    name: 'a late answer finds another forward than its own',
+    name: 'a late response is matched to the wrong forward',
     file: 'src/cluster/peers/in-flight.ts',
     find: 'i < this.untouched && this.generation[i] === id >>> INDEX_BITS && ',
     replace: 'i < this.untouched && ',
     tests: 'test/cluster/peers/in-flight.test.ts',
   },
   {
-    name: 'a process that others do not reach keeps its slots',
+    name: 'an unreachable process keeps its slots',
     file: 'src/api/health/reachability.ts',
     find: 'if (this.doubtfulMs >= LIMITS.isolatedAfterMs) this.report(false);',
     replace: '',

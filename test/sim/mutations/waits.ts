@@ -3,7 +3,7 @@ import type { Mutation } from './mutation.ts';
 
 export const WAIT_MUTATIONS: readonly Mutation[] = [
   {
-    name: 'a try overtakes who waits',
+    name: 'an acquire without a wait overtakes waiters',
     file: 'src/lock/queue.ts',
     find: '    if (op.mode === Mode.exclusive || extras.attached.has(waiter) || claims.mode(waiter) === Mode.exclusive)\n      return false;',
     replace: '    if (waiter === 0) return extras.attached.has(waiter);',
@@ -11,7 +11,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     seeds: 20,
   },
   {
-    name: 'a shared claim overtakes one that waits exclusively',
+    name: 'a shared claim overtakes an exclusive waiter',
     file: 'src/lock/queue.ts',
     find: 'return isAttached && held + reserved === 0 ? GRANTED : BLOCKED;',
     replace: 'return isAttached && held + reserved === 0 ? GRANTED : SKIPPED;',
@@ -19,7 +19,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     seeds: 20,
   },
   {
-    name: 'a semaphore has one place too many',
+    name: 'a semaphore has one permit too many',
     file: 'src/lock/queue.ts',
     find: 'if (held + reserved >= claims.limit(row)) return BLOCKED;',
     replace: 'if (held + reserved > claims.limit(row)) return BLOCKED;',
@@ -27,7 +27,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     seeds: 20,
   },
   {
-    name: 'nobody keeps a place for a waiter of a semaphore that may come back',
+    name: 'no permit is reserved for a detached waiter of a semaphore',
     file: 'src/lock/queue.ts',
     find: '    else reserved++;',
     replace: '    else void reserved;',
@@ -51,7 +51,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     seeds: 40,
   },
   {
-    name: 'a grant from the queue keeps the number of its place as fencing token',
+    name: "a grant from the queue keeps the waiter's number as its fencing token",
     file: 'src/lock/queue.ts',
     find: '  promote(slot, row, number);',
     replace: '  promote(slot, row, slot.claims.fencingToken(row) + 0 * number);',
@@ -59,7 +59,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     seeds: 10,
   },
   {
-    name: 'a place in a queue is not journaled',
+    name: 'a waiter is not journaled',
     file: 'src/lock/acquire.ts',
     find: '  effects.queued(slot, row);',
     replace: '  void effects;',
@@ -67,7 +67,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     seeds: 10,
   },
   {
-    name: 'checkpoints leave out who waits',
+    name: 'checkpoints omit waiters',
     file: 'src/lock/journal/checkpoint.ts',
     find: '  for (const waiter of contendedLock.waiters) putRow(',
     replace: '  for (const waiter of [] as number[]) putRow(',
@@ -75,7 +75,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     seeds: 20,
   },
   {
-    name: 'checkpoints have queues backwards',
+    name: 'checkpoints store queues in reverse',
     file: 'src/lock/journal/checkpoint.ts',
     find: '  for (const waiter of contendedLock.waiters) putRow(',
     replace: '  for (const waiter of [...contendedLock.waiters].reverse()) putRow(',
@@ -83,7 +83,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     seeds: 20,
   },
   {
-    name: 'who waits at a process that is gone is granted locks',
+    name: 'waiters of a disconnected process are granted locks',
     file: 'src/lock/machine.ts',
     find: '    if (waiter.connection !== connection) continue;',
     replace: '    if (waiter.connection !== -1) continue;',
@@ -91,7 +91,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     seeds: 150,
   },
   {
-    name: 'who waited stays attached when the slot has another owner',
+    name: 'waiters stay attached when the slot changes owner',
     file: 'src/lock/queue.ts',
     find: 'const isAttached = extras.attached.has(row);',
     replace:
@@ -100,7 +100,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     seeds: 40,
   },
   {
-    name: 'who does not come back after a change of owners keeps the place for ever',
+    name: 'a waiter that does not reattach after a change of owner keeps its position forever',
     file: 'src/lock/journal/replay.ts',
     find: 'claims.setFreeAt(row, now + LIMITS.reattachMs);',
     replace: 'claims.setFreeAt(row, now + 1e3 * LIMITS.reattachMs);',
@@ -108,7 +108,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     seeds: 60,
   },
   {
-    name: 'a slot that is lost does not tell who waits there',
+    name: 'waiters are not notified when their slot is lost',
     file: 'src/worker/attached-clients.ts',
     find: '    for (const waiter of slot.extras.attached.values()) redirect(Kind.acquire, waiter);\n',
     replace: '',
@@ -116,7 +116,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     seeds: 40,
   },
   {
-    name: 'a wait is over before its time',
+    name: 'a wait times out early',
     file: 'src/lock/acquire.ts',
     find: 'const until = receivedAt + waitMs;',
     replace: 'const until = receivedAt + waitMs / 2;',
@@ -124,7 +124,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     seeds: 20,
   },
   {
-    name: 'a wait that is over keeps its place',
+    name: 'a wait that timed out keeps its position',
     file: 'src/lock/queue.ts',
     find: '  withdraw(slot, row, reason === WithdrawReason.released, now);',
     replace:
@@ -133,7 +133,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     seeds: 10,
   },
   {
-    name: 'a cancellation ends the wait of whoever stands in the place by now',
+    name: 'a cancel ends the wait of whichever client is attached now',
     file: 'src/lock/claim-ops.ts',
     find: "  if (waiter !== undefined && (waiter.connection !== op.connection || waiter.attempt !== op.attempt))\n    return out.reject('not_held');\n",
     replace: '  void waiter;\n',
@@ -141,7 +141,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     seeds: 60,
   },
   {
-    name: 'who asks again for a place leaves the earlier request without an answer',
+    name: 'a retried wait leaves the earlier request without a response',
     file: 'src/lock/acquire.ts',
     find: "    observer.rejected(slot, before, 'cancelled', row);",
     replace: '    void observer;',
@@ -149,7 +149,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     seeds: 20,
   },
   {
-    name: 'a release by force leaves one holder',
+    name: 'a forced release leaves one holder',
     file: 'src/lock/claim-ops.ts',
     find: 'for (const holder of rows) applyClaimEnd(decision, holder, EndReason.forced);',
     replace:
@@ -158,7 +158,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     seeds: 40,
   },
   {
-    name: 'nobody is granted what a release by force lets go',
+    name: 'waiters are not granted after a forced release',
     file: 'src/lock/claim-ops.ts',
     find: '  for (const holder of rows) applyClaimEnd(decision, holder, EndReason.forced);\n  if (contendedLock !== undefined) grantWaiting(decision, contendedLock, 0);',
     replace:
@@ -167,7 +167,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     seeds: 40,
   },
   {
-    name: 'nobody is granted what the end of a wait lets go',
+    name: 'waiters are not granted after an earlier wait ends',
     file: 'src/lock/machine.ts',
     find: '  if (contendedLock !== undefined) grantWaiting(decision, contendedLock, 0);\n  return 0;',
     replace:
@@ -192,14 +192,14 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     seeds: 40,
   },
   {
-    name: 'a cancellation that comes too late takes the grant for withdrawn',
+    name: 'a late cancel treats a granted wait as withdrawn',
     file: 'src/api/multi-step/waits-and-watches.ts',
     find: "    if (code === undefined || code === 'cancelled') {",
     replace: "    if (code === undefined || code === 'cancelled' || code === 'not_held') {",
     tests: 'test/api/waits/waits-end.test.ts',
   },
   {
-    name: 'the wait of a client that is gone goes on',
+    name: 'the wait of a disconnected client continues',
     file: 'src/api/multi-step/waits-and-watches.ts',
     find: "    if (why === 'gone') this.takeResponder(request);",
     replace: "    if (why === 'gone') return void this.takeResponder(request);",
@@ -207,7 +207,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     seeds: 40,
   },
   {
-    name: 'waits end with the link that they went over without a word',
+    name: 'waits end silently when their link closes',
     file: 'src/cluster/peers/link.ts',
     find: '    this.giveUp(inFlight.receivedBy(Number.MAX_VALUE));',
     replace:
@@ -232,14 +232,14 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     seeds: 20,
   },
   {
-    name: 'a keep-alive is fine though some slot of the session could not be renewed',
+    name: 'a keep-alive succeeds although one slot of the session could not be renewed',
     file: 'src/api/multi-step/sessions.ts',
     find: 'else if (response.code !== CODES.session_ended.wire) this.isUnreachable = true;',
     replace: '',
     tests: 'test/api/multi-step/sessions.test.ts',
   },
   {
-    name: 'a session goes on though locks of it are gone',
+    name: 'a session continues although some of its locks are gone',
     file: 'src/api/multi-step/sessions.ts',
     find: '    else if (isActive) this.isMissing = true;',
     replace: '',
@@ -253,7 +253,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     tests: 'test/lock/sessions.test.ts',
   },
   {
-    name: 'nobody is granted what the end of a session lets go',
+    name: 'waiters are not granted after a session ends',
     file: 'src/lock/endings.ts',
     find: '    if (contendedLock !== undefined && contendedLock.waiters.size > 0) slot.extras.backlog.add(contendedLock);',
     replace: '    void contendedLock;',
@@ -261,7 +261,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     seeds: 40,
   },
   {
-    name: 'who waits for a lock of a session that is over hears nothing',
+    name: 'waiters of an ended session get no response',
     file: 'src/lock/endings.ts',
     find: "  if (waiter !== undefined) observer.rejected(slot, waiter, 'session_ended', row);",
     replace: '  void waiter;',
@@ -269,7 +269,7 @@ export const WAIT_MUTATIONS: readonly Mutation[] = [
     seeds: 60,
   },
   {
-    name: 'what a slot knows of a session never ends by time after a change of owners',
+    name: 'a session stub never expires after a change of owner',
     file: 'src/lock/journal/replay.ts',
     find: '  else if (claims.freeAt(row) !== Infinity) return;',
     replace: '  else if (claims.freeAt(row) !== Infinity || claims.kind(row) === RowKind.stub) return;',

@@ -112,7 +112,7 @@ export class Workshop {
     );
     const report = JSON.parse(stdout.slice(stdout.indexOf('{'))) as TestReport;
     const tests = report.testResults.flatMap(({ assertionResults }) => assertionResults);
-    const failed = tests.filter(({ status }) => status === 'failed').map(({ title }) => `«${title}»`);
+    const failed = tests.filter(({ status }) => status === 'failed').map(({ title }) => `"${title}"`);
     return { rules: failed, after: `${tests.length} tests of ${file}` };
   }
 }
@@ -123,7 +123,7 @@ function mutated(original: string, mutation: Mutation): string {
   for (const { find, replace } of [mutation, ...(mutation.also === undefined ? [] : [mutation.also])]) {
     const places = text.split(find).length - 1;
     if (places !== 1)
-      throw new Error(`«${mutation.name}»: its text stands ${places} times in ${mutation.file}`);
+      throw new Error(`"${mutation.name}": its text stands ${places} times in ${mutation.file}`);
     // Use a function, because `$&` and similar patterns have a meaning in a replacement text.
     text = text.replace(find, () => replace);
   }

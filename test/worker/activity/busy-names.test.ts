@@ -20,12 +20,12 @@ function lockOf(i: number): NamedLock {
 
 function countsOf(names: BusyNames, event: Event, passed = 0): Map<string, number> {
   return new Map(
-    [...names.places()].map((place) => [names.keyOf(place), names.recent(place, event, passed)]),
+    [...names.entries()].map((place) => [names.keyOf(place), names.recent(place, event, passed)]),
   );
 }
 
 describe('busy names', () => {
-  it('count exactly while there are few locks, whatever happens in which order', () => {
+  it('count exactly while there are few locks, in any order of events', () => {
     const step = fc.record({
       lock: fc.nat(60),
       event: fc.constantFrom(0, 1),
@@ -47,7 +47,7 @@ describe('busy names', () => {
     );
   });
 
-  it('keep the busiest of a hundred thousand locks, and count them nearly right', () => {
+  it('keep the busiest of 100,000 locks, with nearly exact counts', () => {
     const random = new Random(22);
     const names = new BusyNames(() => random.next());
     names.turn(MINUTE);
@@ -65,11 +65,11 @@ describe('busy names', () => {
     }
   });
 
-  it('forget the minutes that are over', () => {
+  it('forget old minutes', () => {
     const names = new BusyNames(() => 0);
     names.turn(MINUTE);
     names.add(lockOf(1), Event.wait, 100);
-    const [place] = names.places();
+    const [place] = names.entries();
     names.turn(MINUTE + 4);
     expect(names.recent(place, Event.wait, 0.9)).toBe(100);
     names.turn(MINUTE + 5);
@@ -80,7 +80,7 @@ describe('busy names', () => {
     expect(history).toHaveLength(LIMITS.topHistoryMinutes);
     expect(history.indexOf(100)).toBe(LIMITS.topHistoryMinutes - 7);
     names.turn(MINUTE + 150);
-    expect([...names.places()]).toEqual([]);
+    expect([...names.entries()]).toEqual([]);
   });
 });
 
@@ -93,7 +93,7 @@ describe('the sampler', () => {
     }
   });
 
-  it('counts few of many, which stand for all, also of events in a regular order', () => {
+  it('counts a weighted sample at high rates, even of periodic events', () => {
     const sampler = new Sampler();
     const eventsATick = 20_000;
     const sums = [0, 0, 0, 0];

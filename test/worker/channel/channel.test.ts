@@ -27,7 +27,7 @@ function connect(batchMs = 0) {
   return { main, worker, inMain, inWorker };
 }
 
-it('brings each parcel whole, whatever its size and however many are under way', () => {
+it('delivers each parcel intact, whatever its size and however many are in flight', () => {
   const length = fc.oneof(fc.nat(100), fc.constantFrom(LIMITS.batchSealBytes, LIMITS.batchSealBytes + 1));
   const steps = fc.array(fc.option(length, { freq: 4 }), { maxLength: 6 * LIMITS.mailboxes, size: 'max' });
   const property = fc.property(steps, (all) => {
@@ -85,7 +85,7 @@ it('lets a worker that is behind read its sockets between batches, and keeps the
   expect(inWorker).toEqual(numbers.flatMap((i) => [[bytes, i], i]));
 });
 
-it('does not wake the main thread for one batch that was taken: it learns of it with the answers', async () => {
+it('does not wake the main thread for one processed batch, which it notices with the responses', async () => {
   const { main, worker, inWorker } = connect();
   const taken = vi.fn();
   main.send(new ArrayBuffer(1), 1, 0, taken);
@@ -95,7 +95,7 @@ it('does not wake the main thread for one batch that was taken: it learns of it 
   await vi.waitFor(() => expect(taken).toHaveBeenCalledOnce());
 });
 
-it('wakes a main thread that holds batches back, although no answer comes', async () => {
+it('wakes a main thread that holds batches back, even without a response', async () => {
   const { main, inWorker } = connect();
   let left = 100;
   const sendNext = (): void => {

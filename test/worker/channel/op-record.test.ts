@@ -20,7 +20,7 @@ const words = fc.record({
   address: fc.constantFrom('', '7f000001', '20010db8000000000000000000000001'),
 });
 
-/** All texts and numbers of an op. */
+/** All strings and numbers of an op. */
 function contentOf(op: Op): object {
   const text = (at: number, length: number, bytes = op.bytes): string =>
     Buffer.from(bytes.subarray(at, at + length)).toString('hex');

@@ -8,7 +8,7 @@ import { JOURNAL_PREFIX, seqOfJournalKey, slotKey } from '../../../src/storage/s
 
 const SLOT = 7;
 
-// etcd refuses a transaction that writes a key twice, however often it is sent.
+// etcd rejects a transaction that writes a key twice, however often it is sent.
 it('writes the record of a slot from another shard only once in a commit', () => {
   const checkpoints = new Checkpoints('here', { state: 'low', shareBytes: Infinity }, () => undefined);
   const record = { epoch: 2, shard: 's1', term: 'here', checkpoint: null, pending: true };
@@ -26,7 +26,7 @@ it('writes the record of a slot from another shard only once in a commit', () =>
 
 const SLOTS = 1_000;
 const ENTRY_BYTES = 4_096;
-/** In entries. */
+/** The length of the journal, in entries. */
 const BUDGET = LIMITS.journalBytesMax / 2 / ENTRY_BYTES;
 
 /** A worker's checkpoints, and what its commits delete. */
@@ -72,7 +72,7 @@ it('under an even load each commit deletes little, and the journal stays short',
   expect(commits.most.journal).toBeLessThan(1.2 * BUDGET);
 });
 
-it('deletes all that is unneeded at once when space is low, also without another effect', () => {
+it('deletes all unneeded entries at once when space is low, even without a new effect', () => {
   const commits = new Commits();
   commits.run(1, commits.slots);
   while (commits.firstEntry === 1) commits.run(1, []);

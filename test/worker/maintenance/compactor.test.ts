@@ -24,7 +24,7 @@ async function compacted() {
   return { status, compact, look, tasks, range: store.range };
 }
 
-it('compacts when the store has grown by half, and keeps the history since its last look', async () => {
+it('compacts when the store has grown by half, and keeps the history since its last check', async () => {
   const { status, compact, look } = await compacted();
   for (status.bytesInUse of [60, 70, 89]) await look();
   expect(compact).not.toHaveBeenCalled();
@@ -42,7 +42,7 @@ it('compacts a store that does not grow after a while', async () => {
 });
 
 it.each([{ quotaBytes: 400 }, { quotaBytes: 0 }, { noSpace: true }])(
-  'compacts at each look where space may be short: %o',
+  'compacts at each check when space may be short: %o',
   async (tight) => {
     const { status, compact, look } = await compacted();
     Object.assign(status, tight);
@@ -76,7 +76,7 @@ it('reports a failed compaction with its own cause', async () => {
   expect(tasks.succeeded).toHaveBeenCalledOnce();
 });
 
-it('without the permission, fails only while nobody else compacts', async () => {
+it('without permission, fails only if nothing else compacts the store', async () => {
   const { compact, look, tasks, range } = await compacted();
   compact.mockRejectedValue(new ShardError('refused', 'permission denied', { reason: 'not_allowed' }));
   range.mockRejectedValueOnce(new ShardError('refused', 'required revision has been compacted'));

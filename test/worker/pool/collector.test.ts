@@ -9,7 +9,7 @@ import { Buffers } from '../../../src/worker/channel/buffers.ts';
 class Gate implements WorkerGate {
   readonly sent: { worker: number; ids: number[]; length: number; seen: number }[] = [];
 
-  /** Closed connections that it was told of, and how many batches it had got before. */
+  /** The closed connections that were reported, each with the number of batches sent before it. */
   readonly goneBehind: { connection: number; sent: number }[] = [];
   readonly taken: (() => void)[] = [];
 
@@ -113,7 +113,7 @@ test('ops that were routed before an announcement are sent with the earlier valu
   ]);
 });
 
-test('a worker is told the value of `seen` even without ops, and while it is busy', async () => {
+test('a worker receives the value of `seen` even without ops, and while it is busy', async () => {
   const gate = new Gate();
   const collector = new Collector(1, gate, new Buffers());
   for (const id of [1, 2]) {

@@ -1,4 +1,4 @@
-/** A worker that reports its worker and thread, and the first byte of every batch. */
+/** A worker that reports its number and thread, and the first byte of every batch. */
 import { threadId } from 'node:worker_threads';
 import { Buffers } from '../../../src/worker/channel/buffers.ts';
 import { WorkerEnd } from '../../../src/worker/channel/channel.ts';
@@ -24,6 +24,6 @@ function submit(buffer: ArrayBuffer): void {
   const [byte] = new Uint8Array(buffer);
   if (byte === 255) throw new Error('the worker failed');
   if (byte === 254) process.exit(3);
-  // Answers later, so that the next batch arrives meanwhile, as in a worker with a commit in flight.
+  // Responds later, so that the next batch arrives meanwhile, as in a worker with a commit in flight.
   setTimeout(() => report('batch', { byte }), 5);
 }
