@@ -5,6 +5,7 @@
  * Each version has an etcd of its own. The versions get their load in turns, and each frame is
  * sent only after the responses to the previous one, so other load on the machine hardly matters.
  * With --rate the load driver offers that many ops/s instead, and the machine must be quiet.
+ * With many --sockets it measures saturation, and with --warmup 0 --turns 1 a cold process.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { Command } from 'commander';
@@ -15,7 +16,7 @@ import { processors } from '../../loadtest/report/machine.ts';
 import { aligned } from '../../loadtest/report/text.ts';
 import { runWithCluster, type Cluster } from '../../test/servers/cluster.ts';
 import type { HoldfastServer } from '../../test/servers/holdfast.ts';
-import { provideRelease } from '../../test/servers/release.ts';
+import { provideRelease, RELEASE } from '../../test/servers/release.ts';
 import { runLoadDriver } from '../children.ts';
 import { connect } from '../alternatives/adapters/holdfast/binary.ts';
 import { NAME_BYTES, type LockClient } from '../alternatives/alternative.ts';
@@ -31,6 +32,7 @@ interface Options {
   readonly ops: number;
   readonly rate?: number;
   readonly program: readonly string[];
+  readonly release: string;
 }
 
 /** µs of CPU time per round. */
@@ -42,6 +44,9 @@ interface Cost {
   readonly etcd: number;
   /** Frames per commit. */
   readonly frames: number;
+  readonly opsPerSecond: number;
+  /** Bytes that etcd wrote to disk per op. */
+  readonly etcdBytes: number;
   /** Only with --rate. */
   readonly latency: Latency | undefined;
 }
@@ -58,6 +63,10 @@ function threadTimes(pid: number): Map<string, number> {
     }
   }
   return times;
+}
+
+function writtenBytes(pid: number): number {
+  return Number(/^write_bytes: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, 'latin1'))![1]);
 }
 
 function usedSince(before: ReadonlyMap<string, number>, pid: number): Map<string, number> {
@@ -135,7 +144,11 @@ class Version {
     const commitsBefore = await commits();
     const before = threadTimes(pid);
     const etcdBefore = threadTimes(this.etcd);
+    const bytesBefore = writtenBytes(this.etcd);
+    const startedAt = performance.now();
     const latency = await this.load(options.frames, options);
+    const seconds = (performance.now() - startedAt) / 1_000;
+    const ops = options.frames * options.ops;
     const used = usedSince(before, pid);
     const etcd = sum(usedSince(etcdBefore, this.etcd).values());
     const rounds = (await commits()) - commitsBefore;
@@ -152,6 +165,8 @@ class Version {
       others: othersUs,
       etcd: etcdUs,
       frames: options.frames / rounds,
+      opsPerSecond: ops / seconds,
+      etcdBytes: (writtenBytes(this.etcd) - bytesBefore) / ops,
       latency,
     });
   }
@@ -201,6 +216,21 @@ function table(versions: readonly Version[]): string {
   return aligned([head, ...rows]);
 }
 
+function perOpTable(versions: readonly Version[], opsPerFrame: number): string {
+  const rows = versions.map(({ name, costs }) => [
+    name,
+    median(costs.map((cost) => cost.opsPerSecond)).toFixed(0),
+    ...(['front', 'worker', 'others', 'etcd'] as const).map((part) =>
+      median(costs.map((cost) => cost[part] / cost.frames / opsPerFrame)).toFixed(2),
+    ),
+    median(costs.map((cost) => cost.etcdBytes)).toFixed(0),
+  ]);
+  return aligned([
+    ['', 'ops/s', 'µs per op: front', 'worker', 'other threads', 'etcd', 'etcd bytes per op'],
+    ...rows,
+  ]);
+}
+
 const options = new Command('rounds')
   .option('--turns <n>', 'turns of each version', Number, 12)
   .option('--frames <n>', 'frames in a turn', Number, 1_000)
@@ -209,19 +239,21 @@ const options = new Command('rounds')
   .option('--ops <n>', 'acquires or releases in a frame', Number, 64)
   .option('--rate <ops/s>', 'send at this rate, without waiting for responses', Number)
   .option('--program <folder…>', 'folders with the dist/ of further versions', (text) => text.split(','), [])
+  .option('--release <commit>', 'the release to compare with', RELEASE)
   .parse()
   .opts<Options>();
 await runWithCluster('rounds', async (all) => {
   const programs: [name: string, program: string | undefined][] = [['this version', undefined]];
   for (const folder of options.program) programs.push([folder, folder]);
-  const { path, version } = await provideRelease();
+  const { path, version } = await provideRelease(options.release);
   programs.push([`release ${version}`, path]);
   const versions: Version[] = [];
   for (const [i, [name, program]] of programs.entries())
     versions.push(await Version.start(name, program, await all.startAnother(`v${i}`), options.ops));
-  for (const version of versions) await version.load(options.warmup, options);
+  if (options.warmup > 0) for (const version of versions) await version.load(options.warmup, options);
   for (let turn = 0; turn < options.turns; turn++)
     for (const version of versions) await version.measure(options);
   for (const version of versions) await version.close();
   process.stdout.write(`frames of ${options.ops} ops; ${processors()}\n${table(versions)}\n`);
+  process.stdout.write(`\n${perOpTable(versions, options.ops)}\n`);
 });
