@@ -107,8 +107,8 @@ export class WorkerCounters {
   }
 
   /** Records the time from reading an op of `kind` to writing its response. */
-  recordDuration(kind: number, ms: number): void {
-    this.record(DURATIONS_AT + kind * DURATION_SIZE, DURATION_BOUNDS_MS, ms);
+  recordDuration(kind: number, ms: number, n = 1): void {
+    this.record(DURATIONS_AT + kind * DURATION_SIZE, DURATION_BOUNDS_MS, ms, n);
   }
 
   /** Records that a claim was granted after waiting for `ms`. Acquires that did not wait are not recorded. */
@@ -271,11 +271,11 @@ export class WorkerCounters {
   }
 
   /** Searches from the lowest bucket, because most values fall into the first few. */
-  private record(at: number, bounds: readonly number[], value: number): void {
+  private record(at: number, bounds: readonly number[], value: number, n = 1): void {
     let bucket = 0;
     while (bucket < bounds.length && value > bounds[bucket]) bucket++;
-    this.cells[at + bucket] += 1;
-    this.cells[at + bounds.length + 1] += value;
+    this.cells[at + bucket] += n;
+    this.cells[at + bounds.length + 1] += n * value;
   }
 
   private add(at: number, sum: Float64Array): void {

@@ -1,7 +1,6 @@
 /** A slot that this worker serves, and the interface of the part of the worker that serves its shard. */
 import type { Slot } from '../../lock/slot.ts';
 import type { MovedRecord, SlotRecord } from '../../storage/slots/records.ts';
-import type { Op } from '../../platform/op.ts';
 import type { ShardStore } from '../../storage/store.ts';
 import type { Term } from './term.ts';
 
@@ -18,12 +17,8 @@ export interface OwnedSlot {
   readonly slot: Slot;
   /** The shard that the slot belongs to. Undefined until the worker serves the slot. */
   shard: ServingShard | undefined;
-  /** The number of the announcement that reported this slot to the front. */
-  announcement: number;
   /** The slot record as it is in the shard, or will be after the commits in flight. */
   record: SlotRecord;
-  /** Number of the round with the slot's last effect (round-trips.ts). */
-  changedIn: number;
   /**
    * The seq of this term's oldest journal entry with an effect that no checkpoint covers, or 0 if there is
    * none.
@@ -58,7 +53,6 @@ export interface ServingShard {
   readonly store: ShardStore;
   readonly ownedSlots: ReadonlyMap<number, OwnedSlot>;
   readonly currentTerm: Term | undefined;
-  readonly intake: { take(op: Op, owned: OwnedSlot, now: number): void };
   expire(owned: OwnedSlot, row: number, now: number): number;
   /** Called when the term on this shard is over, or must be given up. */
   loseTerm(): void;
