@@ -89,9 +89,10 @@ export class WaitTimeoutError extends LockHeldError {
  * Why a lock was lost: its time passed without a renewal (`expired`), an
  * administrator released it (`forced`), its session ended (`session_ended`),
  * the service does not know the claim any more (`not_held`), the client was closed
- * (`closed`), or the program itself released it (`released`).
+ * (`closed`), or the program itself released it (`released`) or handed it over (`detached`).
  */
-export type LossReason = 'expired' | 'forced' | 'session_ended' | 'not_held' | 'closed' | 'released';
+export type LossReason =
+  'expired' | 'forced' | 'session_ended' | 'not_held' | 'closed' | 'released' | 'detached';
 
 /** The lock was lost, or can't be trusted any more (`lock_lost`). */
 export class LockLostError extends HoldfastError {
@@ -131,6 +132,11 @@ export function errorOf(response: OpResponse, name: string): HoldfastError {
 /** The caller passed a value that the service would reject. */
 export function badRequest(detail: string): HoldfastError {
   return new HoldfastError('bad_request', detail);
+}
+
+/** Only the session renews its locks, so none of them can outlive it. */
+export function sessionBound(): HoldfastError {
+  return new HoldfastError('session_bound', "A lock in a session can't be detached or kept");
 }
 
 /** Formats a user's string for a message: quoted, on one line. */

@@ -1,21 +1,23 @@
 /** The client: its options, and all calls that do not acquire locks. */
+import type { AcquireOptions } from './acquire-options.ts';
 import type { LockState, Verdict } from './protocol/response.ts';
 import { type ApiKey, apiKeyOf } from './transport/api-key.ts';
 import { callOnce } from './transport/single-call.ts';
 import { PLAIN_TERMS } from './transport/call.ts';
 import * as Op from './protocol/ops.ts';
-import { badRequest, quote } from './errors.ts';
+import { badRequest, type HoldfastError, LockLostError, quote } from './errors.ts';
 import { FOREVER, HeldLock } from './locks/held-lock.ts';
 import { type Host, systemHost } from './host.ts';
 import type { HttpServer } from './transport/http.ts';
 import { Keeper } from './locks/keeper.ts';
 import { type OpenLink, type OpenTransport, WebSocketLink } from './transport/link.ts';
 import { list, type ListOptions, type LockPage } from './listing.ts';
-import type { RenewOptions } from './locks/lock.ts';
+import type { Lock, LockHandle, RenewOptions } from './locks/lock.ts';
 import { type LockDefaults, Locks } from './locks/locks.ts';
 import {
   checkOptions,
   checkSignal,
+  durationOf,
   integerOf,
   metadataJson,
   ownerOf,
@@ -77,6 +79,8 @@ export interface ClaimTokens {
   readonly lockToken?: string | undefined;
   readonly fencingToken?: number | undefined;
 }
+
+export type AdoptOptions = Pick<AcquireOptions, 'maxHoldMs'>;
 
 export interface WatchOptions {
   /** Ends the watch and its iteration. */
@@ -156,6 +160,31 @@ export class Holdfast extends Locks implements AsyncDisposable {
       (response, call) => new HeldLock(this.#keeper, call, response, FOREVER),
     );
     return new Session(this.#keeper, held, { ...this.#defaults, terms: { ...terms, owner } });
+  }
+
+  /**
+   * Takes over a lock that was detached, usually by another process: renews it now, and from then on like
+   * any other lock. Rejects with a `LockLostError` if the lock has ended meanwhile.
+   */
+  async adopt(handle: LockHandle, options: AdoptOptions = {}): Promise<Lock> {
+    // A string is probably the handle's JSON, which has the lock token, so the message does not show it.
+    if (!handle?.lockToken)
+      throw badRequest('adopt needs the object that detach returned, with its lockToken');
+    checkOptions('adopt', options, ['maxHoldMs']);
+    const terms = { ...FOREVER, maxHoldMs: durationOf('maxHoldMs', options.maxHoldMs, Infinity) };
+    const name = textOf('the name of a lock', handle.name, NAME_CHARACTERS_MAX);
+    const query = { op: Op.renew, name, token: tokenOf(handle.lockToken), ttlMs: ttlOf(handle.ttlMs) };
+    const lock = await callOnce(
+      this.#keeper,
+      query,
+      (response, call) => new HeldLock(this.#keeper, call, response, terms),
+      name,
+    ).catch((error: HoldfastError) => {
+      throw error.code === 'not_held' ? new LockLostError(name, error.code) : error;
+    });
+    // This process may have been paused for longer than the TTL.
+    lock.assertHeld();
+    return lock;
   }
 
   /** Reads the current state of a lock. */

@@ -6,6 +6,7 @@
  * @module holdfast/client
  */
 export {
+  type AdoptOptions,
   type ClaimTokens,
   type CloseOptions,
   type ForceOptions,
@@ -16,7 +17,8 @@ export {
 } from './holdfast.ts';
 export type { ApiKey } from './transport/api-key.ts';
 export type { AcquireOptions } from './acquire-options.ts';
-export type { Lock, LockEvent, RenewOptions } from './locks/lock.ts';
+export type { Lock, LockEvent, LockHandle, ReleaseOptions, RenewOptions } from './locks/lock.ts';
+export type { UsingOptions } from './locks/using.ts';
 export type { LockGroup } from './locks/group.ts';
 export type { Semaphore } from './locks/locks.ts';
 export type { Session, SessionOptions } from './locks/session.ts';

@@ -12,6 +12,7 @@ export const LOCK_DELAY_MS_MAX = 300_000;
 export const WAIT_MS_MAX = 300_000;
 export const SEMAPHORE_LIMIT_MAX = 10_000;
 export const NAME_CHARACTERS_MAX = 512;
+export const TOKEN_CHARACTERS_MIN = 22;
 export const TOKEN_CHARACTERS_MAX = 64;
 /** Also applies to the reason of a forced release. */
 export const OWNER_CHARACTERS_MAX = 256;
@@ -98,6 +99,8 @@ export const FRAME_CALLS = 128;
 export const FRAME_BYTES = 16_384;
 /** A frame is sent when it is longer than FRAME_BYTES, and the longest request has less than 8 KiB. */
 export const BUFFER_BYTES = 24_576;
+/** Where a socket always keeps the process alive, as in Bun, it is closed after this long without use. */
+export const IDLE_SOCKET_MS = 1_000;
 
 // ---- plain HTTP
 
@@ -112,3 +115,12 @@ export const WATCH_MS = 1_000;
  */
 export const REQUEST_MS = 10_000;
 export const REQUEST_MS_MAX = 70_000;
+
+// ---- the fake service; except for SETTLE_TURNS, these are the values of the real one
+
+export const WAITERS_MAX = 1_000;
+export const LIST_LIMIT = 100;
+export const LIST_LIMIT_MAX = 1_000;
+export const RETRY_AFTER_MS = 250;
+/** Enough microtask turns for a result to pass through the client's promises and reach the caller. */
+export const SETTLE_TURNS = 20;

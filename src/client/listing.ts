@@ -34,7 +34,12 @@ export function list(
   const { owner, limit } = options;
   const prefix = options.prefix && keeper.nameOf(options.prefix);
   const page = (cursor: string | undefined): Promise<LockPage> =>
-    readJson(servers, `/v1/locks?${queryOf({ prefix, owner, limit, cursor })}`, keeper.timeoutMs);
+    readJson(
+      servers,
+      `/v1/locks?${queryOf({ prefix, owner, limit, cursor })}`,
+      keeper.timeoutMs,
+      keeper.host.sendHttp,
+    );
   return alsoIterable(page(options.cursor), async function* (first) {
     for (let { locks, nextCursor } = await first; ; { locks, nextCursor } = await page(nextCursor)) {
       yield* locks;

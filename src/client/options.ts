@@ -83,6 +83,11 @@ export function ttlOf(ttlMs: number | undefined): number | undefined {
   return integerOf('ttlMs', ttlMs, TTL_MS_MIN, TTL_MS_MAX);
 }
 
+/** Returns 0 if the lock is not to be kept. */
+export function keepMsOf(keepMs: number | undefined): number {
+  return keepMs === 0 ? 0 : (integerOf('keepMs', keepMs, TTL_MS_MIN, TTL_MS_MAX) ?? 0);
+}
+
 /** Checks a number of milliseconds, or `Infinity`. */
 export function durationOf(field: string, value: number | undefined, otherwise: number): number {
   if (value === undefined || value === null) return otherwise;

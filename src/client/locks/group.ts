@@ -1,5 +1,5 @@
 /** Several locks that are held together. */
-import type { Lock } from './lock.ts';
+import type { Lock, ReleaseOptions } from './lock.ts';
 
 /** An array of locks that can be used as one. `await using` releases all of them. */
 export interface LockGroup extends ReadonlyArray<Lock>, AsyncDisposable {
@@ -10,7 +10,7 @@ export interface LockGroup extends ReadonlyArray<Lock>, AsyncDisposable {
   /** Throws a `LockLostError` if one of the locks is not held any more. */
   assertHeld(): void;
   /** Releases all locks. Then rejects if one of them was lost before. */
-  release(): Promise<void>;
+  release(options?: ReleaseOptions): Promise<void>;
 }
 
 export function groupOf(locks: readonly Lock[]): LockGroup {
@@ -18,7 +18,7 @@ export function groupOf(locks: readonly Lock[]): LockGroup {
     signal: AbortSignal.any(locks.map((lock) => lock.signal)),
     remainingMs: () => locks.reduce((least, lock) => Math.min(least, lock.remainingMs()), Infinity),
     assertHeld: () => locks.forEach((lock) => lock.assertHeld()),
-    release: () => allSettled(locks.map((lock) => lock.release())),
+    release: (options?: ReleaseOptions) => allSettled(locks.map((lock) => lock.release(options))),
     [Symbol.asyncDispose]: () => disposeAll(locks),
   });
 }

@@ -2,20 +2,31 @@
  * One held lock: how long the client may trust it, and when it renews itself. A session
  * works in the same way, and its locks follow it.
  *
- *   held ─release─► released
+ *   held ─release─► released: the claim ends now, or after `keepMs`
+ *     ├─ detach ─► detached: the claim goes on without this object
  *     └─ deadline, `lost` event, 410 ─► lost: the signal aborts
  */
 import type { OpResponse } from '../protocol/response.ts';
-import { Call, PLAIN_TERMS } from '../transport/call.ts';
+import { Call, FinalCall, PLAIN_TERMS } from '../transport/call.ts';
 import * as Op from '../protocol/ops.ts';
 import { deadlineOf } from './deadline.ts';
-import { errorOf, type HoldfastError, located, LockLostError, type LossReason, quote } from '../errors.ts';
+import {
+  errorOf,
+  type HoldfastError,
+  located,
+  LockLostError,
+  type LossReason,
+  quote,
+  sessionBound,
+} from '../errors.ts';
 import type { KeptLock, Keeper } from './keeper.ts';
-import type { LockEvent, RenewOptions } from './lock.ts';
-import { checkOptions, metadataJson, ttlOf, warnOnce } from '../options.ts';
+import type { LockEvent, LockHandle, ReleaseOptions, RenewOptions } from './lock.ts';
+import { checkOptions, keepMsOf, metadataJson, ttlOf, warnOnce } from '../options.ts';
 import { GRID, JITTER, TICK_MS } from '../limits.ts';
 
 const NO_LOCKS: readonly HeldLock[] = [];
+/** The result of releasing a detached lock. */
+const DETACHED = Promise.resolve();
 
 export interface HoldTerms {
   /** For how long the lock renews itself, in ms. */
@@ -38,6 +49,7 @@ export class HeldLock implements KeptLock {
   readonly #heldSince: number;
   /** When the lock stops renewing itself, on the client's clock. */
   readonly #renewUntil: number;
+  #ttlMs = 0;
   #deadline = 0;
   #renewAt = Infinity;
   #dangerAt = Infinity;
@@ -57,7 +69,7 @@ export class HeldLock implements KeptLock {
   #aborter: AbortController | undefined;
   #events: EventTarget | undefined;
 
-  /** `call` is the acquire that was granted, or the request that opened the session. */
+  /** `call` is the granted acquire, the renewal that adopted the lock, or the request that opened the session. */
   constructor(keeper: Keeper, call: Call, response: OpResponse, { maxHoldMs, session }: HoldTerms) {
     this.name = call.name;
     this.#token = call.token;
@@ -66,12 +78,17 @@ export class HeldLock implements KeptLock {
     this.#keeper = keeper;
     this.#heldSince = response.receivedAt;
     this.#renewUntil = call.sentAt + response.waitedMs + maxHoldMs;
+    if (call.op === Op.renew && call.ttlMs > 0 && call.sends > 1) this.#ttlChanges = [call];
     this.#prolong(response, call);
   }
 
   /** A getter, so that logging or serializing the lock does not show the secret. */
   get lockToken(): string {
     return this.#token;
+  }
+
+  get isDetached(): boolean {
+    return this.#release === DETACHED;
   }
 
   get signal(): AbortSignal {
@@ -90,7 +107,7 @@ export class HeldLock implements KeptLock {
   assertHeld(): void {
     this.#check();
     if (this.#loss) throw this.#loss;
-    if (this.#release) throw new LockLostError(this.name, 'released');
+    if (this.#release) throw new LockLostError(this.name, this.isDetached ? 'detached' : 'released');
   }
 
   async renew(options: RenewOptions = {}): Promise<void> {
@@ -107,8 +124,22 @@ export class HeldLock implements KeptLock {
     if (this.#loss ?? error) throw this.#loss ?? error;
   }
 
-  release(): Promise<void> {
-    return (this.#release ??= this.#startRelease());
+  release(options?: ReleaseOptions): Promise<void> {
+    // When `release` is used as a listener, its argument is a signal name or an event.
+    if (options?.constructor === Object) checkOptions('release', options, ['keepMs']);
+    if (options?.keepMs === undefined) return (this.#release ??= this.#startRelease(0));
+    return this.#keep(options.keepMs);
+  }
+
+  detach(): LockHandle {
+    this.assertHeld();
+    if (this.session) throw sessionBound();
+    this.#release = DETACHED;
+    this.#stopRenewing();
+    this.#keeper.drop(this);
+    // A late renewal from this client must not shorten a TTL that the adopter relies on.
+    const ttlMs = Math.min(this.#ttlMs, this.#shortestTtlMs(this.#keeper.host.now()));
+    return { name: this.name, lockToken: this.#token, fencingToken: this.fencingToken, ttlMs };
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -171,9 +202,9 @@ export class HeldLock implements KeptLock {
   }
 
   /** The service may keep the claim until its TTL ends, so the client retries the release until then. */
-  releaseFailed(error: HoldfastError): void {
+  releaseFailed(error: HoldfastError, isKept: boolean): void {
     void quietly(this.#release!);
-    if (error.retryable) this.#abandon(this.#deadline);
+    if (error.retryable && !isKept) this.#abandon(this.#deadline);
   }
 
   emit(event: LockEvent): void {
@@ -183,7 +214,7 @@ export class HeldLock implements KeptLock {
 
   // ---- internal
 
-  /** Lost or released. */
+  /** Lost, released or detached. */
   get #isOver(): boolean {
     return (this.#loss ?? this.#release) !== undefined;
   }
@@ -208,6 +239,7 @@ export class HeldLock implements KeptLock {
 
   #prolong({ waitedMs, expiresInMs, ttlMs }: OpResponse, { sentAt }: Call): void {
     const shortestMs = this.#shortestTtlMs(sentAt);
+    this.#ttlMs = ttlMs;
     // The retry of an acquire returns a claim that has less than its TTL left.
     const leftMs = Math.min(expiresInMs, shortestMs);
     // A shorter TTL may have begun right after the request was sent.
@@ -294,7 +326,17 @@ export class HeldLock implements KeptLock {
     this.#automatic = undefined;
   }
 
-  #startRelease(): Promise<void> {
+  /** After an invalid `keepMs` the lock is still held. */
+  #keep(keepMs: number): Promise<void> {
+    try {
+      if (keepMsOf(keepMs) > 0 && this.session) throw sessionBound();
+    } catch (error) {
+      return Promise.reject(error);
+    }
+    return (this.#release ??= this.#startRelease(keepMs));
+  }
+
+  #startRelease(keepMs: number): Promise<void> {
     const now = this.#check();
     const giveUpAt = now + this.#keeper.timeoutMs;
     this.#stopRenewing();
@@ -305,9 +347,11 @@ export class HeldLock implements KeptLock {
       this.#abandon(giveUpAt);
       return quietly(Promise.reject(this.#loss));
     }
-    return new Promise((resolve) =>
-      this.#keeper.connection.submit(new Releasing(this, this.#releaseOp, giveUpAt, resolve)),
-    );
+    return new Promise((resolve) => {
+      const call = new Releasing(this, keepMs > 0 ? Op.renew : this.#releaseOp, giveUpAt, resolve);
+      call.ttlMs = keepMs;
+      this.#keeper.connection.submit(call);
+    });
   }
 
   get #releaseOp(): number {
@@ -323,7 +367,8 @@ export class HeldLock implements KeptLock {
   }
 }
 
-class Releasing extends Call {
+/** A release, or a last renewal if the lock is kept. */
+class Releasing extends FinalCall {
   readonly #lock: HeldLock;
   readonly #resolve: (result?: Promise<never>) => void;
 
@@ -336,13 +381,13 @@ class Releasing extends Call {
   override responded(response: OpResponse): void {
     const { code } = response;
     // If the release was sent more than once, an earlier copy may have ended the claim.
-    if (code === '' || (isGone(code) && this.sends > 1)) return this.#resolve();
+    if (code === '' || (isGone(code) && this.sends > 1 && this.op !== Op.renew)) return this.#resolve();
     this.failed(isGone(code) ? new LockLostError(this.name, code) : errorOf(response, this.name));
   }
 
   override failed(error: HoldfastError): void {
     this.#resolve(located(error));
-    this.#lock.releaseFailed(error);
+    this.#lock.releaseFailed(error, this.op === Op.renew);
   }
 }
 

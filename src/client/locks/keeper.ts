@@ -85,9 +85,10 @@ export class Keeper implements ConnectionEvents {
     const reason = LOSSES[status - EXPIRED];
     // There is no index by token. Maintaining one for every lock would cost more than
     // searching for the few that are lost.
-    const [lock] = this.find((lock) => lock.lockToken === token);
-    // This event arrives for each lock of a session. The first one ends the session and all its locks.
-    if (reason && lock) (lock.session ?? lock).lose(reason);
+    for (const lock of this.find((lock) => lock.lockToken === token)) {
+      // This event arrives for each lock of a session. The first one ends the session and all its locks.
+      if (reason) (lock.session ?? lock).lose(reason);
+    }
   }
 
   /** Ends all locks, and then the connection. */

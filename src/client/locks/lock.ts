@@ -8,6 +8,24 @@ export interface RenewOptions {
   readonly metadata?: Readonly<Record<string, unknown>> | undefined;
 }
 
+export interface ReleaseOptions {
+  /**
+   * Leaves the lock held for this long from now, without renewals, so that nobody repeats the work:
+   * 1,000–86,400,000 ms. The process may exit meanwhile. Default 0: the lock is free at once.
+   */
+  readonly keepMs?: number | undefined;
+}
+
+/** A detached lock, as plain JSON. Anyone who has the handle can renew and release the lock. */
+export interface LockHandle {
+  /** The full name, with the place if it has one. */
+  readonly name: string;
+  readonly lockToken: string;
+  readonly fencingToken: number;
+  /** The TTL that the lock gets when it is adopted. */
+  readonly ttlMs: number;
+}
+
 /**
  * `danger`: a third of the TTL is left and no renewal succeeded, so finish or save your
  * work. It comes at most once until a renewal succeeds, and always before `signal`
@@ -17,7 +35,7 @@ export type LockEvent = 'danger' | 'contended';
 
 /**
  * A lock that is held. It renews itself every third of its TTL until it is
- * released, lost, or held for `maxHoldMs`.
+ * released, detached, lost, or held for `maxHoldMs`.
  *
  * `await using lock = …` releases it at the end of the block.
  */
@@ -34,7 +52,7 @@ export interface Lock extends AsyncDisposable {
   /**
    * Aborts when the lock can't be trusted any more, before the service gives it to
    * another client. Its `reason` is a `LockLostError`. Pass the signal to the work that
-   * needs the lock. A release does not abort it.
+   * needs the lock. `release` and `detach` do not abort it.
    */
   readonly signal: AbortSignal;
   /** Milliseconds for which the lock can be trusted if no renewal succeeds. 0 if it is not held. */
@@ -51,7 +69,13 @@ export interface Lock extends AsyncDisposable {
    * `LockLostError` if the lock was lost before, because another client may have held it
    * meanwhile.
    */
-  release(): Promise<void>;
+  release(options?: ReleaseOptions): Promise<void>;
+  /**
+   * Stops renewing the lock without releasing it, and returns a handle for `Holdfast.adopt`. Unless it is
+   * adopted, the lock ends with its TTL. Afterwards this object does not hold the lock, and releasing it
+   * does nothing. Throws if the lock is not held or belongs to a session.
+   */
+  detach(): LockHandle;
   /** Like `release`, but never rejects. If the lock can't be released, it ends with its TTL. */
   [Symbol.asyncDispose](): Promise<void>;
   on(event: LockEvent, listener: () => void): this;

@@ -1,6 +1,6 @@
 /** The methods that acquire locks. Clients and sessions both have them. */
 import { acquire, type AcquireDefaults } from './acquiring.ts';
-import { badRequest, LockHeldError, LockLostError } from '../errors.ts';
+import { badRequest, LockHeldError } from '../errors.ts';
 import { allSettled, disposeAll, groupOf, type LockGroup } from './group.ts';
 import type { Keeper } from './keeper.ts';
 import type { Lock } from './lock.ts';
@@ -8,6 +8,7 @@ import type { AcquireOptions } from '../acquire-options.ts';
 import { checkAcquireOptions, durationOf, wrong } from '../options.ts';
 import { alsoIterable } from '../pages.ts';
 import { type Tracer, traced, tracerOf } from '../tracing.ts';
+import { using, type UsingOptions, type Work } from './using.ts';
 
 export interface LockDefaults extends AcquireDefaults {
   readonly tracer: Tracer | undefined;
@@ -15,15 +16,13 @@ export interface LockDefaults extends AcquireDefaults {
 
 const NO_OPTIONS: AcquireOptions = {};
 
-type Work<T> = (lock: Lock) => Promise<T> | T;
-
 /** Acquires permits of a semaphore. The methods match those for a lock, without the name argument. */
 export interface Semaphore {
   readonly name: string;
   readonly limit: number;
   acquire(options?: AcquireOptions): Promise<Lock>;
   tryAcquire(options?: AcquireOptions): Promise<Lock | null>;
-  using<T>(options: AcquireOptions, work: Work<T>): Promise<T>;
+  using<T>(options: UsingOptions, work: Work<T>): Promise<T>;
 }
 
 export class Locks {
@@ -67,9 +66,14 @@ export class Locks {
    * after `work` has ended, whatever `work` returned. So `work` should listen to
    * `lock.signal`.
    */
-  async using<T>(name: string, options: AcquireOptions, work: Work<T>): Promise<T> {
+  async using<T>(name: string, options: UsingOptions, work: Work<T>): Promise<T> {
     if (typeof work !== 'function') throw wrong('the third argument of using', 'a function', work);
-    const run = async () => useLock(await this.acquire(name, options), work);
+    const source = {
+      keeper: this.#keeper,
+      isSession: this.#defaults.session !== undefined,
+      acquire: (given: AcquireOptions) => this.acquire(name, given),
+    };
+    const run = () => using(source, name, options, work);
     const tracer = tracerOf(this.#defaults.tracer);
     return !tracer ? run() : traced(tracer, 'holdfast.using', name, run);
   }
@@ -151,19 +155,4 @@ export class Locks {
 /** Returns a non-object unchanged, so that `acquire` rejects it. */
 function extended(options: AcquireOptions, more: AcquireOptions): AcquireOptions {
   return typeof options === 'object' ? { ...options, ...more } : options;
-}
-
-async function useLock<T>(lock: Lock, work: Work<T>): Promise<T> {
-  try {
-    const result = await work(lock);
-    lock.assertHeld();
-    return result;
-  } catch (error) {
-    // If `work` failed because the lock was lost, report the loss.
-    if (!lock.signal.aborted || error instanceof LockLostError) throw error;
-    const { reason } = lock.signal.reason as LockLostError;
-    throw new LockLostError(lock.name, reason, { cause: error });
-  } finally {
-    await lock[Symbol.asyncDispose]();
-  }
 }

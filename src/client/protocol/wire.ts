@@ -10,8 +10,9 @@ export const NO_REQUEST = 0xffff_ffff;
 export const HEAD_BYTES = 8;
 
 // ---- status numbers of events
-/** The two statuses after EXPIRED mean "released by force" and "session ended". */
 export const EXPIRED = 102;
+export const FORCED = 103;
+export const SESSION_ENDED = 104;
 export const CONTENDED = 105;
 
 // ---- flags of requests

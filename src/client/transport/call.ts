@@ -71,3 +71,6 @@ export class Call {
   /** Called if there is no response: the call timed out, or no server can be used. */
   failed(_error: HoldfastError): void {}
 }
+
+/** The last call for a claim. A closing client still waits for its response. */
+export class FinalCall extends Call {}

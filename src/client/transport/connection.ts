@@ -10,7 +10,7 @@
  *   any ─close─► closing: only releases go on ─► closed
  */
 import type { OpResponse } from '../protocol/response.ts';
-import { Call } from './call.ts';
+import { Call, FinalCall } from './call.ts';
 import { backoffMs, Dialer, type Servers } from './dialer.ts';
 import { errorOf, HoldfastError, UnavailableError } from '../errors.ts';
 import type { Host } from '../host.ts';
@@ -71,6 +71,8 @@ export class Connection {
   /** When the service began to reject the key. */
   #keyRejectedAt = -Infinity;
   #closing: Promise<void> | undefined;
+  /** Set while a closing connection waits for its last calls. */
+  #callEnded: (() => void) | undefined;
   #isClosed = false;
 
   constructor(host: Host, settings: ConnectionSettings, events: ConnectionEvents) {
@@ -105,6 +107,7 @@ export class Connection {
     this.#paused.get(call)?.cancel();
     this.#paused.delete(call);
     this.#link?.forget(call);
+    this.#callEnded?.();
     return call.sends > 0;
   }
 
@@ -134,9 +137,12 @@ export class Connection {
 
   async #finish(): Promise<void> {
     let isLate = false;
-    const timer = this.#host.after(FINISH_MS, () => (isLate = true));
+    const timer = this.#host.after(FINISH_MS, () => {
+      isLate = true;
+      this.#callEnded?.();
+    });
     const isDone = (): boolean => isLate || this.#open.size === 0;
-    while (!isDone()) await new Promise<void>((resolve) => this.#host.after(1, resolve));
+    while (!isDone()) await new Promise<void>((resolve) => (this.#callEnded = resolve));
     timer.cancel();
     this.#isClosed = true;
     this.#ticker?.cancel();
@@ -213,6 +219,7 @@ export class Connection {
     if (response.code !== '' && this.#retry(call, response)) return;
     this.#open.delete(id);
     call.responded(response);
+    this.#callEnded?.();
   }
 
   /** Decides from the error whether to send the call again. Returns true if so. */
@@ -249,6 +256,7 @@ export class Connection {
     if (!error.retryable && !this.#mayGetNewKey(error)) {
       for (const call of this.#calls()) this.#fail(call, error);
     } else if (this.#open.size > 0 || this.#events.isNeeded()) this.#dialer.dial();
+    else this.#dialer.stop();
   }
 
   /** An `apiKey` function may need a moment to obtain a new token after the old one expires. */
@@ -356,8 +364,8 @@ export class Connection {
   }
 }
 
-function isRelease({ op }: Call): boolean {
-  return op === Op.release || op === Op.sessionEnd;
+function isRelease(call: Call): boolean {
+  return call instanceof FinalCall || call.op === Op.release || call.op === Op.sessionEnd;
 }
 
 function closedError(): HoldfastError {

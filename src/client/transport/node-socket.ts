@@ -2,7 +2,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { WebSocket } from 'ws';
-import { REJECTION_CHARACTERS_MAX } from '../limits.ts';
+import { IDLE_SOCKET_MS, REJECTION_CHARACTERS_MAX } from '../limits.ts';
 import type { AnySocket } from './web-socket.ts';
 
 export function openInNode(
@@ -13,6 +13,8 @@ export function openInNode(
 ): AnySocket {
   const headers = apiKey === undefined ? {} : { authorization: `Bearer ${apiKey}` };
   const socket = new WebSocket(url, protocol, { headers, perMessageDeflate: false });
+  // Bun replaces `ws` with its own module, which lacks the events below and warns about listeners for them.
+  if (process.versions['bun']) return closedWhenIdle(socket);
   let stream: Socket | undefined;
   socket.on('upgrade', (response) => {
     stream = response.socket;
@@ -22,6 +24,16 @@ export function openInNode(
     rejected(response.statusCode ?? 0, await textOf(response));
   });
   const keepProcess = (isWanted: boolean): void => void (isWanted ? stream?.ref() : stream?.unref());
+  return Object.assign(socket, { keepProcess }) as unknown as AnySocket;
+}
+
+/** For a socket that always keeps the process alive. The next call opens a new one. */
+function closedWhenIdle(socket: WebSocket): AnySocket {
+  let timer: NodeJS.Timeout | undefined;
+  const keepProcess = (isWanted: boolean): void => {
+    clearTimeout(timer);
+    if (!isWanted) timer = setTimeout(() => socket.terminate(), IDLE_SOCKET_MS).unref();
+  };
   return Object.assign(socket, { keepProcess }) as unknown as AnySocket;
 }
 

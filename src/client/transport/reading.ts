@@ -1,7 +1,7 @@
 /** Reads JSON over HTTP, trying the servers in order until one responds. */
 import type { ApiKey } from './api-key.ts';
 import { type HoldfastError, UnavailableError } from '../errors.ts';
-import { callHttp, type HttpServer } from './http.ts';
+import { callHttp, type HttpServer, type SendHttp } from './http.ts';
 import { jsonOf, rejectionOf } from './socket.ts';
 
 /** @param path with its query; begins with `/v1` */
@@ -9,6 +9,7 @@ export async function readJson<T>(
   servers: readonly HttpServer<ApiKey>[],
   path: string,
   timeoutMs: number,
+  send?: SendHttp,
 ): Promise<T> {
   const aborter = new AbortController();
   const { signal } = aborter;
@@ -22,7 +23,7 @@ export async function readJson<T>(
   for (const server of servers) {
     ({ url } = server);
     try {
-      const { status, text } = await Promise.race([timedOut, callHttp(server, path, { signal })]);
+      const { status, text } = await Promise.race([timedOut, callHttp(server, path, { signal }, send)]);
       const json = status === 200 && text !== '' && jsonOf(text);
       if (!json) throw rejectionOf(url, status, text);
       clearTimeout(timer);

@@ -13,15 +13,19 @@ export interface Query extends Partial<Terms> {
   readonly ttlMs?: number | undefined;
 }
 
-/** Sends the request. Rejects if the response is an error. `read` extracts the result from the response. */
+/**
+ * Sends the request. Rejects if the response is an error. `read` extracts the result from the response.
+ * `fullName` defaults to the name in the client's place.
+ */
 export function callOnce<T>(
   keeper: Keeper,
   { op, name, token = '', ttlMs = 0, ...terms }: Query,
   read: (response: OpResponse, call: Call) => T,
+  fullName = keeper.nameOf(name),
 ): Promise<T> {
   const { connection, host, timeoutMs } = keeper;
   return new Promise((resolve) => {
-    const call = Object.assign(new Call(op, keeper.nameOf(name), token, host.now() + timeoutMs), {
+    const call = Object.assign(new Call(op, fullName, token, host.now() + timeoutMs), {
       ttlMs,
       terms: { ...PLAIN_TERMS, ...terms },
       responded: (response: OpResponse) =>

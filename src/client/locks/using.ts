@@ -1,0 +1,134 @@
+/**
+ * Runs work under a lock. Nested re-entrant calls share one `Use`, which they find through the async
+ * context. The call that ends last releases the lock.
+ */
+import type { AcquireOptions } from '../acquire-options.ts';
+import { badRequest, HoldfastError, LockLostError, quote, sessionBound } from '../errors.ts';
+import { checkAcquireOptions, keepMsOf, termsOf, wrong } from '../options.ts';
+import { PLAIN_TERMS } from '../transport/call.ts';
+import type { HeldLock } from './held-lock.ts';
+import type { Keeper } from './keeper.ts';
+import type { Lock } from './lock.ts';
+
+export interface UsingOptions extends AcquireOptions {
+  /**
+   * After `work` has succeeded, leaves the lock held for this long, so that nobody repeats the work:
+   * 1,000–86,400,000 ms. After a failure the lock is released at once. Default 0.
+   */
+  readonly keepMs?: number | undefined;
+  /**
+   * If this call runs inside the `work` of another re-entrant `using` for the same lock and client, it
+   * shares that lock instead of acquiring it. Both calls need the option. Not available in browsers.
+   */
+  readonly reentrant?: boolean | undefined;
+}
+
+export type Work<T> = (lock: Lock) => Promise<T> | T;
+
+/** The client or session that acquires the lock. */
+export interface LockSource {
+  readonly keeper: Keeper;
+  readonly isSession: boolean;
+  acquire(options: AcquireOptions): Promise<Lock>;
+}
+
+/** One acquired lock, and the calls that work under it. */
+interface Use {
+  readonly keeper: Keeper;
+  readonly lock: HeldLock;
+  readonly options: AcquireOptions;
+  calls: number;
+  /** The longest `keepMs` of the calls that succeeded. */
+  keepMs: number;
+}
+
+/** The part of `AsyncLocalStorage` that is used here. It stores the uses around the running code. */
+interface Context {
+  getStore(): readonly Use[] | undefined;
+  run<T>(uses: readonly Use[], run: () => T): T;
+}
+
+let context: Context | undefined;
+
+export async function using<T>(
+  { keeper, isSession, acquire }: LockSource,
+  name: string,
+  given: UsingOptions,
+  work: Work<T>,
+): Promise<T> {
+  const keepMs = keepMsOf(given?.keepMs);
+  const reentrant = given?.reentrant ?? false;
+  if (typeof reentrant !== 'boolean') throw wrong('reentrant', 'true or false', reentrant);
+  const options = (given?.keepMs ?? given?.reentrant) === undefined ? given : acquireOptionsOf(given);
+  // A task can outlive the call that started it, and still has that call's context.
+  const around =
+    (reentrant &&
+      contextOf()
+        .getStore()
+        ?.filter(({ calls }) => calls > 0)) ||
+    [];
+  let use = around.find((one) => one.keeper === keeper && one.lock.name === keeper.nameOf(name));
+  if (keepMs > 0 && (use ? use.lock.session : isSession)) throw sessionBound();
+  if (use) checkNested(use, options);
+  else {
+    use = { keeper, lock: (await acquire(options)) as HeldLock, options, calls: 0, keepMs: 0 };
+    around.push(use);
+  }
+  return run(use, keepMs, reentrant ? (lock) => context!.run(around, () => work(lock)) : work);
+}
+
+function acquireOptionsOf({
+  keepMs: _keepMs,
+  reentrant: _reentrant,
+  ...options
+}: UsingOptions): AcquireOptions {
+  return options;
+}
+
+/**
+ * Created at the first re-entrant call, because it slows down all promises of the process on some versions
+ * of Node. An import of the module would break browser bundles.
+ */
+function contextOf(): Context {
+  const hooks = globalThis.process?.getBuiltinModule?.('node:async_hooks');
+  if (!hooks) throw badRequest('reentrant needs AsyncLocalStorage, which this runtime lacks');
+  return (context ??= new hooks.AsyncLocalStorage<readonly Use[]>());
+}
+
+/** Throws unless the outer lock is still held, and excludes everyone whom the nested call would exclude. */
+function checkNested({ lock, options: outer }: Use, options: AcquireOptions): void {
+  checkAcquireOptions(options);
+  termsOf(options, PLAIN_TERMS);
+  options.signal?.throwIfAborted();
+  lock.assertHeld();
+  if (options.limit !== outer.limit || (outer.mode === 'shared' && options.mode !== 'shared')) {
+    throw new HoldfastError('mode_conflict', `The outer call holds ${quote(lock.name)} in another mode`);
+  }
+}
+
+async function run<T>(use: Use, keepMs: number, work: Work<T>): Promise<T> {
+  const { lock } = use;
+  let hasSucceeded = false;
+  use.calls++;
+  try {
+    const result = await work(lock);
+    if (!lock.isDetached) lock.assertHeld();
+    use.keepMs = Math.max(use.keepMs, keepMs);
+    hasSucceeded = true;
+    return result;
+  } catch (error) {
+    // If `work` failed because the lock was lost, report the loss.
+    if (!lock.signal.aborted || error instanceof LockLostError) throw error;
+    const { reason } = lock.signal.reason as LockLostError;
+    throw new LockLostError(lock.name, reason, { cause: error });
+  } finally {
+    if (--use.calls === 0) await end(use, hasSucceeded);
+  }
+}
+
+/** A failed release only delays the next holder. A failed keep lets the work run again, so it is reported. */
+function end({ lock, keepMs }: Use, hasSucceeded: boolean): Promise<void> {
+  if (keepMs === 0) return lock[Symbol.asyncDispose]();
+  const kept = lock.release({ keepMs });
+  return hasSucceeded ? kept : kept.catch(() => undefined);
+}
