@@ -3,13 +3,15 @@
  * killed.
  */
 import type { HttpResponse } from '../../src/client/transport/http.ts';
+import type { MemoryRequest, MemoryResponse } from '../../src/client/testing/messages.ts';
+import { PLAIN_TERMS } from '../../src/client/transport/call.ts';
 import { CODES, type ErrorCode } from '../../src/platform/errors.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { Kind, Op, PING } from '../../src/platform/op.ts';
 import { OpResponse, ResponseBytes, Section, writeResponse } from '../../src/protocol/binary/response.ts';
 import { ANONYMOUS } from '../../src/protocol/caller.ts';
 import { countRequests, parseRequest } from '../../src/protocol/binary/request.ts';
-import type { ModelRequest, ModelResponse, ModelService } from './model-service.ts';
+import type { ModelService } from './model-service.ts';
 
 /** The server's end of a WebSocket. */
 export interface Peer {
@@ -18,14 +20,14 @@ export interface Peer {
   closed(): void;
 }
 
-const NO_FIELDS: ModelRequest = { kind: 0, name: '', token: '', ttlMs: 0, waitMs: 0, sessionId: '' };
 const SESSION_KINDS: Readonly<Record<string, number>> = {
   POST: Kind.sessionOpen,
   PUT: Kind.sessionRenew,
   DELETE: Kind.sessionEnd,
 };
 
-interface JsonFields extends Partial<ModelRequest> {
+interface JsonFields extends Partial<Pick<MemoryRequest, 'name' | 'ttlMs' | 'waitMs'>> {
+  readonly sessionId?: string;
   readonly op?: keyof typeof Kind;
   readonly lockToken?: string;
   readonly ops?: readonly JsonFields[];
@@ -61,7 +63,8 @@ export class ModelServer {
   /** The response to a handshake or request that does not get through. */
   rejectionOf(apiKey: string | undefined): HttpResponse | undefined {
     return (
-      this.proxyResponse ?? (this.accepts(apiKey) ? undefined : httpResponseOf({ code: 'unauthenticated' }))
+      this.proxyResponse ??
+      (this.accepts(apiKey) ? undefined : httpResponseOf({ status: 401, code: 'unauthenticated' }))
     );
   }
 
@@ -113,25 +116,21 @@ export class ModelServer {
     const rejection = this.rejectionOf(authorization?.slice('Bearer '.length));
     if (rejection) return send(rejection);
     const fields = JSON.parse((init.body as string | undefined) ?? '{}') as JsonFields;
-    const respond = (response: ModelResponse): void => send(httpResponseOf(response));
+    const respond = (response: MemoryResponse): void => send(httpResponseOf(response));
     const [, , collection, item] = path.split('/').map(decodeURIComponent);
     if (collection === 'batch') {
       const results: object[] = [];
       for (const op of fields.ops!) {
-        const request = { ...NO_FIELDS, ...op, kind: Kind[op.op!], token: op.lockToken ?? '' };
+        const request = requestOfJson(Kind[op.op!], op);
         this.service.handle(request, (response) => results.push(jsonOf(response)));
       }
       return send({ status: 200, text: JSON.stringify({ results }) });
     }
     const request =
       collection === 'sessions'
-        ? { kind: SESSION_KINDS[init.method!], token: item ?? fields.sessionId }
-        : {
-            kind: init.method === 'GET' ? Kind.get : Kind.acquire,
-            name: item,
-            token: fields.lockToken ?? '',
-          };
-    return this.service.handle({ ...NO_FIELDS, ...fields, ...request }, respond);
+        ? requestOfJson(SESSION_KINDS[init.method!], { ...fields, lockToken: item ?? fields.sessionId })
+        : requestOfJson(init.method === 'GET' ? Kind.get : Kind.acquire, { ...fields, name: item });
+    return this.service.handle(request, respond);
   }
 }
 
@@ -148,47 +147,57 @@ function forEachOp(frame: Uint8Array, receive: (op: Op) => void): void {
   }
 }
 
-function requestOf(op: Op): ModelRequest {
+function requestOf(op: Op): MemoryRequest {
   const text = (at: number, length: number): string =>
     Buffer.from(op.bytes.slice(at, at + length)).toString();
   const { kind, ttlMs, waitMs } = op;
   const name = text(op.keyAt, op.keyLength);
   // The key of a session is one byte and its id.
   const token = kind >= Kind.sessionOpen ? name.slice(1) : text(op.tokenAt, op.tokenLength);
-  return { kind, name, token, ttlMs, waitMs, sessionId: text(op.sessionAt, op.sessionLength) };
+  const terms = { ...PLAIN_TERMS, sessionId: text(op.sessionAt, op.sessionLength) };
+  return { op: kind, name, token, ttlMs, waitMs, terms };
+}
+
+function requestOfJson(op: number, fields: JsonFields): MemoryRequest {
+  const { name = '', lockToken = '', ttlMs = 0, waitMs = 0, sessionId = '' } = fields;
+  return { op, name, token: lockToken, ttlMs, waitMs, terms: { ...PLAIN_TERMS, sessionId } };
 }
 
 function retryAfterMsOf(code: ErrorCode): number {
   return CODES[code].retryable ? LIMITS.retryAfterMs : 0;
 }
 
-function frameOf(id: number, response: ModelResponse): Uint8Array {
+function frameOf(id: number, response: MemoryResponse): Uint8Array {
   const reply = Object.assign(new OpResponse(), { id });
-  if ('code' in response) {
-    const { wire, status } = CODES[response.code];
-    const retryAfterMs = retryAfterMsOf(response.code);
+  const code = response.code as ErrorCode | undefined;
+  if (code) {
+    const { wire, status } = CODES[code];
+    const retryAfterMs = retryAfterMsOf(code);
     Object.assign(reply, { status, code: wire, retryAfterMs, sections: retryAfterMs && Section.queue });
   } else {
-    const { status, claim, state } = response;
-    const sections = claim ? Section.claim : state ? Section.state : 0;
-    Object.assign(reply, { status, sections }, claim, state);
+    const { status, fencingToken, ttlMs, waitedMs, expiresInMs, queueLength, revision } = response;
+    const claim = ttlMs !== undefined && {
+      sections: Section.claim,
+      fencingToken,
+      ttlMs,
+      waitedMs,
+      expiresInMs,
+    };
+    const state = revision !== undefined && { sections: Section.state, queueLength, revision };
+    Object.assign(reply, { status }, claim, state);
   }
   const out = new ResponseBytes(new ArrayBuffer(256));
   writeResponse(out, reply);
   return out.bytes.slice(0, out.length);
 }
 
-function jsonOf(response: ModelResponse): { status: number } & Record<string, unknown> {
-  if (!('code' in response)) {
-    const { status, claim, state } = response;
-    return { status, ...claim, ...(state && { ...state, held: false, holders: [] }) };
-  }
-  const { code } = response;
-  const type = `urn:holdfast:error:${code}`;
-  return { type, code, status: CODES[code].status, retryAfterMs: retryAfterMsOf(code) };
+function jsonOf(response: MemoryResponse): MemoryResponse {
+  const code = response.code as ErrorCode | undefined;
+  if (!code) return response;
+  return { ...response, type: `urn:holdfast:error:${code}`, retryAfterMs: retryAfterMsOf(code) };
 }
 
-function httpResponseOf(response: ModelResponse): HttpResponse {
+function httpResponseOf(response: MemoryResponse): HttpResponse {
   const json = jsonOf(response);
   return { status: json.status, text: json.status === 204 ? '' : JSON.stringify(json) };
 }

@@ -1,10 +1,11 @@
 /** Individual failures on a virtual clock, each with the exact result that the client promises. */
 import { describe, expect, test } from 'vitest';
 import { Holdfast, type HoldfastError, type HoldfastOptions, type Lock } from '../../src/client/index.ts';
+import type { MemoryRequest } from '../../src/client/testing/messages.ts';
 import { Kind } from '../../src/platform/op.ts';
 import { Machine } from './model-machine.ts';
 import { ModelServer } from './model-server.ts';
-import { type ModelRequest, ModelService } from './model-service.ts';
+import { ModelService } from './model-service.ts';
 import { settled, World } from './model-world.ts';
 import { TRANSPORTS } from './simulation/program.ts';
 
@@ -16,7 +17,7 @@ class Stage {
   readonly server: ModelServer;
   readonly machine: Machine;
   readonly holdfast: Holdfast;
-  readonly requests: ModelRequest[] = [];
+  readonly requests: MemoryRequest[] = [];
 
   constructor(options: Partial<HoldfastOptions>, seed = 1) {
     this.world = new World(seed);
@@ -271,6 +272,6 @@ describe.each(Object.entries(TRANSPORTS))('over %s', (_, transport) => {
     const closing = Promise.all([lock.release(), stage.holdfast.close()]);
     expect(await stage.errorOf(stage.holdfast.acquire('late'))).toMatchObject({ code: 'closed' });
     await settled(stage.world, closing);
-    expect(stage.requests.map(({ kind }) => kind)).toEqual([Kind.acquire, Kind.release]);
+    expect(stage.requests.map(({ op }) => op)).toEqual([Kind.acquire, Kind.release]);
   });
 });

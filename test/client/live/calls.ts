@@ -1,14 +1,19 @@
-/** All calls other than the plain lock, over a WebSocket and over plain HTTP. */
+/** All calls other than the plain lock, over a WebSocket, over plain HTTP, and with the fake service. */
 import { describe, expect, test } from 'vitest';
 import { LockHeldError, LockLostError, type LockState } from '../../../src/client/index.ts';
 import { http } from '../../../src/client/http-link.ts';
 import { pause } from '../../servers/holdfast.ts';
-import { aborted, until, useServer } from './server.ts';
+import { aborted, until, useServices } from './server.ts';
 
-const live = useServer();
+const services = useServices();
+const [[, live], [, fake]] = services;
 
-describe.concurrent.each(['websocket', 'http'] as const)('over %s', (transport) => {
-  const client = () => live.client({ transport: transport === 'http' ? http : undefined, owner: 'me' });
+describe.concurrent.each([
+  ['websocket', live],
+  ['http', live],
+  ['fake', fake],
+] as const)('over %s', (transport, service) => {
+  const client = () => service.client({ transport: transport === 'http' ? http : undefined, owner: 'me' });
   const named = (name: string) => `${transport}/${name}`;
 
   test('locks are acquired, rejected, waited for, renewed, force-released and released', async () => {
@@ -149,28 +154,30 @@ describe.concurrent.each(['websocket', 'http'] as const)('over %s', (transport) 
   });
 });
 
-test('a listing returns one page, or iterates over all', async () => {
-  const holdfast = live.client();
-  const names = Array.from({ length: 7 }, (_, i) => `listed/${i}`);
-  await using locks = await holdfast.acquireAll(names);
-  const page = await holdfast.list({ prefix: 'listed/', limit: 3 });
-  expect(page.locks.length).toBeLessThanOrEqual(3);
-  expect(page.nextCursor).toBeTypeOf('string');
-  const found: string[] = [];
-  for await (const { name, held } of holdfast.list({ prefix: 'listed/', limit: 3 }))
-    if (held) found.push(name);
-  expect(found.toSorted()).toEqual(locks.map(({ name }) => name));
-  await expect(holdfast.list({ limit: 0 })).rejects.toMatchObject({ code: 'bad_request' });
-});
+describe.each(services)('with %s', (_, service) => {
+  test('a listing returns one page, or iterates over all', async () => {
+    const holdfast = service.client();
+    const names = Array.from({ length: 7 }, (_, i) => `listed/${i}`);
+    await using locks = await holdfast.acquireAll(names);
+    const page = await holdfast.list({ prefix: 'listed/', limit: 3 });
+    expect(page.locks.length).toBeLessThanOrEqual(3);
+    expect(page.nextCursor).toBeTypeOf('string');
+    const found: string[] = [];
+    for await (const { name, held } of holdfast.list({ prefix: 'listed/', limit: 3 }))
+      if (held) found.push(name);
+    expect(found.toSorted()).toEqual(locks.map(({ name }) => name));
+    await expect(holdfast.list({ limit: 0 })).rejects.toMatchObject({ code: 'bad_request' });
+  });
 
-test('close releases the held locks and notifies their holders', async () => {
-  const holdfast = live.client();
-  const lock = await holdfast.acquire('closed');
-  const waiting = holdfast.acquire('closed', { waitMs: 60_000 }).catch((error: unknown) => error);
-  await until(async () => (await holdfast.get('closed')).queueLength === 1);
-  await holdfast.close();
-  expect(lock.signal.reason).toMatchObject({ reason: 'closed' });
-  expect(await waiting).toMatchObject({ code: 'closed' });
-  expect(await live.client().get('closed')).toMatchObject({ held: false, queueLength: 0 });
-  await expect(holdfast.acquire('closed')).rejects.toMatchObject({ code: 'closed' });
+  test('close releases the held locks and notifies their holders', async () => {
+    const holdfast = service.client();
+    const lock = await holdfast.acquire('closed');
+    const waiting = holdfast.acquire('closed', { waitMs: 60_000 }).catch((error: unknown) => error);
+    await until(async () => (await holdfast.get('closed')).queueLength === 1);
+    await holdfast.close();
+    expect(lock.signal.reason).toMatchObject({ reason: 'closed' });
+    expect(await waiting).toMatchObject({ code: 'closed' });
+    expect(await service.client().get('closed')).toMatchObject({ held: false, queueLength: 0 });
+    await expect(holdfast.acquire('closed')).rejects.toMatchObject({ code: 'closed' });
+  });
 });

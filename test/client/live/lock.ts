@@ -9,13 +9,14 @@ import {
   WaitTimeoutError,
 } from '../../../src/client/index.ts';
 import { pause } from '../../servers/holdfast.ts';
-import { aborted, until, useServer } from './server.ts';
+import { aborted, until, useServer, useServices } from './server.ts';
 
 const live = useServer();
+const services = useServices();
 
-describe.concurrent('a lock', () => {
+describe.concurrent.each(services)('a lock of %s', (_, service) => {
   test('is acquired, read, renewed and released', async () => {
-    const holdfast = live.client({ owner: 'me' });
+    const holdfast = service.client({ owner: 'me' });
     const askedAt = performance.now();
     const lock = await holdfast.acquire('life/größe', { ttlMs: 100_000, metadata: { for: 'ü' } });
     expect(lock).toMatchObject({ name: 'life/größe' });
@@ -47,9 +48,9 @@ describe.concurrent('a lock', () => {
   });
 
   test('is denied to others, whose error names the holder', async () => {
-    const holdfast = live.client({ owner: 'first' });
+    const holdfast = service.client({ owner: 'first' });
     await using lock = await holdfast.acquire('taken');
-    const rejection = await live
+    const rejection = await service
       .client()
       .acquire('taken')
       .catch((error: unknown) => error);
@@ -67,7 +68,7 @@ describe.concurrent('a lock', () => {
   });
 
   test('is waited for in turn, and renews itself while it is held', async () => {
-    const holdfast = live.client();
+    const holdfast = service.client();
     const first = await holdfast.acquire('turns', { ttlMs: 3_000 });
     const waiting = holdfast.acquire('turns', { waitMs: 60_000 });
     await pause(3_200);
@@ -80,7 +81,7 @@ describe.concurrent('a lock', () => {
   });
 
   test('ends one TTL after maxHoldMs at the latest: danger first, then the signal', async () => {
-    const holdfast = live.client();
+    const holdfast = service.client();
     const lock = await holdfast.acquire('short', { ttlMs: 1_000, maxHoldMs: 0 });
     const order: string[] = [];
     const { signal } = lock;
@@ -93,7 +94,7 @@ describe.concurrent('a lock', () => {
   });
 
   test('an acquire that is aborted leaves nothing held and nobody waiting', async () => {
-    const holdfast = live.client();
+    const holdfast = service.client();
     const first = await holdfast.acquire('aborted');
     const aborter = new AbortController();
     const waiting = holdfast.acquire('aborted', { waitMs: 60_000, signal: aborter.signal });
@@ -106,9 +107,9 @@ describe.concurrent('a lock', () => {
   });
 });
 
-describe.concurrent('returns the result of the work, and releases the lock', () => {
+describe.concurrent.each(services)('using with %s', (_, service) => {
   test('gives what the work gave, and releases', async () => {
-    const holdfast = live.client();
+    const holdfast = service.client();
     expect(await holdfast.using('work', {}, async (lock) => lock.fencingToken)).toBeGreaterThan(0);
     await expect(
       holdfast.using('work', {}, () => {
@@ -119,7 +120,7 @@ describe.concurrent('returns the result of the work, and releases the lock', () 
   });
 
   test('rejects when the lock was lost meanwhile, whatever the work returned', async () => {
-    const holdfast = live.client();
+    const holdfast = service.client();
     const work = async (lock: Lock) => {
       await aborted(lock.signal);
       return 'done';
@@ -129,7 +130,7 @@ describe.concurrent('returns the result of the work, and releases the lock', () 
   });
 });
 
-describe('invalid calls', () => {
+describe.each(services)('invalid calls to %s', (_, service) => {
   test.each([
     [{ ttlMs: 999 }, /ttlMs must be an integer from 1000 to 86400000, not 999/],
     [{ ttlMs: 1_500.5 }, /ttlMs/],
@@ -141,7 +142,7 @@ describe('invalid calls', () => {
     [{ metadata: { long: 'x'.repeat(1_024) } }, /metadata/],
     [{ owner: 'x'.repeat(257) }, /owner/],
   ])('%j is rejected with the name of the option', async (options, message) => {
-    const rejection = await live
+    const rejection = await service
       .client()
       .acquire('wrong', options)
       .catch((error: unknown) => error);
@@ -154,9 +155,11 @@ describe('invalid calls', () => {
   });
 
   test.each(['', '.', 'a\nb', 'x'.repeat(513), 42 as unknown as string])('the name %j', async (name) => {
-    await expect(live.client().acquire(name)).rejects.toMatchObject({ code: 'bad_request' });
+    await expect(service.client().acquire(name)).rejects.toMatchObject({ code: 'bad_request' });
   });
+});
 
+describe('a wrong address', () => {
   test('an invalid URL is rejected immediately', () => {
     expect(() => live.client({ url: 'localhost:7420' })).toThrow(/http:\/\/127\.0\.0\.1:7420/);
     expect(() => live.client({ url: [] })).toThrow(/url/);

@@ -4,6 +4,7 @@
  */
 import { afterAll, beforeAll, vi } from 'vitest';
 import { Holdfast, type HoldfastOptions } from '../../../src/client/index.ts';
+import { FakeService } from '../../../src/client/testing/fake-service.ts';
 import { type HoldfastServer, startHoldfast, temporaryFolder } from '../../servers/holdfast.ts';
 
 export class LiveServer {
@@ -43,6 +44,18 @@ export function useServer(): LiveServer {
   beforeAll(() => live.start());
   afterAll(() => live.stop());
   return live;
+}
+
+export type Service = Pick<LiveServer, 'client'>;
+
+/** For `describe.each`: a suite that runs against both keeps the fake true to the real server. */
+export function useServices(): [name: string, service: Service][] {
+  const fake = new FakeService();
+  afterAll(() => fake.close());
+  return [
+    ['the real server', useServer()],
+    ['the fake service', fake],
+  ];
 }
 
 /** Resolves with the reason once the signal has aborted. */

@@ -2,10 +2,11 @@
 import type { HttpResponse } from '../../../src/client/transport/http.ts';
 import type { Lock } from '../../../src/client/index.ts';
 import { CONTINUE_AFTER_MS, REQUEST_MS } from '../../../src/client/limits.ts';
+import type { MemoryRequest } from '../../../src/client/testing/messages.ts';
 import { Kind } from '../../../src/platform/op.ts';
 import { Machine } from '../model-machine.ts';
 import { ModelServer } from '../model-server.ts';
-import { type ModelRequest, ModelService } from '../model-service.ts';
+import { ModelService } from '../model-service.ts';
 import { World } from '../model-world.ts';
 
 export const HOSTS = ['a', 'b'];
@@ -112,8 +113,8 @@ export class Scene {
    * Without a rejection, an acquire is sent again only on a new link, to continue it, or if HTTP has
    * lost it.
    */
-  private countCopies({ kind, token, waitMs }: ModelRequest): void {
-    if (kind !== Kind.acquire || this.service.rejection) return;
+  private countCopies({ op, token, waitMs }: MemoryRequest): void {
+    if (op !== Kind.acquire || this.service.rejection) return;
     const { now } = this.world;
     const links = this.counts.get('link') ?? 0;
     const copies = this.copies.get(token) ?? { firstAt: now, linksBefore: links, count: 0 };

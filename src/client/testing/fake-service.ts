@@ -1,0 +1,127 @@
+/**
+ * `import { FakeService } from 'holdfast/testing'`: an in-memory service behind the real client, for
+ * tests that need no server.
+ *
+ * @module holdfast/testing
+ */
+import { badRequest } from '../errors.ts';
+import { Holdfast, type HoldfastOptions } from '../holdfast.ts';
+import { type Host, systemHost } from '../host.ts';
+import { NAME_CHARACTERS_MAX, SETTLE_TURNS } from '../limits.ts';
+import { checkOptions, integerOf, textOf } from '../options.ts';
+import { EXPIRED, NO_REQUEST, SESSION_ENDED } from '../protocol/wire.ts';
+import type { OpenTransport } from '../transport/link.ts';
+import { FakeNetwork } from './fake-network.ts';
+import { listLocks } from './listing.ts';
+import { MemoryService } from './memory-service.ts';
+import { Scheduler } from './scheduler.ts';
+
+/** Appears in error messages. Nothing connects to it. */
+const URL_SHOWN = 'http://fake-service.invalid';
+
+export interface ExpireOptions {
+  /** Ends only the claim with this fencing token. Default: all claims. */
+  readonly fencingToken?: number | undefined;
+}
+
+/**
+ * A lock service in the memory of this process. It works with real and fake timers. A lock that a test
+ * leaves held does not keep the process alive.
+ */
+export class FakeService implements AsyncDisposable {
+  readonly #networks = new Map<Holdfast, FakeNetwork>();
+  readonly #scheduler = new Scheduler(() => [...this.#networks.values()].some((one) => one.dependsOnTime));
+  readonly #service = new MemoryService({
+    now: () => this.#scheduler.now(),
+    after: (delayMs, run) => {
+      const timer = this.#scheduler.after(delayMs, run);
+      timer.unref();
+      return timer;
+    },
+  });
+  #isDown = false;
+
+  /** Creates a real client of this service. `url`, `apiKey` and `transport` are ignored. */
+  client(options: Partial<HoldfastOptions> = {}): Holdfast {
+    if (typeof options !== 'object') checkOptions('client', options, []);
+    const scheduler = this.#scheduler;
+    const network = new FakeNetwork(this.#service, scheduler);
+    network.isDown = this.#isDown;
+    const host: Host = {
+      ...systemHost(),
+      now: () => scheduler.now(),
+      after: (delayMs, run) => scheduler.after(delayMs, run),
+      atTurnEnd: (run) => scheduler.soon(run),
+      // Without jitter, a test has the same timing in every run.
+      random: () => 0.5,
+      sendHttp: async (url) => {
+        if (network.isDown) throw new Error('The fake service has an outage');
+        scheduler.flush();
+        return listLocks(this.#service, new URL(url).searchParams);
+      },
+    };
+    const transport: OpenTransport = (_host, url, _apiKey, events) => network.open(url, events);
+    const client = new Holdfast({ ...options, url: URL_SHOWN, apiKey: undefined, transport }, host);
+    this.#networks.set(client, network);
+    return client;
+  }
+
+  /**
+   * Ends the claims on a lock as if their TTL had passed. When the promise resolves, the holders' signals
+   * have aborted and the next waiters have the lock. A claim in a session ends its whole session.
+   * Returns how many claims on this lock were ended.
+   */
+  async expire(name: string, options: ExpireOptions = {}): Promise<number> {
+    checkOptions('expire', options, ['fencingToken']);
+    const fencingToken = integerOf('fencingToken', options.fencingToken, 1, Number.MAX_SAFE_INTEGER);
+    const { holders } = this.#service.lock(textOf('the name of a lock', name, NAME_CHARACTERS_MAX));
+    // Calls that were made before this one take effect first.
+    this.#scheduler.flush();
+    const claims = holders.filter((claim) => (fencingToken ?? claim.fencingToken) === claim.fencingToken);
+    for (const claim of claims) {
+      if (!holders.includes(claim)) continue;
+      // A real holder notices an expiry on its own clock, so an outage must not hide this one.
+      const event = { status: claim.terms.sessionId ? SESSION_ENDED : EXPIRED, token: claim.token };
+      for (const network of this.#networks.values()) network.deliver(NO_REQUEST, event);
+      claim.lease.expire();
+    }
+    await this.#settle();
+    return claims.length;
+  }
+
+  /**
+   * Cuts one client off from the service, or all of them. Calls get no response and fail after their
+   * `timeoutMs`; locks are not renewed and are lost at their deadlines.
+   */
+  startOutage(client?: Holdfast): void {
+    this.#setOutage(client, true);
+  }
+
+  /** Ends the outage of one client, or of all. Open calls and renewals continue at once. */
+  endOutage(client?: Holdfast): void {
+    this.#setOutage(client, false);
+    // Renewals must get through even if the test advances its fake timers next.
+    this.#scheduler.flush();
+  }
+
+  /** Ends any outage and closes all clients. */
+  async close(): Promise<void> {
+    this.endOutage();
+    await Promise.all([...this.#networks.keys()].map((client) => client.close()));
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  #setOutage(client: Holdfast | undefined, isDown: boolean): void {
+    if (client === undefined) this.#isDown = isDown;
+    else if (!this.#networks.has(client)) throw badRequest('the client was not created by this FakeService');
+    for (const [one, network] of this.#networks) if (one === (client ?? one)) network.isDown = isDown;
+  }
+
+  /** Lets the results reach their callers. Waiting for a timer instead would hang under fake timers. */
+  async #settle(): Promise<void> {
+    for (let turn = 0; turn < SETTLE_TURNS; turn++) await this.#scheduler.flush();
+  }
+}

@@ -1,0 +1,112 @@
+/** One lock of the in-memory service: its holders and waiters, who may join them, and what readers see. */
+import { RETRY_AFTER_MS } from '../limits.ts';
+import { type Holder, type LockState, MODES } from '../protocol/response.ts';
+import type { Timer } from '../timers.ts';
+import type { Terms } from '../transport/call.ts';
+import { type MemoryRequest, type MemoryResponse, rejection, type Respond } from './messages.ts';
+
+/** The lifetime of a claim, or of a session and all its claims. */
+export interface Lease {
+  ttlMs: number;
+  endsAt: number;
+  timer?: Timer;
+  readonly expire: () => void;
+}
+
+export interface Claim {
+  readonly token: string;
+  readonly terms: Terms;
+  readonly fencingToken: number;
+  readonly lease: Lease;
+  metadata: string;
+  listener: Respond | undefined;
+}
+
+export interface Waiter {
+  readonly request: MemoryRequest;
+  readonly receivedAt: number;
+  readonly respond: Respond;
+  timer?: Timer;
+}
+
+export class MemoryLock {
+  readonly name: string;
+  /** In the order of their grants. */
+  readonly holders: Claim[] = [];
+  readonly queue: Waiter[] = [];
+  readonly watchers = new Set<Respond>();
+  revision = 0;
+  /** The end of the lock delay. */
+  delayedUntil = 0;
+  readonly #now: () => number;
+
+  constructor(name: string, now: () => number) {
+    this.name = name;
+    this.#now = now;
+  }
+
+  /** Exclusive and shared claims can use the same lock; a semaphore needs the same limit. */
+  conflictsWith({ limit }: Terms): boolean {
+    const inForce = this.holders[0]?.terms ?? this.queue[0]?.request.terms;
+    return inForce !== undefined && inForce.limit !== limit;
+  }
+
+  /** Whether a claim with these terms can join the holders now. Ignores the queue. */
+  admits({ mode, limit }: Terms): boolean {
+    const { holders } = this;
+    if (this.#delayMs() > 0) return false;
+    if (MODES[mode] === 'semaphore') return holders.length < limit;
+    return holders.length === 0 || (MODES[mode] === 'shared' && holders[0].terms.mode === mode);
+  }
+
+  /** Call this after each change that readers can see. */
+  changed(): void {
+    this.revision++;
+    for (const respond of this.watchers) respond({ ...this.state(), status: 101 });
+  }
+
+  state(): LockState {
+    const { name, queue, revision } = this;
+    const holders = this.holders.map((claim) => ({
+      ...this.#holderOf(claim),
+      ...(claim.metadata && { metadata: JSON.parse(claim.metadata) as Record<string, unknown> }),
+    }));
+    const terms = this.holders[0]?.terms;
+    const delayEndsInMs = this.#delayMs();
+    return {
+      name,
+      held: holders.length > 0,
+      ...(terms && { mode: MODES[terms.mode] }),
+      ...(terms?.limit && { limit: terms.limit }),
+      holders,
+      queueLength: queue.length,
+      ...(delayEndsInMs && { delayEndsInMs }),
+      revision,
+    };
+  }
+
+  /** The response to an acquire that did not get the lock. */
+  heldResponse(code: 'lock_held' | 'wait_timeout' | 'queue_full'): MemoryResponse {
+    const [oldest] = this.holders;
+    const delayEndsInMs = this.#delayMs();
+    return rejection(code, {
+      ...(oldest && { holder: this.#holderOf(oldest) }),
+      ...(delayEndsInMs && { delayEndsInMs, detail: 'The lock is delayed.' }),
+      queueLength: this.queue.length,
+      retryAfterMs: delayEndsInMs || RETRY_AFTER_MS,
+    });
+  }
+
+  #holderOf({ terms, fencingToken, lease }: Claim): Holder {
+    const expiresInMs = leftMsOf(lease, this.#now());
+    return { owner: terms.owner, fencingToken, mode: MODES[terms.mode], expiresInMs };
+  }
+
+  #delayMs(): number {
+    return Math.max(0, Math.ceil(this.delayedUntil - this.#now()));
+  }
+}
+
+export function leftMsOf({ endsAt }: Lease, now: number): number {
+  return Math.max(0, Math.floor(endsAt - now));
+}

@@ -1,0 +1,241 @@
+/**
+ * The rules of the service, in memory: claims, queues, sessions and watches. It is handed a clock, knows
+ * no transport, and expects valid requests. The client's tests run against both this and the real server.
+ *
+ * Unlike the real service it forgets no name and no token, because it lives only as long as a test.
+ */
+import type { Host } from '../host.ts';
+import { TTL_MS, WAITERS_MAX } from '../limits.ts';
+import * as Op from '../protocol/ops.ts';
+import { CONTENDED, EXPIRED, FORCED, SESSION_ENDED } from '../protocol/wire.ts';
+import { type Claim, type Lease, leftMsOf, MemoryLock, type Waiter } from './memory-lock.ts';
+import { type MemoryRequest, type MemoryResponse, rejection, type Respond } from './messages.ts';
+
+export type ServiceClock = Pick<Host, 'now' | 'after'>;
+
+/** In place of the status of a `lost` event: the holder released the claim. */
+const RELEASED = 0;
+
+export class MemoryService {
+  /** Called when a claim ends, before anybody else can get the lock. */
+  onFreed: (token: string) => void = () => {};
+  readonly #clock: ServiceClock;
+  readonly #locks = new Map<string, MemoryLock>();
+  readonly #sessions = new Map<string, Lease>();
+  /** The tokens of ended claims and sessions, which a late request must not revive. */
+  readonly #ended = new Set<string>();
+  #fencingToken = 0;
+
+  constructor(clock: ServiceClock) {
+    this.#clock = clock;
+  }
+
+  lock(name: string): MemoryLock {
+    const lock = this.#locks.get(name) ?? new MemoryLock(name, () => this.#clock.now());
+    this.#locks.set(name, lock);
+    return lock;
+  }
+
+  heldLocks(): MemoryLock[] {
+    return [...this.#locks.values()].filter(({ holders }) => holders.length > 0);
+  }
+
+  /** Returns a function that withdraws the request, if it is a wait or a watch. */
+  handle(request: MemoryRequest, respond: Respond): (() => void) | void {
+    if (request.op >= Op.sessionOpen) return respond(this.#handleSession(request));
+    const lock = this.lock(request.name);
+    switch (request.op) {
+      case Op.acquire:
+        return this.#acquire(lock, { request, respond, receivedAt: this.#clock.now() });
+      case Op.renew:
+        return respond(this.#renew(lock, request));
+      case Op.release:
+        return respond(this.#release(lock, request));
+      case Op.verify:
+        return respond(this.#verify(lock, request));
+      case Op.force:
+        return respond(this.#force(lock, request));
+      case Op.watch:
+        lock.watchers.add(respond);
+        respond({ ...lock.state(), status: 101 });
+        return () => void lock.watchers.delete(respond);
+      default:
+        return respond({ ...lock.state(), status: 200 });
+    }
+  }
+
+  // ---- claims
+
+  #acquire(lock: MemoryLock, waiter: Waiter): (() => void) | void {
+    const { request, respond } = waiter;
+    const { token, terms, waitMs } = request;
+    const { holders, queue } = lock;
+    const claim = holders.find((one) => one.token === token);
+    if (claim) {
+      claim.listener = request.listener;
+      return respond(this.#grantOf(200, claim));
+    }
+    if (this.#ended.has(token)) return respond(rejection('not_held'));
+    if (lock.conflictsWith(terms)) return respond(rejection('mode_conflict'));
+    if (terms.sessionId && !this.#sessions.has(terms.sessionId)) return respond(rejection('session_ended'));
+    if (queue.length === 0 && lock.admits(terms)) {
+      this.#grant(lock, waiter);
+      return lock.changed();
+    }
+    if (waitMs === 0) return respond(lock.heldResponse('lock_held'));
+    const position = queue.findIndex((one) => one.request.token === token);
+    if (position >= 0) {
+      // A retry keeps the position of the earlier request.
+      const [earlier] = queue.splice(position, 1, waiter);
+      earlier.timer?.cancel();
+      earlier.respond(rejection('cancelled'));
+    } else {
+      if (queue.length >= WAITERS_MAX) return respond(lock.heldResponse('queue_full'));
+      queue.push(waiter);
+      for (const { listener } of holders) listener?.({ status: CONTENDED, detail: lock.name });
+      lock.changed();
+    }
+    waiter.timer = this.#clock.after(waitMs, () => this.#withdraw(lock, waiter, 'wait_timeout'));
+    return () => this.#withdraw(lock, waiter, 'cancelled');
+  }
+
+  #grant(lock: MemoryLock, { request, respond, receivedAt, timer }: Waiter): void {
+    const { token, ttlMs, terms, listener } = request;
+    timer?.cancel();
+    const lease =
+      this.#sessions.get(terms.sessionId) ?? this.#lease(ttlMs, () => this.#end(lock, [claim], EXPIRED));
+    const fencingToken = ++this.#fencingToken;
+    const claim: Claim = { token, terms, fencingToken, lease, metadata: terms.metadata, listener };
+    lock.holders.push(claim);
+    respond({ ...this.#grantOf(201, claim), waitedMs: Math.floor(this.#clock.now() - receivedAt) });
+  }
+
+  #renew(lock: MemoryLock, { token, ttlMs, terms, listener }: MemoryRequest): MemoryResponse {
+    const claim = lock.holders.find((one) => one.token === token);
+    if (!claim) return rejection('not_held');
+    if (claim.terms.sessionId) return rejection('session_bound');
+    claim.listener = listener;
+    claim.lease.ttlMs = ttlMs || claim.lease.ttlMs;
+    this.#restart(claim.lease);
+    if (terms.metadata) {
+      claim.metadata = terms.metadata;
+      lock.changed();
+    }
+    return this.#grantOf(200, claim);
+  }
+
+  #release(lock: MemoryLock, { token }: MemoryRequest): MemoryResponse {
+    const claim = lock.holders.find((one) => one.token === token);
+    const waiter = lock.queue.find((one) => one.request.token === token);
+    if (claim) this.#end(lock, [claim], RELEASED);
+    else if (waiter) this.#withdraw(lock, waiter, 'cancelled');
+    else return rejection('not_held');
+    this.#ended.add(token);
+    return { status: 204 };
+  }
+
+  #verify({ holders }: MemoryLock, { token, terms }: MemoryRequest): MemoryResponse {
+    const claim = holders.find((one) => one.token === token || one.fencingToken === terms.fencingToken);
+    return claim ? { ...this.#grantOf(200, claim), current: true } : { status: 200, current: false };
+  }
+
+  #force(lock: MemoryLock, { terms: { fencingToken } }: MemoryRequest): MemoryResponse {
+    const claims = lock.holders.filter((one) => fencingToken === 0 || one.fencingToken === fencingToken);
+    if (claims.length === 0 && fencingToken > 0) return rejection('not_held');
+    this.#end(lock, claims, FORCED);
+    return { status: 200, released: claims.length };
+  }
+
+  /** Ends the claims, then serves the queue. `status` is that of the `lost` event, or RELEASED. */
+  #end(lock: MemoryLock, claims: readonly Claim[], status: number): void {
+    if (claims.length === 0) return;
+    for (const claim of claims) {
+      const { token, terms } = claim;
+      this.onFreed(token);
+      this.#ended.add(token);
+      lock.holders.splice(lock.holders.indexOf(claim), 1);
+      if (!terms.sessionId) claim.lease.timer?.cancel();
+      if (status === RELEASED) continue;
+      claim.listener?.({ status, token, detail: lock.name });
+      if (terms.lockDelayMs === 0) continue;
+      lock.delayedUntil = Math.max(lock.delayedUntil, this.#clock.now() + terms.lockDelayMs);
+      this.#clock.after(terms.lockDelayMs, () => this.#serveQueue(lock));
+    }
+    this.#serveQueue(lock);
+  }
+
+  // ---- queues
+
+  #withdraw(lock: MemoryLock, waiter: Waiter, code: 'wait_timeout' | 'cancelled'): void {
+    if (!this.#dequeue(lock, waiter)) return;
+    waiter.respond(code === 'wait_timeout' ? lock.heldResponse(code) : rejection(code));
+    this.#serveQueue(lock);
+  }
+
+  /** Returns whether the waiter was still in the queue. */
+  #dequeue({ queue }: MemoryLock, waiter: Waiter): boolean {
+    const position = queue.indexOf(waiter);
+    if (position >= 0) queue.splice(position, 1);
+    waiter.timer?.cancel();
+    return position >= 0;
+  }
+
+  #serveQueue(lock: MemoryLock): void {
+    const { queue } = lock;
+    while (queue.length > 0 && lock.admits(queue[0].request.terms)) this.#grant(lock, queue.shift()!);
+    lock.changed();
+  }
+
+  // ---- sessions and leases
+
+  #handleSession({ op, token, ttlMs }: MemoryRequest): MemoryResponse {
+    const isNew = op === Op.sessionOpen && !this.#sessions.has(token) && !this.#ended.has(token);
+    if (isNew)
+      this.#sessions.set(
+        token,
+        this.#lease(ttlMs, () => this.#endSession(token)),
+      );
+    const lease = this.#sessions.get(token);
+    if (!lease) return rejection('session_ended');
+    if (op === Op.sessionEnd) {
+      this.#endSession(token);
+      return { status: 204 };
+    }
+    if (op === Op.sessionKeepAlive) this.#restart(lease);
+    return this.#grantOf(isNew ? 201 : 200, { fencingToken: 0, lease });
+  }
+
+  #endSession(id: string): void {
+    this.#sessions.get(id)?.timer?.cancel();
+    this.#sessions.delete(id);
+    this.#ended.add(id);
+    for (const lock of this.#locks.values()) {
+      // All its waiters leave before the queue is served, so that none of them is granted the lock.
+      const waiters = lock.queue.filter(({ request }) => request.terms.sessionId === id);
+      for (const waiter of waiters) {
+        this.#dequeue(lock, waiter);
+        waiter.respond(rejection('session_ended'));
+      }
+      const claims = lock.holders.filter(({ terms }) => terms.sessionId === id);
+      if (claims.length > 0) this.#end(lock, claims, SESSION_ENDED);
+      else if (waiters.length > 0) this.#serveQueue(lock);
+    }
+  }
+
+  #lease(ttlMs: number, expire: () => void): Lease {
+    const lease = { ttlMs: ttlMs || TTL_MS, endsAt: 0, expire };
+    this.#restart(lease);
+    return lease;
+  }
+
+  #restart(lease: Lease): void {
+    lease.timer?.cancel();
+    lease.endsAt = this.#clock.now() + lease.ttlMs;
+    lease.timer = this.#clock.after(lease.ttlMs, lease.expire);
+  }
+
+  #grantOf(status: number, { fencingToken, lease }: Pick<Claim, 'fencingToken' | 'lease'>): MemoryResponse {
+    const expiresInMs = leftMsOf(lease, this.#clock.now());
+    return { status, fencingToken, ttlMs: lease.ttlMs, waitedMs: 0, expiresInMs };
+  }
+}

@@ -1,0 +1,166 @@
+/** The rules of the service as a client sees them. The fake service must follow them like the real one. */
+import { describe, expect, test } from 'vitest';
+import type { AcquireOptions, Holdfast, HoldfastError, Lock } from '../../../src/client/index.ts';
+import { Chance } from '../chance.ts';
+import { aborted, type Service, until, useServices } from './server.ts';
+
+const services = useServices();
+const TOKEN = 'a'.repeat(22);
+
+describe.concurrent.each(services)('%s', (_, service) => {
+  test('grants waiting readers together, and lets none overtake a writer', async () => {
+    const holdfast = service.client();
+    const name = 'rules/queue';
+    const first = await holdfast.acquire(name, { mode: 'shared' });
+    const contended = new Promise<void>((resolve) => first.on('contended', resolve));
+    const [writer, ...readers] = (['exclusive', 'shared', 'shared'] as const).map((mode) =>
+      holdfast.acquire(name, { mode, waitMs: 60_000 }),
+    );
+    await contended;
+    expect(await holdfast.tryAcquire(name, { mode: 'shared' })).toBeNull();
+    await first.release();
+    expect(await holdfast.get(name)).toMatchObject({ mode: 'exclusive', queueLength: 2 });
+    await (await writer).release();
+    await Promise.all(readers);
+    expect(await holdfast.get(name)).toMatchObject({ mode: 'shared', holders: [{}, {}], queueLength: 0 });
+  });
+
+  test('delays a lock after a loss, but not after a release', async () => {
+    const holdfast = service.client();
+    const name = 'rules/delay';
+    await (await holdfast.acquire(name, { lockDelayMs: 300_000 })).release();
+    const lock = await holdfast.acquire(name, { lockDelayMs: 300_000 });
+    await holdfast.forceRelease(name, { reason: 'a test' });
+    expect(await aborted(lock.signal)).toMatchObject({ reason: 'forced' });
+    expect(await holdfast.get(name)).toMatchObject({ held: false, delayEndsInMs: expect.any(Number) });
+    await expect(holdfast.acquire(name)).rejects.toThrow(/is delayed for \d+ ms/);
+  });
+
+  test('grants a waiter when the delay is over', async () => {
+    const holdfast = service.client();
+    await holdfast.acquire('rules/short-delay', { lockDelayMs: 50 });
+    const waiting = holdfast.acquire('rules/short-delay', { waitMs: 60_000 });
+    await holdfast.forceRelease('rules/short-delay', { reason: 'a test' });
+    expect((await waiting).remainingMs()).toBeGreaterThan(0);
+  });
+
+  test('rejects the waits of a session that ends, and renewals of its locks', async () => {
+    const holdfast = service.client();
+    const session = await holdfast.session();
+    const lock = await session.acquire('rules/session');
+    await expect(holdfast.renew(lock.name, lock.lockToken)).rejects.toMatchObject({ code: 'session_bound' });
+    const waiting = session.acquire(lock.name, { waitMs: 60_000 }).catch((error: unknown) => error);
+    await until(async () => (await holdfast.get(lock.name)).queueLength === 1);
+    await session.end();
+    expect(await waiting).toMatchObject({ code: 'session_ended' });
+    expect(await holdfast.get(lock.name)).toMatchObject({ held: false, queueLength: 0 });
+    await expect(session.acquire(lock.name)).rejects.toMatchObject({ code: 'session_ended' });
+  });
+
+  test('lists the locks of one owner', async () => {
+    const holdfast = service.client();
+    await holdfast.acquire('rules/listed/a', { owner: 'one', metadata: { n: 1 } });
+    await holdfast.acquire('rules/listed/b', { owner: 'other' });
+    const names: string[] = [];
+    for await (const { name } of holdfast.list({ prefix: 'rules/listed/', owner: 'one' })) names.push(name);
+    expect(names).toEqual(['rules/listed/a']);
+  });
+
+  test.each<[string, (holdfast: Holdfast) => Promise<unknown>]>([
+    ['a name of too many bytes', (holdfast) => holdfast.acquire('ü'.repeat(257))],
+    ['a name with a C1 character', (holdfast) => holdfast.get('a\u0085')],
+    ['an owner of too many bytes', (holdfast) => holdfast.acquire('a', { owner: 'ü'.repeat(129) })],
+    ['an owner with a line break', (holdfast) => holdfast.session({ owner: 'a\nb' })],
+    ['metadata that is no object', (holdfast) => holdfast.acquire('a', { metadata: [] as never })],
+    [
+      'metadata of too many bytes',
+      (holdfast) => holdfast.renew('a', TOKEN, { metadata: { a: 'ü'.repeat(600) } }),
+    ],
+    ['a short token', (holdfast) => holdfast.release('a', 'short')],
+    ['a token with a space', (holdfast) => holdfast.renew('a', `${TOKEN} `)],
+    ['a verify without a token', (holdfast) => holdfast.verify('a', {})],
+    ['an empty reason', (holdfast) => holdfast.forceRelease('a', { reason: '' })],
+    ['a page that is too long', (holdfast) => holdfast.list({ limit: 1_001 })],
+  ])('rejects %s', async (_what, call) => {
+    await expect(call(service.client())).rejects.toMatchObject({ code: 'bad_request' });
+  });
+});
+
+const MODES: readonly AcquireOptions[] = [
+  {},
+  { mode: 'shared' },
+  { mode: 'shared' },
+  { mode: 'semaphore', limit: 2 },
+  { mode: 'semaphore', limit: 2 },
+  { mode: 'semaphore', limit: 3 },
+];
+
+/** Makes random calls on one lock, and records what does not depend on time or on the numbers of tokens. */
+class Transcript {
+  readonly lines: string[] = [];
+  private readonly chance: Chance;
+  private readonly holdfast: Holdfast;
+  private readonly name: string;
+  /** By owner. */
+  private readonly granted = new Map<string, Lock>();
+  private readonly waits: AbortController[] = [];
+
+  constructor(service: Service, seed: number) {
+    this.chance = new Chance(seed);
+    this.holdfast = service.client({ ttlMs: 600_000 });
+    this.name = `rules/random/${seed}`;
+  }
+
+  async write(steps: number): Promise<string[]> {
+    for (let step = 0; step < steps; step++) {
+      const result = await this.call(`owner-${step}`).catch((error: HoldfastError) => error.code);
+      const { revision: _, holders, ...state } = await this.holdfast.get(this.name);
+      await until(() => holders.every(({ owner }) => this.granted.has(owner)));
+      const shown = holders.map(({ owner, mode, metadata }) => ({ owner, mode, metadata }));
+      this.lines.push(JSON.stringify({ result, state, shown }));
+    }
+    await this.holdfast.close();
+    return this.lines;
+  }
+
+  private async call(owner: string): Promise<unknown> {
+    const { chance, holdfast, name } = this;
+    const options = { ...chance.pick(MODES), owner };
+    const recent = chance.pick(
+      [...this.granted.keys()].sort((a, b) => b.localeCompare(a, 'en', { numeric: true })).slice(0, 3),
+    );
+    const { lockToken = TOKEN, fencingToken = Number.MAX_SAFE_INTEGER } = this.granted.get(recent) ?? {};
+    const acquire = (): Promise<unknown> => this.acquire(options);
+    const wait = (): void => {
+      const aborter = new AbortController();
+      this.waits.push(aborter);
+      this.acquire({ ...options, waitMs: Infinity, signal: aborter.signal }).catch(() => undefined);
+    };
+    const release = (): Promise<void> => holdfast.release(name, lockToken);
+    return chance.pick<() => unknown>([
+      acquire,
+      wait,
+      wait,
+      release,
+      release,
+      () => this.waits.pop()?.abort(),
+      async () => (await holdfast.renew(name, lockToken, { metadata: { owner } })).ttlMs,
+      async () => (await holdfast.verify(name, fencingToken)).current,
+      () => holdfast.forceRelease(name, { reason: 'a test', ...chance.pick([{}, { fencingToken }]) }),
+    ])();
+  }
+
+  private async acquire(options: AcquireOptions): Promise<void> {
+    this.granted.set(options.owner!, await this.holdfast.acquire(this.name, options));
+  }
+}
+
+test.concurrent.each([1, 2, 3, 4, 5, 6])(
+  'both services give the same results for random calls, seed %d',
+  async (seed) => {
+    const [real, fake] = await Promise.all(
+      services.map(([, service]) => new Transcript(service, seed).write(100)),
+    );
+    expect(fake).toEqual(real);
+  },
+);
