@@ -1,0 +1,148 @@
+/** Tests the tarball of `npm run pack:client` in the runtimes and tools of its users. */
+import { execFile } from 'node:child_process';
+import { copyFile, cp, mkdir, readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { build } from 'esbuild';
+import { afterAll, beforeAll, describe, expect, test, type TestContext } from 'vitest';
+import { ROOT, temporaryFolder } from '../../servers/holdfast.ts';
+import { provideNpmTools } from '../../servers/programs/npm.ts';
+import { provideTool } from '../../servers/programs/table.ts';
+import { useServer } from '../live/server.ts';
+
+const INSTALLED_KIB_MAX = 1_500_000 / 1_024;
+const ENTRIES = ['', '/http', '/fence', '/redlock', '/testing'].map((path) => `holdfast-client${path}`);
+
+const live = useServer();
+let project: Awaited<ReturnType<typeof temporaryFolder>>;
+let tarball: string;
+let installed: string;
+
+/** Returns all that the program printed. Rejects with that if it fails or does not exit by itself. */
+async function outputOf(program: string, ...args: string[]): Promise<string> {
+  const env = { ...process.env, SERVER_URL: live.server.url, NO_COLOR: '1', DENO_NO_UPDATE_CHECK: '1' };
+  const options = { cwd: project.path, env, timeout: 120_000 };
+  const { stdout, stderr } = await promisify(execFile)(program, args, options).catch(
+    (error: Error & { stdout: string }) => expect.fail(`${error.message}\n${error.stdout}`),
+  );
+  return (stdout + stderr).trim();
+}
+
+const node = (...args: string[]): Promise<string> => outputOf(process.execPath, ...args);
+
+/** Skips the test if the program can't be provided, except in CI. */
+async function required<T>(program: Promise<T>, { skip }: TestContext): Promise<T> {
+  return program.catch((error: Error) => {
+    if (process.env['CI'] === 'true') throw error;
+    process.stderr.write(`\n!! A test of the client's package is SKIPPED. ${error.message}\n\n`);
+    return skip();
+  });
+}
+
+beforeAll(async () => {
+  project = await temporaryFolder();
+  tarball = await node(join(ROOT, 'tools/pack-client.js'), project.path);
+  installed = join(project.path, 'node_modules/holdfast-client');
+  await mkdir(installed, { recursive: true });
+  await outputOf('tar', '-xzf', tarball, '--strip-components=1', '-C', installed);
+  await cp(join(ROOT, 'node_modules/ws'), join(project.path, 'node_modules/ws'), { recursive: true });
+  await writeFile(join(project.path, 'package.json'), '{"dependencies":{"holdfast-client":"*"}}');
+  await copyFile(join(import.meta.dirname, 'program.mjs'), join(project.path, 'program.mjs'));
+  await copyFile(join(import.meta.dirname, 'jest-suite.cjs'), join(project.path, 'client.test.js'));
+});
+afterAll(() => project.remove());
+
+describe.concurrent('holdfast-client', () => {
+  test('is small, needs only ws, and has no scripts', async () => {
+    const manifest = JSON.parse(await readFile(join(installed, 'package.json'), 'utf8'));
+    expect(tarball).toBe(join(project.path, `holdfast-client-${manifest.version}.tgz`));
+    expect(Object.keys(manifest).filter((key) => /dependencies|scripts/i.test(key))).toEqual([
+      'dependencies',
+    ]);
+    expect(Object.keys(manifest.dependencies)).toEqual(['ws']);
+    expect(Number.parseInt(await outputOf('du', '-sk', 'node_modules'))).toBeLessThan(INSTALLED_KIB_MAX);
+  });
+
+  test('exports the same objects to import and require, under the names that holdfast exports', async () => {
+    const program = `(async () => {
+      for (const entry of ${JSON.stringify(ENTRIES)}) {
+        const [imported, required] = [await import(entry), require(entry)];
+        console.log(Object.keys(imported).filter((name) => imported[name] === required[name]).join());
+      }
+    })()`;
+    const sources = await Promise.all([
+      import('../../../src/client/index.ts'),
+      import('../../../src/client/http-link.ts'),
+      import('../../../src/client/fence/index.ts'),
+      import('../../../src/client/redlock/redlock.ts'),
+      import('../../../src/client/testing/fake-service.ts'),
+    ]);
+    const names = sources.map((source) => Object.keys(source).sort().join());
+    expect((await node('--eval', program)).split('\n')).toEqual(names);
+  });
+
+  test('gives a browser bundle one copy of its modules, and nothing of Node', async () => {
+    const contents = "export * from 'holdfast-client'; require('holdfast-client/testing').FakeService;";
+    const { metafile } = await build({
+      stdin: { contents, resolveDir: project.path },
+      bundle: true,
+      write: false,
+      metafile: true,
+    });
+    expect(Object.keys(metafile.inputs).filter((path) => !path.includes('/esm/'))).toEqual(['<stdin>']);
+  });
+
+  test("runs its README's examples", async () => {
+    const readme = await readFile(join(installed, 'README.md'), 'utf8');
+    const code = [...readme.matchAll(/```js\n(.*?)```/gs)].map(([, block]) => block).join('');
+    const output = await node(
+      '--input-type=module',
+      '--eval',
+      code.replace('http://127.0.0.1:7420', live.server.url),
+    );
+    expect(output).toMatch(/^order-3 is ours, fencing token \d+\nnull\nLockLostError$/);
+  });
+
+  test('has types that compile for import and require, and are the same for both', async () => {
+    const files = {
+      'uses.cts': `import { Holdfast } from 'holdfast-client';
+        import Redlock from 'holdfast-client/redlock';
+        export const wrap = (holdfast: Holdfast): Redlock => new Redlock(holdfast);`,
+      'calls.mts': `import { FakeService } from 'holdfast-client/testing';
+        import Redlock from 'holdfast-client/redlock';
+        import { wrap } from './uses.cjs';
+        const holdfast = new FakeService().client();
+        export const redlock: Redlock = wrap(holdfast);
+        // @ts-expect-error a duration is a number
+        void holdfast.using('x', { keepMs: '10m' }, (lock) => lock.detach());`,
+    };
+    for (const [name, text] of Object.entries(files)) await writeFile(join(project.path, name), text);
+    const flags = ['--strict', '--noEmit', '--target', 'es2020', '--module', 'nodenext', '--types', 'node'];
+    const roots = ['--typeRoots', join(ROOT, 'node_modules/@types')];
+    expect(await node(join(ROOT, 'node_modules/typescript/bin/tsc'), ...flags, ...roots, 'calls.mts')).toBe(
+      '',
+    );
+  });
+
+  test.for(['node', 'bun', 'deno'] as const)(
+    'works in %s, which exits by itself',
+    async (runtime, context) => {
+      const path =
+        runtime === 'node' ? process.execPath : (await required(provideTool(runtime), context)).path;
+      const flags = runtime === 'deno' ? ['run', '--allow-env', '--allow-read', '--allow-net=127.0.0.1'] : [];
+      expect(await outputOf(path, ...flags, 'program.mjs', live.server.url, runtime)).toBe('true true true');
+    },
+  );
+
+  test('works in Jest as it comes', async (context) => {
+    const bin = await required(provideNpmTools(), context);
+    const output = await node(join(bin, 'jest'), '--cacheDirectory', join(project.path, '.jest'));
+    expect(output).toMatch(/Tests: +4 passed, 4 total/);
+  });
+
+  test('passes publint and arethetypeswrong', async (context) => {
+    const bin = await required(provideNpmTools(), context);
+    expect(await node(join(bin, 'publint'), '--strict', tarball)).not.toMatch(/Errors|Warnings/);
+    expect(await node(join(bin, 'attw'), '--no-definitely-typed', tarball)).toContain('No problems found');
+  });
+});

@@ -1,0 +1,19 @@
+/** Tools from npm that check the client's package. They bring hundreds of packages, so they live in the cache. */
+import { join } from 'node:path';
+import { mustRun } from '../../../src/cli/dev/programs/provide.ts';
+import { provide } from '../../../src/cli/dev/programs/provisioner.ts';
+import { cached } from '../../../src/cli/dev/programs/sources.ts';
+
+const PACKAGES = ['jest@30.5.2', 'publint@0.3.25', '@arethetypeswrong/cli@0.18.5'];
+
+/** Returns the folder with the commands `jest`, `publint` and `attw`. */
+export async function provideNpmTools(): Promise<string> {
+  const folder = `npm-tools-${PACKAGES.map((name) => name.split('@').at(-1)).join('-')}`;
+  const source = cached(folder, 'installing them with npm', async (work) => {
+    const flags = ['--prefix', join(work, 'tools'), '--ignore-scripts', '--no-audit', '--no-fund'];
+    await mustRun('npm', ['install', ...flags, ...PACKAGES], work);
+    return 'tools';
+  });
+  const { path } = await provide({ title: PACKAGES.join(', '), sources: [source] });
+  return join(path, 'node_modules', '.bin');
+}
