@@ -90,6 +90,7 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   client: [],
   'client/fence': [],
   'client/redlock': ['client'],
+  'client/testing': ['client'],
   // Runs in browsers, and calls the service as any other client does.
   console: [],
 
@@ -138,6 +139,7 @@ export const ENTRIES: readonly string[] = [
   'src/client/http-link.ts',
   'src/client/fence/index.ts',
   'src/client/redlock/redlock.ts',
+  'src/client/testing/fake-service.ts',
   'src/console/main.tsx',
   // tools/bundle.js injects this file into each entry point of the bundle.
   'src/platform/stack-traces.ts',
