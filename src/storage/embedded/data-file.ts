@@ -44,11 +44,22 @@ export function dataFileOf(folder: string): string {
 
 /** Does nothing if the folder has no data file yet. @throws ConfigError if the file is damaged */
 export function checkDataFile(folder: string): void {
+  if (HAS_THIS_LAYOUT && existsSync(dataFileOf(folder))) withDataFile(folder, (file) => file.check());
+}
+
+/**
+ * Returns the two meta pages of a file that another process may be writing. They name the roots of the
+ * newest snapshot.
+ */
+export function readMetaPages(folder: string): Buffer {
+  return withDataFile(folder, (file) => file.metaPages());
+}
+
+function withDataFile<Result>(folder: string, work: (file: DataFile) => Result): Result {
   const path = dataFileOf(folder);
-  if (!HAS_THIS_LAYOUT || !existsSync(path)) return;
   const descriptor = openSync(path, 'r');
   try {
-    new DataFile(descriptor).check();
+    return work(new DataFile(descriptor));
   } catch (error) {
     if (!(error instanceof Damage)) throw error;
     throw new ConfigError(
@@ -84,6 +95,16 @@ class DataFile {
       // If the meta page has changed, a writer has reused pages during the check, and the file may well be
       // intact.
       if (this.newestMeta().equals(meta)) throw error;
+    }
+  }
+
+  /** A read that overlaps a commit may be torn, so the pages are read until two reads agree. */
+  metaPages(): Buffer {
+    this.newestMeta();
+    const read = (): Buffer => this.read(0, META_PAGES * this.pageBytes);
+    for (;;) {
+      const pages = read();
+      if (pages.equals(read())) return pages;
     }
   }
 

@@ -28,6 +28,7 @@ import {
   mkdirSync,
   openSync,
   readFileSync,
+  statSync,
   writeSync,
 } from 'node:fs';
 import { hostname } from 'node:os';
@@ -42,6 +43,9 @@ export interface FolderLock {
 export class FolderLockError extends Error {
   override readonly name = 'FolderLockError';
 }
+
+/** Another process holds the lock. */
+export class FolderInUse extends FolderLockError {}
 
 /** A name with a dot cannot collide with the folder of a shard. */
 const FILE = 'holdfast.lock';
@@ -85,6 +89,12 @@ export function lockFolder(folder: string): FolderLock {
     throw error;
   }
   return { release: () => closeSync(descriptor) };
+}
+
+/** Returns a value that changes whenever a process locks the folder. */
+export function lockGeneration(folder: string): string {
+  const path = join(folder, FILE);
+  return `${statSync(path).mtimeMs} ${readFileSync(path, 'utf8')}`;
 }
 
 const hasExlock = process.platform === 'darwin' || process.platform.endsWith('bsd');
@@ -147,7 +157,7 @@ function heldError(folder: string, path: string): FolderLockError {
   } catch {
     // The holder has not written its name yet.
   }
-  return new FolderLockError(
+  return new FolderInUse(
     `${folder}: the data folder is in use by ${holder}; allowed: one process for a folder`,
   );
 }
