@@ -11,6 +11,7 @@ import { UnsupportedSystem } from '../platform/errors.ts';
 import { VERSION } from '../platform/version.ts';
 import { addClientCommands, COMPLETION } from './client/program.ts';
 import { CommandError, Exit } from './exit.ts';
+import { addMaintenance } from './maintenance/flags.ts';
 
 async function build(word: string | undefined): Promise<Command> {
   const program = new Command('holdfast')
@@ -20,6 +21,7 @@ async function build(word: string | undefined): Promise<Command> {
     .configureOutput({ writeErr: (message) => void process.stderr.write(redact(message)) })
     .exitOverride();
   addClientCommands(program);
+  addMaintenance(program.commands.find((one) => one.name() === 'shards')!);
   const isClientCommand =
     word === '--version' ||
     word === '-V' ||

@@ -12,6 +12,7 @@ import type { CapacityOptions } from './capacity/command.ts';
 import { integer, quantity } from './flag-values.ts';
 import { addKeys } from './keys/flags.ts';
 import type { DnsOptions } from './dns/dns.ts';
+import type { DoctorOptions } from './doctor/doctor.ts';
 import type { DumpOptions } from './journal.ts';
 import type { UpOptions } from './dev/up.ts';
 
@@ -21,9 +22,18 @@ const PROCESSES_MAX = 9;
 const OPS_MAX = 1e9;
 const LOCKS_MAX = 1e11;
 const REGIONS_MAX = 50;
+/** The flags that `audit sink` has and `serve` lacks. */
+const SINK_SETTINGS = [
+  ['postgres', '<url>', 'database of the audit trail'],
+  ['s3', '<url>', 'archive of the audit trail'],
+  ['s3-endpoint', '<url>', 'S3 server of the archive'],
+  ['s3-storage-class', '<class>', 'storage class of archived days'],
+  ['metrics', '<address>', 'address for metrics'],
+] as const;
 
 export function addServiceCommands(program: Command): void {
   addServe(program);
+  addDoctor(program);
   addUp(program);
   addJournal(program);
   addKeys(program);
@@ -81,18 +91,42 @@ function addCapacity(program: Command): void {
 }
 
 function addServe(program: Command): void {
-  const command = program.command('serve').description('run the service');
+  withSettings(program.command('serve').description('run the service')).action(
+    async (options: Record<string, string | string[]>) => {
+      const settings = readSettings(flagsOf(options));
+      const { runService } = await import('./serve.ts');
+      await runService(settings);
+    },
+  );
+}
+
+function addDoctor(program: Command): void {
+  const command = program
+    .command('doctor')
+    .description('check the settings of serve and audit sink, the systems that they name, and this machine')
+    .option('--offline', 'check only the settings and their files')
+    .option('--strict', 'exit with 1 on warnings too')
+    .option('--json', 'print JSON');
+  withSettings(command);
+  for (const [name, value, help] of SINK_SETTINGS)
+    command.option(`--${name} ${value}`, `${help}, as for holdfast audit sink (${environmentName(name)})`);
+  command
+    .addHelpText('after', '\nThe exit code is 0 if no check fails, and otherwise 1.\n')
+    .action(async ({ offline, strict, json, ...settings }: DoctorOptions) => {
+      const { runDoctor } = await import('./doctor/doctor.ts');
+      await runDoctor(flagsOf(settings), { offline, strict, json });
+    });
+}
+
+/** Adds the flags of `serve`. */
+function withSettings(command: Command): Command {
   command.option('--config <file>', `settings in a YAML file (${environmentName('config')})`);
   for (const { name, value, help, fallback, repeatable } of SETTINGS) {
     const description = `${help} (${environmentName(name)}; default: ${fallback})`;
     if (repeatable) command.option(`--${name} ${value}`, description, append);
     else command.option(`--${name} ${value}`, description);
   }
-  command.allowExcessArguments(false).action(async (options: Record<string, string | string[]>) => {
-    const settings = readSettings(flagsOf(options));
-    const { runService } = await import('./serve.ts');
-    await runService(settings);
-  });
+  return command.allowExcessArguments(false);
 }
 
 function append(value: string, earlier: string[] | undefined): string[] {

@@ -251,7 +251,7 @@ const detach = '--detach';
 const detached = 'return immediately; the slots keep moving';
 
 function addShards(program: Command): void {
-  const group = program.command('shards').description('show the shards, and move slots between them');
+  const group = program.command('shards').description('show, change, back up and defragment the shards');
   const rate = (command: Command): Command =>
     command.option(
       '--rate <n>',

@@ -1,0 +1,133 @@
+/**
+ * Checks the folders that the server writes to. A folder that does not exist yet is not created: its nearest
+ * existing parent is checked instead. Test writes go to a temporary folder, which is deleted again.
+ */
+import { constants, existsSync, rmSync } from 'node:fs';
+import { access, mkdtemp, open, stat, statfs } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import type { Settings } from '../../platform/config/settings.ts';
+import type { ShardSettings } from '../../platform/config/shards.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { checkDataFile, dataFileOf } from '../../storage/embedded/data-file.ts';
+import { diskSpaceOf } from '../../storage/embedded/disk-space.ts';
+import { lockFolder } from '../../storage/embedded/folder-lock.ts';
+import { lmdb } from '../../storage/embedded/lmdb.ts';
+import { formatMib } from '../../storage/outage.ts';
+import { Check, type Finding, median, timesOf } from './finding.ts';
+
+const MIB = 1024 ** 2;
+const SYNCS = 20;
+const SLOW_SYNC_MS = 10;
+/** Space for a shard's journal and the pages that LMDB has not reused yet. */
+const SHARD_BYTES = 128 * MIB;
+const LOCAL_DISK = 'put the folder on a local disk or a persistent block volume';
+
+type Kind = 'local' | 'network' | 'volatile' | 'unknown';
+
+/** By the magic number that statfs(2) reports on Linux. */
+const FILE_SYSTEMS: ReadonlyMap<number, readonly [name: string, kind: Kind]> = new Map([
+  [0xef53, ['ext4', 'local']],
+  [0x58465342, ['XFS', 'local']],
+  [0x9123683e, ['Btrfs', 'local']],
+  [0x2fc12fc1, ['ZFS', 'local']],
+  [0x6969, ['NFS', 'network']],
+  [0x517b, ['SMB', 'network']],
+  [0xff534d42, ['SMB', 'network']],
+  [0xfe534d42, ['SMB', 'network']],
+  [0x00c36400, ['CephFS', 'network']],
+  [0x01021997, ['9p', 'network']],
+  [0x786f4256, ['vboxsf', 'network']],
+  [0x65735546, ['FUSE', 'unknown']],
+  [0x01021994, ['tmpfs', 'volatile']],
+  [0x858458f6, ['ramfs', 'volatile']],
+  [0x794c7630, ['overlayfs', 'volatile']],
+]);
+
+export async function checkDisks(settings: Settings, shards: readonly ShardSettings[]): Promise<Finding[]> {
+  const { data, audit, auditMib } = settings;
+  const embedded = shards.filter(({ engine }) => engine === 'embedded').map(({ name }) => join(data, name));
+  const findings = shards.length === 0 ? [] : await checkFolder(data, embedded.length * SHARD_BYTES);
+  if (audit !== undefined) findings.push(...(await checkFolder(audit, auditMib * MIB)));
+  for (const folder of [...embedded, ...(audit === undefined ? [] : [audit])]) {
+    const check = new Check('machine.data-file', folder);
+    const checked = await check.run('see the message, and docs/operating/recovery.md', async () => {
+      lmdb();
+      if (!existsSync(dataFileOf(folder))) return check.ok('none yet; the first start creates it');
+      await access(dataFileOf(folder), constants.R_OK | constants.W_OK);
+      checkDataFile(folder);
+      return check.ok('its structure is intact');
+    });
+    findings.push(...checked);
+  }
+  return findings;
+}
+
+/** @param neededBytes 0 if the folder holds no store, but only the positions of etcd shards */
+async function checkFolder(folder: string, neededBytes: number): Promise<Finding[]> {
+  const named = (id: string): Check => new Check(`machine.${id}`, folder);
+  const writable = named('folder');
+  const fix = 'name a folder on a local disk that this user may write to';
+  const hasStore = neededBytes > 0;
+  let scratch: string | undefined;
+  const findings = await writable.run(fix, async () => {
+    const existing = await nearestExisting(folder);
+    scratch = await mkdtemp(join(existing, '.holdfast-doctor-'));
+    if (hasStore) lockFolder(scratch).release();
+    const { type } = await statfs(existing);
+    return [
+      checkSpace(writable, diskSpaceOf(existing)?.free ?? Infinity, neededBytes),
+      checkFileSystem(named('file-system'), process.platform === 'linux' ? type : 0, hasStore),
+      await checkSync(named('fsync'), join(scratch, 'probe'), hasStore),
+    ];
+  });
+  if (scratch !== undefined) rmSync(scratch, { recursive: true, force: true });
+  if (hasStore || findings[0].status !== 'fail') return findings;
+  return [
+    writable.warn(`${findings[0].message}; without this folder, a restored etcd may go unnoticed`, fix),
+  ];
+}
+
+async function nearestExisting(folder: string): Promise<string> {
+  try {
+    await stat(folder);
+    return folder;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ENOENT' || folder === dirname(folder)) throw error;
+    return nearestExisting(dirname(folder));
+  }
+}
+
+function checkSpace(check: Check, free: number, needed: number): Finding {
+  const message = free === Infinity ? 'writable' : `writable, ${formatMib(free)} free`;
+  const fix = 'free some space, or enlarge the disk';
+  if (free < LIMITS.diskReserveBytes) return check.fail('the disk is full', fix);
+  return free < needed
+    ? check.warn(`${message}, but it can grow to ${formatMib(needed)}`, fix)
+    : check.ok(message);
+}
+
+export function checkFileSystem(check: Check, type: number, hasStore: boolean): Finding {
+  const [name, kind] = FILE_SYSTEMS.get(type >>> 0) ?? ['not a known network file system', 'local'];
+  if (!hasStore || kind === 'local') return check.ok(name);
+  if (kind === 'network')
+    return check.fail(`${name} is a network file system, which can corrupt the store`, LOCAL_DISK);
+  if (kind === 'unknown')
+    return check.warn(`${name} may not keep memory maps and locks consistent`, LOCAL_DISK);
+  return check.warn(`${name} loses its data with the container or at a reboot`, LOCAL_DISK);
+}
+
+async function checkSync(check: Check, path: string, hasStore: boolean): Promise<Finding> {
+  const file = await open(path, 'wx');
+  const page = Buffer.alloc(4_096, 1);
+  try {
+    const times = await timesOf(SYNCS, async () => {
+      await file.write(page, 0, page.length, 0);
+      await file.datasync();
+    });
+    const message = `median ${median(times).toFixed(1)} ms, slowest ${Math.max(...times).toFixed(1)} ms`;
+    if (!hasStore || median(times) <= SLOW_SYNC_MS) return check.ok(message);
+    return check.warn(`${message}; each commit waits for two`, 'use a faster disk, such as a local SSD');
+  } finally {
+    await file.close();
+  }
+}

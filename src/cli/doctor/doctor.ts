@@ -1,0 +1,83 @@
+/**
+ * `holdfast doctor` checks a setup before or while it runs, and changes nothing.
+ *
+ *   settings ─► files ─► this machine ─► etcd, Redis, Kafka, PostgreSQL and S3
+ *
+ * The library of each system is loaded only if the settings name that system.
+ */
+import { redact } from '../../platform/config/redact.ts';
+import type { Flags } from '../../platform/config/settings.ts';
+import type { ShardSettings } from '../../platform/config/shards.ts';
+import { exitWith, writeJson } from '../client/output.ts';
+import { printable } from '../client/text.ts';
+import { checkFiles } from './files.ts';
+import type { Finding } from './finding.ts';
+import { readSetup, type Setup } from './setup.ts';
+
+interface Switches {
+  readonly offline: boolean | undefined;
+  readonly strict: boolean | undefined;
+  readonly json: boolean | undefined;
+}
+
+export type DoctorOptions = Switches & Readonly<Record<string, string | string[]>>;
+
+const EXIT_PROBLEMS = 1;
+
+/** Prints the findings and ends the process, even if a library still waits for a server. */
+export async function runDoctor(flags: Flags, { offline, strict, json }: Switches): Promise<void> {
+  const checks: Finding[] = [];
+  for await (const findings of examine(flags, offline === true)) checks.push(...findings.map(withoutSecrets));
+  const count = (status: Finding['status']): number => checks.filter((one) => one.status === status).length;
+  const [failures, warnings] = [count('fail'), count('warn')];
+  const ok = failures === 0 && !(strict && warnings > 0);
+  if (json) writeJson({ ok, failures, warnings, checks });
+  else
+    process.stdout.write(
+      `${checks.map(lineOf).join('')}\n${count('ok')} ok, ${warnings} warn, ${failures} fail\n`,
+    );
+  await exitWith(ok ? 0 : EXIT_PROBLEMS);
+}
+
+async function* examine(flags: Flags, offline: boolean): AsyncGenerator<readonly Finding[]> {
+  const { setup, findings } = readSetup(flags);
+  yield findings;
+  if (setup === undefined) return;
+  const files = await checkFiles(setup, Date.now());
+  yield files.findings;
+  if (offline) return;
+  if (setup.isServer) {
+    const { checkFront, checkResources, readResources } = await import('./machine.ts');
+    yield [checkFront(setup.settings.front), ...checkResources(readResources(), setup.settings.workers)];
+    yield (await import('./disk.ts')).checkDisks(setup.settings, files.shards);
+  }
+  const checks = await loadChecks(setup, files.shards);
+  for (const running of checks.map((check) => check())) yield running;
+}
+
+/** Loads all code first, because loading would distort the round trips of checks that have begun. */
+async function loadChecks(
+  setup: Setup,
+  shards: readonly ShardSettings[],
+): Promise<(() => Promise<Finding[]>)[]> {
+  const { settings, postgres, s3 } = setup;
+  const { redis, kafka, workers } = settings;
+  const checks: (() => Promise<Finding[]>)[] = [];
+  if (shards.some(({ engine }) => engine === 'etcd'))
+    checks.push((await import('./etcd.ts')).checkEtcd.bind(null, shards, workers));
+  if (redis !== undefined) checks.push((await import('./redis.ts')).checkRedis.bind(null, redis));
+  if (kafka !== undefined) checks.push((await import('./kafka.ts')).checkKafka.bind(null, kafka, setup));
+  if (postgres !== undefined) checks.push((await import('./postgres.ts')).checkPostgres.bind(null, postgres));
+  if (s3 !== undefined) checks.push((await import('./s3.ts')).checkS3.bind(null, s3));
+  return checks;
+}
+
+function withoutSecrets(finding: Finding): Finding {
+  const { subject, message, fix } = finding;
+  return { ...finding, subject: redact(subject), message: redact(message), ...(fix && { fix: redact(fix) }) };
+}
+
+function lineOf({ status, check, subject, message, fix }: Finding): string {
+  const name = subject === '' ? check : `${check} ${subject}`;
+  return `${printable(`${status.padEnd(4)}  ${name}: ${message}${fix === undefined ? '' : `. Fix: ${fix}`}`)}\n`;
+}

@@ -1,0 +1,113 @@
+/** Checks what this machine or container gives to the server: front end, open files, CPU and memory. */
+import { readFileSync } from 'node:fs';
+import { availableParallelism, totalmem } from 'node:os';
+import { dirname, join } from 'node:path';
+import { loadUws } from '../../api/server/load-uws.ts';
+import type { Settings } from '../../platform/config/settings.ts';
+import { UnsupportedSystem } from '../../platform/errors.ts';
+import { LIMITS } from '../../platform/limits.ts';
+import { formatMib } from '../../storage/outage.ts';
+import { MEMORY } from '../capacity/measured.ts';
+import { Check, type Finding } from './finding.ts';
+
+/** For the connections to shards and peers, and for files. */
+const OTHER_FILES = 1_000;
+/** An allowance for the heap and buffers of each worker after the first. */
+const WORKER_BYTES = 64 * 1024 ** 2;
+
+export interface Resources {
+  readonly openFiles: number;
+  /** May be a fraction, in a container. */
+  readonly cores: number;
+  readonly memoryBytes: number;
+}
+
+export function checkFront(front: Settings['front']): Finding {
+  const check = new Check('machine.front');
+  if (front === 'node') return check.ok('node:http, as configured');
+  try {
+    loadUws();
+    return check.ok('uWebSockets.js');
+  } catch (error) {
+    if (!(error instanceof UnsupportedSystem)) throw error;
+    const fix = 'use a system on which it loads, or set --front node';
+    return front === 'uws'
+      ? check.fail(error.message, fix)
+      : check.warn(`the slower node:http is used, because ${error.message}`, fix);
+  }
+}
+
+/** Call this before any socket is open, because Node's report looks up the names of their addresses. */
+export function readResources(): Resources {
+  const { userLimits } = process.report.getReport() as {
+    userLimits?: { open_files: { soft: number | string } };
+  };
+  const soft = userLimits?.open_files.soft;
+  return {
+    openFiles: typeof soft === 'number' ? soft : Infinity,
+    cores: Math.min(availableParallelism(), cpuQuota('/')),
+    // Without a limit, Node returns 0, undefined or a huge number, depending on its version.
+    memoryBytes: Math.min(totalmem(), process.constrainedMemory() || Infinity),
+  };
+}
+
+/**
+ * Returns the lowest CPU quota of this process's control groups, in cores. Node 20 ignores these quotas.
+ *
+ * @param root the folder that contains `proc` and `sys`
+ */
+export function cpuQuota(root: string): number {
+  const read = (...parts: string[]): string => {
+    try {
+      return readFileSync(join(root, ...parts), 'utf8');
+    } catch {
+      return '';
+    }
+  };
+  let cores = Infinity;
+  for (const [, controllers, path] of read('proc/self/cgroup').matchAll(/^\d+:([^:]*):(\/.*)$/gm)) {
+    const isV2 = controllers === '';
+    if (!isV2 && !controllers.split(',').includes('cpu')) continue;
+    for (let group = path; ; group = dirname(group)) {
+      const [quota, period] = isV2
+        ? read('sys/fs/cgroup', group, 'cpu.max').split(' ')
+        : ['cpu.cfs_quota_us', 'cpu.cfs_period_us'].map((name) => read('sys/fs/cgroup/cpu', group, name));
+      if (Number(quota) > 0 && Number(period) > 0) cores = Math.min(cores, Number(quota) / Number(period));
+      if (group === '/') break;
+    }
+  }
+  return cores;
+}
+
+export function checkResources({ openFiles, cores, memoryBytes }: Resources, workers: number): Finding[] {
+  return [checkOpenFiles(openFiles), checkCpu(cores, workers), checkMemory(memoryBytes, workers)];
+}
+
+function checkOpenFiles(limit: number): Finding {
+  const check = new Check('machine.open-files');
+  if (limit >= LIMITS.socketsMax + OTHER_FILES)
+    return check.ok(limit === Infinity ? 'no limit' : `up to ${limit}`);
+  return check.warn(
+    `the limit of ${limit} is too low for the ${LIMITS.socketsMax} sockets that the server accepts`,
+    'raise the hard limit to 65536: ulimit -Hn, LimitNOFILE in systemd, or --ulimit nofile in Docker',
+  );
+}
+
+function checkCpu(cores: number, workers: number): Finding {
+  const check = new Check('machine.cpu');
+  const message = `cores: ${Number(cores.toFixed(2))}, workers: ${workers}`;
+  if (workers <= cores) return check.ok(message);
+  const fewer = Math.max(1, Math.floor(cores) - 1);
+  return check.warn(
+    `${message}; a process that is throttled pauses, and can lose its leases`,
+    workers > fewer ? `set --workers ${fewer}, or raise the CPU limit` : 'raise the CPU limit to 1 or more',
+  );
+}
+
+function checkMemory(bytes: number, workers: number): Finding {
+  const check = new Check('machine.memory');
+  const needed = MEMORY.processBytes + (workers - 1) * WORKER_BYTES;
+  const message = `${formatMib(bytes)}; about ${formatMib(needed)} are needed for ${MEMORY.locks.toLocaleString('en-US')} locks with --workers ${workers}`;
+  if (bytes >= needed) return check.ok(message);
+  return check.warn(message, `raise the memory limit${workers > 1 ? ', or lower --workers' : ''}`);
+}

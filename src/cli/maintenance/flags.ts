@@ -1,0 +1,38 @@
+/**
+ * The flags of `holdfast shards backup` and `defrag`. Unlike the other `shards` commands, they work on the
+ * stores directly, so they also help while the service is down.
+ */
+import { type Command, Option } from 'commander';
+import { respond } from '../client/program.ts';
+import type { MaintenanceFlags } from './targets.ts';
+
+export function addMaintenance(shards: Command): void {
+  withStorage(
+    shards.command('backup <dir>').description('copy every shard to a new folder, while the service runs'),
+    ['backup backups/monday --shards shards.yaml', 'backup backups/monday --data /var/lib/holdfast'],
+  ).action((dir: string, flags: MaintenanceFlags) =>
+    respond(flags, async () => (await import('./backup.ts')).backup(dir, flags)),
+  );
+  withStorage(
+    shards.command('defrag').description('defragment etcd one member at a time, and clear a NOSPACE alarm'),
+    ['defrag --shards shards.yaml', 'defrag --shards shards.yaml --shard s0'],
+  ).action((flags: MaintenanceFlags) =>
+    respond(flags, async () => (await import('./defrag.ts')).defrag(flags)),
+  );
+}
+
+function withStorage(command: Command, examples: readonly string[]): Command {
+  return (
+    command
+      .option('--shards <file>', 'the shards file (HOLDFAST_SHARDS; default: embedded shards in --data)')
+      .option('--data <folder>', 'folder of the embedded shards (HOLDFAST_DATA; default: ./data)')
+      .option('--config <file>', 'settings file of holdfast serve (HOLDFAST_CONFIG)')
+      .option('--shard <name>', 'only this shard')
+      .option('--json', 'print results and errors as JSON')
+      // The other `shards` commands have these flags, so they get an explanation instead of "unknown option".
+      .addOption(new Option('--url <url>').hideHelp())
+      .addOption(new Option('--api-key <key>').hideHelp())
+      .allowExcessArguments(false)
+      .addHelpText('after', `\nExamples:\n${examples.map((one) => `  holdfast shards ${one}\n`).join('')}`)
+  );
+}

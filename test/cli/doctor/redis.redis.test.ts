@@ -1,0 +1,41 @@
+/** `holdfast doctor` against a real Redis. */
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import type { RedisServer } from '../../../src/cli/dev/servers/redis.ts';
+import { temporaryFolder } from '../../servers/holdfast.ts';
+import { redisMissing } from '../../servers/missing/redis.ts';
+import { onRedis, startRedis } from '../../servers/redis.ts';
+import { doctor, matching } from './report.ts';
+
+describe.skipIf(redisMissing)('holdfast doctor with Redis', () => {
+  let folder: Awaited<ReturnType<typeof temporaryFolder>>;
+  let server: RedisServer;
+  beforeAll(async () => {
+    folder = await temporaryFolder();
+    server = await startRedis(folder.path);
+  });
+  afterAll(async () => {
+    await server.stop();
+    await folder.remove();
+  });
+
+  it('tells a working user from one without scripts and a wrong password, and leaves no key', async () => {
+    await onRedis(server.port, async (redis) => {
+      await redis.call('ACL', 'SETUSER', 'full', 'on', '>sesame', '~holdfast1:*', '+@all');
+      await redis.call('ACL', 'SETUSER', 'plain', 'on', '>sesame', '~*', '+@all', '-@scripting');
+    });
+    const reports = await Promise.all(
+      ['full:sesame', 'plain:sesame', 'full:sesame2'].map((login) =>
+        doctor(['--redis', `redis://${login}@127.0.0.1:${server.port}`], folder.path),
+      ),
+    );
+    expect(reports.flatMap((report) => report.lines('redis'))).toEqual(
+      matching(
+        /^ok /,
+        /^fail .*NOPERM.*allowed to run scripts.*holdfast1:\*/,
+        /^fail .*WRONGPASS.*correct the user/,
+      ),
+    );
+    for (const { output } of reports) expect(output).not.toContain('sesame');
+    expect(await onRedis(server.port, (redis) => redis.dbsize())).toBe(0);
+  });
+});
