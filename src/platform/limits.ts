@@ -686,6 +686,20 @@ export const LIMITS = {
   /** How long a stopping process waits for the collector. */
   spansCloseMs: 1_000,
 
+  // ---- holdfast doctor, backups and defragmentation
+  /** Time limit of one check. Longer than a login to etcd may take. */
+  doctorCheckMs: 30_000,
+  /** Time limit of one request of a check, and of a quick call to etcd's administrative API. */
+  adminCallMs: 10_000,
+  /** Time limit for copying or defragmenting one etcd member: enough for 8 GiB on a slow disk. */
+  maintenanceMs: 1_800_000,
+  /** How long a defragmented member may take to catch up with its cluster. */
+  memberCatchUpMs: 60_000,
+  /** How often a process with embedded shards looks for backup requests. */
+  backupPollMs: 250,
+  /** How long a backup and the serving process wait for a sign of life from each other. */
+  backupSilenceMs: 15_000,
+
   // ---- settings files
   /** People write these files by hand, so a larger one is a mistake. */
   settingsFileBytesMax: 1 * MiB,

@@ -1,6 +1,7 @@
 /** Prepares this process for local shards: the shards that are not shared, and live in its data folder. */
 import type { ShardSettings } from '../platform/config/shards.ts';
 import { type FolderLock, lockFolder } from './embedded/folder-lock.ts';
+import { SnapshotPins } from './embedded/snapshot-pins.ts';
 import { isSharedShard } from './engines.ts';
 
 /** libuv's default and maximum number of pool threads. */
@@ -11,6 +12,8 @@ const POOL_THREADS_MAX = 1_024;
 export class DataFolderLock {
   private readonly folder: string;
   private lock: FolderLock | undefined;
+  /** The holder of the lock also serves the requests of `holdfast shards backup`. */
+  private pins: SnapshotPins | undefined;
 
   constructor(folder: string) {
     this.folder = folder;
@@ -18,11 +21,15 @@ export class DataFolderLock {
 
   /** Call this before opening any of the shards. @throws FolderLockError */
   acquireFor(shards: readonly ShardSettings[]): void {
-    if (!shards.every(isSharedShard)) this.lock ??= lockFolder(this.folder);
+    if (shards.every(isSharedShard)) return;
+    this.lock ??= lockFolder(this.folder);
+    this.pins ??= new SnapshotPins(this.folder);
   }
 
   /** Close all stores in the folder first. */
   release(): void {
+    this.pins?.stop();
+    this.pins = undefined;
     this.lock?.release();
     this.lock = undefined;
   }

@@ -99,6 +99,17 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'cli/client/seen-plans': ['cli/client', 'platform/limits'],
   // Loaded only for `holdfast shards`, which must read a shards file as the server does.
   'cli/client/shards': ['cli', 'client', 'platform/config/error', 'platform/config/shards'],
+  // Checks each system with the code that the server uses for it.
+  'cli/doctor': [
+    'api/cache/entries',
+    'api/cache/redis-link',
+    'api/server/load-uws',
+    'audit',
+    'cli',
+    'cluster/peers/own-identity',
+    'platform',
+    'storage',
+  ],
   cli: ['audit', 'cli', 'client', 'lock/journal/codec', 'lock/journal/dump', 'main', 'platform', 'storage'],
 
   main: [

@@ -19,7 +19,7 @@ import { reasonOf, type SinkRun, untilDone } from './retries.ts';
 /** The events of a batch, and the offset of the last one. */
 type Batch = Message<string, BatchValues, string, string>;
 
-const GROUP = 'holdfast-audit-sink';
+export const GROUP = 'holdfast-audit-sink';
 const LEFT_OUT = 'a message in Kafka is not an audit event and was skipped';
 
 export class Intake {

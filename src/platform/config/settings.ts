@@ -428,15 +428,20 @@ const NAMES = TABLE.map(({ name }) => name).join(', ');
 /**
  * Collects the settings from all sources and checks them.
  *
+ * @param only the names of the settings to read; the others get their defaults
  * @throws ConfigError: one line with the wrong setting, where it came from, its value, and what is allowed
  */
-export function readSettings(flags: Flags, environment: Environment = process.env): Settings {
+export function readSettings(
+  flags: Flags,
+  environment: Environment = process.env,
+  only?: readonly string[],
+): Settings {
   const file = readFile(flags, environment);
   const values = new Map<string, unknown>();
   const sources = new Map<string, string>();
   for (const row of TABLE) {
     const given = find(row.name, flags, environment, file);
-    if (given === undefined) continue;
+    if (given === undefined || only?.includes(row.name) === false) continue;
     sources.set(row.name, given.source);
     const parsed = row.schema.safeParse(given.value);
     if (!parsed.success) {

@@ -14,7 +14,7 @@ export const ETCD_ENGINE: Engine = {
   spaceWarning: (usage) => {
     const warning =
       usage === undefined
-        ? 'etcd is full and has raised its NOSPACE alarm: no lock of this shard can be granted or released until the alarm is disarmed'
+        ? 'etcd is full and has raised its NOSPACE alarm: no lock of this shard can be granted or released until the alarm is disarmed (holdfast shards defrag)'
         : `${usage}: acquires are rejected (overloaded) until less than half is in use`;
     return `${warning}: docs/operating/etcd.md, "When etcd is full"`;
   },

@@ -1,4 +1,4 @@
-/** Follows "Backing up embedded shards" in docs/operating/shards.md. */
+/** Follows "Restoring a backup" in docs/operating/backups.md, with a plain copy of the data folder. */
 import { execFile } from 'node:child_process';
 import { cp, rm, truncate } from 'node:fs/promises';
 import { join } from 'node:path';

@@ -17,6 +17,25 @@ const CHROMIUM = ['chromium', 'chromium-browser', 'google-chrome'];
 const RSYSLOGD = '/usr/sbin/rsyslogd';
 const [installedAlertmanager, builtAlertmanager] = PROGRAMS.alertmanager.sources;
 
+/** `go install` rejects the module, because its go.mod replaces other modules. */
+const ETCDUTL_MAIN = `package main
+
+import (
+	"os"
+
+	"github.com/spf13/cobra"
+	"go.etcd.io/etcd/etcdutl/v3/etcdutl"
+)
+
+func main() {
+	root := &cobra.Command{Use: "etcdutl"}
+	root.AddCommand(etcdutl.NewSnapshotCommand())
+	if root.Execute() != nil {
+		os.Exit(1)
+	}
+}
+`;
+
 const TOOLS = {
   alertmanager: {
     ...PROGRAMS.alertmanager,
@@ -46,6 +65,10 @@ const TOOLS = {
     sources: [installed('deno'), condaForge('deno', '2.8.0')],
   },
   dig: { title: 'dig', sources: [debian('bind9-dnsutils', 'usr/bin/dig')] },
+  etcdutl: {
+    title: 'etcdutl',
+    sources: [installed('etcdutl'), goBuild('etcdutl', '3.6.16', 'go.etcd.io/etcd/etcdutl/v3', ETCDUTL_MAIN)],
+  },
   gdnsd: { title: 'gdnsd', sources: [debian('gdnsd', 'usr/sbin/gdnsd')] },
   jq: { title: 'jq', probe: runs, sources: [installed('jq'), debian('jq', 'usr/bin/jq')] },
   'kube-apiserver': {

@@ -17,7 +17,7 @@ import type { Objects } from './objects.ts';
 import { eventsOfCluster, type StoredEvent } from '../postgres/queries.ts';
 import type { SinkRun } from '../retries.ts';
 
-const GROUP = 'holdfast-audit-heads';
+export const GROUP = 'holdfast-audit-heads';
 
 /** Runs until the sink stops, and then resolves or throws an AbortError. */
 export async function archiveHeads(kafka: KafkaSettings, objects: Objects, run: SinkRun): Promise<void> {

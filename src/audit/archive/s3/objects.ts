@@ -3,6 +3,7 @@
  */
 import { createHash } from 'node:crypto';
 import {
+  DeleteObjectCommand,
   GetObjectCommand,
   HeadObjectCommand,
   ListObjectsV2Command,
@@ -34,6 +35,7 @@ const PERMISSIONS = {
   GetObject: 's3:GetObject',
   ListObjectsV2: 's3:ListBucket',
   RestoreObject: 's3:RestoreObject',
+  DeleteObject: 's3:DeleteObject',
 } as const;
 type Operation = keyof typeof PERMISSIONS;
 
@@ -84,6 +86,27 @@ export class Objects {
     await this.call('PutObject', name, (options) => this.client.send(new PutObjectCommand(input), options));
     if (await this.has(name, body.length, hash)) return;
     throw new Error(`S3 does not confirm the checksum of ${this.location.prefix}${name}`);
+  }
+
+  /**
+   * Checks that `put` would work, without storing anything: S3 authorizes an upload before it rejects its
+   * wrong checksum. Returns false if the server lacks the storage class.
+   */
+  async canPut(name: string, storageClass: StorageClass): Promise<boolean> {
+    await this.has(name, 0, '');
+    const ContentMD5 = createHash('md5').update('other').digest('base64');
+    const input = { ...this.at(name), Body: 'probe', ContentMD5, StorageClass: storageClass };
+    try {
+      await this.call('PutObject', name, (options) => this.client.send(new PutObjectCommand(input), options));
+    } catch (error) {
+      if (codeOf(error) === 'InvalidStorageClass') return false;
+      if (/^(?:Bad|Invalid)Digest$/.test(codeOf(error))) return true;
+      throw error;
+    }
+    // The server ignores checksums.
+    const removal = new DeleteObjectCommand(this.at(name));
+    await this.call('DeleteObject', name, (options) => this.client.send(removal, options));
+    return true;
   }
 
   private async has(name: string, bytes: number, hash: string): Promise<boolean> {
