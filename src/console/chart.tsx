@@ -1,42 +1,53 @@
-/** A small live chart. Its legend shows the newest values as text, for readers who can't see the chart. */
-import { useEffect, useRef } from 'preact/hooks';
+/**
+ * A chart over time. Its legend shows the newest values, or those under the pointer, as text. That also
+ * serves readers who can't see the chart.
+ */
+import { useEffect, useRef, useState } from 'preact/hooks';
 import uPlot from 'uplot';
+import { moment } from './format.ts';
 
 export interface Line {
   readonly label: string;
   /** The name of a colour in main.css. */
   readonly color: string;
-  /** null where a sample has no value. */
+  /** null where there is no value. */
   readonly values: readonly (number | null)[];
 }
 
 interface ChartProps {
   readonly title: string;
-  /** Seconds since 1970. */
+  readonly note: string;
+  /** The ends of the time axis, and the time of each value, in ms since 1970. */
+  readonly from: number;
+  readonly to: number;
   readonly times: readonly number[];
   readonly lines: readonly Line[];
   readonly show: (value: number) => string;
 }
 
-/** The time span of a chart. */
-export const CHART_SECONDS = 120;
-
 /** With this minimum range, an idle service is a line near the bottom, and the axis has whole numbers. */
 const SCALE_MIN = 4;
 const HEIGHT = 150;
-const AXIS_WIDTH = 58;
+const AXIS_WIDTH = 62;
 const TIMES_HEIGHT = 24;
 const FONT = '11px system-ui, sans-serif';
+/** In ms. Ticks fall on whole minutes and hours. */
+const TICK_STEPS = [1, 2, 5, 10, 15, 30, 60, 120, 180, 360, 720].map((minutes) => minutes * 60_000);
 
-export function Chart({ title, times, lines, show }: ChartProps) {
+export function Chart(props: ChartProps) {
+  const { title, note, times, lines, show } = props;
   const box = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | undefined>(undefined);
+  const latest = useRef(props);
+  latest.current = props;
+  const [pointedAt, setPointedAt] = useState<number>();
   useEffect(() => {
     const element = box.current!;
     const dark = matchMedia('(prefers-color-scheme: dark)');
     const draw = (): void => {
       plot.current?.destroy();
-      plot.current = new uPlot(optionsOf(element, lines, show), dataOf(times, lines), element);
+      const options = optionsOf(element, () => latest.current, setPointedAt);
+      plot.current = new uPlot(options, dataOf(latest.current), element);
     };
     draw();
     const watcher = new ResizeObserver(() => {
@@ -50,34 +61,45 @@ export function Chart({ title, times, lines, show }: ChartProps) {
       plot.current?.destroy();
     };
   }, []);
-  useEffect(() => plot.current?.setData(dataOf(times, lines)), [times]);
+  useEffect(() => plot.current?.setData(dataOf(props)), [times]);
+  const isPointed = pointedAt !== undefined && pointedAt < times.length;
+  const shown = isPointed ? pointedAt : times.length - 1;
   return (
     <figure>
       <figcaption>
-        <strong>{title}</strong>
-        {lines.map(({ label, color, values }) => {
-          const newest = values[values.length - 1];
-          return (
+        <span>
+          <strong>{title}</strong>{' '}
+          <span class="quiet">{isPointed ? `at ${moment(times[shown])}` : note}</span>
+        </span>
+        <span class="keys">
+          {lines.map(({ label, color, values }) => (
             <span key={label} class={`key ${color}`}>
-              {label} <b>{newest === undefined || newest === null ? '–' : show(newest)}</b>
+              {label} <b>{typeof values[shown] === 'number' ? show(values[shown]) : '–'}</b>
             </span>
-          );
-        })}
+          ))}
+        </span>
       </figcaption>
       <div ref={box} class="plot" aria-hidden="true" />
     </figure>
   );
 }
 
-function dataOf(times: readonly number[], lines: readonly Line[]): uPlot.AlignedData {
+function dataOf({ times, lines }: ChartProps): uPlot.AlignedData {
   return [[...times], ...lines.map(({ values }) => [...values])];
 }
 
-function lastSeconds(end: number): [number, number] {
-  return [end - CHART_SECONDS, end];
+/** A value without neighbours has no line, so it is drawn as a point. */
+function isolatedPoints({ data }: uPlot, series: number): number[] {
+  const has = (i: number): boolean => typeof data[series][i] === 'number';
+  return Array.from(data[0], (_, i) => i).filter((i) => has(i) && !has(i - 1) && !has(i + 1));
 }
 
-function optionsOf(element: Element, lines: readonly Line[], show: (value: number) => string): uPlot.Options {
+function optionsOf(
+  element: Element,
+  props: () => ChartProps,
+  onPoint: (index: number | undefined) => void,
+): uPlot.Options {
+  const { lines, show } = props();
   const colors = getComputedStyle(element);
   const axis = {
     stroke: colors.getPropertyValue('--quiet'),
@@ -88,24 +110,24 @@ function optionsOf(element: Element, lines: readonly Line[], show: (value: numbe
   return {
     width: element.clientWidth,
     height: HEIGHT,
+    ms: 1,
     legend: { show: false },
-    cursor: { show: false },
+    cursor: { y: false, drag: { x: false, y: false } },
+    hooks: { setCursor: [({ cursor }) => onPoint(cursor.idx ?? undefined)] },
     scales: {
-      x: { range: (_, __, max) => lastSeconds(max || Date.now() / 1_000) },
+      x: { range: () => [props().from, props().to] },
       y: { range: (_, __, max) => [0, Math.max(max * 1.1, SCALE_MIN)] },
     },
     axes: [
-      { ...axis, size: TIMES_HEIGHT, values: '{HH}:{mm}:{ss}', space: 90 },
+      { ...axis, size: TIMES_HEIGHT, values: '{HH}:{mm}', space: 60, incrs: TICK_STEPS },
       { ...axis, size: AXIS_WIDTH, values: (_, splits) => splits.map(show) },
     ],
     series: [
       {},
-      ...lines.map(({ label, color }) => ({
-        label,
-        stroke: colors.getPropertyValue(`--${color}`),
-        width: 1.5,
-        points: { show: false },
-      })),
+      ...lines.map(({ label, color }) => {
+        const stroke = colors.getPropertyValue(`--${color}`);
+        return { label, stroke, width: 1.5, points: { show: false, filter: isolatedPoints, fill: stroke } };
+      }),
     ],
   };
 }

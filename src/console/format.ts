@@ -31,6 +31,24 @@ export function count(value: number): string {
   return numbers.format(Math.round(value));
 }
 
+/** Events per second: `0.2`, `1,200`. A rare event never shows as 0. */
+export function rate(value: number): string {
+  if (value > 0 && value < 0.1) return '<0.1';
+  return value < 10 ? String(Math.round(value * 10) / 10) : count(value);
+}
+
+/** `1.5%`, `42%`. */
+export function percent(share: number): string {
+  return `${rate(share * 100)}%`;
+}
+
+/** `512 KiB`, `1.5 GiB`. */
+export function bytes(value: number): string {
+  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
+  const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, value)) / 10));
+  return `${rate(value / 1_024 ** power)} ${units[power]}`;
+}
+
 /** `1 lock`, `2 locks`. */
 export function counted(value: number, one: string, many = `${one}s`): string {
   return `${count(value)} ${value === 1 ? one : many}`;

@@ -10,6 +10,8 @@ import { LocksPage } from './pages/locks.tsx';
 import { OverviewPage } from './pages/overview.tsx';
 import { type Route, useRoute } from './route.ts';
 import { request, useKey } from './state/service.ts';
+import { Loaded } from './parts.tsx';
+import { ShardsPage } from './pages/shards.tsx';
 import { SignIn } from './pages/sign-in.tsx';
 
 const CALLER_EVERY_MS = 60_000;
@@ -17,23 +19,29 @@ const PAGES = [
   ['', 'Overview'],
   ['locks', 'Locks'],
   ['contention', 'Contention'],
+  ['shards', 'Shards'],
   ['access', 'Access'],
 ] as const;
 
 function App() {
   const [signIns, setSignIns] = useState(0);
-  const { value: caller, rejection } = useLive(
-    `${signIns}`,
-    () => request<Caller>('caller'),
-    CALLER_EVERY_MS,
-  );
+  const live = useLive(`${signIns}`, () => request<Caller>('caller'), CALLER_EVERY_MS);
+  const { value: caller, rejection } = live;
   const route = useRoute();
   useEffect(() => {
     addEventListener('keydown', searchOnSlash);
     return () => removeEventListener('keydown', searchOnSlash);
   }, []);
   if (rejection?.status === 401) return <SignIn onDone={() => setSignIns(signIns + 1)} />;
-  if (caller === undefined) return <main class="alone">{rejection?.message ?? 'Loading…'}</main>;
+  if (caller === undefined) {
+    return (
+      <main class="alone">
+        <Loaded live={live} what="the console">
+          {() => null}
+        </Loaded>
+      </main>
+    );
+  }
   const signOut = (): void => {
     useKey('');
     setSignIns(signIns + 1);
@@ -100,13 +108,15 @@ function Main({ route, caller }: { readonly route: Route; readonly caller: Calle
 function Page({ route, caller }: { readonly route: Route; readonly caller: Caller }) {
   switch (route.page) {
     case '':
-      return <OverviewPage />;
+      return <OverviewPage query={route.query} />;
     case 'locks':
       return <LocksPage query={route.query} />;
     case 'lock':
       return <LockPage name={route.name} mayForce={caller.rights.includes('admin')} />;
     case 'contention':
-      return <ContentionPage />;
+      return <ContentionPage query={route.query} />;
+    case 'shards':
+      return <ShardsPage />;
     case 'access':
       return <AccessPage caller={caller} />;
     default:

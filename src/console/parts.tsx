@@ -1,36 +1,92 @@
 /** Small components that several pages use. */
 import type { ComponentChildren } from 'preact';
+import type { Live } from './state/live.ts';
 import type { Holder } from './state/responses.ts';
-import type { Rejection } from './state/service.ts';
-import { counted, duration } from './format.ts';
+import { counted, duration, moment } from './format.ts';
+import { linkToLock } from './route.ts';
 
-/** Shows the error that explains why the page's data is stale or missing. */
-export function Rejected({ rejection }: { readonly rejection: Rejection | undefined }) {
-  return rejection === undefined ? null : (
-    <p role="alert" class="bad">
-      {rejection.message}
-    </p>
+interface LoadedProps<T> {
+  readonly live: Live<T>;
+  /** Completes "Loading …" and "Could not load …". */
+  readonly what: string;
+  readonly children: (value: T) => ComponentChildren;
+}
+
+/** Shows data from the service, or says that it is loading, has failed to load, or is out of date. */
+export function Loaded<T>({ live, what, children }: LoadedProps<T>) {
+  const { value, rejection } = live;
+  return (
+    <>
+      {value === undefined && rejection === undefined && (
+        <p role="status" class="placeholder loading">
+          Loading {what}…
+        </p>
+      )}
+      <Failed live={live} what={what} />
+      {value !== undefined && <div class={rejection && 'stale'}>{children(value)}</div>}
+    </>
   );
+}
+
+/** Explains why data is missing or out of date. Renders nothing while it is current. */
+export function Failed({ live, what }: Pick<LoadedProps<unknown>, 'live' | 'what'>) {
+  const { value, at, rejection, reload } = live;
+  if (rejection === undefined) return null;
+  return (
+    <div role="alert" class="state bad">
+      <span>
+        Could not {value === undefined ? 'load' : 'update'} {what}. {rejection.message}
+        {value !== undefined && ` Showing data from ${moment(Date.now() - (performance.now() - at))}.`}
+      </span>
+      <button type="button" onClick={reload}>
+        Try again
+      </button>
+    </div>
+  );
+}
+
+export function Empty({ children }: { readonly children: ComponentChildren }) {
+  return <p class="placeholder">{children}</p>;
+}
+
+/** The sorting of one column. */
+export interface Sorting {
+  readonly href: string;
+  /** Undefined unless the table is sorted by this column. */
+  readonly order: 'ascending' | 'descending' | undefined;
 }
 
 interface TableProps {
   readonly caption: string;
   /** A leading `#` marks a numeric column. */
   readonly columns: readonly string[];
+  /** One entry per column, if the table is sortable. */
+  readonly sorting?: readonly Sorting[];
   readonly children: ComponentChildren;
 }
 
-export function Table({ caption, columns, children }: TableProps) {
+/** On a phone, a table with more columns shows each row as a card. */
+const PHONE_COLUMNS_MAX = 2;
+
+export function Table({ caption, columns, sorting, children }: TableProps) {
+  const titles = columns.map((column) => column.replace('#', ''));
+  // main.css labels the cells of a card with these.
+  const labels = Object.fromEntries(titles.map((title, i) => [`--label-${i + 1}`, JSON.stringify(title)]));
   return (
-    // A table can be wider than a phone's screen. It then scrolls, and the keyboard can scroll it, too.
+    // A table that is too wide scrolls, and the keyboard can scroll it, too.
     <div class="wide" role="region" aria-label={caption} tabIndex={0}>
-      <table>
+      <table class={columns.length > PHONE_COLUMNS_MAX ? 'cards' : undefined} style={labels}>
         <caption>{caption}</caption>
-        <thead>
+        <thead class={sorting && 'sortable'}>
           <tr>
-            {columns.map((column) => (
-              <th key={column} scope="col" class={column.startsWith('#') ? 'number' : undefined}>
-                {column.replace('#', '')}
+            {titles.map((title, i) => (
+              <th
+                key={title}
+                scope="col"
+                class={columns[i].startsWith('#') ? 'number' : undefined}
+                aria-sort={sorting?.[i].order}
+              >
+                {sorting ? <a href={sorting[i].href}>{title}</a> : title}
               </th>
             ))}
           </tr>
@@ -38,6 +94,31 @@ export function Table({ caption, columns, children }: TableProps) {
         <tbody>{children}</tbody>
       </table>
     </div>
+  );
+}
+
+/** A word with more characters may not fit on a phone, so it can break anywhere. */
+const WORD_LENGTH_MAX = 24;
+
+/** A client's text, such as a lock name. It wraps after separators, and not within ordinary words. */
+export function Name({ text }: { readonly text: string }) {
+  return (
+    <bdi>
+      {text.split(/(?<=[-/:._,@ ])/u).map((word, i) => (
+        <>
+          {i > 0 && <wbr />}
+          {word.length > WORD_LENGTH_MAX ? <span class="anywhere">{word}</span> : word}
+        </>
+      ))}
+    </bdi>
+  );
+}
+
+export function LockLink({ name }: { readonly name: string }) {
+  return (
+    <a href={linkToLock(name)}>
+      <Name text={name} />
+    </a>
   );
 }
 
@@ -53,11 +134,16 @@ export function Holders({ holders }: { readonly holders: readonly Holder[] }) {
 }
 
 export function Owner({ owner }: { readonly owner: string }) {
-  return owner === '' ? <span class="quiet">no owner given</span> : <bdi>{owner}</bdi>;
+  return owner === '' ? <span class="quiet">no owner given</span> : <Name text={owner} />;
 }
 
 /** What is left of `expiresInMs` after `ageMs`. */
 export function TimeLeft({ expiresInMs, ageMs }: { readonly expiresInMs: number; readonly ageMs: number }) {
   const left = expiresInMs - ageMs;
   return left <= 0 ? <span class="warn">any moment</span> : <>{duration(left)}</>;
+}
+
+/** The state of a shard or a link. */
+export function State({ state }: { readonly state: string }) {
+  return <span class={state === 'up' ? 'good' : 'bad'}>{state}</span>;
 }

@@ -2,7 +2,7 @@
  * The current page is stored in the URL fragment. So browsers never send a lock's name with a page request,
  * and the service has to serve only one page.
  *
- *   #/  #/locks?prefix=order-  #/lock/order-1  #/contention  #/access
+ *   #/?range=6h  #/locks?prefix=order-&sort=-held  #/lock/order-1  #/contention  #/shards  #/access
  */
 import { useEffect, useState } from 'preact/hooks';
 
@@ -42,7 +42,8 @@ export function linkToLock(name: string): string {
   return `#/lock/${encodeURIComponent(name)}`;
 }
 
-export function linkToLocks(search: Readonly<Record<string, string>>): string {
-  const given = Object.entries(search).filter(([, value]) => value !== '');
-  return given.length === 0 ? '#/locks' : `#/locks?${new URLSearchParams(given)}`;
+/** Leaves out parameters that are ''. */
+export function linkTo(page: string, parameters: Readonly<Record<string, string>>): string {
+  const given = Object.entries(parameters).filter(([, value]) => value !== '');
+  return given.length === 0 ? `#/${page}` : `#/${page}?${new URLSearchParams(given)}`;
 }

@@ -1,10 +1,10 @@
 /** Tests what the console computes from the service's responses. */
 import { expect, test } from 'vitest';
 import type { Activity, Cluster } from '../../src/console/state/responses.ts';
-import { groupsOf, levelOf } from '../../src/console/state/heat.ts';
+import { groupsOf, legendOf, levelOf } from '../../src/console/state/heat.ts';
 import { problemsOf } from '../../src/console/state/problems.ts';
 import { percentile, ratesBetween } from '../../src/console/state/rates.ts';
-import { duration, latency } from '../../src/console/format.ts';
+import { bytes, duration, latency, percent, rate } from '../../src/console/format.ts';
 
 const BEFORE: Activity = {
   process: 'p1',
@@ -89,4 +89,17 @@ test('durations and latencies are formatted for display', () => {
     '1 d 1 h',
   ]);
   expect([0, 0.84, 12.3, 1_250].map(latency)).toEqual(['0 ms', '0.8 ms', '12 ms', '1.3 s']);
+});
+
+test("the heat map's legend gives every count the level of its cells", () => {
+  for (const max of [1, 2, 7, 100, 1_234]) {
+    const listed = legendOf(max).flatMap(({ level, from, to }) => Array<number>(to - from + 1).fill(level));
+    expect(listed).toEqual(Array.from({ length: max + 1 }, (_, count) => levelOf(count, max)));
+  }
+});
+
+test('rates, shares and sizes are formatted for display', () => {
+  expect([0, 0.003, 2.54, 1_200.4].map(rate)).toEqual(['0', '<0.1', '2.5', '1,200']);
+  expect([0.0123, 0.416].map(percent)).toEqual(['1.2%', '42%']);
+  expect([0, 20_480, 1.5 * 2 ** 30].map(bytes)).toEqual(['0 B', '20 KiB', '1.5 GiB']);
 });

@@ -3,9 +3,10 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import axe, { type AxeResults } from 'axe-core';
 import { exportJWK, generateKeyPair, SignJWT } from 'jose';
-import type { Browser, Page } from 'playwright-core';
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import type { Browser, Page, Route } from 'playwright-core';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { Holdfast, type Lock } from '../../src/client/index.ts';
+import type { Activity, ClusterActivity } from '../../src/console/state/responses.ts';
 import { makeKey } from '../../src/platform/config/access/keys.ts';
 import { openChromium } from '../servers/programs/chromium.ts';
 import { type HoldfastServer, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
@@ -19,7 +20,7 @@ const WAITERS = ['first in line', 'second in line'];
 
 const PHONE = { width: 360, height: 740 };
 
-const keys = { admin: makeKey(), reader: makeKey(), worker: makeKey() };
+const keys = { admin: makeKey(), reader: makeKey(), worker: makeKey(), operator: makeKey() };
 
 /** An access token from an identity provider. */
 let token = '';
@@ -43,9 +44,10 @@ beforeAll(async () => {
   const entries = [
     entry(keys.admin, 'night shift', 'admin'),
     entry(keys.reader, 'visitor', 'read'),
+    entry(keys.operator, 'day shift', 'operate'),
     entry(keys.worker, 'worker', 'lock'),
   ];
-  const limits = [{ principal: '*', locks: 5_000 }];
+  const limits = [{ principal: '*', locks: 10_000 }];
   const issuer = await trustedIssuer(join(folder.path, 'jwks.json'));
   await writeFile(path, JSON.stringify({ keys: entries, limits, issuers: [issuer] }));
   const args = ['--keys', path, '--audit', join(folder.path, 'audit')];
@@ -94,6 +96,7 @@ async function work(): Promise<void> {
 
 async function openPage(hash: string): Promise<Page> {
   const page = await browser!.newPage();
+  onTestFinished(() => page.close());
   page.on('dialog', (dialog) => void surprises.push(`a dialog: ${dialog.message()}`));
   page.on('pageerror', (error) => void surprises.push(String(error)));
   page.on('console', (message) => {
@@ -111,6 +114,52 @@ async function signIn(page: Page, { key }: { key: string }): Promise<void> {
   await page.getByRole('button', { name: 'Sign in' }).click();
 }
 
+/** Changes the activity counters that the page receives, so that health does not depend on this machine's speed. */
+async function editActivity(page: Page, change: (activity: Activity) => Partial<Activity>): Promise<void> {
+  await page.route('**/v1/activity?*', async (route) => {
+    // The page may be closed while the request is under way.
+    const response = await route.fetch().catch(() => undefined);
+    const body = (await response?.json().catch(() => undefined)) as ClusterActivity | undefined;
+    const processes = body?.processes.map((one) => ({ ...one, ...change(one) }));
+    await route.fulfill({ json: { ...body, processes } }).catch(() => {});
+  });
+}
+
+/** Counters in which all requests took as long as the histogram's `bucket`, and no commit was slow. */
+function withLatency({ latencies = [], shards = [] }: Activity, bucket: number): Partial<Activity> {
+  const total = latencies.reduce((sum, count) => sum + count, 0);
+  return {
+    latencies: latencies.map((_, i) => (i === bucket ? total : 0)),
+    shards: shards.map((shard) => ({ ...shard, commits: [] })),
+  };
+}
+
+async function post(path: string, body: object, { key } = keys.admin): Promise<Record<string, unknown>> {
+  const headers = { authorization: `Bearer ${key}`, 'content-type': 'application/json' };
+  const response = await fetch(server.url + path, { method: 'POST', headers, body: JSON.stringify(body) });
+  const reply = (await response.json()) as Record<string, unknown>;
+  expect(response.status, JSON.stringify(reply)).toBe(200);
+  return reply;
+}
+
+/** Runs in the page. Lists the controls that are cut off, and the ordinary words that span two lines. */
+const PHONE_FAULTS = `(() => {
+  const found = [...document.querySelectorAll('button, input, select, td a, th a')]
+    .filter((control) => control.getBoundingClientRect().right > innerWidth)
+    .map((control) => 'cut off: ' + control.textContent);
+  const texts = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
+  const range = document.createRange();
+  while (texts.nextNode()) {
+    for (const word of texts.currentNode.data.matchAll(/\\b[a-z]{2,20}\\b/gi)) {
+      range.setStart(texts.currentNode, word.index);
+      range.setEnd(texts.currentNode, word.index + word[0].length);
+      const lines = new Set([...range.getClientRects()].map(({ top }) => top));
+      if (lines.size > 1) found.push('broken: ' + word[0]);
+    }
+  }
+  return found;
+})()`;
+
 /** Returns serious accessibility violations in both colour schemes, and any overflow on a phone screen. */
 async function barriersOn(page: Page): Promise<string[]> {
   await page.evaluate(axe.source);
@@ -124,6 +173,9 @@ async function barriersOn(page: Page): Promise<string[]> {
   }
   const size = page.viewportSize()!;
   await page.setViewportSize(PHONE);
+  // The charts adapt to the new width within two frames.
+  await page.evaluate('new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))');
+  found.push(...(await page.evaluate<string[]>(PHONE_FAULTS)));
   const width = await page.evaluate<number>('document.documentElement.scrollWidth');
   if (width > PHONE.width) found.push(`it is ${width} pixels wide on a phone`);
   await page.setViewportSize(size);
@@ -157,6 +209,7 @@ test('/ redirects browsers to the console, and returns 404 to other clients', as
   const home = await fetch(server.url, { headers: { accept: 'text/html,*/*' }, redirect: 'manual' });
   expect(home.headers.get('location')).toBe('/console');
   expect(await home.text()).toContain('href="/console"');
+  expect((await fetch(`${server.url}/console/`)).url).toBe(`${server.url}/console`);
   const program = await fetch(server.url);
   expect(program.status).toBe(404);
   expect(await program.json()).toMatchObject({ code: 'not_found' });
@@ -165,13 +218,14 @@ test('/ redirects browsers to the console, and returns 404 to other clients', as
 test('an admin looks around, and releases a lock by force', async ({ skip }) => {
   if (browser === undefined) return skip('no browser');
   const page = await openPage('');
+  await editActivity(page, (activity) => withLatency(activity, 0));
   await signIn(page, makeKey());
   await page.getByText('does not accept this key').waitFor();
   expect(await barriersOn(page)).toEqual([]);
   await signIn(page, keys.admin);
   await page.getByText('All is well').waitFor();
   await page.getByText('in the only process').waitFor();
-  // The number of requests in the last second.
+  // The current request rate.
   await page
     .locator('figcaption b', { hasText: /^[1-9]/ })
     .first()
@@ -206,6 +260,7 @@ test('an admin looks around, and releases a lock by force', async ({ skip }) => 
 
   await page.getByRole('link', { name: 'Contention' }).click();
   await page.getByRole('gridcell', { selected: true }).waitFor();
+  await page.getByRole('group', { name: 'Legend' }).locator('.level-5').waitFor();
   // The minute in which the waiters began to wait.
   await page.getByRole('row', { name: BUSY }).locator('[role=gridcell]:not(.level-0)').first().click();
   await page.getByRole('table', { name: 'Locks at' }).getByRole('link', { name: BUSY }).waitFor();
@@ -236,5 +291,120 @@ test('a worker is told which right it lacks for the overview, and finds locks', 
   expect(await page.locator('figure').count()).toBe(0);
   await page.getByRole('link', { name: 'Locks' }).click();
   await page.getByRole('link', { name: EVIL }).first().waitFor();
+  expect(surprises).toEqual([]);
+});
+
+test('the overview names the alert whose condition holds, and keeps its range in the URL', async ({
+  skip,
+}) => {
+  if (browser === undefined) return skip('no browser');
+  const page = await openPage('');
+  await editActivity(page, (activity) => withLatency(activity, activity.durations.boundsMs.indexOf(2_500)));
+  const lastHour = page.waitForResponse('**/v1/activity/history?rangeMs=3600000');
+  await signIn(page, keys.reader);
+  expect((await (await lastHour).json()).steps).not.toEqual([]);
+  await page
+    .getByRole('listitem')
+    .filter({ hasText: /P95 was 2\.4 s.*HoldfastSlow/ })
+    .waitFor();
+  expect(await page.getByText('All is well').count()).toBe(0);
+  const lastDay = page.waitForResponse('**/v1/activity/history?rangeMs=86400000');
+  await page.getByRole('link', { name: '24 hours' }).click();
+  expect([(await lastDay).status(), new URL(page.url()).hash]).toEqual([200, '#/?range=24h']);
+  expect(surprises).toEqual([]);
+});
+
+test('the lock list is sorted and paged as its URL says, and admits when it is partial', async ({ skip }) => {
+  if (browser === undefined) return skip('no browser');
+  const acquire = (from: number, count: number) => {
+    const op = (i: number) => ({
+      op: 'acquire',
+      name: `job-${i}`,
+      ttlMs: 600_000,
+      mode: i === 7 ? 'shared' : 'exclusive',
+    });
+    return post('/v1/batch', { ops: Array.from({ length: count }, (_, i) => op(from + i)) });
+  };
+  await acquire(1, 120);
+  const page = await openPage('#/locks?prefix=job-&sort=-name&page=3');
+  await signIn(page, keys.reader);
+  const first = () => page.getByRole('rowheader').first().textContent();
+  await expect.poll(first).toBe('job-20');
+  await page.getByRole('link', { name: 'Previous' }).click();
+  await expect.poll(first).toBe('job-70');
+  await page.getByRole('link', { name: 'Held for' }).click();
+  await page.getByText('Page 1 of 3').waitFor();
+  expect(new URL(page.url()).hash).toBe('#/locks?prefix=job-&sort=-held');
+  await page.getByLabel('Mode').selectOption('shared');
+  await expect.poll(() => page.getByRole('rowheader').allTextContents()).toEqual(['job-7 shared']);
+  await page.getByLabel('Name begins with').fill('nothing');
+  await page.getByText('No held lock matches.').waitFor();
+  await page.goBack();
+  await expect.poll(() => page.getByLabel('Name begins with').inputValue()).toBe('job-');
+
+  for (let from = 121; from < 5_000; from += 1_000) await acquire(from, 1_000);
+  await page.goto(`${server.url}/console#/locks?prefix=job`);
+  await page.getByText('only a part of the list: 5,000 matches').waitFor();
+  await page.getByRole('link', { name: 'Next part' }).click();
+  await page.getByText('only a part of the list: 120 matches').waitFor();
+  expect(surprises).toEqual([]);
+});
+
+test('a section shows that it is loading, why it failed, and recovers', async ({ skip }) => {
+  if (browser === undefined) return skip('no browser');
+  const page = await openPage('#/contention');
+  const stalled = new Promise<Route>(
+    (resolve) => void page.route('**/v1/top/history?*', resolve, { times: 1 }),
+  );
+  await signIn(page, keys.reader);
+  await page.getByRole('status').getByText('Loading the heat map').waitFor();
+  await (await stalled).abort();
+  await page
+    .getByRole('alert')
+    .getByText('Could not load the heat map. The service does not respond.')
+    .waitFor();
+  await page.getByRole('button', { name: 'Try again' }).click();
+  await page.getByRole('grid').waitFor();
+  expect(await page.getByRole('alert').count()).toBe(0);
+
+  await page.getByRole('link', { name: 'Overview' }).click();
+  await page.getByText('in the only process').waitFor();
+  await page.route('**/v1/activity?*', (route) => route.abort());
+  await page.getByText('Health is unknown').waitFor();
+  await page
+    .getByRole('alert')
+    .getByText(/Could not update the current activity.*Showing data from/)
+    .waitFor();
+  expect(surprises).toEqual([]);
+});
+
+test('the shards page shows owners, sizes and the progress of a move', async ({ skip }) => {
+  if (browser === undefined) return skip('no browser');
+  const page = await openPage('#/shards');
+  await signIn(page, keys.reader);
+  await page.getByText('No slots are moving').waitFor();
+  await page
+    .getByRole('table', { name: 'Slot owners' })
+    .getByText(`127.0.0.1:${server.port}`)
+    .first()
+    .waitFor();
+  await page.getByRole('table', { name: 'Shards' }).getByText('(no quota)').first().waitFor();
+  const names = await page.getByRole('table', { name: 'Shards' }).getByRole('rowheader').allTextContents();
+  const shards = [...names.map((text) => text.split(' ')[0]), 'added'].map((name) => ({
+    name,
+    engine: 'embedded',
+  }));
+  const wanted = { slots: 4_096, shards, movesPerSecond: 5 };
+  const total = (
+    (await post('/v1/shards/plan', wanted, keys.operator))['slotsToMove'] as number
+  ).toLocaleString('en');
+  await post('/v1/shards/apply', wanted, keys.operator);
+  await page.getByRole('link', { name: 'Access' }).click();
+  await page.getByRole('link', { name: 'Shards' }).click();
+  await page.getByText(new RegExp(`^[1-9][\\d,]* of ${total} slots moved.*by day shift`)).waitFor();
+  await page.getByRole('progressbar', { name: 'Slots are moving' }).waitFor();
+  await post('/v1/shards/pause', {}, keys.operator);
+  await page.getByRole('heading', { name: 'Move paused' }).waitFor();
+  expect(await barriersOn(page)).toEqual([]);
   expect(surprises).toEqual([]);
 });

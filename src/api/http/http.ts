@@ -13,8 +13,9 @@ import { type Restriction, MAYBE_STALE } from '../admission/admission.ts';
 import type { ClusterView } from '../health/cluster.ts';
 import type { HostCheck } from '../auth/host-check.ts';
 import type { HttpRequest, HttpResponse } from '../server/listener.ts';
-import { type ActivityContext, submitActivity } from './handlers/activity.ts';
+import { type ActivityContext, submitActivity, submitActivityHistory } from './handlers/activity.ts';
 import { type AuthenticationContext, authenticate } from './authenticate.ts';
+import { ClusterHistory } from './cluster-history.ts';
 import { Exchange, type ExchangeContext, UNKNOWN_ORIGIN } from './exchange.ts';
 import { submitBatch } from './handlers/batch.ts';
 import { reportCaller } from './handlers/caller.ts';
@@ -76,6 +77,7 @@ const NAME_WITH_SLASH =
 export class Http {
   private readonly settings: HttpSettings;
   private readonly sharedResponses: SharedResponses;
+  private readonly clusterHistory = new ClusterHistory();
   private readonly router: Router<Handler>;
 
   constructor(settings: HttpSettings) {
@@ -109,7 +111,7 @@ export class Http {
       endSession: (exchange) => this.ofSession(exchange, Kind.sessionEnd),
       getSession: (exchange) => this.ofSession(exchange, Kind.sessionGet),
 
-      getShards: (exchange) => this.shards(exchange),
+      getShards: this.shared((exchange) => this.shards(exchange)),
       planShards: (exchange) => this.changeShards(exchange, 'plan'),
       applyShards: (exchange) => this.changeShards(exchange, 'apply'),
       pauseShardMoves: (exchange) => this.changeShards(exchange, 'pause'),
@@ -120,6 +122,7 @@ export class Http {
 
       getAuditEvents: (exchange) => serveAudit(settings, exchange),
       getActivity: this.shared((exchange) => this.activity(exchange)),
+      getActivityHistory: this.shared((exchange) => this.activityHistory(exchange)),
       getCaller: plain((exchange) => exchange.json(200, reportCaller(settings.auth, exchange))),
       getCluster: plain((exchange) => this.cluster(exchange)),
       openWebSocket: plain(noUpgrade),
@@ -323,6 +326,10 @@ export class Http {
 
   private activity(exchange: Exchange): void {
     if (exchange.allowed('inspect')) submitActivity(this.settings, exchange);
+  }
+
+  private activityHistory(exchange: Exchange): void {
+    if (exchange.allowed('inspect')) submitActivityHistory(this.settings, exchange, this.clusterHistory);
   }
 
   private shards(exchange: Exchange): void {

@@ -25,6 +25,8 @@ export interface Asked {
 
 export interface SurveyQuery<Found> {
   readonly asked: readonly Asked[];
+  /** Adapts the op to one worker, just before it is sent. */
+  prepare?(op: Op, asked: Asked): void;
   /** Returns undefined if the process runs a version that doesn't support the query. */
   read(response: OpResponse): Found | undefined;
   /** Builds the response body, to which `missing` is then added. */
@@ -76,6 +78,7 @@ export class Survey<Found> implements Connection {
     op.receivedAt = this.askedAt;
     for (const [id, { term, worker }] of asked.entries()) {
       op.id = id;
+      this.surveyQuery.prepare?.(op, asked[id]);
       if (term === undefined) routing.submitTo(worker, op);
       else if (routing.forwardList(term, op) !== 'taken') this.miss(id);
     }

@@ -1,8 +1,8 @@
 /** The caller's identity, rights and quotas, a session lookup, and for admins the keys of their namespace. */
 import { useState } from 'preact/hooks';
 import type { Caller, Key, Quota, Session } from '../state/responses.ts';
-import { Owner, Table } from '../parts.tsx';
-import { linkToLocks } from '../route.ts';
+import { Name, Owner, Table } from '../parts.tsx';
+import { linkTo } from '../route.ts';
 import { request } from '../state/service.ts';
 import { count, duration, moment } from '../format.ts';
 
@@ -36,7 +36,7 @@ function You({ caller }: { readonly caller: Caller }) {
         {namespace}
       </dd>
       <dt>Valid until</dt>
-      <dd>{expires === undefined ? 'revoked' : moment(expires)}</dd>
+      <dd>{expires === undefined ? 'no expiry date' : moment(expires)}</dd>
     </dl>
   );
 }
@@ -83,6 +83,7 @@ function SessionSearch() {
   const [found, setFound] = useState<Session | string>('');
   const search = async (event: Event): Promise<void> => {
     event.preventDefault();
+    setFound('Looking up the session…');
     setFound(
       await request<Session>(`sessions/${encodeURIComponent(id.trim())}`).catch(
         (error: Error) => error.message,
@@ -91,7 +92,7 @@ function SessionSearch() {
   };
   return (
     <form class="search" onSubmit={search}>
-      <label>
+      <label class="grows">
         Look up a session by its id
         <input
           id="session"
@@ -110,7 +111,7 @@ function SessionSearch() {
           <>
             <Owner owner={found.owner ?? ''} />: the session ends in {duration(found.expiresInMs)} unless it
             is kept alive.{' '}
-            {found.owner && <a href={linkToLocks({ owner: found.owner })}>Locks of this owner</a>}
+            {found.owner && <a href={linkTo('locks', { owner: found.owner })}>Locks of this owner</a>}
           </>
         )}
       </p>
@@ -126,12 +127,16 @@ function Keys({ keys }: { readonly keys: readonly Key[] }) {
     >
       {keys.map(({ id, principal, rights, prefixes, expires }) => (
         <tr key={id}>
-          <th scope="row">{principal}</th>
+          <th scope="row">
+            <Name text={principal} />
+          </th>
           <td>
             <code>hf_{id}_…</code>
           </td>
           <td>{rights.join(', ')}</td>
-          <td>{prefixes?.map((prefix) => `${prefix}…`).join(', ') ?? 'all'}</td>
+          <td>
+            <Name text={prefixes?.map((prefix) => `${prefix}…`).join(', ') ?? 'all'} />
+          </td>
           <td>{expires ?? ''}</td>
         </tr>
       ))}

@@ -2,15 +2,16 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { TopHistory } from '../state/responses.ts';
-import { type Group, groupsOf, levelOf } from '../state/heat.ts';
+import { type Group, groupsOf, legendOf, levelOf } from '../state/heat.ts';
 import { useLive } from '../state/live.ts';
-import { LockLink } from './locks.tsx';
-import { Rejected, Table } from '../parts.tsx';
+import { Empty, Loaded, LockLink, Table } from '../parts.tsx';
+import { linkTo } from '../route.ts';
 import { requestShared } from '../state/service.ts';
-import { count } from '../format.ts';
+import { count, counted } from '../format.ts';
 
 const EVERY_MS = 30_000;
 const ROWS_MAX = 30;
+const TIME_MARKS = [0, 0.25, 0.5, 0.75, 1];
 const KINDS = { contention: 'had to wait', rate: 'got the lock' } as const;
 type Kind = keyof typeof KINDS;
 
@@ -20,8 +21,8 @@ interface Cell {
   readonly minute: number;
 }
 
-export function ContentionPage() {
-  const [by, setBy] = useState<Kind>('contention');
+export function ContentionPage({ query }: { readonly query: URLSearchParams }) {
+  const by: Kind = query.get('by') === 'rate' ? 'rate' : 'contention';
   const history = useLive(
     by,
     (age) => requestShared<TopHistory>(`top/history?by=${by}&limit=50`, age),
@@ -35,13 +36,29 @@ export function ContentionPage() {
         <legend>Clients per minute that</legend>
         {Object.entries(KINDS).map(([kind, label]) => (
           <label key={kind}>
-            <input type="radio" name="by" checked={kind === by} onChange={() => setBy(kind as Kind)} />{' '}
+            <input
+              type="radio"
+              name="by"
+              checked={kind === by}
+              onChange={() => location.assign(linkTo('contention', { by: kind }))}
+            />{' '}
             {label}
           </label>
         ))}
       </fieldset>
-      <Rejected rejection={history.rejection} />
-      {history.value && <HeatMap history={history.value} cell={cell} onCell={setCell} by={by} />}
+      <Loaded live={history} what="the heat map">
+        {(value) => (
+          <>
+            <HeatMap history={value} cell={cell} onCell={setCell} by={by} />
+            {value.missing.length > 0 && (
+              <p class="warn">
+                Excludes the locks of {counted(value.missing.length, 'process', 'processes')} that did not
+                respond.
+              </p>
+            )}
+          </>
+        )}
+      </Loaded>
     </>
   );
 }
@@ -55,7 +72,7 @@ interface HeatMapProps {
 
 function HeatMap({ history, by, cell, onCell }: HeatMapProps) {
   const groups = groupsOf(history.locks).slice(0, ROWS_MAX);
-  if (groups.length === 0) return <p class="quiet">Nobody {KINDS[by]} in the last hour.</p>;
+  if (groups.length === 0) return <Empty>Nobody {KINDS[by]} in the last hour.</Empty>;
   const minutes = groups[0].counts.length;
   const chosen = cell ?? { prefix: groups[0].prefix, minute: minutes - 1 };
   const row = Math.max(
@@ -85,19 +102,44 @@ function HeatMap({ history, by, cell, onCell }: HeatMapProps) {
           ))}
         </div>
         <p class="quiet times">
-          <span>{timeOf(0)}</span>
-          <span>{timeOf(minutes - 1)}</span>
+          {TIME_MARKS.map((share) => (
+            <span key={share}>{timeOf(Math.round(share * (minutes - 1)))}</span>
+          ))}
         </p>
       </NewestInView>
+      <Legend max={max} what={KINDS[by]} />
       <CellLocks group={groups[row]} minute={chosen.minute} time={timeOf(chosen.minute)} what={KINDS[by]} />
     </>
   );
 }
 
-/** The hour is wider than a phone's screen, so scroll to the newest minute once. */
+function Legend({ max, what }: { readonly max: number; readonly what: string }) {
+  return (
+    <div class="legend" role="group" aria-label="Legend">
+      <span class="quiet">Clients per minute that {what}:</span>
+      {legendOf(max).map(({ level, from, to }) => (
+        <span key={level}>
+          <span class={`swatch level-${level}`} />
+          {from === to ? count(from) : `${count(from)}–${count(to)}`}
+        </span>
+      ))}
+    </div>
+  );
+}
+
+/** The hour is wider than a phone's screen, so scroll to the newest minute whenever the width changes. */
 function NewestInView({ children }: { readonly children: ComponentChildren }) {
   const box = useRef<HTMLDivElement>(null);
-  useEffect(() => box.current!.scrollTo({ left: box.current!.scrollWidth }), []);
+  useEffect(() => {
+    const element = box.current!;
+    let width = 0;
+    const watcher = new ResizeObserver(() => {
+      if (element.clientWidth !== width) element.scrollTo({ left: element.scrollWidth });
+      width = element.clientWidth;
+    });
+    watcher.observe(element);
+    return () => watcher.disconnect();
+  }, []);
   return (
     <div ref={box} class="hour">
       {children}
@@ -133,9 +175,9 @@ function HeatRow({ groups, group, max, chosen, timeOf, onCell }: HeatRowProps) {
   const { prefix, counts, locks } = group;
   return (
     <div role="row">
-      <span role="rowheader">
+      <span role="rowheader" title={prefix}>
         <bdi>{prefix}</bdi>
-        {locks.length > 1 && <span class="quiet">… {count(locks.length)}</span>}
+        {locks.length > 1 && <span class="quiet">… ({count(locks.length)})</span>}
       </span>
       {counts.map((value, minute) => {
         const isChosen = chosen.prefix === prefix && chosen.minute === minute;
@@ -168,9 +210,9 @@ function CellLocks({ group, minute, time, what }: CellLocksProps) {
   const locks = group.locks.filter(({ counts }) => counts[minute] > 0);
   if (locks.length === 0)
     return (
-      <p class="quiet">
-        At {time} nobody {what}: choose a darker minute.
-      </p>
+      <Empty>
+        At {time} nobody {what} in this group. Choose a coloured cell.
+      </Empty>
     );
   return (
     <Table caption={`Locks at ${time}`} columns={['Lock', `#Clients that ${what}`]}>

@@ -1,7 +1,7 @@
 /** Asks an admin for the reason for a forced release, and shows which holders it affects. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Holder } from '../state/responses.ts';
-import { Owner } from '../parts.tsx';
+import { Name, Owner } from '../parts.tsx';
 import { request, lockPath, type Rejection } from '../state/service.ts';
 import { count, counted } from '../format.ts';
 
@@ -38,7 +38,7 @@ export function ForceDialog({ name, holders, isAll, queueLength, onEnd }: ForceD
     <dialog ref={dialog} aria-labelledby="force-title" onClose={() => onEnd('')}>
       <form onSubmit={release}>
         <h2 id="force-title">
-          Release <bdi>{name}</bdi> by force?
+          Release <Name text={name} /> by force?
         </h2>
         <p>{isAll ? 'The lock will be taken from' : 'One of several claims will be released, held by'}</p>
         <ul>

@@ -1,9 +1,9 @@
 /** One lock: who holds it, who waits for it, and what happened to it. */
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import type { Holder, LockEvent, LockState } from '../state/responses.ts';
 import { ForceDialog } from './force.tsx';
 import { useLive, useNow } from '../state/live.ts';
-import { Owner, Rejected, Table, TimeLeft } from '../parts.tsx';
+import { Empty, Loaded, Name, Owner, Table, TimeLeft } from '../parts.tsx';
 import { request, lockPath } from '../state/service.ts';
 import { count, counted, duration, moment } from '../format.ts';
 
@@ -25,21 +25,22 @@ export function LockPage({ name, mayForce }: LockPageProps) {
   return (
     <>
       <h1>
-        <bdi>{name}</bdi>
+        <Name text={name} />
       </h1>
-      <Rejected rejection={state.rejection} />
       <p role="status" class="good">
         {done}
       </p>
-      {lock && <Summary lock={lock} ageMs={age} />}
-      {lock && lock.held && (
-        <HolderTable
-          lock={lock}
-          ageMs={age}
-          onForce={mayForce ? (holders) => setForced(holders) : undefined}
-        />
-      )}
-      {lock && lock.queueLength > 0 && <Queue lock={lock} ageMs={age} />}
+      <Loaded live={state} what="the lock">
+        {(value) => (
+          <>
+            <Summary lock={value} ageMs={age} />
+            {value.held && (
+              <HolderTable lock={value} ageMs={age} onForce={mayForce ? setForced : undefined} />
+            )}
+            {value.queueLength > 0 && <Queue lock={value} ageMs={age} />}
+          </>
+        )}
+      </Loaded>
       {/* Reload the history whenever the holders change. */}
       <History path={path} version={lock?.holders.map(({ fencingToken }) => fencingToken).join() ?? ''} />
       {forced && (
@@ -106,9 +107,17 @@ function HolderTable({ lock: { holders }, ageMs, onForce }: HolderTableProps) {
               <TimeLeft expiresInMs={holder.expiresInMs} ageMs={ageMs} />
             </td>
             <td class="number">{holder.fencingToken}</td>
-            <td>{holder.metadata === undefined ? '' : <code>{JSON.stringify(holder.metadata)}</code>}</td>
+            <td>
+              {holder.metadata === undefined ? (
+                ''
+              ) : (
+                <code>
+                  <Name text={JSON.stringify(holder.metadata)} />
+                </code>
+              )}
+            </td>
             {onForce && (
-              <td>
+              <td class="action">
                 <button type="button" onClick={() => onForce([holder])}>
                   Release by force…
                 </button>
@@ -156,16 +165,25 @@ function Queue({ lock, ageMs }: { readonly lock: LockState; readonly ageMs: numb
 
 function History({ path, version }: { readonly path: string; readonly version: string }) {
   const history = useLive(
-    `${path} ${version}`,
+    path,
     () => request<{ events: readonly LockEvent[] }>(`${path}/history?limit=50`),
     HISTORY_EVERY_MS,
   );
-  if (history.rejection?.status === 404) {
-    return <p class="quiet">There is no history: this process keeps no audit log (start it with --audit).</p>;
-  }
-  const events = history.value?.events;
-  if (events === undefined) return <Rejected rejection={history.rejection} />;
-  if (events.length === 0) return <p class="quiet">The audit log has no events for this lock.</p>;
+  const hasNoLog = history.rejection?.status === 404;
+  useEffect(() => {
+    if (!hasNoLog) history.reload();
+  }, [version]);
+  if (hasNoLog)
+    return <Empty>There is no history: this process keeps no audit log (start it with --audit).</Empty>;
+  return (
+    <Loaded live={history} what="the history">
+      {({ events }) => <Events events={events} />}
+    </Loaded>
+  );
+}
+
+function Events({ events }: { readonly events: readonly LockEvent[] }) {
+  if (events.length === 0) return <Empty>The audit log has no events for this lock.</Empty>;
   return (
     <Table
       caption="History, newest first"
@@ -175,7 +193,7 @@ function History({ path, version }: { readonly path: string; readonly version: s
         <tr key={event.id}>
           <td>{moment(event.time)}</td>
           <td>{event.event.replace('_', ' ')}</td>
-          <td>{event.owner ?? event.principal ?? ''}</td>
+          <td>{(event.owner ?? event.principal) && <Name text={event.owner ?? event.principal ?? ''} />}</td>
           <td class="number">{event.heldMs === undefined ? '' : duration(event.heldMs)}</td>
           <td class="number">{event.fencingToken}</td>
           <td>{[event.by && `by ${event.by}`, event.why].filter(Boolean).join(': ')}</td>

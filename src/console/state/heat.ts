@@ -40,3 +40,19 @@ export const LEVELS = 5;
 export function levelOf(count: number, max: number): number {
   return count === 0 ? 0 : Math.max(1, Math.round(LEVELS * Math.sqrt(count / max)));
 }
+
+/** Returns the range of counts that each level stands for. With a small `max`, some levels have none. */
+export function legendOf(max: number): { level: number; from: number; to: number }[] {
+  const firstOf = (level: number): number => {
+    if (level <= 1) return level;
+    // The formula inverts `levelOf`. The loop corrects its rounding errors.
+    let first = Math.floor(max * ((level - 0.5) / LEVELS) ** 2);
+    while (first <= max && levelOf(first, max) < level) first++;
+    return first;
+  };
+  return Array.from({ length: LEVELS + 1 }, (_, level) => ({
+    level,
+    from: firstOf(level),
+    to: Math.min(max, firstOf(level + 1) - 1),
+  })).filter(({ from, to }) => from <= to);
+}

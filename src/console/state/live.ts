@@ -9,13 +9,17 @@ export interface Live<T> {
   readonly at: number;
   /** Why the last request failed. */
   readonly rejection: Rejection | undefined;
+  /** Sends the request again now. */
+  readonly reload: () => void;
 }
 
 /**
  * How many ms to wait for each ms that a response took. `costly` is for queries that make the service scan
- * every lock: with these, each viewer uses at most 0.05% of a core.
+ * every lock: with these, each viewer uses about 0.05% of a core.
  */
 const REST_PER_MS = { cheap: 20, costly: 2_000 } as const;
+/** The limit for that wait. Responses are slow during an incident, when current data matters most. */
+const REST_MS_MAX = { cheap: 5_000, costly: 300_000 } as const;
 /** The rights of a caller seldom change. */
 const FORBIDDEN_REST_MS = 60_000;
 
@@ -40,7 +44,8 @@ export function useLive<T>(
   cost: keyof typeof REST_PER_MS = 'cheap',
 ): Live<T> {
   const { everyMs, calmMs } = typeof pace === 'number' ? { everyMs: pace, calmMs: pace } : pace;
-  const [live, setLive] = useState<Live<T> & { readonly id: string }>({ ...NOTHING, id });
+  const [live, setLive] = useState<Omit<Live<T>, 'reload'> & { readonly id: string }>({ ...NOTHING, id });
+  const [reloads, setReloads] = useState(0);
   useEffect(() => {
     if (query === undefined) return undefined;
     let isOver = false;
@@ -62,7 +67,8 @@ export function useLive<T>(
       paceMs = content === last && !response.rejection ? Math.min(calmMs, paceMs * 2) : everyMs;
       last = content;
       const restMs = response.rejection?.status === 403 ? FORBIDDEN_REST_MS : paceMs;
-      timer = window.setTimeout(whenVisible, Math.max(restMs, (at - from) * REST_PER_MS[cost]));
+      const earnedMs = response.rejection ? 0 : Math.min(REST_MS_MAX[cost], (at - from) * REST_PER_MS[cost]);
+      timer = window.setTimeout(whenVisible, Math.max(restMs, earnedMs));
     };
     const whenVisible = (): void => {
       if (document.hidden) document.addEventListener('visibilitychange', whenVisible, { once: true });
@@ -74,8 +80,13 @@ export function useLive<T>(
       clearTimeout(timer);
       document.removeEventListener('visibilitychange', whenVisible);
     };
-  }, [id, everyMs, query === undefined]);
-  return live.id === id ? live : NOTHING;
+  }, [id, everyMs, query === undefined, reloads]);
+  const reload = (): void => {
+    // Without data, go back to the loading state, so that the click has a visible effect.
+    setLive((before) => (before.value === undefined ? { ...NOTHING, id } : before));
+    setReloads(reloads + 1);
+  };
+  return { ...(live.id === id ? live : NOTHING), reload };
 }
 
 const NOTHING = { value: undefined, at: 0, rejection: undefined } as const;

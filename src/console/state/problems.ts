@@ -6,6 +6,8 @@ import { count, counted, duration } from '../format.ts';
 export interface Problem {
   readonly isBad: boolean;
   readonly text: string;
+  /** The alert in deploy/prometheus/alerts.yml that has this condition, if any. */
+  readonly alert?: string;
 }
 
 export function problemsOf(cluster: Cluster, rates: Rates | undefined): Problem[] {
@@ -25,22 +27,28 @@ function ofShard({ name, state, detail }: Shard): Problem[] {
     return [
       bad(
         `Shard ${name} can't be used${why}. Its locks are kept, but cannot be acquired, renewed or released.`,
+        'HoldfastShardDown',
       ),
     ];
-  if (state === 'degraded') return [bad(`Part of this process cannot reach shard ${name}${why}.`)];
+  if (state === 'degraded')
+    return [bad(`Part of this process cannot reach shard ${name}${why}.`, 'HoldfastShardDown')];
   return state === 'unknown' ? [notice(`Shard ${name} has not responded yet.`)] : [];
 }
 
 function ofSlots({ slots, shards, unowned = [] }: Cluster): Problem[] {
   if (unowned.length > 0)
     return unowned.map(({ slots: some, forMs, detail }) =>
-      bad(`No owner for ${duration(forMs)}: requests for ${counted(some, 'slot')} fail. Cause: ${detail}.`),
+      bad(
+        `No owner for ${duration(forMs)}: requests for ${counted(some, 'slot')} fail. Cause: ${detail}.`,
+        'HoldfastSlotsWithoutOwner',
+      ),
     );
   const missing = slots - shards.reduce((sum, shard) => sum + shard.slots, 0);
   if (missing <= 0) return [];
   return [
     bad(
       `${counted(missing, 'slot')} of ${count(slots)} ha${missing === 1 ? 's' : 've'} no owner. Requests for their locks wait.`,
+      'HoldfastSlotsWithoutOwner',
     ),
   ];
 }
@@ -48,7 +56,7 @@ function ofSlots({ slots, shards, unowned = [] }: Cluster): Problem[] {
 function ofProcess({ address, self, link = 'up', linkDetail }: Process): Problem[] {
   if (self || link === 'up') return [];
   const why = linkDetail === undefined ? '' : `: ${linkDetail}`;
-  return [bad(`This process cannot reach the process at ${address}${why}.`)];
+  return [bad(`This process cannot reach the process at ${address}${why}.`, 'HoldfastDown')];
 }
 
 function ofOwners({ shards }: Cluster): Problem[] {
@@ -70,8 +78,8 @@ function ofRates(rates: Rates | undefined): Problem[] {
   return [bad(`${each}, most of them with ${rates.failure}.`)];
 }
 
-function bad(text: string): Problem {
-  return { isBad: true, text };
+function bad(text: string, alert?: string): Problem {
+  return { isBad: true, text, ...(alert !== undefined && { alert }) };
 }
 
 function notice(text: string): Problem {

@@ -10,21 +10,21 @@ export interface Rates {
   readonly failure: string | undefined;
   /** Rejections per second because another client holds the lock. */
   readonly rejected: number;
-  /** Latencies in ms, or undefined if there was no request. */
+  /** Latencies in ms, or undefined if there was no request. Only version 0.2.0 includes waits for locks. */
   readonly p50: number | undefined;
   readonly p95: number | undefined;
   readonly p99: number | undefined;
 }
 
-const FAULTS: readonly string[] = [
+/** The error codes that the alerts count as faults of the service. */
+export const FAULTS: readonly string[] = [
   'internal',
   'shard_unavailable',
   'overloaded',
   'moving',
-  'draining',
   'outcome_unknown',
 ];
-const HELD: readonly string[] = ['lock_held', 'wait_timeout', 'mode_conflict', 'queue_full'];
+export const HELD: readonly string[] = ['lock_held', 'wait_timeout', 'mode_conflict', 'queue_full'];
 
 /**
  * Computes each process's rates between its last two samples, and sums them.
@@ -48,8 +48,8 @@ export function ratesBetween(
     requests += (sum(activity.ops) - sum(last.ops) + sum(activity.errors) - sum(last.errors)) / seconds;
     for (const [code, count] of Object.entries(activity.errors))
       errors.set(code, (errors.get(code) ?? 0) + (count - (last.errors[code] ?? 0)) / seconds);
-    for (const [i, count] of activity.durations.counts.entries())
-      durations[i] = (durations[i] ?? 0) + (count - last.durations.counts[i]) / seconds;
+    for (const [i, count] of latenciesOf(activity).entries())
+      durations[i] = (durations[i] ?? 0) + (count - latenciesOf(last)[i]) / seconds;
   }
   if (responded === 0) return undefined;
   const rateOf = (codes: readonly string[]): number =>
@@ -67,7 +67,11 @@ export function ratesBetween(
   };
 }
 
-function sum(counts: Readonly<Record<string, number>>): number {
+function latenciesOf({ latencies, durations }: Activity): readonly number[] {
+  return latencies ?? durations.counts;
+}
+
+export function sum(counts: Readonly<Record<string, number>> | readonly number[]): number {
   return Object.values(counts).reduce((all, one) => all + one, 0);
 }
 
@@ -80,7 +84,7 @@ export function percentile(
   counts: readonly number[],
   share: number,
 ): number | undefined {
-  const total = counts.reduce((all, one) => all + one, 0);
+  const total = sum(counts);
   if (total <= 0) return undefined;
   let left = total * share;
   for (const [i, bound] of bounds.entries()) {
@@ -88,7 +92,7 @@ export function percentile(
       const from = i === 0 ? 0 : bounds[i - 1];
       return from + ((bound - from) * left) / counts[i];
     }
-    left -= counts[i];
+    left -= counts[i] ?? 0;
   }
   return bounds[bounds.length - 1];
 }

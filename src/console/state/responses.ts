@@ -46,15 +46,83 @@ export interface LockEvent {
   readonly why?: string;
 }
 
-/** Counts since the start of the process. */
-export interface Activity {
-  readonly process: string;
+export interface StoreSize {
+  readonly bytes: number;
+  readonly bytesInUse: number;
+  /** 0 if the quota is unknown or unlimited. */
+  readonly quotaBytes: number;
+  readonly noSpace: boolean;
+}
+
+/** What one process reports about one shard. */
+export interface ShardActivity {
+  readonly name: string;
+  readonly up: boolean;
+  readonly held: number;
+  readonly waiters: number;
+  readonly commits: readonly number[];
+  readonly commitsTooLarge: number;
+  readonly failingTasks: readonly string[];
+  readonly leaderAway: boolean;
+  readonly size?: StoreSize | undefined;
+}
+
+/** Counts since the start of the process. A counter that is absent is 0, or unknown to that version. */
+export interface Counters {
   readonly atMs: number;
+  readonly ops?: Readonly<Record<string, number>>;
+  readonly errors?: Readonly<Record<string, number>>;
+  /** The histogram of the ops that never wait for a lock. */
+  readonly latencies?: readonly number[];
+  readonly acquires?: number;
+  readonly contended?: number;
+  readonly shards?: readonly ShardActivity[];
+  readonly cache?: { readonly up: boolean; readonly wrong: number } | undefined;
+}
+
+export interface Activity extends Counters {
+  readonly process: string;
   readonly ops: Readonly<Record<string, number>>;
   readonly errors: Readonly<Record<string, number>>;
   readonly durations: { readonly boundsMs: readonly number[]; readonly counts: readonly number[] };
   readonly held: number;
   readonly waiters: number;
+  readonly auditStuck?: readonly string[];
+  /** The counters at the start of each alert window, by its length in ms. */
+  readonly earlier?: Readonly<Record<number, Counters>>;
+}
+
+/** Rates per second, except for `held` and `waiters`. Histograms leave out trailing zeros. */
+export interface HistoryStep {
+  readonly time: number;
+  readonly requests: number;
+  readonly faults: number;
+  readonly rejected: number;
+  readonly held: number;
+  readonly waiters: number;
+  readonly latencies: readonly number[];
+  readonly commits: readonly number[];
+}
+
+export interface ActivityHistory {
+  readonly from: number;
+  readonly to: number;
+  readonly stepMs: number;
+  readonly boundsMs: readonly number[];
+  readonly steps: readonly HistoryStep[];
+  readonly withoutHistory: readonly string[];
+  readonly missing: readonly string[];
+}
+
+export interface ShardsStatus {
+  readonly version: number;
+  readonly at: string;
+  readonly by: string;
+  readonly paused: boolean;
+  readonly movesPerSecond: number;
+  readonly slotsToMove: number;
+  readonly slotsInChange?: number;
+  readonly obstacles: readonly string[];
 }
 
 export interface ClusterActivity {
@@ -66,7 +134,6 @@ export interface ClusterActivity {
 export interface Owner {
   readonly process?: string;
   readonly address?: string;
-  readonly worker: number;
   readonly state: string;
   readonly slots: number;
 }
@@ -91,7 +158,7 @@ export interface Process {
 }
 
 export interface Cluster {
-  readonly process: { readonly id: string; readonly address: string; readonly workers: number };
+  readonly process: { readonly id: string; readonly address: string };
   readonly processes: readonly Process[];
   readonly slots: number;
   readonly shards: readonly Shard[];

@@ -334,6 +334,21 @@ export const ROUTES = {
     responses: { 200: 'Report' },
     errors: TOP_ERRORS,
   },
+  getActivityHistory: {
+    method: 'GET',
+    path: '/v1/activity/history',
+    summary: "Get the cluster's request rates and latencies over time",
+    parameters: [
+      query('rangeMs', {
+        type: 'integer',
+        minimum: LIMITS.activityStepMs,
+        maximum: LIMITS.activityHistoryMs,
+        default: LIMITS.activityFineMs,
+      }),
+    ],
+    responses: { 200: 'Report' },
+    errors: TOP_ERRORS,
+  },
   getCaller: {
     method: 'GET',
     path: '/v1/caller',

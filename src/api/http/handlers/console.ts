@@ -13,7 +13,9 @@ const FILES: Readonly<Record<string, readonly [name: string, type: string]>> = {
   '/console/main.css': ['main.css', 'text/css; charset=utf-8'],
   '/console/icon.svg': ['icon.svg', 'image/svg+xml'],
 };
-export const CONSOLE_PATHS: readonly string[] = Object.keys(FILES);
+/** The page's relative links would break under this path, so it redirects. */
+const WITH_SLASH = '/console/';
+export const CONSOLE_PATHS: readonly string[] = [...Object.keys(FILES), WITH_SLASH];
 
 const FOLDER = new URL('../../../console/', import.meta.url);
 const NOT_BUILT = 'This copy of Holdfast was built without its console. Run npm run build to add it.';
@@ -47,6 +49,7 @@ const forms = new Map<string, Form>();
 
 /** Serves a request for one of CONSOLE_PATHS. */
 export function serveConsole(exchange: Exchange, { acceptEncoding, ifNoneMatch }: FileRequest): void {
+  if (exchange.path === WITH_SLASH) return redirect(exchange, '../console');
   const [name, type] = FILES[exchange.path];
   const isPacked = /\bgzip\b(?!\s*;\s*q=0(?:\.0*)?\s*(?:,|$))/i.test(acceptEncoding);
   const form = formOf(isPacked ? `${name}.gz` : name);
@@ -60,9 +63,13 @@ export function serveConsole(exchange: Exchange, { acceptEncoding, ifNoneMatch }
 /** Redirects a browser to the console. Returns false for other clients, which get a 404. */
 export function serveHome(exchange: Exchange, accept: string): boolean {
   if (!/\btext\/html\b/i.test(accept)) return false;
-  const headers = { ...HEADERS, 'Content-Type': 'text/html; charset=utf-8', Vary: 'Accept' };
-  exchange.file(302, { ...headers, Location: '/console' }, Buffer.from(HOME));
+  redirect(exchange, '/console');
   return true;
+}
+
+function redirect(exchange: Exchange, location: string): void {
+  const headers = { ...HEADERS, 'Content-Type': 'text/html; charset=utf-8', Vary: 'Accept' };
+  exchange.file(302, { ...headers, Location: location }, Buffer.from(HOME));
 }
 
 function formOf(file: string): Form | undefined {
