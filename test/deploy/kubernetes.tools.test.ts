@@ -7,9 +7,10 @@ import { readSettings } from '../../src/platform/config/settings.ts';
 import { readShardsFile } from '../../src/platform/config/shards.ts';
 import { ROOT, temporaryFolder } from '../servers/holdfast.ts';
 import { type Kustomize, provideKustomize } from './kustomize.ts';
+import { environmentOf, find, matches, podsAdmittedBy, podsOf } from './manifests.ts';
 import { provideSchemas, type Validate } from './schemas.ts';
 
-/** The secrets that users create themselves, as docs/operating/deploy.md describes. */
+/** The secrets that users create themselves, as docs/operating/kubernetes.md describes. */
 const SECRETS = ['holdfast', 'holdfast-tls'];
 /** The time that a stopping process needs for its open requests, its slots and its audit thread. */
 const DRAIN_SECONDS = 15;
@@ -35,26 +36,6 @@ async function overlay(base: string, components: readonly string[]): Promise<any
   const lines = { resources: [pathTo(base)], components: components.map(pathTo) };
   writeFileSync(join(own, 'kustomization.yaml'), JSON.stringify(lines));
   return build(own);
-}
-
-const find = (manifests: readonly any[], kind: string, name: string): any =>
-  manifests.find((one) => one.kind === kind && one.metadata.name === name);
-
-const podsOf = (manifests: readonly any[]): any[] =>
-  manifests.filter(({ kind }) => kind === 'Deployment' || kind === 'StatefulSet');
-
-const matches = (selector: Record<string, string>, labels: Record<string, string>): boolean =>
-  Object.entries(selector).every(([name, value]) => labels[name] === value);
-
-/** The environment that Kubernetes gives the container, with the addresses of one pod. */
-function environmentOf(container: any, pod: Record<string, string>): Record<string, string> {
-  const environment: Record<string, string> = {};
-  for (const { name, value, valueFrom } of container.env) {
-    environment[name] =
-      value?.replaceAll(/\$\((\w+)\)/g, (_: string, other: string) => environment[other]) ??
-      pod[valueFrom.fieldRef.fieldPath];
-  }
-  return environment;
 }
 
 describe.each([
@@ -177,4 +158,10 @@ it('starts etcd members with matching peer URLs', async () => {
     expect(own).toBe(`http://${metadata.name}-1.${spec.serviceName}:2380`);
     expect(/--initial-cluster=(\S+)/.exec(command)![1].split(',')[1]).toBe(`${metadata.name}-1=${own}`);
   }
+});
+
+it("admits Holdfast and the shard's own members to etcd, and no other pods", async () => {
+  const manifests = await build('deploy/kubernetes/with-etcd');
+  const policy = find(manifests, 'NetworkPolicy', 'etcd-s1');
+  expect(podsAdmittedBy(policy, manifests, 'client')).toEqual(['holdfast', 'etcd-s1']);
 });

@@ -1,3 +1,4 @@
+# The Helm chart loads this file too, and finds the labels by their text: keep them in the form { key: value }.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -127,7 +128,8 @@ spec:
   ingress:
     - from:
         - podSelector:
-            matchLabels: { app.kubernetes.io/name: holdfast }
+            # Not matchLabels: kustomize would add the shard's label there, which Holdfast's pods don't have.
+            matchExpressions: [{ key: app.kubernetes.io/name, operator: In, values: [holdfast] }]
       ports:
         - { port: client }
     - from:
