@@ -1,3 +1,4 @@
+# The Helm chart loads this file too, and finds the labels by their text: keep them in the form { key: value }.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

@@ -70,12 +70,30 @@ const TOOLS = {
     sources: [installed('etcdutl'), goBuild('etcdutl', '3.6.16', 'go.etcd.io/etcd/etcdutl/v3', ETCDUTL_MAIN)],
   },
   gdnsd: { title: 'gdnsd', sources: [debian('gdnsd', 'usr/sbin/gdnsd')] },
+  helm: {
+    title: 'Helm',
+    variable: 'HOLDFAST_HELM',
+    probe: printsVersion(/^v(\d+\.\d+(?:\.\d+)?)/, ['version', '--short']),
+    minVersion: '3.14',
+    sources: [
+      installed('helm'),
+      condaForge('kubernetes-helm', '4.2.0', 'helm'),
+      goBuild('helm', '4.2.0', 'helm.sh/helm/v4/cmd/helm'),
+    ],
+  },
   jq: { title: 'jq', probe: runs, sources: [installed('jq'), debian('jq', 'usr/bin/jq')] },
   'kube-apiserver': {
     title: 'kube-apiserver',
     variable: 'HOLDFAST_KUBE_APISERVER',
     probe: printsVersion(/Kubernetes v(\d+\.\d+\.\d+)/),
     sources: [installed('kube-apiserver'), condaForge('kubernetes-server', '1.34.3', 'kube-apiserver')],
+  },
+  kubectl: {
+    title: 'kubectl',
+    variable: 'HOLDFAST_KUBECTL',
+    probe: printsVersion(/Client Version: v(\d+\.\d+\.\d+)/, ['version', '--client']),
+    minVersion: '1.30',
+    sources: [installed('kubectl'), condaForge('kubernetes-client', '1.34.3', 'kubectl')],
   },
   kustomize: {
     title: 'kustomize',

@@ -1,0 +1,1 @@
+../../kubernetes/scale-by-rate/kustomization.yaml

@@ -1,0 +1,81 @@
+{{- $name := include "holdfast.fullname" . -}}
+{{- $values := .Values -}}
+{{- $base := include "holdfast.load" (list . "holdfast.yaml" $name) | fromYaml -}}
+{{- $template := $base.Deployment.spec.template -}}
+{{- $pod := $template.spec -}}
+{{- $container := first $pod.containers -}}
+
+{{- include "holdfast.pod" (list . $pod) -}}
+{{- include "holdfast.copy" (list $pod $values "affinity" "priorityClassName") -}}
+{{- $_ := set $container "resources" ($values.resources | default dict) -}}
+{{- if not $values.autoscaling.enabled }}{{ $_ = set $base.Deployment.spec "replicas" $values.replicas }}{{ end -}}
+
+{{- /* A longer pause must not shorten the time for the handover. */ -}}
+{{- $sleep := $container.lifecycle.preStop.sleep -}}
+{{- $_ = set $pod "terminationGracePeriodSeconds" (add (sub $pod.terminationGracePeriodSeconds $sleep.seconds) $values.preStopSeconds) -}}
+{{- $_ = set $sleep "seconds" $values.preStopSeconds -}}
+
+{{- /* The processes read their shards and keys at startup, so a change must replace the pods. */ -}}
+{{- $checksum := list (include "holdfast.shards" .) $values.keys | toJson | sha256sum -}}
+{{- $_ = set $template.metadata "annotations" (merge (dict "checksum/config" $checksum) $values.podAnnotations) -}}
+{{- range $pod.volumes -}}
+  {{- if eq .name "shards" }}{{ $_ = set .configMap "name" (printf "%s-shards" $name) }}{{ end -}}
+  {{- if eq .name "secrets" -}}
+    {{- $_ = set .secret "secretName" (ternary $values.keys.existingSecret (printf "%s-keys" $name) (empty $values.keys.file)) -}}
+  {{- end -}}
+{{- end -}}
+
+{{- include "holdfast.env" (list $container "HOLDFAST_WORKERS" (int $values.workers)) -}}
+{{- with $values.allowOrigins }}{{ include "holdfast.env" (list $container "HOLDFAST_ALLOW_ORIGIN" (join "," .)) }}{{ end -}}
+
+{{- if $values.tls.enabled -}}
+  {{- include "holdfast.mount" (list $pod "tls" "/etc/holdfast/tls" (dict "secret" (dict "secretName" $values.tls.existingSecret))) -}}
+  {{- include "holdfast.env" (list $container "HOLDFAST_TLS_CERT" "/etc/holdfast/tls/tls.crt") -}}
+  {{- include "holdfast.env" (list $container "HOLDFAST_TLS_KEY" "/etc/holdfast/tls/tls.key") -}}
+  {{- range list $container.startupProbe $container.livenessProbe $container.readinessProbe -}}
+    {{- $_ = set .httpGet "scheme" "HTTPS" -}}
+  {{- end -}}
+{{- end -}}
+
+{{- with $values.externalEtcd.existingSecret -}}
+  {{- include "holdfast.mount" (list $pod "etcd" "/etc/holdfast/etcd" (dict "secret" (dict "secretName" .))) -}}
+{{- end -}}
+
+{{- with $values.redis.url }}{{ include "holdfast.env" (list $container "HOLDFAST_REDIS" .) }}{{ end -}}
+{{- with $values.redis.existingSecret -}}
+  {{- $source := dict "secretKeyRef" (dict "name" . "key" $values.redis.secretKey) -}}
+  {{- include "holdfast.env" (list $container "HOLDFAST_REDIS" (dict "valueFrom" $source)) -}}
+{{- end -}}
+
+{{- with $values.audit -}}
+  {{- if .log.enabled -}}
+    {{- /* The volume is far larger than the log, because exceeding it would evict the pod. */ -}}
+    {{- $volume := dict "emptyDir" (dict "sizeLimit" (printf "%dMi" (add (mul .log.sizeMib 2) 64))) -}}
+    {{- include "holdfast.mount" (list $pod "audit" "/audit" $volume) -}}
+    {{- include "holdfast.env" (list $container "HOLDFAST_AUDIT" "/audit/log") -}}
+    {{- include "holdfast.env" (list $container "HOLDFAST_AUDIT_MIB" (int .log.sizeMib)) -}}
+  {{- end -}}
+  {{- if .kafka.brokers }}{{ include "holdfast.env" (list $container "HOLDFAST_KAFKA_COMPRESSION" .kafka.compression) }}{{ end -}}
+  {{- if or .log.enabled .kafka.brokers }}{{ include "holdfast.env" (list $container "HOLDFAST_AUDIT_RENEWALS" .renewals) }}{{ end -}}
+{{- end -}}
+
+{{- range $values.extraEnv }}{{ include "holdfast.env" (list $container .name .) }}{{ end -}}
+{{ toYaml $base.Deployment }}
+---
+{{- include "holdfast.copy" (list $base.Service.spec $values.service "type" "loadBalancerClass") }}
+{{- include "holdfast.copy" (list $base.Service.metadata $values.service "annotations") }}
+{{ toYaml $base.Service }}
+
+{{- if $values.podDisruptionBudget.enabled }}
+---
+{{- $_ = set $base.PodDisruptionBudget.spec "maxUnavailable" $values.podDisruptionBudget.maxUnavailable }}
+{{ toYaml $base.PodDisruptionBudget }}
+{{- end }}
+
+{{- if $values.networkPolicy.enabled }}
+---
+{{- $policy := (include "holdfast.load" (list . "network.yaml" $name) | fromYaml).NetworkPolicy }}
+{{- $rule := first $policy.spec.ingress }}
+{{- $_ = set $rule "from" (concat $rule.from $values.networkPolicy.extraFrom) }}
+{{ toYaml $policy }}
+{{- end }}

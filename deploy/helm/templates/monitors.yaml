@@ -1,0 +1,35 @@
+{{- if .Values.monitoring.monitors.enabled -}}
+{{- $name := include "holdfast.fullname" . -}}
+{{- $values := .Values.monitoring.monitors -}}
+{{- $monitor := (include "holdfast.load" (list . "pod-monitor.yaml" $name) | fromYaml).PodMonitor -}}
+{{- $endpoint := first $monitor.spec.podMetricsEndpoints -}}
+{{- $_ := merge $monitor.metadata.labels $values.labels -}}
+{{- $_ = set $endpoint.authorization.credentials "name" $values.existingSecret -}}
+{{- if .Values.tls.enabled }}{{ $_ = merge $endpoint (dict "scheme" "https" "tlsConfig" $values.tlsConfig) }}{{ end -}}
+{{ toYaml $monitor }}
+
+{{- range $job, $isEnabled := dict "etcd" .Values.etcd.enabled "sink" .Values.audit.sink.enabled }}
+{{- if $isEnabled }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata: {{- include "holdfast.metadata" (list $ (printf "%s-%s" $name $job) $values.labels) | nindent 2 }}
+spec:
+  jobLabel: {{ $monitor.spec.jobLabel }}
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: {{ $job }}
+      app.kubernetes.io/instance: {{ quote $.Release.Name }}
+  podMetricsEndpoints:
+    - port: metrics
+      interval: {{ $endpoint.interval }}
+      {{- if eq $job "etcd" }}
+      # The alerts and dashboards group the members by the label `shard`.
+      relabelings:
+        - sourceLabels: [__meta_kubernetes_pod_label_holdfast_shard]
+          regex: .*-etcd-(s[0-9]+)
+          targetLabel: shard
+      {{- end }}
+{{- end }}
+{{- end }}
+{{- end }}
