@@ -248,7 +248,10 @@ test('a silent process is reported, unless its version cannot respond', () => {
   ]);
 });
 
-test('slots without an owner name their alert', () => {
+test('slots without an owner name their alert, unless they are just changing owners', () => {
+  expect(problemsOf({ ...CLUSTER, slots: 11, unowned: [] }, undefined)).toEqual([
+    { isBad: false, text: expect.stringContaining('1 slot') },
+  ]);
   expect(problemsOf({ ...CLUSTER, slots: 11 }, undefined)).toMatchObject([
     { alert: 'HoldfastSlotsWithoutOwner' },
   ]);

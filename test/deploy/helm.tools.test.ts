@@ -102,7 +102,7 @@ async function shell(commands: string): Promise<string> {
   };
   const script = `helm() { command "$HELM" "$@"; }; kubectl() { command "$KUBECTL" "$@"; }\n${commands}`;
   const options = { cwd: folder.path, env, maxBuffer: 2 ** 24 };
-  return (await promisify(execFile)('bash', ['-euo', 'pipefail', '-c', script], options)).stdout;
+  return (await promisify(execFile)('bash', ['--norc', '-euo', 'pipefail', '-c', script], options)).stdout;
 }
 
 function write(text: string, name = `file-${files++}.yaml`): string {
@@ -302,6 +302,7 @@ function definitionOf(kind: string): object {
 const writeList = (items: readonly object[]): string =>
   write(JSON.stringify({ apiVersion: 'v1', kind: 'List', items }));
 
+// Each test builds on what the tests before it have installed.
 describe.skipIf(programs === undefined || etcdMissing)('a real kube-apiserver', () => {
   beforeAll(async () => {
     const [, kubectl, apiServer] = programs!;

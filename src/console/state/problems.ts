@@ -35,8 +35,8 @@ function ofShard({ name, state, detail }: Shard): Problem[] {
   return state === 'unknown' ? [notice(`Shard ${name} has not responded yet.`)] : [];
 }
 
-function ofSlots({ slots, shards, unowned = [] }: Cluster): Problem[] {
-  if (unowned.length > 0)
+function ofSlots({ slots, shards, unowned }: Cluster): Problem[] {
+  if (unowned !== undefined && unowned.length > 0)
     return unowned.map(({ slots: some, forMs, detail }) =>
       bad(
         `No owner for ${duration(forMs)}: requests for ${counted(some, 'slot')} fail. Cause: ${detail}.`,
@@ -45,6 +45,9 @@ function ofSlots({ slots, shards, unowned = [] }: Cluster): Problem[] {
     );
   const missing = slots - shards.reduce((sum, shard) => sum + shard.slots, 0);
   if (missing <= 0) return [];
+  // Every move and handover leaves slots without an owner for a moment. `unowned` lists them if that lasts.
+  if (unowned !== undefined)
+    return [notice(`Changing owners: ${counted(missing, 'slot')}. Requests for their locks wait.`)];
   return [
     bad(
       `${counted(missing, 'slot')} of ${count(slots)} ha${missing === 1 ? 's' : 've'} no owner. Requests for their locks wait.`,
