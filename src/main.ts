@@ -39,9 +39,10 @@ import { respondWhileStarting } from './api/health/starting.ts';
 import type { WorkerMessage, ProcessIdentity } from './worker/channel/messages.ts';
 import { LIMITS } from './platform/limits.ts';
 import { activityOf } from './platform/metrics/activity.ts';
+import { ActivityRecorder } from './platform/metrics/activity-recorder.ts';
 import { WorkerCounters } from './platform/metrics/counters.ts';
 import { measureEventLoop } from './platform/metrics/event-loop.ts';
-import { Metrics } from './platform/metrics/registry.ts';
+import { Metrics, type MetricsSources } from './platform/metrics/registry.ts';
 import type { PeerIdentity } from './cluster/peers/handshake.ts';
 import { listeningUrl, newProcessIdentity, openPeersWarning } from './cluster/peers/own-identity.ts';
 import { Peers } from './cluster/peers/peers.ts';
@@ -243,7 +244,7 @@ function createReports(
   auth: Authenticator,
   parts: () => Parts,
 ): Pick<FrontDependencies, 'metrics' | 'activity'> {
-  const metrics = new Metrics({
+  const sources: MetricsSources = {
     writers,
     shardNames: names,
     slots: slotsInUse(cluster),
@@ -254,13 +255,13 @@ function createReports(
     cache: settings.redis && (() => parts().cache!),
     audit: (settings.audit ?? settings.kafka) === undefined ? undefined : () => parts().audit!.stages(),
     spansDropped: settings.traces && (() => parts().traces!.dropped),
-  });
+  };
+  const metrics = new Metrics(sources);
+  const recorder = new ActivityRecorder(systemClock, () => activityOf(sources));
+  recorder.start();
   return {
     metrics: () => metrics.metricsText(),
-    activity: () => {
-      const { id: process } = parts().identity;
-      return JSON.stringify({ process, atMs: systemClock.now(), ...activityOf(writers) });
-    },
+    activity: (historyMs) => JSON.stringify({ process: parts().identity.id, ...recorder.report(historyMs) }),
   };
 }
 

@@ -76,8 +76,8 @@ export interface FrontDependencies {
   readonly outages: Outages;
   /** Returns the metrics in the text format of Prometheus. */
   readonly metrics: () => Promise<string>;
-  /** Returns this process's activity counters since startup, as JSON. */
-  readonly activity: () => string;
+  /** Returns this process's activity counters as JSON, with the samples of the last `historyMs`. */
+  readonly activity: (historyMs?: number) => string;
   readonly shardOperations: ShardOperations;
   readonly log: FrontLog;
   /** Receives the quotas, and the number of open sockets per principal and namespace. */

@@ -673,6 +673,16 @@ export const LIMITS = {
   sharedResponsesMax: 64,
   sharedResponseCharactersMax: 256 * KiB,
 
+  // ---- activity history
+  /** Interval between samples of the activity counters, and how long all samples are kept. */
+  activityStepMs: 10_000,
+  activityFineMs: 3_600_000,
+  /** Interval between older samples, and how long they are kept. In all about 300 KiB per process. */
+  activityCoarseStepMs: 300_000,
+  activityHistoryMs: 86_400_000,
+  /** Processes whose samples are kept after they have left the cluster. */
+  activityDepartedMax: 32,
+
   // ---- traces
   /** Spans of requests in progress, such as long waits. Further requests are not traced. */
   spansOpenMax: 16_384,

@@ -3,7 +3,7 @@
  * metrics.
  */
 import type { Clock } from '../platform/clock.ts';
-import type { WorkerCounters } from '../platform/metrics/counters.ts';
+import type { StoreSize, WorkerCounters } from '../platform/metrics/counters.ts';
 import { type Outage, outageOf } from '../storage/outage.ts';
 import type { CommitTooLarge } from '../storage/store.ts';
 import type { OwnedSlot } from './ownership/owned-slot.ts';
@@ -92,6 +92,10 @@ export class ShardReport {
    */
   leaderSeen(region: number, isAway: boolean): void {
     this.host.counters.setLeader(this.index, region, isAway);
+  }
+
+  sizeSeen(size: StoreSize): void {
+    this.host.counters.setSize(this.index, size);
   }
 
   log(

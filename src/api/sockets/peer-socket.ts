@@ -27,7 +27,7 @@ import { LIMITS } from '../../platform/limits.ts';
 import { Op, OpFlag } from '../../platform/op.ts';
 import { FrameReader, writeNotOwner, writePong } from '../../cluster/peers/frame.ts';
 import { Acceptor, type PeerIdentity, type RandomBytes } from '../../cluster/peers/handshake.ts';
-import { isActivityQuery, writeActivity } from '../../protocol/binary/activity.ts';
+import { isActivityQuery, requestedHistoryMs, writeActivity } from '../../protocol/binary/activity.ts';
 import {
   RESPONSE_ID_AT,
   RESPONSE_STATUS_AT,
@@ -69,7 +69,7 @@ export interface PeerContext {
   readonly overload?: Overload | undefined;
   readonly peers: InboundPeers;
   /** Returns this process's activity counters since startup, as JSON. */
-  activity(): string;
+  activity(historyMs: number): string;
   /**
    * Replaces the list of slots that requests of the peer `process` wait for. It is cleared
    * when the socket closes.
@@ -291,7 +291,7 @@ export class PeerSocket implements Connection {
       }
       if (isActivityQuery(op)) {
         this.countResponded(1);
-        writeActivity(this.own, op.id, this.context.activity());
+        writeActivity(this.own, op.id, this.context.activity(requestedHistoryMs(op)));
         continue;
       }
       if (op.isWaitOrWatch && !this.waits.add(op.id)) this.reject(op.id, 'overloaded');

@@ -45,7 +45,15 @@ import { decidePlan, readPlan } from './plan-copies.ts';
 import { slotsThatNeed } from './removed-shards.ts';
 import { acceptRestored, hasData, type RestoreOptions, ShardChanged } from './restored-shard.ts';
 import { restartWarnings, type ShardList } from './shard-list.ts';
-import { countOf, type Homes, homesOf, obstacles, type PlannedMoves, plannedMoves } from './shards-report.ts';
+import {
+  countOf,
+  type Homes,
+  homesOf,
+  obstacles,
+  type PlannedMoves,
+  plannedMoves,
+  slotsChangedBy,
+} from './shards-report.ts';
 
 /** The operator's request can't be carried out. */
 export class OperatorRejection extends Error {
@@ -122,6 +130,8 @@ export interface ShardsReport {
   readonly paused: boolean;
   readonly movesPerSecond: number;
   readonly slotsToMove: number;
+  /** How many slots the running change moves in all; 0 once it is complete. */
+  readonly slotsInChange: number;
   readonly obstacles: readonly string[];
   readonly shards: readonly ShardReport[];
   readonly unowned: readonly UnownedGroup[];
@@ -155,6 +165,7 @@ export class ShardOperator {
       paused,
       movesPerSecond,
       slotsToMove,
+      slotsInChange: slotsToMove === 0 ? 0 : Math.max(slotsToMove, slotsChangedBy(plan, homes)),
       obstacles: slotsToMove === 0 ? [] : obstacles(plan.shards, names, routing),
       shards: isBrief ? shards : await this.withLoads(shards),
       unowned: routing.unowned.groups,

@@ -5,6 +5,7 @@ import { isSharedShard } from '../../storage/engines.ts';
 import { HomePlan, type HomeShard } from '../../storage/slots/home-plan.ts';
 import type { SlotLoad } from '../../storage/slots/load-survey.ts';
 import { isServedIn } from '../../storage/slots/places.ts';
+import { homeShards, type ShardsPlan, weightIn } from '../../storage/slots/shards-plan.ts';
 import type { ShardList } from './shard-list.ts';
 
 /** Slots that would move from one shard to another, and what they hold. */
@@ -53,6 +54,18 @@ export function plannedMoves(
     all.bytes += load?.bytes ?? 0;
   }
   return [...moves.values()].sort((a, b) => (a.from + a.to < b.from + b.to ? -1 : 1));
+}
+
+/** Counts the slots that the last change of weights assigned to another shard. */
+export function slotsChangedBy({ shards, places, before }: ShardsPlan, homes: Homes): number {
+  const [old, current] = [new HomePlan(), new HomePlan()];
+  const oldShards = shards.map((shard) => ({ ...shard, weight: weightIn(before, shard.name) }));
+  // A place that was added after that change had no weights, and its slots have not moved.
+  const hadWeights = new Set(oldShards.filter(({ weight }) => weight > 0).map(({ place }) => place?.name));
+  const known = oldShards.map((shard, i) => (hadWeights.has(shard.place?.name) ? shard : shards[i]));
+  old.update({ shards: homeShards(known, places), movesPerSecond: 1 }, 0);
+  current.update({ shards: homeShards(shards, places), movesPerSecond: 1 }, 0);
+  return [...homes.keys()].filter((slot) => old.homeOf(slot) !== current.homeOf(slot)).length;
 }
 
 /** Returns the reasons why slots can't move at the moment, one sentence each. */

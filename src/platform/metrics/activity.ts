@@ -3,12 +3,23 @@
  * than the full metrics page, and two readings give the rates.
  */
 import { CODES } from '../errors.ts';
-import { KIND_NAMES } from '../op.ts';
-import { DURATION_BOUNDS_MS, histogramSize, type WorkerCounters } from './counters.ts';
+import { Kind, KIND_NAMES } from '../op.ts';
+import {
+  BACKGROUND_TASKS,
+  DURATION_BOUNDS_MS,
+  histogramSize,
+  SPAN_BOUNDS_MS,
+  type StoreSize,
+  type WorkerCounters,
+} from './counters.ts';
+import type { MetricsSources } from './registry.ts';
 
 const ERRORS = Object.entries(CODES);
 /** Op kinds from this index on are internal steps that only fronts send. Clients never see them. */
 const INNER_KINDS_FROM = KIND_NAMES.indexOf('session.join');
+const CLIENT_KINDS = [...KIND_NAMES.keys()].slice(1, INNER_KINDS_FROM);
+/** The ops that never wait for another client's lock, so that their duration is the service's own. */
+export const LATENCY_KINDS: readonly number[] = [Kind.renew, Kind.release, Kind.get, Kind.verify];
 
 export interface Activity {
   /** Successful responses, by op. */
@@ -20,27 +31,95 @@ export interface Activity {
   /** Current claims and waiters in the slots that this process owns. */
   readonly held: number;
   readonly waiters: number;
+  /** Like `durations.counts`, for LATENCY_KINDS only. */
+  readonly latencies: readonly number[];
+  /** Responses to acquires, and how many of these acquires found their lock held. */
+  readonly acquires: number;
+  readonly contended: number;
+  readonly shards: readonly ShardActivity[];
+  /** `wrong` counts the cached reads that failed their check. Undefined without Redis. */
+  readonly cache: { readonly up: boolean; readonly wrong: number } | undefined;
+  /** The stages of the audit trail that are failing now. */
+  readonly auditStuck: readonly string[];
 }
 
-export function activityOf(workers: readonly WorkerCounters[]): Activity {
+interface ShardActivity {
+  readonly name: string;
+  readonly up: boolean;
+  readonly held: number;
+  readonly waiters: number;
+  /** Like `durations.counts`, for commits. */
+  readonly commits: readonly number[];
+  readonly commitsTooLarge: number;
+  readonly failingTasks: readonly string[];
+  readonly leaderAway: boolean;
+  readonly size: StoreSize | undefined;
+}
+
+type Sources = Pick<MetricsSources, 'writers' | 'shardNames' | 'cache' | 'audit'>;
+
+export function activityOf({ writers, shardNames, cache, audit }: Sources): Activity {
   const ops: Record<string, number> = {};
   const errors: Record<string, number> = {};
-  const durations = new Float64Array(histogramSize(DURATION_BOUNDS_MS));
-  let held = 0;
-  let waiters = 0;
-  for (const worker of workers) {
-    for (let kind = 1; kind < INNER_KINDS_FROM; kind++) {
-      add(ops, KIND_NAMES[kind], worker.ops(kind, 0));
-      for (const [code, { wire }] of ERRORS) add(errors, code, worker.ops(kind, wire));
-      worker.addDurations(kind, durations);
-    }
-    for (let shard = 0; shard < worker.shardNames.length; shard++) {
-      held += worker.held(shard);
-      waiters += worker.waiters(shard);
+  for (const writer of writers) {
+    for (const kind of CLIENT_KINDS) {
+      add(ops, KIND_NAMES[kind], writer.ops(kind, 0));
+      for (const [code, { wire }] of ERRORS) add(errors, code, writer.ops(kind, wire));
     }
   }
-  const counts = [...durations.subarray(0, DURATION_BOUNDS_MS.length + 1)];
-  return { ops, errors, durations: { boundsMs: DURATION_BOUNDS_MS, counts }, held, waiters };
+  const durationsOf = (kinds: readonly number[]): number[] =>
+    bucketsOf(writers, (writer, sum) => kinds.forEach((kind) => writer.addDurations(kind, sum)));
+  const acquiresWith = (wire: number): number => total(writers, (writer) => writer.ops(Kind.acquire, wire));
+  const waits = bucketsOf(writers, (writer, sum) => writer.addWaits(sum), SPAN_BOUNDS_MS);
+  const workers = writers.filter((writer) => writer.shardNames.length > 0);
+  const shards = shardNames.flatMap((name, i) => (name === '' ? [] : shardActivityOf(workers, name, i)));
+  const { isUp, checks } = cache?.() ?? {};
+  return {
+    ops,
+    errors,
+    durations: { boundsMs: DURATION_BOUNDS_MS, counts: durationsOf(CLIENT_KINDS) },
+    held: total(shards, ({ held }) => held),
+    waiters: total(shards, ({ waiters }) => waiters),
+    latencies: durationsOf(LATENCY_KINDS),
+    acquires: acquiresWith(0) + total(ERRORS, ([, { wire }]) => acquiresWith(wire)),
+    contended:
+      acquiresWith(CODES.lock_held.wire) + acquiresWith(CODES.wait_timeout.wire) + total(waits, Number),
+    shards,
+    cache:
+      isUp === undefined
+        ? undefined
+        : { up: isUp, wrong: (checks?.['different'] ?? 0) + (checks?.['old'] ?? 0) },
+    auditStuck: (audit?.() ?? []).filter(({ stuckMs }) => stuckMs > 0).map(({ stage }) => stage),
+  };
+}
+
+function shardActivityOf(workers: readonly WorkerCounters[], name: string, shard: number): ShardActivity {
+  return {
+    name,
+    up: workers.every((worker) => worker.up(shard)),
+    held: total(workers, (worker) => worker.held(shard)),
+    waiters: total(workers, (worker) => worker.waiters(shard)),
+    commits: bucketsOf(workers, (worker, sum) => worker.addCommitDurations(shard, sum)),
+    commitsTooLarge: total(workers, (worker) => worker.commitsTooLarge(shard)),
+    failingTasks: BACKGROUND_TASKS.filter((task) => workers.some((worker) => worker.isFailing(shard, task))),
+    leaderAway: workers.some((worker) => worker.leader(shard).isAway),
+    size: workers.map((worker) => worker.size(shard)).find((size) => size !== undefined),
+  };
+}
+
+/** Returns the bucket counts of a histogram, summed over the writers. */
+function bucketsOf(
+  writers: readonly WorkerCounters[],
+  addTo: (writer: WorkerCounters, sum: Float64Array) => void,
+  bounds = DURATION_BOUNDS_MS,
+): number[] {
+  const sum = new Float64Array(histogramSize(bounds));
+  for (const writer of writers) addTo(writer, sum);
+  return [...sum.subarray(0, bounds.length + 1)];
+}
+
+function total<T>(all: readonly T[], read: (one: T) => number): number {
+  return all.reduce((sum, one) => sum + read(one), 0);
 }
 
 /** Omits zero counts. */

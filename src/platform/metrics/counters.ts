@@ -8,7 +8,7 @@
  * machines that Node runs on) and exact up to 2^53.
  *
  *   counters  := ops[kind][code] durations[kind] wait hold memoryReads move loopDelay decided longestTtl shard*
- *   shard     := commit durations, commit ops, gauges[6], commits too large, failing[task]
+ *   shard     := commit durations, commit ops, gauges[10], commits too large, failing[task]
  *   histogram := one count per bound, the count above the last bound, the sum
  */
 
@@ -16,7 +16,7 @@
 const KINDS = 32;
 /** Wire codes from errors.ts (0 is success), with spare capacity. */
 const CODES = 64;
-const GAUGES = 6;
+const GAUGES = 10;
 
 /** Upper bounds of the op and commit duration buckets, in milliseconds. */
 export const DURATION_BOUNDS_MS: readonly number[] = [
@@ -45,6 +45,14 @@ export const BACKGROUND_TASKS = [
 ] as const;
 export type BackgroundTask = (typeof BACKGROUND_TASKS)[number];
 
+/** How full a shard's store is. `quotaBytes` is 0 if the quota is unknown or unlimited. */
+export interface StoreSize {
+  readonly bytes: number;
+  readonly bytesInUse: number;
+  readonly quotaBytes: number;
+  readonly noSpace: boolean;
+}
+
 /** Number of array elements in a histogram: its buckets, the overflow bucket, and the sum. */
 export function histogramSize(bounds: readonly number[]): number {
   return bounds.length + 2;
@@ -70,6 +78,7 @@ const HELD_AT = UP_AT + 2;
 const WAITERS_AT = UP_AT + 3;
 const LEADER_AT = UP_AT + 4;
 const LEADER_AWAY_AT = UP_AT + 5;
+const SIZE_AT = UP_AT + 6;
 const TOO_LARGE_AT = UP_AT + GAUGES;
 const FAILING_AT = TOO_LARGE_AT + 1;
 const SHARD_SIZE = FAILING_AT + BACKGROUND_TASKS.length;
@@ -181,6 +190,10 @@ export class WorkerCounters {
     this.cells[this.shardAt(shard) + LEADER_AWAY_AT] = isAway ? 1 : 0;
   }
 
+  setSize(shard: number, { bytes, bytesInUse, quotaBytes, noSpace }: StoreSize): void {
+    this.cells.set([bytes, bytesInUse, quotaBytes, noSpace ? 1 : 0], this.shardAt(shard) + SIZE_AT);
+  }
+
   /** Counts a commit that was rejected for its size. */
   countTooLarge(shard: number): void {
     this.cells[this.shardAt(shard) + TOO_LARGE_AT] += 1;
@@ -222,6 +235,12 @@ export class WorkerCounters {
 
   waiters(shard: number): number {
     return this.cells[this.shardAt(shard) + WAITERS_AT];
+  }
+
+  /** Returns undefined if the store has not reported its size. */
+  size(shard: number): StoreSize | undefined {
+    const [bytes, bytesInUse, quotaBytes, noSpace] = this.cells.subarray(this.shardAt(shard) + SIZE_AT);
+    return bytes === 0 ? undefined : { bytes, bytesInUse, quotaBytes, noSpace: noSpace === 1 };
   }
 
   commitsTooLarge(shard: number): number {

@@ -19,6 +19,19 @@ export function activityQuery(): Op {
   return op;
 }
 
+/**
+ * Also requests the samples of at least the last `historyMs`. The token's byte holds the base-2 logarithm,
+ * because 0.1.0 would read other fields as parameters of a listing. 0.2.0 ignores the byte.
+ */
+export function requestHistory(op: Op, historyMs: number): void {
+  op.bytes[op.tokenAt] = Math.min(255, Math.ceil(Math.log2(historyMs)));
+}
+
+/** Returns 0 if the query requests no samples. */
+export function requestedHistoryMs({ bytes, tokenAt }: Op): number {
+  return bytes[tokenAt] === 0 ? 0 : 2 ** bytes[tokenAt];
+}
+
 export function isActivityQuery({ kind, tokenLength }: Op): boolean {
   return kind === Kind.list && tokenLength === 1;
 }

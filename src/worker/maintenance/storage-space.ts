@@ -11,13 +11,15 @@
  *                                                   disk of an embedded shard is full
  */
 import { formatMib } from '../../storage/outage.ts';
-import type { ShardStore } from '../../storage/store.ts';
+import type { ShardStatus, ShardStore } from '../../storage/store.ts';
 import type { ShardReport } from '../shard-report.ts';
 
 export class StorageSpace {
   state: 'enough' | 'low' | 'full' = 'enough';
   /** This worker's share of the bytes that may be in use before acquires are rejected. */
   shareBytes = Infinity;
+  /** The result of the last check. */
+  status: ShardStatus | undefined;
   private readonly store: ShardStore;
   private readonly report: Pick<ShardReport, 'log'> | undefined;
   private readonly loggedWarnings = new Set<string>();
@@ -36,6 +38,7 @@ export class StorageSpace {
   /** Reads the status of the store. @param workers how many workers share the store */
   async check(workers: number): Promise<void> {
     const status = await this.store.status();
+    this.status = status;
     const { quotaBytes, bytesInUse, noSpace } = status;
     this.shareBytes = quotaBytes > 0 ? quotaBytes / 2 / workers : Infinity;
     this.warnOnce(this.store.engine.quotaWarning?.(status, workers));

@@ -390,6 +390,7 @@ export class TermLoop {
     this.tidying = true;
     const isOldest = oldestOf(this.living) === term.id;
     await this.janitor.tidy(this.living.size, isOldest, this.shard.inheritedLeft === 0);
+    if (this.space.status !== undefined) this.shard.report.sizeSeen(this.space.status);
     this.tidying = false;
   }
 

@@ -61,6 +61,7 @@ export interface RigOptions extends Partial<FrontSettings> {
   /** Whether its shards are up. If not, the process stays in startup. */
   ready?: boolean;
   metrics?: () => Promise<string>;
+  activity?: FrontDependencies['activity'];
   shardOperations?: FrontDependencies['shardOperations'];
   /** Number of the process in the cluster. */
   process?: number;
@@ -123,7 +124,7 @@ export async function startRig(options: RigOptions = {}): Promise<Rig> {
     keyedTokens: new KeyedTokens(Buffer.from('a secret of the cluster')),
     identity: { id, address: '127.0.0.1:1', version: '9.9.9' },
     shards: SHARDS,
-    ...{ metrics, shardOperations, log, traces, activity: () => JSON.stringify({ process: id }) },
+    ...{ metrics, shardOperations, log, traces, activity: options.activity ?? idOnly(id) },
     network: { ...links, isOpen: () => true, setReachable: (is) => void reached.push(is) },
   });
   worker.onResponses = (from, message) => front.workerMessage(from, message);
@@ -262,6 +263,7 @@ export function give(rigs: readonly Rig[], i: number, owner: Rig | undefined, sl
     front.workerMessage(0, { kind: 'owners', shard, slots, epochs, owners, terms });
 }
 
+const idOnly = (process: string) => (): string => JSON.stringify({ process });
 const noMetrics = (): Promise<string> => Promise.resolve('holdfast_sockets 0\n');
 
 /**

@@ -314,6 +314,7 @@ describe('callers with all combinations of namespaces, prefixes and rights', () 
     ),
     'GET /v1/audit': ['force', '?principal={principal}'],
     'GET /v1/activity': ['inspect', '?scope=cluster'],
+    'GET /v1/activity/history': ['inspect'],
     'GET /v1/caller': ['anything'],
     'GET /v1/cluster': ['inspect'],
     'GET /v1/ws': ['anything'],
