@@ -1,0 +1,150 @@
+// Package holdfast is the client of the Holdfast lock service.
+//
+// A [Lock] renews itself, and cancels its context before the service can grant it to another client:
+//
+//	lock, err := client.Acquire(ctx, "order-1", holdfast.TTL(10*time.Second), holdfast.Wait(5*time.Second))
+//	if err != nil {
+//		return err
+//	}
+//	defer lock.Release(ctx)
+//	return save(lock.Context(), order, lock.FencingToken())
+//
+// The client can't stop work that ignores that context. Pass the fencing token to the resource, which
+// must reject lower tokens than it has seen.
+package holdfast
+
+import (
+	"context"
+	"log/slog"
+	"time"
+)
+
+// Client talks to one Holdfast service over one WebSocket. It is safe for concurrent use.
+type Client struct {
+	conn *connection
+	// These are guarded by conn.mu.
+	held map[string]*Lock // by lock token
+	// The service keeps one watch per name and socket, and its events serve all watches of the name.
+	watches map[string][]*watch
+}
+
+// New returns a client for the service at url. It connects at its first call, and reconnects by itself.
+func New(url string, options ...Option) (*Client, error) {
+	s := &settings{timeout: defaultTimeout, logger: slog.Default(), continueAfter: continueAfter}
+	for _, option := range append([]Option{WithURLs(url), WithAPIKey(""), WithDefaults(TTL(defaultTTL))}, options...) {
+		if err := option(s); err != nil {
+			return nil, err
+		}
+	}
+	c := &Client{held: map[string]*Lock{}, watches: map[string][]*watch{}}
+	c.conn = &connection{settings: s, listener: c, open: map[uint64]*call{}, lastID: ping.ID, lockTimeLeft: Forever}
+	c.conn.ctx, c.conn.stop = context.WithCancel(context.Background())
+	return c, nil
+}
+
+// Get reads the current state of a lock.
+func (c *Client) Get(ctx context.Context, name string) (State, error) {
+	response, err := c.query(ctx, request{Op: "get", Name: name})
+	if err != nil {
+		return State{}, err
+	}
+	return response.state(), nil
+}
+
+// Verify reports whether the fencing token holds the lock at this moment.
+func (c *Client) Verify(ctx context.Context, name string, fencingToken uint64) (bool, error) {
+	response, err := c.query(ctx, request{Op: "verify", Name: name, FencingToken: fencingToken})
+	return err == nil && response.Current, err
+}
+
+// Close fails open calls with [ErrClosed], ends and releases held locks, and disconnects. It waits for
+// the releases for at most half a second. No goroutine of the client outlives it. The error is always nil.
+func (c *Client) Close() error {
+	c.conn.mu.Lock()
+	c.conn.beginClosing()
+	for _, lock := range c.held {
+		lock.end("closed")
+		lock.discard()
+	}
+	c.conn.mu.Unlock()
+	c.conn.close()
+	return nil
+}
+
+func (c *Client) query(ctx context.Context, r request) (*message, error) {
+	if err := checkName(r.Name); err != nil {
+		return nil, err
+	}
+	var response *message
+	k := &call{request: r, giveUpAt: time.Now().Add(c.conn.timeout)}
+	err := c.await(ctx, func(finish func(*Error)) {
+		k.done = func(m *message, err *Error) {
+			if response = m; err == nil && m.Code != "" {
+				err = errorOf(m)
+			}
+			finish(err)
+		}
+		c.conn.submit(k, 0)
+	}, func() { c.conn.forget(k) })
+	return response, err
+}
+
+// await calls start, and waits until finish is called. If ctx ends first, it calls cancel, after which
+// finish must not be called. All three run with the mutex held.
+func (c *Client) await(ctx context.Context, start func(finish func(*Error)), cancel func()) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	result := make(chan *Error, 1)
+	c.conn.mu.Lock()
+	start(func(err *Error) { result <- err })
+	c.conn.mu.Unlock()
+	select {
+	case err := <-result:
+		return err.orNil()
+	case <-ctx.Done():
+	}
+	c.conn.mu.Lock()
+	defer c.conn.mu.Unlock()
+	if len(result) > 0 {
+		return (<-result).orNil()
+	}
+	cancel()
+	return ctx.Err()
+}
+
+func (c *Client) linked() {
+	// The service reports a loss to the socket that last renewed the claim.
+	for _, lock := range c.held {
+		lock.renewAt = time.Time{}
+	}
+}
+
+func (c *Client) tick(now time.Time) time.Duration {
+	least := Forever
+	for _, lock := range c.held {
+		if left := lock.tick(now); left > 0 {
+			least = min(least, left)
+		}
+	}
+	return least
+}
+
+func (c *Client) event(m *message) {
+	switch {
+	case m.Event == "lost":
+		if lock := c.held[m.LockToken]; lock != nil {
+			lock.end(m.Reason)
+		}
+	case m.Event == "changed" || (m.Code != "" && m.Name != ""):
+		for _, w := range c.watches[m.Name] {
+			w.received(m, nil)
+		}
+	case m.Code != "":
+		// A watch that was in place has failed, and the service does not say which.
+		c.conn.logger.Warn("holdfast: the service reported an error without a request", "error", errorOf(m))
+		for _, watches := range c.watches {
+			watches[0].resendAt = time.Now().Add(retryMin)
+		}
+	}
+}

@@ -1,0 +1,444 @@
+package holdfast
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// call is one request, with its retries.
+type call struct {
+	request
+	giveUpAt  time.Time
+	waitUntil time.Time // zero: it does not wait
+	// done gets the final response, which may have an error code, or why there is none.
+	// It is called with the connection's mutex held.
+	done func(*message, *Error)
+
+	sentAt time.Time
+	// If it was sent more than once, an earlier copy may have taken effect.
+	sends     int
+	retries   int
+	resendAt  time.Time // zero: never
+	rejection *Error    // the last response that caused a retry
+}
+
+// listener is the part of the client that keeps locks and watches. It is called with the mutex held.
+type listener interface {
+	linked()
+	// event gets the messages that belong to no call.
+	event(*message)
+	// tick returns the time until the first held lock ends, or Forever.
+	tick(now time.Time) time.Duration
+}
+
+// connection has the open calls of a client, and its link to a server. A new link sends all open
+// calls again, in order and with the same tokens, so nothing takes effect twice.
+//
+//	idle ─► dialing ─► linked ─► dialing              the link broke
+//	           │          └────► linked and dialing   the server is silent, drains or is cut off
+//	           └─► idle, and every open call fails    every server rejects the client
+//	any ─► closing: only releases go on ─► closed
+//
+// Its methods need mu, unless they lock it themselves.
+type connection struct {
+	*settings
+	listener    listener
+	ctx         context.Context // ends when the client is closed
+	stop        context.CancelFunc
+	goroutines  sync.WaitGroup
+	wasAccepted atomic.Bool
+
+	// mu also guards the client's locks and watches.
+	mu     sync.Mutex
+	open   map[uint64]*call
+	lastID uint64
+
+	link       *link
+	linkedAt   time.Time
+	cancelDial context.CancelFunc // nil: it is not dialing
+	tries      int                // rounds of attempts since a server last worked
+	trouble    *Error             // why no server can be reached; nil while a link works
+	quiet      time.Duration      // without a message; a pause of this process does not count
+	avoidedAt  time.Time
+	isLeaving  bool
+
+	isTicking    bool
+	idleAt       time.Time
+	lockTimeLeft time.Duration
+	isClosing    bool
+}
+
+// spawn starts a goroutine that Close waits for.
+func (c *connection) spawn(run func()) {
+	c.goroutines.Add(1)
+	go func() {
+		defer c.goroutines.Done()
+		run()
+	}()
+}
+
+// ---- calls
+
+func (c *connection) submit(k *call, pause time.Duration) {
+	if c.ctx.Err() != nil || (c.isClosing && k.Op != "release") {
+		k.done(nil, closedError())
+		return
+	}
+	if pause > 0 {
+		c.register(k)
+		k.resendAt = time.Now().Add(pause)
+	} else {
+		c.send(k)
+	}
+	if !c.isTicking {
+		c.isTicking, c.idleAt = true, time.Now().Add(linger)
+		c.spawn(c.runTicks)
+	}
+}
+
+// send gives each copy a new id, so a response is never taken for that of a later copy.
+func (c *connection) send(k *call) {
+	c.register(k)
+	if c.link == nil {
+		c.dial("")
+		return
+	}
+	k.sentAt = time.Now()
+	k.sends++
+	k.WaitMs = 0
+	if k.waitUntil.After(k.sentAt) {
+		wait := min(k.waitUntil.Sub(k.sentAt), waitMax)
+		k.WaitMs = (wait + time.Millisecond - 1).Milliseconds()
+		if wait > c.continueAfter {
+			k.resendAt = k.sentAt.Add(c.continueAfter)
+		}
+	}
+	c.link.send(k.request)
+}
+
+func (c *connection) register(k *call) {
+	c.forget(k)
+	c.lastID++
+	k.ID, k.resendAt = c.lastID, time.Time{}
+	c.open[k.ID] = k
+}
+
+// forget reports whether the call was open.
+func (c *connection) forget(k *call) bool {
+	_, wasOpen := c.open[k.ID]
+	delete(c.open, k.ID)
+	return wasOpen
+}
+
+func (c *connection) finish(k *call, response *message, err *Error) {
+	if c.forget(k) {
+		k.done(response, err)
+	}
+}
+
+// calls returns a copy, because calls come and go while their callers are told.
+func (c *connection) calls() []*call {
+	calls := make([]*call, 0, len(c.open))
+	for _, id := range slices.Sorted(maps.Keys(c.open)) {
+		calls = append(calls, c.open[id])
+	}
+	return calls
+}
+
+// abandon ends any claim or wait of the token in the background, for as long as a claim could last.
+func (c *connection) abandon(name, token string, ttl time.Duration) {
+	c.submit(&call{
+		request:  request{Op: "release", Name: name, LockToken: token},
+		giveUpAt: time.Now().Add(max(c.timeout, ttl)),
+		done: func(_ *message, err *Error) {
+			if err != nil && c.ctx.Err() == nil {
+				c.logger.Warn("holdfast: a lock may stay held until its TTL ends", "lock", name, "error", err)
+			}
+		},
+	}, 0)
+}
+
+// notify sends a request that concerns only the current socket, and ignores the response.
+func (c *connection) notify(r request) {
+	if c.link != nil {
+		c.lastID++
+		r.ID = c.lastID
+		c.link.send(r)
+	}
+}
+
+// timeoutOf explains why the call has no result.
+func (c *connection) timeoutOf(k *call) *Error {
+	err := unavailable("no response came in time")
+	if c.trouble != nil {
+		err.Message, err.cause = c.trouble.Message, c.trouble
+	}
+	if k.rejection != nil {
+		err.Message += "; the last response was " + k.rejection.Message
+		err.RequestID = k.rejection.RequestID
+	}
+	return err
+}
+
+func (c *connection) received(m *message) {
+	if m.ID == 0 {
+		c.listener.event(m)
+		return
+	}
+	k := c.open[m.ID]
+	if k == nil {
+		return
+	}
+	if m.Code == "" && c.cancelDial == nil {
+		c.tries = 0
+	}
+	// A wait is in the queue, or a watch is in place. A later watch of the name may have replaced it.
+	if m.Event != "" || (k.Op == "watch" && (m.Code == "" || m.Code == "cancelled")) {
+		k.retries, k.rejection = 0, nil
+	} else if m.Code == "" || !c.retry(k, m) {
+		c.finish(k, m, nil)
+	}
+}
+
+// retry schedules another copy if the error concerns the server and not the call.
+func (c *connection) retry(k *call, m *message) bool {
+	// A wait is "cancelled" when a late copy from an earlier link replaces it.
+	if m.Status <= 502 && m.Code != "rate_limited" && m.Code != "cancelled" {
+		return false
+	}
+	now := time.Now()
+	left := k.giveUpAt.Sub(now)
+	pause := min(left/3, backoff(k.retries))
+	if !k.waitUntil.IsZero() {
+		pause = min(pause, backoffWaitingMax)
+	}
+	pause += millis(m.RetryAfterMs) / 2
+	if pause+tick >= left {
+		return false
+	}
+	k.rejection, k.resendAt = errorOf(m), now.Add(pause)
+	k.retries++
+	c.logger.Debug("holdfast: retrying", "op", k.Op, "lock", k.Name, "error", k.rejection)
+	hasOthers := len(c.urls) > 1
+	isCutOff := hasOthers && (m.Code == "shard_unavailable" || m.Code == "outcome_unknown")
+	if m.Code == "draining" || (isCutOff && now.Sub(c.avoidedAt) > avoidInterval) {
+		c.avoidedAt, c.isLeaving = now, true
+		if hasOthers {
+			c.dial(c.link.url)
+		} else {
+			c.dial("")
+		}
+	}
+	return true
+}
+
+// ---- the link
+
+func (c *connection) dial(avoided string) {
+	if c.cancelDial != nil || c.ctx.Err() != nil {
+		return
+	}
+	ctx, cancel := context.WithCancel(c.ctx)
+	c.cancelDial = cancel
+	c.spawn(func() {
+		found, rejection := (&dialer{conn: c, avoided: avoided}).find(ctx)
+		if !c.dialed(ctx, found, rejection) && found != nil {
+			found.socket.CloseNow()
+		}
+	})
+}
+
+// dialed reports whether the result was still wanted.
+func (c *connection) dialed(ctx context.Context, found *link, rejection *Error) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if ctx.Err() != nil {
+		return false
+	}
+	c.stopDialing()
+	if replaced := c.link; replaced != nil {
+		c.spawn(func() {
+			sleep(c.ctx, overlap)
+			replaced.close()
+		})
+	}
+	c.link = found
+	if found == nil {
+		c.tries = 0
+		for _, k := range c.calls() {
+			c.finish(k, nil, rejection)
+		}
+		return true
+	}
+	c.wasAccepted.Store(true)
+	c.linkedAt, c.quiet, c.trouble = time.Now(), 0, nil
+	ctx, found.close = context.WithCancel(c.ctx)
+	c.spawn(func() { found.write(ctx) })
+	c.spawn(func() { c.read(ctx, found) })
+	for _, k := range c.calls() {
+		c.send(k)
+	}
+	c.listener.linked()
+	return true
+}
+
+func (c *connection) stopDialing() {
+	if c.cancelDial != nil {
+		c.cancelDial()
+	}
+	c.cancelDial, c.isLeaving = nil, false
+}
+
+// nextRound returns the pause before a round of attempts, and how long the round may take.
+func (c *connection) nextRound() (pause, roundMax time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	// A lock is lost if its renewal is late, so the pauses shrink with its time.
+	longest := max(retryMin, c.lockTimeLeft/3)
+	for _, k := range c.open {
+		if !k.waitUntil.IsZero() {
+			longest = min(longest, backoffWaitingMax)
+		}
+	}
+	if c.tries > 0 {
+		pause = min(longest, backoff(c.tries-1))
+	}
+	c.tries++
+	return pause, min(longest, silence)
+}
+
+func (c *connection) dialFailed(ctx context.Context, err *Error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if ctx.Err() == nil {
+		c.report(err)
+	}
+}
+
+func (c *connection) report(err *Error) {
+	level := slog.LevelWarn
+	if c.trouble != nil {
+		level = slog.LevelDebug
+	}
+	c.logger.Log(c.ctx, level, "holdfast: reconnecting", "error", err)
+	c.trouble = err
+}
+
+func (c *connection) read(ctx context.Context, l *link) {
+	defer l.close()
+	for {
+		messages, err := l.readFrame(ctx)
+		c.mu.Lock()
+		if l == c.link && err != nil {
+			c.disconnected(brokenError(l.url, err))
+		} else if l == c.link {
+			if c.quiet >= silence && !c.isLeaving {
+				c.stopDialing()
+			}
+			c.quiet, c.trouble = 0, nil
+			for _, m := range messages {
+				c.received(m)
+			}
+		}
+		c.mu.Unlock()
+		if err != nil {
+			return
+		}
+	}
+}
+
+func (c *connection) disconnected(err *Error) {
+	c.link.close()
+	c.link = nil
+	// A link that only carried waits may have worked for hours without a final response.
+	if c.cancelDial == nil && (c.tries == 0 || time.Since(c.linkedAt) > backoffMax) {
+		c.tries = 1
+	}
+	if c.isTicking {
+		c.report(err)
+		c.dial("")
+	}
+}
+
+// checkLink keeps a silent link until there is a new one, because its server may only be slow.
+func (c *connection) checkLink(elapsed time.Duration) {
+	before := c.quiet
+	c.quiet += elapsed
+	if before < pingAfter && pingAfter <= c.quiet {
+		c.link.send(ping)
+	}
+	if c.quiet > silence+c.patience() {
+		c.disconnected(unavailable("no response from %s", c.link.url))
+	} else if c.quiet >= silence && c.cancelDial == nil {
+		c.report(unavailable("no response from %s", c.link.url))
+		c.dial("")
+	}
+}
+
+// ---- ticks, which run while there is something to do
+
+func (c *connection) runTicks() {
+	for delay, goesOn := tick, true; goesOn; {
+		sleep(c.ctx, delay)
+		delay, goesOn = c.tick(delay)
+	}
+}
+
+func (c *connection) tick(elapsed time.Duration) (delay time.Duration, goesOn bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := time.Now()
+	c.lockTimeLeft = c.listener.tick(now)
+	for _, k := range c.calls() {
+		if !now.Before(k.giveUpAt) {
+			c.finish(k, nil, c.timeoutOf(k))
+		} else if !k.resendAt.IsZero() && !now.Before(k.resendAt) {
+			c.send(k)
+		}
+	}
+	if len(c.open) > 0 || c.lockTimeLeft < Forever {
+		c.idleAt = now.Add(linger)
+		if c.link != nil {
+			c.checkLink(elapsed)
+		}
+	} else if now.After(c.idleAt) || c.ctx.Err() != nil {
+		c.stopDialing()
+		c.isTicking, c.tries = false, 0
+		return 0, false
+	}
+	return max(0, min(tick, c.lockTimeLeft-time.Since(now))), true
+}
+
+// ---- the end
+
+func (c *connection) beginClosing() {
+	c.isClosing = true
+	for _, k := range c.calls() {
+		if k.Op != "release" {
+			c.finish(k, nil, closedError())
+		}
+	}
+}
+
+// close waits until the releases have their responses, or for a short time, and then for all goroutines.
+func (c *connection) close() {
+	giveUpAt := time.Now().Add(finishTime)
+	c.mu.Lock()
+	for len(c.open) > 0 && time.Now().Before(giveUpAt) {
+		c.mu.Unlock()
+		time.Sleep(time.Millisecond)
+		c.mu.Lock()
+	}
+	for _, k := range c.calls() {
+		c.finish(k, nil, closedError())
+	}
+	c.link = nil
+	c.stop()
+	c.mu.Unlock()
+	c.goroutines.Wait()
+}

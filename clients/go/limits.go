@@ -1,0 +1,74 @@
+package holdfast
+
+import "time"
+
+// What the service accepts.
+const (
+	ttlMin            = time.Second
+	ttlMax            = 24 * time.Hour
+	lockDelayMax      = 5 * time.Minute
+	waitMax           = 5 * time.Minute // of one request; the client continues a longer wait
+	semaphoreLimitMax = 10_000
+	nameBytesMax      = 512
+	tokenBytesMax     = 64
+	ownerBytesMax     = 256
+	metadataBytesMax  = 1_024
+)
+
+// Defaults, and what callers may set.
+const (
+	defaultTTL     = 30 * time.Second
+	defaultTimeout = 10 * time.Second
+	timeoutMin     = 100 * time.Millisecond
+	timeoutMax     = 24 * time.Hour
+)
+
+// How long a lock is trusted.
+const (
+	// margin allows for a timer that fires late.
+	margin = 40 * time.Millisecond
+	// marginDivisor allows for two clocks that are each off by 500 ppm.
+	marginDivisor = 1_000
+	// A grant with less than usableMin left is not used: it could end before the next tick sees it.
+	usableMin = 2 * tick
+	// renewalJitter is a share of the renewal interval. Locks that were acquired together don't
+	// always renew together.
+	renewalJitter = 0.1
+)
+
+// The connection.
+const (
+	// tick is how often timeouts, retries and renewals are checked.
+	tick = 100 * time.Millisecond
+	// The ticks go on for linger after the last call, so a caller's retry can use a slow connect.
+	linger    = time.Second
+	pingAfter = time.Second
+	// After this much silence, of a link or of an attempt to open one, the client tries another link too.
+	silence = 2 * time.Second
+	// A silent link or attempt is closed after patienceMin, or after the timeout if that is longer.
+	patienceMin = 10 * time.Second
+	// attemptsMax limits the open attempts to connect to one URL.
+	attemptsMax = 4
+	backoffMin  = 100 * time.Millisecond
+	backoffMax  = 5 * time.Second
+	// The service keeps a wait's position for 5 s, so a client with waits reconnects sooner.
+	backoffWaitingMax = time.Second
+	// Even for a lock that is about to expire, attempts are at least retryMin apart.
+	retryMin = 250 * time.Millisecond
+	// headStart is that of the other servers over one that drains or can't reach the locks.
+	headStart = time.Second
+	// If no server can reach the locks, the client changes servers only once per avoidInterval.
+	avoidInterval = 10 * time.Second
+	// Closing a socket withdraws its waits. So a replaced link stays open until the next one has them.
+	overlap = 2 * time.Second
+	// continueAfter is when a long wait is sent again, well before the service would end it.
+	continueAfter = 4 * time.Minute
+	// finishTime is how long Close, or a Release whose context has ended, waits for releases.
+	finishTime = 500 * time.Millisecond
+	// newTokenTime is how long a token function has to replace a token that is no longer accepted.
+	newTokenTime = 5 * time.Second
+	// So many requests of the greatest length fit into the service's frame of 1 MiB.
+	frameRequests = 64
+	// The service disconnects a client before it has sent receivedBytesMax at once.
+	receivedBytesMax = 32 << 20
+)

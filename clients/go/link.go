@@ -1,0 +1,151 @@
+package holdfast
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+
+	"github.com/coder/websocket"
+)
+
+// link is one WebSocket to one server. A closed link is never opened again.
+type link struct {
+	url    string
+	socket *websocket.Conn
+	// close makes read and write return, and does not block.
+	close context.CancelFunc
+
+	mu        sync.Mutex
+	unsent    []request
+	hasUnsent chan struct{}
+}
+
+// openLink returns once the server has responded to a ping.
+func openLink(ctx context.Context, s *settings, url string) (*link, *Error) {
+	key, err := s.key(ctx)
+	if err != nil {
+		return nil, unavailable("the token function failed: %w", err)
+	}
+	key, invalid := headerValueOf("the result of the token function", key)
+	if invalid != nil {
+		return nil, invalid
+	}
+	header := http.Header{}
+	if key != "" {
+		header.Set("Authorization", "Bearer "+key)
+	}
+	transport := &http.Transport{DialContext: (&net.Dialer{}).DialContext, TLSClientConfig: s.tls}
+	defer transport.CloseIdleConnections()
+	// A proxy's redirect, such as to a login page, must not get the key.
+	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+	socket, response, err := websocket.Dial(ctx, url, &websocket.DialOptions{
+		HTTPClient:   &http.Client{Transport: transport, CheckRedirect: stay},
+		HTTPHeader:   header,
+		Subprotocols: []string{"holdfast.v1.json"},
+	})
+	if err != nil {
+		if response != nil && response.Body != nil {
+			return nil, rejectionOf(url, response)
+		}
+		return nil, brokenError(url, err)
+	}
+	socket.SetReadLimit(receivedBytesMax)
+	l := &link{url: url, socket: socket, hasUnsent: make(chan struct{}, 1)}
+	if err := l.greet(ctx); err != nil {
+		socket.CloseNow()
+		return nil, brokenError(url, err)
+	}
+	return l, nil
+}
+
+func (l *link) greet(ctx context.Context) error {
+	if err := l.writeFrame(ctx, []request{ping}); err != nil {
+		return err
+	}
+	messages, err := l.readFrame(ctx)
+	if err == nil && (len(messages) == 0 || messages[0].Status == 0) {
+		return errors.New("it does not speak Holdfast's protocol")
+	}
+	return err
+}
+
+// send queues a request. Requests that queue up while a frame is written share the next one.
+func (l *link) send(r request) {
+	l.mu.Lock()
+	l.unsent = append(l.unsent, r)
+	l.mu.Unlock()
+	select {
+	case l.hasUnsent <- struct{}{}:
+	default:
+	}
+}
+
+// write runs until the link is closed. Its end closes the socket, and so ends the reader.
+func (l *link) write(ctx context.Context) {
+	defer l.socket.CloseNow()
+	var requests []request
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-l.hasUnsent:
+		}
+		l.mu.Lock()
+		requests, l.unsent = l.unsent, requests[:0]
+		l.mu.Unlock()
+		for frame := range slices.Chunk(requests, frameRequests) {
+			if l.writeFrame(ctx, frame) != nil {
+				return
+			}
+		}
+	}
+}
+
+func (l *link) writeFrame(ctx context.Context, requests []request) error {
+	frame, err := json.Marshal(requests)
+	if err != nil {
+		return err
+	}
+	return l.socket.Write(ctx, websocket.MessageText, frame)
+}
+
+func (l *link) readFrame(ctx context.Context) ([]*message, error) {
+	_, frame, err := l.socket.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if !bytes.HasPrefix(frame, []byte("[")) {
+		one := &message{}
+		return []*message{one}, json.Unmarshal(frame, one)
+	}
+	var messages []*message
+	if err := json.Unmarshal(frame, &messages); err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(messages, func(m *message) bool { return m == nil }), nil
+}
+
+func brokenError(url string, cause error) *Error {
+	// The client's own contexts must not make an error look like that of the caller's.
+	if errors.Is(cause, context.Canceled) || errors.Is(cause, context.DeadlineExceeded) {
+		return unavailable("no response from %s", url)
+	}
+	return unavailable("no connection to %s: %w", url, cause)
+}
+
+// rejectionOf takes only Holdfast's own response as final. Whatever a proxy says may change.
+func rejectionOf(url string, response *http.Response) *Error {
+	// The library has read the start of the body into memory.
+	body, _ := io.ReadAll(response.Body)
+	var problem message
+	if json.Unmarshal(body, &problem) == nil && problem.Type == "urn:holdfast:error:"+problem.Code {
+		return errorOf(&problem)
+	}
+	return unavailable("%s responded with status %d: that is not Holdfast's response", url, response.StatusCode)
+}

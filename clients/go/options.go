@@ -1,0 +1,279 @@
+package holdfast
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"log/slog"
+	"net/url"
+	"regexp"
+	"strings"
+	"time"
+	"unicode/utf8"
+)
+
+// Forever makes [Wait] unlimited.
+const Forever = 100 * 365 * 24 * time.Hour
+
+// An AcquireOption sets a parameter of a lock.
+type AcquireOption func(*terms) error
+
+// terms are the options of an acquire.
+type terms struct {
+	request
+	wait time.Duration
+}
+
+// TTL sets how long the service keeps the lock after the last renewal: 1 s to 24 h. The default is 30 s.
+func TTL(ttl time.Duration) AcquireOption {
+	return func(t *terms) error {
+		t.TTLMs = ttl.Milliseconds()
+		return checkRange("TTL", ttl, ttlMin, ttlMax)
+	}
+}
+
+// Wait sets how long to wait for a lock that is held. The default is 0.
+func Wait(wait time.Duration) AcquireOption {
+	return func(t *terms) error {
+		t.wait = min(wait, Forever)
+		return checkRange("Wait", t.wait, 0, Forever)
+	}
+}
+
+// Shared holds the lock together with other shared holders.
+func Shared() AcquireOption {
+	return func(t *terms) error {
+		t.Mode = "shared"
+		return nil
+	}
+}
+
+// Semaphore makes the lock a semaphore with 1 to 10,000 permits. All clients must use the same limit.
+func Semaphore(limit int) AcquireOption {
+	return func(t *terms) error {
+		t.Limit = limit
+		return checkRange("the limit of Semaphore", limit, 1, semaphoreLimitMax)
+	}
+}
+
+// Permits sets how many permits of a [Semaphore] to acquire. The default is 1.
+func Permits(permits int) AcquireOption {
+	return func(t *terms) error {
+		t.Permits = permits
+		return checkRange("Permits", permits, 1, semaphoreLimitMax)
+	}
+}
+
+// Owner sets a label for people who look at the lock, of at most 256 bytes.
+func Owner(owner string) AcquireOption {
+	return func(t *terms) error {
+		t.Owner = owner
+		return checkString("Owner", owner, ownerBytesMax)
+	}
+}
+
+// Metadata attaches a value for everybody who reads the lock: a JSON object of at most 1,024 bytes.
+func Metadata(value any) AcquireOption {
+	var text strings.Builder
+	encoder := json.NewEncoder(&text)
+	encoder.SetEscapeHTML(false)
+	err := encoder.Encode(value)
+	encoded := strings.TrimSpace(text.String())
+	return func(t *terms) error {
+		if err != nil {
+			return badRequest("Metadata can't be written as JSON: %v", err)
+		}
+		t.Metadata = json.RawMessage(encoded)
+		return checkString("Metadata as JSON", encoded, metadataBytesMax)
+	}
+}
+
+// LockDelay sets how long nobody gets the lock after it was lost: at most 5 minutes.
+func LockDelay(delay time.Duration) AcquireOption {
+	return func(t *terms) error {
+		t.LockDelayMs = delay.Milliseconds()
+		return checkRange("LockDelay", delay, 0, lockDelayMax)
+	}
+}
+
+func (t terms) with(options []AcquireOption) (terms, error) {
+	for _, option := range options {
+		if err := option(&t); err != nil {
+			return t, err
+		}
+	}
+	return t, nil
+}
+
+// resolve applies the options of one call, and checks how they combine.
+func (t terms) resolve(options []AcquireOption) (terms, error) {
+	t, err := t.with(options)
+	switch {
+	case err != nil:
+		return t, err
+	case t.Limit == 0 && t.Permits > 0:
+		return t, badRequest("Permits needs Semaphore")
+	case t.Limit == 0:
+		return t, nil
+	case t.Mode == "shared":
+		return t, badRequest("a lock is either Shared or a Semaphore")
+	case t.Permits > t.Limit:
+		return t, badRequest("Permits must be at most the limit %d, not %d", t.Limit, t.Permits)
+	}
+	t.Mode = "semaphore"
+	if t.Permits == 1 {
+		// Servers before 0.3.0 reject the field.
+		t.Permits = 0
+	}
+	return t, nil
+}
+
+// An Option configures a [Client].
+type Option func(*settings) error
+
+type settings struct {
+	urls []string // of the WebSockets
+	// key is a function even for a fixed key, so that printing a client does not show it.
+	key           func(context.Context) (string, error)
+	keyCanChange  bool
+	tls           *tls.Config
+	timeout       time.Duration
+	logger        *slog.Logger
+	defaults      terms
+	continueAfter time.Duration
+}
+
+func (s *settings) patience() time.Duration {
+	return max(s.timeout, patienceMin)
+}
+
+// WithURLs adds servers of the same service. The client uses the one that responds first, and fails
+// over to another.
+func WithURLs(urls ...string) Option {
+	return func(s *settings) error {
+		for _, given := range urls {
+			socketURL, err := socketURLOf(given)
+			if err != nil {
+				return err
+			}
+			s.urls = append(s.urls, socketURL)
+		}
+		return nil
+	}
+}
+
+// WithAPIKey sets the API key.
+func WithAPIKey(key string) Option {
+	return func(s *settings) error {
+		s.key, s.keyCanChange = func(context.Context) (string, error) { return key, nil }, false
+		if _, err := headerValueOf("the API key", key); err != nil {
+			return err
+		}
+		return nil
+	}
+}
+
+// WithTokenFunc sets a function that returns the current access token. The client calls it for each
+// attempt to connect, also concurrently, so it should cache its token. It must return when its
+// context ends.
+func WithTokenFunc(token func(context.Context) (string, error)) Option {
+	return func(s *settings) error {
+		if token == nil {
+			return badRequest("the token function is nil")
+		}
+		s.key, s.keyCanChange = token, true
+		return nil
+	}
+}
+
+// WithTLSConfig configures TLS, for example with the RootCAs of a private authority.
+func WithTLSConfig(config *tls.Config) Option {
+	return func(s *settings) error {
+		if s.tls = config.Clone(); s.tls != nil {
+			// A WebSocket needs HTTP/1.1.
+			s.tls.NextProtos = nil
+		}
+		return nil
+	}
+}
+
+// WithTimeout sets how long a call may take beyond its [Wait]. The default is 10 s.
+func WithTimeout(timeout time.Duration) Option {
+	return func(s *settings) error {
+		s.timeout = timeout
+		return checkRange("the timeout", timeout, timeoutMin, timeoutMax)
+	}
+}
+
+// WithLogger sets where reconnects and failed background releases are logged. The default is [slog.Default].
+func WithLogger(logger *slog.Logger) Option {
+	return func(s *settings) error {
+		if logger == nil {
+			return badRequest("the logger is nil")
+		}
+		s.logger = logger
+		return nil
+	}
+}
+
+// WithDefaults sets options for all locks of the client, such as [TTL] and [Owner].
+func WithDefaults(options ...AcquireOption) Option {
+	return func(s *settings) (err error) {
+		s.defaults, err = s.defaults.with(options)
+		return err
+	}
+}
+
+// secretsOfURL matches what no message may show.
+var secretsOfURL = regexp.MustCompile(`(?s)^.*@|\?.*`)
+
+func socketURLOf(given string) (string, error) {
+	parsed, err := url.Parse(given)
+	if err == nil && parsed.User != nil {
+		return "", badRequest("the URL must not have credentials (user name, password): use WithAPIKey")
+	}
+	if err == nil && parsed.Hostname() != "" && !strings.Contains(parsed.Host, ",") && parsed.RawQuery == "" {
+		schemes := map[string]string{"http": "ws", "https": "wss", "ws": "ws", "wss": "wss"}
+		if scheme := schemes[parsed.Scheme]; scheme != "" {
+			prefix := strings.TrimSuffix(strings.TrimRight(parsed.EscapedPath(), "/"), "/v1/ws")
+			return scheme + "://" + parsed.Host + prefix + "/v1/ws", nil
+		}
+	}
+	shown := secretsOfURL.ReplaceAllString(given, "...")
+	return "", badRequest("the URL must be like http://127.0.0.1:7420, not %q", shown)
+}
+
+func headerValueOf(what, key string) (string, *Error) {
+	// A key that was read from a file ends with a line break.
+	key = strings.TrimSpace(key)
+	if strings.ContainsFunc(key, func(r rune) bool { return r < ' ' || r > '~' }) {
+		return "", badRequest("%s can't be sent in a header: it must be printable ASCII", what)
+	}
+	return key, nil
+}
+
+func checkRange[T int | time.Duration](what string, value, least, most T) error {
+	if value < least || value > most {
+		return badRequest("%s must be from %v to %v, not %v", what, least, most, value)
+	}
+	return nil
+}
+
+// checkString does not show the value, which may be a secret.
+func checkString(what, value string, bytesMax int) error {
+	if len(value) > bytesMax {
+		return badRequest("%s must have at most %d bytes, but has %d", what, bytesMax, len(value))
+	}
+	// JSON would replace the invalid bytes, and two different names would become one.
+	if !utf8.ValidString(value) {
+		return badRequest("%s is not valid UTF-8", what)
+	}
+	return nil
+}
+
+func checkName(name string) error {
+	if name == "" {
+		return badRequest("the name of a lock is empty")
+	}
+	return checkString("the name of a lock", name, nameBytesMax)
+}

@@ -1,0 +1,105 @@
+package holdfast
+
+import (
+	"encoding/json"
+	"time"
+)
+
+// request is a request of the protocol holdfast.v1.json.
+type request struct {
+	ID           uint64          `json:"id"`
+	Op           string          `json:"op"`
+	Name         string          `json:"name,omitempty"`
+	LockToken    string          `json:"lockToken,omitempty"`
+	FencingToken uint64          `json:"fencingToken,omitempty"`
+	TTLMs        int64           `json:"ttlMs,omitempty"`
+	WaitMs       int64           `json:"waitMs,omitempty"`
+	LockDelayMs  int64           `json:"lockDelayMs,omitempty"`
+	Mode         string          `json:"mode,omitempty"`
+	Limit        int             `json:"limit,omitempty"`
+	Permits      int             `json:"permits,omitempty"`
+	Owner        string          `json:"owner,omitempty"`
+	Metadata     json.RawMessage `json:"metadata,omitempty"`
+}
+
+// ping has an id that no call has. The id null of a message also reads as 0.
+var ping = request{ID: 1, Op: "ping"}
+
+// message is a response, an event or a problem document.
+type message struct {
+	ID     uint64 `json:"id"`
+	Status int    `json:"status"`
+	Event  string `json:"event"`
+	Name   string `json:"name"`
+
+	LockToken    string `json:"lockToken"`
+	FencingToken uint64 `json:"fencingToken"`
+	TTLMs        int64  `json:"ttlMs"`
+	WaitedMs     int64  `json:"waitedMs"`
+	ExpiresInMs  int64  `json:"expiresInMs"`
+	Reason       string `json:"reason"`
+	Current      bool   `json:"current"`
+
+	Held        bool            `json:"held"`
+	Mode        string          `json:"mode"`
+	Limit       int             `json:"limit"`
+	Holders     []holderMessage `json:"holders"`
+	QueueLength int             `json:"queueLength"`
+	Revision    uint64          `json:"revision"`
+
+	Type          string                             `json:"type"`
+	Code          string                             `json:"code"`
+	Detail        string                             `json:"detail"`
+	Errors        []struct{ Pointer, Detail string } `json:"errors"`
+	Retryable     bool                               `json:"retryable"`
+	RetryAfterMs  int64                              `json:"retryAfterMs"`
+	DelayEndsInMs int64                              `json:"delayEndsInMs"`
+	Holder        *holderMessage                     `json:"holder"`
+	RequestID     string                             `json:"requestId"`
+}
+
+type holderMessage struct {
+	Owner        string          `json:"owner"`
+	FencingToken uint64          `json:"fencingToken"`
+	Mode         string          `json:"mode"`
+	Permits      int             `json:"permits"`
+	ExpiresInMs  int64           `json:"expiresInMs"`
+	Metadata     json.RawMessage `json:"metadata"`
+}
+
+// Holder is a claim on a lock, as others see it.
+type Holder struct {
+	Owner        string
+	FencingToken uint64
+	Mode         string // "exclusive", "shared" or "semaphore"
+	Permits      int
+	ExpiresIn    time.Duration // unless the claim is renewed
+	Metadata     json.RawMessage
+}
+
+// State is the state of a lock at one moment.
+type State struct {
+	Name        string
+	Held        bool
+	Mode        string // empty while the lock is free
+	Limit       int    // of a semaphore
+	Holders     []Holder
+	QueueLength int
+	Revision    uint64
+}
+
+func (h holderMessage) holder() Holder {
+	return Holder{h.Owner, h.FencingToken, h.Mode, max(1, h.Permits), millis(h.ExpiresInMs), h.Metadata}
+}
+
+func (m *message) state() State {
+	holders := make([]Holder, len(m.Holders))
+	for i, h := range m.Holders {
+		holders[i] = h.holder()
+	}
+	return State{m.Name, m.Held, m.Mode, m.Limit, holders, m.QueueLength, m.Revision}
+}
+
+func millis(ms int64) time.Duration {
+	return time.Duration(ms) * time.Millisecond
+}

@@ -1,0 +1,370 @@
+"""The open calls of a client, and its link to a server. Everything here runs on the runtime's thread.
+
+A new link sends all open calls again, in order and with the same tokens, so nothing takes effect twice.
+
+    idle -> dialing -> linked -> dialing                    the link broke
+               |         `-----> linked and dialing         the server is silent, drains or is cut off
+               `-> idle, and every open call fails          every server rejects the client
+    any -> closing: only releases go on -> closed
+"""
+
+from __future__ import annotations
+
+import asyncio
+import copy
+import itertools
+import logging
+import math
+import time
+from collections.abc import Callable
+from functools import partial
+from typing import Protocol
+
+from . import _limits as limits
+from ._dialer import Dialer, Settings, backoff
+from ._errors import ClosedError, HoldfastError, UnavailableError, error_of, unavailable_error
+from ._link import PING, Link
+from ._runtime import Runtime, now, settle
+from ._values import Message
+
+log = logging.getLogger("holdfast")
+
+Outcome = Message | HoldfastError
+
+
+class Call:
+    """One request, with its retries. `done` gets the final response, or why there is none."""
+
+    id = 0
+    done: Callable[[Outcome], None] | None = None
+    # When the request was last sent, and how far the wall clock was ahead of `now()` then.
+    sent_at = 0.0
+    wall_offset = 0.0
+    # If it was sent more than once, an earlier copy may have taken effect.
+    sends = 0
+    retries = 0
+    resend_at = math.inf
+    # The last response that caused a retry.
+    rejection: HoldfastError | None = None
+
+    def __init__(self, request: Message, give_up_at: float, wait_until: float = 0.0) -> None:
+        self.request = request
+        self.op: str = request["op"]
+        self.give_up_at = give_up_at
+        self.wait_until = wait_until
+
+
+class Listener(Protocol):
+    def linked(self) -> None: ...
+
+    def event(self, message: Message) -> None:
+        """Gets the messages that belong to no call."""
+
+    def tick(self) -> float:
+        """Returns the seconds until the first held lock ends, or infinity."""
+
+
+class Connection:
+    def __init__(self, runtime: Runtime, settings: Settings, listener: Listener) -> None:
+        self.runtime = runtime
+        self.timeout = settings.timeout
+        self.is_closing = False
+        self._settings = settings
+        self._listener = listener
+        self._dialer = Dialer(settings, self._pause_max, self._report)
+        self._dialing: asyncio.Task[None] | None = None
+        self._link: Link | None = None
+        self._linked_at = 0.0
+        self._replaced: set[Link] = set()
+        self._open: dict[int, Call] = {}
+        self._ids = itertools.count(1)
+        # Why no server can be reached. None while a link works.
+        self._trouble: HoldfastError | None = None
+        # Seconds without a message. A pause of this process does not count.
+        self._quiet = 0.0
+        self._avoided_at = -math.inf
+        self._is_leaving = False
+        self._ticker: asyncio.TimerHandle | None = None
+        self._idle_at = 0.0
+        self._lock_time_left = math.inf
+        self._is_retired = False
+        self._is_closed = False
+
+    # ---- calls
+
+    def submit(self, call: Call, pause: float = 0.0) -> None:
+        if self._is_closed or (self.is_closing and call.op != "release"):
+            if call.done is not None:
+                call.done(ClosedError())
+            return
+        if pause > 0:
+            self._register(call)
+            call.resend_at = now() + pause
+        else:
+            self.send(call)
+        self._wake()
+
+    async def ask(self, call: Call, pause: float = 0.0) -> Message:
+        """Returns the final response, which may have an error code."""
+        future: asyncio.Future[Outcome] = self.runtime.loop.create_future()
+        call.done = partial(settle, future)
+        self.submit(call, pause)
+        try:
+            outcome = await future
+        finally:
+            self.forget(call)
+        if isinstance(outcome, HoldfastError):
+            raise outcome
+        return outcome
+
+    def forget(self, call: Call) -> None:
+        self._open.pop(call.id, None)
+
+    def abandon(self, name: str, token: str, ttl: float) -> None:
+        """Ends any claim or wait of the token in the background, for as long as a claim could last."""
+        request = {"op": "release", "name": name, "lockToken": token}
+        self.submit(Call(request, now() + max(self.timeout, ttl)))
+
+    def notify(self, request: Message) -> None:
+        """Sends a request that concerns only the current socket, and ignores the response."""
+        if self._link is not None:
+            self._link.send({"id": next(self._ids), **request})
+
+    def send(self, call: Call) -> None:
+        """Each copy gets a new id, so a response is never taken for that of a later copy."""
+        self._register(call)
+        if self._link is None:
+            self._dial()
+            return
+        # In this order, a pause between the two readings can only shorten a lock.
+        wall = time.time()
+        call.sent_at = now()
+        call.wall_offset = wall - call.sent_at
+        call.sends += 1
+        request = {"id": call.id, **call.request}
+        wait = min(call.wait_until - call.sent_at, limits.WAIT_MAX)
+        if wait > 0:
+            request["waitMs"] = math.ceil(wait * 1000)
+        if wait > limits.CONTINUE_AFTER:
+            call.resend_at = call.sent_at + limits.CONTINUE_AFTER
+        self._link.send(request)
+
+    def timeout_of(self, call: Call) -> HoldfastError:
+        """Explains why the call has no result."""
+        trouble, rejection = self._trouble, call.rejection
+        message = str(trouble or "No response came in time")
+        if rejection is None:
+            return unavailable_error(message, trouble)
+        error = unavailable_error(f"{message}; the last response was {rejection}", trouble or rejection)
+        error.request_id = rejection.request_id
+        return error
+
+    def _register(self, call: Call) -> None:
+        self.forget(call)
+        call.id = next(self._ids)
+        call.resend_at = math.inf
+        self._open[call.id] = call
+
+    def _finish(self, call: Call, outcome: Outcome) -> None:
+        if self._open.pop(call.id, None) is None:
+            return
+        if call.done is not None:
+            call.done(outcome)
+        elif isinstance(outcome, HoldfastError):
+            log.warning("The lock %r may stay held until its TTL ends: %s", call.request["name"], outcome)
+
+    def _received(self, link: Link, message: Message) -> None:
+        if link is not self._link:
+            return
+        if self._quiet >= limits.SILENCE and not self._is_leaving:
+            self._stop_dialing()
+        self._quiet = 0.0
+        self._trouble = None
+        if message.get("id") is None:
+            # A grant that came before this event reaches its acquire first.
+            self.runtime.loop.call_soon(self._listener.event, message)
+            return
+        call = self._open.get(message["id"])
+        if call is None:
+            return
+        code = message.get("code")
+        if code is None and self._dialing is None:
+            self._dialer.tries = 0
+        # A wait is in the queue, or a watch is in place. A later watch of the name may have replaced it.
+        if "event" in message or (call.op == "watch" and code in (None, "cancelled")):
+            call.retries = 0
+            call.rejection = None
+        elif code is None or not self._retry(call, message, link):
+            self._finish(call, message)
+
+    def _retry(self, call: Call, response: Message, link: Link) -> bool:
+        """Schedules another copy if the error concerns the server and not the call."""
+        code = response["code"]
+        # A wait is `cancelled` when a late copy from an earlier link replaces it.
+        if response["status"] <= 502 and code not in ("rate_limited", "cancelled"):
+            return False
+        error = error_of(response)
+        left = call.give_up_at - now()
+        longest = limits.BACKOFF_WAITING_MAX if call.wait_until else limits.BACKOFF_MAX
+        pause = error.retry_after / 2 + min(left / 3, longest, backoff(call.retries))
+        if pause + limits.TICK >= left:
+            return False
+        log.debug("Retrying %s of %r after %s", call.op, call.request["name"], error)
+        call.rejection = error
+        call.retries += 1
+        call.resend_at = now() + pause
+        is_cut_off = code in ("shard_unavailable", "outcome_unknown") and len(self._settings.urls) > 1
+        if code == "draining" or (is_cut_off and now() - self._avoided_at > limits.AVOID_INTERVAL):
+            self._avoided_at = now()
+            self._is_leaving = True
+            self._dial(link.url if len(self._settings.urls) > 1 else "")
+        return True
+
+    # ---- the link
+
+    def _dial(self, avoided: str = "") -> None:
+        if self._dialing is None:
+            self._dialing = self.runtime.loop.create_task(self._connect(avoided))
+
+    def _stop_dialing(self) -> None:
+        if self._dialing is not None:
+            self._dialing.cancel()
+        self._dialing = None
+        self._is_leaving = False
+
+    async def _connect(self, avoided: str) -> None:
+        try:
+            link = await self._dialer.find(avoided)
+        except HoldfastError as error:
+            self._dialing = None
+            self._hang_up()
+            for call in list(self._open.values()):
+                # Callers raise it on different threads, so each gets its own.
+                self._finish(call, copy.copy(error))
+            return
+        if self._link is not None:
+            self._replaced.add(self._link)
+            self.runtime.loop.call_later(limits.OVERLAP, self._close_replaced, self._link)
+        self._dialing = self._trouble = None
+        self._is_leaving = False
+        self._link, self._linked_at, self._quiet = link, now(), 0.0
+        link.start(self._received, self._disconnected)
+        for call in list(self._open.values()):
+            self.send(call)
+        self._listener.linked()
+
+    def _close_replaced(self, link: Link) -> None:
+        self._replaced.discard(link)
+        link.close()
+
+    def _disconnected(self, link: Link, error: HoldfastError) -> None:
+        if link is not self._link:
+            return
+        self._link = None
+        # A link that only carried waits may have worked for hours without a final response.
+        if self._dialing is None:
+            has_worked = now() - self._linked_at > limits.BACKOFF_MAX
+            self._dialer.tries = 1 if has_worked else max(1, self._dialer.tries)
+        if self._ticker is not None:
+            self._report(error)
+            self._dial()
+
+    def _hang_up(self) -> None:
+        self._stop_dialing()
+        self._dialer.tries = 0
+        for link in (self._link, *self._replaced):
+            if link is not None:
+                link.close()
+        self._link = None
+
+    def _report(self, error: HoldfastError) -> None:
+        log.log(logging.DEBUG if self._trouble else logging.WARNING, "Reconnecting: %s", error)
+        self._trouble = error
+
+    def _pause_max(self) -> float:
+        """A lock is lost if its renewal is late, so the pauses between attempts shrink with its time."""
+        is_waiting = any(call.wait_until for call in self._open.values())
+        longest = limits.BACKOFF_WAITING_MAX if is_waiting else limits.BACKOFF_MAX
+        return max(limits.RETRY_MIN, min(longest, self._lock_time_left / 3))
+
+    def _check_link(self, link: Link, elapsed: float) -> None:
+        """A silent server may only be slow, so its link stays until there is a new one."""
+        before, self._quiet = self._quiet, self._quiet + elapsed
+        if before < limits.PING_AFTER <= self._quiet:
+            link.send(PING)
+        if self._quiet < limits.SILENCE:
+            return
+        error = UnavailableError(f"No response from {link.url}")
+        if self._quiet > limits.SILENCE + self._settings.patience:
+            link.close()
+            self._disconnected(link, error)
+        elif self._dialing is None:
+            self._report(error)
+            self._dial()
+
+    # ---- ticks, which run while there is something to do
+
+    def _wake(self) -> None:
+        if self._ticker is None:
+            self.runtime.release_checks.add(self._has_releases)
+            self._idle_at = now() + limits.LINGER
+            self._tick_after(limits.TICK)
+
+    def _tick_after(self, delay: float) -> None:
+        self._ticker = self.runtime.loop.call_later(delay, self._tick, delay)
+
+    def _tick(self, elapsed: float) -> None:
+        self._lock_time_left = self._listener.tick()
+        moment = now()
+        for call in list(self._open.values()):
+            if moment >= call.give_up_at:
+                self._finish(call, self.timeout_of(call))
+            elif moment >= call.resend_at:
+                self.send(call)
+        if self._open or self._lock_time_left < math.inf:
+            self._idle_at = moment + limits.LINGER
+            if self._link is not None:
+                self._check_link(self._link, elapsed)
+        elif moment >= self._idle_at or self._is_retired:
+            self._rest()
+            return
+        self._tick_after(max(0.0, min(limits.TICK, self._lock_time_left - (now() - moment))))
+
+    def _rest(self) -> None:
+        if self._ticker is not None:
+            self._ticker.cancel()
+        self._ticker = None
+        self.runtime.release_checks.discard(self._has_releases)
+        self._stop_dialing()
+        if self._link is None or self._is_retired:
+            self._hang_up()
+
+    def _has_releases(self) -> bool:
+        return any(call.op == "release" for call in self._open.values())
+
+    # ---- the end
+
+    def retire(self) -> None:
+        """Nobody refers to the client any more. The link closes when its locks and calls are over."""
+        self._is_retired = True
+        if self._ticker is None:
+            self._hang_up()
+
+    def begin_closing(self) -> None:
+        self.is_closing = True
+        for call in list(self._open.values()):
+            if call.op != "release":
+                self._finish(call, ClosedError())
+
+    async def close(self) -> None:
+        """Closes when the releases have their responses, or after a short time."""
+        give_up_at = now() + limits.FINISH
+        while True:
+            # Acquires that have just failed need a turn of the loop to queue their releases.
+            await asyncio.sleep(0.001)
+            if not self._open or now() >= give_up_at:
+                break
+        self._is_closed = self._is_retired = True
+        self._rest()
+        for call in list(self._open.values()):
+            self._finish(call, ClosedError())

@@ -1,0 +1,107 @@
+"""The errors of the client. Only the message is a required argument, so that they can be pickled."""
+
+from __future__ import annotations
+
+from ._values import Holder, Message, holder_of
+
+
+class HoldfastError(Exception):
+    """The base class of all errors of this client."""
+
+    code: str = "internal"
+    """The service's code, such as `forbidden`, or the client's: `lock_lost`, `unavailable`, `closed`."""
+    retryable: bool = False
+    """Whether the same call may succeed later."""
+    retry_after: float = 0.0
+    """Seconds after which another try makes sense. 0 if the service gave no advice."""
+    request_id: str = ""
+    """If the service itself failed: the id of the request in its log."""
+
+
+class BadRequestError(HoldfastError, ValueError):
+    """An argument is invalid."""
+
+    code = "bad_request"
+
+
+class LockHeldError(HoldfastError):
+    """Another client holds the lock."""
+
+    code = "lock_held"
+    retryable = True
+    name: str = ""
+    holder: Holder | None = None
+    """The oldest holder. None during a lock delay."""
+    queue_length: int = 0
+
+
+class WaitTimeoutError(LockHeldError):
+    """The lock did not become free within `wait`."""
+
+    code = "wait_timeout"
+
+
+class LockLostError(HoldfastError):
+    """The lock can't be trusted any more. If renewals failed, `__cause__` says why."""
+
+    code = "lock_lost"
+    name: str = ""
+    reason: str = ""
+    """`expired`, `forced`, `not_held`, `closed`, `forked`, `released` or `detached`."""
+
+
+class UnavailableError(HoldfastError):
+    """No server responded in time."""
+
+    code = "unavailable"
+    retryable = True
+
+
+class ClosedError(HoldfastError):
+    """The client was closed."""
+
+    code = "closed"
+
+    def __init__(self, message: str = "The client was closed") -> None:
+        super().__init__(message)
+
+
+def lost_error(name: str, reason: str, cause: BaseException | None = None) -> LockLostError:
+    error = LockLostError(f"The lock {name!r} is not held any more: {reason.replace('_', ' ')}")
+    error.name = name
+    error.reason = reason
+    error.__cause__ = cause
+    return error
+
+
+def unavailable_error(message: str, cause: BaseException | None) -> UnavailableError:
+    error = UnavailableError(message)
+    error.__cause__ = cause
+    return error
+
+
+def held_error(response: Message, name: str, has_waited: bool) -> LockHeldError:
+    holder = holder_of(response["holder"]) if "holder" in response else None
+    state = f"held by {holder.owner!r}" if holder and holder.owner else "held"
+    if holder is None and "delayEndsInMs" in response:
+        state = f"delayed for {response['delayEndsInMs']} ms"
+    message = f"The lock {name!r} is {state}"
+    error = WaitTimeoutError(f"{message}, and the wait is over") if has_waited else LockHeldError(message)
+    error.name = name
+    error.holder = holder
+    error.queue_length = response.get("queueLength", 0)
+    error.retry_after = response.get("retryAfterMs", 0) / 1000
+    return error
+
+
+def error_of(response: Message) -> HoldfastError:
+    """Converts a response that has a code, or a problem document, to an error."""
+    code = response["code"]
+    problems = "; ".join(f"{one['pointer']} {one['detail']}" for one in response.get("errors", ()))
+    message = ": ".join(part for part in (code, response.get("detail"), problems) if part)
+    error = BadRequestError(message) if code == "bad_request" else HoldfastError(message)
+    error.code = code
+    error.retryable = response.get("retryable", False)
+    error.retry_after = response.get("retryAfterMs", 0) / 1000
+    error.request_id = response.get("requestId", "")
+    return error

@@ -1,0 +1,71 @@
+"""Every bound and duration of the client. Durations are seconds."""
+
+from typing import Final
+
+# ---- what the service accepts
+
+TTL_MIN: Final = 1
+TTL_MAX: Final = 86_400
+LOCK_DELAY_MAX: Final = 300
+# Of one request. The client continues a longer wait.
+WAIT_MAX: Final = 300
+SEMAPHORE_LIMIT_MAX: Final = 10_000
+FENCING_TOKEN_MAX: Final = 2**53 - 1
+NAME_BYTES_MAX: Final = 512
+TOKEN_BYTES_MAX: Final = 64
+OWNER_BYTES_MAX: Final = 256
+METADATA_BYTES_MAX: Final = 1_024
+
+# ---- defaults, and what callers may set
+
+TTL: Final = 30
+TIMEOUT: Final = 10
+TIMEOUT_MIN: Final = 0.1
+TIMEOUT_MAX: Final = 86_400
+
+# ---- how long a lock is trusted
+
+# Allows for a timer that fires late.
+MARGIN: Final = 0.04
+# Allows for two clocks that are each off by 500 ppm.
+MARGIN_RATE: Final = 0.001
+# A grant with less time left is not used: it could end before the next tick sees it.
+USABLE_MIN: Final = 0.2
+# Share of the renewal interval. Locks that were acquired together don't always renew together.
+RENEWAL_JITTER: Final = 0.1
+
+# ---- the connection
+
+# How often timeouts, retries and renewals are checked.
+TICK: Final = 0.1
+# The ticks go on for this long after the last call, so a caller's retry can use a slow connect.
+LINGER: Final = 1.0
+PING_AFTER: Final = 1.0
+# After this much silence, of a link or of an attempt to open one, the client tries another link too.
+SILENCE: Final = 2.0
+# A silent link or attempt is closed after this time, or after `timeout` if that is longer.
+PATIENCE: Final = 10.0
+# Open attempts to connect to one URL.
+ATTEMPTS_MAX: Final = 4
+BACKOFF: Final = 0.1
+BACKOFF_MAX: Final = 5.0
+# The service keeps a wait's position for 5 s, so a client with waits reconnects sooner.
+BACKOFF_WAITING_MAX: Final = 1.0
+# Even for a lock that is about to expire, attempts are at least this far apart.
+RETRY_MIN: Final = 0.25
+# The head start of the other servers over one that drains or can't reach the locks.
+AVOID: Final = 1.0
+# If no server can reach the locks, the client changes servers only this often.
+AVOID_INTERVAL: Final = 10.0
+# Closing a socket withdraws its waits. So a replaced link stays open until the next one has them.
+OVERLAP: Final = 2.0
+# When a long wait is sent again, well before the service would end it.
+CONTINUE_AFTER: Final = 240.0
+# How long a closing client, or an exiting interpreter, tries to send its last releases.
+FINISH: Final = 0.5
+# How long an `api_key` function has to replace a token that the service no longer accepts.
+NEW_KEY: Final = 5.0
+# So many requests of the greatest length fit into the service's frame of 1 MiB.
+FRAME_REQUESTS: Final = 64
+# The service disconnects a client before it has sent that much at once.
+RECEIVED_BYTES_MAX: Final = 32 * 1024 * 1024

@@ -1,0 +1,123 @@
+"""One WebSocket to one server. A closed link is never opened again."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import logging
+import ssl
+from collections.abc import Callable
+from contextlib import suppress
+
+from websockets.asyncio.client import ClientConnection, connect
+from websockets.exceptions import ConnectionClosed, InvalidStatus
+from websockets.typing import Subprotocol
+
+from . import _limits as limits
+from ._errors import HoldfastError, UnavailableError, error_of, unavailable_error
+from ._values import Message
+
+# The ids of calls begin at 1.
+PING: Message = {"id": 0, "op": "ping"}
+
+_encode = json.JSONEncoder(separators=(",", ":")).encode
+# At the level DEBUG the library logs headers and frames, which have keys and lock tokens.
+_library_log = logging.getLogger("holdfast.websockets")
+_library_log.setLevel(logging.WARNING)
+
+
+class _ConnectWithoutRedirects(connect):
+    def process_redirect(self, exc: Exception) -> Exception:
+        """A proxy's redirect, such as to a login page, must not get the key."""
+        return exc
+
+
+class Link:
+    def __init__(self, url: str, socket: ClientConnection) -> None:
+        self.url = url
+        self._socket = socket
+        self._unsent: list[Message] = []
+        self._has_unsent = asyncio.Event()
+        self._tasks: list[asyncio.Task[None]] = []
+
+    @classmethod
+    async def open(cls, url: str, key: str, tls: ssl.SSLContext | None) -> Link:
+        """Returns once the server has responded to a ping. Raises only `HoldfastError`."""
+        link = None
+        try:
+            socket = await _ConnectWithoutRedirects(
+                url,
+                subprotocols=[Subprotocol("holdfast.v1.json")],
+                additional_headers={"Authorization": f"Bearer {key}"} if key else None,
+                ssl=tls if url.startswith("wss:") else None,
+                proxy=None,
+                compression=None,
+                open_timeout=None,
+                ping_interval=None,
+                max_size=limits.RECEIVED_BYTES_MAX,
+                logger=_library_log,
+            )
+            link = cls(url, socket)
+            await socket.send(_encode(PING))
+            if "status" not in json.loads(await socket.recv()):
+                raise ValueError("it does not speak Holdfast's protocol")
+        except InvalidStatus as error:
+            raise _rejection_of(url, error.response.status_code, error.response.body) from None
+        except BaseException as error:
+            if link is not None:
+                link.close()
+            if isinstance(error, Exception):
+                raise _broken(url, error) from error
+            raise
+        return link
+
+    def start(
+        self, received: Callable[[Link, Message], None], closed: Callable[[Link, HoldfastError], None]
+    ) -> None:
+        self._tasks = [asyncio.create_task(self._read(received, closed)), asyncio.create_task(self._write())]
+
+    def send(self, request: Message) -> None:
+        """The requests of one turn of the loop share frames."""
+        self._unsent.append(request)
+        self._has_unsent.set()
+
+    def close(self) -> None:
+        for task in self._tasks:
+            task.cancel()
+        # A closing handshake would wait for a server that may be gone.
+        self._socket.transport.abort()
+
+    async def _read(
+        self, received: Callable[[Link, Message], None], closed: Callable[[Link, HoldfastError], None]
+    ) -> None:
+        try:
+            while True:
+                frame = json.loads(await self._socket.recv())
+                for message in frame if isinstance(frame, list) else (frame,):
+                    received(self, message)
+        except Exception as error:
+            self.close()
+            closed(self, _broken(self.url, error))
+
+    async def _write(self) -> None:
+        # The reader reports the end of the socket.
+        with suppress(ConnectionClosed):
+            while True:
+                await self._has_unsent.wait()
+                self._has_unsent.clear()
+                requests, self._unsent = self._unsent, []
+                for at in range(0, len(requests), limits.FRAME_REQUESTS):
+                    await self._socket.send(_encode(requests[at : at + limits.FRAME_REQUESTS]))
+
+
+def _broken(url: str, cause: Exception) -> HoldfastError:
+    return unavailable_error(f"No connection to {url}: {str(cause) or type(cause).__name__}", cause)
+
+
+def _rejection_of(url: str, status: int, body: bytes | bytearray | None) -> HoldfastError:
+    """Only Holdfast's own response can be final. Whatever a proxy says may change."""
+    with suppress(ValueError, TypeError, KeyError):
+        problem = json.loads(body or b"")
+        if problem["type"] == f"urn:holdfast:error:{problem['code']}":
+            return error_of(problem)
+    return UnavailableError(f"{url} responded with status {status}: that is not Holdfast's response")

@@ -1,0 +1,169 @@
+"""Checks what callers pass. Requests share frames, so one that can't be encoded must never be sent."""
+
+from __future__ import annotations
+
+import json
+import math
+import re
+from collections.abc import Iterable, Mapping
+from datetime import timedelta
+from typing import Any, NamedTuple, TypedDict
+from urllib.parse import urlsplit
+
+from . import _limits as limits
+from ._errors import BadRequestError
+from ._values import Message
+
+Seconds = float | timedelta
+
+
+class LockOptions(TypedDict, total=False):
+    """The keyword arguments of all calls that acquire a lock."""
+
+    ttl: Seconds
+    """How long the service keeps the lock after the last renewal: 1 to 86,400. Default: the client's."""
+    wait: Seconds
+    """How long to wait for the lock. `math.inf` is allowed. Default 0."""
+    shared: bool
+    """Hold the lock together with other shared holders."""
+    limit: int
+    """Makes the lock a semaphore with that many permits: 1 to 10,000."""
+    permits: int
+    """How many permits of the semaphore to acquire. Default 1."""
+    owner: str
+    """A label for people, at most 256 bytes. Default: the client's."""
+    metadata: Mapping[str, Any]
+    """Visible to everybody who reads the lock: at most 1,024 bytes as JSON."""
+    lock_delay: Seconds
+    """How long nobody gets the lock after it was lost: 0 to 300."""
+
+
+class Terms(NamedTuple):
+    """The checked options of an acquire."""
+
+    fields: Message
+    wait: float
+
+
+def terms_of(defaults: Message, options: LockOptions) -> Terms:
+    fields = dict(defaults)
+    for option in options.keys() - LockOptions.__optional_keys__:
+        known = ", ".join(LockOptions.__annotations__)
+        raise TypeError(f"unknown option {option!r}; the options are {known}")
+    if "ttl" in options:
+        fields["ttlMs"] = round(seconds_of("ttl", options["ttl"], limits.TTL_MIN, limits.TTL_MAX) * 1000)
+    if "lock_delay" in options:
+        delay = seconds_of("lock_delay", options["lock_delay"], 0, limits.LOCK_DELAY_MAX)
+        fields["lockDelayMs"] = round(delay * 1000)
+    if "owner" in options:
+        fields["owner"] = string_of("owner", options["owner"], limits.OWNER_BYTES_MAX)
+    if "metadata" in options:
+        fields["metadata"] = _metadata_of(options["metadata"])
+    fields.update(_mode_of(options))
+    return Terms(fields, seconds_of("wait", options.get("wait", 0), 0, math.inf))
+
+
+def _mode_of(options: LockOptions) -> Message:
+    shared = options.get("shared", False)
+    if not isinstance(shared, bool):
+        raise _wrong("shared", "True or False", shared)
+    if "limit" not in options:
+        if "permits" in options:
+            raise BadRequestError("permits needs the limit of the semaphore")
+        return {"mode": "shared"} if shared else {}
+    if shared:
+        raise BadRequestError("a lock is either shared or a semaphore with a limit")
+    limit = integer_of("limit", options["limit"], limits.SEMAPHORE_LIMIT_MAX)
+    permits = integer_of("permits", options.get("permits", 1), limit)
+    # Servers before 0.3.0 reject the field.
+    return {"mode": "semaphore", "limit": limit} | ({} if permits == 1 else {"permits": permits})
+
+
+def _metadata_of(metadata: object) -> Any:
+    """Returns a copy, because another thread encodes it later."""
+    if not isinstance(metadata, Mapping):
+        raise _wrong("metadata", "a mapping", metadata)
+    try:
+        text = json.dumps(dict(metadata), allow_nan=False, ensure_ascii=False, separators=(",", ":"))
+    except (TypeError, ValueError, RecursionError) as error:
+        raise BadRequestError(f"metadata can't be written as JSON: {error}") from error
+    return json.loads(string_of("metadata as JSON", text, limits.METADATA_BYTES_MAX))
+
+
+def seconds_of(option: str, value: object, least: float, most: float) -> float:
+    seconds = value.total_seconds() if isinstance(value, timedelta) else value
+    if isinstance(seconds, bool) or not isinstance(seconds, int | float) or not least <= seconds <= most:
+        raise _wrong(option, f"a number of seconds from {least} to {most}", value)
+    return seconds
+
+
+def integer_of(option: str, value: object, most: int) -> int:
+    if isinstance(value, bool) or not isinstance(value, int) or not 1 <= value <= most:
+        raise _wrong(option, f"an integer from 1 to {most}", value)
+    return value
+
+
+def string_of(option: str, value: object, bytes_max: int) -> str:
+    """The messages don't show the value, which may be a secret."""
+    if not isinstance(value, str):
+        raise BadRequestError(f"{option} must be a string, not of type {type(value).__name__}")
+    try:
+        size = len(value.encode())
+    except UnicodeEncodeError:
+        raise BadRequestError(f"{option} has a surrogate, which UTF-8 can't encode") from None
+    if size > bytes_max:
+        raise BadRequestError(f"{option} must have at most {bytes_max} bytes, but has {size}")
+    return value
+
+
+def name_of(name: object) -> str:
+    return string_of("the name of a lock", name, limits.NAME_BYTES_MAX)
+
+
+def names_of(names: Iterable[str]) -> list[str]:
+    if isinstance(names, str) or not isinstance(names, Iterable):
+        raise _wrong("names", "a list of strings", names)
+    checked = [name_of(name) for name in names]
+    if len(set(checked)) < len(checked):
+        raise BadRequestError("a lock was named twice")
+    return checked
+
+
+def urls_of(given: object) -> list[str]:
+    """Returns the URLs of the WebSockets."""
+    several = given if isinstance(given, Iterable) and not isinstance(given, str | bytes) else [given]
+    urls = [_url_of(url) for url in several]
+    if not urls:
+        raise BadRequestError("url is empty")
+    return urls
+
+
+def _url_of(url: object) -> str:
+    # No message shows a URL that may have a password.
+    if isinstance(url, str) and re.match(r"[^/]*(//)?[^/]*@", url):
+        raise BadRequestError("url must not have credentials (user name, password): use api_key")
+    try:
+        parts = urlsplit(url if isinstance(url, str) else "")
+        scheme = {"http": "ws", "https": "wss", "ws": "ws", "wss": "wss"}.get(parts.scheme)
+        is_valid = scheme and parts.hostname and parts.port != 0 and "," not in parts.netloc
+    except ValueError:
+        is_valid = False
+    if not is_valid or parts.query:
+        shown = re.sub(r"(?s)^.*@|(?<=\?).*", "...", str(url))
+        raise BadRequestError(f"url must be like http://127.0.0.1:7420, or a list of such, not {shown!r}")
+    return f"{scheme}://{parts.netloc}{parts.path.rstrip('/').removesuffix('/v1/ws')}/v1/ws"
+
+
+def key_of(option: str, key: object) -> str:
+    if not isinstance(key, str):
+        raise BadRequestError(f"{option} must be a string, not of type {type(key).__name__}")
+    # A key that was read from a file ends with a line break.
+    key = key.strip()
+    if not (key.isascii() and key.isprintable()):
+        raise BadRequestError(f"{option} can't be sent in a header: it must be printable ASCII")
+    return key
+
+
+def _wrong(option: str, allowed: str, value: object) -> BadRequestError:
+    shown = f"the string {value[:40]!r}" if isinstance(value, str) else repr(value)[:80]
+    return BadRequestError(f"{option} must be {allowed}, not {shown}")
