@@ -41,7 +41,7 @@ func (c *Client) Adopt(ctx context.Context, handle Handle) (*Lock, error) {
 		return nil, err
 	}
 	return c.claim(ctx, call{
-		request:  request{Op: "renew", Name: handle.Name, LockToken: handle.LockToken},
+		request:  request{Op: "renew", Name: handle.Name, LockToken: handle.LockToken, TTLMs: handle.TTLMs},
 		giveUpAt: time.Now().Add(c.conn.timeout),
 	})
 }

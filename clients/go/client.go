@@ -15,6 +15,7 @@ package holdfast
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"time"
 )
@@ -40,6 +41,11 @@ func New(url string, options ...Option) (*Client, error) {
 	c.conn = &connection{settings: s, listener: c, open: map[uint64]*call{}, lastID: ping.ID, lockTimeLeft: Forever}
 	c.conn.ctx, c.conn.stop = context.WithCancel(context.Background())
 	return c, nil
+}
+
+// Format keeps lock tokens out of logs, whatever the verb.
+func (c *Client) Format(f fmt.State, _ rune) {
+	fmt.Fprint(f, "client of ", c.conn.urls)
 }
 
 // Get reads the current state of a lock.

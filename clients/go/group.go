@@ -3,6 +3,7 @@ package holdfast
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 	"unicode/utf16"
@@ -78,6 +79,11 @@ func (g *Group) join(ctx context.Context) {
 
 // Locks returns the locks in the order in which they were named.
 func (g *Group) Locks() []*Lock { return slices.Clone(g.locks) }
+
+// Format keeps lock tokens out of logs, whatever the verb.
+func (g *Group) Format(f fmt.State, _ rune) {
+	fmt.Fprint(f, g.locks)
+}
 
 // Context is like [Lock.Context]. It is cancelled as soon as one of the locks ends.
 func (g *Group) Context() context.Context {

@@ -132,8 +132,7 @@ func (t terms) resolve(options []AcquireOption) (terms, error) {
 type Option func(*settings) error
 
 type settings struct {
-	urls []string // of the WebSockets
-	// key is a function even for a fixed key, so that printing a client does not show it.
+	urls          []string // of the WebSockets
 	key           func(context.Context) (string, error)
 	keyCanChange  bool
 	tls           *tls.Config

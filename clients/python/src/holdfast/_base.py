@@ -112,8 +112,11 @@ class BaseClient:
             )
         name = name_of(handle.get("name"))
         token = string_of("the lockToken of a handle", handle.get("lockToken"), limits.TOKEN_BYTES_MAX)
+        renewal: Message = {"op": "renew", "name": name, "lockToken": token}
+        if "ttlMs" in handle:
+            renewal["ttlMs"] = integer_of("the ttlMs of a handle", handle["ttlMs"], limits.TTL_MAX * 1000)
         core = self._core()
-        return Operation(core.runtime, partial(core.adopt, name, token), lambda claim: claim.end("detached"))
+        return Operation(core.runtime, partial(core.adopt, renewal), lambda claim: claim.end("detached"))
 
     def _query(self, op: str, name: str, fields: Message) -> Operation:
         request = {"op": op, "name": name_of(name), **fields}

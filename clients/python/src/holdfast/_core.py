@@ -126,11 +126,12 @@ class Core:
             raise
         return [claims[name] for name in names]
 
-    async def adopt(self, name: str, token: str) -> Claim:
+    async def adopt(self, renewal: Message) -> Claim:
         """If it fails or is cancelled, the handle stays valid."""
+        name, token = renewal["name"], renewal["lockToken"]
         give_up_at = now() + self.connection.timeout
         while True:
-            call = Call({"op": "renew", "name": name, "lockToken": token}, give_up_at)
+            call = Call(renewal, give_up_at)
             response = await self.connection.ask(call)
             if "code" in response:
                 raise lost_error(name, "not_held") if response["code"] == "not_held" else error_of(response)

@@ -1,0 +1,58 @@
+package holdfast_test
+
+import (
+	"bufio"
+	"errors"
+	"flag"
+	"io"
+	"log"
+	"os"
+	"os/exec"
+	"regexp"
+	"testing"
+)
+
+// TestMain gives the examples a server: the one at HOLDFAST_URL, or else the one of this checkout.
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if os.Getenv("HOLDFAST_URL") == "" {
+		stop, err := startServer()
+		defer stop()
+		if err != nil {
+			log.Print("The examples are SKIPPED. Run npm ci in the checkout, or set HOLDFAST_URL: ", err)
+			flag.Set("test.skip", "^Example")
+		}
+	}
+	m.Run()
+}
+
+func startServer() (stop func(), err error) {
+	data, err := os.MkdirTemp("", "holdfast-examples-")
+	if err != nil {
+		return func() {}, err
+	}
+	server := exec.Command("node", "../../dist/cli/main.js", "serve", "--port", "0", "--data", data)
+	stop = func() {
+		if server.Process != nil {
+			server.Process.Kill()
+			server.Wait()
+		}
+		os.RemoveAll(data)
+	}
+	output, err := server.StdoutPipe()
+	if err != nil {
+		return stop, err
+	}
+	server.Stderr = server.Stdout
+	if err := server.Start(); err != nil {
+		return stop, err
+	}
+	listening := regexp.MustCompile(`listening on (http://[\d.:]+)`)
+	for lines := bufio.NewScanner(output); lines.Scan(); {
+		if match := listening.FindStringSubmatch(lines.Text()); match != nil {
+			go io.Copy(io.Discard, output)
+			return stop, os.Setenv("HOLDFAST_URL", match[1])
+		}
+	}
+	return stop, errors.New("the server did not start")
+}

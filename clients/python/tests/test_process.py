@@ -1,0 +1,102 @@
+"""Forks, signals and the interpreter's exit, each in a program of its own."""
+
+import os
+import signal
+import subprocess
+import sys
+import textwrap
+from pathlib import Path
+
+from scripted import PATIENCE, Service, until
+
+import holdfast
+
+
+def start(service: Service, code: str) -> subprocess.Popen[str]:
+    head = f"import holdfast, os, sys, threading\nurl = {service.url!r}\n"
+    head += f"client = holdfast.Holdfast(url, timeout={PATIENCE})\n"
+    return subprocess.Popen(
+        [sys.executable, "-W", "ignore::DeprecationWarning", "-c", head + textwrap.dedent(code)],
+        env=os.environ | {"PYTHONPATH": str(Path(holdfast.__file__).parent.parent)},
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+    )
+
+
+def output_of(program: subprocess.Popen[str]) -> str:
+    try:
+        return program.communicate(timeout=PATIENCE)[0]
+    finally:
+        program.kill()
+
+
+def test_a_child_uses_the_client_and_leaves_the_parents_lock_alone(service: Service) -> None:
+    code = """
+        with client.lock("parent", ttl=600) as lock:
+            if os.fork() == 0:
+                print("lost in the child:", lock.lost.is_set())
+                client.acquire("child").release()
+                client.close()
+                sys.exit()
+            os.wait()
+            client.acquire("later").release()
+    """
+    assert output_of(start(service, code)) == "lost in the child: True\n"
+    parent, child, later = (service.next("acquire") for _ in range(3))
+    assert parent.socket is later.socket is not child.socket
+    assert len({parent["lockToken"], child["lockToken"], later["lockToken"]}) == 3
+    assert [service.next("release")["name"] for _ in range(3)] == ["child", "later", "parent"]
+
+
+def test_a_child_does_not_keep_the_parents_socket_open(service: Service) -> None:
+    code = """
+        client.acquire("a")
+        if child := os.fork():
+            print(child)
+        else:
+            os.closerange(1, 3)
+            threading.Event().wait(120)
+    """
+    child = int(output_of(start(service, code)))
+    try:
+        until(lambda: not service.sockets)
+    finally:
+        os.kill(child, signal.SIGKILL)
+
+
+def test_nothing_keeps_the_interpreter_from_exiting(service: Service) -> None:
+    code = """
+        def holding():
+            with client.lock("in a generator"):
+                yield
+
+        lock, generator = client.acquire("a"), holding()
+        next(generator)
+        try:
+            holdfast.Holdfast(url, api_key=threading.Event().wait, timeout=0.1).get("a")
+        except holdfast.UnavailableError:
+            print("done")
+    """
+    assert output_of(start(service, code)) == "done\n"
+
+
+def test_an_interrupted_acquire_is_released_before_the_exit(service: Service) -> None:
+    service.manual = {"acquire"}
+    code = """
+        import signal
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+        client.acquire("a", wait=600)
+    """
+    program = start(service, code)
+    request = service.next("acquire")
+    program.send_signal(signal.SIGINT)
+    assert output_of(program).endswith("KeyboardInterrupt\n")
+    assert service.next("release")["lockToken"] == request["lockToken"]
+
+
+def test_a_client_that_is_dropped_closes_its_socket_after_its_last_lock(service: Service) -> None:
+    lock = holdfast.Holdfast(service.url, timeout=PATIENCE).acquire("a", ttl=3)
+    assert service.next("renew").socket is service.next("acquire").socket
+    lock.release()
+    until(lambda: not service.sockets)

@@ -1,0 +1,222 @@
+/**
+ * Controls a client in another process. Each program in drivers/ reads one JSON command per line, runs the
+ * commands concurrently, and writes `{ id, result }` or `{ id, error }` for each. What a command creates (a
+ * client, a lock, a group, a watch) is later named by the command's id, as `target`.
+ */
+import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { killAtExit } from '../../src/cli/dev/servers/children.ts';
+import { ROOT } from '../servers/holdfast.ts';
+import { DRIVERS, ENV, goMissing, PYTHON, PYTHON_CLIENT, pythonMissing, run } from './toolchains.ts';
+
+export const LANGUAGES = [
+  { language: 'TypeScript', isMissing: false },
+  { language: 'Python', isMissing: pythonMissing },
+  { language: 'Python with asyncio', isMissing: pythonMissing },
+  { language: 'Go', isMissing: goMissing },
+] as const;
+
+export type Language = (typeof LANGUAGES)[number]['language'];
+
+export interface ClientOptions {
+  readonly urls: readonly string[];
+  readonly apiKey?: string;
+  /** The client gets a function that reads its token from this file. */
+  readonly tokenFile?: string;
+  /** Node ignores it, and reads `NODE_EXTRA_CA_CERTS` at its start. */
+  readonly caFile?: string;
+  readonly timeoutMs?: number;
+}
+
+export interface LockOptions {
+  readonly ttlMs?: number;
+  readonly waitMs?: number;
+  readonly lockDelayMs?: number;
+  readonly shared?: boolean;
+  readonly limit?: number;
+  readonly permits?: number;
+  readonly owner?: string;
+  readonly metadata?: object;
+}
+
+export interface State {
+  readonly name: string;
+  readonly queueLength: number;
+  readonly holders: readonly { owner: string; fencingToken: number }[];
+}
+
+const GO_DRIVER = join(ROOT, 'build/clients/go-driver');
+/** Long enough for any slow machine. Scenarios about timeouts set their own. */
+const TIMEOUT_MS = 120_000;
+const TTL_MS = 600_000;
+
+export async function buildDrivers(): Promise<void> {
+  if (!goMissing) await run(join(DRIVERS, 'go'), ['go', 'build', '-o', GO_DRIVER, '.']);
+}
+
+const COMMANDS: Record<Language, readonly string[]> = {
+  TypeScript: [process.execPath, join(DRIVERS, 'driver.mjs')],
+  Python: [PYTHON, join(DRIVERS, 'driver.py'), 'threads'],
+  'Python with asyncio': [PYTHON, join(DRIVERS, 'driver.py'), 'asyncio'],
+  Go: [GO_DRIVER],
+};
+
+export class Driver {
+  readonly language: Language;
+  private readonly child: ChildProcessWithoutNullStreams;
+  private readonly open = new Map<number, (response: any) => void>();
+  private readonly ended: Promise<unknown>;
+  private lastId = 0;
+
+  constructor(language: Language, caFile: string) {
+    const [program, ...args] = COMMANDS[language];
+    const env = { ...ENV, PYTHONPATH: join(PYTHON_CLIENT, 'src'), NODE_EXTRA_CA_CERTS: caFile };
+    this.language = language;
+    this.child = spawn(program, args, { env });
+    killAtExit(this.child);
+    let errors = '';
+    this.child.stderr.on('data', (chunk) => (errors += chunk));
+    this.child.stdin.on('error', () => undefined);
+    createInterface(this.child.stdout).on('line', (line) => {
+      const response = JSON.parse(line);
+      this.open.get(response.id)!(response);
+      this.open.delete(response.id);
+    });
+    this.ended = once(this.child, 'close').then(() => {
+      for (const settle of this.open.values()) settle({ error: { message: `the driver ended: ${errors}` } });
+    });
+  }
+
+  /** The promise rejects with an Error that has the fields of the client's error. */
+  send(op: string, fields: object): Promise<any> & { id: number } {
+    const id = ++this.lastId;
+    const response = new Promise((resolve, reject) =>
+      this.open.set(id, ({ result, error }) => {
+        if (error) reject(Object.assign(new Error(error.message), error));
+        else resolve(result);
+      }),
+    );
+    this.child.stdin.write(`${JSON.stringify({ id, op, ...fields })}\n`);
+    return Object.assign(handled(response), { id });
+  }
+
+  async client(options: ClientOptions): Promise<Client> {
+    const opening = this.send('open', { timeoutMs: TIMEOUT_MS, ...options });
+    await opening;
+    return new Client(this, opening.id);
+  }
+
+  signal(name: NodeJS.Signals): void {
+    this.child.kill(name);
+  }
+
+  async stop(): Promise<void> {
+    this.signal('SIGKILL');
+    await this.ended;
+  }
+}
+
+/** Scenarios start calls that they await later, or never. */
+function handled<T>(promise: Promise<T>): Promise<T> {
+  promise.catch(() => undefined);
+  return promise;
+}
+
+class Remote {
+  protected readonly driver: Driver;
+  private readonly target: number;
+
+  constructor(driver: Driver, target: number) {
+    this.driver = driver;
+    this.target = target;
+  }
+
+  protected send(op: string, fields: object = {}): Promise<any> & { id: number } {
+    return this.driver.send(op, { target: this.target, ...fields });
+  }
+}
+
+export class Client extends Remote {
+  acquire(name: string, options: LockOptions = {}): Promise<Held> {
+    return this.hold('acquire', { name }, options);
+  }
+
+  /** The blocking Python client is cancelled by a signal, so a driver runs one such call at a time. */
+  acquireCancellably(name: string, options: LockOptions): { cancel(): Promise<unknown> } {
+    const acquiring = this.send('acquire', { name, ttlMs: TTL_MS, ...options, isCancellable: true });
+    return { cancel: () => this.driver.send('cancel', { target: acquiring.id }).then(() => acquiring) };
+  }
+
+  tryAcquire(name: string, options: LockOptions = {}): Promise<Held | null> {
+    return this.hold('try', { name }, options);
+  }
+
+  elect(name: string, options: LockOptions = {}): Promise<Held> {
+    return this.hold('elect', { name }, options);
+  }
+
+  acquireAll(names: readonly string[], options: LockOptions = {}): Promise<Held> {
+    return this.hold('acquireAll', { names }, options);
+  }
+
+  adopt(handle: object): Promise<Held> {
+    return this.hold('adopt', { handle }, {});
+  }
+
+  get(name: string): Promise<State> {
+    return this.send('get', { name });
+  }
+
+  verify(name: string, fencingToken: number): Promise<boolean> {
+    return this.send('verify', { name, fencingToken });
+  }
+
+  /** Returns a function that reads states until one is as wanted. */
+  async watch(name: string): Promise<(isWanted: (state: State) => boolean) => Promise<void>> {
+    const watching = this.send('watch', { name });
+    await watching;
+    return async (isWanted) => {
+      while (!isWanted(await this.driver.send('next', { target: watching.id })));
+    };
+  }
+
+  close(): Promise<void> {
+    return this.send('close');
+  }
+
+  private hold(op: string, fields: object, options: LockOptions): Promise<Held> {
+    const holding = this.send(op, { ...fields, ttlMs: TTL_MS, ...options });
+    return handled(holding.then((tokens) => tokens && new Held(this.driver, holding.id, tokens)));
+  }
+}
+
+/** A lock, or a group of locks. */
+export class Held extends Remote {
+  readonly fencingToken: number;
+  readonly fencingTokens: readonly number[];
+
+  constructor(driver: Driver, target: number, fencingTokens: readonly number[]) {
+    super(driver, target);
+    this.fencingTokens = fencingTokens;
+    this.fencingToken = fencingTokens[0];
+  }
+
+  remainingMs(): Promise<number> {
+    return this.send('remaining');
+  }
+
+  /** Waits for the loss signal. Returns the reason. */
+  lost(): Promise<string> {
+    return this.send('lost');
+  }
+
+  release(): Promise<void> {
+    return this.send('release');
+  }
+
+  detach(): Promise<object> {
+    return this.send('detach');
+  }
+}

@@ -1,0 +1,56 @@
+/** Runs the commands of test/clients/driver.ts with the TypeScript client. */
+import { once } from 'node:events';
+import { readFile } from 'node:fs/promises';
+import { createInterface } from 'node:readline';
+import { Holdfast } from 'holdfast/client';
+
+const objects = new Map();
+const aborters = new Map();
+
+function optionsOf({ id, ttlMs, waitMs, lockDelayMs, shared, limit, permits, owner, metadata }) {
+  const { signal } = aborters.set(id, new AbortController()).get(id);
+  const mode = limit ? 'semaphore' : shared ? 'shared' : undefined;
+  return { ttlMs, waitMs, lockDelayMs, mode, limit, permits, owner, metadata, signal };
+}
+
+function keep({ id }, held) {
+  objects.set(id, held);
+  return held && [held].flat().map((lock) => lock.fencingToken);
+}
+
+const OPS = {
+  open(_, { id, urls, apiKey, tokenFile, timeoutMs }) {
+    const token = tokenFile && (() => readFile(tokenFile, 'utf8'));
+    objects.set(id, new Holdfast({ url: urls, apiKey: token ?? apiKey, timeoutMs }));
+  },
+  acquire: async (client, c) => keep(c, await client.acquire(c.name, optionsOf(c))),
+  try: async (client, c) => keep(c, await client.tryAcquire(c.name, optionsOf(c))),
+  elect: async (client, c) => keep(c, await client.elect(c.name, optionsOf(c))),
+  acquireAll: async (client, c) => keep(c, await client.acquireAll(c.names, optionsOf(c))),
+  adopt: async (client, c) => keep(c, await client.adopt(c.handle)),
+  cancel: (_, { target }) => aborters.get(target).abort({ code: 'cancelled', message: 'cancelled' }),
+  get: (client, { name }) => client.get(name),
+  verify: async (client, { name, fencingToken }) => (await client.verify(name, fencingToken)).current,
+  watch: (client, { id, name }) => void objects.set(id, client.watch(name)),
+  next: async (watch) => (await watch.next()).value,
+  close: (client) => client.close(),
+  remaining: (held) => held.remainingMs(),
+  async lost({ signal }) {
+    if (!signal.aborted) await once(signal, 'abort');
+    return signal.reason.reason;
+  },
+  release: (held) => held.release(),
+  detach: (held) => held.detach(),
+};
+
+createInterface(process.stdin).on('line', async (line) => {
+  const command = JSON.parse(line);
+  const { id } = command;
+  try {
+    console.log(JSON.stringify({ id, result: await OPS[command.op](objects.get(command.target), command) }));
+  } catch ({ message, code, reason, holder, queueLength, retryAfterMs }) {
+    const error = { message, code, reason, owner: holder?.owner, queueLength, retryAfterMs };
+    console.log(JSON.stringify({ id, error }));
+  }
+});
+process.stdin.on('end', () => process.exit());

@@ -1,0 +1,139 @@
+"""Runs the commands of test/clients/driver.ts with the Python client: `threads` or `asyncio`."""
+
+import asyncio
+import inspect
+import json
+import os
+import signal
+import sys
+import threading
+from collections.abc import Callable
+from concurrent.futures import Future, ThreadPoolExecutor
+from functools import partial
+from pathlib import Path
+from queue import Queue
+from typing import Any
+
+import holdfast
+
+IS_ASYNC = sys.argv[1] == "asyncio"
+Command = dict[str, Any]
+
+objects: dict[int, Any] = {}
+tasks: dict[int, asyncio.Task[None]] = {}
+pool = ThreadPoolExecutor(max_workers=1_000)
+# A blocking call can be interrupted only on the main thread.
+for_main_thread: Queue[tuple[Callable[[], Any], Future[Any]]] = Queue()
+
+
+async def call(command: Command, function: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+    if IS_ASYNC:
+        result = function(*args, **kwargs)
+        return await result if inspect.isawaitable(result) else result
+    if not command.get("isCancellable"):
+        return await asyncio.wrap_future(pool.submit(function, *args, **kwargs))
+    future: Future[Any] = Future()
+    for_main_thread.put((partial(function, *args, **kwargs), future))
+    return await asyncio.wrap_future(future)
+
+
+def open_client(command: Command) -> object:
+    key = Path(command["tokenFile"]).read_text if "tokenFile" in command else command.get("apiKey")
+    kind = holdfast.AsyncHoldfast if IS_ASYNC else holdfast.Holdfast
+    timeout = command["timeoutMs"] / 1000
+    return kind(command["urls"], api_key=key, ca_file=command.get("caFile"), timeout=timeout)
+
+
+async def hold(client: Any, command: Command) -> list[int] | None:
+    durations = {"ttlMs": "ttl", "waitMs": "wait", "lockDelayMs": "lock_delay"}
+    options = {name: command[field] / 1000 for field, name in durations.items() if field in command}
+    options |= {n: command[n] for n in ("shared", "limit", "permits", "owner", "metadata") if n in command}
+    match command["op"]:
+        case "acquire":
+            held = await call(command, client.acquire, command["name"], **options)
+        case "try":
+            held = await call(command, client.try_acquire, command["name"], **options)
+        case "acquireAll":
+            held = await call(command, client.acquire_all, command["names"], **options)
+        case "elect":
+            term = client.elect(command["name"], **options)
+            held = await call(command, term.__aenter__ if IS_ASYNC else term.__enter__)
+        case _:
+            held = await call(command, client.adopt, command["handle"])
+    objects[command["id"]] = held
+    return held and [lock.fencing_token for lock in (held if "names" in command else [held])]
+
+
+def describe(state: holdfast.LockState) -> Command:
+    holders = [{"owner": holder.owner, "fencingToken": holder.fencing_token} for holder in state.holders]
+    return {"name": state.name, "queueLength": state.queue_length, "holders": holders}
+
+
+async def perform(command: Command) -> Any:
+    target: Any = objects.get(command.get("target", 0))
+    match command["op"]:
+        case "open":
+            objects[command["id"]] = open_client(command)
+        case "cancel" if IS_ASYNC:
+            tasks[command["target"]].cancel()
+        case "cancel":
+            signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGINT)
+        case "get":
+            return describe(await call(command, target.get, command["name"]))
+        case "verify":
+            return await call(command, target.verify, command["name"], command["fencingToken"])
+        case "watch":
+            objects[command["id"]] = target.watch(command["name"])
+        case "next":
+            return describe(await call(command, anext if IS_ASYNC else next, target))
+        case "remaining":
+            return target.remaining() * 1000
+        case "lost":
+            await call(command, target.lost.wait)
+            try:
+                target.assert_held()
+            except holdfast.LockLostError as error:
+                return error.reason
+        case "close" | "release" | "detach":
+            return await call(command, getattr(target, command["op"]))
+        case _:
+            return await hold(target, command)
+    return None
+
+
+async def respond(command: Command) -> None:
+    response: Command = {"id": command["id"]}
+    try:
+        response["result"] = await perform(command)
+    except asyncio.CancelledError:
+        response["error"] = {"code": "cancelled"}
+    except Exception as error:
+        holder = getattr(error, "holder", None)
+        response["error"] = {
+            "message": repr(error),
+            "code": getattr(error, "code", None),
+            "reason": getattr(error, "reason", None),
+            "owner": holder and holder.owner,
+            "queueLength": getattr(error, "queue_length", None),
+            "retryAfterMs": getattr(error, "retry_after", 0) * 1000,
+        }
+    print(json.dumps(response), flush=True)
+
+
+async def serve() -> None:
+    while line := await asyncio.wrap_future(pool.submit(sys.stdin.buffer.readline)):
+        command = json.loads(line)
+        tasks[command["id"]] = asyncio.create_task(respond(command))
+    os._exit(0)
+
+
+signal.signal(signal.SIGINT, signal.default_int_handler)
+threading.Thread(target=asyncio.run, args=(serve(),), daemon=True).start()
+while True:
+    work, outcome = for_main_thread.get()
+    try:
+        outcome.set_result(work())
+    except KeyboardInterrupt:
+        outcome.cancel()
+    except Exception as failure:
+        outcome.set_exception(failure)

@@ -1,0 +1,182 @@
+// Command driver runs the commands of test/clients/driver.ts with the Go client.
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"errors"
+	"iter"
+	"os"
+	"sync"
+	"time"
+
+	"holdfast.example/holdfast"
+)
+
+type command struct {
+	ID, Target                            int
+	Op, Name, Owner                       string
+	APIKey, TokenFile, CAFile             string
+	URLs, Names                           []string
+	TimeoutMs, TTLMs, WaitMs, LockDelayMs time.Duration
+	Shared                                bool
+	Limit, Permits                        int
+	Metadata                              json.RawMessage
+	FencingToken                          uint64
+	Handle                                holdfast.Handle
+}
+
+type fields = map[string]any
+
+type held interface {
+	Context() context.Context
+	Remaining() time.Duration
+	Err() error
+	Release(context.Context) error
+}
+
+var objects, cancels sync.Map
+
+func main() {
+	var output sync.Mutex
+	for commands := json.NewDecoder(os.Stdin); ; {
+		var c command
+		if commands.Decode(&c) != nil {
+			return
+		}
+		ctx, cancel := context.WithCancel(context.Background())
+		cancels.Store(c.ID, cancel)
+		go func() {
+			result, err := perform(ctx, c)
+			output.Lock()
+			defer output.Unlock()
+			json.NewEncoder(os.Stdout).Encode(fields{"id": c.ID, "result": result, "error": describeError(err)})
+		}()
+	}
+}
+
+func perform(ctx context.Context, c command) (any, error) {
+	target, _ := objects.Load(c.Target)
+	client, _ := target.(*holdfast.Client)
+	switch c.Op {
+	case "open":
+		return nil, open(c)
+	case "cancel":
+		cancel, _ := cancels.Load(c.Target)
+		cancel.(context.CancelFunc)()
+		return nil, nil
+	case "get":
+		return describeState(client.Get(ctx, c.Name))
+	case "verify":
+		return client.Verify(ctx, c.Name, c.FencingToken)
+	case "watch":
+		next, _ := iter.Pull2(client.Watch(ctx, c.Name))
+		objects.Store(c.ID, next)
+		return nil, nil
+	case "next":
+		state, err, _ := target.(func() (holdfast.State, error, bool))()
+		return describeState(state, err)
+	case "close":
+		return nil, client.Close()
+	case "remaining":
+		return target.(held).Remaining().Seconds() * 1000, nil
+	case "lost":
+		<-target.(held).Context().Done()
+		return describeError(target.(held).Err())["reason"], nil
+	case "release":
+		return nil, target.(held).Release(ctx)
+	case "detach":
+		return target.(*holdfast.Lock).Detach()
+	}
+	return hold(ctx, client, c)
+}
+
+func open(c command) error {
+	options := []holdfast.Option{
+		holdfast.WithURLs(c.URLs[1:]...),
+		holdfast.WithAPIKey(c.APIKey),
+		holdfast.WithTimeout(c.TimeoutMs * time.Millisecond),
+	}
+	if c.TokenFile != "" {
+		options = append(options, holdfast.WithTokenFunc(func(context.Context) (string, error) {
+			token, err := os.ReadFile(c.TokenFile)
+			return string(token), err
+		}))
+	}
+	if pem, err := os.ReadFile(c.CAFile); err == nil {
+		roots := x509.NewCertPool()
+		roots.AppendCertsFromPEM(pem)
+		options = append(options, holdfast.WithTLSConfig(&tls.Config{RootCAs: roots}))
+	}
+	client, err := holdfast.New(c.URLs[0], options...)
+	objects.Store(c.ID, client)
+	return err
+}
+
+func hold(ctx context.Context, client *holdfast.Client, c command) (tokens []uint64, err error) {
+	options := []holdfast.AcquireOption{holdfast.TTL(c.TTLMs * time.Millisecond), holdfast.Owner(c.Owner)}
+	addIf := func(isSet bool, option holdfast.AcquireOption) {
+		if isSet {
+			options = append(options, option)
+		}
+	}
+	addIf(c.WaitMs > 0, holdfast.Wait(c.WaitMs*time.Millisecond))
+	addIf(c.LockDelayMs > 0, holdfast.LockDelay(c.LockDelayMs*time.Millisecond))
+	addIf(c.Shared, holdfast.Shared())
+	addIf(c.Limit > 0, holdfast.Semaphore(c.Limit))
+	addIf(c.Permits > 0, holdfast.Permits(c.Permits))
+	addIf(c.Metadata != nil, holdfast.Metadata(c.Metadata))
+	var lock *holdfast.Lock
+	switch c.Op {
+	case "acquire":
+		lock, err = client.Acquire(ctx, c.Name, options...)
+	case "try":
+		lock, _, err = client.TryAcquire(ctx, c.Name, options...)
+	case "elect":
+		lock, err = client.Elect(ctx, c.Name, options...)
+	case "adopt":
+		lock, err = client.Adopt(ctx, c.Handle)
+	case "acquireAll":
+		group, err := client.AcquireAll(ctx, c.Names, options...)
+		if err != nil {
+			return nil, err
+		}
+		objects.Store(c.ID, group)
+		for _, lock := range group.Locks() {
+			tokens = append(tokens, lock.FencingToken())
+		}
+	}
+	if lock != nil {
+		objects.Store(c.ID, lock)
+		tokens = append(tokens, lock.FencingToken())
+	}
+	return tokens, err
+}
+
+func describeState(state holdfast.State, err error) (fields, error) {
+	holders := []fields{}
+	for _, holder := range state.Holders {
+		holders = append(holders, fields{"owner": holder.Owner, "fencingToken": holder.FencingToken})
+	}
+	return fields{"name": state.Name, "queueLength": state.QueueLength, "holders": holders}, err
+}
+
+func describeError(err error) fields {
+	if err == nil {
+		return nil
+	}
+	described := fields{"message": err.Error()}
+	if errors.Is(err, context.Canceled) {
+		described["code"] = "cancelled"
+	}
+	if e := (*holdfast.Error)(nil); errors.As(err, &e) {
+		described["code"], described["reason"] = e.Code, e.Reason
+		described["queueLength"], described["retryAfterMs"] = e.QueueLength, e.RetryAfter.Milliseconds()
+		if e.Holder != nil {
+			described["owner"] = e.Holder.Owner
+		}
+	}
+	return described
+}

@@ -1,0 +1,121 @@
+/** The linters, type checkers and unit tests of the Python and Go clients, and the examples of their pages. */
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { cacheFolder } from '../../src/cli/dev/programs/provide.ts';
+import { type HoldfastServer, ROOT, startHoldfast, temporaryFolder } from '../servers/holdfast.ts';
+import {
+  DRIVERS,
+  GO_CLIENT,
+  goMissing,
+  PYTHON,
+  PYTHON_CLIENT,
+  pythonMissing,
+  run,
+  staticcheckMissing,
+} from './toolchains.ts';
+
+const BENCH = join(ROOT, 'bench/clients');
+/** With an empty cache, Go first compiles its standard library, also for the race detector. */
+const SUITE = { timeout: 900_000 };
+
+let folder: Awaited<ReturnType<typeof temporaryFolder>>;
+let server: HoldfastServer;
+
+beforeAll(async () => {
+  folder = await temporaryFolder();
+  server = await startHoldfast({ folder: folder.path });
+});
+
+afterAll(async () => {
+  await server?.kill();
+  await folder?.remove();
+});
+
+async function codeBlocks(page: string, language: string): Promise<string[]> {
+  const text = (await readFile(join(ROOT, page), 'utf8')).replaceAll('http://127.0.0.1:7420', server.url);
+  return [...text.matchAll(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, 'gms'))].map(([, code]) => code);
+}
+
+/** Wraps statements that use `ctx` and `client`, and may return an error. */
+function goProgramOf(fragments: readonly string[]): string {
+  const steps = fragments.map((code) => `func() error {\n${code}return nil\n},`).join('\n');
+  return `package main
+    import ("context"; "errors"; "fmt"; "time"; "holdfast.example/holdfast")
+    func main() {
+      ctx := context.Background()
+      client, _ := holdfast.New("${server.url}")
+      defer client.Close()
+      for _, step := range []func() error{\n${steps}\n} {
+        if err := step(); err != nil { panic(err) }
+      }
+    }`;
+}
+
+describe.skipIf(pythonMissing).concurrent('Python', SUITE, () => {
+  const python = (...args: string[]): Promise<string> => run(PYTHON_CLIENT, [PYTHON, '-m', ...args]);
+
+  test('pytest', () => python('pytest', '--quiet'));
+
+  test('mypy --strict', () => python('mypy', '--cache-dir', cacheFolder('mypy'), 'src', 'tests', DRIVERS));
+
+  test('ruff', async () => {
+    const settings = ['--no-cache', '--config', 'pyproject.toml', '.', DRIVERS, BENCH];
+    await python('ruff', 'check', ...settings);
+    await python('ruff', 'format', '--check', ...settings);
+  });
+
+  test('the installed package runs the examples of its guide and of the README', async () => {
+    const site = join(folder.path, 'site');
+    const offline = ['--no-index', '--no-deps', '--no-build-isolation', '--no-compile'];
+    await python('pip', 'install', '--quiet', ...offline, '--target', site, PYTHON_CLIENT);
+    await readFile(join(site, 'holdfast/py.typed'));
+    const outputOf = async (page: string): Promise<string> => {
+      const program = (await codeBlocks(page, 'python')).join('\n');
+      return run(folder.path, [PYTHON, '-c', program], { PYTHONPATH: site });
+    };
+    expect((await outputOf('docs/guides/python.md')).split('\n')).toEqual([
+      expect.stringMatching(/^saving order-1 with fencing token \d+$/),
+      'building with one of 10 permits',
+      'continuing export',
+      "The lock 'order-2' is held by 'billing' True",
+      '',
+    ]);
+    expect(await outputOf('README.md')).toMatch(/^order-3 \d+\n$/);
+  });
+});
+
+describe.skipIf(goMissing).concurrent('Go', SUITE, () => {
+  const MODULES = [GO_CLIENT, join(DRIVERS, 'go')];
+
+  // Without HOLDFAST_URL, the examples get a server of their own.
+  test('go test -race, with the examples', async () => {
+    const command = ['go', 'test', '-race', '-count=1', '-parallel=16', '-v'];
+    expect(await run(GO_CLIENT, command, { HOLDFAST_URL: '' })).toContain('--- PASS: ExampleLock_Detach');
+  });
+
+  test('gofmt and go vet', async () => {
+    expect(await run(ROOT, ['gofmt', '-l', ...MODULES, BENCH])).toBe('');
+    for (const module of MODULES) await run(module, ['go', 'vet', './...']);
+  });
+
+  test.skipIf(staticcheckMissing)('staticcheck', async () => {
+    await run(GO_CLIENT, [process.env['HOLDFAST_STATICCHECK']!, './...']);
+  });
+
+  test('a module of its own runs the examples of the guide and of the README', async () => {
+    const module = join(folder.path, 'module');
+    const [install] = await codeBlocks('docs/guides/go.md', 'sh');
+    const [program, ...fragments] = await codeBlocks('docs/guides/go.md', 'go');
+    await mkdir(join(module, 'fragments'), { recursive: true });
+    // The Python examples run at the same time, with the same names.
+    const rest = goProgramOf([...fragments, ...(await codeBlocks('README.md', 'go'))]);
+    await writeFile(join(module, 'main.go'), program);
+    await writeFile(join(module, 'fragments/main.go'), rest.replaceAll(/"(export|order-2)"/g, '"go-$1"'));
+    await run(module, ['sh', '-ec', `go mod init example\n${install}`], { CHECKOUT: ROOT });
+    expect(await run(module, ['go', 'run', '.'])).toMatch(/^saving with fencing token \d+\n$/);
+    expect(await run(module, ['go', 'run', './fragments'])).toMatch(
+      /^there is no leader\ncontinuing go-export\nheld by billing true\norder-3 \d+\n$/,
+    );
+  });
+});

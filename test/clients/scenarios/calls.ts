@@ -1,0 +1,126 @@
+/** What each client offers, on a network that works. */
+import { expect } from 'vitest';
+import { pause } from '../../servers/holdfast.ts';
+import { expectEndsFirst, scenario, untilFree, untilQueued, WAIT } from '../stage.ts';
+
+scenario('a lock is acquired, read, verified and released', async ({ client, witness, name }) => {
+  const metadata = { job: '<é😀>', tries: [1, null] };
+  const lock = await client.acquire(name, { owner: 'me', metadata });
+  const { fencingToken } = lock;
+  expect(await client.get(name)).toMatchObject({ name, holders: [{ owner: 'me', fencingToken }] });
+  expect((await witness.get(name)).holders[0].metadata).toEqual(metadata);
+  expect(await client.verify(name, fencingToken)).toBe(true);
+  await expectEndsFirst(lock, name);
+  await lock.release();
+  expect(await lock.remainingMs()).toBe(0);
+  expect(await client.verify(name, fencingToken)).toBe(false);
+});
+
+scenario('a lock that is held names its holder and a time to retry', async ({ client, witness, name }) => {
+  await witness.acquire(name, { owner: 'other' });
+  const error = await client.acquire(name).catch((reason) => reason);
+  expect(error).toMatchObject({ code: 'lock_held', owner: 'other', queueLength: 0 });
+  expect(error.retryAfterMs).toBeGreaterThan(0);
+  expect(await client.tryAcquire(name)).toBeNull();
+  const waiting = client.acquire(name, { waitMs: 200 });
+  await expect(waiting).rejects.toMatchObject({ code: 'wait_timeout', owner: 'other' });
+  await expect(client.acquire(name, { limit: 2 })).rejects.toMatchObject({ code: 'mode_conflict' });
+});
+
+scenario('a lock outlives its TTL, also after a wait that was longer', async ({ client, witness, name }) => {
+  const first = await witness.acquire(name);
+  const waiting = client.acquire(name, { ...WAIT, ttlMs: 3_000 });
+  await untilQueued(name, 1);
+  await pause(3_100);
+  await first.release();
+  const lock = await waiting;
+  expect(lock.fencingToken).toBe(first.fencingToken + 1);
+  await pause(3_100);
+  await lock.release();
+});
+
+scenario('shared holders keep an exclusive one out', async ({ client, name }) => {
+  const readers = await Promise.all([1, 2].map(() => client.acquire(name, { shared: true })));
+  const writer = client.acquire(name, WAIT);
+  await untilQueued(name, 1);
+  await Promise.all(readers.map((reader) => reader.release()));
+  await writer;
+});
+
+scenario('a semaphore admits as many as its limit', async ({ client, name }) => {
+  const tries = await Promise.all([1, 2, 3].map(() => client.tryAcquire(name, { limit: 2 })));
+  expect(tries.filter(Boolean)).toHaveLength(2);
+});
+
+scenario('a semaphore counts permits', async ({ client, name }) => {
+  await client.acquire(name, { limit: 3, permits: 2 });
+  expect(await client.tryAcquire(name, { limit: 3, permits: 2 })).toBeNull();
+  expect(await client.tryAcquire(name, { limit: 3, permits: 1 })).not.toBeNull();
+});
+
+scenario('several locks are held together, or none', async ({ client, witness, name }) => {
+  const [a, b] = [`${name}/a`, `${name}/b`];
+  const other = await witness.acquire(b);
+  await expect(client.acquireAll([b, a])).rejects.toMatchObject({ code: 'lock_held' });
+  expect((await witness.get(a)).held).toBe(false);
+  const waiting = client.acquireAll([b, a], WAIT);
+  await untilQueued(b, 1);
+  await other.release();
+  const group = await waiting;
+  expect(await client.verify(b, group.fencingTokens[0])).toBe(true);
+  await witness.forceRelease(a, { reason: 'test' });
+  expect(await group.lost()).toBe('forced');
+  await expect(group.release()).rejects.toMatchObject({ code: 'lock_lost' });
+  await untilFree(b);
+});
+
+scenario('the next candidate leads when the leader resigns', async ({ client, name }) => {
+  const leader = await client.elect(name);
+  const candidate = client.elect(name);
+  await untilQueued(name, 1);
+  await leader.release();
+  expect((await candidate).fencingToken).toBeGreaterThan(leader.fencingToken);
+});
+
+scenario('watches report changes, also after a reconnect', async ({ client, relay, witness, name }) => {
+  const watches = await Promise.all([client.watch(name), client.watch(name)]);
+  const allSee = (count: number) =>
+    Promise.all(watches.map((readUntil) => readUntil(({ holders }) => holders.length === count)));
+  await allSee(0);
+  const lock = await witness.acquire(name);
+  await allSee(1);
+  relay.reset();
+  await lock.release();
+  await allSee(0);
+});
+
+scenario('close ends calls, signals the loss and releases', async ({ client, name }) => {
+  const lock = await client.acquire(name);
+  const waiting = client.acquire(name, WAIT);
+  await untilQueued(name, 1);
+  await client.close();
+  await expect(waiting).rejects.toMatchObject({ code: 'closed' });
+  expect(await lock.lost()).toBe('closed');
+  await expect(client.get(name)).rejects.toMatchObject({ code: 'closed' });
+  await untilFree(name);
+});
+
+scenario('odd names reach the server unchanged', async ({ client, witness, name }) => {
+  const odd = ['a/b?c#d%2F', ' "\\\'<&> ', 'é', 'e\u0301', '😀\u2028', '{tag}/x', '../..', '\ufffd'];
+  const names = [...odd.map((end) => `${name}${end}`), name.padEnd(512, '<')];
+  const { fencingTokens } = await client.acquireAll(names, { owner: odd.join('') });
+  for (const [i, one] of names.entries()) {
+    const expected = { name: one, holders: [{ fencingToken: fencingTokens[i], owner: odd.join('') }] };
+    expect(await witness.get(one)).toMatchObject(expected);
+    expect(await client.get(one)).toMatchObject(expected);
+  }
+});
+
+scenario('an invalid name fails alone, even in a wait', async ({ client, name }) => {
+  const invalid = ['', '.', '..', 'a\nb', 'a\0', 'x'.repeat(513), 'é'.repeat(257)];
+  const failing = invalid.map((one) => client.acquire(one, WAIT));
+  await client.acquire(name);
+  for (const call of failing) await expect(call).rejects.toMatchObject({ code: 'bad_request' });
+  const readUntil = await client.watch('..');
+  await expect(readUntil(() => true)).rejects.toMatchObject({ code: 'bad_request' });
+});

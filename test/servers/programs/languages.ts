@@ -1,0 +1,39 @@
+/** The toolchains for the tests and benchmarks of the Python and Go clients. */
+import { createHash } from 'node:crypto';
+import { mustRun } from '../../../src/cli/dev/programs/provide.ts';
+import { type Binary, printsVersion, provide } from '../../../src/cli/dev/programs/provisioner.ts';
+import { cachedInPlace, goBuild, installed } from '../../../src/cli/dev/programs/sources.ts';
+
+/** The Python client's only dependency. */
+export const WEBSOCKETS = 'websockets==17.4';
+const PYTHON_TOOLS = [WEBSOCKETS, 'hatchling==1.33.0', 'mypy==2.5.0', 'pytest==9.2.0', 'ruff==0.17.8'];
+
+/** Returns the interpreter of a virtual environment that has these packages. */
+export async function provideVirtualEnvironment(packages: readonly string[] = PYTHON_TOOLS): Promise<Binary> {
+  const python = await provide({
+    title: 'Python',
+    variable: 'HOLDFAST_PYTHON',
+    probe: printsVersion(/Python (\d+\.\d+\.\d+)/),
+    // The pinned packages need it. The client itself runs on 3.10.
+    minVersion: '3.11',
+    sources: [installed('python3')],
+  });
+  const key = createHash('sha256').update(packages.join()).digest('hex').slice(0, 12);
+  const name = `python-${python.version}-${key}`;
+  const source = cachedInPlace(name, 'bin/python', 'installing it with pip', async (folder) => {
+    await mustRun(python.path, ['-m', 'venv', folder]);
+    await mustRun(`${folder}/bin/python`, ['-m', 'pip', 'install', '--quiet', ...packages]);
+  });
+  return provide({ title: packages.join(' '), sources: [{ ...source, version: python.version }] });
+}
+
+export function provideGo(): Promise<Binary> {
+  const probe = printsVersion(/go(\d+\.\d+[\d.]*)/, ['version']);
+  // staticcheck and redsync need 1.26. The client itself builds with 1.23.
+  return provide({ title: 'Go', probe, minVersion: '1.26', sources: [installed('go')] });
+}
+
+export function provideStaticcheck(): Promise<Binary> {
+  const source = goBuild('staticcheck', '0.8.2', 'honnef.co/go/tools/cmd/staticcheck');
+  return provide({ title: 'staticcheck', sources: [source] });
+}
