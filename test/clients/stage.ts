@@ -26,7 +26,7 @@ class Stage {
     this.caFile = join(this.folder.path, 'ca.pem');
     await writeFile(this.caFile, this.authority.cert);
     [this.server] = await Promise.all([startHoldfast({ folder: this.folder.path }), buildDrivers()]);
-    this.witness = witnessOf([this.server.url]);
+    this.witness = new Holdfast({ url: this.server.url, ttlMs: 600_000, timeoutMs: 120_000 });
     const present = LANGUAGES.filter(({ isMissing }) => !isMissing);
     this.drivers = present.map(({ language }) => new Driver(language, this.caFile));
   }
@@ -50,10 +50,6 @@ class Stage {
 export const stage = new Stage();
 beforeAll(() => stage.start(), 900_000);
 afterAll(() => stage.stop());
-
-export function witnessOf(urls: readonly string[]): Holdfast {
-  return new Holdfast({ url: urls, ttlMs: 600_000, timeoutMs: 120_000 });
-}
 
 export interface Scene {
   readonly driver: Driver;
@@ -85,8 +81,8 @@ export async function until(condition: () => boolean | Promise<boolean>): Promis
   await vi.waitUntil(condition, { timeout: 120_000, interval: 50 });
 }
 
-export function untilQueued(name: string, count: number, witness = stage.witness): Promise<void> {
-  return until(async () => (await witness.get(name)).queueLength === count);
+export function untilQueued(name: string, count: number): Promise<void> {
+  return until(async () => (await stage.witness.get(name)).queueLength === count);
 }
 
 export function untilFree(name: string): Promise<void> {

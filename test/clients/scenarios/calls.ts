@@ -31,12 +31,14 @@ scenario('a lock outlives its TTL, also after a wait that was longer', async ({ 
   const first = await witness.acquire(name);
   const waiting = client.acquire(name, { ...WAIT, ttlMs: 3_000 });
   await untilQueued(name, 1);
+  // It goes first if the client takes its own grant for expired.
+  const next = witness.elect(name).then((lock) => lock.release().then(() => lock.fencingToken));
   await pause(3_100);
   await first.release();
   const lock = await waiting;
-  expect(lock.fencingToken).toBe(first.fencingToken + 1);
   await pause(3_100);
   await lock.release();
+  expect(await next).toBeGreaterThan(lock.fencingToken);
 });
 
 scenario('shared holders keep an exclusive one out', async ({ client, name }) => {
