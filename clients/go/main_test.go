@@ -18,9 +18,10 @@ func TestMain(m *testing.M) {
 	if os.Getenv("HOLDFAST_URL") == "" {
 		stop, err := startServer()
 		defer stop()
-		if err != nil {
+		// Examples can't skip themselves. test/clients fails if they did not run.
+		if run := flag.Lookup("test.run").Value; err != nil && run.String() == "" {
 			log.Print("The examples are SKIPPED. Run npm ci in the checkout, or set HOLDFAST_URL: ", err)
-			flag.Set("test.skip", "^Example")
+			run.Set("^Test")
 		}
 	}
 	m.Run()
