@@ -6,8 +6,9 @@ import { defineConfig, type TestProjectInlineConfiguration } from 'vitest/config
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 const NAMED_GROUPS = ['long', 'etcd', 'redis', 'audit', 'tools', 'bench'];
+const CLIENTS = 'test/**/*.clients.test.ts';
 const NODE_VERSIONS = 'test/node-versions/*.test.ts';
-const NOT_IN_NPM_TEST = [`test/**/*.{${NAMED_GROUPS.join(',')}}.test.ts`, NODE_VERSIONS];
+const NOT_IN_NPM_TEST = [`test/**/*.{${NAMED_GROUPS.join(',')}}.test.ts`, CLIENTS, NODE_VERSIONS];
 /** They only compute. They share processes, because starting one takes longer than most of them. */
 const LOGIC = [
   'test/{console,loadtest,lock,protocol,sim}/**/*.test.ts',
@@ -67,6 +68,7 @@ export default defineConfig({
       group('embedded', { ...SETUP, include: PROGRAM, exclude: [...LOGIC, ...NOT_IN_NPM_TEST] }),
       group('node-front', { ...SETUP, include: API, env: { HOLDFAST_TEST_FRONT: 'node' } }),
       ...NAMED_GROUPS.map((name) => group(name, { ...SETUP, include: [`test/**/*.${name}.test.ts`] })),
+      group('clients', { ...SETUP, include: [CLIENTS], maxConcurrency: 32 }),
       group('nodes', {
         ...SETUP,
         include: [NODE_VERSIONS],

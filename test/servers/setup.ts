@@ -7,6 +7,7 @@ import { spawnSync } from 'node:child_process';
 import type { TestProject } from 'vitest/node';
 import type { Binary } from '../../src/cli/dev/programs/provisioner.ts';
 import { provideProgram } from '../../src/cli/dev/programs/table.ts';
+import { provideGo, provideStaticcheck, provideVirtualEnvironment } from './programs/languages.ts';
 import { provideTool } from './programs/table.ts';
 import { ROOT } from './holdfast.ts';
 import { provideRelease, RELEASES } from './release.ts';
@@ -19,6 +20,9 @@ const PROGRAMS = {
   REDIS_SERVER: () => provideProgram('redis'),
   PROMETHEUS: () => provideProgram('prometheus'),
   ALERTMANAGER: () => provideTool('alertmanager'),
+  PYTHON_TOOLS: () => provideVirtualEnvironment(),
+  GO: provideGo,
+  STATICCHECK: provideStaticcheck,
   RELEASE: async () => (await Promise.all(RELEASES.map((release) => provideRelease(release))))[0],
 } satisfies Record<string, () => Promise<Binary>>;
 
@@ -30,6 +34,7 @@ const NEEDS: Readonly<Record<string, readonly Program[]>> = {
   audit: ['ETCD', 'KAFKA_SERVER', 'POSTGRES_SERVER'],
   tools: ['ETCD', 'HAPROXY', 'KAFKA_SERVER', 'POSTGRES_SERVER', 'REDIS_SERVER', 'PROMETHEUS', 'ALERTMANAGER'],
   bench: ['ETCD', 'REDIS_SERVER'],
+  clients: ['ETCD', 'PYTHON_TOOLS', 'GO', 'STATICCHECK'],
 };
 
 export default async function setup({ name: group }: TestProject): Promise<void> {
