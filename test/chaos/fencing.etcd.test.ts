@@ -207,6 +207,10 @@ describe.skipIf(etcdMissing)('an owner that stalled', () => {
     return vi.waitFor(() => expect(place.server.output).toContain(words), { interval: 10 });
   }
 
+  function evictions(): number {
+    return processes.places.flatMap(({ server }) => server.output.match(/evicted a process/g) ?? []).length;
+  }
+
   let contenders: Contenders | undefined;
   beforeEach(async () => {
     contenders = undefined;
@@ -258,6 +262,7 @@ describe.skipIf(etcdMissing)('an owner that stalled', () => {
       );
       expect(new Set(old.map(({ status }) => status))).toEqual(new Set([201]));
 
+      const evictedBefore = evictions();
       await stop(stalled);
       const pending = sendToOldOwner(before, pairs, tokens, old, isLoaded);
       const { claims, tookMs } = await takeAll(other, pairs, tokens);
@@ -265,6 +270,8 @@ describe.skipIf(etcdMissing)('an owner that stalled', () => {
       for (const [i, { fencingToken }] of claims.entries())
         expect(fencingToken).toBeGreaterThan(old[i].fencingToken);
 
+      // A process with a running thread shows signs of life, so only its leases can end its terms.
+      if (title.includes('blocked')) expect(evictions()).toBe(evictedBefore);
       await goOn(stalled);
       judge(pairs, claims, await pending);
       before.close();

@@ -5,10 +5,18 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { startEtcd } from '../../src/cli/dev/servers/etcd.ts';
-import { LOST_KEY } from '../../src/storage/slots/records.ts';
+import { openEtcdStore } from '../../src/storage/etcd/store.ts';
+import {
+  decodeTermRecord,
+  encodeTermRecord,
+  LOST_KEY,
+  TERM_PREFIX,
+  termKey,
+} from '../../src/storage/slots/records.ts';
+import { prefixEnd } from '../../src/storage/store.ts';
 import { holdfast, type Ran } from '../cli/command.ts';
 import { HttpClient } from '../e2e/http.ts';
-import { PROVISION_MS, type EtcdCluster } from '../servers/etcd.ts';
+import { PROVISION_MS, shardOn, type EtcdCluster } from '../servers/etcd.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
 import { pause, temporaryFolder } from '../servers/holdfast.ts';
 import { Processes } from '../servers/processes.ts';
@@ -61,11 +69,13 @@ describe.skipIf(etcdMissing)('a shard that lost everything', () => {
     expect((await command(second.url)).stderr).toContain('nothing was done');
 
     // The frozen process blocks the first command until the process that runs the command is killed.
+    const removeBystander = await addBystander(shards[0]);
     second.freeze();
     const cut = command(first.url, ...confirmed);
     while (!(await hasKey(shards[0], LOST_KEY))) await pause(20);
     await first.kill();
     second.wake();
+    await removeBystander();
     expect((await cut).code).toBe(69);
     const declared = await command(second.url, ...confirmed);
     expect(declared, declared.stderr).toMatchObject({ code: 0 });
@@ -82,6 +92,28 @@ describe.skipIf(etcdMissing)('a shard that lost everything', () => {
     expect([...contenders.wrong, ...checkClaims(contenders.held)]).toEqual([]);
   });
 });
+
+/**
+ * Adds the term of a process that never votes, so that there is no majority to evict a frozen one. Without
+ * a cluster key nobody connects to its address or suspects it. Returns a function that removes the term.
+ */
+async function addBystander(shard: EtcdCluster): Promise<() => Promise<void>> {
+  const store = openEtcdStore(shardOn(shard));
+  const { entries, revision } = await store.range(TERM_PREFIX, prefixEnd(TERM_PREFIX), { limit: 1 });
+  const own = {
+    process: 'bystander',
+    address: 'bystander.invalid:1',
+    born: revision,
+    state: 'leaving',
+  } as const;
+  const key = termKey('0'.repeat(16));
+  const value = encodeTermRecord({ ...decodeTermRecord(entries[0].value), ...own });
+  await store.txn({ compares: [], changes: [{ put: key, value }] });
+  return async () => {
+    await store.txn({ compares: [], changes: [{ delete: key }] });
+    await store.close();
+  };
+}
 
 async function hasKey(shard: EtcdCluster, key: string): Promise<boolean> {
   const body = JSON.stringify({ key: Buffer.from(key).toString('base64'), count_only: true });

@@ -3,6 +3,7 @@
  * fault: the short form of `npm run bench:faults`.
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { LIMITS } from '../../src/platform/limits.ts';
 import { PROVISION_MS, startTestShards, type EtcdCluster } from '../servers/etcd.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
 import { temporaryFolder } from '../servers/holdfast.ts';
@@ -68,11 +69,11 @@ describe.skipIf(etcdMissing)('three processes on two shards of three members', (
   });
 
   test.each([
-    ['kill -9 of p0', 0],
-    ['frozen past its lease', 1],
-  ])('%s: its slots pause, and the others reject nothing', (words, process) => {
+    ['kill -9 of p0', 0, LIMITS.goneGraceMs],
+    ['frozen past its lease', 1, LIMITS.suspectSilenceMs],
+  ])('%s: its slots pause, and the others reject nothing', (words, process, leastMs) => {
     const { slotPauseMs, pauseMs, processRejected } = report(words);
-    expect(slotPauseMs).toBeGreaterThan(1_000);
+    expect(slotPauseMs).toBeGreaterThan(leastMs);
     // Only the slots of the killed process pause, and clients of the other processes see a delay but no
     // errors.
     expect(pauseMs).toBeLessThan(slotPauseMs);

@@ -3,13 +3,16 @@
  * serve all slots. fencing.etcd.test.ts tests a process that only hangs.
  */
 import { randomBytes } from 'node:crypto';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { BinarySocket } from '../e2e/sockets.ts';
 import { HttpClient } from '../e2e/http.ts';
 import { Stage } from '../e2e/stores.ts';
 import { until } from '../patience.ts';
-import { pause, type HoldfastServer } from '../servers/holdfast.ts';
+import { pause, ROOT, type HoldfastServer } from '../servers/holdfast.ts';
 import { checkClaims } from './checker.ts';
 import { Contenders } from './contenders.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
@@ -19,6 +22,7 @@ import { etcdMissing } from '../servers/missing/etcd.ts';
  * on a virtual clock how long a takeover takes, and `npm run bench:faults` measures it.
  */
 const PATIENT = { args: ['--request-timeout-ms', String(LIMITS.requestTimeoutMsMax)] };
+const PRELOAD = pathToFileURL(join(ROOT, 'test/chaos/thread-faults.js')).href;
 const NAMES = Array.from({ length: 64 }, (_, i) => `takeover/${i}`);
 
 let stage: Stage;
@@ -107,9 +111,11 @@ test.skipIf(etcdMissing)(
 );
 
 test.skipIf(etcdMissing)(
-  'after kill -9 the other has read the checkpoints before the lease ends, and nothing is lost',
+  'while a stalled process waits for its lease to end, the other reads its checkpoints, and nothing is lost',
   async () => {
-    await startBoth();
+    first = await stage.start(PATIENT);
+    second = await stage.spawn({ ...PATIENT, env: { NODE_OPTIONS: `--import ${PRELOAD}` } });
+    await second.listening();
     const acquires = NAMES.map((name) => ({ op: 'acquire', name, ttlMs: 60_000 }));
     const { results } = (await new HttpClient(first.url).batch(acquires)).body;
     // A handover leaves checkpoints.
@@ -117,8 +123,13 @@ test.skipIf(etcdMissing)(
     await second.serving();
     const third = await stage.spawn();
     await third.listening();
-    await second.kill();
+    // Its workers still rebut every vote, so it is not evicted.
+    writeFileSync(join(stage.folder, 'fault.json'), JSON.stringify({ fault: 'block', threads: 'main' }));
+    second.signal('SIGUSR2');
+    await until(() => second.output.includes('fault begins'));
     await third.serving();
+    await second.kill();
+    expect(third.output).not.toContain('evicted a process');
     expect(third.output).toMatch(/taken over.*"readAhead":\d/);
     await expectCurrent(third, results);
   },

@@ -61,6 +61,16 @@ export type Step =
   | { readonly kind: 'done'; readonly send: Uint8Array | undefined }
   | { readonly kind: 'refused'; readonly reason: string };
 
+/** The reason for rejecting a link that is meant for another process. Openers compare it, so it can't change. */
+const ADDRESS_REUSED = 'another process uses this address now';
+/** The same reason, as version 0.1.0 sends it. */
+const ADDRESS_REUSED_FIRST = 'it means another process than the one at this address';
+
+/** Whether a link was closed because another process of the same cluster has the peer's address. */
+export function isAddressReused(closeReason: string): boolean {
+  return closeReason.endsWith(ADDRESS_REUSED) || closeReason.endsWith(ADDRESS_REUSED_FIRST);
+}
+
 const HELLO = 1;
 const CHALLENGE = 2;
 const PROOF = 3;
@@ -189,7 +199,7 @@ export class Acceptor {
     if (cluster !== this.identity.cluster)
       return { kind: 'refused', reason: 'it belongs to another cluster' };
     if (acceptor !== this.identity.process) {
-      return { kind: 'refused', reason: 'another process uses this address now' };
+      return { kind: 'refused', reason: ADDRESS_REUSED };
     }
     if (opener === acceptor) return { kind: 'refused', reason: 'a process does not connect to itself' };
     this.opener = opener;

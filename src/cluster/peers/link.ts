@@ -46,7 +46,7 @@ import {
   readNotOwner,
   readPong,
 } from './frame.ts';
-import { Opener, type PeerIdentity, type RandomBytes } from './handshake.ts';
+import { isAddressReused, Opener, type PeerIdentity, type RandomBytes } from './handshake.ts';
 import { InFlight } from './in-flight.ts';
 import { ResponseGroups, type Deliver } from './response-groups.ts';
 import { WantedSlotsUpdate } from './wanted-slots-update.ts';
@@ -58,6 +58,9 @@ export interface PeerAddress {
   readonly address: string;
   readonly tls?: boolean;
 }
+
+/** How an attempt to connect showed that the peer is no longer at its address. */
+export type Vacated = 'connection_refused' | 'address_reused';
 
 export type LinkState = 'barred' | 'waiting' | 'opening' | 'greeting' | 'up' | 'closed';
 
@@ -107,7 +110,12 @@ export class PeerLink {
   state: LinkState = 'waiting';
   /** Why the link is not up, in human-readable form. */
   detail = '';
+  /** Undefined unless the last attempt to connect showed that the peer has left its address. */
+  vacated: Vacated | undefined;
+  /** When the last message of the authenticated peer arrived. */
+  heardAt = -Infinity;
   private readonly settings: LinkSettings;
+  private readonly onVacated: () => void;
   /** Age at which a forward without a response is abandoned. */
   private readonly giveUpAfterMs: number;
   private wire: Wire | undefined;
@@ -140,8 +148,9 @@ export class PeerLink {
     this.flush();
   };
 
-  constructor(settings: LinkSettings, { id, address, tls = false }: PeerAddress) {
+  constructor(settings: LinkSettings, { id, address, tls = false }: PeerAddress, onVacated: () => void) {
     this.settings = settings;
+    this.onVacated = onVacated;
     this.process = id;
     this.address = address;
     this.tls = tls;
@@ -261,6 +270,7 @@ export class PeerLink {
     const now = this.settings.clock.now();
     this.lastMessageAt = now;
     if (this.state === 'greeting') return this.onHandshakeMessage(frame, now);
+    this.heardAt = now;
     const { source } = this;
     source.bytes = frame;
     source.view = new DataView(frame.buffer, frame.byteOffset, frame.length);
@@ -278,6 +288,8 @@ export class PeerLink {
     if (step.kind === 'send') return;
     this.state = 'up';
     this.detail = '';
+    this.vacated = undefined;
+    this.heardAt = now;
     this.since = now;
     this.pingedAt = now;
     this.seenRejections = 0;
@@ -415,6 +427,8 @@ export class PeerLink {
   private down(reason: string, now: number): void {
     const { wire, inFlight } = this;
     if (this.state === 'up' && now - this.since > LIMITS.peerSilenceMs) this.failures = 0;
+    if (this.state === 'up' && this.failures === 0 && !this.retiring) this.probeSoon();
+    this.vacated = vacatedBy(reason);
     this.wire = undefined;
     this.state = this.retiring ? 'closed' : 'waiting';
     const spread = 0.5 + this.settings.random() / 2;
@@ -424,6 +438,15 @@ export class PeerLink {
     if (!this.retiring) this.setDetail(reason);
     this.frame.takeBack(this.op, (op) => this.returnToRouting(inFlight.find(op.id), op));
     this.giveUp(inFlight.receivedBy(Number.MAX_VALUE));
+    if (this.vacated !== undefined) this.onVacated();
+  }
+
+  /** The first reconnect doesn't wait for the backoff, because its result shows whether the peer has died. */
+  private probeSoon(): void {
+    const { clock } = this.settings;
+    clock.after(LIMITS.peerProbeMs, () => {
+      if (this.state === 'waiting' && !this.retiring) this.connect(clock.now());
+    });
   }
 
   /** Logs the reason if it has changed. */
@@ -435,4 +458,9 @@ export class PeerLink {
       'not connected to a peer',
     );
   }
+}
+
+function vacatedBy(closeReason: string): Vacated | undefined {
+  if (closeReason.includes('ECONNREFUSED')) return 'connection_refused';
+  return isAddressReused(closeReason) ? 'address_reused' : undefined;
 }

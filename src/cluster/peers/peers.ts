@@ -8,7 +8,7 @@
 import type { Forwarder } from '../routing/forwarding/forwarder.ts';
 import type { TermInfo } from '../../worker/channel/messages.ts';
 import type { Op } from '../../platform/op.ts';
-import { type LinkSettings, type LinkState, type PeerAddress, PeerLink } from './link.ts';
+import { type LinkSettings, type LinkState, type PeerAddress, PeerLink, type Vacated } from './link.ts';
 
 /** The state of a link, as `/v1/cluster` shows it. */
 export interface PeerReport {
@@ -21,7 +21,19 @@ export interface PeerReport {
   readonly open: number;
 }
 
+/** What the link to a process shows about whether that process is alive. */
+export interface PeerContact {
+  readonly process: string;
+  readonly address: string;
+  readonly isBarred: boolean;
+  /** When its last message arrived on the link. */
+  readonly heardAt: number;
+  readonly vacated: Vacated | undefined;
+}
+
 export class Peers implements Forwarder {
+  /** Called when a peer turns out to have left its address, so that its eviction needn't wait for a sweep. */
+  onVacated: () => void = () => {};
   private readonly settings: LinkSettings;
   private readonly links = new Map<string, PeerLink>();
   /** Links that accept no more forwards and are waiting for their last responses. */
@@ -96,6 +108,12 @@ export class Peers implements Forwarder {
     });
   }
 
+  contacts(): PeerContact[] {
+    return [...this.links.values()].map(({ process, address, state, heardAt, vacated }) => {
+      return { process, address, isBarred: state === 'barred', heardAt, vacated };
+    });
+  }
+
   /** Closes all links and abandons the forwards in flight. */
   close(): void {
     for (const link of [...this.links.values(), ...this.retired]) link.close();
@@ -106,7 +124,8 @@ export class Peers implements Forwarder {
   /** Reuses the retired link if the process was away only briefly. */
   private linkTo(peer: PeerAddress): PeerLink {
     const known = this.retired.find((link) => link.process === peer.id && link.address === peer.address);
-    if (known === undefined || !known.resume()) return new PeerLink(this.settings, peer);
+    if (known === undefined || !known.resume())
+      return new PeerLink(this.settings, peer, () => this.onVacated());
     this.retired = this.retired.filter((link) => link !== known);
     return known;
   }

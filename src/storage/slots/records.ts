@@ -31,6 +31,10 @@ export const SURVEYS_PREFIX = `${PREFIX}survey/`;
  */
 export const LOST_KEY = `${PREFIX}slot-lost`;
 export const GIVEN_UP_PREFIX = `${PREFIX}given-up/`;
+/** Votes to evict a process (worker/takeover/eviction.ts). */
+const VOTE_PREFIX = `${PREFIX}slot-vote/`;
+/** The last eviction of each process. Writing it wakes all workers, so that they claim the slots. */
+export const EVICTED_PREFIX = `${PREFIX}slot-evicted/`;
 /** All keys that workers follow begin with this, so one read and one watch cover them. */
 export const HOMES_PREFIX = `${PREFIX}slot`;
 export const TERM_PREFIX = `${PREFIX}term/`;
@@ -58,8 +62,24 @@ export function termKey(term: string): string {
   return TERM_PREFIX + term;
 }
 
+export function usagePrefix(process: string): string {
+  return `${USAGE_PREFIX}${process}-`;
+}
+
 export function usageKey(process: string, worker: number): string {
-  return `${USAGE_PREFIX}${process}-${worker}`;
+  return usagePrefix(process) + worker;
+}
+
+export function votePrefix(suspect: string): string {
+  return `${VOTE_PREFIX}${suspect}/`;
+}
+
+export function voteKey(suspect: string, voter: string): string {
+  return votePrefix(suspect) + voter;
+}
+
+export function evictedKey(process: string): string {
+  return EVICTED_PREFIX + process;
 }
 
 export function probeKey(nonce: string): string {
@@ -256,7 +276,16 @@ export interface HaltedRecord {
   readonly emptyWaitMs?: number;
 }
 
-export function encodeRecord(record: SlotRecord | MovedRecord | ClusterRecord | HaltedRecord): Uint8Array {
+export interface EvictedRecord {
+  /** The address of the process that deleted the term keys. */
+  readonly by: string;
+  readonly cause: string;
+  readonly terms: readonly string[];
+}
+
+export function encodeRecord(
+  record: SlotRecord | MovedRecord | ClusterRecord | HaltedRecord | EvictedRecord,
+): Uint8Array {
   return Buffer.from(JSON.stringify(record));
 }
 
@@ -301,6 +330,10 @@ export function encodeRestores(restores: number): Uint8Array {
 
 export function decodeRestores(value: Uint8Array): number {
   return Number(Buffer.from(value).toString('utf8'));
+}
+
+export function decodeEvicted(value: Uint8Array): EvictedRecord {
+  return JSON.parse(Buffer.from(value).toString('utf8')) as EvictedRecord;
 }
 
 export function decodeHalted(value: Uint8Array): HaltedRecord {

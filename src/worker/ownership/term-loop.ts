@@ -14,6 +14,7 @@ import { LIMITS } from '../../platform/limits.ts';
 import type { LeaseKeeper, ShardStore } from '../../storage/store.ts';
 import { EMPTY } from '../../storage/slots/halt.ts';
 import {
+  EVICTED_PREFIX,
   type MovedRecord,
   PLAN_KEY,
   type SlotRecord,
@@ -28,6 +29,8 @@ import type { ShardPositions } from '../maintenance/shard-positions.ts';
 import type { StorageSpace } from '../maintenance/storage-space.ts';
 import { ShardTtls, type ShardTtlsHost } from '../../cluster/longest-ttl/shard-tracker.ts';
 import { endAbandonedTerms } from './abandoned-terms.ts';
+import { EvictionDefence } from './eviction-defence.ts';
+import { Evictor, type EvictorHost } from '../takeover/evictor.ts';
 import { type FinisherHost, MoveFinisher } from '../handover/move-finisher.ts';
 import type { OwnedSlot } from './owned-slot.ts';
 import type { OwnerMapPublisher } from './owner-map-publisher.ts';
@@ -39,7 +42,7 @@ import { readTerms } from '../takeover/takeover.ts';
 import { Term, type TermObserver } from './term.ts';
 
 /** What the loop needs from its worker. */
-export interface TermLoopHost extends ClaimerHost, FinisherHost, QueriesHost, ShardTtlsHost {
+export interface TermLoopHost extends ClaimerHost, EvictorHost, FinisherHost, QueriesHost, ShardTtlsHost {
   readonly worker: number;
   readonly workers: number;
   readonly process: ProcessIdentity;
@@ -90,7 +93,11 @@ export class TermLoop {
   private readonly claimer: SlotClaimer;
   private readonly finisher: MoveFinisher;
   private readonly queries: Queries;
+  private readonly evictor: Evictor;
+  private readonly defence: EvictionDefence;
   private living: ReadonlyMap<string, TermRecord> = new Map();
+  /** The state that the process has asked for. `state` differs from it during a probation. */
+  private requestedState: TermState = 'serving';
   private state: TermState = 'serving';
   private stateSetAt = -Infinity;
   private stopped = false;
@@ -127,6 +134,8 @@ export class TermLoop {
     this.claimer = new SlotClaimer(shard, host, this.view);
     this.finisher = new MoveFinisher(shard.store, this.view, host);
     this.queries = new Queries(shard, host);
+    this.evictor = new Evictor(shard, host);
+    this.defence = new EvictionDefence(shard, host);
   }
 
   get space(): StorageSpace {
@@ -157,6 +166,7 @@ export class TermLoop {
   kill(): void {
     this.stopped = true;
     this.claimer.stop();
+    this.evictor.stop();
     this.view.close();
     this.wake();
   }
@@ -166,9 +176,22 @@ export class TermLoop {
     this.planner.reset();
   }
 
+  /** Called when the front suspects other processes than before. */
+  suspectsChanged(): void {
+    this.evictor.update();
+  }
+
   /** While the state is not `serving`, this worker's slots go to other processes. `leaving` is final. */
   setState(state: TermState): void {
-    if (this.state === state || this.state === 'leaving') return;
+    if (this.requestedState !== 'leaving') this.requestedState = state;
+    this.applyState();
+  }
+
+  private applyState(): void {
+    // Every version knows that an isolated term gets no slots.
+    const isBarred = this.requestedState === 'serving' && this.defence.isOnProbation;
+    const state = isBarred ? 'isolated' : this.requestedState;
+    if (this.state === state) return;
     this.state = state;
     this.stateSetAt = this.clock.now();
     this.shard.currentTerm?.setState(state);
@@ -293,6 +316,7 @@ export class TermLoop {
       this.shard.commitTermRecord();
     }
     this.shard.report.log('info', 'term begun', undefined, { term: term.id });
+    this.evictor.update();
   }
 
   /** Reads which terms are living, and acts on what has changed. */
@@ -318,6 +342,7 @@ export class TermLoop {
     if (this.shard.publisher !== undefined)
       void this.olderCopy.remember(committed, oldestOf(living) === term.id);
     if (this.view.isStale) await this.view.read();
+    this.applyState();
     this.plan(term, now);
     this.claimer.prepare(term, living);
     void this.tidy(term);
@@ -368,8 +393,11 @@ export class TermLoop {
   }
 
   private keyWritten(key: string, value: Uint8Array): void {
-    if (key === PLAN_KEY) this.shard.publisher?.publishPlan(value);
-    else if (!this.stopped) void this.queries.handle(key, value);
+    if (key === PLAN_KEY) return this.shard.publisher?.publishPlan(value);
+    if (this.stopped) return;
+    this.defence.keyWritten(key, value);
+    if (key.startsWith(EVICTED_PREFIX)) this.wake();
+    else void this.queries.handle(key, value);
   }
 
   /**

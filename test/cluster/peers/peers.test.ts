@@ -1,6 +1,8 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { CODES } from '../../../src/platform/errors.ts';
-import { Pair } from './rig.ts';
+import { isAddressReused } from '../../../src/cluster/peers/handshake.ts';
+import { LIMITS } from '../../../src/platform/limits.ts';
+import { FakeClock, KEY, Owner, Pair } from './rig.ts';
 
 const UNKNOWN = CODES.outcome_unknown.wire;
 
@@ -52,4 +54,41 @@ test('close gives up all forwards', () => {
   expect(pair.sender.logged).toEqual([]);
   pair.run();
   expect(pair.owner.byNumber.size).toBe(0);
+});
+
+test.each([
+  ['nothing listens there', undefined, 'connection_refused'],
+  ['another process of the cluster is there', 'c', 'address_reused'],
+  ['a process of another cluster is there', 'other', undefined],
+])('a broken link finds out at once whether the peer has left its address: %s', (_, cluster, vacated) => {
+  const pair = Pair.up();
+  const { network, sender } = pair;
+  const onVacated = vi.fn();
+  sender.peers.onVacated = onVacated;
+  network.owners.clear();
+  if (cluster !== undefined)
+    network.owners.set('127.0.0.1:7420', new Owner({ cluster, process: 'new', key: KEY }, new FakeClock(0)));
+  pair.cable.cut('connection reset');
+  expect(sender.peers.contacts()).toMatchObject([{ process: 'b', vacated: undefined }]);
+  pair.pass(LIMITS.peerProbeMs);
+  expect([network.cables.length, sender.peers.contacts()[0].vacated]).toEqual([2, vacated]);
+  expect(onVacated).toHaveBeenCalledTimes(vacated === undefined ? 0 : 1);
+});
+
+test('the reasons with which the released versions reject a link to their predecessor are understood', () => {
+  const reasons = [
+    'it means another process than the one at this address',
+    'another process uses this address now',
+  ];
+  expect(reasons.map(isAddressReused)).toEqual([true, true]);
+});
+
+test('a peer counts as heard only while its messages arrive', () => {
+  const pair = Pair.up();
+  const silentMs = (): number => pair.sender.clock.now() - pair.sender.peers.contacts()[0].heardAt;
+  pair.pass(5_000);
+  expect(silentMs()).toBeLessThanOrEqual(LIMITS.peerPingMs);
+  pair.network.dead = true;
+  pair.pass(5_000);
+  expect(silentMs()).toBeGreaterThanOrEqual(5_000);
 });

@@ -1,6 +1,6 @@
 /** Two processes in one thread, connected by a network in memory. The test moves their clocks. */
 import { Buffer } from 'node:buffer';
-import type { Clock } from '../../../src/platform/clock.ts';
+import type { Clock, Timer } from '../../../src/platform/clock.ts';
 import type { ErrorCode } from '../../../src/platform/errors.ts';
 import { LIMITS } from '../../../src/platform/limits.ts';
 import { InboundPeers, type PeerContext, type PeerSocket } from '../../../src/api/sockets/peer-socket.ts';
@@ -26,6 +26,7 @@ export const KEY = Buffer.from('the secret of this cluster');
 
 export class FakeClock implements Clock {
   time: number;
+  private readonly timers = new Set<{ readonly at: number; run(): void }>();
 
   constructor(time: number) {
     this.time = time;
@@ -34,8 +35,16 @@ export class FakeClock implements Clock {
   now = (): number => this.time;
   wallMs = (): number => this.time;
 
-  after(): never {
-    throw new Error('nothing here sets timers');
+  after(delayMs: number, run: () => void): Timer {
+    const timer = { at: this.time + delayMs, run };
+    this.timers.add(timer);
+    return { cancel: () => void this.timers.delete(timer) };
+  }
+
+  /** Lets time pass, and then runs the timers that are due. */
+  advance(ms: number): void {
+    this.time += ms;
+    for (const timer of this.timers) if (timer.at <= this.time && this.timers.delete(timer)) timer.run();
   }
 }
 
@@ -294,7 +303,7 @@ export class Pair {
   /** Moves both clocks. Every 100 ms both processes sweep, and all messages are delivered. */
   pass(ms: number): void {
     for (let left = ms; left > 0; left -= 100) {
-      this.sender.clock.time += Math.min(100, left);
+      this.sender.clock.advance(Math.min(100, left));
       this.owner.clock.time += Math.min(100, left);
       this.sender.peers.sweep(this.sender.clock.now());
       const now = this.owner.clock.now();

@@ -1,0 +1,57 @@
+/**
+ * Starts one attempt at eviction on a shard for each suspicion that the front reports
+ * (api/health/suspects.ts), and cancels it when the suspicion ends. An attempt is never repeated: after
+ * it, only the lease ends the terms of that process, until the front has heard from it again.
+ */
+import type { EvictionCause } from '../../platform/metrics/counters.ts';
+import { Eviction, type EvictionHost, type EvictionShard } from './eviction.ts';
+
+export interface EvictorHost extends EvictionHost {
+  /** The suspected processes, by id. Empty in all workers but the first. */
+  readonly suspects: ReadonlyMap<string, EvictionCause>;
+}
+
+export interface EvictorShard extends EvictionShard {
+  /** The regions of the shard's place. Empty if the cluster has no places. */
+  readonly regions: readonly string[];
+}
+
+export class Evictor {
+  private readonly shard: EvictorShard;
+  private readonly host: EvictorHost;
+  /** The running and the finished attempts, by process id. */
+  private readonly attempts = new Map<
+    string,
+    { readonly cause: EvictionCause; readonly eviction: Eviction }
+  >();
+  private stopped = false;
+
+  constructor(shard: EvictorShard, host: EvictorHost) {
+    this.shard = shard;
+    this.host = host;
+  }
+
+  /** Call this when the suspects have changed, and when a term has begun. */
+  update(): void {
+    const { shard, host, attempts } = this;
+    for (const [process, { cause, eviction }] of attempts) {
+      if (host.suspects.get(process) === cause) continue;
+      eviction.cancel();
+      attempts.delete(process);
+    }
+    const term = shard.currentTerm;
+    if (term === undefined || this.stopped || !shard.store.engine.isShared) return;
+    for (const [process, cause] of host.suspects) {
+      // Links between regions often pause for a second, and a takeover there takes longer than that.
+      if (attempts.has(process) || (cause === 'silent' && shard.regions.length > 1)) continue;
+      const eviction = new Eviction(shard, host, term, process, cause);
+      attempts.set(process, { cause, eviction });
+      void eviction.run();
+    }
+  }
+
+  stop(): void {
+    this.stopped = true;
+    for (const { eviction } of this.attempts.values()) eviction.cancel();
+  }
+}

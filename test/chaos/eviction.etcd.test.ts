@@ -1,0 +1,151 @@
+/**
+ * Evictions between real processes, also of the released versions. The log shows that an eviction ended
+ * the terms, so no test measures time. fencing.etcd.test.ts has the faults that only a lease can end.
+ */
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { openEtcdStore } from '../../src/storage/etcd/store.ts';
+import { TERM_PREFIX } from '../../src/storage/slots/records.ts';
+import { type Change, eachEntry } from '../../src/storage/store.ts';
+import { PROVISION_MS, shardOn, startTestEtcd, type EtcdCluster } from '../servers/etcd.ts';
+import { temporaryFolder } from '../servers/holdfast.ts';
+import { etcdMissing } from '../servers/missing/etcd.ts';
+import { releaseMissing } from '../servers/missing/release.ts';
+import { Owners } from '../servers/owners.ts';
+import { type Place, Processes } from '../servers/processes.ts';
+import { provideRelease, RELEASES } from '../servers/release.ts';
+import { checkClaims } from './checker.ts';
+import { Contenders } from './contenders.ts';
+import { HeldLocks } from './held-locks.ts';
+
+const SOON = { timeout: 30_000, interval: 50 };
+const TEST_MS = 120_000;
+
+/** The causes for which the current run of `evictor` has evicted the process at the address of `victim`. */
+function evictions(evictor: Place, victim: Place): string[] {
+  const lines = evictor.server.output.split('\n').filter((line) => line.includes('evicted a process'));
+  return lines
+    .filter((line) => line.includes(`"${victim.address}"`))
+    .map((line) => /"cause":"(\w+)"/.exec(line)![1]);
+}
+
+/** Waits until `evictor` has a link to the peer, so that it would notice its failure. */
+function linked(evictor: Place): Promise<void> {
+  return vi.waitFor(async () => {
+    const { processes } = (await (await fetch(`${evictor.url}/v1/cluster`)).json()) as {
+      processes: object[];
+    };
+    expect(processes).toMatchObject([{ self: true }, { link: 'up' }]);
+  }, SOON);
+}
+
+/** Makes the term keys permanent, so that they outlast a start of any duration. */
+async function detachFromLeases(etcd: EtcdCluster): Promise<void> {
+  const store = openEtcdStore(shardOn(etcd));
+  const changes: Change[] = [];
+  await eachEntry(store, TERM_PREFIX, {}, ({ key, value }) => void changes.push({ put: key, value }));
+  await store.txn({ compares: [], changes });
+  await store.close();
+}
+
+const peers = [
+  { version: 'the current version', release: undefined },
+  ...(releaseMissing ? [] : RELEASES.map((release) => ({ version: `release ${release}`, release }))),
+];
+
+describe.skipIf(etcdMissing).concurrent.each(peers)('a process beside one of $version', ({ release }) => {
+  let folder: Awaited<ReturnType<typeof temporaryFolder>>;
+  let etcd: EtcdCluster;
+  let processes: Processes;
+  let evictor: Place;
+  let victim: Place;
+  let held: HeldLocks;
+  let names: string[];
+
+  beforeAll(async () => {
+    folder = await temporaryFolder();
+    etcd = await startTestEtcd();
+    const program = release === undefined ? {} : { program: (await provideRelease(release)).path };
+    const args = ['--workers', release === undefined ? '2' : '1'];
+    processes = await Processes.start({
+      count: 2,
+      etcd: [etcd.endpoints],
+      folder: folder.path,
+      args,
+      ...program,
+    });
+    [evictor, victim] = processes.places;
+    if (release !== undefined) {
+      await evictor.stop();
+      evictor.program = undefined;
+      await evictor.start();
+      await processes.settled();
+    }
+    held = await HeldLocks.acquire(evictor.wsUrl, 'held', 500);
+    names = held.onePerSlot(await Owners.read([etcd.endpoints]));
+  }, PROVISION_MS);
+
+  afterAll(async () => {
+    await processes?.kill();
+    await etcd?.stop();
+    await folder?.remove();
+  });
+
+  test.sequential(
+    'evicts it when it is frozen; it survives, breaks no promise, and gets slots again',
+    async () => {
+      const contenders = new Contenders({
+        wsUrl: (socket) => processes.places[socket % 2].wsUrl,
+        names: Array.from({ length: 20 }, (_, i) => `contended/${i}`),
+        sockets: 4,
+        clientsPerSocket: 2,
+        ttlMs: 10_000,
+      });
+      contenders.start();
+      await vi.waitUntil(() => contenders.held.length > 20, SOON);
+      victim.freeze();
+      await held.renew(evictor.wsUrl, names);
+      victim.wake();
+      await held.renew(victim.wsUrl, names);
+      await contenders.stop();
+      await processes.settled();
+      await held.renew(victim.wsUrl, names);
+      expect([...contenders.wrong, ...checkClaims(contenders.held)]).toEqual([]);
+      expect([evictions(evictor, victim), evictions(victim, evictor)]).toEqual([['silent'], []]);
+      expect(victim.server.output).not.toMatch(/ERROR|"level":"?(50|error)/);
+      if (release === undefined) expect(victim.server.output).toMatch(/this process was evicted.*"silent"/);
+      const metrics = await (await fetch(`${evictor.url}/metrics`)).text();
+      expect(metrics).toContain('holdfast_evictions_total{shard="s0",cause="silent"} 1');
+    },
+    TEST_MS,
+  );
+
+  test.sequential(
+    'evicts it when it is killed',
+    async () => {
+      await linked(evictor);
+      await victim.kill();
+      await held.renew(evictor.wsUrl, names);
+      await vi.waitFor(
+        () => expect(evictions(evictor, victim)).toEqual(['silent', 'connection_refused']),
+        SOON,
+      );
+    },
+    TEST_MS,
+  );
+
+  test.sequential(
+    'evicts it as its predecessor after a restart on the same port',
+    async () => {
+      await evictor.stop();
+      await victim.start();
+      await held.renew(victim.wsUrl, names);
+      await victim.kill();
+      await detachFromLeases(etcd);
+      victim.program = undefined;
+      await victim.start();
+      await held.renew(victim.wsUrl, names);
+      await vi.waitFor(() => expect(evictions(victim, victim)).toEqual(['restarted']), SOON);
+    },
+    TEST_MS,
+  );
+});
