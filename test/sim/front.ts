@@ -17,6 +17,8 @@ import { Buffers } from '../../src/worker/channel/buffers.ts';
 import type { WorkerMessage } from '../../src/worker/channel/messages.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { SilentProcesses } from '../../src/api/health/silent-processes.ts';
+import { Suspects } from '../../src/api/health/suspects.ts';
+import type { EvictionCause } from '../../src/platform/metrics/counters.ts';
 import { Peers } from '../../src/cluster/peers/peers.ts';
 import type { OpenWire } from '../../src/cluster/peers/wire.ts';
 import type { HashKey } from '../../src/storage/slots/hash.ts';
@@ -29,6 +31,7 @@ import type { Random } from './world/random.ts';
 export interface FrontSettings {
   /** Id of the process. */
   readonly process: string;
+  readonly address: string;
   readonly cluster: string;
   readonly hashKey: HashKey;
   readonly slots: number;
@@ -58,6 +61,7 @@ export interface FrontHost {
   recordTtl(ttlMs: number): void;
   reach(reachable: boolean, place: string | undefined): void;
   silent(processes: readonly string[]): void;
+  suspect(suspects: ReadonlyMap<string, EvictionCause>): void;
   /** The end of the last pause. Responses may be late because of a pause, so lateness counts only from here. */
   undisturbedSince(): number;
   note(text: string): void;
@@ -90,6 +94,7 @@ export class Front implements ConnectionHost {
   private readonly buffers = new Buffers();
   private readonly peers: Peers;
   private readonly silent: SilentProcesses;
+  private readonly suspects: Suspects;
   private readonly workerMessageReceivers: WorkerMessageReceivers;
   private readonly inbound = new InboundPeers();
   private readonly reachability: ReachabilityByPlace;
@@ -141,6 +146,8 @@ export class Front implements ConnectionHost {
       shardState: (_, { shard, up }) => this.routing.shardDown(shard, !up),
     };
     this.silent = new SilentProcesses((processes) => host.silent(processes));
+    this.suspects = new Suspects(settings.address, (suspects) => host.suspect(suspects));
+    this.peers.onVacated = () => this.suspects.update(this.peers.contacts(), this.inbound, this.now());
     const { places, region } = settings;
     const served = places.filter((place) => place === undefined || place.regions.includes(region!));
     this.reachability = new ReachabilityByPlace(
@@ -380,6 +387,7 @@ export class Front implements ConnectionHost {
       const { process, places } = this.settings;
       this.reachability.update(this.routing.map, process, (shard) => places[shard]?.name, heard, now);
       this.silent.update(this.peers.report(), heard, now);
+      this.suspects.update(this.peers.contacts(), this.inbound, now);
       if (this.sweeps++ % CONNECTION_SWEEP_EVERY === 0) {
         this.connections.sweep(now, now - this.requestTimeoutMs - WEDGED_MS);
       }

@@ -3,6 +3,7 @@ import { Buffer } from 'node:buffer';
 import { LIMITS } from '../../src/platform/limits.ts';
 import type { WatchEvent } from '../../src/storage/store.ts';
 import { type Cluster, regionOf } from './cluster.ts';
+import { EvictionFaults } from './eviction-faults.ts';
 import type { ModelStore } from './world/model-store.ts';
 import { declareStoreLost } from './actors/operator.ts';
 import { type Faults, type Profile, STORM } from './profiles.ts';
@@ -39,6 +40,7 @@ export class Nemesis {
   private readonly random: Random;
   private readonly profile: Profile;
   private readonly until: number;
+  private readonly evictions: EvictionFaults;
   over = false;
 
   constructor(cluster: Cluster, random: Random, profile: Profile, until: number) {
@@ -46,6 +48,7 @@ export class Nemesis {
     this.random = random;
     this.profile = profile;
     this.until = until;
+    this.evictions = new EvictionFaults(cluster, random.fork('evictions'), () => this.over);
     this.next();
   }
 
@@ -128,6 +131,11 @@ export class Nemesis {
         return this.later(300, 5_000, `machine ${machine} is fast`, () => network.slow(machine, false));
       case 'endLease':
         return this.endLease(store);
+      case 'evict':
+        return this.evictions.evict(machine, store);
+      case 'frame':
+      case 'failover':
+        return this.evictions[fault](machine);
       case 'partition':
         return this.partition();
       case 'deaf':

@@ -6,7 +6,7 @@
 import { WorkerLoop } from '../../src/worker/loop.ts';
 import type { WorkerMessage } from '../../src/worker/channel/messages.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
-import { WorkerCounters } from '../../src/platform/metrics/counters.ts';
+import { type EvictionCause, WorkerCounters } from '../../src/platform/metrics/counters.ts';
 import type { LeaseKeeper } from '../../src/storage/store.ts';
 import type { HashKey } from '../../src/storage/slots/hash.ts';
 import type { HomeTargets } from '../../src/storage/slots/home-plan.ts';
@@ -91,6 +91,10 @@ export class SimProcess implements Station {
     { worker: number; connection: ModelConnection; lease: string; seen: number; still: number }
   >();
   private disturbedAt = -Infinity;
+  private thawedAt = -Infinity;
+  /** The processes that the front suspects, and those that the nemesis has framed. */
+  private suspects: ReadonlyMap<string, EvictionCause> = new Map();
+  private readonly framed = new Map<string, EvictionCause>();
   /** The keeper's view of the front's thread: its last progress, and the number of beats since then. */
   private frontSeen = -1;
   private frontStalledBeats = 0;
@@ -144,13 +148,32 @@ export class SimProcess implements Station {
   }
 
   resume(domain: Domain): void {
+    if (domain === this.process && domain.paused) this.thawedAt = this.scheduler.now;
     this.scheduler.resume(domain);
     this.disturbed();
+  }
+
+  /** The true time since the whole process was last frozen, or 0 while it is. */
+  get ranForMs(): number {
+    return this.process.paused ? 0 : this.scheduler.now - this.thawedAt;
   }
 
   /** Sends the workers the target assignment of slots to stores. */
   setHomes(targets: HomeTargets): void {
     for (const to of this.workers) this.post(to, 'receives new homes', () => to.worker.setHomes(targets));
+  }
+
+  /** Makes this process suspect another one without any evidence. Without a cause, that suspicion ends. */
+  frame(process: string, cause?: EvictionCause): void {
+    if (cause === undefined) this.framed.delete(process);
+    else this.framed.set(process, cause);
+    this.postSuspects();
+  }
+
+  private postSuspects(): void {
+    const [first] = this.workers;
+    const suspects = new Map([...this.framed, ...this.suspects]);
+    this.post(first, `suspects ${[...suspects].join(' ')}`, () => first.worker.setSuspects(suspects));
   }
 
   /** True while a thread is paused. */
@@ -277,6 +300,7 @@ export class SimProcess implements Station {
     return new Front(
       {
         ...settings,
+        address: addressOf(this.machine),
         region,
         shards: stores.map(({ name }) => name),
         places: stores.map(({ name }) => places?.get(name)),
@@ -315,6 +339,10 @@ export class SimProcess implements Station {
           this.workers.forEach((to) =>
             this.post(to, 'receives the silent processes', () => to.worker.setSilent(processes)),
           ),
+        suspect: (suspects) => {
+          this.suspects = suspects;
+          this.postSuspects();
+        },
         undisturbedSince: () => (this.isDisturbed ? this.clock.now() : this.disturbedAt),
         note: (text) => this.scheduler.note(text),
         complain: (text) => this.options.complain(`${this.id}: ${text}`),

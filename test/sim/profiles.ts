@@ -17,6 +17,12 @@ export interface Faults {
   readonly pauseKeeper?: number;
   readonly pauseFront?: number;
   readonly endLease?: number;
+  /** The term keys of a living process are deleted, but their leases stay. */
+  readonly evict?: number;
+  /** Some processes suspect a living one without any evidence. Often it suspects them too. */
+  readonly frame?: number;
+  /** A process is killed or frozen, and its terms must end long before their leases. */
+  readonly failover?: number;
   readonly partition?: number;
   /** Replies of a store do not arrive. Often the lease ends meanwhile. */
   readonly deaf?: number;
@@ -54,6 +60,13 @@ export interface Faults {
   readonly jumpClock?: number;
 }
 
+/**
+ * - none: only leases end the terms of dead processes
+ * - hasty: suspects get no time for a rebuttal, so living processes are evicted too
+ * - justified: evicting a process that is running is a violation
+ */
+export type Evictions = 'none' | 'normal' | 'hasty' | 'justified';
+
 export interface Profile {
   readonly faults: Faults;
   /** Mean time between two faults, in ms. */
@@ -90,6 +103,8 @@ export interface Profile {
   readonly isolatedAfterMs?: number;
   /** How long a link must be down before successors read ahead, in ms. If not set, they never do. */
   readonly silentAfterMs?: number;
+  /** If not set, processes evict in half of the runs, so that the other half depends on leases. */
+  readonly evictions?: Evictions;
 }
 
 const FLAKY_STORE: NetworkFaults = {
@@ -328,6 +343,46 @@ export const PROFILES = {
     clients: CALM_CLIENTS,
     peers: FLAKY_PEERS,
     silentAfterMs: 100,
+    evictions: 'none',
+  },
+  /** Living processes are evicted at any moment, also during handovers, moves and commits in doubt. */
+  evictions: {
+    faults: {
+      evict: 4,
+      frame: 6,
+      kill: 2,
+      stop: 1,
+      pauseProcess: 2,
+      isolate: 1,
+      deaf: 2,
+      reweigh: 2,
+      storm: 1,
+    },
+    everyMs: 700,
+    store: FLAKY_STORE,
+    clients: FLAKY_CLIENTS,
+    peers: FLAKY_PEERS,
+    sweepEveryMs: 300,
+    rebalanceDelayMs: 200,
+    evictions: 'hasty',
+  },
+  /** Links and main threads fail, but all workers run. So every suspicion is wrong, and must be rebutted. */
+  suspicions: {
+    faults: { frame: 4, isolate: 3, cutPeers: 2, breakPeers: 2, slowPeers: 1, pauseFront: 2 },
+    everyMs: 1_000,
+    store: CALM,
+    clients: CALM_CLIENTS,
+    peers: FLAKY_PEERS,
+    evictions: 'justified',
+  },
+  /** One process at a time dies or freezes. */
+  failover: {
+    faults: { failover: 1 },
+    everyMs: 2_000,
+    store: CALM,
+    clients: CALM_CLIENTS,
+    peers: CALM_PEERS,
+    evictions: 'justified',
   },
   /** Writes to etcd time out, but are committed. */
   slowEtcd: {
@@ -356,6 +411,8 @@ export const PROFILES = {
       pauseKeeper: 1,
       pauseFront: 1,
       endLease: 2,
+      evict: 1,
+      frame: 1,
       partition: 2,
       deaf: 2,
       outage: 1,

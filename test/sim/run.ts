@@ -6,7 +6,7 @@
  */
 import { Buffer } from 'node:buffer';
 import { LIMITS } from '../../src/platform/limits.ts';
-import { CLUSTER_KEY, HALTED_KEY } from '../../src/storage/slots/records.ts';
+import { CLUSTER_KEY, EVICTED_PREFIX, HALTED_KEY } from '../../src/storage/slots/records.ts';
 import { Actor } from './actors/actor.ts';
 import { checkHistory, describe } from './checks/checker.ts';
 import { Client } from './actors/client.ts';
@@ -16,8 +16,9 @@ import { History, type OpRecord, type Violation } from './checks/history.ts';
 import { LOSS } from './world/model-store.ts';
 import { Nemesis } from './nemesis.ts';
 import { pipe, PIPED_TTL_MS_MAX } from './actors/piper.ts';
+import { watchEvictions } from './checks/eviction-check.ts';
 import { checkAtRest } from './checks/placement-check.ts';
-import { type Faults, PROFILES, type Profile, type ProfileName } from './profiles.ts';
+import { type Evictions, type Faults, PROFILES, type Profile, type ProfileName } from './profiles.ts';
 import { Random } from './world/random.ts';
 import { read } from './actors/reader.ts';
 import { Scheduler } from './world/scheduler.ts';
@@ -55,6 +56,7 @@ export interface RunResult {
   readonly unknown: number;
   readonly commits: number;
   readonly terms: number;
+  readonly evictions: number;
   readonly handovers: number;
   /** How often a slot moved to another store. */
   readonly moves: number;
@@ -112,6 +114,7 @@ const ATTENTIVE: ReadonlySet<string> = new Set<keyof Faults>([
 ]);
 
 const ISOLATED_AFTER_MS = LIMITS.isolatedAfterMs;
+const { peerPingMs, evictionMsMax, goneGraceMs, silentGraceMs } = LIMITS;
 const limits = LIMITS as { -readonly [K in keyof typeof LIMITS]: number };
 
 /**
@@ -154,6 +157,17 @@ function drawLimits(
   limits.lockDelayMsMax = 1_000;
 }
 
+function setEvictionLimits(evictions: Evictions): void {
+  limits.evictionMsMax = evictions === 'none' ? 0 : evictionMsMax;
+  // Versions that don't evict also ping less often.
+  limits.peerPingMs = evictions === 'none' ? 500 : peerPingMs;
+  limits.goneGraceMs = evictions === 'hasty' ? 0 : goneGraceMs;
+  limits.silentGraceMs = evictions === 'hasty' ? 0 : silentGraceMs;
+  // A probation must end within SETTLE_MS.
+  limits.probationMsMin = 300;
+  limits.probationMsMax = 600;
+}
+
 /**
  * Raises the limits at which requests are rejected, because no request may be rejected when there are no
  * faults.
@@ -169,6 +183,8 @@ export async function run(seed: number, profileName?: ProfileName): Promise<RunR
   const profile: Profile = PROFILES[name];
   const { jumpClock, stopClock } = profile.faults;
   drawLimits(random.fork('limits'), profile);
+  const evictions = profile.evictions ?? random.fork('evictions').pick<Evictions>(['none', 'normal']);
+  setEvictionLimits(evictions);
   const machines = profile.embedded ? 1 : MACHINES;
   const scheduler = new Scheduler(random.fork('scheduler'));
   const cluster = new Cluster(scheduler, random.fork('cluster'), {
@@ -187,6 +203,7 @@ export async function run(seed: number, profileName?: ProfileName): Promise<RunR
     places: profile.places && new Map(Object.entries(profile.places)),
   });
   await cluster.begin();
+  watchEvictions(cluster, evictions === 'justified');
   const history = new History(cluster.closedAt, cluster.killedAt);
   const clients = load(cluster, random, profile, history);
   const wellFrom = await live(cluster, clients, random, profile, history);
@@ -419,6 +436,7 @@ function report(
     unknown: history.ops.filter((op) => op.seen === undefined).length,
     commits: puts.filter(({ key }) => key.startsWith('holdfast/journal/')).length,
     terms: new Set(puts.map(({ key }) => key).filter((key) => key.startsWith('holdfast/term/'))).size,
+    evictions: puts.filter(({ key }) => key.startsWith(EVICTED_PREFIX)).length,
     handovers: puts.filter(({ key, value }) => {
       return key.startsWith('holdfast/slot/') && Buffer.from(value!).includes('"owner":null,"next":"');
     }).length,

@@ -21,7 +21,7 @@ function failureText({ seed, profile: name, violations, tail }: RunResult, isWho
 export async function expectSeedsPass(from: number, count: number, profile?: ProfileName): Promise<void> {
   const failures: string[] = [];
   const grants = { granted: 0, waited: 0, inSessions: 0, shared: 0, forced: 0 };
-  const sum = { ...grants, unknown: 0, terms: 0, handovers: 0, moves: 0, forwards: 0 };
+  const sum = { ...grants, unknown: 0, terms: 0, evictions: 0, handovers: 0, moves: 0, forwards: 0 };
   for (let seed = from; seed < from + count; seed++) {
     const result = await run(seed, profile);
     if (result.violations.length > 0) failures.push(failureText(result, count === 1));
@@ -38,6 +38,7 @@ export async function expectSeedsPass(from: number, count: number, profile?: Pro
   expect(sum.forced).toBeGreaterThan(count / 2);
   expect(sum.unknown).toBeGreaterThan(count);
   expect(sum.terms).toBeGreaterThan(count * 8);
+  expect(sum.evictions).toBeGreaterThan(count);
   expect(sum.handovers).toBeGreaterThan(count * 10);
   expect(sum.moves).toBeGreaterThan(count);
   expect(sum.forwards).toBeGreaterThan(count * 50);

@@ -74,6 +74,8 @@ export class PeerNetwork {
   readonly scheduler: Scheduler;
   readonly random: Random;
   private readonly stations = new Map<string, Station>();
+  /** The addresses of machines that are lost, so that nothing refuses connections there. */
+  private readonly lostAddresses = new Set<string>();
   private readonly connections = new Set<Connection>();
   /** Directions that are cut, as `from>to` by machine, and since when. */
   private readonly cutSince = new Map<string, number>();
@@ -86,6 +88,7 @@ export class PeerNetwork {
 
   attach(station: Station): void {
     this.stations.set(addressOf(station.machine), station);
+    this.lostAddresses.delete(addressOf(station.machine));
   }
 
   /**
@@ -96,6 +99,7 @@ export class PeerNetwork {
     const address = addressOf(station.machine);
     if (this.stations.get(address) === station) this.stations.delete(address);
     const silent = this.random.chance(0.3);
+    if (silent && !this.stations.has(address)) this.lostAddresses.add(address);
     for (const connection of [...this.connections]) connection.died(station, silent);
   }
 
@@ -104,7 +108,7 @@ export class PeerNetwork {
     return (address, events) => {
       const connection = new Connection(this, caller, events);
       this.connections.add(connection);
-      connection.call(() => this.stations.get(address));
+      if (!this.lostAddresses.has(address)) connection.call(() => this.stations.get(address));
       return connection.wire;
     };
   }
@@ -202,7 +206,7 @@ class Connection {
       const called = find();
       // If the direction is cut, no response ever arrives.
       if (this.caller.over || (called !== undefined && this.isCut(called))) return;
-      if (called === undefined || isRejected) return this.end(this.caller, 'connection refused');
+      if (called === undefined || isRejected) return this.end(this.caller, 'connect ECONNREFUSED');
       this.called.station = called;
       scheduler.after(
         0,
