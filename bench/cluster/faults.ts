@@ -1,20 +1,36 @@
 /**
- * `npm run bench:faults`: measures how long locks are unavailable during failures. Three processes on two
- * three-member etcd clusters serve a load, while processes and etcd members are killed, frozen and restarted
- * one after another. For each event it reports the longest pauses, rejected requests, unknown outcomes and
- * safety violations. It exits with 1 if there was a violation.
+ * `npm run bench:faults`: measures how long locks are unavailable during failures, with three processes on
+ * two three-member etcd clusters. It has these parts:
  *
- * test/chaos/processes.etcd.test.ts runs a short version of it.
+ *   kill, freeze   the time until the slots of a killed or frozen process are served again
+ *   events         under load, processes and etcd members are killed, frozen and restarted one after
+ *                  another: the longest pauses, rejected requests, unknown outcomes and safety violations
+ *   busy           evictions while busy loops compete for the CPU; not run by default
+ *   restart        a single process, restarted after SIGTERM and after kill -9
+ *
+ * It exits with 1 if there was a violation. test/chaos/processes.etcd.test.ts runs a short version of
+ * `events`.
  */
 import { writeFile } from 'node:fs/promises';
-import { Command } from 'commander';
+import { Command, InvalidArgumentError } from 'commander';
 import { processors } from '../../loadtest/report/machine.ts';
 import { sayOnStderr } from '../../src/cli/dev/programs/provide.ts';
 import { LIMITS } from '../../src/platform/limits.ts';
 import { type EventReport, Faults, faultTable } from '../../test/chaos/faults.ts';
+import { HeldLocks } from '../../test/chaos/held-locks.ts';
 import { runWithCluster, type Cluster } from '../../test/servers/cluster.ts';
+import type { Processes } from '../../test/servers/processes.ts';
+import { failover, type Figure, figureLine, overload, restart } from './failover.ts';
+
+const PARTS = ['kill', 'freeze', 'events', 'busy', 'restart'];
 
 interface Options {
+  readonly only: readonly string[];
+  readonly held: number;
+  readonly runs: number;
+  readonly busyLoops: number;
+  readonly busySeconds: number;
+  readonly members: 1 | 3;
   readonly processes: number;
   readonly shards: number;
   readonly rate: number;
@@ -31,8 +47,8 @@ const CONTENDED = 60;
 
 /** The longest acceptable pause of a slot, keyed by a substring of the event's name. */
 const PAUSE_TARGETS_MS: Readonly<Record<string, number>> = {
-  'kill -9 of': LIMITS.leaseTtlMs + 1_000,
-  'frozen past its lease': LIMITS.leaseTtlMs + 1_000,
+  'kill -9 of': 1_000,
+  'frozen past its lease': 2_500,
   'leader of': 5_000,
   'a member of': 2_000,
   'rolling restart': 2_000,
@@ -45,10 +61,27 @@ function slowLines({ event, slotPauseMs }: EventReport): string[] {
   return [`SLOW (${event}): a slot paused for ${slotPauseMs.toFixed(0)} ms; the target is ${targetMs} ms`];
 }
 
+function parseParts(text: string): string[] {
+  const parts = text.split(',');
+  if (parts.every((part) => PARTS.includes(part))) return parts;
+  throw new InvalidArgumentError(`The parts are ${PARTS.join(', ')}.`);
+}
+
 function readOptions(): Options {
   return new Command('faults')
+    .option('--only <parts>', `some of ${PARTS.join(', ')}`, parseParts, [
+      'kill',
+      'freeze',
+      'events',
+      'restart',
+    ])
+    .option('--held <n>', 'locks that are held all the time', Number, 100_000)
+    .option('--runs <n>', 'repetitions of kill, freeze and restart', Number, 5)
+    .option('--busy-loops <n>', 'competing processes in the part busy', Number, 4)
+    .option('--busy-seconds <s>', 'duration of the part busy', Number, 600)
     .option('--processes <n>', 'Holdfast processes', Number, 3)
-    .option('--shards <n>', 'etcd clusters, each of three members', Number, 2)
+    .option('--shards <n>', 'etcd clusters', Number, 2)
+    .option('--members <n>', 'members of each etcd cluster, 1 or 3; the part events needs 3', Number, 3)
     .option('--rate <n>', 'locks acquired and released per second in the background', Number, 500)
     .option('--groups <n>', 'slots whose pauses are measured separately', Number, 96)
     .option('--contenders <n>', `clients that compete for ${CONTENDED} locks`, Number, 180)
@@ -61,9 +94,7 @@ function readOptions(): Options {
     .opts<Options>();
 }
 
-async function run(options: Options, cluster: Cluster): Promise<boolean> {
-  await cluster.startShards(options.shards, { members: 3 });
-  const processes = await cluster.startProcesses(options.processes);
+async function events(options: Options, cluster: Cluster, processes: Processes): Promise<Faults> {
   const faults = new Faults({
     processes,
     shards: cluster.shards,
@@ -79,20 +110,48 @@ async function run(options: Options, cluster: Cluster): Promise<boolean> {
     say: sayOnStderr,
   });
   await faults.run();
-  await processes.kill();
-  const { reports, claims } = faults;
-  const names = processes.places.map((place) => place.name);
-  const lines = [
-    `${options.processes} processes on ${options.shards} etcd ${cluster.shards[0].binary.version} clusters of 3 members, ${processors()}`,
+  return faults;
+}
+
+function eventLines(options: Options, { reports, claims }: Faults, { places }: Processes): string[] {
+  return [
     `${2 * options.rate} ops/s in the background, one lock per slot every ${Math.round((1_000 * options.groups) / options.rate)} ms; ` +
       `${claims} contended claims`,
-    faultTable(reports, names),
+    faultTable(
+      reports,
+      places.map((place) => place.name),
+    ),
     ...reports.flatMap(slowLines),
     ...reports.flatMap(({ event, violations }) => violations.map((one) => `VIOLATION (${event}): ${one}`)),
   ];
+}
+
+async function run(options: Options, cluster: Cluster): Promise<boolean> {
+  const { only, runs, members } = options;
+  await cluster.startShards(options.shards, { members });
+  const processes = await cluster.startProcesses(options.processes);
+  const [first, ...others] = processes.places;
+  const held = await HeldLocks.acquire(first.wsUrl, 'held', options.held);
+  const figures: Figure[] = [];
+  for (const fault of ['kill', 'freeze'] as const)
+    if (only.includes(fault)) figures.push(...(await failover(fault, cluster, processes, held, runs)));
+  const faults = only.includes('events') ? await events(options, cluster, processes) : undefined;
+  if (only.includes('busy')) figures.push(...(await overload(cluster, processes, options)));
+  if (only.includes('restart')) {
+    for (const place of others) await place.stop();
+    figures.push(...(await restart(cluster, first, held, runs)));
+  }
+  await processes.kill();
+  const lines = [
+    `${options.processes} processes on ${options.shards} etcd ${cluster.shards[0].binary.version} clusters of ${members} members, ` +
+      `${options.held} locks held, ${processors()}`,
+    ...figures.map(figureLine),
+    ...(faults === undefined ? [] : eventLines(options, faults, processes)),
+  ];
   process.stdout.write(`\n${lines.join('\n')}\n`);
+  const { reports = [], claims = 0 } = faults ?? {};
   if (options.json !== undefined) {
-    await writeFile(options.json, JSON.stringify({ options, claims, reports }, null, 2));
+    await writeFile(options.json, JSON.stringify({ options, figures, claims, reports }, null, 2));
   }
   return reports.every(({ violations }) => violations.length === 0);
 }

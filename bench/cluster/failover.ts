@@ -1,0 +1,144 @@
+/**
+ * The failover targets of `npm run bench:faults`. Each measurement ends when a lock in every affected slot
+ * has been renewed, so it includes detection, eviction, recovery and routing.
+ */
+import { Child } from '../../src/cli/dev/servers/children.ts';
+import { sayOnStderr as say } from '../../src/cli/dev/programs/provide.ts';
+import { LIMITS } from '../../src/platform/limits.ts';
+import type { HeldLocks } from '../../test/chaos/held-locks.ts';
+import { quantile } from '../../test/chaos/pauses.ts';
+import { Steady } from '../../test/chaos/steady.ts';
+import type { Cluster } from '../../test/servers/cluster.ts';
+import { pause } from '../../test/servers/holdfast.ts';
+import { Owners } from '../../test/servers/owners.ts';
+import type { Place, Processes } from '../../test/servers/processes.ts';
+import { scrapeSum } from '../scrape.ts';
+
+export interface Figure {
+  readonly what: string;
+  readonly value: number;
+  readonly unit: 'ms' | '';
+  /** Infinity if there is no target. */
+  readonly target: number;
+}
+
+/** The targets are for 100,000 locks. Beyond that, one target applies, which is set for ten million. */
+const FEW_LOCKS = 100_000;
+const MANY_LOCKS_MS = 15_000;
+
+const FAULTS = {
+  kill: {
+    title: 'kill -9',
+    medianMs: 500,
+    worstMs: 1_000,
+    begin: (place: Place): void => place.server.signal('SIGKILL'),
+    end: (place: Place): Promise<void> => place.kill().then(() => place.start()),
+  },
+  freeze: {
+    title: 'SIGSTOP',
+    medianMs: 2_500,
+    worstMs: 2_500,
+    begin: (place: Place): void => place.freeze(),
+    end: async (place: Place): Promise<void> => place.wake(),
+  },
+} as const;
+
+/** Strikes each process in turn, and asks the next one for the locks of the victim. */
+export async function failover(
+  fault: keyof typeof FAULTS,
+  cluster: Cluster,
+  processes: Processes,
+  held: HeldLocks,
+  runs: number,
+): Promise<Figure[]> {
+  const { title, medianMs, worstMs, begin, end } = FAULTS[fault];
+  const { places } = processes;
+  const times: number[] = [];
+  for (let run = 0; run < runs; run++) {
+    const victim = places[run % places.length];
+    const owners = await Owners.read(cluster.endpoints);
+    const names = held.onePerSlot(owners).filter((name) => owners.addressOf(name) === victim.address);
+    const from = performance.now();
+    begin(victim);
+    await held.renew(places[(run + 1) % places.length].wsUrl, names);
+    times.push(performance.now() - from);
+    say(`${title} of ${victim.name}: ${names.length} slots served after ${times[run].toFixed(0)} ms`);
+    await end(victim);
+    await processes.settled();
+  }
+  const figure = (which: string, part: number, targetMs: number): Figure => ({
+    what: `${title}: all slots served, ${which} of ${runs}`,
+    value: quantile(times, part),
+    unit: 'ms',
+    target: held.count > FEW_LOCKS ? MANY_LOCKS_MS : targetMs,
+  });
+  return [figure('median', 0.5, medianMs), figure('worst', 1, worstMs)];
+}
+
+/** Restarts a single process at once, in turns after SIGTERM and after kill -9. Times count from its exit. */
+export async function restart(
+  cluster: Cluster,
+  place: Place,
+  held: HeldLocks,
+  runs: number,
+): Promise<Figure[]> {
+  const names = held.onePerSlot(await Owners.read(cluster.endpoints));
+  const times = { stop: [] as number[], kill: [] as number[] };
+  for (let run = 0; run < runs; run++) {
+    for (const how of ['stop', 'kill'] as const) {
+      await place[how]();
+      const from = performance.now();
+      await place.start();
+      await held.renew(place.wsUrl, names);
+      times[how].push(performance.now() - from);
+      say(`restart after ${how}: all slots served after ${times[how][run].toFixed(0)} ms`);
+    }
+  }
+  const [clean, crash] = [quantile(times.stop, 0.5), quantile(times.kill, 0.5)];
+  return [
+    { what: `restart after SIGTERM, median of ${runs}`, value: clean, unit: 'ms', target: Infinity },
+    { what: `restart after kill -9, median of ${runs}`, value: crash, unit: 'ms', target: clean + 500 },
+  ];
+}
+
+/** Serves a steady load while busy loops compete for the CPU. */
+export async function overload(
+  cluster: Cluster,
+  { places }: Processes,
+  { busyLoops, busySeconds, rate, groups }: Record<'busyLoops' | 'busySeconds' | 'rate' | 'groups', number>,
+): Promise<Figure[]> {
+  const evictions = async (): Promise<number> => {
+    const counts = await Promise.all(places.map(({ url }) => scrapeSum(url, 'holdfast_evictions_total')));
+    return counts.reduce((sum, count) => sum + count, 0);
+  };
+  const before = await evictions();
+  say(`${busyLoops} busy loops for ${busySeconds} s`);
+  const loops = Array.from({ length: busyLoops }, () => {
+    const loop = new Child({ command: process.execPath, args: ['--eval', 'for (;;);'], stdio: 'ignore' });
+    return cluster.stopLater({ stop: () => loop.stop(0, 'SIGKILL') });
+  });
+  const responseMs = 2 * LIMITS.requestTimeoutMsDefault;
+  const steady = new Steady({
+    processes: places.map(({ wsUrl }) => wsUrl),
+    rate,
+    groups,
+    ttlMs: 30_000,
+    responseMs,
+  });
+  steady.start();
+  await pause(busySeconds * 1_000);
+  await steady.stop();
+  await Promise.all(loops.map((loop) => loop.stop()));
+  if (steady.wrong.length > 0) throw new Error(`violations: ${steady.wrong.join('; ')}`);
+  const beside = `${busySeconds} s beside ${busyLoops} busy loops`;
+  return [
+    { what: `${beside}: evictions`, value: (await evictions()) - before, unit: '', target: 0 },
+    { what: `${beside}: slowest op`, value: quantile(steady.take().tookMs, 1), unit: 'ms', target: Infinity },
+  ];
+}
+
+export function figureLine({ what, value, unit, target }: Figure): string {
+  const text = (number: number): string => `${number.toFixed(0)} ${unit}`.trim();
+  const verdict = target === Infinity ? '' : ` (target ${text(target)}${value > target ? ': MISSED' : ''})`;
+  return `${what}: ${text(value)}${verdict}`;
+}
