@@ -71,6 +71,13 @@ export class Network {
   private readonly switches: Child[] = [];
   /** The delay process of each link, keyed like "us-east us-west". A cut link has none. */
   private readonly lines = new Map<string, Child>();
+  /** When the oldest cut that is not healed began. */
+  private cutAt: number | undefined;
+  /**
+   * When all TCP connections work again after the last cut. TCP doubles the delay between retransmissions,
+   * so a connection can stay stalled for as long again as the cut lasted.
+   */
+  recoveredAt = 0;
 
   private constructor(folder: string, programs: string) {
     this.folder = folder;
@@ -109,6 +116,7 @@ export class Network {
 
   /** Separates a region from both others. */
   async cut(region: Region): Promise<void> {
+    this.cutAt ??= performance.now();
     const lines = [...this.lines].filter(([key]) => key.split(' ').includes(region));
     for (const [key, child] of lines) {
       this.lines.delete(key);
@@ -118,6 +126,9 @@ export class Network {
 
   /** Reconnects all regions. */
   heal(): void {
+    const now = performance.now();
+    this.recoveredAt = Math.max(this.recoveredAt, now + (now - (this.cutAt ?? now)));
+    this.cutAt = undefined;
     for (const [one, other, ms] of DISTANCES) {
       const key = `${one} ${other}`;
       if (this.lines.has(key)) continue;

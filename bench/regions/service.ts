@@ -152,8 +152,12 @@ export class RegionalService {
 
   /**
    * Resolves when the home region owns all global slots and has the etcd leader, which is moved if necessary.
+   * All etcd members are in touch by then. Otherwise the next fault would be a second one, and cost the quorum.
    */
   async settled(): Promise<void> {
+    await pause(Math.max(0, this.network.recoveredAt - performance.now()));
+    for (const region of REGIONS)
+      await waitFor(`the member in ${region} to catch up`, READY_MS, () => this.hasCaughtUp(region));
     await waitFor('the slots to be home', 180_000, async () => (await this.ownerOfGlobal()) === HOME);
     await this.moveLeaderHome();
     await waitFor('the leader to be home', 30_000, async () => (await this.leader()) === HOME);
@@ -170,6 +174,14 @@ export class RegionalService {
     const global = cluster?.shards.find(({ name }) => name === 'g0');
     if (global?.slots !== GLOBAL_SLOTS || global.owners.length !== 1) return undefined;
     return REGIONS.find((region) => global.owners[0].address.startsWith(`${addressOf(region)}:`));
+  }
+
+  /** A member responds to a linearizable read only when it has applied everything that was committed. */
+  private async hasCaughtUp(region: Region): Promise<boolean> {
+    const url = `http://${this.network.nearAddress(region)}:${GLOBAL_PORT}/v3/kv/range`;
+    return (
+      (await this.json(url, { method: 'POST', body: JSON.stringify({ key: btoa('any') }) })) !== undefined
+    );
   }
 
   /** The region of the global etcd's leader. */
