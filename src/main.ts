@@ -378,11 +378,12 @@ function networkHandlers(
   list: ShardList,
   pool: WorkerPool,
   demand: SlotDemand,
-): Pick<FrontNetwork, 'isOpen' | 'setReachable' | 'setSilent' | 'peerWants'> {
+): Pick<FrontNetwork, 'isOpen' | 'setReachable' | 'setSilent' | 'setSuspects' | 'peerWants'> {
   return {
     isOpen: () => list.isShared,
     setReachable: (reachable, place) => pool.setReachable(reachable, place),
     setSilent: (processes) => pool.setSilent(processes),
+    setSuspects: (suspects) => pool.setSuspects(suspects),
     peerWants: (process, slots) => demand.update(process, slots),
   };
 }
@@ -402,7 +403,7 @@ function createNetwork(
   settings: Settings,
   identity: PeerIdentity,
   routing: Routing,
-  handlers: Pick<FrontNetwork, 'isOpen' | 'setReachable' | 'setSilent' | 'peerWants'>,
+  handlers: Pick<FrontNetwork, 'isOpen' | 'setReachable' | 'setSilent' | 'setSuspects' | 'peerWants'>,
   log: Logger,
   deliver: Deliver,
 ): FrontNetwork & { readonly links: Peers } {

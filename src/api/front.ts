@@ -18,6 +18,7 @@ import type { ShardSettings } from '../platform/config/shards.ts';
 import type { Buffers } from '../worker/channel/buffers.ts';
 import type { WorkerMessage, ProcessIdentity, SocketCounts } from '../worker/channel/messages.ts';
 import { LIMITS } from '../platform/limits.ts';
+import type { EvictionCause } from '../platform/metrics/counters.ts';
 import type { PeerIdentity, RandomBytes } from '../cluster/peers/handshake.ts';
 import type { Peers } from '../cluster/peers/peers.ts';
 import { checkPlacesWith } from '../protocol/field-checks.ts';
@@ -41,6 +42,7 @@ import type { Outages } from './health/outages.ts';
 import type { Overload } from './admission/overload.ts';
 import { type OtherProcess, otherProcesses, ReachabilityByPlace } from './health/reachability.ts';
 import { SilentProcesses } from './health/silent-processes.ts';
+import { Suspects } from './health/suspects.ts';
 import { Stalls } from './admission/stalls.ts';
 import { SocketQuotas } from './admission/socket-quotas.ts';
 import { WebSockets } from './sockets/web-sockets.ts';
@@ -99,7 +101,7 @@ export interface QuotaWorkers {
 
 /** What the front needs to work with other processes. */
 export interface FrontNetwork {
-  readonly links: Pick<Peers, 'update' | 'sweep' | 'report'>;
+  readonly links: Pick<Peers, 'update' | 'sweep' | 'report' | 'contacts' | 'onVacated'>;
   readonly identity: PeerIdentity;
   readonly randomBytes: RandomBytes;
   /** False while all shards are local folders, in which case there can be no peers. */
@@ -108,6 +110,8 @@ export interface FrontNetwork {
   setReachable(reachable: boolean, place?: string): void;
   /** Called when the set of processes that seem to have died changes. */
   setSilent(processes: readonly string[]): void;
+  /** Called when the set of processes that should be evicted changes. */
+  setSuspects(suspects: ReadonlyMap<string, EvictionCause>): void;
   /** Reports the slots that requests of another process are waiting for. */
   peerWants(process: string, slots: Uint16Array): void;
 }
@@ -134,6 +138,7 @@ export class Front {
   private readonly inbound = new InboundPeers();
   private readonly reachability: ReachabilityByPlace;
   private readonly silent: SilentProcesses;
+  private readonly suspects: Suspects;
   private readonly stalls: Stalls;
   private readonly failures: Failures;
   /** Set while the process drains. Determines which client requests are rejected. */
@@ -161,6 +166,8 @@ export class Front {
       (reachable, place) => this.reachableChanged(reachable, place),
     );
     this.silent = new SilentProcesses((processes) => network?.setSilent(processes));
+    this.suspects = new Suspects(identity.address, (suspects) => network?.setSuspects(suspects));
+    if (network !== undefined) network.links.onVacated = () => this.updateReachability(network, clock.now());
     this.workerMessageReceivers = {
       connections: this.connections,
       buffers: dependencies.buffers,
@@ -391,6 +398,7 @@ export class Front {
     const heard = this.inbound.heardSince(now - LIMITS.peerSilenceMs);
     this.reachability.update(routing.map, identity.id, (shard) => shards[shard].place?.name, heard, now);
     this.silent.update(links.report(), heard, now);
+    this.suspects.update(links.contacts(), this.inbound, now);
   }
 
   private reachableChanged(reachable: boolean, place: string | undefined): void {

@@ -298,7 +298,7 @@ export const LIMITS = {
   endedTokensMax: 65_536,
 
   // ---- shard
-  /** TTL of a term's lease. It determines how long the slots of a dead process stay without an owner. */
+  /** TTL of a term's lease. It ends the terms of a dead process that is not evicted sooner. */
   leaseTtlMs: 4_000,
   /** How often a worker reads which terms are alive and which slot records name it. */
   termPollMs: 200,
@@ -546,12 +546,30 @@ export const LIMITS = {
   /** Unsent bytes that a slow peer may accumulate before requests for it are rejected. */
   peerBacklogBytesMax: 16 * MiB,
   /** How often a peer link is pinged, and how long it may be silent before it is closed. */
-  peerPingMs: 500,
+  peerPingMs: 200,
   peerSilenceMs: 2_000,
   peerConnectMs: 250,
+  /** Delay before the first reconnect of a broken link. A killed process has closed its port by then. */
+  peerProbeMs: 10,
+  /** A process is suspected to be frozen after this long without a message: five pings. */
+  suspectSilenceMs: 1_000,
+  /** Suspects without terms that are remembered, in case they begin new ones while still unreachable. */
+  absentSuspectsMax: 64,
+  /** How long a suspect has to rebut a vote with a commit: if it has left its address, and if it is silent. */
+  goneGraceMs: 50,
+  silentGraceMs: 400,
+  /** How long an attempt at eviction may take. A lease ends sooner, even across an election of etcd. */
+  evictionMsMax: 8_000,
+  /** How long the record of an eviction is kept for the evicted process to read. */
+  evictionRecordMs: 60_000,
+  /** A process that is evicted again within this time gets no slots during a probation. */
+  evictionMemoryMs: 120_000,
+  /** The first probation, which doubles with each further eviction, and the longest. */
+  probationMsMin: 5_000,
+  probationMsMax: 20_000,
   /**
-   * A process is suspected dead after this long without a link in either direction. A broken link is retried
-   * sooner.
+   * Successors prefetch the checkpoints of a process after this long without a link in either direction. A
+   * broken link is retried sooner.
    */
   silentAfterMs: 300,
   /**

@@ -15,7 +15,7 @@ import { rearm } from '../lock/journal/replay.ts';
 import { TimingWheel } from '../lock/table/timing-wheel.ts';
 import type { Slot } from '../lock/slot.ts';
 import { Kind, Op } from '../platform/op.ts';
-import type { WorkerCounters } from '../platform/metrics/counters.ts';
+import type { EvictionCause, WorkerCounters } from '../platform/metrics/counters.ts';
 import { readTopQuery } from '../protocol/binary/top.ts';
 import { HomePlan, type HomeTargets } from '../storage/slots/home-plan.ts';
 import type { PlaceRegions } from '../storage/slots/places.ts';
@@ -122,6 +122,8 @@ export class WorkerLoop implements WorkerHost {
   private waitedFor: ReadonlySet<number> = new Set();
   /** See WorkerSilent. */
   silent: ReadonlySet<string> = new Set();
+  /** See WorkerSuspects. */
+  suspects: ReadonlyMap<string, EvictionCause> = new Map();
   /** undefined: no quotas are configured, and usage is not counted. */
   quotas: Quotas | undefined;
   private readonly exchange: UsageExchange;
@@ -245,6 +247,11 @@ export class WorkerLoop implements WorkerHost {
 
   setSilent(processes: readonly string[]): void {
     this.silent = new Set(processes);
+  }
+
+  setSuspects(suspects: ReadonlyMap<string, EvictionCause>): void {
+    this.suspects = suspects;
+    for (const shard of this.shards) shard.suspectsChanged();
   }
 
   setQuotas(quotas: WorkerQuotas['quotas']): void {

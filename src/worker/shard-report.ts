@@ -3,7 +3,7 @@
  * metrics.
  */
 import type { Clock } from '../platform/clock.ts';
-import type { StoreSize, WorkerCounters } from '../platform/metrics/counters.ts';
+import type { EvictionCause, StoreSize, WorkerCounters } from '../platform/metrics/counters.ts';
 import { type Outage, outageOf } from '../storage/outage.ts';
 import type { CommitTooLarge } from '../storage/store.ts';
 import type { OwnedSlot } from './ownership/owned-slot.ts';
@@ -70,6 +70,18 @@ export class ShardReport {
       `a commit of ${error.bytes} bytes was rejected for its size, so its operations fail and the worker ` +
       'begins a new term. etcd and every proxy in front of it must accept requests of 1.5 MiB';
     this.log('error', message, error.message);
+  }
+
+  /** Called when this worker has ended the terms of another process. */
+  evicted(cause: EvictionCause, fields: Record<string, unknown>): void {
+    this.host.counters.countEviction(this.index, cause);
+    this.log('warn', 'evicted a process', undefined, { cause, ...fields });
+  }
+
+  /** @param isFirst false for further errors of the same attempt, which are logged only for debugging */
+  evictionFailed(process: string, error: unknown, isFirst: boolean): void {
+    this.host.counters.countEvictionError(this.index);
+    this.log(isFirst ? 'warn' : 'debug', 'cannot evict a process; trying again', error, { process });
   }
 
   /** Counts the claims and waiters of these slots for the metrics. */

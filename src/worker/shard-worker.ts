@@ -231,6 +231,10 @@ export class ShardWorker implements TermLoopShard, RoundTripsShard {
     this.report.responded();
   }
 
+  suspectsChanged(): void {
+    this.termLoop.suspectsChanged();
+  }
+
   commitTermRecord(): void {
     this.roundTrips.commitTermRecord();
     this.sendDue();

@@ -100,6 +100,9 @@ export default function run(task: WorkerTask): Promise<void> | null {
     case 'silent':
       worker?.setSilent(task.processes);
       return null;
+    case 'suspects':
+      worker?.setSuspects(task.suspects);
+      return null;
     case 'shards':
       return changeShards(task);
     case 'quotas':

@@ -8,7 +8,8 @@
  * machines that Node runs on) and exact up to 2^53.
  *
  *   counters  := ops[kind][code] durations[kind] wait hold memoryReads move loopDelay decided longestTtl shard*
- *   shard     := commit durations, commit ops, gauges[10], commits too large, failing[task]
+ *   shard     := commit durations, commit ops, gauges[10], commits too large, failing[task],
+ *                evictions[cause], eviction errors
  *   histogram := one count per bound, the count above the last bound, the sum
  */
 
@@ -53,6 +54,10 @@ export interface StoreSize {
   readonly noSpace: boolean;
 }
 
+/** The evidence on which a process is evicted. The names are label values, so they do not change. */
+export const EVICTION_CAUSES = ['connection_refused', 'address_reused', 'restarted', 'silent'] as const;
+export type EvictionCause = (typeof EVICTION_CAUSES)[number];
+
 /** Number of array elements in a histogram: its buckets, the overflow bucket, and the sum. */
 export function histogramSize(bounds: readonly number[]): number {
   return bounds.length + 2;
@@ -81,7 +86,9 @@ const LEADER_AWAY_AT = UP_AT + 5;
 const SIZE_AT = UP_AT + 6;
 const TOO_LARGE_AT = UP_AT + GAUGES;
 const FAILING_AT = TOO_LARGE_AT + 1;
-const SHARD_SIZE = FAILING_AT + BACKGROUND_TASKS.length;
+const EVICTIONS_AT = FAILING_AT + BACKGROUND_TASKS.length;
+const EVICTION_ERRORS_AT = EVICTIONS_AT + EVICTION_CAUSES.length;
+const SHARD_SIZE = EVICTION_ERRORS_AT + 1;
 
 /**
  * The counters of one writer: a worker, or the front, which has no shards. Shards
@@ -199,6 +206,14 @@ export class WorkerCounters {
     this.cells[this.shardAt(shard) + TOO_LARGE_AT] += 1;
   }
 
+  countEviction(shard: number, cause: EvictionCause): void {
+    this.cells[this.shardAt(shard) + EVICTIONS_AT + EVICTION_CAUSES.indexOf(cause)] += 1;
+  }
+
+  countEvictionError(shard: number): void {
+    this.cells[this.shardAt(shard) + EVICTION_ERRORS_AT] += 1;
+  }
+
   setFailing(shard: number, task: BackgroundTask, isFailing: boolean): void {
     this.cells[this.shardAt(shard) + FAILING_AT + BACKGROUND_TASKS.indexOf(task)] = isFailing ? 1 : 0;
   }
@@ -245,6 +260,14 @@ export class WorkerCounters {
 
   commitsTooLarge(shard: number): number {
     return this.cells[this.shardAt(shard) + TOO_LARGE_AT];
+  }
+
+  evictions(shard: number, cause: EvictionCause): number {
+    return this.cells[this.shardAt(shard) + EVICTIONS_AT + EVICTION_CAUSES.indexOf(cause)];
+  }
+
+  evictionErrors(shard: number): number {
+    return this.cells[this.shardAt(shard) + EVICTION_ERRORS_AT];
   }
 
   isFailing(shard: number, task: BackgroundTask): boolean {

@@ -11,6 +11,7 @@ import {
   BACKGROUND_TASKS,
   COMMIT_OPS_BOUNDS,
   DURATION_BOUNDS_MS,
+  EVICTION_CAUSES,
   SPAN_BOUNDS_MS,
   histogramSize,
   type WorkerCounters,
@@ -38,6 +39,12 @@ const KINDS: readonly number[] = [...KIND_NAMES.keys()].slice(1);
 interface Series {
   readonly labels: Readonly<Record<string, string>>;
   readonly add: (sum: Float64Array) => void;
+}
+
+/** The further labels of a counter by shard, and a function that reads one worker's count. */
+interface ShardSeries {
+  readonly labels?: Readonly<Record<string, string>>;
+  readonly read: (worker: WorkerCounters, shard: number) => number;
 }
 
 export interface MetricsSources {
@@ -235,6 +242,7 @@ export class Metrics {
     );
     this.addLeaders();
     this.addShardFaults();
+    this.addEvictions();
     const series =
       (add: (worker: WorkerCounters, shard: number, sum: Float64Array) => void) => (): Series[] =>
         shardNames.flatMap((name, shard) => {
@@ -274,21 +282,50 @@ export class Metrics {
             this.set({ shard, task }, workers.some((worker) => worker.isFailing(number, task)) ? 1 : 0);
       },
     });
-    const tooLarge = new Counter({
-      name: 'holdfast_commits_too_large_total',
-      help: 'Commits that etcd, or a proxy in front of it, rejected for their size.',
-      labelNames: ['shard'],
+    void failing;
+    this.addShardCounter(
+      'holdfast_commits_too_large_total',
+      'Commits that etcd, or a proxy in front of it, rejected for their size.',
+      [{ read: (worker, shard) => worker.commitsTooLarge(shard) }],
+    );
+  }
+
+  private addEvictions(): void {
+    this.addShardCounter(
+      'holdfast_evictions_total',
+      'Times that this process ended the terms of another one on the shard before their leases expired.',
+      EVICTION_CAUSES.map((cause) => ({
+        labels: { cause },
+        read: (worker, shard) => worker.evictions(shard, cause),
+      })),
+    );
+    this.addShardCounter(
+      'holdfast_eviction_errors_total',
+      'Calls to the shard that failed while this process tried to evict another one.',
+      [{ read: (worker, shard) => worker.evictionErrors(shard) }],
+    );
+  }
+
+  /** Adds a counter that has each of `series` for every shard, summed over the workers. */
+  private addShardCounter(name: string, help: string, series: readonly ShardSeries[]): void {
+    const { workers } = this;
+    const { shardNames } = this.sources;
+    const counter = new Counter({
+      name,
+      help,
+      labelNames: ['shard', ...Object.keys(series[0].labels ?? {})],
       registers: [this.registry],
       collect() {
         this.reset();
-        for (const [number, shard] of shards())
-          this.inc(
-            { shard },
-            total(workers, (worker) => worker.commitsTooLarge(number)),
-          );
+        for (const [number, shard] of shardNames.entries())
+          for (const { labels, read } of shard === '' ? [] : series)
+            this.inc(
+              { shard, ...labels },
+              total(workers, (worker) => read(worker, number)),
+            );
       },
     });
-    void [failing, tooLarge];
+    void counter;
   }
 
   /** Only one process of the cluster knows the leader of a shard. */

@@ -3,7 +3,8 @@
  * that keeps leases alive.
  *
  *   main → worker     on the worker's channel: batches, disconnected
- *                     piscina tasks: start, wanted, reachable, silent, shards, quotas, sockets, note, leave, stop
+ *                     piscina tasks: start, wanted, reachable, silent, suspects, shards, quotas, sockets,
+ *                     note, leave, stop
  *   worker → main     on the worker's channel: responses, ownership, the map of owners, shard state,
  *                     changed shards, sockets elsewhere, logs
  *   worker → keeper   on the worker's keeper port: keep, drop
@@ -11,6 +12,7 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { Quota } from '../../platform/config/access/allowances.ts';
 import type { ShardSettings } from '../../platform/config/shards.ts';
+import type { EvictionCause } from '../../platform/metrics/counters.ts';
 import type { HomeTargets } from '../../storage/slots/home-plan.ts';
 import type { RejectedRequests } from './rejected.ts';
 import type { TermState } from '../../storage/slots/records.ts';
@@ -89,6 +91,12 @@ export interface WorkerSilent {
   readonly processes: readonly string[];
 }
 
+/** The processes to evict, with the evidence. Replaces the previous list. Only for worker 0. */
+export interface WorkerSuspects {
+  readonly kind: 'suspects';
+  readonly suspects: ReadonlyMap<string, EvictionCause>;
+}
+
 /**
  * The connection has closed. Its waiters are granted nothing until their clients reattach on
  * another connection.
@@ -160,6 +168,7 @@ export type WorkerTask =
   | WorkerWanted
   | WorkerReachable
   | WorkerSilent
+  | WorkerSuspects
   | WorkerShards
   | WorkerQuotas
   | WorkerSockets

@@ -23,6 +23,7 @@ import type {
   WorkerQuotas,
   WorkerShards,
   WorkerStart,
+  WorkerSuspects,
   WorkerTask,
   SocketCounts,
 } from '../channel/messages.ts';
@@ -129,6 +130,11 @@ export class WorkerPool implements WorkerGate {
   /** Tells the workers which other processes seem to have died. */
   setSilent(processes: readonly string[]): void {
     this.sendToAll({ kind: 'silent', processes });
+  }
+
+  /** Tells the first worker which other processes to evict. */
+  setSuspects(suspects: WorkerSuspects['suspects']): void {
+    if (!this.ending) this.run(0, { kind: 'suspects', suspects }, []).catch(this.fail);
   }
 
   /** Tells the workers which shards there are, and the target shard of each slot. */

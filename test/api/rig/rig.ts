@@ -228,6 +228,7 @@ function linksOf(
 interface WantedShare {
   workersHear: number[][];
   setSilent(): void;
+  setSuspects(): void;
   peerWants(process: string, slots: Uint16Array): void;
 }
 
@@ -239,7 +240,12 @@ function shareWanted(routing: Routing, links: Peers, id: string): WantedShare {
     demand.update(id, slots);
     links.setWantedSlots(slots);
   });
-  return { workersHear, setSilent: () => {}, peerWants: (process, slots) => demand.update(process, slots) };
+  return {
+    workersHear,
+    setSilent: () => {},
+    setSuspects: () => {},
+    peerWants: (process, slots) => demand.update(process, slots),
+  };
 }
 
 /** Makes the processes of `rigs` known to each other. */

@@ -179,7 +179,7 @@ describe('Metrics', () => {
     expect(samples.get('holdfast_event_loop_delay_seconds_sum{thread="lane"}')).toBe(0.05);
   });
 
-  it('labels with ops, codes, shards, tasks and threads only', async () => {
+  it('labels with ops, codes, causes, shards, tasks and threads only', async () => {
     const metrics = new Metrics({
       writers: [writer()],
       shardNames: SHARDS,
@@ -193,6 +193,6 @@ describe('Metrics', () => {
       if (!sample.startsWith('holdfast_')) continue;
       for (const match of sample.matchAll(/(\w+)="/g)) labels.add(match[1]);
     }
-    expect([...labels].sort()).toEqual(['code', 'le', 'op', 'shard', 'task', 'thread']);
+    expect([...labels].sort()).toEqual(['cause', 'code', 'le', 'op', 'shard', 'task', 'thread']);
   });
 });

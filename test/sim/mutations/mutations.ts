@@ -5,6 +5,7 @@
  * update the mutation when the code changes.
  */
 import type { Mutation } from './mutation.ts';
+import { EVICTION_MUTATIONS } from './evictions.ts';
 import { FAST_PATH_MUTATIONS } from './fast-path.ts';
 import { MOVE_MUTATIONS } from './moves.ts';
 import { WAIT_MUTATIONS } from './waits.ts';
@@ -430,4 +431,5 @@ export const MUTATIONS: readonly Mutation[] = [
   ...FAST_PATH_MUTATIONS,
   ...WAIT_MUTATIONS,
   ...MOVE_MUTATIONS,
+  ...EVICTION_MUTATIONS,
 ];
