@@ -7,7 +7,7 @@
  *
  * A server keeps its ports and data when it is started again. It is killed if it outlives this process.
  */
-import { closeSync, mkdirSync, openSync } from 'node:fs';
+import { closeSync, mkdirSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -103,12 +103,31 @@ export class Supervisor {
 
   /** Freezes the server. The kernel still accepts connections for it, but requests get no response. */
   pause(): void {
-    this.child?.process.kill('SIGSTOP');
+    if (!this.child?.process.kill('SIGSTOP')) return;
+    // Threads keep running until one of them has handled the signal, which takes a while on a busy machine.
+    const deadline = performance.now() + STOP_MS;
+    while (hasRunningThread(this.child.process.pid!) && performance.now() < deadline) sleepSync(1);
   }
 
   resume(): void {
     this.child?.process.kill('SIGCONT');
   }
+}
+
+/** Returns false if the process is gone, or if the system has no /proc. */
+function hasRunningThread(pid: number): boolean {
+  try {
+    const states = readdirSync(`/proc/${pid}/task`).map((id) =>
+      readFileSync(`/proc/${pid}/task/${id}/status`, 'utf8'),
+    );
+    return states.some((status) => /^State:\s+[RSD]/m.test(status));
+  } catch {
+    return false;
+  }
+}
+
+function sleepSync(ms: number): void {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }
 
 export async function startServer(plan: ServerPlan): Promise<Supervisor> {
