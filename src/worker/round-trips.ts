@@ -1,5 +1,5 @@
 /**
- * The round trips of one worker to one shard. At most one is in flight:
+ * The rounds of one worker on one shard.
  *
  *   open round ──send──► in flight ──succeeded──► its responses are sent
  *                            │                    (the next round is sent first)
@@ -8,12 +8,18 @@
  * A round with effects is written as one commit. A round without effects needs only one read,
  * which proves that the term still existed after they were decided. While a commit has no reply
  * the shard is *in doubt*: nothing is decided until the term knows the outcome.
+ *
+ * One round is in flight to a nearby shard, and several to a distant one (pipeline/). They end in order. A
+ * commit that hands slots over or changes the term's state travels alone: the worker needs its exact
+ * revision, and no read may prolong a claim in a slot that has left.
  */
 import { CODES } from '../platform/errors.ts';
 import { LIMITS, type TimeLimits } from '../platform/limits.ts';
 import type { TrailWriter } from '../lock/journal/trail-writer.ts';
 import { CommitTooLarge, type ShardError } from '../storage/store.ts';
 import { trailKey } from '../storage/slots/records.ts';
+import { Pace } from './pipeline/pace.ts';
+import { Pipeline, type PipelineOwner, type Trip } from './pipeline/pipeline.ts';
 import { Round } from './responses/round.ts';
 import type { AttachedClients } from './attached-clients.ts';
 import type { WorkerHost } from './worker-host.ts';
@@ -21,9 +27,9 @@ import type { Handovers } from './handover/handovers.ts';
 import type { OwnedSlot } from './ownership/owned-slot.ts';
 import type { ShardMoves } from './handover/shard-moves.ts';
 import type { SlotFreezer } from './handover/slot-freezer.ts';
-import { type CommitEnd, type Term, TermAbandoned } from './ownership/term.ts';
+import { type CommitEnd, type EntryBytes, type Term, TermAbandoned } from './ownership/term.ts';
 import type { ShardReport } from './shard-report.ts';
-import type { Checkpoints } from './maintenance/checkpoints.ts';
+import type { Changing, Checkpoints } from './maintenance/checkpoints.ts';
 
 /** What the round trips need from their ShardWorker. */
 export interface RoundTripsShard {
@@ -43,7 +49,15 @@ export interface RoundTripsShard {
   loseTerm(): void;
 }
 
-export class RoundTrips {
+interface SentRound extends Trip {
+  readonly term: Term;
+  readonly round: Round;
+  readonly number: number;
+  /** Slots that its commit gives to other terms. */
+  readonly left: readonly OwnedSlot[];
+}
+
+export class RoundTrips implements PipelineOwner<SentRound> {
   private readonly shard: RoundTripsShard;
   private readonly host: WorkerHost;
   private readonly attached: AttachedClients;
@@ -52,10 +66,8 @@ export class RoundTrips {
   private readonly stallMs: number;
   private readonly spare: Round[];
   private open: Round;
-  private inFlight: Round | undefined;
-  private inFlightSince = 0;
-  /** Slots that the commit in flight gives to other terms. */
-  private inFlightLeaving: OwnedSlot[] = [];
+  private readonly pace = new Pace();
+  private pipeline: Pipeline<SentRound> | undefined;
   /** Round trips that have not ended, including those of earlier terms. */
   private running = 0;
   private term: Term | undefined;
@@ -98,6 +110,7 @@ export class RoundTrips {
 
   begin(term: Term, checkpoints: Checkpoints): void {
     this.term = term;
+    this.pipeline = new Pipeline(term, this.host.clock, this.pace, this);
     this.checkpoints = checkpoints;
     this.sentSeq = 0;
     this.doubtSince = 0;
@@ -105,22 +118,21 @@ export class RoundTrips {
 
   /**
    * Ends the term. The responses in flight fail with an unknown outcome, and those of the open
-   * round are rejected. The round in flight is reused only after its round trip has ended, because
+   * round are rejected. A round in flight is reused only after its round trip has ended, because
    * the store still reads its bytes.
    */
   end(): void {
-    const { term, inFlight } = this;
+    const { term, pipeline } = this;
     this.term = undefined;
     this.checkpoints = undefined;
-    this.inFlightLeaving = [];
     this.termRecordChanged = false;
-    this.inFlight = undefined;
+    this.pipeline = undefined;
     this.doubtSince = 0;
     term?.abandon();
     this.trail?.reset();
     const now = this.host.clock.now();
-    if (inFlight !== undefined)
-      this.host.delivery.fail(inFlight, CODES.shard_unavailable.wire, false, now, now);
+    for (const { round } of pipeline?.trips ?? [])
+      this.host.delivery.fail(round, CODES.shard_unavailable.wire, false, now, now);
     this.fail(this.open, true);
   }
 
@@ -149,7 +161,7 @@ export class RoundTrips {
   /** Whether ops may be decided into the open round now. */
   acceptsOps(now: number): boolean {
     if (this.doubtSince !== 0 || !this.open.hasCapacity()) return false;
-    return this.inFlight === undefined || now - this.inFlightSince < this.stallMs;
+    return this.inFlightMs(now) < this.stallMs;
   }
 
   /** Call after effects of the slot were added to the open round. */
@@ -196,7 +208,13 @@ export class RoundTrips {
   // ---- round trips
 
   get isInFlight(): boolean {
-    return this.inFlight !== undefined;
+    return this.pipeline?.oldest !== undefined;
+  }
+
+  /** For how long the oldest round has been in flight; 0 if there is none. */
+  private inFlightMs(now: number): number {
+    const oldest = this.pipeline?.oldest;
+    return oldest === undefined ? 0 : now - oldest.sentAt;
   }
 
   /** True when no round trip is running and no response waits for one. */
@@ -204,15 +222,23 @@ export class RoundTrips {
     return this.running === 0 && this.open.isEmpty();
   }
 
-  /** Sends the open round when there is a reason to, and no other is in flight. */
+  /** Sends the open round when there is a reason to, and the pipeline has room for it. */
   sendIfDue(): void {
-    if (this.inFlight === undefined && this.term !== undefined && this.isDue()) this.send(this.term);
+    const { term, pipeline } = this;
+    if (term === undefined || pipeline === undefined) return;
+    if (pipeline.oldest === undefined) {
+      if (this.isDue()) this.send(term, pipeline);
+    } else if (!this.isInDoubt) {
+      pipeline.resendStale();
+      if (!this.open.isEmpty() && pipeline.mayFollow() && !this.hasChanges()) this.send(term, pipeline);
+    }
   }
 
-  /** Fails responses that were due at or before `before`, if the round trip in flight has stalled. */
+  /** Fails responses that were due at or before `before`, if the oldest round trip has stalled. */
   failExpired(before: number, now: number): void {
-    if (this.inFlight !== undefined && now - this.inFlightSince > this.stallMs) {
-      this.host.delivery.fail(this.inFlight, CODES.shard_unavailable.wire, false, before, now);
+    if (this.inFlightMs(now) > this.stallMs) {
+      for (const { round } of this.pipeline!.trips)
+        this.host.delivery.fail(round, CODES.shard_unavailable.wire, false, before, now);
       this.host.delivery.fail(this.open, CODES.shard_unavailable.wire, false, before, now);
     }
     if (this.inDoubtMs(now) > this.shard.limits.commitTimeoutMs)
@@ -235,70 +261,81 @@ export class RoundTrips {
     return (this.checkpoints?.isSlotWaiting ?? false) || (this.trail?.isBehind ?? false);
   }
 
-  private send(term: Term): void {
+  private send(term: Term, pipeline: Pipeline<SentRound>): void {
     const round = this.open;
-    this.sentRounds++;
-    this.inFlightSince = this.host.clock.now();
-    this.attached.writeWatchStates(round, this.inFlightSince);
+    const number = ++this.sentRounds;
+    const sentAt = this.host.clock.now();
+    this.attached.writeWatchStates(round, sentAt);
     this.open = this.spare.pop() ?? new Round(this.trail);
     this.attached.notifications.round = this.open;
-    this.inFlight = round;
+    const hasChanges = this.hasChanges();
+    const allowsFollowers = !hasChanges && this.pace.depth > 1 && term.canSendEarly;
+    const changing: Changing = { left: [], arrived: [] };
+    const isRead = round.effects.count === 0 && !hasChanges && !this.checkpoints!.isUrgent;
+    const entry = isRead ? undefined : this.planCommit(term, round, sentAt, changing, allowsFollowers);
+    this.running++;
+    pipeline.send({
+      term,
+      round,
+      number,
+      left: changing.left,
+      entry,
+      seq: this.sentSeq,
+      sentAt,
+      allowsFollowers,
+    });
+    // Any further effect on these slots goes into a later commit, which can succeed only if this one did.
+    if (changing.arrived.length > 0) this.shard.serve(changing.arrived);
+  }
+
+  private planCommit(
+    term: Term,
+    round: Round,
+    now: number,
+    changing: Changing,
+    allowsFollowers: boolean,
+  ): EntryBytes {
     const { effects } = round;
-    if (effects.count === 0 && !this.hasChanges() && !this.checkpoints!.isUrgent) {
-      void this.run(round, async () => ((await term.confirm()) ? 'committed' : 'lost'));
-      return;
-    }
     const bytes = effects.at - effects.headroom;
     this.termRecordChanged = false;
     const seq = ++this.sentSeq;
-    const trail = this.trail?.take(this.host.clock.wallMs(), this.inFlightSince);
+    const taken = this.trail?.take(this.host.clock.wallMs(), now);
+    // The trail writer reuses these bytes once the next commit has been sent.
+    const trail = taken !== undefined && allowsFollowers ? new Uint8Array(taken) : taken;
     // Checkpoints advance by a chunk even if the limit is used up.
     const spareBytes = Math.max(1, this.commitBytesMax - bytes - (trail?.length ?? 0));
-    const arrived: OwnedSlot[] = [];
-    const changing = { left: this.inFlightLeaving, arrived };
-    const changes = this.checkpoints!.plan(seq, bytes, spareBytes, this.inFlightSince, changing);
+    const changes = this.checkpoints!.plan(seq, bytes, spareBytes, now, changing);
     if (trail !== undefined) changes.push({ put: trailKey(term.id, seq), value: trail, unwatched: true });
-    this.freezer.announce(round, this.inFlightSince);
-    void this.run(round, () =>
-      term.commit({ buffer: effects.bytes, at: effects.headroom, end: effects.at, changes }),
-    );
-    // Any further effect on these slots goes into a later commit, which can succeed only if this one did.
-    if (arrived.length > 0) this.shard.serve(arrived);
+    this.freezer.announce(round, now);
+    return { buffer: effects.bytes, at: effects.headroom, end: effects.at, changes };
   }
 
-  private async run(round: Round, trip: () => Promise<CommitEnd>): Promise<void> {
-    const term = this.term!;
-    this.running++;
-    let end: CommitEnd = 'lostUnknown';
-    try {
-      end = await trip();
-    } catch (error) {
-      if (!(error instanceof TermAbandoned))
-        this.shard.report.log('error', 'unexpected error during a commit', error);
-    }
+  resent(): void {
+    this.host.counters.countResent(this.shard.index);
+  }
+
+  ended(sent: SentRound, end: CommitEnd | undefined, error?: unknown): void {
+    if (end === undefined && !(error instanceof TermAbandoned))
+      this.shard.report.log('error', 'unexpected error during a commit', error);
     this.running--;
-    if (this.term === term && end === 'committed') {
-      this.succeed(round, term);
+    if (this.term === sent.term && end === 'committed') {
+      this.succeed(sent);
       return;
     }
-    if (this.term === term) {
-      // Only this function knows whether the round certainly had no effect, so loseTerm must not fail it.
-      this.inFlight = undefined;
-      this.shard.loseTerm();
-    }
-    this.fail(round, end === 'lost');
-    this.spare.push(round);
+    // The round has left the pipeline, so it fails only below, where it may be certain that it had no effect.
+    if (this.term === sent.term) this.shard.loseTerm();
+    this.fail(sent.round, end === 'lost');
+    this.spare.push(sent.round);
   }
 
-  private succeed(round: Round, term: Term): void {
+  private succeed(sent: SentRound): void {
+    const { term, round, left } = sent;
     const returnedAt = this.host.clock.now();
     const { sentAt } = term;
-    this.succeededRounds = this.sentRounds;
-    const left = this.inFlightLeaving;
-    this.inFlightLeaving = [];
+    this.succeededRounds = sent.number;
     if (left.length > 0) this.shard.gaveAway(left, term.keyRevision);
-    this.host.counters.recordCommit(this.shard.index, returnedAt - this.inFlightSince, round.count);
-    this.inFlight = undefined;
+    this.host.counters.recordCommit(this.shard.index, returnedAt - sent.sentAt, round.count);
+    this.pace.record(returnedAt - sent.sentAt, returnedAt);
     this.shard.report.responded();
     // Move these slots first, because they are unavailable until then.
     const moving = left.flatMap((owned) => owned.moving ?? []);

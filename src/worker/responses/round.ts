@@ -1,6 +1,6 @@
 /**
- * A round: the effects and responses that share one round trip to the shard. While one
- * round is in flight, the worker fills the next.
+ * A round: the effects and responses that share one round trip to the shard. While
+ * rounds are in flight, the worker fills the next.
  *
  * A response is encoded when its op is decided, in the format of
  * protocol/binary/response.ts. Its times are filled in when it is sent (delivery.ts). What
