@@ -3,6 +3,7 @@ import { fitNonNegative, type Equation } from './least-squares.ts';
 import {
   chainsOf,
   commitLatencyMs,
+  depthOf,
   predict,
   queueing,
   utilizationOf,
@@ -78,7 +79,12 @@ function fitRoundTrip(observations: readonly Observation[]): Coefficients['round
 
 function fitResponseTime(observations: readonly Observation[]): Coefficients['answering'] {
   const equations = observations.map(({ setting, commitMs, commitsPerSecond, p50Ms, cores }) => {
-    const known = commitLatencyMs(commitMs, commitsPerSecond / chainsOf(setting), setting.wait);
+    const known = commitLatencyMs(
+      commitMs,
+      commitsPerSecond / chainsOf(setting),
+      setting.wait,
+      depthOf(setting),
+    );
     const queue = queueing(utilizationOf(setting, cores, 1));
     // Weight by the whole latency, because the remainder after the commits may be close to zero.
     const weight = 1 / Math.max(MS_MIN, p50Ms) ** 2;

@@ -126,6 +126,8 @@ export interface LoadSample extends SampleBase {
   readonly commitMs: number;
   /** The measured delay added on the way to etcd; 0 if there is none. */
   readonly distanceMs: number;
+  /** The limit on commits in flight in the measured version. Absent for versions that had only one. */
+  readonly depthMax?: number;
   /** Ops that failed, got no response, were lost or were never sent, plus safety violations. */
   readonly failed: number;
   readonly errors: Readonly<Record<string, number>>;

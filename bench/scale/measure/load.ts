@@ -1,4 +1,5 @@
 /** Measures a system under open-model load, with one concurrent load driver per Holdfast process. */
+import { LIMITS } from '../../../src/platform/limits.ts';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { failuresOf, mergeResults, type LoadResult } from '../../../loadtest/results/result.ts';
@@ -61,6 +62,7 @@ export async function measureLoad(
     commitsPerSecond: commits / Math.min(seconds, settings.seconds + settings.warmupSeconds),
     commitMs: commits === 0 ? 0 : ((after.seconds - before.seconds) * 1000) / commits,
     distanceMs: running.distanceMs,
+    depthMax: LIMITS.pipelineDepthMax,
     failed: failuresOf(result),
     cores: { ...cores, load: result.cpuSeconds / result.seconds },
   };

@@ -41,7 +41,7 @@ export function modelPoints(samples: readonly Sample[], cores: number): ModelPoi
       const { commitsPerSecond, commitMs, p50Ms, p95Ms, distanceMs, offered, cores: used } = sample;
       const setting = {
         ...settingOf(sample.point, cores),
-        ...{ opsPerSecond: offered, distanceMs, extraCores: used.relay },
+        ...{ opsPerSecond: offered, distanceMs, depthMax: sample.depthMax ?? 1, extraCores: used.relay },
       };
       return { sample, setting, commitsPerSecond, commitMs, p50Ms, p95Ms, cores: used };
     });

@@ -2,25 +2,28 @@
  * Formulas for the CPU cost and the latency of a load. Pure.
  *
  * A chain is the sequence of one worker's commits on one shard. There are processes × workers × shards
- * chains, each with at most one commit in flight. R is the round trip time of a commit, and v is the rate at
- * which new ops reach a chain (a frame with several ops for one chain counts once).
+ * chains. R is the round trip time of a commit, and v is the rate at which new ops reach a chain (a frame
+ * with several ops for one chain counts once).
  *
- *   commits/s of a chain          C = 1 / (R + e^(−v·R) / v)
- *       A chain commits again immediately if an op arrived during R (1 − e^(−v·R)),
+ *   spacing of commits            S = R with one commit in flight, and R / (d − ½) with up to d of them
+ *       The depth d grows with the distance to etcd (worker/pipeline/pace.ts).
+ *   commits/s of a chain          C = 1 / (S + e^(−v·S) / v)
+ *       A chain commits again after S if an op arrived meanwhile (1 − e^(−v·S)),
  *       and otherwise waits for the next arrival, 1 / v on average.
  *   ops per commit                k = ops/s of the chain / C
  *   round trip                    R = base + perOp · k · shards + perNeighbour · (chains of the shard − 1)
  *                                     + queue · u / (1 − u) + distance
  *       The commit's response waits while the worker processes k · shards ops for all its shards.
  *       u is the utilization of the busiest thread, or of the cores if that is higher.
- *   latency, P50                  = overhead + overheadQueue · u / (1 − u) + hop · forwarded + R · (1 + wait · R·C)
- *       An op waits for the rest of the commit in flight, if there is one (R·C of the time), and then for
- *       its own. The rest is half a commit for ops that arrive at random, and a whole one for ops sent in
- *       reaction to the previous commit's responses, because the next commit starts before those are sent.
+ *   latency, P50                  = overhead + overheadQueue · u / (1 − u) + hop · forwarded + R + wait · S · S·C
+ *       An op waits for the rest of the spacing, if a commit has just left (S·C of the time), and then for
+ *       its own commit. The rest is half of S for ops that arrive at random. With one commit in flight it is
+ *       all of S for ops sent in reaction to responses, because the next commit starts before those are sent.
  *   CPU time per second           = Σ cost × rate, for each component
  *
  * R depends on k and u, both depend on C, and C depends on R, so they are solved by iteration.
  */
+import { LIMITS } from '../../platform/limits.ts';
 
 /** The load, and the deployment that serves it. */
 export interface Setting {
@@ -36,6 +39,8 @@ export interface Setting {
   readonly isLocal: boolean;
   /** Network round trip time to etcd, in addition to that of the measurements. */
   readonly distanceMs: number;
+  /** The most commits that a chain may have in flight. Default: the limit of this version. */
+  readonly depthMax?: number;
   /**
    * How many times per second clients send, since the load driver batches the ops that are due. Infinity
    * means continuously.
@@ -158,10 +163,20 @@ export function arrivalsOfChain(setting: Setting): number {
   return sendTicks === Infinity ? frames : sendTicks * -Math.expm1(-frames / sendTicks);
 }
 
-/** Returns the commits per second of one chain, at most 1 / R. `commitSeconds` is R. */
-export function commitsOfChain(commitSeconds: number, arrivals: number): number {
+/** Returns how many commits a chain may have in flight. */
+export function depthOf({ distanceMs, depthMax = LIMITS.pipelineDepthMax }: Setting): number {
+  return Math.max(1, Math.min(depthMax, Math.floor(distanceMs / LIMITS.pipelineStepMs)));
+}
+
+/** Returns S, the shortest time between two commits of a chain. */
+function spacingMs(commitMs: number, depth: number): number {
+  return depth === 1 ? commitMs : commitMs / (depth - 0.5);
+}
+
+/** Returns the commits per second of one chain, at most 1 / S. `spacingSeconds` is S. */
+export function commitsOfChain(spacingSeconds: number, arrivals: number): number {
   if (arrivals <= 0) return 0;
-  return 1 / (commitSeconds + Math.exp(-arrivals * commitSeconds) / arrivals);
+  return 1 / (spacingSeconds + Math.exp(-arrivals * spacingSeconds) / arrivals);
 }
 
 export function queueing(utilization: number): number {
@@ -169,9 +184,17 @@ export function queueing(utilization: number): number {
   return u / (1 - u);
 }
 
-/** Returns the latency without overhead: the rest of the commit in flight, plus the op's own commit. */
-export function commitLatencyMs(commitMs: number, commitsOfOneChain: number, wait: number): number {
-  return commitMs * (1 + wait * Math.min(1, (commitMs / 1000) * commitsOfOneChain));
+/** Returns the latency without overhead: the wait for the next commit, plus that commit. */
+export function commitLatencyMs(
+  commitMs: number,
+  commitsOfOneChain: number,
+  wait: number,
+  depth = 1,
+): number {
+  const spacing = spacingMs(commitMs, depth);
+  // In a pipeline, responses arrive midway between two commits.
+  const share = depth === 1 ? wait : 0.5;
+  return commitMs + share * spacing * Math.min(1, (spacing / 1000) * commitsOfOneChain);
 }
 
 /** @param commits per second, summed over all chains */
@@ -206,11 +229,12 @@ export function utilizationOf(setting: Setting, cores: Cores, memberCores: numbe
 export function predict(costs: Coefficients, setting: Setting, memberCores = 1): Prediction {
   const chains = chainsOf(setting);
   const arrivals = arrivalsOfChain(setting);
+  const depth = depthOf(setting);
   const { baseMs, perOpMs, perNeighbourMs, queueMs } = costs.roundTrip;
   const fixedMs = baseMs + perNeighbourMs * (chains / setting.shards - 1) + setting.distanceMs;
   let commitMs = fixedMs;
   for (let i = 0; i < ITERATIONS; i++) {
-    const commits = commitsOfChain(commitMs / 1000, arrivals);
+    const commits = commitsOfChain(spacingMs(commitMs, depth) / 1000, arrivals);
     const utilization = utilizationOf(setting, coresOf(costs, setting, commits * chains), memberCores);
     const opsPerCommit = commits === 0 ? 0 : setting.opsPerSecond / chains / commits;
     const next = fixedMs + perOpMs * opsPerCommit * setting.shards + queueMs * queueing(utilization);
@@ -218,7 +242,7 @@ export function predict(costs: Coefficients, setting: Setting, memberCores = 1):
     commitMs += step;
     if (Math.abs(step) < CLOSE_MS) break;
   }
-  const commits = commitsOfChain(commitMs / 1000, arrivals);
+  const commits = commitsOfChain(spacingMs(commitMs, depth) / 1000, arrivals);
   const cores = coresOf(costs, setting, commits * chains);
   const utilization = utilizationOf(setting, cores, memberCores);
   const { overheadMs, queueMs: responseQueueMs, hopMs, p95OfP50 } = costs.answering;
@@ -226,7 +250,7 @@ export function predict(costs: Coefficients, setting: Setting, memberCores = 1):
     overheadMs +
     responseQueueMs * queueing(utilization) +
     hopMs * setting.forwarded +
-    commitLatencyMs(commitMs, commits, setting.wait);
+    commitLatencyMs(commitMs, commits, setting.wait, depth);
   return {
     commitsPerSecond: commits * chains,
     opsPerCommit: commits === 0 ? 0 : setting.opsPerSecond / chains / commits,
