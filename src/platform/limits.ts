@@ -257,6 +257,15 @@ export const LIMITS = {
    * effect.
    */
   stallMs: 250,
+  /** Round trips that a worker may have in flight to one shard. */
+  pipelineDepthMax: 4,
+  /**
+   * A worker may have one round trip in flight for each multiple of this time that the fastest one takes.
+   * etcd reorders commits that arrive close together, and each commit costs CPU time.
+   */
+  pipelineStepMs: 5,
+  /** The fastest round trip is remembered for at least this long, so that load is not taken for distance. */
+  pipelineWindowMs: 30_000,
   /**
    * Checkpoints and effects that a worker loads per step of a takeover. A step blocks the worker for about 50
    * ms.

@@ -77,6 +77,11 @@ export interface Commit {
   readonly termKey: string;
   /** The mod revision of the term key after the last commit. */
   readonly expectedRevision: number;
+  /**
+   * If set, the term key must have this value, and `expectedRevision` is ignored. A commit can then be sent
+   * before the previous one has returned its revision. Only for engines that are shared.
+   */
+  readonly expectedValue?: Uint8Array;
   /** The new value of the term key. The key keeps its lease. */
   readonly termValue: Uint8Array;
   readonly journalKey: string;

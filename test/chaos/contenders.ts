@@ -6,6 +6,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { CutError, type BinaryResponse, type BinaryRequest } from '../e2e/sockets.ts';
+import { attemptOf, type Attempt } from '../proofs/history.ts';
 import { pause } from '../servers/holdfast.ts';
 import type { Held } from './checker.ts';
 import { Line } from './line.ts';
@@ -33,6 +34,8 @@ interface Settled {
 
 export class Contenders {
   readonly held: Held[] = [];
+  /** Every attempt of every request. */
+  readonly history: Attempt[] = [];
   /** Violations that the clients saw. */
   readonly wrong: string[] = [];
   /** The number of responses to acquires, by status. */
@@ -155,6 +158,7 @@ export class Contenders {
       const sentAt = performance.now();
       try {
         const { response } = await line.ask(request);
+        this.history.push(attemptOf(request, sentAt, response));
         if (response.status !== 504) {
           this.longestMs = Math.max(this.longestMs, performance.now() - startedAt);
           // A 503 is the response to this attempt only; an earlier one may have taken effect.
@@ -162,6 +166,7 @@ export class Contenders {
         }
       } catch (error) {
         if (!(error instanceof CutError)) throw error;
+        this.history.push(attemptOf(request, sentAt));
       }
       if (performance.now() - startedAt > GIVE_UP_MS)
         throw new Error(`${request.op} of ${request.name} was never settled`);

@@ -11,6 +11,7 @@ import { Stage } from '../e2e/stores.ts';
 import { until } from '../patience.ts';
 import { pause } from '../servers/holdfast.ts';
 import { PROVISION_MS } from '../servers/etcd.ts';
+import { checkLinearizable } from '../proofs/porcupine.ts';
 import { checkClaims } from './checker.ts';
 import { Contenders } from './contenders.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
@@ -156,6 +157,7 @@ describe.skipIf(etcdMissing)('one of two shards', () => {
     await contenders.stop();
     expect(contenders.wrong.slice(0, 5)).toEqual([]);
     expect(checkClaims(contenders.held).slice(0, 5)).toEqual([]);
+    expect(await checkLinearizable(contenders.history)).toEqual([]);
   }, 120_000);
 });
 

@@ -77,7 +77,7 @@ export class Faults {
   readonly reports: EventReport[] = [];
   private readonly settings: FaultSettings;
   private readonly steady: Steady;
-  private readonly contenders: Contenders;
+  readonly contenders: Contenders;
   private violationsReported = 0;
   private steps: { name: string; ms: number }[] = [];
 

@@ -18,6 +18,7 @@ import { PROVISION_MS, startTestShards, type EtcdCluster } from '../servers/etcd
 import { pause, ROOT, temporaryFolder } from '../servers/holdfast.ts';
 import { Owners } from '../servers/owners.ts';
 import { Processes, type Place } from '../servers/processes.ts';
+import { checkLinearizable } from '../proofs/porcupine.ts';
 import { checkClaims } from './checker.ts';
 import { Contenders } from './contenders.ts';
 import { Steady } from './steady.ts';
@@ -289,6 +290,7 @@ describe.skipIf(etcdMissing)('an owner that stalled', () => {
     await contenders?.stop();
     const { wrong, held } = contenders ?? { wrong: [], held: [] };
     expect([...wrong, ...checkClaims(held)].slice(0, 5)).toEqual([]);
+    if (contenders !== undefined) expect(await checkLinearizable(contenders.history)).toEqual([]);
   }
 
   /** Returns pairs of locks whose slots the process owns. */

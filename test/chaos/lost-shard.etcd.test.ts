@@ -20,6 +20,7 @@ import { PROVISION_MS, shardOn, type EtcdCluster } from '../servers/etcd.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
 import { pause, temporaryFolder } from '../servers/holdfast.ts';
 import { Processes } from '../servers/processes.ts';
+import { checkLinearizable } from '../proofs/porcupine.ts';
 import { checkClaims } from './checker.ts';
 import { Contenders } from './contenders.ts';
 
@@ -90,6 +91,7 @@ describe.skipIf(etcdMissing)('a shard that lost everything', () => {
     await processes.settled();
     await contenders.stop();
     expect([...contenders.wrong, ...checkClaims(contenders.held)]).toEqual([]);
+    expect(await checkLinearizable(contenders.history)).toEqual([]);
   });
 });
 

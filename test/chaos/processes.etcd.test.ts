@@ -4,6 +4,7 @@
  */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { LIMITS } from '../../src/platform/limits.ts';
+import { checkLinearizable } from '../proofs/porcupine.ts';
 import { PROVISION_MS, startTestShards, type EtcdCluster } from '../servers/etcd.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
 import { temporaryFolder } from '../servers/holdfast.ts';
@@ -49,6 +50,7 @@ describe.skipIf(etcdMissing)('three processes on two shards of three members', (
     reports.push(...faults.reports);
     console.log(faultTable(reports, ['p0', 'p1', 'p2']));
     expect(faults.claims).toBeGreaterThan(1_000);
+    expect(await checkLinearizable(faults.contenders.history)).toEqual([]);
   }, PROVISION_MS);
 
   afterAll(async () => {

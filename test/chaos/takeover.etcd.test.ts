@@ -13,6 +13,7 @@ import { HttpClient } from '../e2e/http.ts';
 import { Stage } from '../e2e/stores.ts';
 import { until } from '../patience.ts';
 import { pause, ROOT, type HoldfastServer } from '../servers/holdfast.ts';
+import { checkLinearizable } from '../proofs/porcupine.ts';
 import { checkClaims } from './checker.ts';
 import { Contenders } from './contenders.ts';
 import { etcdMissing } from '../servers/missing/etcd.ts';
@@ -105,6 +106,7 @@ test.skipIf(etcdMissing)(
     expect(rejected).toBe(0);
     expect(contenders.wrong.slice(0, 5)).toEqual([]);
     expect(checkClaims(contenders.held).slice(0, 5)).toEqual([]);
+    expect(await checkLinearizable(contenders.history)).toEqual([]);
     await expectCurrent(second, held.body.results);
   },
   120_000,

@@ -7,6 +7,7 @@ import { spawnSync } from 'node:child_process';
 import type { TestProject } from 'vitest/node';
 import type { Binary } from '../../src/cli/dev/programs/provisioner.ts';
 import { provideProgram } from '../../src/cli/dev/programs/table.ts';
+import { providePorcupine } from '../proofs/porcupine.ts';
 import { provideGo, provideStaticcheck, provideVirtualEnvironment } from './programs/languages.ts';
 import { provideTool } from './programs/table.ts';
 import { ROOT } from './holdfast.ts';
@@ -23,13 +24,14 @@ const PROGRAMS = {
   PYTHON_TOOLS: () => provideVirtualEnvironment(),
   GO: provideGo,
   STATICCHECK: provideStaticcheck,
+  PORCUPINE: providePorcupine,
   RELEASE: async () => (await Promise.all(RELEASES.map((release) => provideRelease(release))))[0],
 } satisfies Record<string, () => Promise<Binary>>;
 
 type Program = keyof typeof PROGRAMS;
 
 const NEEDS: Readonly<Record<string, readonly Program[]>> = {
-  etcd: ['ETCD', 'HAPROXY', 'REDIS_SERVER', 'RELEASE'],
+  etcd: ['ETCD', 'HAPROXY', 'REDIS_SERVER', 'RELEASE', 'PORCUPINE'],
   redis: ['ETCD', 'REDIS_SERVER'],
   audit: ['ETCD', 'KAFKA_SERVER', 'POSTGRES_SERVER'],
   tools: ['ETCD', 'HAPROXY', 'KAFKA_SERVER', 'POSTGRES_SERVER', 'REDIS_SERVER', 'PROMETHEUS', 'ALERTMANAGER'],

@@ -401,6 +401,16 @@ export const PROFILES = {
     peers: CALM_PEERS,
     embedded: true,
   },
+  /** The stores are 20 ms away, so commits are pipelined. Their delays vary, so they are reordered. */
+  far: {
+    faults: { endLease: 3, deaf: 2, forget: 3, storm: 2, slowDisk: 1, kill: 1, stop: 2, join: 2, reweigh: 2 },
+    everyMs: 1_500,
+    store: { ...FLAKY_STORE, delayMs: 10 },
+    clients: CALM_CLIENTS,
+    peers: CALM_PEERS,
+    machinesAtFirst: 2,
+    sweepEveryMs: 300,
+  },
   everything: {
     faults: {
       kill: 3,

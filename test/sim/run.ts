@@ -155,6 +155,8 @@ function drawLimits(
   // Some clients have longer TTLs, and lock delays of up to 1 s.
   limits.ttlUnnotedMs = random.fork('ttls').pick([PIPED_TTL_MS_MAX / 2, PIPED_TTL_MS_MAX / 16]);
   limits.lockDelayMsMax = 1_000;
+  // With the short step, commits to nearby stores are pipelined too, and many overtake each other.
+  limits.pipelineStepMs = random.fork('pipeline').pick([5, 0.1]);
 }
 
 function setEvictionLimits(evictions: Evictions): void {

@@ -8,7 +8,7 @@
  * machines that Node runs on) and exact up to 2^53.
  *
  *   counters  := ops[kind][code] durations[kind] wait hold memoryReads move loopDelay decided longestTtl shard*
- *   shard     := commit durations, commit ops, gauges[10], commits too large, failing[task],
+ *   shard     := commit durations, commit ops, gauges[10], commits too large, commits resent, failing[task],
  *                evictions[cause], eviction errors
  *   histogram := one count per bound, the count above the last bound, the sum
  */
@@ -85,7 +85,8 @@ const LEADER_AT = UP_AT + 4;
 const LEADER_AWAY_AT = UP_AT + 5;
 const SIZE_AT = UP_AT + 6;
 const TOO_LARGE_AT = UP_AT + GAUGES;
-const FAILING_AT = TOO_LARGE_AT + 1;
+const RESENT_AT = TOO_LARGE_AT + 1;
+const FAILING_AT = RESENT_AT + 1;
 const EVICTIONS_AT = FAILING_AT + BACKGROUND_TASKS.length;
 const EVICTION_ERRORS_AT = EVICTIONS_AT + EVICTION_CAUSES.length;
 const SHARD_SIZE = EVICTION_ERRORS_AT + 1;
@@ -214,6 +215,11 @@ export class WorkerCounters {
     this.cells[this.shardAt(shard) + EVICTION_ERRORS_AT] += 1;
   }
 
+  /** Counts a pipelined round trip that has failed, usually because it overtook its predecessor. */
+  countResent(shard: number): void {
+    this.cells[this.shardAt(shard) + RESENT_AT] += 1;
+  }
+
   setFailing(shard: number, task: BackgroundTask, isFailing: boolean): void {
     this.cells[this.shardAt(shard) + FAILING_AT + BACKGROUND_TASKS.indexOf(task)] = isFailing ? 1 : 0;
   }
@@ -268,6 +274,10 @@ export class WorkerCounters {
 
   evictionErrors(shard: number): number {
     return this.cells[this.shardAt(shard) + EVICTION_ERRORS_AT];
+  }
+
+  commitsResent(shard: number): number {
+    return this.cells[this.shardAt(shard) + RESENT_AT];
   }
 
   isFailing(shard: number, task: BackgroundTask): boolean {

@@ -288,6 +288,11 @@ export class Metrics {
       'Commits that etcd, or a proxy in front of it, rejected for their size.',
       [{ read: (worker, shard) => worker.commitsTooLarge(shard) }],
     );
+    this.addShardCounter(
+      'holdfast_commits_resent_total',
+      'Pipelined commits that failed and had to be sent again, usually because etcd reordered them.',
+      [{ read: (worker, shard) => worker.commitsResent(shard) }],
+    );
   }
 
   private addEvictions(): void {

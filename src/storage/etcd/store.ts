@@ -121,8 +121,9 @@ export class EtcdStore implements ShardStore {
     // The term key is gone. The commit may have been applied before the lease ended.
     if (term === undefined) throw error;
     if (term.modRevision !== commit.expectedRevision) {
-      const isApplied = Buffer.compare(term.value, commit.termValue) === 0;
-      return { succeeded: isApplied, revision: term.modRevision };
+      // Another value proves nothing: it may be that of a commit that was sent early, behind this one.
+      if (Buffer.compare(term.value, commit.termValue) !== 0) throw error;
+      return { succeeded: true, revision: term.modRevision };
     }
     throw new ShardError('refused', error.message, { noSpace: true, cause: error });
   }

@@ -14,11 +14,15 @@
  * transaction succeeds, the late commit can no longer succeed, and the entry is sent again. If the
  * revision has changed, the seq in the term key shows whether the commit arrived. Merely reading the key
  * would prove nothing, because the commit could arrive after the read.
+ *
+ * A commit may also be sent early, before its predecessor has returned (worker/pipeline/). It can't know
+ * that revision, so it compares the value of the term key, which contains the predecessor's seq. Rewriting
+ * the key does not stop such an attempt: until the entry is found, it may always have arrived.
  */
 import type { Clock } from '../../platform/clock.ts';
 import { sleep } from '../../platform/clock.ts';
 import { LIMITS } from '../../platform/limits.ts';
-import type { Change, LeaseKeeper, ShardStore } from '../../storage/store.ts';
+import type { Change, Commit, LeaseKeeper, ShardStore } from '../../storage/store.ts';
 import { CommitTooLarge, ShardError } from '../../storage/store.ts';
 import { READABLE_FORMATS } from '../../storage/slots/formats.ts';
 import {
@@ -36,6 +40,16 @@ import { putTtlMarker } from '../../cluster/longest-ttl/records.ts';
 import type { ProcessIdentity } from '../channel/messages.ts';
 
 export type CommitEnd = 'committed' | 'lost' | 'lostUnknown';
+
+/** What became of an attempt that was sent before the previous round trip had ended. */
+export interface EarlyReply {
+  /** When the first attempt was sent (monotonic ms). */
+  readonly sentAt: number;
+  readonly succeeded: boolean;
+  /** The revision of the term key, if the attempt succeeded. */
+  readonly revision: number;
+  readonly fault?: ShardError;
+}
 
 type Resolution = 'committed' | 'gone' | 'resend';
 
@@ -77,6 +91,10 @@ export class Term {
   private readonly value: Uint8Array;
   private readonly observer: TermObserver;
   private revision: number;
+  /** The seq that the term key had at `revision`, if that is above `seq`: early commits have got so far. */
+  private foundSeq = 0;
+  /** Seq of the last entry that was sent early. */
+  private earlySeq = 0;
   private abandoned = false;
   /** True when the term key is known to be gone. */
   private over = false;
@@ -157,27 +175,55 @@ export class Term {
     this.abandoned = true;
   }
 
-  /** Writes one journal entry. Retries until the outcome is known, or can no longer be determined. */
-  async commit(entry: EntryBytes): Promise<CommitEnd> {
-    let mayHaveArrived = false;
+  /** Only shared stores compare values, and only they are far enough away for it to matter. */
+  get canSendEarly(): boolean {
+    return this.store.engine.isShared && !this.abandoned && !this.over;
+  }
+
+  /** Sends the entry `seq` once. Never rejects. Pass the reply to `commit` when it is that entry's turn. */
+  async commitEarly(entry: EntryBytes, seq: number, sentAt: number): Promise<EarlyReply> {
+    const [expectedValue, termValue] = [new Uint8Array(this.value), new Uint8Array(this.value)];
+    patchTermSeq(expectedValue, seq - 1);
+    patchTermSeq(termValue, seq);
+    this.earlySeq = Math.max(this.earlySeq, seq);
+    try {
+      return {
+        sentAt,
+        ...(await this.store.commit({ ...this.commitOf(entry, seq), termValue, expectedValue })),
+      };
+    } catch (error) {
+      return { sentAt, succeeded: false, revision: 0, fault: asShardError(error) };
+    }
+  }
+
+  /** Reads the term key once. Never rejects. Pass the reply to `confirm` when earlier commits have ended. */
+  async confirmEarly(sentAt: number): Promise<EarlyReply> {
+    const known = this.revision;
+    try {
+      const revision = await this.store.confirm(this.key);
+      // A lower revision means that the key is gone, or that the store is an older copy.
+      return { sentAt, succeeded: revision >= known, revision };
+    } catch (error) {
+      return { sentAt, succeeded: false, revision: 0, fault: asShardError(error) };
+    }
+  }
+
+  /**
+   * Writes the next journal entry. Retries until the outcome is known, or can no longer be determined.
+   * Calls of `commit` and `confirm` must not overlap.
+   */
+  async commit(entry: EntryBytes, early?: EarlyReply): Promise<CommitEnd> {
+    if (early !== undefined && this.acceptEarly(early)) return 'committed';
+    let mayHaveArrived = early !== undefined;
     /** When the first attempt that may have arrived was sent. Times reported to clients count from then. */
-    let firstSentAt = 0;
-    for (let attempt = 0; ; attempt++) {
+    let firstSentAt = early?.sentAt ?? 0;
+    for (let attempt = this.countFault(early); ; attempt++) {
       this.throwIfAbandoned();
-      if (this.over) return 'lost';
+      if (this.over) return early === undefined ? 'lost' : 'lostUnknown';
       patchTermSeq(this.value, this.seq + 1);
       const sentAt = this.clock.now();
       try {
-        const result = await this.store.commit({
-          termKey: this.key,
-          expectedRevision: this.revision,
-          termValue: this.value,
-          journalKey: journalKey(this.id, this.seq + 1),
-          buffer: entry.buffer,
-          entryAt: entry.at,
-          entryEnd: entry.end,
-          changes: entry.changes,
-        });
+        const result = await this.store.commit(this.commitOf(entry, this.seq + 1));
         if (result.succeeded) {
           this.advance(result.revision, sentAt, attempt > 0);
           return 'committed';
@@ -201,7 +247,7 @@ export class Term {
       const end = await this.resolveOutcome(mayHaveArrived ? firstSentAt : sentAt);
       if (end === 'gone') return mayHaveArrived ? 'lostUnknown' : 'lost';
       if (end === 'committed') return end;
-      mayHaveArrived = false;
+      mayHaveArrived = early !== undefined;
     }
   }
 
@@ -209,8 +255,12 @@ export class Term {
    * Reads the term key linearizably, and returns true if the term still exists. Retries until the shard
    * responds; `sentAt` becomes the time at which the successful read was sent.
    */
-  async confirm(): Promise<boolean> {
-    for (let attempt = 0; ; attempt++) {
+  async confirm(early?: EarlyReply): Promise<boolean> {
+    if (early?.succeeded) {
+      this.sentAt = early.sentAt;
+      return true;
+    }
+    for (let attempt = this.countFault(early); ; attempt++) {
       this.throwIfAbandoned();
       if (this.over) return false;
       const sentAt = this.clock.now();
@@ -219,12 +269,40 @@ export class Term {
         this.sentAt = sentAt;
         if (attempt > 0) this.resolved();
         if (revision !== 0) this.reportIfOlder(revision, this.seq);
-        return revision !== 0 && revision === this.revision;
+        const isOvertaken = this.earlySeq > this.seq && revision > this.revision;
+        return revision !== 0 && (revision === this.revision || isOvertaken);
       } catch (error) {
         this.doubt(asShardError(error));
         await this.pause(attempt);
       }
     }
+  }
+
+  private commitOf(entry: EntryBytes, seq: number): Commit {
+    return {
+      termKey: this.key,
+      expectedRevision: this.revision,
+      termValue: this.value,
+      journalKey: journalKey(this.id, seq),
+      buffer: entry.buffer,
+      entryAt: entry.at,
+      entryEnd: entry.end,
+      changes: entry.changes,
+    };
+  }
+
+  /** Advances if the next entry is known to be committed: by its reply, or because a later one was found. */
+  private acceptEarly({ succeeded, revision, sentAt }: EarlyReply): boolean {
+    const isFound = this.foundSeq > this.seq;
+    if (isFound || succeeded) this.advance(isFound ? this.revision : revision, sentAt, false);
+    return isFound || succeeded;
+  }
+
+  /** Reports the fault of an early attempt, if there was one. Returns the number of faults. */
+  private countFault(early: EarlyReply | undefined): number {
+    if (early?.fault === undefined) return 0;
+    this.doubt(early.fault);
+    return 1;
   }
 
   /**
@@ -288,7 +366,8 @@ export class Term {
       this.over = true;
       return 'committed';
     }
-    if (seq === this.seq + 1) {
+    if (seq > this.seq) {
+      this.foundSeq = seq;
       this.advance(current.modRevision, sentAt, true);
       return 'committed';
     }

@@ -153,7 +153,7 @@ describe('the model', () => {
 
   test('a distant etcd gets fewer and larger commits', () => {
     const near = predict(COSTS, SETTING);
-    const far = predict(COSTS, { ...SETTING, distanceMs: 20 });
+    const far = predict(COSTS, { ...SETTING, distanceMs: 20, depthMax: 1 });
     expect(far.commitsPerSecond).toBeLessThan(near.commitsPerSecond / 4);
     expect(far.opsPerCommit).toBeGreaterThan(near.opsPerCommit * 4);
     expect(far.cores.etcd).toBeLessThan(near.cores.etcd);

@@ -8,6 +8,7 @@ import type { Mutation } from './mutation.ts';
 import { EVICTION_MUTATIONS } from './evictions.ts';
 import { FAST_PATH_MUTATIONS } from './fast-path.ts';
 import { MOVE_MUTATIONS } from './moves.ts';
+import { PIPELINE_MUTATIONS } from './pipeline.ts';
 import { WAIT_MUTATIONS } from './waits.ts';
 
 export type { Mutation };
@@ -16,10 +17,10 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: 'responses are sent before the commit',
     file: 'src/worker/round-trips.ts',
-    find: 'this.inFlight = round;\n    const { effects } = round;',
+    find: '    this.running++;\n',
     replace:
-      'this.inFlight = round;\n    const { effects } = round;\n' +
-      '    this.host.delivery.succeed(round, { shard: this.shard.index, sentAt: this.inFlightSince, returnedAt: this.inFlightSince });',
+      '    this.running++;\n' +
+      '    this.host.delivery.succeed(round, { shard: this.shard.index, sentAt, returnedAt: sentAt });\n',
     profile: 'everything',
     seeds: 20,
   },
@@ -40,16 +41,16 @@ export const MUTATIONS: readonly Mutation[] = [
   },
   {
     name: 'responses without effects are sent without a round trip',
-    file: 'src/worker/round-trips.ts',
-    find: "async () => ((await term.confirm()) ? 'committed' : 'lost')",
-    replace: "async () => ((term.sentAt = this.inFlightSince), 'committed')",
+    file: 'src/worker/pipeline/pipeline.ts',
+    find: "(await this.term.confirm(early)) ? 'committed' : 'lost'",
+    replace: "(this.term.sentAt = this.clock.now()), 'committed'",
     profile: 'leases',
     seeds: 150,
   },
   {
     name: 'a commit checks only that the term exists, not its revision',
     file: 'test/sim/world/model-connection.ts',
-    find: 'const result = this.store.txn(sent, this.client);',
+    find: 'const result = this.store.txn(txn, this.client);',
     replace:
       'const result = this.store.txn({ ...sent, compares: [{ key: termKey, modRevision: this.store.modRevision(termKey) || -1 }] }, this.client);',
     profile: 'store',
@@ -105,7 +106,7 @@ export const MUTATIONS: readonly Mutation[] = [
   {
     name: 'a term that is lost forgets the requests of its last round trip',
     file: 'src/worker/round-trips.ts',
-    find: '      this.host.delivery.fail(inFlight, CODES.shard_unavailable.wire, false, now, now);\n',
+    find: '      this.host.delivery.fail(round, CODES.shard_unavailable.wire, false, now, now);\n',
     replace: '      void now;\n',
     profile: 'leases',
     seeds: 100,
@@ -430,6 +431,7 @@ export const MUTATIONS: readonly Mutation[] = [
   },
   ...FAST_PATH_MUTATIONS,
   ...WAIT_MUTATIONS,
+  ...PIPELINE_MUTATIONS,
   ...MOVE_MUTATIONS,
   ...EVICTION_MUTATIONS,
 ];

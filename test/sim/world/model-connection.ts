@@ -205,18 +205,32 @@ export class ModelConnection implements ShardStore {
         ...commit.changes,
       ] as Txn['changes'],
     };
+    const expectedValue = commit.expectedValue && new Uint8Array(commit.expectedValue);
+    if (expectedValue !== undefined && !this.engine.isShared)
+      this.misuses.push(`commit of ${journalKey} compares a value on an embedded store`);
+    const values = commit.changes.flatMap((change) => ('put' in change ? [change.value] : []));
+    const copies = values.map((value) => Buffer.from(value));
     const reply = this.write(`commit ${journalKey}`, LIMITS.commitTimeoutMs, () => {
-      const result = this.store.txn(sent, this.client);
+      const txn = expectedValue === undefined ? sent : this.ifValue(sent, termKey, expectedValue);
+      const result = this.store.txn(txn, this.client);
       if (result.succeeded) this.committed?.(termKey);
       return result;
     });
     // The bytes belong to the storage engine until the call has ended.
     const check = () => {
       const same = entry.every((byte, i) => byte === buffer[entryAt + i]);
-      if (!same) this.misuses.push(`the bytes of ${journalKey} changed while its commit was under way`);
+      if (!same || copies.some((copy, i) => !copy.equals(values[i])))
+        this.misuses.push(`the bytes of ${journalKey} changed while its commit was under way`);
     };
     reply.then(check, check);
     return reply;
+  }
+
+  /** Returns `txn` with a compare that holds right now if, and only if, the key has this value. */
+  private ifValue(txn: Txn, key: string, value: Uint8Array): Txn {
+    const found = this.store.get(key);
+    const isEqual = found !== undefined && Buffer.compare(found.value, value) === 0;
+    return { ...txn, compares: [{ key, modRevision: isEqual ? found.modRevision : -1 }] };
   }
 
   confirm(termKey: string): Promise<number> {

@@ -46,6 +46,22 @@ export function describeChain(scene: () => Scene): void {
   });
 }
 
+/** For shared stores. */
+export function describeEarlyCommits(scene: () => Scene): void {
+  it('applies a commit that compares the value only once, directly after its predecessor', async () => {
+    const s = scene();
+    const early = (seq: number) =>
+      s.store.commit({ ...s.entry(seq, 1, text('entry')), expectedValue: text(`seq ${seq - 1}`) });
+    await s.commit(1, await s.term());
+    const succeeded: boolean[] = [];
+    for (const seq of [3, 2, 2, 3]) succeeded.push((await early(seq)).succeeded);
+    await s.store.txn({ compares: [], changes: [{ delete: s.key('term/t1') }] });
+    succeeded.push((await early(4)).succeeded);
+    expect(succeeded).toEqual([false, true, false, true, false]);
+    expect(await s.names()).toEqual([1, 2, 3].map((seq) => `journal/t1/00000000000${seq}`));
+  });
+}
+
 export function describeEntries(scene: () => Scene): void {
   it('applies extra puts and deletions atomically with the commit', async () => {
     const s = scene();

@@ -3,7 +3,7 @@
  * `describeStore` with a function that opens one on empty data.
  */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { describeChain, describeEntries } from './commits.ts';
+import { describeChain, describeEarlyCommits, describeEntries } from './commits.ts';
 import { describeManyReads, describeMoreTxns, describeReads, describeTxns } from './reads.ts';
 import { failureOf, Scene, string, text } from './scene.ts';
 import type { StoreFacts, StoreUnderTest } from './scene.ts';
@@ -26,6 +26,7 @@ export function describeStore(name: string, facts: StoreFacts, open: () => Promi
     describeMoreTxns(scene, facts);
     describeManyReads(scene);
     describeChain(scene);
+    if (facts.leases) describeEarlyCommits(scene);
     describeEntries(scene);
     describeWatches(scene, facts);
     describeMoreWatches(scene, facts);

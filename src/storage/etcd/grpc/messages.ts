@@ -5,7 +5,7 @@
  * etcd 3.4 – 3.6:
  *
  *   TxnRequest          { compare=1* success=2* }
- *   Compare             { target=2 key=3 mod_revision=6 }          target MOD = 2, result EQUAL = 0
+ *   Compare             { target=2 key=3 mod_revision=6 value=7 }  target MOD = 2, VALUE = 3; result EQUAL = 0
  *   RequestOp           { request_put=2 | request_delete_range=3 }
  *   PutRequest          { key=1 value=2 lease=3 ignore_lease=6 }
  *   DeleteRangeRequest  { key=1 range_end=2 }
@@ -59,7 +59,9 @@ export function encodeCommit(commit: Commit): Uint8Array[] {
   const termKeyBytes = Buffer.byteLength(commit.termKey);
   const journalKeyBytes = Buffer.byteLength(commit.journalKey);
   const entryLength = commit.entryEnd - commit.entryAt;
-  const compare = 2 + fieldBytes(termKeyBytes) + 1 + varintBytes(commit.expectedRevision);
+  const { expectedValue, expectedRevision } = commit;
+  const expected = expectedValue ? fieldBytes(expectedValue.length) : 1 + varintBytes(expectedRevision);
+  const compare = 2 + fieldBytes(termKeyBytes) + expected;
   const termPut = fieldBytes(termKeyBytes) + fieldBytes(commit.termValue.length) + 2;
   const journalPut = fieldBytes(journalKeyBytes) + fieldBytes(entryLength);
   const firstBytes =
@@ -73,9 +75,10 @@ export function encodeCommit(commit: Commit): Uint8Array[] {
   writePrefix(head, at, firstBytes + tail.length);
   const out = new WireWriter(head, at + GRPC_PREFIX_BYTES);
   out.head(0x0a, compare);
-  out.number(0x10, 2);
+  out.number(0x10, expectedValue ? 3 : 2);
   out.text(0x1a, commit.termKey, termKeyBytes);
-  out.number(0x30, commit.expectedRevision);
+  if (expectedValue) out.field(0x3a, expectedValue);
+  else out.number(0x30, expectedRevision);
   out.head(0x12, fieldBytes(termPut));
   out.head(0x12, termPut);
   out.text(0x0a, commit.termKey, termKeyBytes);
